@@ -66,7 +66,7 @@ book: ## the manual as a searchable site, in target/book
 	scripts/build/tool.sh mdbook 0.5.2 0.5.2 build docs --dest-dir "$(abspath $(CARGO_TARGET_DIR))/book"
 
 reference: test-binaries ## regenerate the command-line, gRPC, metrics and log references
-	LEASEHOLD_WRITE_DOCS=1 cargo test --locked --lib --test integration -- reference:: documented
+	LEASEHOLD_WRITE_DOCS=1 cargo test --locked --lib --test integration -- reference::
 
 ##@ Web console
 
@@ -128,7 +128,7 @@ bench-parts: build ## one message, one update, an avalanche, latency without the
 
 moving: build ## migrate from Kea and dhcpd, and back (MOVED_LEASES=100000)
 	@$(SETUP) moving
-	LEASEHOLD_MOVED_LEASES=$(MOVED_LEASES) $(MEASURE) moving:: with_postgresql
+	LEASEHOLD_MOVED_LEASES=$(MOVED_LEASES) $(MEASURE) migration:: with_postgresql
 	@# Kea is too slow with MariaDB to assign so many leases.
 	$(MEASURE) with_mysql
 

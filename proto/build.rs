@@ -3,11 +3,10 @@ use std::error::Error;
 use std::fs;
 use std::path::PathBuf;
 
-/// Messages that come in great numbers, and that Rust sees as their octets. On the wire that is the same.
-/// `convert/direct` says why.
+/// High-volume message fields that are generated as raw bytes. The wire format is unchanged. See `convert/direct`.
 const KEPT_ENCODED: [(&str, &str); 3] =
     [("StoreEvent", "lease"), ("SessionBatch", "updates"), ("LoadChunk", "leases")];
-/// The number of the type `bytes` in descriptors.
+/// Descriptor type number of `bytes`.
 const TYPE_BYTES: i32 = 12;
 
 fn main() -> Result<(), Box<dyn Error>> {
@@ -29,17 +28,18 @@ fn main() -> Result<(), Box<dyn Error>> {
     for (message, field) in KEPT_ENCODED {
         let messages = descriptors.file.iter_mut().flat_map(|file| &mut file.message_type);
         let mut fields = messages.filter(|found| found.name() == message).flat_map(|found| &mut found.field);
-        let found = fields.find(|found| found.name() == field).ok_or("a field of KEPT_ENCODED is gone")?;
+        let found =
+            fields.find(|found| found.name() == field).ok_or("a field of KEPT_ENCODED does not exist")?;
         (found.r#type, found.type_name) = (Some(TYPE_BYTES), None);
         builder = builder.bytes(format!(".leasehold.v1.{message}.{field}"));
     }
     builder
-        // Otherwise each event of a lease would take the room of a whole configuration.
+        // Without boxing, every lease event would be as large as a whole configuration.
         .boxed(".leasehold.v1.StoreEvent.body.network")
         .boxed(".leasehold.v1.StoreEvent.body.host")
         .boxed(".leasehold.v1.StoreEvent.body.registration")
         .bytes(".leasehold.v1.RaftEntry.payload")
-        // What holds the cluster's secret, or may: `src/secrecy.rs` says what these show (SEC-07).
+        // These may contain the cluster secret. `src/redact.rs` has their `Debug` implementations (SEC-07).
         .skip_debug([
             ".leasehold.v1.ReconfigureSecret",
             ".leasehold.v1.BackupPiece",
@@ -48,11 +48,11 @@ fn main() -> Result<(), Box<dyn Error>> {
             ".leasehold.v1.RaftSnapshotChunk",
             ".leasehold.v1.RaftSnapshotRow",
         ])
-        // They stand inside checked types that are compared; prost leaves it out where a message is repeated.
+        // Embedded in validated types that need `Eq`, which prost omits for messages with repeated message fields.
         .type_attribute(".leasehold.v1.TraceEvent", "#[derive(Eq)]")
         .type_attribute(".leasehold.v1.TraceIa", "#[derive(Eq)]")
         .type_attribute(".leasehold.v1.TraceReport", "#[derive(Eq)]")
-        // The `leasehold` command writes these as they are: into files, and as JSON.
+        // The CLI serialises these directly, to files and as JSON.
         .type_attribute(".leasehold.v1.FrontendInfo", "#[derive(serde::Serialize)]")
         .field_attribute(".leasehold.v1.FrontendInfo.activity", "#[serde(skip)]")
         .type_attribute(".leasehold.v1.StoreNodeInfo", "#[derive(serde::Serialize)]")

@@ -14,11 +14,11 @@ fn main() -> Result<(), Box<dyn Error>> {
         return Ok(());
     }
     let mut script = Command::new("../scripts/build/rocksdb.sh");
-    let chosen = script.arg(env::var("PROFILE")?).stderr(Stdio::inherit()).output()?;
-    if !chosen.status.success() {
+    let output = script.arg(env::var("PROFILE")?).stderr(Stdio::inherit()).output()?;
+    if !output.status.success() {
         return Err("no usable RocksDB: see the messages above".into());
     }
-    let library = PathBuf::from(String::from_utf8(chosen.stdout)?.trim_end());
+    let library = PathBuf::from(String::from_utf8(output.stdout)?.trim_end());
     let (directory, name) = library.parent().zip(library.file_name()).ok_or("rocksdb.sh printed no path")?;
     println!("cargo:rerun-if-env-changed=PKG_CONFIG_PATH");
     for file in ["rocksdb.sh", "rocksdb-compile.sh", "rocksdb-crc32c.cc"] {
@@ -37,7 +37,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     if name == "librocksdb.so" {
         println!("cargo:rustc-link-arg=-Wl,-rpath,{}", directory.display());
     } else {
-        // GNU ld needs the archive before that of LZ4.
+        // GNU ld needs this archive before LZ4's.
         println!("cargo:rustc-link-lib=static:-bundle=rocksdb");
     }
     Ok(())

@@ -1,7 +1,4 @@
-//! The command line: which subcommands there are, and how their outcome becomes an exit code.
-//!
-//! Prints failures on standard error and turns them into the exit codes of [`crate::exit`]. The work is done in the
-//! modules of the subcommands.
+//! Parses the command line, dispatches subcommands and maps failures to the codes in [`crate::exit`].
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -137,30 +134,27 @@ enum Command {
     },
 }
 
-/// Reads the process's arguments and runs the command they name. Usage errors end the process with code 2.
+/// Parses the arguments and runs the command. Usage errors exit with code 2.
 #[must_use]
 pub fn main() -> ExitCode {
     let cli = Cli::parse();
     if matches!(cli.command, Command::Store(_) | Command::Frontend(_)) {
-        // Many kernels give huge pages unasked, which cost memory and give no speed. A refusal does no harm.
+        // Many kernels enable transparent huge pages by default, which costs memory without improving speed. Failure
+        // is harmless.
         let _ = nix::sys::prctl::set_thp_disable(true);
     }
     let outcome = run(cli);
-    commands::logging::end();
+    commands::logging::shutdown();
     match outcome {
         Ok(()) => ExitCode::SUCCESS,
-        Err(Failure { kind: ExitKind::Unread, .. }) => output::end_unread(),
+        Err(Failure { kind: ExitKind::BrokenPipe, .. }) => output::exit_with_sigpipe(),
         Err(failure) => {
-            output::tell(&failure);
+            output::eprint(&failure);
             ExitCode::from(failure.kind as u8)
         }
     }
 }
 
-/// Runs one command.
-///
-/// # Errors
-/// What is wrong, with its exit code.
 pub fn run(cli: Cli) -> Result<(), Failure> {
     match cli.command {
         Command::Init(command) => init::run(command),
@@ -168,7 +162,7 @@ pub fn run(cli: Cli) -> Result<(), Failure> {
         Command::Shadow(command) => shadow::run(&command),
         Command::Export(command) => export::run(&command),
         Command::Completions(command) => completion::run(&command),
-        Command::Man { folder } => commands::manuals::man(&folder),
+        Command::Man { folder: dir } => commands::manuals::man(&dir),
         Command::Store(command) => commands::store::run(&command),
         Command::StoreExport(command) => commands::store_export::run(&command),
         Command::Frontend(command) => commands::frontend::run(&command),
@@ -187,7 +181,7 @@ pub fn run(cli: Cli) -> Result<(), Failure> {
     }
 }
 
-/// A tokio runtime for a command that makes a few calls.
+/// A single-threaded runtime for commands that make only a few RPCs.
 pub(crate) fn runtime() -> Result<tokio::runtime::Runtime, Failure> {
     tokio::runtime::Builder::new_current_thread()
         .enable_all()

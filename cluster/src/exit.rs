@@ -1,29 +1,26 @@
-//! How a command ends: one documented exit code for each kind of failure.
-//!
-//! Scripts depend on the numbers, so they never change their meaning.
+//! Command failures and their exit codes. Scripts depend on the codes, so they must stay stable.
 
 use std::fmt::Display;
 
-/// What kind of failure ended a command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
 pub enum ExitKind {
-    /// Any failure without a code of its own.
+    /// Any other failure.
     Other = 1,
-    /// The command line cannot be understood.
+    /// Invalid command line.
     Usage = 2,
-    /// A configuration file, or a network file, has errors.
+    /// Invalid configuration or network file.
     Configuration = 3,
-    /// No store node could be reached, or none that was reached could answer; or the frontend could not be reached.
+    /// The store or the frontend is unreachable or unavailable.
     Unreachable = 4,
-    /// A store node was reached and refused.
+    /// The store refused the request.
     Refused = 5,
-    /// `leasehold load` saw a wrong answer, or an address or prefix promised to two clients at once.
-    Judged = 6,
-    /// `leasehold admin status --check`, `doctor` or `certs rotate` found something that needs a person.
-    NeedsPerson = 7,
-    /// The reader of the output has gone (`… | head -1`). The process ends by SIGPIPE, which shells report as 141.
-    Unread = 141,
+    /// `leasehold load` detected an invalid response or a duplicate assignment.
+    CheckFailed = 6,
+    /// `leasehold admin status --check`, `doctor` or `certs rotate` found a problem.
+    NeedsAttention = 7,
+    /// Standard output was closed (`… | head -1`). The process exits by SIGPIPE, which shells report as 141.
+    BrokenPipe = 141,
 }
 
 /// For `--help`: what each exit code means.
@@ -37,18 +34,16 @@ pub const EXIT_CODES_HELP: &str = "Exit codes:
   6  Invalid response, duplicate assignment or no leases (load, demo)
   7  Problems found (admin status --check, doctor, certs rotate)";
 
-/// A command's failure, in words for people.
+/// A command's error message and exit code.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
 pub struct Failure {
-    /// The kind, which decides the exit code.
     pub kind: ExitKind,
     /// What is wrong, where, and what to do; may have several lines.
     pub message: String,
 }
 
 impl Failure {
-    /// A failure of a kind, with a message.
     pub fn new(kind: ExitKind, message: impl Display) -> Self {
         Self { kind, message: message.to_string() }
     }

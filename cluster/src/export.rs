@@ -1,4 +1,4 @@
-//! `leasehold export kea`: writes the leases and the server's DUID as Kea reads them.
+//! `leasehold export kea`: writes the leases and the server DUID in Kea's format.
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
@@ -8,8 +8,8 @@ use std::path::{Path, PathBuf};
 use clap::{Args, Subcommand};
 use leasehold_proto::lease::{Lease, LeaseState};
 use leasehold_proto::time::ClusterTime;
+use leasehold_proto::types::IaKind;
 use leasehold_proto::v1;
-use leasehold_proto::words::IaKind;
 
 use crate::admin::connect::StoreAccess;
 use crate::admin::{StoreArguments, hex};
@@ -18,12 +18,12 @@ use crate::import::kea::database::{Dialect, has_binary_address};
 use crate::import::kea::subnets::Subnets;
 use crate::output;
 
-/// The columns that every Kea since 2.2 reads from a file, and has in its tables.
+/// The columns supported by the lease files and tables of Kea 2.2 and later.
 const COLUMNS: &str = "address,duid,valid_lifetime,expire,subnet_id,pref_lifetime,lease_type,iaid,prefix_len,fqdn_fwd,\
                        fqdn_rev,hostname,hwaddr,state,user_context,hwtype,hwaddr_source";
-/// Rows in one statement. Kea's triggers count each row in one place, which gets slow in a long transaction.
-const ROWS_AT_ONCE: usize = 1000;
-const TOLD_MAX: usize = 10;
+/// Kea's triggers update a shared counter for each row, which is slow in a long transaction.
+const ROWS_PER_INSERT: usize = 1000;
+const EXAMPLES_MAX: usize = 10;
 
 /// Arguments of `leasehold export`.
 #[derive(Args, Debug)]
@@ -48,7 +48,7 @@ enum Server {
     },
 }
 
-/// A lease as Kea has it.
+/// A row of Kea's lease table.
 struct Row {
     lease: Lease,
     subnet: u32,
@@ -56,88 +56,85 @@ struct Row {
     expire_unix: u64,
 }
 
-/// Runs `leasehold export`.
-///
-/// # Errors
-/// The store cannot be asked, a file cannot be read or written, or Kea has no subnet for some leases.
+/// Runs `leasehold export`. Fails on store or file errors, or if some leases have no Kea subnet.
 pub fn run(command: &ExportCommand) -> Result<(), Failure> {
     let Server::Kea { file, out, store } = &command.to;
     let subnets = Subnets::read(file).map_err(|why| Failure::new(ExitKind::Configuration, why))?;
-    let (network, leases) = crate::cli::runtime()?.block_on(ask(&store.access()?.staying()))?;
+    let (network, leases) = crate::cli::runtime()?.block_on(fetch(&store.access()?.sticky()))?;
     let now_unix = jiff::Timestamp::now().as_second().cast_unsigned();
-    let (mut rows, mut lost, mut pools) = (Vec::new(), Vec::new(), BTreeSet::new());
+    let (mut rows, mut unmatched, mut pools) = (Vec::new(), Vec::new(), BTreeSet::new());
     for info in leases {
         let Some(lease) = info.lease.as_ref().and_then(|lease| Lease::try_from(lease).ok()) else { continue };
         let Some((valid_secs, left_secs)) = lifetime(&lease, &info, &network) else { continue };
-        // A prefix that a host of Kea's database reserves belongs to a subnet of the host's link.
-        let of_link = || {
+        // A prefix reserved in Kea's host database belongs to a subnet on the host's link.
+        let link_subnet = || {
             let link = network.links.iter().find(|link| info.fixed && link.name == info.link_name)?;
             link.prefixes
                 .iter()
                 .flat_map(leasehold_proto::convert::prefix)
-                .find_map(|on_link| subnets.of_address(on_link))
+                .find_map(|on_link| subnets.id_for_address(on_link))
         };
         let subnet = match lease.binding.kind {
-            IaKind::Na => subnets.of_address(lease.prefix),
-            IaKind::Pd => subnets.of_delegated(lease.prefix).or_else(of_link),
+            IaKind::Na => subnets.id_for_address(lease.prefix),
+            IaKind::Pd => subnets.id_for_delegated(lease.prefix).or_else(link_subnet),
         };
         pools.insert(info.pool_name);
         match subnet {
             Some(subnet) => rows.push(Row { lease, subnet, valid_secs, expire_unix: now_unix + left_secs }),
-            None => lost.push(lease.prefix.to_string()),
+            None => unmatched.push(lease.prefix.to_string()),
         }
     }
     let mut files = vec![("kea-leases6.csv", csv(&rows))];
-    let busiest = network
-        .relationships
-        .iter()
-        .rev()
-        .max_by_key(|ours| ours.pools.iter().filter(|pool| pools.contains(*pool)).count());
-    files.extend(busiest.map(|ours| ("kea-dhcp6-serverid", colons(&ours.server_duid))));
+    let busiest =
+        network.relationships.iter().rev().max_by_key(|relationship| {
+            relationship.pools.iter().filter(|pool| pools.contains(*pool)).count()
+        });
+    files.extend(busiest.map(|relationship| ("kea-dhcp6-serverid", colon_hex(&relationship.server_duid))));
     files.extend(subnets.database.map(|dialect| ("kea-leases6.sql", sql(&rows, dialect))));
     write(out, &files)?;
-    if let Some(advice) = busiest.and_then(|ours| server_id(&ours.server_duid)) {
-        output::tell(format_args!("warning: {advice}"));
+    if let Some(advice) = busiest.and_then(|relationship| server_id_advice(&relationship.server_duid)) {
+        output::eprint(format_args!("warning: {advice}"));
     }
     if network.relationships.len() != 1 {
-        output::tell(
+        output::eprint(
             "warning: there are several relationships, but Kea can use only one server DUID; clients of the \
              other relationships will reach Kea when they rebind",
         );
     }
     let names: Vec<&str> = files.iter().map(|(name, _)| *name).collect();
     output::print(format_args!("Wrote {} leases to {}: {}", rows.len(), out.display(), names.join(", ")))?;
-    if lost.is_empty() {
+    if unmatched.is_empty() {
         return Ok(());
     }
-    let some = lost[..lost.len().min(TOLD_MAX)].join(", ");
+    let examples = unmatched[..unmatched.len().min(EXAMPLES_MAX)].join(", ");
     let why = format!(
-        "{} has no subnet or pool for {} leases, such as {some}; add the missing subnets or pools and \
+        "{} has no subnet or pool for {} leases, such as {examples}; add the missing subnets or pools and \
          export again",
         file.display(),
-        lost.len()
+        unmatched.len()
     );
     Err(Failure::new(ExitKind::Configuration, why))
 }
 
-async fn ask(access: &StoreAccess) -> Result<(v1::Network, Vec<v1::LeaseInfo>), Failure> {
+async fn fetch(access: &StoreAccess) -> Result<(v1::Network, Vec<v1::LeaseInfo>), Failure> {
     let network =
         access.call(async |mut store| store.show_network(v1::ShowNetworkRequest::default()).await).await?;
     let frontends = access
         .call(async |mut store| store.list_frontends(v1::ListFrontendsRequest::default()).await)
         .await?;
     for frontend in frontends.frontends.iter().filter(|f| f.current && f.epoch > 0 && !f.closed) {
-        let how = if frontend.live {
+        let problem = if frontend.live {
             "is still serving clients; stop it and export again to a different directory"
         } else {
             "did not shut down cleanly; its most recent leases may be missing"
         };
-        output::tell(format_args!("warning: {} {how}", frontend.name));
+        output::eprint(format_args!("warning: {} {problem}", frontend.name));
     }
     Ok((network, access.leases(&v1::ListLeasesRequest::default()).await?))
 }
 
-/// The valid lifetime, and how much of it is left. Of a declined address, the quarantine. `None` if it is over.
+/// Returns the valid lifetime and the remaining seconds, or `None` once expired. For a declined address, uses the
+/// quarantine.
 fn lifetime(lease: &Lease, info: &v1::LeaseInfo, network: &v1::Network) -> Option<(u32, u64)> {
     let ends = match lease.state {
         LeaseState::Active => lease.valid_until,
@@ -159,8 +156,9 @@ fn lifetime(lease: &Lease, info: &v1::LeaseInfo, network: &v1::Network) -> Optio
     Some((u32::try_from(valid).unwrap_or(u32::MAX).min(u32::MAX - 1), left)).filter(|_| left > 0)
 }
 
-/// What Kea needs beside its file. It replaces a DUID there that is of another type than its configuration says, by default LLT.
-fn server_id(duid: &[u8]) -> Option<String> {
+/// Returns advice on Kea's `server-id` setting. Kea replaces a stored DUID whose type differs from the configured one
+/// (LLT by default).
+fn server_id_advice(duid: &[u8]) -> Option<String> {
     let (kind, key, number, rest) = match *duid {
         [0, 1, ..] => return None,
         [0, 2, a, b, c, d, ref rest @ ..] => ("EN", "enterprise-id", u32::from_be_bytes([a, b, c, d]), rest),
@@ -178,8 +176,8 @@ fn server_id(duid: &[u8]) -> Option<String> {
     ))
 }
 
-fn colons(octets: &[u8]) -> String {
-    octets.chunks(1).map(hex).collect::<Vec<_>>().join(":")
+fn colon_hex(bytes: &[u8]) -> String {
+    bytes.chunks(1).map(hex).collect::<Vec<_>>().join(":")
 }
 
 impl Row {
@@ -207,7 +205,8 @@ impl Row {
 
 fn csv(rows: &[Row]) -> String {
     rows.iter().fold(format!("{COLUMNS}\n"), |mut text, row| {
-        let (address, duid, state) = (row.lease.prefix.ip(), colons(row.duid()), u8::from(row.is_declined()));
+        let (address, duid, state) =
+            (row.lease.prefix.ip(), colon_hex(row.duid()), u8::from(row.is_declined()));
         // Writing into a String cannot fail.
         let _ = writeln!(
             text,
@@ -220,8 +219,8 @@ fn csv(rows: &[Row]) -> String {
     })
 }
 
-/// A script that puts the rows in place of all that `lease6` has. It finds out the types of the columns, which differ
-/// between Kea's releases. A run that was cut off can be repeated.
+/// Builds a script that replaces the contents of `lease6`. It detects the column types, which vary between Kea
+/// releases, and is safe to rerun if interrupted.
 fn sql(rows: &[Row], dialect: Dialect) -> String {
     let columns = "address,duid,valid_lifetime,expire,subnet_id,pref_lifetime,lease_type,iaid,prefix_len,fqdn_fwd,fqdn_rev,hostname,hwaddr,hwtype,hwaddr_source,state";
     let mut text = match dialect {
@@ -238,7 +237,7 @@ fn sql(rows: &[Row], dialect: Dialect) -> String {
     let values = |row: &Row| {
         let (address, duid, valid, state) =
             (row.lease.prefix.ip(), hex(row.duid()), row.valid_secs, u8::from(row.is_declined()));
-        // For a lease without an end, the tables have the moment at which it was given.
+        // For an infinite lease, `expire` holds the time of assignment.
         let expire = if valid == u32::MAX { row.expire_unix - u64::from(valid) } else { row.expire_unix };
         let (mut numbers, iaid) = (row.numbers(), row.lease.binding.iaid.0);
         if dialect == Dialect::MySql {
@@ -257,28 +256,31 @@ fn sql(rows: &[Row], dialect: Dialect) -> String {
             "('{address}',decode('{duid}','hex'),{valid},to_timestamp({expire}),{numbers},false,false,'','',0,0,{state})"
         )
     };
-    for piece in rows.chunks(ROWS_AT_ONCE) {
+    for chunk in rows.chunks(ROWS_PER_INSERT) {
         let _ = writeln!(
             text,
             "INSERT INTO lease6 ({columns}) VALUES\n{};",
-            piece.iter().map(values).collect::<Vec<_>>().join(",\n")
+            chunk.iter().map(values).collect::<Vec<_>>().join(",\n")
         );
     }
     text
 }
 
-fn write(folder: &Path, files: &[(&str, String)]) -> Result<(), Failure> {
-    let wrong = |path: &Path, why: String| {
+fn write(dir: &Path, files: &[(&str, String)]) -> Result<(), Failure> {
+    let write_error = |path: &Path, why: String| {
         Failure::new(ExitKind::Other, format!("cannot write {}: {why}", path.display()))
     };
-    if let Some(there) = files.iter().map(|(name, _)| folder.join(name)).find(|path| path.exists()) {
-        return Err(wrong(&there, "the file already exists; specify a different directory".to_owned()));
+    if let Some(existing) = files.iter().map(|(name, _)| dir.join(name)).find(|path| path.exists()) {
+        return Err(write_error(
+            &existing,
+            "the file already exists; specify a different directory".to_owned(),
+        ));
     }
-    std::fs::create_dir_all(folder).map_err(|error| wrong(folder, error.to_string()))?;
+    std::fs::create_dir_all(dir).map_err(|error| write_error(dir, error.to_string()))?;
     files.iter().try_for_each(|(name, text)| {
-        let path = folder.join(name);
+        let path = dir.join(name);
         let written = std::fs::File::create_new(&path)
             .and_then(|mut file| file.write_all(text.as_bytes()).and_then(|()| file.sync_all()));
-        written.map_err(|error| wrong(&path, error.to_string()))
+        written.map_err(|error| write_error(&path, error.to_string()))
     })
 }

@@ -1,10 +1,9 @@
 //! The `leasehold` command as a library: configuration, administration, certificates and the load generator.
 //!
-//! Makes processes out of `store` and `frontend`, and reads what people type. The rules of DHCPv6 and consensus are in
-//! those two crates. The binary only calls [`cli::main`]; tests and the demo use the modules directly. Everything
-//! printed goes through [`output`].
+//! DHCPv6 and consensus are implemented in the `frontend` and `store` crates. The binary only calls [`cli::main`];
+//! tests and the demo use the modules directly. All printing goes through [`output`].
 
-// These macros panic when the reader of the output has gone.
+// The print macros panic on a broken pipe.
 #![cfg_attr(not(test), warn(clippy::print_stdout, clippy::print_stderr))]
 
 pub mod admin;

@@ -1,4 +1,4 @@
-//! The `leasehold` program: reads its arguments and hands them to the library.
+//! Entry point of the `leasehold` binary.
 use std::process::ExitCode;
 
 // Neither huge pages nor retaining freed memory improves throughput in `make bench`.

@@ -1,15 +1,15 @@
-//! The stateless DHCPv6 frontend.
+//! The stateless DHCPv6 frontend (RFC 9915; see docs/design/safety.md and docs/design/failover.md).
 //!
-//! Owns one DHCPv6 server process: the strict [`codec`], the pure [`engine`] that decides about leases, packet [`io`],
-//! the [`session`] with the store, and the [`process`] that puts them together. Knows nothing of the inside of the
-//! store: both build on `leasehold_proto` and never import each other. Configuration files, signals and the command
-//! line belong to the `leasehold` command. Keeps nothing on disk.
+//! [`codec`] parses and encodes messages, [`engine`] makes lease decisions, [`io`] sends and receives packets,
+//! [`session`] talks to the store, and [`process`] connects them. Nothing is kept on disk. Configuration files,
+//! signals and the command line are handled by the `leasehold` binary. This crate and the store share
+//! `leasehold_proto` and never import each other.
 //!
 //! Dependencies: `process` -> `session`, `engine`, `io`; `session` -> `io::Waker` only; `engine` -> `codec`. `codec`
-//! and `engine` are pure: no clock, random numbers, sockets, tokio or gRPC, and no iteration in hash order.
-//! Invariants: no packet waits for a remote call, a lock held across an await, or a disk; no input from the network
-//! causes a panic, stalls other clients or uses unbounded memory. Source: RFC 9915; docs/design/safety.md,
-//! docs/design/failover.md.
+//! and `engine` are pure: no clock, randomness, sockets, tokio, gRPC or iteration in hash order.
+//!
+//! Invariants: no packet waits for a remote call, a disk or a lock held across an await. No network input causes a
+//! panic, stalls other clients or uses unbounded memory.
 
 pub mod codec;
 pub mod engine;

@@ -1,4 +1,4 @@
-//! The client of the store's `Leases` service. It asks one node after the other, and a watch goes on where it broke off.
+//! Client for the store's `Leases` service. Fails over between nodes and resumes interrupted watches.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -13,45 +13,44 @@ use crate::v1::leases_client::LeasesClient;
 use crate::v1::watch_leases_request::From;
 use crate::v1::{LeasePiece, LeaseSelection, QueryLeasesRequest, WatchLeasesRequest};
 
-/// How often a node sends a piece of a watch, even if nothing changes.
-pub const PIECE_EACH: Duration = Duration::from_millis(500);
-/// A node that is silent for this long is left.
-const SILENCE: Duration = Duration::from_millis(1500);
-/// How long a piece of a query may take. A node builds its index for the first query that it gets.
-const PIECE_TIMEOUT: Duration = Duration::from_secs(20);
-/// Unread octets of one answer, and of all. The second is never reached, so slow readers hold up no other.
+/// How often a node sends a watch chunk, even if nothing has changed.
+pub const CHUNK_INTERVAL: Duration = Duration::from_millis(500);
+/// How long to wait for a node before trying the next one.
+const NODE_TIMEOUT: Duration = Duration::from_millis(1500);
+/// Timeout for each query chunk. Allows for the node building its index on the first query.
+const CHUNK_TIMEOUT: Duration = Duration::from_secs(20);
+/// Flow control windows, in bytes. The connection window never fills, so a slow reader cannot block other streams.
 const STREAM_WINDOW: u32 = 1 << 19;
 const CONNECTION_WINDOW: u32 = 1 << 30;
-/// The longest piece, in octets: the changes of one log entry, with their relay data.
-pub const PIECE_LEN_MAX: usize = 64 << 20;
+/// Maximum chunk size in bytes. Must fit one log entry's changes, including relay data.
+pub const CHUNK_LEN_MAX: usize = 64 << 20;
 
-/// The store's nodes.
+/// A `Leases` client for a set of store nodes.
 #[derive(Debug, Clone)]
 pub struct Feed {
     nodes: Arc<[(String, LeasesClient<Channel>)]>,
-    /// The place of the node that answered last.
+    /// Index of the node that last responded.
     last: Arc<AtomicUsize>,
 }
 
-/// Why no node answered.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum FeedError {
     /// The network has no such link or address.
     #[error("{0}")]
     NotConfigured(String),
-    /// No node that answers remembers so far back.
+    /// No reachable node retains changes that old.
     #[error("the store no longer has the changes since that position")]
     TooOld,
-    /// Each node with its reason. It may work later.
+    /// Lists each node's error. A retry may succeed.
     #[error("no store node is available: {0}")]
     Unavailable(String),
 }
 
 impl Feed {
-    /// Connects at the first call. Must be called within a tokio runtime.
+    /// Creates a client that connects lazily. Must be called within a tokio runtime.
     ///
     /// # Errors
-    /// An address cannot be read.
+    /// Fails if an address is invalid.
     pub fn new(addresses: &[String], security: &Security) -> Result<Self, TlsError> {
         let cluster = security.identity().map(|own| own.cluster().to_owned()).unwrap_or_default();
         let node = |address: &String| {
@@ -59,30 +58,28 @@ impl Feed {
                 .initial_stream_window_size(STREAM_WINDOW)
                 .initial_connection_window_size(CONNECTION_WINDOW)
                 .connect_with_connector_lazy(connector(security, ExpectedServer::any_store(cluster.clone())));
-            Ok((address.clone(), LeasesClient::new(channel).max_decoding_message_size(PIECE_LEN_MAX)))
+            Ok((address.clone(), LeasesClient::new(channel).max_decoding_message_size(CHUNK_LEN_MAX)))
         };
         Ok(Self { nodes: addresses.iter().map(node).collect::<Result<_, TlsError>>()?, last: Arc::default() })
     }
 
-    /// The selected leases at one revision. A node that hears no leader is asked only if no other answers.
-    ///
-    /// # Errors
-    /// [`FeedError`].
-    pub async fn query(&self, selection: &LeaseSelection) -> Result<Pieces, FeedError> {
-        let ask = |stale| {
-            self.first_piece(PIECE_TIMEOUT, move |mut node| {
+    /// Returns the selected leases at a single revision. Falls back to a node without a leader only if no other
+    /// responds.
+    pub async fn query(&self, selection: &LeaseSelection) -> Result<Chunks, FeedError> {
+        let call = |stale| {
+            self.first_chunk(CHUNK_TIMEOUT, move |mut node| {
                 let request = QueryLeasesRequest { selection: Some(selection.clone()), stale };
                 async move { node.query(request).await }
             })
         };
-        let (first, rest) = match ask(false).await {
-            Err(FeedError::Unavailable(_)) => ask(true).await?,
+        let (first, rest) = match call(false).await {
+            Err(FeedError::Unavailable(_)) => call(true).await?,
             answer => answer?,
         };
-        Ok(Pieces { first: Some(first), rest })
+        Ok(Chunks { first: Some(first), rest })
     }
 
-    /// The changes of the selected leases. `None`: from now on.
+    /// Watches the selected leases for changes, starting now if `from` is `None`.
     #[must_use]
     pub fn watch(&self, selection: &LeaseSelection, from: Option<From>) -> Watch {
         Watch {
@@ -92,21 +89,21 @@ impl Feed {
         }
     }
 
-    /// Asks each node once, beginning with the one that answered last.
-    async fn first_piece<F: Future<Output = Result<tonic::Response<Streaming<LeasePiece>>, Status>>>(
+    /// Tries each node once, starting with the one that last responded.
+    async fn first_chunk<F: Future<Output = Result<tonic::Response<Streaming<LeasePiece>>, Status>>>(
         &self,
-        within: Duration,
-        ask: impl Fn(LeasesClient<Channel>) -> F,
+        chunk_timeout: Duration,
+        call: impl Fn(LeasesClient<Channel>) -> F,
     ) -> Result<(LeasePiece, Streaming<LeasePiece>), FeedError> {
-        let (mut problems, mut is_too_old) = (Vec::new(), false);
+        let (mut errors, mut is_too_old) = (Vec::new(), false);
         let first = self.last.load(Ordering::Relaxed);
         for at in (first..first + self.nodes.len()).map(|at| at % self.nodes.len()) {
             let (address, node) = &self.nodes[at];
             let opened = async {
                 let mut stream =
-                    timeout(SILENCE, ask(node.clone())).await.map_err(|_| silent())??.into_inner();
-                let piece = timeout(within, stream.message()).await.map_err(|_| silent())??;
-                Ok::<_, Status>((piece.ok_or_else(silent)?, stream))
+                    timeout(NODE_TIMEOUT, call(node.clone())).await.map_err(|_| timed_out())??.into_inner();
+                let chunk = timeout(chunk_timeout, stream.message()).await.map_err(|_| timed_out())??;
+                Ok::<_, Status>((chunk.ok_or_else(timed_out)?, stream))
             };
             match opened.await {
                 Ok(opened) => {
@@ -117,44 +114,44 @@ impl Feed {
                     return Err(FeedError::NotConfigured(status.message().to_owned()));
                 }
                 Err(status) if status.code() == Code::Unimplemented => {
-                    problems.push(format!("{address}: the node runs an older release; upgrade it"));
+                    errors.push(format!("{address}: the node runs an older release; upgrade it"));
                 }
                 Err(status) => {
                     is_too_old |= status.code() == Code::OutOfRange;
-                    problems.push(format!("{address}: {}", status.message()));
+                    errors.push(format!("{address}: {}", status.message()));
                 }
             }
         }
-        Err(if is_too_old { FeedError::TooOld } else { FeedError::Unavailable(problems.join("; ")) })
+        Err(if is_too_old { FeedError::TooOld } else { FeedError::Unavailable(errors.join("; ")) })
     }
 }
 
-fn silent() -> Status {
+fn timed_out() -> Status {
     Status::deadline_exceeded("timed out waiting for a response")
 }
 
-/// The answer to a query.
+/// A streamed query response.
 #[derive(Debug)]
-pub struct Pieces {
+pub struct Chunks {
     first: Option<LeasePiece>,
     rest: Streaming<LeasePiece>,
 }
 
-impl Pieces {
-    /// The next piece; `None` after the last.
+impl Chunks {
+    /// Returns the next chunk, or `None` at the end.
     ///
     /// # Errors
-    /// The node broke off, so the answer is not complete.
+    /// Fails if the stream is interrupted, which leaves the response incomplete.
     pub async fn next(&mut self) -> Result<Option<LeasePiece>, FeedError> {
         if self.first.is_some() {
             return Ok(self.first.take());
         }
-        let piece = timeout(PIECE_TIMEOUT, self.rest.message()).await.unwrap_or_else(|_| Err(silent()));
-        piece.map_err(|status| FeedError::Unavailable(status.message().to_owned()))
+        let chunk = timeout(CHUNK_TIMEOUT, self.rest.message()).await.unwrap_or_else(|_| Err(timed_out()));
+        chunk.map_err(|status| FeedError::Unavailable(status.message().to_owned()))
     }
 }
 
-/// Changes in the order of the log, each once.
+/// Delivers each change exactly once, in log order.
 #[derive(Debug)]
 pub struct Watch {
     feed: Feed,
@@ -163,35 +160,35 @@ pub struct Watch {
 }
 
 impl Watch {
-    /// The next piece, which may be empty.
+    /// Returns the next chunk, which may be empty.
     ///
     /// # Errors
-    /// No node goes on now. After [`FeedError::Unavailable`], a later call may succeed and misses nothing.
+    /// Fails if no node can resume the watch. Retrying after [`FeedError::Unavailable`] loses no changes.
     pub async fn next(&mut self) -> Result<LeasePiece, FeedError> {
-        let mut piece = None;
+        let mut chunk = None;
         if let Some(stream) = &mut self.stream {
-            piece = timeout(SILENCE, stream.message()).await.ok().and_then(Result::ok).flatten();
-            if piece.is_none() {
+            chunk = timeout(NODE_TIMEOUT, stream.message()).await.ok().and_then(Result::ok).flatten();
+            if chunk.is_none() {
                 self.stream = None;
                 self.feed.last.fetch_add(1, Ordering::Relaxed);
             }
         }
-        let piece = match piece {
-            Some(piece) => piece,
+        let chunk = match chunk {
+            Some(chunk) => chunk,
             None => {
-                let ask = |mut node: LeasesClient<Channel>| {
+                let call = |mut node: LeasesClient<Channel>| {
                     let request = self.request.clone();
                     async move { node.watch(request).await }
                 };
-                let (piece, stream) = self.feed.first_piece(SILENCE, ask).await?;
+                let (chunk, stream) = self.feed.first_chunk(NODE_TIMEOUT, call).await?;
                 self.stream = Some(stream);
-                piece
+                chunk
             }
         };
-        // A moment that the log has not reached yet stays the beginning.
-        if !matches!(self.request.from, Some(From::SinceUnixMs(since)) if piece.unix_ms < since) {
-            self.request.from = piece.revision.map(From::After);
+        // Keep the requested start time until the log reaches it.
+        if !matches!(self.request.from, Some(From::SinceUnixMs(since)) if chunk.unix_ms < since) {
+            self.request.from = chunk.revision.map(From::After);
         }
-        Ok(piece)
+        Ok(chunk)
     }
 }

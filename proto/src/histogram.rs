@@ -1,29 +1,26 @@
-//! Counts how long something took, in the fixed steps that all metrics of time share.
+//! Duration histogram with the fixed buckets that all latency metrics share.
 
 use std::time::Duration;
 
-/// The upper ends of the steps, in microseconds.
-pub const STEPS_US: [u64; 15] = [
+/// Bucket upper bounds, in microseconds.
+pub const BUCKETS_US: [u64; 15] = [
     50, 100, 250, 500, 1_000, 2_500, 5_000, 10_000, 25_000, 50_000, 100_000, 250_000, 500_000, 1_000_000,
     5_000_000,
 ];
 
-/// How many spans fell into each step.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Histogram {
-    /// A count for each of [`STEPS_US`], and one for all that took longer.
-    pub counts: [u64; STEPS_US.len() + 1],
-    /// All spans together.
+    /// One count per entry of [`BUCKETS_US`], plus an overflow bucket.
+    pub counts: [u64; BUCKETS_US.len() + 1],
     pub sum: Duration,
 }
 
 impl Histogram {
-    /// Counts one span.
     #[inline]
-    pub fn add(&mut self, span: Duration) {
-        let step = STEPS_US.iter().position(|end| span <= Duration::from_micros(*end));
-        self.counts[step.unwrap_or(STEPS_US.len())] += 1;
-        self.sum = self.sum.saturating_add(span);
+    pub fn add(&mut self, duration: Duration) {
+        let bucket = BUCKETS_US.iter().position(|end| duration <= Duration::from_micros(*end));
+        self.counts[bucket.unwrap_or(BUCKETS_US.len())] += 1;
+        self.sum = self.sum.saturating_add(duration);
     }
 }
 
@@ -32,7 +29,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_span_counts_in_the_first_step_that_holds_it() {
+    fn duration_is_counted_in_first_matching_bucket() {
         let mut histogram = Histogram::default();
         for us in [0, 50, 51, 5_000_001] {
             histogram.add(Duration::from_micros(us));

@@ -1,12 +1,7 @@
-//! Identities of nodes and callers.
+//! Certificate identities (`leasehold://CLUSTER/ROLE/NAME`) and role checks for gRPC handlers (RFC 7031 §8).
 //!
-//! Owns: the identity that stands in a certificate (`leasehold://CLUSTER/ROLE/NAME`), the roles, and the check of a
-//! caller's role in a gRPC handler. Does not know: certificates, files and sockets (module `tls` reads the identity out
-//! of a verified certificate and attaches it to each request).
-//!
-//! Invariants: an [`Identity`] holds only strict names, so it can be logged, compared and used in file names as it is;
-//! a request that did not come through `tls::listen` has no caller, and is always refused. Source: RFC 7031 §8
-//! (partners identify and authenticate each other).
+//! Names in an [`Identity`] are validated, so they are safe to log, compare and use in file names. `tls::listen`
+//! attaches the verified identity to each request. Requests that bypass it have no caller and are always refused.
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -24,30 +19,28 @@ pub const STORE_HOST_NAME: &str = "leasehold-store";
 /// Longest cluster or node name, in bytes.
 pub const MAX_NAME_LENGTH: usize = 63;
 
-/// What a certificate's holder may do.
+/// The permissions that a certificate grants.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Role {
-    /// A node of the lease store.
     Store,
-    /// A DHCPv6 frontend.
     Frontend,
-    /// A person or program that may change everything.
+    /// Full access.
     Admin,
-    /// A person or program that does the daily work, but changes neither the network nor the store, and overrides no rule.
+    /// Routine operations. Cannot change the network or the store, or override a safety rule.
     Operator,
-    /// A person or program that may only read.
+    /// Read-only access.
     Viewer,
 }
 
 impl Role {
-    /// All roles, in the order in which they are listed to people.
+    /// All roles, in display order.
     pub const ALL: [Self; 5] = [Self::Store, Self::Frontend, Self::Admin, Self::Operator, Self::Viewer];
-    /// The roles that may look.
-    pub const LOOKING: [Self; 3] = [Self::Admin, Self::Operator, Self::Viewer];
-    /// The roles that may do the daily work.
-    pub const OPERATING: [Self; 2] = [Self::Admin, Self::Operator];
+    /// Roles with read access.
+    pub const READERS: [Self; 3] = [Self::Admin, Self::Operator, Self::Viewer];
+    /// Roles that may perform routine operations.
+    pub const OPERATORS: [Self; 2] = [Self::Admin, Self::Operator];
 
-    /// The role's word in an identity and on the command line.
+    /// The role's name in identities and on the command line.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -77,62 +70,36 @@ impl FromStr for Role {
     }
 }
 
-/// Why a text or a certificate has no valid identity, or another one than was expected.
+/// An invalid, missing or unexpected identity.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum IdentityError {
-    /// The text is not `leasehold://CLUSTER/ROLE/NAME`.
     #[error("invalid identity `{given}`: expected leasehold://CLUSTER/ROLE/NAME")]
-    Malformed {
-        /// The text as found.
-        given: String,
-    },
-    /// The role is none of the five.
+    Malformed { given: String },
     #[error("unknown role `{given}`: expected store, frontend, admin, operator or viewer")]
-    UnknownRole {
-        /// The text as found.
-        given: String,
-    },
-    /// A cluster or node name is not strict.
+    UnknownRole { given: String },
     #[error("invalid {what} `{given}`: use 1 to 63 lowercase letters, digits, `-` or `.`")]
     BadName {
         /// `cluster name` or `node name`.
         what: &'static str,
-        /// The text as found.
         given: String,
     },
-    /// The certificate cannot be read at all.
     #[error("cannot parse the certificate: {detail}")]
-    Unreadable {
-        /// What the parser said.
-        detail: String,
-    },
-    /// The certificate has no identity.
+    Unreadable { detail: String },
     #[error("the certificate has no leasehold:// identity; issue one with `leasehold certs issue`")]
     Missing,
-    /// The certificate has several identities.
     #[error("the certificate has more than one leasehold:// identity; issue one certificate per node")]
     Ambiguous,
-    /// The peer belongs to another cluster.
     #[error("{peer} belongs to cluster `{theirs}`, but this is cluster `{ours}`")]
-    WrongCluster {
-        /// Our cluster's name.
-        ours: String,
-        /// The peer's cluster's name.
-        theirs: String,
-        /// The peer's whole identity.
-        peer: String,
-    },
-    /// The server reached is not the one that was wanted.
+    WrongCluster { ours: String, theirs: String, peer: String },
     #[error("connected to {found}, but expected {wanted}")]
     UnexpectedServer {
         /// The expected identity. `*` stands for any name.
         wanted: String,
-        /// The identity that the server proved.
         found: String,
     },
 }
 
-/// A node's or a person's identity within one cluster.
+/// The identity of a node or user within a cluster.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Identity {
     cluster: String,
@@ -141,10 +108,7 @@ pub struct Identity {
 }
 
 impl Identity {
-    /// Makes an identity of its parts.
-    ///
-    /// # Errors
-    /// [`IdentityError::BadName`] if the cluster or the name is not strict (see [`MAX_NAME_LENGTH`]).
+    /// Creates an identity, validating `cluster` and `name` with [`check_name`].
     pub fn new(
         cluster: impl Into<String>,
         role: Role,
@@ -156,32 +120,28 @@ impl Identity {
         Ok(Self { cluster, role, name })
     }
 
-    /// The cluster that the holder belongs to.
     #[must_use]
     pub fn cluster(&self) -> &str {
         &self.cluster
     }
 
-    /// What the holder may do.
     #[must_use]
     pub const fn role(&self) -> Role {
         self.role
     }
 
-    /// The holder's name, unique within cluster and role.
+    /// The name, unique within the cluster and role.
     #[must_use]
     pub fn name(&self) -> &str {
         &self.name
     }
 }
 
-/// Checks a cluster or node name: 1 to 63 of lowercase letters, digits, `-`, `.`.
-///
-/// # Errors
-/// [`IdentityError::BadName`], with `what` as the name's kind.
+/// Checks that a name consists of 1 to 63 lowercase letters, digits, `-` or `.`. `what` labels the name in the error.
 pub fn check_name(what: &'static str, name: &str) -> Result<(), IdentityError> {
-    let strict = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || matches!(byte, b'-' | b'.');
-    if (1..=MAX_NAME_LENGTH).contains(&name.len()) && name.bytes().all(strict) {
+    let is_allowed =
+        |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || matches!(byte, b'-' | b'.');
+    if (1..=MAX_NAME_LENGTH).contains(&name.len()) && name.bytes().all(is_allowed) {
         return Ok(());
     }
     Err(IdentityError::BadName { what, given: name.to_owned() })
@@ -208,11 +168,8 @@ impl FromStr for Identity {
     }
 }
 
-/// Finds the one identity among a certificate's URI names. Names of other schemes are ignored.
-///
-/// # Errors
-/// [`IdentityError::Missing`], [`IdentityError::Ambiguous`], or what is wrong with the identity that was found.
-pub fn identity_among<'a>(uris: impl IntoIterator<Item = &'a str>) -> Result<Identity, IdentityError> {
+/// Extracts the identity from a certificate's URI names, ignoring other schemes. There must be exactly one.
+pub fn identity_from_uris<'a>(uris: impl IntoIterator<Item = &'a str>) -> Result<Identity, IdentityError> {
     let mut ours = uris.into_iter().filter(|uri| uri.starts_with(SCHEME));
     let first = ours.next().ok_or(IdentityError::Missing)?;
     if ours.next().is_some() {
@@ -224,15 +181,15 @@ pub fn identity_among<'a>(uris: impl IntoIterator<Item = &'a str>) -> Result<Ide
 /// The peer at the other end of a connection.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Caller {
-    /// The peer has proved its identity by a certificate that our authority signed.
+    /// The peer presented a certificate signed by a trusted CA.
     Authenticated(Arc<Identity>),
-    /// Plain text on a loopback address, which the configuration allows by `insecure_loopback = true`. The peer may be
-    /// anyone on this host. Every role check passes, because that is what the setting means.
+    /// A plaintext loopback connection (`insecure_loopback = true`). The peer may be any local process, and
+    /// deliberately passes every role check.
     InsecureLoopback,
 }
 
 impl Caller {
-    /// The proven identity; `None` in plain text.
+    /// The verified identity, or `None` on a plaintext connection.
     #[must_use]
     pub fn identity(&self) -> Option<&Identity> {
         match self {
@@ -241,11 +198,8 @@ impl Caller {
         }
     }
 
-    /// Refuses a caller that acts for another one. A frontend, for example, may act only as itself. Passes in plain
-    /// text.
-    ///
-    /// # Errors
-    /// `PermissionDenied`, with both names.
+    /// Returns `PermissionDenied` unless the caller has this role and name, which prevents one node from
+    /// impersonating another. Always passes on a plaintext connection.
     pub fn require_self(&self, role: Role, name: &str) -> Result<(), Status> {
         match self.identity() {
             Some(identity) if identity.role() != role || identity.name() != name => {
@@ -261,26 +215,23 @@ impl Caller {
 /// The data that `tls::listen` attaches to each request of a connection.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PeerInfo {
-    /// The peer's transport address.
     pub address: SocketAddr,
-    /// The identity of the peer.
     pub caller: Caller,
-    /// The serial number of its certificate; `None` in plain text.
+    /// The certificate's serial number, or `None` on a plaintext connection.
     pub serial: Option<Arc<str>>,
 }
 
-/// The identity that the caller of a request has proved. `None` in plain text, and also if the request did not come
-/// through `tls::listen`. To authorise a request, use [`require_role`], which tells these two cases apart.
+/// Returns the caller's verified identity, or `None` if the request is plaintext or bypassed `tls::listen`. For
+/// authorisation use [`require_role`], which distinguishes the two cases.
 #[must_use]
 pub fn caller<T>(request: &Request<T>) -> Option<&Identity> {
     request.extensions().get::<PeerInfo>().and_then(|peer| peer.caller.identity())
 }
 
-/// Authorises a request by the role of its caller. Passes in plain text on loopback.
+/// Authorises a request by the caller's role. Always passes on plaintext loopback.
 ///
 /// # Errors
-/// `Unauthenticated` if the request did not come through `tls::listen`. Otherwise `PermissionDenied`, with the caller's
-/// name and the roles that are allowed.
+/// `Unauthenticated` if the request bypassed `tls::listen`, or `PermissionDenied` if the role is not allowed.
 pub fn require_role<T>(request: &Request<T>, allowed: &[Role]) -> Result<Caller, Status> {
     let Some(peer) = request.extensions().get::<PeerInfo>() else {
         return Err(Status::unauthenticated("the connection is not authenticated"));
@@ -315,7 +266,7 @@ mod tests {
     }
 
     #[test]
-    fn an_identity_survives_its_text() {
+    fn identity_round_trips_through_string() {
         for role in Role::ALL {
             let identity = Identity::new("berlin", role, "node-1.a").unwrap();
             assert_eq!(identity.to_string().parse::<Identity>().unwrap(), identity);
@@ -324,7 +275,7 @@ mod tests {
     }
 
     #[test]
-    fn names_are_strict() {
+    fn invalid_names_are_refused() {
         let long = "a".repeat(MAX_NAME_LENGTH + 1);
         for bad in ["", "A", "a b", "a_b", "ü", "a/b", "*", long.as_str()] {
             assert!(
@@ -340,22 +291,22 @@ mod tests {
     }
 
     #[test]
-    fn texts_that_are_no_identity_are_refused() {
+    fn malformed_identities_are_refused() {
         for bad in
             ["", "http://c/store/n", "leasehold://c/store", "leasehold://c/store/n/", "leasehold:/c/store/n"]
         {
             assert!(matches!(bad.parse::<Identity>(), Err(IdentityError::Malformed { .. })), "{bad}");
         }
         assert!(matches!("leasehold://c/king/n".parse::<Identity>(), Err(IdentityError::UnknownRole { .. })));
-        assert_eq!(identity_among(["https://x"]), Err(IdentityError::Missing));
+        assert_eq!(identity_from_uris(["https://x"]), Err(IdentityError::Missing));
         assert_eq!(
-            identity_among(["leasehold://c/store/a", "leasehold://c/store/b"]),
+            identity_from_uris(["leasehold://c/store/a", "leasehold://c/store/b"]),
             Err(IdentityError::Ambiguous)
         );
     }
 
     #[test]
-    fn fo_301_a_role_is_required_and_its_refusal_says_why() {
+    fn fo_301_wrong_role_is_refused_with_reason() {
         let admin = request(Some(authenticated(Role::Admin, "eve")));
         assert_eq!(caller(&admin).unwrap().name(), "eve");
         assert!(require_role(&admin, &[Role::Admin, Role::Viewer]).is_ok());
@@ -365,7 +316,7 @@ mod tests {
     }
 
     #[test]
-    fn plain_text_passes_and_an_unknown_way_in_does_not() {
+    fn plaintext_passes_but_missing_peer_info_is_refused() {
         let plain = request(Some(Caller::InsecureLoopback));
         assert_eq!(caller(&plain), None);
         assert!(require_role(&plain, &[Role::Store]).unwrap().require_self(Role::Store, "x").is_ok());

@@ -1,16 +1,15 @@
-//! The geometry of a pool: slots (the units that can be leased), slices of slots, and the conversion between these and
-//! addresses.
+//! Pools, and conversion between addresses, slots and range indexes.
 //!
-//! Slot 0 is the pool's first address or prefix. A range is a slice of 2^`range_bits` slots. The last one may be
-//! clipped. Knows nothing of owners and leases.
+//! A slot is the position of an address or prefix in its pool, starting at 0. A range has 2^`range_bits` slots, but
+//! the last range may be shorter.
 
-use crate::lifetimes::LifetimeWish;
+use crate::lifetimes::LifetimeHint;
 use crate::network::Options;
 use crate::time::Lifetime;
-use crate::words::{IaKind, LinkId, PoolId, Prefix, RangeId, RelationshipId};
+use crate::types::{IaKind, LinkId, PoolId, Prefix, RangeId, RelationshipId};
 use std::time::Duration;
 
-/// The shape of a pool.
+/// A pool's bounds and its division into slots and ranges.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Geometry {
     first: u128,
@@ -19,38 +18,29 @@ pub struct Geometry {
     range_bits: u8,
 }
 
-/// Why a shape is not valid.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum GeometryError {
-    /// The first lies above the last.
     #[error("the first address is greater than the last")]
     Reversed,
-    /// More than 2^64 slots.
     #[error("a pool can contain at most 2^64 addresses or prefixes")]
     TooLarge,
-    /// First or last is not on a boundary of the delegated length.
     #[error("first and last must be prefixes of the delegated length")]
     Unaligned,
-    /// The prefix length is not valid.
     #[error("the delegated length must be from 1 to 128")]
     Length,
-    /// The range size is not valid.
     #[error("the range size must be from 1 to 2^32 addresses or prefixes")]
     RangeBits,
 }
 
 impl Geometry {
-    /// Makes the shape from the first and last unit that can be leased. For addresses, `length_bits` is 128.
-    ///
-    /// # Errors
-    /// When the bounds are reversed, unaligned or too far apart, or a size is outside its limits.
+    /// Creates a geometry from the first and last address or prefix. For addresses, `length_bits` is 128.
     pub fn new(first: u128, last: u128, length_bits: u32, range_bits: u32) -> Result<Self, GeometryError> {
         let length =
             u8::try_from(length_bits).ok().filter(|l| (1..=128).contains(l)).ok_or(GeometryError::Length)?;
         let range = u8::try_from(range_bits).ok().filter(|b| *b <= 32).ok_or(GeometryError::RangeBits)?;
         let unit_bits = 128 - u32::from(length);
-        let below = (1u128 << unit_bits) - 1;
-        if first & below != 0 || last & below != 0 {
+        let host_mask = (1u128 << unit_bits) - 1;
+        if first & host_mask != 0 || last & host_mask != 0 {
             return Err(GeometryError::Unaligned);
         }
         let span = last.checked_sub(first).ok_or(GeometryError::Reversed)?;
@@ -58,10 +48,11 @@ impl Geometry {
         Ok(Self { first, last_slot, length_bits: length, range_bits: range })
     }
 
-    /// The range size that is used when none is configured. Scarce pools (prefixes, or fewer than 2^24 slots) have at
-    /// most 256 small ranges, so that a crash closes few addresses. Only pools of more than 2^24 prefixes have more,
-    /// with 2^16 slots each. Larger pools have ranges of 2^16 slots. Very large ones have ranges of 2^32, so that
-    /// nobody can guess addresses inside a range.
+    /// The default range size, as log2.
+    ///
+    /// Prefix pools and small address pools have at most 256 ranges, so a crash closes few addresses. The exception
+    /// is pools of more than 2^24 prefixes, which use 2^16 slots per range. Address pools of more than 2^23 slots use
+    /// 2^16 too. Very large ones use 2^32, which makes addresses within a range hard to guess.
     #[must_use]
     pub fn default_range_bits(kind: IaKind, last_slot: u64) -> u32 {
         let size_bits = 64 - last_slot.leading_zeros();
@@ -73,14 +64,13 @@ impl Geometry {
         }
     }
 
-    /// Whether two shapes are the same except for their end. Then every slot of the shorter one is the same in the
-    /// longer one.
+    /// Whether the geometries differ at most in their end, so that shared slots map to the same addresses.
     #[must_use]
-    pub fn same_but_for_end(&self, other: &Self) -> bool {
+    pub fn eq_ignoring_end(&self, other: &Self) -> bool {
         (self.first, self.length_bits, self.range_bits) == (other.first, other.length_bits, other.range_bits)
     }
 
-    /// The number of the last slot. Since slots count from 0, there is one more than this.
+    /// The number of slots minus one.
     #[must_use]
     pub fn last_slot(&self) -> u64 {
         self.last_slot
@@ -98,9 +88,9 @@ impl Geometry {
         self.range_bits
     }
 
-    /// The number of the last slice. Since slices count from 0, there is one more than this.
+    /// The number of ranges minus one.
     #[must_use]
-    pub fn last_slice(&self) -> u64 {
+    pub fn last_range_index(&self) -> u64 {
         self.last_slot >> self.range_bits
     }
 
@@ -118,28 +108,27 @@ impl Geometry {
     /// The address or prefix in a slot.
     ///
     /// # Panics
-    /// When the slot lies past the pool's end: a bug of the caller.
+    /// Panics if the slot is out of bounds.
     #[must_use]
     pub fn prefix_at(&self, slot: u64) -> Prefix {
         assert!(slot <= self.last_slot, "index {slot} exceeds the pool's last index, {}", self.last_slot);
         let bits = self.first + (u128::from(slot) << (128 - u32::from(self.length_bits)));
-        Prefix::containing(bits, u32::from(self.length_bits))
-            .expect("the length was checked when the pool was made")
+        Prefix::containing(bits, u32::from(self.length_bits)).expect("length was validated in Geometry::new")
     }
 
-    /// The slice in which a slot lies.
+    /// The index of the range that contains `slot`.
     #[must_use]
-    pub fn slice_of(&self, slot: u64) -> u64 {
+    pub fn range_index_of(&self, slot: u64) -> u64 {
         slot >> self.range_bits
     }
 
-    /// The first and last slot of a slice. None if there is no such slice.
+    /// The first and last slot of a range, or `None` if the index is out of bounds.
     #[must_use]
-    pub fn slots_of(&self, slice: u64) -> Option<(u64, u64)> {
-        if slice > self.last_slice() {
+    pub fn slots_of(&self, index: u64) -> Option<(u64, u64)> {
+        if index > self.last_range_index() {
             return None;
         }
-        let first = slice << self.range_bits;
+        let first = index << self.range_bits;
         let last = first + ((1u64 << self.range_bits) - 1);
         Some((first, last.min(self.last_slot)))
     }
@@ -156,7 +145,7 @@ impl Geometry {
         self.prefix_at(self.last_slot).last_bits()
     }
 
-    /// The first and last slot that have one of the addresses from `first` to `last`; `None` if none has.
+    /// The first and last slot that overlap the addresses `first..=last`, if any do.
     #[must_use]
     pub fn slots_between(&self, first: u128, last: u128) -> Option<(u64, u64)> {
         let (first, last) = (first.max(self.first), last.min(self.last_bits()));
@@ -172,20 +161,18 @@ impl Geometry {
     }
 }
 
-/// One generation of a pool, as configured and checked.
+/// The validated configuration of one pool generation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Pool {
     /// This generation's id.
     pub id: PoolId,
-    /// Its name. A new generation of the pool keeps it.
+    /// Stable across generations.
     pub name: String,
-    /// The link it serves.
     pub link: LinkId,
     /// The one relationship it belongs to (FO-102).
     pub relationship: RelationshipId,
     /// Addresses or delegated prefixes.
     pub kind: IaKind,
-    /// Its shape.
     pub geometry: Geometry,
     /// The desired preferred lifetime.
     pub preferred: Lifetime,
@@ -193,34 +180,33 @@ pub struct Pool {
     pub valid: Lifetime,
     /// Maximum client lead time (R3).
     pub mclt: Lifetime,
-    /// How long a session that is cut off may go on (R4). `Duration::MAX` means no limit.
+    /// How long a disconnected session may keep serving (R4). `Duration::MAX` means no limit.
     pub autonomy: Duration,
     /// How long a Reply may wait for the commit, in milliseconds. 0: it does not wait (FO-903).
     pub commit_wait_ms: u32,
-    /// How long a declined address is not used (FO-509).
+    /// How long a declined address is withheld (FO-509).
     pub decline_quarantine: Duration,
-    /// The shortest and the longest preferred lifetime that a class may ask for.
+    /// Minimum and maximum preferred lifetime that a class may request.
     pub preferred_bounds: (Lifetime, Lifetime),
-    /// The same for the valid lifetime.
+    /// Minimum and maximum valid lifetime that a class may request.
     pub valid_bounds: (Lifetime, Lifetime),
     /// When clients renew and rebind.
     pub timers: Timers,
-    /// Options of clients with a lease of this pool (OP-05).
+    /// Options for clients with a lease from this pool (OP-05).
     pub options: Options,
-    /// Names of the classes whose members may have leases of it; empty: all clients may.
+    /// Classes allowed to use the pool. Empty allows all clients.
     pub classes: Vec<String>,
-    /// How much of the pool each frontend holds in reserve for the time when the store is out of reach, in thousandths.
+    /// Share of the pool that each frontend keeps in reserve for store outages, in thousandths.
     pub reserve_permille: u16,
-    /// Whether only clients that have a lease of it are served: they renew, and nobody gets a new one.
+    /// Renew existing leases, but assign no new ones.
     pub renew_only: bool,
-    /// Whether a new lease gets the first free slot. If not, the search begins at a slot that a keyed hash of the
-    /// client gives (SV-214).
+    /// Assign the first free slot, instead of starting the search at a keyed hash of the client (SV-214).
     pub in_order: bool,
-    /// How long a freed lease is kept for the client that had it, as long as other slots are free.
+    /// How long a freed lease is kept for its previous client, provided that other slots are free.
     pub affinity: Duration,
-    /// The most free leases whose records the store keeps, if that is configured.
+    /// Maximum number of free lease records that the store keeps.
     pub free_leases_kept: Option<u32>,
-    /// A Renew or Rebind within this part of the valid lifetime extends nothing, in thousandths.
+    /// A Renew or Rebind within this fraction of the valid lifetime (in thousandths) does not extend the lease.
     pub cache_permille: u32,
     /// The part that is excluded from each delegated prefix (PD-08).
     pub exclude: Option<Exclude>,
@@ -229,7 +215,7 @@ pub struct Pool {
 /// T1 and T2 as thousandths of the preferred lifetime (SV-208).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Timers {
-    /// T1: when a client renews with the server that gave it its leases.
+    /// T1: when a client renews with its current server.
     pub t1_permille: u16,
     /// T2: when a client rebinds with any server.
     pub t2_permille: u16,
@@ -245,11 +231,12 @@ impl Timers {
     /// The values that RFC 9915 section 21.4 recommends.
     pub const STANDARD: Self = Self { t1_permille: 500, t2_permille: 800 };
 
-    /// The values that are configured for a pool. 0 means the default.
+    /// Converts configured values, where 0 selects the default.
     #[must_use]
     pub fn from_permille(t1_permille: u32, t2_permille: u32) -> Self {
-        let or =
-            |said: u32, default: u16| if said == 0 { default } else { u16::try_from(said).unwrap_or(1000) };
+        let or = |value: u32, default: u16| {
+            if value == 0 { default } else { u16::try_from(value).unwrap_or(1000) }
+        };
         let standard = Self::default();
         Self {
             t1_permille: or(t1_permille, standard.t1_permille),
@@ -257,11 +244,10 @@ impl Timers {
         }
     }
 
-    /// T1 and T2 for a lease with the valid lifetime `valid`, where `desired` was wanted. If the lifetime was
-    /// shortened, little or no time may be left after the preferred lifetime. Then the client renews no later than RFC
-    /// 9915 recommends.
+    /// The timers for a lease with lifetime `valid`. A lease shorter than `desired` may have little or no time left
+    /// after its preferred lifetime, so its timers are capped at the RFC 9915 recommendations.
     #[must_use]
-    pub fn of(self, valid: Lifetime, desired: Lifetime) -> Self {
+    pub fn for_lifetime(self, valid: Lifetime, desired: Lifetime) -> Self {
         if valid >= desired {
             return self;
         }
@@ -278,12 +264,12 @@ impl Timers {
 pub struct Exclude {
     /// Its prefix length in bits, which is longer than the delegated one.
     pub len_bits: u8,
-    /// Which prefix of that length it is inside the delegated one, from 0.
+    /// Zero-based index among the delegated prefix's subnets of that length.
     pub subnet: u64,
 }
 
 impl Exclude {
-    /// The excluded part of a delegated prefix. None if no prefix can have such a length.
+    /// The excluded part of `delegated`, or `None` if the length is invalid.
     #[must_use]
     pub fn of(&self, delegated: Prefix) -> Option<Prefix> {
         let unit_bits = 128u32.checked_sub(u32::from(self.len_bits))?;
@@ -292,7 +278,7 @@ impl Exclude {
     }
 }
 
-/// Pools of this many addresses and more need no quick reuse (RFC 7031 §6).
+/// Pools with at least this many addresses do not need quick reuse (RFC 7031 §6).
 pub const LARGE_SLOTS: u64 = 1 << 24;
 
 impl Pool {
@@ -306,26 +292,25 @@ impl Pool {
     #[must_use]
     pub fn ranges_at(&self, prefix: Prefix) -> Option<std::ops::RangeInclusive<RangeId>> {
         let (first, last) = self.geometry.slots_between(prefix.bits(), prefix.last_bits())?;
-        let range = |slot| RangeId { pool: self.id, slice: self.geometry.slice_of(slot) };
+        let range = |slot| RangeId { pool: self.id, index: self.geometry.range_index_of(slot) };
         Some(range(first)..=range(last))
     }
 
-    /// The desired preferred and valid lifetime for a lease. A lifetime that is asked for is kept within the bounds. If
-    /// none is asked for, the default counts.
+    /// The desired preferred and valid lifetimes: the hint clamped to the pool's bounds, or else the pool's defaults.
     #[must_use]
-    pub fn desired(&self, wish: LifetimeWish) -> (Lifetime, Lifetime) {
-        let within = |value: Option<Lifetime>, default: Lifetime, bounds: (Lifetime, Lifetime)| {
+    pub fn desired(&self, hint: LifetimeHint) -> (Lifetime, Lifetime) {
+        let clamp = |value: Option<Lifetime>, default: Lifetime, bounds: (Lifetime, Lifetime)| {
             value.map_or(default, |value| value.clamp(bounds.0, bounds.1))
         };
-        let valid = within(wish.valid, self.valid, self.valid_bounds);
-        (within(wish.preferred, self.preferred, self.preferred_bounds).min(valid), valid)
+        let valid = clamp(hint.valid, self.valid, self.valid_bounds);
+        (clamp(hint.preferred, self.preferred, self.preferred_bounds).min(valid), valid)
     }
 
-    /// The range in which a lease lies. None if it does not belong to this pool.
+    /// The range that contains `prefix`, or `None` if it is not in this pool.
     #[must_use]
     pub fn range_of(&self, prefix: Prefix) -> Option<RangeId> {
         let slot = self.geometry.slot_of(prefix)?;
-        Some(RangeId { pool: self.id, slice: self.geometry.slice_of(slot) })
+        Some(RangeId { pool: self.id, index: self.geometry.range_index_of(slot) })
     }
 }
 
@@ -340,7 +325,7 @@ mod tests {
     #[test]
     fn slots_and_addresses_round_trip() {
         let g = Geometry::new(bits("2001:db8::10"), bits("2001:db8::2f"), 128, 2).unwrap();
-        assert_eq!((g.last_slot(), g.last_slice()), (31, 7));
+        assert_eq!((g.last_slot(), g.last_range_index()), (31, 7));
         for slot in 0..=31 {
             assert_eq!(g.slot_of(g.prefix_at(slot)), Some(slot));
         }
@@ -353,7 +338,7 @@ mod tests {
     #[test]
     fn a_whole_slash_64_counts_without_overflow() {
         let g = Geometry::new(bits("2001:db8::"), bits("2001:db8::ffff:ffff:ffff:ffff"), 128, 32).unwrap();
-        assert_eq!((g.last_slot(), g.last_slice()), (u64::MAX, (1 << 32) - 1));
+        assert_eq!((g.last_slot(), g.last_range_index()), (u64::MAX, (1 << 32) - 1));
         assert_eq!(g.slots_of((1 << 32) - 1), Some((0xffff_ffff_0000_0000, u64::MAX)));
         assert_eq!(g.last_bits(), bits("2001:db8::ffff:ffff:ffff:ffff"));
     }
@@ -369,11 +354,11 @@ mod tests {
     #[test]
     fn fo_211_a_pool_of_one_address_is_one_range() {
         let g = Geometry::new(5, 5, 128, Geometry::default_range_bits(IaKind::Na, 0)).unwrap();
-        assert_eq!((g.last_slot(), g.last_slice(), g.range_bits()), (0, 0, 0));
+        assert_eq!((g.last_slot(), g.last_range_index(), g.range_bits()), (0, 0, 0));
     }
 
     #[test]
-    fn impossible_shapes_are_refused() {
+    fn invalid_geometries_are_refused() {
         assert_eq!(Geometry::new(6, 5, 128, 0), Err(GeometryError::Reversed));
         assert_eq!(Geometry::new(1, 5, 120, 0), Err(GeometryError::Unaligned));
         assert_eq!(Geometry::new(0, u128::MAX, 128, 0), Err(GeometryError::TooLarge));

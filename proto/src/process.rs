@@ -1,40 +1,39 @@
-//! What a process tells the store's leader of itself: its version, clock and authorities, and what needs a person.
+//! The status that a process reports to the leader: version, clock, CAs and warnings.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use crate::histogram::STEPS_US;
+use crate::histogram::BUCKETS_US;
 use crate::tls::Security;
 use crate::v1::{FrontendActivity, ProcessInfo, Warning, WarningCode};
 
-/// The version of this program.
 pub const VERSION: &str = env!("CARGO_PKG_VERSION");
-/// The version of the first release, whose processes do not tell it.
+/// Assumed for processes that report no version, as in the first release.
 const FIRST_VERSION: &str = "0.1.0";
 
-/// Bounds on what is kept of another process's words.
+/// Size limits for status received from another process.
 const PROBLEMS_MAX: usize = 8;
 const PROBLEM_CHARS_MAX: usize = 500;
 const VERSION_CHARS_MAX: usize = 32;
 const POOL_CHARS_MAX: usize = 100;
-const AUTHORITIES_MAX: usize = 16;
-const AUTHORITY_CHARS_MAX: usize = 200;
+const CAS_MAX: usize = 16;
+const CA_CHARS_MAX: usize = 200;
 
 impl ProcessInfo {
-    /// This process. The caller adds the problems that only it knows of.
+    /// The status of this process. Callers add their own problems.
     #[must_use]
-    pub fn own(security: &Security) -> Self {
+    pub fn current(security: &Security) -> Self {
         let material = security.material();
-        let mut own = Self {
+        let mut info = Self {
             version: VERSION.to_owned(),
             unix_ms: unix_ms(),
-            authority: material.as_ref().and_then(|own| own.authority()).unwrap_or_default().to_owned(),
-            trusted: material.as_ref().map(|own| own.trusted().to_vec()).unwrap_or_default(),
+            authority: material.as_ref().and_then(|info| info.ca()).unwrap_or_default().to_owned(),
+            trusted: material.as_ref().map(|info| info.trusted().to_vec()).unwrap_or_default(),
             ..Self::default()
         };
-        own.add_problems(
+        info.add_problems(
             security.expiry_warning().map(|text| Warning::new(WarningCode::CertificateExpiring, text)),
         );
-        own
+        info
     }
 
     /// Adds problems, both with their codes and as the plain text that older releases read.
@@ -45,44 +44,50 @@ impl ProcessInfo {
         }
     }
 
-    /// What another process said, cut to a bounded length. `None`: it says nothing, so it is of the first release.
+    /// Truncates another process's status to the size limits. `None` identifies the first release, which sends no
+    /// status.
     #[must_use]
-    pub fn heard(said: Option<&Self>) -> Self {
-        let Some(said) = said else {
+    pub fn sanitized(reported: Option<&Self>) -> Self {
+        let Some(reported) = reported else {
             return Self { version: FIRST_VERSION.to_owned(), ..Self::default() };
         };
-        let cut = |text: &str, max| text.chars().filter(|c| !c.is_control()).take(max).collect();
+        let truncate = |text: &str, max| text.chars().filter(|c| !c.is_control()).take(max).collect();
         Self {
-            version: cut(&said.version, VERSION_CHARS_MAX),
-            problems: said.problems.iter().take(PROBLEMS_MAX).map(|p| cut(p, PROBLEM_CHARS_MAX)).collect(),
-            coded_problems: Warning::received(&said.coded_problems, &said.problems)
+            version: truncate(&reported.version, VERSION_CHARS_MAX),
+            problems: reported
+                .problems
+                .iter()
+                .take(PROBLEMS_MAX)
+                .map(|p| truncate(p, PROBLEM_CHARS_MAX))
+                .collect(),
+            coded_problems: Warning::received(&reported.coded_problems, &reported.problems)
                 .take(PROBLEMS_MAX)
                 .map(|p| Warning {
                     code: p.code,
                     subject: String::new(),
-                    text: cut(&p.text, PROBLEM_CHARS_MAX),
+                    text: truncate(&p.text, PROBLEM_CHARS_MAX),
                 })
                 .collect(),
-            activity: said.activity.as_ref().map(|told| FrontendActivity {
-                answer_times: told.answer_times.iter().copied().take(STEPS_US.len() + 1).collect(),
-                reserve_pool: cut(&told.reserve_pool, POOL_CHARS_MAX),
-                ..*told
+            activity: reported.activity.as_ref().map(|activity| FrontendActivity {
+                answer_times: activity.answer_times.iter().copied().take(BUCKETS_US.len() + 1).collect(),
+                reserve_pool: truncate(&activity.reserve_pool, POOL_CHARS_MAX),
+                ..*activity
             }),
-            unix_ms: said.unix_ms,
-            authority: cut(&said.authority, AUTHORITY_CHARS_MAX),
-            trusted: said.trusted.iter().take(AUTHORITIES_MAX).map(|a| cut(a, AUTHORITY_CHARS_MAX)).collect(),
+            unix_ms: reported.unix_ms,
+            authority: truncate(&reported.authority, CA_CHARS_MAX),
+            trusted: reported.trusted.iter().take(CAS_MAX).map(|a| truncate(a, CA_CHARS_MAX)).collect(),
         }
     }
 }
 
-/// The time of day on this machine, in milliseconds since 1970.
+/// Wall-clock time in milliseconds since the Unix epoch.
 #[must_use]
 pub fn unix_ms() -> u64 {
     let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
 }
 
-/// The numbers of a version, by which releases are ordered.
+/// A version's numeric components, for ordering releases.
 #[must_use]
 pub fn release_order(version: &str) -> Vec<u64> {
     version.split('.').map_while(|part| part.parse().ok()).collect()
@@ -93,26 +98,29 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_words_of_another_process_are_bounded_and_releases_are_ordered_by_number() {
+    fn peer_status_is_truncated_and_versions_sort_numerically() {
         let activity = FrontendActivity {
             answer_times: vec![1; 99],
             reserve_pool: "p".repeat(999),
             ..Default::default()
         };
-        let said = ProcessInfo {
+        let reported = ProcessInfo {
             version: "1\n".repeat(99),
             problems: vec!["x".repeat(999); 99],
             activity: Some(activity),
             trusted: vec!["x".repeat(999); 99],
             ..ProcessInfo::default()
         };
-        let heard = ProcessInfo::heard(Some(&said));
-        let activity = heard.activity.unwrap();
+        let sanitized = ProcessInfo::sanitized(Some(&reported));
+        let activity = sanitized.activity.unwrap();
         assert_eq!((activity.answer_times.len(), activity.reserve_pool.len()), (16, 100));
-        assert_eq!(heard.coded_problems, vec![Warning::new(WarningCode::Unspecified, "x".repeat(500)); 8]);
-        assert_eq!(heard.trusted, vec!["x".repeat(200); 16]);
-        assert_eq!((heard.version, heard.problems), ("1".repeat(32), vec!["x".repeat(500); 8]));
-        assert!(release_order(&ProcessInfo::heard(None).version) < release_order(VERSION));
+        assert_eq!(
+            sanitized.coded_problems,
+            vec![Warning::new(WarningCode::Unspecified, "x".repeat(500)); 8]
+        );
+        assert_eq!(sanitized.trusted, vec!["x".repeat(200); 16]);
+        assert_eq!((sanitized.version, sanitized.problems), ("1".repeat(32), vec!["x".repeat(500); 8]));
+        assert!(release_order(&ProcessInfo::sanitized(None).version) < release_order(VERSION));
         assert!(release_order("0.9.1") < release_order("0.10.0"));
     }
 }

@@ -1,17 +1,17 @@
-//! Switches off single mechanisms of the rules, to check that the simulation finds what then goes wrong.
+//! Disables individual safeguards, to verify that the simulation detects the resulting violations.
 //!
-//! This is possible only in debug builds, and only the simulation does it. In release builds [`is_off`] is always
-//! `false` and costs nothing. Mechanisms are switched off for the current thread: usually one, or two if either of them
-//! prevents the same error. Each place in the code that calls [`is_off`] is one condition.
+//! Only the simulation uses this, and only in debug builds. In release builds [`is_off`] is a constant `false`. The
+//! setting is per thread. Tests usually disable one mechanism, or two if either prevents the same failure. Each call
+//! to [`is_off`] gates one condition.
 
-/// One mechanism of the rules R1 to R10 (docs/design/safety.md), by what it does while it is on.
+/// A safeguard behind R1 to R10 (docs/design/safety.md). Each variant describes the behaviour when enabled.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Mechanism {
-    /// Order: an acknowledgement never overtakes an update made before it.
-    OneOrder,
-    /// Order: a batch is taken once, whatever is sent again (FO-909).
+    /// Ordering: an acknowledgement never overtakes an earlier update.
+    AckOrdering,
+    /// Ordering: a resent batch is applied only once (FO-909).
     Idempotence,
-    /// R1: a frontend gives leases to new clients only from its own ranges. The store still checks this.
+    /// R1: a frontend assigns new leases only from its own ranges. The store checks this separately.
     ExclusiveRanges,
     /// R1: the store refuses a new lease outside the ranges of the session that sent it. Not needed if frontends are
     /// correct.
@@ -21,51 +21,51 @@ pub enum Mechanism {
     Watermarks,
     /// R2: a Release is refused when another session changed the record since.
     RecordVersions,
-    /// R2: within one holding, `acked_until` and the expiry are never lowered.
+    /// R2: within one assignment, `acked_until` and the expiry never decrease.
     MaxMerge,
-    /// R2: `acked_until` belongs to one holding.
-    AcknowledgedPerHolding,
+    /// R2: `acked_until` applies to a single assignment.
+    AckPerAssignment,
     /// R3: a lease may run only a limited time past `acked_until`.
     Lead,
-    /// R4: a frontend gives no new lease past the autonomy deadline.
+    /// R4: a frontend assigns no new leases after the autonomy deadline.
     AutonomyDeadline,
     /// R4: the deadline counts from before the batch was sent.
-    DeadlineFromBefore,
+    DeadlineFromSendTime,
     /// R4: Replies that were delayed are dropped just before they would be sent.
-    SendShare,
-    /// R4: the store waits for the guard.
-    Guard,
+    SendDeadline,
+    /// R4: the store adds the safety margin.
+    Margin,
     /// R4: a session past its deadline is never extended again.
     NoExtensionPastDeadline,
-    /// R4: a session that has not read of a shorter MCLT or autonomy may still use the longer one.
-    LongerSpans,
-    /// R4: a cluster that was founded anew waits until all old promises are over.
+    /// R4: a session that has not seen a reduced MCLT or autonomy may still use the longer value.
+    LongerLimits,
+    /// R4: a restored cluster waits for all old promises to expire.
     WaitAfterRestore,
-    /// R4: that wait ends early only with the leases that frontends hand over.
+    /// R4: the wait after a restore ends early only if frontends hand over their leases.
     HandedOverLeases,
-    /// R4: late updates of a session that is dead for certain change nothing. Clients are safe without this, by R1's
-    /// check in the store, R2 and R8. It tells a late update from a conflict.
+    /// R4: updates from a fully expired session are ignored. This only distinguishes late updates from conflicts; the
+    /// store's R1 check, R2 and R8 already protect clients.
     LateUpdates,
-    /// R5: either partner extends a lease that it knows.
+    /// R5: either partner may extend a known lease.
     PartnerRenewal,
-    /// R6: the ranges of a superseded session stay closed until it is dead for certain.
+    /// R6: a superseded session's ranges stay closed until it has fully expired.
     ClosedRanges,
-    /// R6: a superseded session extends no lease that was created later.
-    BornLater,
-    /// R7: a lease is adopted only if it never had a record, and its range was never taken back uncleanly.
+    /// R6: a superseded session cannot extend leases created later.
+    CreatedLater,
+    /// R7: a lease is adopted only if it never had a record and its range was never reclaimed uncleanly.
     AdoptionConditions,
     /// R7: a lease that was promised and never committed is adopted.
     Adoption,
-    /// R8: the lease that was committed first stays.
-    CommittedFirstStays,
+    /// R8: the first committed lease wins.
+    FirstCommitWins,
     /// R9: an address that the client turns out not to use is released.
     UnusedReleased,
-    /// R10: a reservation begins only when pools have nothing there.
+    /// R10: a reservation takes effect only once no pool is using its address.
     ReservationBegins,
-    /// R10: a reservation ends, or goes to another client, only when all promises of it are over.
+    /// R10: a reservation ends or changes client only after all its promises have expired.
     ReservationEnds,
-    /// R10: a port's reservation is given to one DUID at a time.
-    OneClientOfPort,
+    /// R10: a port reservation is assigned to one DUID at a time.
+    OneClientPerPort,
 }
 
 #[cfg(sabotage)]
@@ -83,7 +83,6 @@ mod switch {
         OFF.set(mechanisms.iter().fold(0, |off, mechanism| off | bit(*mechanism)));
     }
 
-    /// Whether a mechanism is switched off.
     #[must_use]
     pub fn is_off(mechanism: Mechanism) -> bool {
         OFF.get() & bit(mechanism) != 0
@@ -97,7 +96,7 @@ mod switch {
 #[cfg(sabotage)]
 pub use switch::{is_off, switch_off};
 
-/// Whether a mechanism is switched off: never, in this build.
+/// Always `false` in release builds.
 #[cfg(not(sabotage))]
 #[inline]
 #[must_use]
@@ -105,10 +104,10 @@ pub const fn is_off(_mechanism: Mechanism) -> bool {
     false
 }
 
-/// Leaves all mechanisms on.
+/// Does nothing in release builds.
 ///
 /// # Panics
-/// When one is to be switched off.
+/// Panics if `mechanisms` is not empty.
 #[cfg(not(sabotage))]
 pub fn switch_off(mechanisms: &[Mechanism]) {
     assert!(mechanisms.is_empty(), "a release build cannot switch mechanisms off");

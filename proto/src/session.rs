@@ -1,26 +1,25 @@
-//! The messages between a frontend's session and the store, as checked types (docs/design/safety.md#message-ordering).
+//! Validated messages between a frontend session and the store (docs/design/safety.md#message-ordering).
 //!
-//! From the frontend: one sequence of batches, numbered within the session's epoch. The content of a number never
-//! changes. From the store: one stream in the order of the log, and answers outside that order. The Protobuf forms are
-//! in `session.proto`, and `convert` converts them.
+//! The frontend sends batches, numbered within the session's epoch. A batch never changes once numbered. The store
+//! sends a stream in log order, plus out-of-band responses. `convert` translates to and from `session.proto`.
 
 use crate::host::HostEvent;
 use crate::lease::{Lease, LeaseUpdate};
 use crate::network::Network;
-use crate::reconfigure::{ReconfigureOrder, ReconfigureSecret};
+use crate::reconfigure::{ReconfigureCommand, ReconfigureSecret};
 use crate::registration::{Registration, RegistrationUpdate};
 use crate::time::ClusterTime;
 use crate::trace::{TraceFilter, TraceReport};
-use crate::words::{
+use crate::types::{
     BindingKey, Duid, Epoch, FrontendId, LinkId, LogIndex, PoolId, Prefix, RangeId, UpdateSeq,
 };
 use std::sync::Arc;
 
-/// One client-facing interface (RFC 7031 §4.7). Nothing in it can be wrong, so the Protobuf form is used as it is.
+/// Health of a client-facing interface (RFC 7031 §4.7). Needs no validation, so the Protobuf type is used directly.
 pub use crate::v1::InterfaceHealth;
 
-/// The version of the session protocol that this program uses. A store refuses a version that it does not know. It must
-/// go on speaking version 3, which the frontends of the first release speak.
+/// The session protocol version. The store refuses unknown versions, but must keep supporting version 3 for frontends
+/// of the first release.
 pub const PROTOCOL_VERSION: u32 = 3;
 
 /// From a frontend to the store.
@@ -30,45 +29,38 @@ pub enum ToStore {
     Hello(Hello),
     /// The next batch in the session's sequence.
     Batch(Arc<SessionBatch>),
-    /// A sign of life, sent every 200 ms.
+    /// Sent every 200 ms.
     Heartbeat(Heartbeat),
-    /// What does the store know of a client that this frontend does not know yet?
-    Lookup {
-        /// The link on which the client sits.
-        link: LinkId,
-        /// The client.
-        duid: Duid,
-    },
-    /// Reports on clients that are traced.
+    /// Requests the leases of a client that this frontend has not loaded yet.
+    Lookup { link: LinkId, duid: Duid },
+    /// Events for traced clients.
     Trace(TraceReport),
-    /// Who can have promised a lease of which there is no record? (R7)
+    /// Queries a claimed lease that has no record (R7).
     Inquire(Inquiry),
-    /// Answers an inquiry that the store passed on: the lease does not belong to this client. If it does, the lease's
-    /// record is the answer.
+    /// Negative response to a forwarded inquiry. A positive response is the lease record itself.
     Denied(Inquiry),
 }
 
-/// Asks who can have promised a lease that a client claims, and of which there is no record (R7). Why this is needed:
-/// if a session promised the lease a moment ago, only that session knows. If the range has no owner, only the store
-/// knows.
+/// A query about a lease that a client claims but that has no record (R7).
+///
+/// Only the range's owner knows whether it has just promised the lease. For an unowned range, only the store knows.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Inquiry {
     /// The binding of the client that claims the lease.
     pub binding: BindingKey,
     /// The claimed address or prefix.
     pub prefix: Prefix,
-    /// The pool to which it belongs.
     pub pool: PoolId,
-    /// The owner of its range may give it to the client if nobody has it.
-    pub may_give: bool,
-    /// The session that asks. The store fills this in.
-    pub asker: Epoch,
+    /// Allows the range's owner to assign the address to the client if it is free.
+    pub may_assign: bool,
+    /// Filled in by the store.
+    pub requester: Epoch,
 }
 
 /// Opens a session or resumes one.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Hello {
-    /// The frontend that calls. Its certificate must have the same name.
+    /// Must match the name in the certificate.
     pub frontend: FrontendId,
     /// The session to resume; `Epoch::NONE` opens a new one.
     pub resume_epoch: Epoch,
@@ -76,95 +68,86 @@ pub struct Hello {
     pub resume_index: LogIndex,
     /// Whether a load was completed in this session.
     pub loaded: bool,
-    /// Whether the frontend obeys R10 (reservations). A frontend of the first release does not.
-    pub knows_hosts: bool,
-    /// A proof of the machine on which the frontend runs, if it has one (R6).
+    /// Whether the frontend implements R10 (reservations). The first release does not.
+    pub supports_hosts: bool,
+    /// Identifies the frontend's machine, if possible (R6).
     pub host: Option<HostProof>,
 }
 
-/// Identifies the boot of the host on which a frontend's process runs, and the exclusive lock that it holds there (R6).
-/// A process holds the lock as long as it lives. So a process that shows the same boot and lock with a higher `holding`
-/// proves that the earlier process is gone.
+/// Identifies a machine's boot and the exclusive lock that a frontend process holds until it exits (R6). The same
+/// boot and lock with a higher `generation` prove that the earlier process has terminated.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct HostProof {
     /// The kernel's random id of this boot.
     pub boot_id: [u8; 16],
-    /// Identifies the lock file. It has random octets that were written into the file when it was made.
+    /// Random bytes written to the lock file when it was created.
     pub lock_id: [u8; 16],
-    /// A count that is raised each time the lock is taken. It tells this process from an earlier one, and from late
-    /// messages of its own.
-    pub holding: u64,
+    /// Incremented whenever the lock is acquired. Distinguishes an earlier process from this one's delayed messages.
+    pub generation: u64,
 }
 
-/// One numbered batch. The store takes each batch once, in order.
+/// A numbered batch, which the store applies exactly once and in order.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SessionBatch {
-    /// The session.
     pub epoch: Epoch,
-    /// Its number, from 1.
+    /// Starts at 1.
     pub sequence: UpdateSeq,
     /// Lease updates, at most one for each lease.
     pub updates: Vec<LeaseUpdate>,
-    /// Requests for ranges.
     pub requests: Vec<RangeRequest>,
-    /// Ranges that are given back. No lease in them is dirty or unacknowledged.
+    /// Ranges being returned. They contain no unreported or unacknowledged leases.
     pub returned: Vec<RangeId>,
     /// The session has applied every event up to this index. All updates that it made before that are in this batch or
     /// an earlier one.
     pub acked_index: LogIndex,
-    /// Set for a clean stop: the session promises nothing after it sent this batch (R4, ending autonomy early).
+    /// Set on clean shutdown: the session makes no promises after this batch, so its autonomy ends early (R4).
     pub closing: bool,
-    /// What clients told about their own addresses (RFC 9686), at most once for each address. The store takes these
-    /// after the updates.
+    /// Address registrations (RFC 9686), at most one per address. Applied after `updates`.
     pub registrations: Vec<RegistrationUpdate>,
-    /// Updates of fixed leases (R10). `Adopt` is the claim of a client on a port. The `base_version` of a promise or
-    /// claim is the reservation's `since`; that of a Release or Decline is how far the session had read.
+    /// Updates to fixed leases (R10), where `Adopt` claims a port. For a promise or claim, `base_version` is the
+    /// reservation's `since`. For a Release or Decline, it is the last log index that the session had seen.
     pub fixed: Vec<LeaseUpdate>,
-    /// What the frontend knew of a cluster that is lost.
+    /// State from before a restore.
     pub handover: Option<Box<Handover>>,
 }
 
-/// A part of what a frontend knew in its last session with a cluster that is lost
-/// (docs/design/safety.md#after-a-restore).
+/// One part of a frontend's state from its last session with a lost cluster (docs/design/safety.md#after-a-restore).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Handover {
-    /// That session.
+    /// The old session.
     pub epoch: Epoch,
-    /// The version of the configuration that it had read.
+    /// The last configuration version that the old session saw.
     pub network_version: u64,
     /// A promise for each active lease, and a release for each lease that has ended and is not free.
     pub leases: Vec<LeaseUpdate>,
     /// Ranges that other sessions owned.
     pub ranges: Vec<RangeRecord>,
-    /// Whether this is the last part.
     pub is_last: bool,
 }
 
 /// A request for ranges of one pool.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RangeRequest {
-    /// The pool.
     pub pool: PoolId,
     /// The number of ranges.
     pub ranges: u32,
-    /// If set, exactly this range is wanted: a client names an address in it.
-    pub slice: Option<u64>,
-    /// The ranges are for the reserve. If the store has none left, nobody is to give any back for this.
+    /// Requests a specific range, because a client asked for an address in it.
+    pub index: Option<u64>,
+    /// The ranges are only for the reserve, so the store must not recall ranges from other sessions to supply them.
     pub is_spare: bool,
 }
 
 impl RangeRequest {
-    /// A request for any ranges of a pool, which clients need now.
+    /// Requests any ranges of a pool, for immediate use.
     #[must_use]
     pub fn new(pool: PoolId, ranges: u32) -> Self {
-        Self { pool, ranges, slice: None, is_spare: false }
+        Self { pool, ranges, index: None, is_spare: false }
     }
 }
 
-/// A sign of life, with the data by which the leader judges whether the frontend serves.
+/// Periodic status from which the leader determines whether the frontend is serving.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Heartbeat {
-    /// The session.
     pub epoch: Epoch,
     /// Version of the network configuration in use.
     pub network_version: u64,
@@ -172,23 +155,21 @@ pub struct Heartbeat {
     pub dirty_leases: u64,
     /// Health of each client-facing interface.
     pub interfaces: Vec<InterfaceHealth>,
-    /// The addresses of relays heard in the last minute. Their number is limited.
-    pub relays_heard: Vec<u128>,
-    /// Whether the frontend answers its clients: it has loaded everything, and may make promises. While it does not say
-    /// so, its partner answers for it.
+    /// Addresses of relays seen in the last minute. The list is capped.
+    pub relays_seen: Vec<u128>,
+    /// Whether the frontend has finished loading and may make promises. Otherwise its partner answers for it.
     pub serving: bool,
-    /// What was heard on each link since the last heartbeat; links without a client message are left out.
+    /// Traffic per link since the last heartbeat. Idle links are omitted.
     pub links: Vec<LinkReport>,
 }
 
-/// What a frontend heard on one link since its last heartbeat (RFC 7031 §4.7).
+/// Traffic on one link since the last heartbeat (RFC 7031 §4.7).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LinkReport {
-    /// The link.
     pub link: LinkId,
-    /// Client messages heard.
-    pub heard: u64,
-    /// How many of these were repeated messages that the partner should have answered, and did not.
+    /// Client messages received.
+    pub received: u64,
+    /// Retransmissions among them that the partner should have answered.
     pub unanswered: u64,
 }
 
@@ -199,83 +180,76 @@ pub enum FromStore {
     Welcome(Welcome),
     /// Answers Hello, or ends a connection.
     Refused(Refused),
-    /// A piece of the load.
+    /// Part of a full state load.
     Load(LoadChunk),
     /// The part of one log entry that concerns this session. Entries come in the order of their index.
     Entry(StreamEntry),
     /// Answers a heartbeat.
-    HeartbeatAnswer {
+    HeartbeatAck {
         /// The log index up to which the store node has applied the log.
         log_index: LogIndex,
-        /// Whether the session was superseded, and its successor has ended. Then nobody serves under this frontend's
-        /// name any more.
+        /// The session was superseded and its successor has since ended, so no process is serving under this name.
         successor_ended: bool,
     },
-    /// How the leader judges a frontend of one of this session's relationships. The receiver itself is included.
+    /// Liveness of a frontend in one of this session's relationships, including the recipient.
     Liveness(Liveness),
     /// Answers a Lookup.
     Lookup {
-        /// The link on which the client sits.
         link: LinkId,
-        /// The client.
         duid: Duid,
         /// All leases of the client on this link.
         leases: Vec<Arc<Lease>>,
-        /// The log index at which this was true.
+        /// The log index at which the leases were read.
         index: LogIndex,
     },
-    /// All traces that are wanted from now on. They replace those sent before on this connection.
+    /// Replaces the set of active traces on this connection.
     Traces(Vec<TraceFilter>),
-    /// Another session asks about a lease of a range that this one owns.
+    /// Another session's inquiry about a lease in a range that this session owns.
     Inquire(Inquiry),
-    /// Answers an inquiry: the lease does not belong to this client. If it does, the lease's record is the answer.
+    /// Negative response to an inquiry. A positive response is the lease record itself.
     Denied(Inquiry),
 }
 
-/// How the leader judges whether one frontend serves. This decides only who answers, and never who may have an address.
+/// The leader's view of whether a frontend is serving. Affects only responder selection, never address ownership.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Liveness {
-    /// The frontend that is judged.
     pub frontend: FrontendId,
-    /// Whether the store hears it, and it serves.
+    /// The frontend is sending heartbeats and serving.
     pub live: bool,
-    /// Links on which it does not serve its clients though it lives (RFC 7031 §4.7), sorted.
+    /// Links on which the frontend is not serving although it is up (RFC 7031 §4.7), sorted.
     pub links_down: Vec<LinkId>,
-    /// The source addresses of the relays that it hears, sorted. None if it has not reported them.
-    pub relays_heard: Option<Vec<u128>>,
+    /// Source addresses of the relays that reach the frontend, sorted. `None` if not reported.
+    pub relays_seen: Option<Vec<u128>>,
 }
 
 /// A session was opened or resumed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Welcome {
-    /// The session.
     pub epoch: Epoch,
-    /// The stream brings the entries after this index.
+    /// The stream starts after this index.
     pub index: LogIndex,
-    /// If false, a load follows, and the session knows nothing until the load is complete.
+    /// If false, a full load follows, and the session has no valid state until it completes.
     pub resumed: bool,
-    /// The number of the last batch that the store has taken. Later batches must be sent again.
+    /// The last batch that the store applied. Later batches must be resent.
     pub applied_sequence: UpdateSeq,
     /// The configuration as of `index`; absent before the first was applied.
     pub network: Option<Arc<Network>>,
-    /// The session of the same frontend that this one superseded (R6), if it had not stopped cleanly. Then it crashed,
-    /// or another process of this name still runs. It is shown to operators. `Epoch::NONE` if there was none.
+    /// The session that this one superseded (R6), unless it stopped cleanly; otherwise `Epoch::NONE`. Shown to
+    /// operators, because it indicates a crash or a second process with this name.
     pub supersedes: Epoch,
     /// Whether the frontend is being drained, as of `index`.
     pub draining: bool,
     /// The secret from which clients' reconfigure keys are derived. None until a link needs it.
     pub reconfigure_secret: Option<ReconfigureSecret>,
-    /// The number of orders to ask clients that the cluster has given so far. Replay values are computed from it
-    /// (SV-405).
-    pub reconfigure_orders: u64,
-    /// Whether the load begins with hosts and reservations. If a load follows without them, there are none.
+    /// Number of Reconfigure commands so far, used to compute replay values (SV-405).
+    pub reconfigure_commands: u64,
+    /// Whether the load starts with hosts and reservations. A load without them means that none exist.
     pub hosts_follow: bool,
 }
 
-/// Why a connection was not taken, or is ended.
+/// Why a connection was refused or closed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Refused {
-    /// The kind of reason.
     pub reason: RefusalReason,
     /// The reason as text for operators.
     pub detail: String,
@@ -286,19 +260,19 @@ pub struct Refused {
 /// The reason for a refusal. It decides what the frontend does next: try another node, open a new session, or stop.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RefusalReason {
-    /// Another store node leads.
+    /// This node is not the leader.
     NotLeader,
     /// A newer session of the same frontend exists (R6).
     Superseded,
-    /// The session to be resumed is unknown or dead for certain: open a new one.
+    /// The session to resume is unknown or has fully expired. The frontend must open a new one.
     UnknownSession,
-    /// The other side speaks another protocol version, or broke the order.
+    /// Unsupported protocol version, or a message out of order.
     Protocol,
     /// The certificate does not allow it.
     Forbidden,
 }
 
-/// A piece of a load. Each record is as of some index at or after `Welcome::index`.
+/// Part of a full state load. Each record is as of some index at or after `Welcome::index`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct LoadChunk {
     /// Leases of the session's relationships.
@@ -309,22 +283,21 @@ pub struct LoadChunk {
     pub registrations: Vec<Arc<Registration>>,
     /// Hosts and reservations, of all links.
     pub hosts: Vec<HostEvent>,
-    /// Set on the last piece that has hosts or reservations.
+    /// Set on the last chunk that contains hosts or reservations.
     pub hosts_done: bool,
-    /// Set on the last piece. The load is complete once the stream has brought everything up to this index.
+    /// Set on the last chunk. The load is complete once the stream reaches this index.
     pub done: Option<LogIndex>,
 }
 
 /// The record of a range, as sent to all sessions of its relationship.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RangeRecord {
-    /// The range.
     pub range: RangeId,
-    /// The session that owns it. `Epoch::NONE`: nobody.
+    /// `Epoch::NONE` if unowned.
     pub owner: Epoch,
-    /// The frontend of the session that owns it. None if it has no owner.
+    /// The owner's frontend, if any.
     pub frontend: Option<FrontendId>,
-    /// The owner is gone, but not dead for certain. Nobody gives new leases from the range.
+    /// The owning session has ended but not fully expired, so no new leases may be assigned from the range.
     pub closed: bool,
     /// The range was never granted before, and there are no leases in it.
     pub fresh: bool,
@@ -335,84 +308,68 @@ pub struct RangeRecord {
 /// The part of one log entry that concerns one session.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StreamEntry {
-    /// The entry's log index.
     pub index: LogIndex,
-    /// The events, in the order in which the machine decided them.
+    /// In the order in which the state machine produced them.
     pub events: Vec<StoreEvent>,
 }
 
-/// One event in the store.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum StoreEvent {
-    /// One of this session's batches was taken.
+    /// One of this session's batches was applied.
     Batch(BatchOutcome),
     /// A lease record has changed. Changes by this session's own promises are not sent.
     Lease(Arc<Lease>),
     /// The store has dropped the record of this free lease. Frontends of the first release read it as `Lease`.
     Forgotten(Arc<Lease>),
-    /// A range was granted, closed, given back or opened again.
+    /// A range was granted, closed, returned or reopened.
     Range(RangeRecord),
-    /// Says whether a pool has ranges left for this session.
-    PoolDry {
-        /// The pool.
-        pool: PoolId,
-        /// Whether no range can be granted now.
-        dry: bool,
-    },
+    /// Reports whether a pool has run out of ranges for this session.
+    PoolExhausted { pool: PoolId, exhausted: bool },
     /// A new configuration.
     Network(Arc<Network>),
-    /// A newer session of the same frontend was opened (R6). This session must give no new lease from now on.
+    /// A newer session of the same frontend was opened (R6). This session must stop assigning new leases.
     Superseded {
         /// The newer session.
         by: Epoch,
         /// The log index at which the session was superseded. It extends no lease that was created later (R2).
         at: LogIndex,
     },
-    /// The partner has no range left in a pool. This session should give back ranges that it can spare.
-    GiveBack {
-        /// The pool.
+    /// The partner has run out of ranges in a pool. This session should return any that it can spare.
+    ReturnRanges {
         pool: PoolId,
-        /// The most ranges to give back.
+        /// Maximum number of ranges to return.
         ranges: u32,
     },
-    /// This frontend is being drained: it must promise nothing new, give its ranges back and leave its clients to its
-    /// partners. Or it is not drained any more.
-    Draining {
-        /// Whether it is being drained.
-        on: bool,
-    },
-    /// The cluster has a secret from now on, so clients can get keys.
+    /// Starts or ends a drain. A draining frontend makes no new promises, returns its ranges and defers to its
+    /// partners.
+    Draining { on: bool },
+    /// The cluster secret was created, so clients can receive keys.
     ReconfigureSecret(ReconfigureSecret),
-    /// Clients are to be asked for a message.
-    Reconfigure(Arc<ReconfigureOrder>),
-    /// A registration changed or ended. Or the store refused one that this session reported, and this is the one that
-    /// it has.
+    /// An operator requested a Reconfigure.
+    Reconfigure(Arc<ReconfigureCommand>),
+    /// A registration changed or ended. Also carries the store's record after it refuses this session's update.
     Registration(Arc<Registration>),
     /// A host or a reservation has changed.
     Host(HostEvent),
 }
 
-/// The answer to one batch. Everything in it is committed as of the entry's index, except what was refused.
+/// The result of a batch. Everything not refused is committed as of the entry's index.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BatchOutcome {
-    /// The number of the batch.
     pub sequence: UpdateSeq,
-    /// The cluster time of the entry that brought the batch.
+    /// Cluster time of the log entry that contained the batch.
     pub stamp: ClusterTime,
     /// Whether the batch extended the session's autonomy. It does not if the session was superseded or is past its
     /// deadline.
     pub extended: bool,
-    /// The updates that changed nothing, with the reason. All others took effect, and the store has acknowledged what
-    /// they asked for.
+    /// Updates that had no effect. All others were applied, and acknowledged up to their `ack_until`.
     pub refused: Vec<UpdateOutcome>,
 }
 
 /// A refused update.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct UpdateOutcome {
-    /// The address or prefix of the lease.
     pub prefix: Prefix,
-    /// Why it changed nothing.
     pub refusal: UpdateRefusal,
 }
 
@@ -429,15 +386,15 @@ pub enum UpdateRefusal {
     UnknownLease,
     /// No such pool generation.
     UnknownPool,
-    /// The session is dead for certain (R4): its late updates change nothing.
+    /// The session has fully expired, so its updates are ignored (R4).
     Fenced,
-    /// The lease cannot be adopted (R7): it once had a record, or its range was once taken back uncleanly.
+    /// The lease cannot be adopted (R7): it once had a record, or its range was once reclaimed uncleanly.
     NotAdopted,
 }
 
 impl UpdateRefusal {
-    /// Every refusal, with its name in metrics.
-    pub const NAMED: [(Self, &str); 7] = [
+    /// Every refusal with its metric label.
+    pub const LABELS: [(Self, &str); 7] = [
         (Self::NotGranted, "not_granted"),
         (Self::OtherClient, "other_client"),
         (Self::ChangedSince, "changed_since"),

@@ -5,29 +5,27 @@ use std::fmt;
 use std::ops::{Add, Sub};
 use std::time::Duration;
 
-/// Cluster time, the store's clock: milliseconds since the cluster was founded. `NEVER` is later than every moment.
+/// The store's clock, in milliseconds since bootstrap.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct ClusterTime(u64);
 
 impl ClusterTime {
-    /// The moment the cluster was founded.
     pub const ZERO: Self = Self(0);
-    /// A moment that never comes, such as the end of an infinite lease.
+    /// Later than any other time, such as the end of an infinite lease.
     pub const NEVER: Self = Self(u64::MAX);
 
-    /// Makes a time from milliseconds since the founding. `u64::MAX` is `NEVER`.
+    /// `u64::MAX` is `NEVER`.
     #[must_use]
     pub const fn from_millis(ms: u64) -> Self {
         Self(ms)
     }
 
-    /// Milliseconds since the founding.
     #[must_use]
     pub const fn as_millis(self) -> u64 {
         self.0
     }
 
-    /// The span from `earlier` until this moment. Zero if this moment comes first, and `Duration::MAX` for `NEVER`.
+    /// Time since `earlier`, saturating at zero. Returns `Duration::MAX` for `NEVER`.
     #[must_use]
     pub fn saturating_since(self, earlier: Self) -> Duration {
         if self == Self::NEVER {
@@ -37,7 +35,7 @@ impl ClusterTime {
         }
     }
 
-    /// The moment at which a lifetime that begins now ends. An infinite lifetime ends at `NEVER`.
+    /// The end of a lifetime that starts at this time. An infinite lifetime ends at `NEVER`.
     #[must_use]
     pub fn after_lifetime(self, lifetime: Lifetime) -> Self {
         match lifetime.finite_secs() {
@@ -50,42 +48,37 @@ impl ClusterTime {
 impl Add<Duration> for ClusterTime {
     type Output = Self;
 
-    /// Saturates at `NEVER`, so a span that is too long to add never ends.
-    fn add(self, span: Duration) -> Self {
-        Self(self.0.saturating_add(u64::try_from(span.as_millis()).unwrap_or(u64::MAX)))
+    /// Saturates at `NEVER`.
+    fn add(self, duration: Duration) -> Self {
+        Self(self.0.saturating_add(u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)))
     }
 }
 
-/// A process's own monotonic clock (CLOCK_BOOTTIME), in nanoseconds since an origin of its own. Such times can be
-/// compared only within that process.
+/// Monotonic time (CLOCK_BOOTTIME) in nanoseconds since an arbitrary origin. Comparable only within one process.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct LocalTime(u64);
 
 impl LocalTime {
-    /// The origin.
     pub const ZERO: Self = Self(0);
-    /// A moment that does not come.
+    /// Later than any other time.
     pub const NEVER: Self = Self(u64::MAX);
 
-    /// From nanoseconds since the origin.
     #[must_use]
     pub const fn from_nanos(ns: u64) -> Self {
         Self(ns)
     }
 
-    /// From milliseconds since the origin.
     #[must_use]
     pub const fn from_millis(ms: u64) -> Self {
         Self(ms.saturating_mul(1_000_000))
     }
 
-    /// Nanoseconds since the origin.
     #[must_use]
     pub const fn as_nanos(self) -> u64 {
         self.0
     }
 
-    /// The span since `earlier`. Zero if `earlier` is later than this moment.
+    /// Time since `earlier`, saturating at zero.
     #[must_use]
     pub fn saturating_since(self, earlier: Self) -> Duration {
         Duration::from_nanos(self.0.saturating_sub(earlier.0))
@@ -96,8 +89,8 @@ impl Add<Duration> for LocalTime {
     type Output = Self;
 
     /// Saturates at `NEVER`.
-    fn add(self, span: Duration) -> Self {
-        Self(self.0.saturating_add(u64::try_from(span.as_nanos()).unwrap_or(u64::MAX)))
+    fn add(self, duration: Duration) -> Self {
+        Self(self.0.saturating_add(u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)))
     }
 }
 
@@ -105,8 +98,8 @@ impl Sub<Duration> for LocalTime {
     type Output = Self;
 
     /// Saturates at the origin.
-    fn sub(self, span: Duration) -> Self {
-        Self(self.0.saturating_sub(u64::try_from(span.as_nanos()).unwrap_or(u64::MAX)))
+    fn sub(self, duration: Duration) -> Self {
+        Self(self.0.saturating_sub(u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)))
     }
 }
 
@@ -115,43 +108,42 @@ impl Sub<Duration> for LocalTime {
 pub struct Lifetime(u32);
 
 impl Lifetime {
-    /// No time at all. It tells a client to stop using an address.
+    /// Instructs a client to stop using an address.
     pub const ZERO: Self = Self(0);
     /// 0xffffffff on the wire.
     pub const INFINITE: Self = Self(u32::MAX);
     /// The longest finite lifetime.
     pub const FINITE_MAX: Self = Self(u32::MAX - 1);
 
-    /// Makes a lifetime from the number in a message: seconds, or 0xffffffff for infinity.
+    /// Converts from seconds, where 0xffffffff is infinity.
     #[must_use]
     pub const fn from_wire(secs: u32) -> Self {
         Self(secs)
     }
 
-    /// The number that is sent in a message.
     #[must_use]
     pub const fn to_wire(self) -> u32 {
         self.0
     }
 
-    /// The whole seconds of a span, rounded down. If the span is too long, the longest finite lifetime.
+    /// Rounds down to whole seconds, saturating at `FINITE_MAX`. Only `Duration::MAX` maps to infinity.
     #[must_use]
-    pub fn from_span_floor(span: Duration) -> Self {
-        if span == Duration::MAX {
+    pub fn from_duration_floor(duration: Duration) -> Self {
+        if duration == Duration::MAX {
             return Self::INFINITE;
         }
-        Self(u32::try_from(span.as_secs()).unwrap_or(u32::MAX).min(Self::FINITE_MAX.0))
+        Self(u32::try_from(duration.as_secs()).unwrap_or(u32::MAX).min(Self::FINITE_MAX.0))
     }
 
-    /// Seconds, or nothing for infinity.
+    /// Seconds, or `None` if infinite.
     #[must_use]
     pub const fn finite_secs(self) -> Option<u32> {
         if self.0 == u32::MAX { None } else { Some(self.0) }
     }
 
-    /// The span; infinity is `Duration::MAX`.
+    /// Infinity maps to `Duration::MAX`.
     #[must_use]
-    pub const fn span(self) -> Duration {
+    pub const fn as_duration(self) -> Duration {
         match self.finite_secs() {
             Some(secs) => Duration::from_secs(secs as u64),
             None => Duration::MAX,
@@ -168,9 +160,9 @@ impl fmt::Debug for Lifetime {
     }
 }
 
-/// A span of milliseconds as text, in its two largest units: `1h 3m`.
+/// Formats milliseconds in the two largest units, as in `1h 3m`.
 #[must_use]
-pub fn span_words(ms: u64) -> String {
+pub fn format_millis(ms: u64) -> String {
     const UNITS: [(&str, u64); 4] = [("d", 86_400_000), ("h", 3_600_000), ("m", 60_000), ("s", 1_000)];
     let Some(at) = UNITS.iter().position(|(_, factor)| ms >= *factor) else { return format!("{ms}ms") };
     let (unit, factor) = UNITS[at];
@@ -184,8 +176,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn spans_are_told_in_two_units() {
-        for (ms, words) in [
+    fn durations_are_formatted_in_two_units() {
+        for (ms, expected) in [
             (0, "0ms"),
             (999, "999ms"),
             (61_000, "1m 1s"),
@@ -193,7 +185,7 @@ mod tests {
             (3_780_000, "1h 3m"),
             (90_061_000, "1d 1h"),
         ] {
-            assert_eq!(span_words(ms), words);
+            assert_eq!(format_millis(ms), expected);
         }
     }
 
@@ -201,8 +193,8 @@ mod tests {
     fn infinity_stays_infinity() {
         assert_eq!(ClusterTime::from_millis(5).after_lifetime(Lifetime::INFINITE), ClusterTime::NEVER);
         assert_eq!(ClusterTime::NEVER.saturating_since(ClusterTime::ZERO), Duration::MAX);
-        assert_eq!(Lifetime::from_span_floor(Duration::MAX), Lifetime::INFINITE);
-        assert_eq!(Lifetime::from_span_floor(Duration::from_secs(u64::MAX / 2)), Lifetime::FINITE_MAX);
-        assert_eq!(Lifetime::from_span_floor(Duration::from_millis(1999)), Lifetime::from_wire(1));
+        assert_eq!(Lifetime::from_duration_floor(Duration::MAX), Lifetime::INFINITE);
+        assert_eq!(Lifetime::from_duration_floor(Duration::from_secs(u64::MAX / 2)), Lifetime::FINITE_MAX);
+        assert_eq!(Lifetime::from_duration_floor(Duration::from_millis(1999)), Lifetime::from_wire(1));
     }
 }

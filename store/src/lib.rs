@@ -1,13 +1,13 @@
 //! The Raft-replicated lease store of Leasehold.
 //!
-//! From the inside out:
-//! - [`leasehold_store_core`]: the state machine and the sessions, without I/O;
-//! - [`rocks`]: the disk of a node; [`raft`]: consensus, openraft behind a thin adapter;
-//! - [`history`]: who had which address, on a node's disk;
-//! - [`service`]: the shells: gRPC, clocks, randomness, tasks; [`service::StoreProcess`] puts a whole node together.
+//! - [`leasehold_store_core`]: the state machine and session manager, without I/O.
+//! - [`rocks`]: storage; the only module that uses RocksDB.
+//! - [`raft`]: consensus; the only module that uses openraft.
+//! - [`history`]: each node's lease history.
+//! - [`service`]: gRPC, randomness and tasks; the only module that reads a clock. [`service::StoreProcess`] assembles
+//!   a node.
 //!
-//! Only `raft` knows openraft, only `rocks` RocksDB, only `service` reads a clock. The crate knows nothing of DHCPv6
-//! packets, and never imports the frontend.
+//! This crate does not handle DHCPv6 packets and never imports the frontend.
 
 pub mod history;
 pub mod raft;

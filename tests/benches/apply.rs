@@ -1,5 +1,5 @@
-//! How long the state machine takes for one lease update: new leases and renewals, 512 to an entry, over a table of
-//! 2^18 leases of one pair of frontends. Rows and events are made as in service; Raft and the disk are not in it.
+//! State machine cost per lease update: new leases and renewals, 512 per entry, on a table of 2^18 leases for one
+//! pair of frontends. Includes generating rows and events, but not Raft or the disk.
 
 #![expect(clippy::unwrap_used, reason = "a benchmark may panic")]
 
@@ -7,9 +7,9 @@ use criterion::{BatchSize, Criterion, Throughput, criterion_group, criterion_mai
 use leasehold_proto::lease::{LeaseUpdate, UpdateKind};
 use leasehold_proto::session::{RangeRequest, SessionBatch};
 use leasehold_proto::time::{ClusterTime, Lifetime};
+use leasehold_proto::types::{BindingKey, Duid, Epoch, FrontendId, IaKind, Iaid, LogIndex, UpdateSeq};
 use leasehold_proto::v1;
-use leasehold_proto::words::{BindingKey, Duid, Epoch, FrontendId, IaKind, Iaid, LogIndex, UpdateSeq};
-use leasehold_store_core::machine::{Command, CommandBatch, Found, Machine, Outcome};
+use leasehold_store_core::machine::{Bootstrap, Command, CommandBatch, Machine, Outcome};
 use std::hint::black_box;
 use std::sync::Arc;
 use std::time::Duration;
@@ -56,11 +56,11 @@ impl World {
             ..Default::default()
         };
         leasehold_proto::network::fill_defaults(&mut network);
-        let found =
-            Found { cluster: "berlin".into(), incarnation: 1, server_duid_seed: [1; 16], restored: None };
+        let bootstrap =
+            Bootstrap { cluster: "berlin".into(), incarnation: 1, server_duid_seed: [1; 16], restored: None };
         let frontend = FrontendId::new("fe-a").unwrap();
         let outcomes = world.apply(vec![
-            Command::Found(found),
+            Command::Bootstrap(bootstrap),
             Command::ApplyNetwork {
                 expected_version: 0,
                 network: Box::new(network),
@@ -104,7 +104,7 @@ impl World {
         }
     }
 
-    /// The next batch: promises of addresses scattered over the range, from the n-th client on.
+    /// Builds the next batch: addresses scattered across the range, for clients starting at `from`.
     fn promises(&mut self, from: u64) -> Arc<SessionBatch> {
         let now = ClusterTime::from_millis(self.time_ms);
         let network = Arc::clone(self.machine.network().unwrap());
@@ -149,7 +149,7 @@ impl World {
 fn apply(c: &mut Criterion) {
     let mut group = c.benchmark_group("machine_apply");
     group.throughput(Throughput::Elements(BATCH));
-    // Both closures of a benchmark need the world, one after the other.
+    // The setup and measured closures both need mutable access.
     let world = std::cell::RefCell::new(World::new());
     let next = std::cell::Cell::new(TABLE);
     group.bench_function("new_leases_512", |b| {

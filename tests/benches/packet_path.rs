@@ -1,8 +1,8 @@
-//! What one message costs on the packet path: decode, engine and encode together, without sockets.
+//! Per-message cost of the packet path: decoding, engine and encoding, without sockets.
 //!
-//! Measures a Solicit and a Renew of one of many known clients, a Request of a new one, and the extra cost of a message
-//! that waits in the admission queue among a thousand others. The goal for the whole exchange, kernel included, is a
-//! few microseconds. Run with `cargo bench --features bench --bench packet_path`.
+//! Measures a Solicit, a Renew from one of many known clients, a Request from a new client, and the overhead of an
+//! admission queue that holds a thousand messages. The target for a whole exchange, including the kernel, is a few
+//! microseconds. Run with `cargo bench --features bench --bench packet_path`.
 
 use criterion::{Criterion, Throughput, criterion_group, criterion_main};
 use leasehold_frontend::codec::wire::{msg, opt};
@@ -14,8 +14,8 @@ use leasehold_proto::session::{
     BatchOutcome, FromStore, LoadChunk, RangeRecord, StoreEvent, StreamEntry, ToStore, Welcome,
 };
 use leasehold_proto::time::{ClusterTime, LocalTime};
+use leasehold_proto::types::{Epoch, FrontendId, LogIndex, PoolId, Prefix, RangeId, UpdateSeq};
 use leasehold_proto::v1;
-use leasehold_proto::words::{Epoch, FrontendId, LogIndex, PoolId, Prefix, RangeId, UpdateSeq};
 use std::hint::black_box;
 use std::net::Ipv6Addr;
 use std::sync::Arc;
@@ -25,7 +25,7 @@ const CLIENTS: u32 = 20_000;
 const SERVER_DUID: &[u8] = &[0, 2, 0, 0, 0, 1, 1];
 const NOW: LocalTime = LocalTime::from_millis(100_000);
 
-/// Keeps the last reply and counts.
+/// Counts replies and keeps the last one.
 #[derive(Default)]
 struct Sink {
     buffer: Vec<u8>,
@@ -56,7 +56,7 @@ fn network(classes: Vec<v1::Class>) -> Arc<Network> {
             prefixes: vec![v1::Prefix { address: bits("2001:db8:1::"), length_bits: 64 }],
             ..v1::Link::default()
         }],
-        // Time stands still here, so the usual limit on messages would soon refuse the clients.
+        // The clock never advances here, so clients would soon hit the default rate limit.
         limits: Some(v1::Limits { messages_per_client: Some(1_000_000_000), ..v1::Limits::default() }),
         pools: vec![v1::Pool {
             name: "a1".into(),
@@ -86,7 +86,7 @@ fn network(classes: Vec<v1::Class>) -> Arc<Network> {
         ..v1::Network::default()
     };
     fill_defaults(&mut wire);
-    Arc::new(Network::from_wire(&wire).expect("the bench's configuration is sound"))
+    Arc::new(Network::from_wire(&wire).expect("the bench's configuration is valid"))
 }
 
 fn engine() -> Engine {
@@ -116,7 +116,7 @@ fn engine_with(classes: Vec<v1::Class>) -> Engine {
         supersedes: Epoch::NONE,
         draining: false,
         reconfigure_secret: None,
-        reconfigure_orders: 0,
+        reconfigure_commands: 0,
         hosts_follow: false,
     };
     engine.apply(NOW, FromStore::Welcome(welcome), &mut sink);
@@ -130,9 +130,9 @@ fn engine_with(classes: Vec<v1::Class>) -> Engine {
     engine.apply(NOW, FromStore::Load(load), &mut sink);
     engine.drain(NOW, &mut sent);
     let mut events: Vec<StoreEvent> = (0..2)
-        .map(|slice| {
+        .map(|range_index| {
             StoreEvent::Range(RangeRecord {
-                range: RangeId { pool: PoolId(1), slice },
+                range: RangeId { pool: PoolId(1), index: range_index },
                 owner: Epoch(7),
                 frontend: Some(frontend.clone()),
                 closed: false,
@@ -201,7 +201,7 @@ fn handle(engine: &mut Engine, bytes: &[u8], sink: &mut Sink) {
 /// Sends the messages in turn, `rounds` in all. Each must be answered.
 fn cycle(engine: &mut Engine, messages: &[Vec<u8>], rounds: u64) -> Duration {
     let mut sink = Sink::default();
-    engine.batch_begin(NOW);
+    engine.begin_batch(NOW);
     let start = Instant::now();
     for message in messages.iter().cycle().take(usize::try_from(rounds).unwrap_or(usize::MAX)) {
         handle(engine, message, &mut sink);
@@ -233,40 +233,40 @@ fn packet_path(c: &mut Criterion) {
         });
     });
 
-    let mut holding = engine();
-    let renews = renews_of(&mut holding, 0..CLIENTS);
-    group.bench_function("renew", |b| b.iter_custom(|rounds| cycle(&mut holding, &renews, rounds)));
+    let mut populated = engine();
+    let renews = prepare_renews(&mut populated, 0..CLIENTS);
+    group.bench_function("renew", |b| b.iter_custom(|rounds| cycle(&mut populated, &renews, rounds)));
     group.finish();
 }
 
-/// The same messages beside a million hosts, and the Renew of a host.
+/// The same messages with a million host reservations, plus a Renew of a fixed lease.
 fn with_hosts(c: &mut Criterion) {
     const HOSTS: u32 = 1_000_000;
     let address = |n: u32| Ipv6Addr::new(0x2001, 0xdb8, 1, 0, 7, 0, 0, 0).to_bits() + u128::from(n);
-    let of_host = |n: u32| {
+    let host_events = |n: u32| {
         let prefix = Prefix::address(address(n));
         let (link, fixed) = ("lan".into(), vec![prefix.into()]);
         let raw = v1::Host { name: n.to_string(), link, duid: duid(n).to_vec(), fixed, ..Default::default() };
-        let host = Host::try_from(&raw).expect("a sound host");
+        let host = Host::try_from(&raw).expect("a valid host");
         let (key, bounds) = (Some(host.key.clone()), FixedBounds::from_wire(86_400_000, 172_800));
         let reservation =
             Reservation { prefix, host: key, access: Access::Open, since: LogIndex(12), bounds, lease: None };
         [HostEvent::Host(host.into()), HostEvent::Reservation(reservation.into())].map(StoreEvent::Host)
     };
     let mut engine = engine();
-    let events = (CLIENTS..CLIENTS + HOSTS).flat_map(of_host).collect();
+    let events = (CLIENTS..CLIENTS + HOSTS).flat_map(host_events).collect();
     engine.apply(NOW, FromStore::Entry(StreamEntry { index: LogIndex(12), events }), &mut Sink::default());
     let mut group = c.benchmark_group("million_hosts");
     let solicits: Vec<_> = (0..CLIENTS).map(|n| message(msg::SOLICIT, n, false, None)).collect();
     group.bench_function("solicit", |b| b.iter_custom(|rounds| cycle(&mut engine, &solicits, rounds)));
-    let renews = renews_of(&mut engine, 0..CLIENTS);
+    let renews = prepare_renews(&mut engine, 0..CLIENTS);
     group.bench_function("renew", |b| b.iter_custom(|rounds| cycle(&mut engine, &renews, rounds)));
-    let renews = renews_of(&mut engine, (0..CLIENTS).map(|n| CLIENTS + n * (HOSTS / CLIENTS)));
+    let renews = prepare_renews(&mut engine, (0..CLIENTS).map(|n| CLIENTS + n * (HOSTS / CLIENTS)));
     group.bench_function("renew_of_a_host", |b| b.iter_custom(|rounds| cycle(&mut engine, &renews, rounds)));
     group.finish();
 }
 
-/// The same messages, each judged by a hundred expressions of the usual kinds.
+/// The same messages, each evaluated against a hundred typical class expressions.
 fn with_expressions(c: &mut Criterion) {
     let class = |n: usize| {
         let test = match n % 5 {
@@ -282,22 +282,22 @@ fn with_expressions(c: &mut Criterion) {
     let mut group = c.benchmark_group("hundred_expressions");
     let solicits: Vec<_> = (0..CLIENTS).map(|n| message(msg::SOLICIT, n, false, None)).collect();
     group.bench_function("solicit", |b| b.iter_custom(|rounds| cycle(&mut engine, &solicits, rounds)));
-    let renews = renews_of(&mut engine, 0..CLIENTS);
+    let renews = prepare_renews(&mut engine, 0..CLIENTS);
     group.bench_function("renew", |b| b.iter_custom(|rounds| cycle(&mut engine, &renews, rounds)));
     group.finish();
 }
 
-/// Gives clients their addresses, and returns their Renews.
-fn renews_of(engine: &mut Engine, clients: impl Iterator<Item = u32>) -> Vec<Vec<u8>> {
+/// Assigns each client an address and returns their Renews.
+fn prepare_renews(engine: &mut Engine, clients: impl Iterator<Item = u32>) -> Vec<Vec<u8>> {
     let mut sink = Sink::default();
     let renew = |n| {
         handle(engine, &message(msg::REQUEST, n, true, None), &mut sink);
-        message(msg::RENEW, n, true, Some(given(&sink.buffer)))
+        message(msg::RENEW, n, true, Some(assigned_address(&sink.buffer)))
     };
     clients.map(renew).collect()
 }
 
-/// The cost of putting one message into a queue in which a thousand wait, and of taking one out.
+/// The cost of one enqueue and one dequeue with a thousand messages queued.
 fn admission(c: &mut Criterion) {
     const WAITING: u32 = 1_000;
     let mut group = c.benchmark_group("admission");
@@ -317,14 +317,14 @@ fn admission(c: &mut Criterion) {
             offer(&mut queue);
             black_box(queue.take(NOW)).map(|(bytes, _)| bytes.len())
         });
-        assert_eq!(queue.len(), WAITING, "no message was lost, none was taken for another's copy");
+        assert_eq!(queue.len(), WAITING, "no message was lost or treated as a duplicate");
     });
     group.finish();
 }
 
 /// The address in a Reply.
-fn given(reply: &[u8]) -> [u8; 16] {
-    let reply = leasehold_frontend::codec::reply::ServerMessage::decode(reply).expect("a sound Reply");
+fn assigned_address(reply: &[u8]) -> [u8; 16] {
+    let reply = leasehold_frontend::codec::reply::ServerMessage::decode(reply).expect("a valid Reply");
     let lease = reply.ias[0].leases().next().expect("an address");
     lease.bits.to_be_bytes()
 }

@@ -1,25 +1,25 @@
-//! The medians as bar charts in SVG.
+//! Renders the medians as SVG bar charts.
 
-use crate::figures::Figures;
-use crate::tables::number;
+use crate::metrics::Metrics;
+use crate::tables::format_number;
 
 const LABELS_WIDTH: f64 = 250.0;
 const BARS_WIDTH: f64 = 400.0;
 const ROW_HEIGHT: u32 = 26;
 
-/// File names and charts, of the figures that were measured.
-pub(crate) fn all(figures: &Figures) -> impl Iterator<Item = (&'static str, String)> {
+/// The file name and chart for each metric that was measured.
+pub(crate) fn all(metrics: &Metrics) -> impl Iterator<Item = (&'static str, String)> {
     let charts = [
         ("bench-exchanges.svg", "New leases per second, four messages each", "exchanges.per_second"),
         ("bench-renewals.svg", "Renewals per second", "renewals.per_second"),
     ];
-    charts.into_iter().filter_map(|(file, title, figure)| Some((file, chart(figures, title, figure)?)))
+    charts.into_iter().filter_map(|(file, title, metric)| Some((file, chart(metrics, title, metric)?)))
 }
 
-fn chart(figures: &Figures, title: &str, figure: &str) -> Option<String> {
-    let named = figures.with(figure).into_iter();
+fn chart(metrics: &Metrics, title: &str, metric: &str) -> Option<String> {
+    let names = metrics.contestants_with(metric).into_iter();
     let mut bars: Vec<(&str, f64)> =
-        named.filter_map(|name| Some((name, figures.median(name, figure)?))).collect();
+        names.filter_map(|name| Some((name, metrics.median(name, metric)?))).collect();
     bars.sort_by(|one, other| other.1.total_cmp(&one.1));
     let longest = bars.first()?.1;
     let (mut shapes, mut top) = (String::new(), ROW_HEIGHT + 12);
@@ -33,7 +33,7 @@ fn chart(figures: &Figures, title: &str, figure: &str) -> Option<String> {
              <text x='{:.1}' y='{line}'>{}</text>\n",
             LABELS_WIDTH - 8.0,
             LABELS_WIDTH + width + 6.0,
-            number(Some(value)),
+            format_number(Some(value)),
         );
         top += ROW_HEIGHT;
     }

@@ -1,4 +1,4 @@
-//! The servers that are measured, and how each is started. All give addresses of one /80.
+//! The servers under benchmark and how to start them. All assign addresses from one /80.
 
 use std::ffi::OsString;
 use std::fs;
@@ -10,14 +10,14 @@ use clap::ValueEnum;
 use leasehold_tests::cluster::binary;
 use leasehold_tests::debian;
 use leasehold_tests::interop::{Deployment, Setup};
-use leasehold_tests::moving::database::Database;
+use leasehold_tests::migration::database::Database;
 use leasehold_tests::netns::{Lab, Node, Proc, Side, wait_until};
 
 use crate::generator::Generator;
 use crate::kea;
 
 /// Enough for a restart with ten million leases.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(300);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(300);
 
 const NETWORK: &str = r#"
 [limits]
@@ -67,9 +67,9 @@ pub(crate) enum Contestant {
     Canned,
 }
 
-/// A contestant that serves. Its processes end with it.
+/// A running contestant. Dropping it stops its processes.
 #[derive(Debug, Default)]
-pub(crate) struct Serving<'lab> {
+pub(crate) struct RunningServer<'lab> {
     pub(crate) cluster: Option<Deployment<'lab>>,
     _processes: Vec<Proc>,
     _database: Option<Database<'lab>>,
@@ -89,7 +89,7 @@ impl Contestant {
         }
     }
 
-    /// Its name with another `leasehold` program.
+    /// The name, followed by the file name of an alternative `leasehold` binary, if any.
     pub(crate) fn name_with(self, program: Option<&Path>) -> String {
         let file = program.and_then(Path::file_name).map(|file| format!(" ({})", file.display()));
         format!("{}{}", self.name(), file.unwrap_or_default())
@@ -104,12 +104,12 @@ impl Contestant {
         if matches!(self, Self::LeaseholdPair | Self::KeaPair) { &[Side::A, Side::B] } else { &[Side::A] }
     }
 
-    /// dhcpd does not answer a relay at another port than 547 (RFC 8357), so its clients are on its own link.
+    /// dhcpd answers relays only on port 547 (no RFC 8357), so its clients are directly attached.
     pub(crate) fn generator(self, lab: &Lab) -> Generator<'_> {
         Generator { lab, sides: self.sides(), is_relay: self != Self::Dhcpd }
     }
 
-    pub(crate) fn start<'lab>(self, lab: &'lab Lab, program: Option<&Path>) -> Result<Serving<'lab>> {
+    pub(crate) fn start<'lab>(self, lab: &'lab Lab, program: Option<&Path>) -> Result<RunningServer<'lab>> {
         lab.wire_to_relay()?;
         let (mut cluster, mut database) = (None, None);
         let processes = match self {
@@ -117,21 +117,21 @@ impl Contestant {
                 cluster = Some(Deployment::start_with(lab, self.setup(program))?);
                 Vec::new()
             }
-            Self::Kea => kea::alone(lab, None)?,
+            Self::Kea => kea::standalone(lab, None)?,
             Self::KeaPair => kea::pair(lab)?,
             Self::KeaPostgresql => {
                 let database = database.insert(Database::start(lab, "postgresql")?);
                 database.run("ALTER ROLE kea SET synchronous_commit = on")?;
-                kea::alone(lab, Some(database.access()))?
+                kea::standalone(lab, Some(database.kea_config()))?
             }
             Self::Dhcpd => vec![dhcpd(lab)?],
             Self::Canned => {
-                let mut words = vec![binary().into_os_string()];
-                words.extend(["bench", "canned", "--listen", "[::]:547"].map(OsString::from));
-                vec![started(lab, Side::A, &words, "canned answers")?]
+                let mut argv = vec![binary().into_os_string()];
+                argv.extend(["bench", "canned", "--listen", "[::]:547"].map(OsString::from));
+                vec![spawn_ready(lab, Side::A, &argv, "canned answers")?]
             }
         };
-        Ok(Serving { cluster, _processes: processes, _database: database })
+        Ok(RunningServer { cluster, _processes: processes, _database: database })
     }
 
     pub(crate) fn setup(self, program: Option<&Path>) -> Setup {
@@ -144,16 +144,20 @@ impl Contestant {
     }
 }
 
-impl Serving<'_> {
-    /// Waits until Leasehold's store has all leases, so that its work on them counts.
+impl RunningServer<'_> {
+    /// Waits until the store has committed all leases, so that this work is included in the measurement.
     pub(crate) fn settle(&self) -> Result<()> {
         let Some(cluster) = &self.cluster else { return Ok(()) };
-        wait_until("the store to have all leases", PATIENCE, || Ok((untold(cluster)? == 0.0).then_some(())))
+        wait_until(
+            "the store to have all leases",
+            TIMEOUT,
+            || Ok((unreported(cluster)? == 0.0).then_some(())),
+        )
     }
 }
 
-/// How many updates the store lacks, by the frontends' last heartbeats.
-pub(crate) fn untold(cluster: &Deployment<'_>) -> Result<f64> {
+/// The number of unreported updates, according to the frontends' last heartbeats.
+pub(crate) fn unreported(cluster: &Deployment<'_>) -> Result<f64> {
     let frontends = cluster.admin(&["frontends"])?;
     Ok(frontends
         .as_array()
@@ -163,19 +167,19 @@ pub(crate) fn untold(cluster: &Deployment<'_>) -> Result<f64> {
         .sum())
 }
 
-pub(crate) fn started(lab: &Lab, side: Side, words: &[OsString], ready: &str) -> Result<Proc> {
-    let mut process = lab.spawn(Node::Frontend(side), words)?;
-    process.wait_output(ready, PATIENCE)?;
+pub(crate) fn spawn_ready(lab: &Lab, side: Side, argv: &[OsString], ready: &str) -> Result<Proc> {
+    let mut process = lab.spawn(Node::Frontend(side), argv)?;
+    process.wait_output(ready, TIMEOUT)?;
     Ok(process)
 }
 
-/// It logs each message, which cannot be switched off. `-q -f` leaves that to a syslog, and the lab has none.
+/// dhcpd always logs every message. `-q -f` sends that to syslog, which the lab does not run.
 fn dhcpd(lab: &Lab) -> Result<Proc> {
-    let (file, leases) = (lab.folder().join("dhcpd6.conf"), lab.folder().join("dhcpd6.leases"));
+    let (file, leases) = (lab.dir().join("dhcpd6.conf"), lab.dir().join("dhcpd6.leases"));
     fs::write(&file, DHCPD)?;
     fs::write(&leases, "")?;
-    let mut words = debian::program("dhcpd")?.words();
-    words.extend(["-6", "-q", "-f", "--no-pid", "eth0", "-cf"].map(OsString::from));
-    words.extend([file.into(), "-lf".into(), leases.into()]);
-    lab.spawn(Node::Frontend(Side::A), &words)
+    let mut argv = debian::program("dhcpd")?.argv();
+    argv.extend(["-6", "-q", "-f", "--no-pid", "eth0", "-cf"].map(OsString::from));
+    argv.extend([file.into(), "-lf".into(), leases.into()]);
+    lab.spawn(Node::Frontend(Side::A), &argv)
 }

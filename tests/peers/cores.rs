@@ -1,7 +1,7 @@
-//! What a frontend gains by a thread that sends, if a second core is free for it.
+//! Measures the benefit of a frontend's sender thread when a second core is available.
 //!
-//! A generator that runs would need that core itself. So the frontend stands still while its socket is filled with
-//! Solicits, and the kernel notes when each Advertise arrives. Nobody reads them until all are there.
+//! A running load generator would occupy that core. Instead, the frontend is stopped while its socket is filled with
+//! Solicits. The kernel timestamps the Advertises, which are read only after all have arrived.
 
 use std::fs;
 use std::io::IoSliceMut;
@@ -18,26 +18,26 @@ use nix::sys::socket::{ControlMessageOwned, MsgFlags, recvmsg, setsockopt, socko
 use nix::sys::time::TimeSpec;
 
 use crate::Options;
-use crate::contestant::{Contestant, PATIENCE};
-use crate::figures::Figures;
+use crate::contestant::{Contestant, TIMEOUT};
+use crate::metrics::Metrics;
 use crate::rates::in_lab;
 
 const SOLICITS: u32 = 20_000;
-/// The first bursts also pay for the memory of the frontend's queue.
+/// The first bursts include the cost of allocating the frontend's queue.
 const BURSTS: u32 = 3;
 /// Several times what the frontend needs for a burst.
-const LEFT_ALONE: Duration = Duration::from_secs(1);
+const BURST_WAIT: Duration = Duration::from_secs(1);
 
 pub(crate) fn name(send_threads: u8) -> String {
     format!("`send_threads = {send_threads}`")
 }
 
-pub(crate) fn measure(options: &Options, figures: &mut Figures) -> Result<()> {
+pub(crate) fn measure(options: &Options, metrics: &mut Metrics) -> Result<()> {
     for round in 1..=options.core_rounds {
         for send_threads in [0, 1] {
             eprintln!("round {round} of {}: {}", options.core_rounds, name(send_threads));
             in_lab(|lab| {
-                figures.note(&name(send_threads), "burst.per_second", one(lab, send_threads)?);
+                metrics.record(&name(send_threads), "burst.per_second", run_round(lab, send_threads)?);
                 Ok(())
             })?;
         }
@@ -45,10 +45,10 @@ pub(crate) fn measure(options: &Options, figures: &mut Figures) -> Result<()> {
     Ok(())
 }
 
-fn one(lab: &Lab, send_threads: u8) -> Result<f64> {
+fn run_round(lab: &Lab, send_threads: u8) -> Result<f64> {
     lab.wire_to_relay()?;
     let mut setup = Contestant::Leasehold.setup(None);
-    setup.added.frontend = format!("[overload]\nsend_threads = {send_threads}\n");
+    setup.extra.frontend = format!("[overload]\nsend_threads = {send_threads}\n");
     let mut cluster = Deployment::start_with(lab, setup)?;
     Contestant::Leasehold.generator(lab).first_lease(1)?;
     let relay = lab.inside(Node::Relay, || UdpSocket::bind((Ipv6Addr::UNSPECIFIED, 547)))??;
@@ -58,12 +58,12 @@ fn one(lab: &Lab, send_threads: u8) -> Result<f64> {
     for burst in 0..BURSTS {
         cluster.signal(Node::Frontend(Side::A), Signal::SIGSTOP)?;
         let threads = format!("/proc/{}/task", cluster.process(Node::Frontend(Side::A))?.pid());
-        wait_until("the frontend to stand still", PATIENCE, || Ok(is_stopped(&threads)?.then_some(())))?;
+        wait_until("the frontend to stop", TIMEOUT, || Ok(is_stopped(&threads)?.then_some(())))?;
         for client in burst * SOLICITS..(burst + 1) * SOLICITS {
             relay.send_to(&solicit(lab.relay_link_address(), client), (lab.near_address(Side::A), 547))?;
         }
         cluster.signal(Node::Frontend(Side::A), Signal::SIGCONT)?;
-        std::thread::sleep(LEFT_ALONE);
+        std::thread::sleep(BURST_WAIT);
         let arrivals: Vec<Duration> = std::iter::from_fn(|| arrival(&relay)).collect();
         ensure!(
             arrivals.len() == SOLICITS as usize,

@@ -1,4 +1,4 @@
-//! The clients: `leasehold load` and `perfdhcp`, in the relay's namespace.
+//! Load generation with `leasehold load` and `perfdhcp`, in the relay's namespace.
 
 use std::ffi::OsString;
 use std::net::SocketAddrV6;
@@ -12,17 +12,17 @@ use leasehold_tests::interop::load_report;
 use leasehold_tests::netns::{Lab, Node, Side, wait_until};
 use serde_json::Value;
 
-use crate::contestant::{PATIENCE, Serving};
-use crate::figures::Figures;
+use crate::contestant::{RunningServer, TIMEOUT};
+use crate::metrics::Metrics;
 use crate::usage;
 
 /// More new clients than any contestant serves in a second.
-pub(crate) const CLIENTS_A_SECOND: u32 = 150_000;
+pub(crate) const CLIENTS_PER_SECOND: u32 = 150_000;
 
 /// The relay's interface toward the first server.
-const CABLE: &str = "to-a";
+const INTERFACE: &str = "to-a";
 
-/// A contestant under load.
+/// Generates load against one contestant.
 pub(crate) struct Generator<'a> {
     pub(crate) lab: &'a Lab,
     pub(crate) sides: &'a [Side],
@@ -30,20 +30,20 @@ pub(crate) struct Generator<'a> {
     pub(crate) is_relay: bool,
 }
 
-/// What one load showed.
+/// The result of one load run.
 #[derive(Debug)]
-pub(crate) struct Measured {
+pub(crate) struct Measurement {
     pub(crate) per_second: f64,
     p50_ms: f64,
     p99_ms: f64,
-    /// How long after the generator's end Leasehold's store was known to have all leases.
+    /// Time from the end of the load until the store was seen to have all leases.
     store_behind_ms: f64,
-    /// For each exchange: of all servers' processes, of Leasehold's frontends, of its store nodes.
+    /// CPU time per exchange: all server processes, Leasehold's frontends, its store nodes.
     cpu_us: [f64; 3],
 }
 
-impl Measured {
-    pub(crate) fn note(&self, figures: &mut Figures, name: &str, load: &str) {
+impl Measurement {
+    pub(crate) fn record(&self, metrics: &mut Metrics, name: &str, load: &str) {
         let [all, frontends, stores] = self.cpu_us;
         let values = [
             ("per_second", self.per_second),
@@ -54,8 +54,8 @@ impl Measured {
             ("frontends_cpu_us", frontends),
             ("stores_cpu_us", stores),
         ];
-        for (figure, value) in values.into_iter().filter(|(_, value)| *value > 0.0) {
-            figures.note(name, &format!("{load}.{figure}"), value);
+        for (metric, value) in values.into_iter().filter(|(_, value)| *value > 0.0) {
+            metrics.record(name, &format!("{load}.{metric}"), value);
         }
     }
 }
@@ -65,80 +65,83 @@ impl Generator<'_> {
         self.sides.iter().map(|side| SocketAddrV6::new(self.lab.near_address(*side), 547, 0, 0)).collect()
     }
 
-    /// Runs `leasehold load` with these further arguments, and returns its report. A wrong answer is an error.
+    /// Runs `leasehold load` with extra arguments and returns its report. Fails on any incorrect response.
     pub(crate) fn load(&self, arguments: &str) -> Result<Value> {
         let servers: Vec<String> = self.servers().iter().map(|server| format!("--server {server}")).collect();
         let link = self.lab.relay_link_address();
         let target = match self.is_relay {
             true => format!("--relay {} --link-address {link}", servers.join(" ")),
-            false => format!("--interface {CABLE}"),
+            false => format!("--interface {INTERFACE}"),
         };
         let line = format!("load {target} --output json {arguments}");
-        let mut words = vec![binary().into_os_string()];
-        words.extend(line.split(' ').map(OsString::from));
-        let report = load_report(self.lab.spawn(Node::Relay, &words)?, 10 * PATIENCE)?;
-        ensure!(
-            report["passed"] == true && report["exchanges"] != 0,
-            "the clients were not served well: {report}"
-        );
+        let mut argv = vec![binary().into_os_string()];
+        argv.extend(line.split(' ').map(OsString::from));
+        let report = load_report(self.lab.spawn(Node::Relay, &argv)?, 10 * TIMEOUT)?;
+        ensure!(report["passed"] == true && report["exchanges"] != 0, "the load run failed: {report}");
         Ok(report)
     }
 
     /// Runs a load, and measures the exchanges of one kind: `new_lease` or `renewal`.
-    pub(crate) fn measure(&self, serving: &Serving<'_>, kind: &str, arguments: &str) -> Result<Measured> {
-        let before = usage::now();
+    pub(crate) fn measure(
+        &self,
+        server: &RunningServer<'_>,
+        kind: &str,
+        arguments: &str,
+    ) -> Result<Measurement> {
+        let before = usage::sample();
         let report = self.load(arguments)?;
         let ended = Instant::now();
-        serving.settle()?;
-        let store_behind_ms = serving.cluster.as_ref().map_or(0.0, |_| ended.elapsed().as_secs_f64() * 1e3);
-        let after = usage::now();
+        server.settle()?;
+        let store_behind_ms = server.cluster.as_ref().map_or(0.0, |_| ended.elapsed().as_secs_f64() * 1e3);
+        let after = usage::sample();
         let number =
-            |value: &Value| value.as_f64().with_context(|| format!("a figure is missing in {report}"));
+            |value: &Value| value.as_f64().with_context(|| format!("a metric is missing in {report}"));
         let count = number(&report[kind]["count"])?;
         ensure!(count > 0.0, "no {kind} was answered: {report}");
-        Ok(Measured {
+        Ok(Measurement {
             store_behind_ms,
             per_second: count / number(&report["seconds"])?,
             p50_ms: number(&report[kind]["p50_us"])? / 1e3,
             p99_ms: number(&report[kind]["p99_us"])? / 1e3,
             cpu_us: [None, Some("frontend"), Some("store")]
-                .map(|of| usage::cpu_seconds(&before, &after, of) * 1e6 / count),
+                .map(|process_kind| usage::cpu_seconds(&before, &after, process_kind) * 1e6 / count),
         })
     }
 
-    /// Waits until a new client gets a lease, and returns when that was. One begins every few milliseconds, so no
-    /// client's pause before it sends again is measured.
+    /// Returns the time at which a new client first gets a lease. A client starts every few milliseconds, so that
+    /// retransmission backoff does not affect the result.
     pub(crate) fn first_lease(&self, seed: u64) -> Result<Instant> {
         let mut plan = Plan {
             rate_per_sec: Some(200.0),
             in_flight: None,
-            duration: PATIENCE,
+            duration: TIMEOUT,
             grace: Duration::ZERO,
             seed,
             ..Plan::relayed(self.servers(), self.lab.relay_link_address(), 60_000)
         };
         if !self.is_relay {
-            let interface_index = self.lab.inside(Node::Relay, || nix::net::if_::if_nametoindex(CABLE))??;
+            let interface_index =
+                self.lab.inside(Node::Relay, || nix::net::if_::if_nametoindex(INTERFACE))??;
             plan.target = Target::Direct { interface_index };
         }
         let run = self.lab.inside(Node::Relay, || Run::start(plan))??;
         let served =
-            wait_until("a lease", PATIENCE, || Ok((run.snapshot().leases_given > 0).then(Instant::now)));
+            wait_until("a lease", TIMEOUT, || Ok((run.snapshot().leases_given > 0).then(Instant::now)));
         run.finish_early();
         run.join()?;
         served
     }
 
-    /// Offers this many new clients a second by `perfdhcp`, and returns how many a second got a lease.
+    /// Runs `perfdhcp` with `per_second` new clients, and returns the achieved leases per second.
     pub(crate) fn perfdhcp(&self, per_second: f64, seconds: u32) -> Result<f64> {
         let (relay, server) = (self.lab.relay_link_address(), self.lab.near_address(Side::A));
         // Its second thread would take a core from the server.
         let line =
             format!("-6 -g single -A 1 -l {relay} -R 100000000 -r {per_second:.0} -p {seconds} {server}");
-        let mut words = debian::program("perfdhcp")?.words();
-        words.extend(line.split(' ').map(OsString::from));
-        let mut process = self.lab.spawn(Node::Relay, &words)?;
-        process.wait_exit(PATIENCE)?;
+        let mut argv = debian::program("perfdhcp")?.argv();
+        argv.extend(line.split(' ').map(OsString::from));
+        let mut process = self.lab.spawn(Node::Relay, &argv)?;
+        process.wait_exit(TIMEOUT)?;
         let output = process.output();
         let rate =
             output.lines().find_map(|line| line.strip_prefix("Rate: ")?.split(' ').next()?.parse().ok());

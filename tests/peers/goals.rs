@@ -12,8 +12,8 @@
 use crate::contestant::Contestant::{
     self, Canned, Kea, KeaPair, KeaPostgresql, Leasehold, LeaseholdCommitWait, LeaseholdPair,
 };
-use crate::figures::Figures;
-use crate::tables::number;
+use crate::metrics::Metrics;
+use crate::tables::format_number;
 use Goal::{AtLeast, AtMost};
 
 enum Goal {
@@ -21,19 +21,19 @@ enum Goal {
     AtMost(f64),
 }
 
-/// For each figure that was measured: its name, the goal, its median, and whether that meets the goal.
-pub(crate) fn rows(figures: &Figures) -> impl Iterator<Item = Vec<String>> {
-    let of = |who: Contestant, figure| figures.median(who.name(), figure);
-    let own = |figure| of(Leasehold, figure);
+/// One row per measured goal: name, target, median and whether the target is met.
+pub(crate) fn rows(metrics: &Metrics) -> impl Iterator<Item = Vec<String>> {
+    let median = |contestant: Contestant, metric| metrics.median(contestant.name(), metric);
+    let own = |metric| median(Leasehold, metric);
     let ratio = |one: Option<f64>, other: Option<f64>| Some(one? / other?);
     let new_leases = |ours: Contestant, theirs: Contestant| {
-        figures.ratio(ours.name(), theirs.name(), "exchanges.per_second")
+        metrics.ratio(ours.name(), theirs.name(), "exchanges.per_second")
     };
-    let for_a_million = |figure| ratio(own(figure), own("scale.leases").map(|leases| leases / 1e6));
+    let per_million = |metric| ratio(own(metric), own("scale.leases").map(|leases| leases / 1e6));
 
-    let renewals = figures.ratio(Leasehold.name(), Kea.name(), "renewals.per_second");
-    let frontend = own("exchanges.frontends_cpu_us").zip(of(Canned, "exchanges.cpu_us"));
-    let slowest = ratio(own("light.p99_ms"), of(Kea, "light.p50_ms"));
+    let renewals = metrics.ratio(Leasehold.name(), Kea.name(), "renewals.per_second");
+    let frontend = own("exchanges.frontends_cpu_us").zip(median(Canned, "exchanges.cpu_us"));
+    let slowest = ratio(own("light.p99_ms"), median(Kea, "light.p50_ms"));
     let growth = ratio(own("many.cpu_us"), own("few.cpu_us"));
     let goals = [
         ("new leases, × Kea", AtLeast(5.0), new_leases(Leasehold, Kea)),
@@ -43,13 +43,13 @@ pub(crate) fn rows(figures: &Figures) -> impl Iterator<Item = Vec<String>> {
         ("frontend's CPU above canned answers, µs", AtMost(4.0), frontend.map(|(own, canned)| own - canned)),
         ("three store nodes' CPU, µs", AtMost(15.0), own("exchanges.stores_cpu_us")),
         ("p99 at half of Kea's rate, × Kea's p50 at that rate", AtMost(1.0), slowest),
-        ("octets for a further lease, frontend", AtMost(200.0), own("scale.frontend_octets_a_further_lease")),
-        ("octets for a further lease, store node", AtMost(300.0), own("scale.store_octets_a_further_lease")),
+        ("bytes per additional lease, frontend", AtMost(200.0), own("scale.frontend_octets_a_further_lease")),
+        ("bytes per additional lease, store node", AtMost(300.0), own("scale.store_octets_a_further_lease")),
         ("updates committed in a second", AtLeast(150_000.0), own("scale.committed_per_second")),
         ("CPU in the full cluster, × that in the empty one", AtMost(1.33), growth),
         ("a fresh frontend's first lease, s", AtMost(0.5), own("scale.fresh_frontend_first_lease_s")),
-        ("restart of all, s for a million leases", AtMost(3.0), for_a_million("scale.restart_first_lease_s")),
-        ("a frontend loads a million leases, s", AtMost(3.0), for_a_million("scale.fresh_frontend_loaded_s")),
+        ("restart of all, s for a million leases", AtMost(3.0), per_million("scale.restart_first_lease_s")),
+        ("a frontend loads a million leases, s", AtMost(3.0), per_million("scale.fresh_frontend_loaded_s")),
     ];
     goals.into_iter().filter_map(|(what, goal, measured)| {
         let (sign, bound, is_met) = match goal {
@@ -57,6 +57,11 @@ pub(crate) fn rows(figures: &Figures) -> impl Iterator<Item = Vec<String>> {
             AtMost(bound) => ("≤", bound, measured? <= bound),
         };
         let verdict = if is_met { "met" } else { "missed" };
-        Some(vec![what.into(), format!("{sign} {}", number(Some(bound))), number(measured), verdict.into()])
+        Some(vec![
+            what.into(),
+            format!("{sign} {}", format_number(Some(bound))),
+            format_number(measured),
+            verdict.into(),
+        ])
     })
 }

@@ -1,19 +1,19 @@
-//! `make bench`: Leasehold beside Kea, ISC dhcpd and canned answers, on one machine in one run.
+//! `make bench`: compares Leasehold with Kea, ISC dhcpd and canned responses in a single run on one machine.
 //!
-//! In each round every [`Contestant`] starts anew, in network namespaces of its own, and gets the same load. So a busy
-//! hour of the machine hits all of them alike. [`rates`] measures that, [`cores`] what a second core gains, and
-//! [`scale`] what many leases cost Leasehold. The figures are printed as tables, and saved as JSON and as charts.
+//! Each round restarts every [`Contestant`] in fresh network namespaces and applies the same load, so background
+//! noise affects all equally. [`rates`] runs that comparison, [`cores`] measures the benefit of a second core, and
+//! [`scale`] the cost of many leases. Results are printed as tables and saved as JSON and charts.
 //!
-//! To evaluate a change, measure both binaries in one run, with `--only kea,leasehold --other FILE`. Separate runs
-//! differ by more than most changes gain.
+//! To evaluate a change, measure both binaries in one run with `--only kea,leasehold --other FILE`. The variance
+//! between runs exceeds most improvements.
 
 mod charts;
 mod contestant;
 mod cores;
-mod figures;
 mod generator;
 mod goals;
 mod kea;
+mod metrics;
 mod rates;
 mod scale;
 mod tables;
@@ -26,33 +26,33 @@ use anyhow::{Context as _, Result};
 use clap::Parser;
 
 use contestant::Contestant;
-use figures::Figures;
+use metrics::Metrics;
 
 /// Measures Leasehold beside its peers. Needs root, for network namespaces.
 #[derive(Debug, Parser, serde::Serialize)]
 struct Options {
-    /// Rounds, of whose figures the medians count.
+    /// Number of rounds. Medians are reported.
     #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u32).range(0..=100))]
     rounds: u32,
-    /// Seconds of each load.
+    /// Duration of each load, in seconds.
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..=60))]
     seconds: u32,
-    /// Only these contestants, with commas between them.
+    /// Comma-separated list of contestants to run.
     #[arg(long, value_delimiter = ',')]
     only: Vec<Contestant>,
-    /// Another `leasehold` program, to be measured beside the one that was built. May be repeated.
+    /// An additional `leasehold` binary to measure. May be repeated.
     #[arg(long, value_name = "FILE")]
     other: Vec<PathBuf>,
-    /// Rounds in which a frontend answers a burst without a thread that sends, and with one.
+    /// Rounds of the burst benchmark, with and without a sender thread.
     #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u32).range(0..=100))]
     core_rounds: u32,
-    /// Leases of the rounds at scale. Each million takes 2 GiB.
+    /// Number of leases in the scale benchmark. Each million needs 2 GiB.
     #[arg(long, default_value_t = 1_000_000, value_parser = clap::value_parser!(u32).range(100_000..))]
     leases: u32,
-    /// Rounds at scale.
+    /// Rounds of the scale benchmark.
     #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u32).range(0..=100))]
     scale_rounds: u32,
-    /// The folder for the JSON, the tables and the charts.
+    /// Output directory for the JSON, tables and charts.
     #[arg(long, value_name = "DIR", default_value = "target/bench")]
     out: PathBuf,
 }
@@ -64,16 +64,16 @@ fn main() -> Result<()> {
         let file = options.out.join(name);
         fs::write(&file, text).with_context(|| format!("cannot write {}", file.display()))
     };
-    let mut figures = Figures::new(&options);
-    // What was measured before a failure is still worth its tables.
+    let mut metrics = Metrics::new(&options);
+    // Report partial results even after a failure.
     let measured = [rates::measure, cores::measure, scale::measure]
         .into_iter()
-        .try_for_each(|measure| measure(&options, &mut figures));
-    let tables = tables::all(&figures);
+        .try_for_each(|measure| measure(&options, &mut metrics));
+    let tables = tables::all(&metrics);
     println!("{tables}");
-    save("figures.json", &serde_json::to_string_pretty(&figures)?)?;
+    save("figures.json", &serde_json::to_string_pretty(&metrics)?)?;
     save("tables.md", &tables)?;
-    for (name, chart) in charts::all(&figures) {
+    for (name, chart) in charts::all(&metrics) {
         save(name, &chart)?;
     }
     println!("The figures of all rounds, these tables and the charts are in {}", options.out.display());

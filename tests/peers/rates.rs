@@ -1,4 +1,4 @@
-//! The rounds in which all contestants get the same loads.
+//! Throughput and latency of all contestants under the same loads.
 
 use std::path::{Path, PathBuf};
 
@@ -8,13 +8,13 @@ use leasehold_tests::netns::Lab;
 
 use crate::Options;
 use crate::contestant::Contestant;
-use crate::figures::Figures;
-use crate::generator::CLIENTS_A_SECOND;
+use crate::generator::CLIENTS_PER_SECOND;
+use crate::metrics::Metrics;
 
-/// Clients that wait for answers at once.
+/// Concurrent exchanges.
 pub(crate) const IN_FLIGHT: u32 = 32;
 
-pub(crate) fn measure(options: &Options, figures: &mut Figures) -> Result<()> {
+pub(crate) fn measure(options: &Options, metrics: &mut Metrics) -> Result<()> {
     let mut chosen = Contestant::value_variants().to_vec();
     chosen.retain(|contestant| options.only.is_empty() || options.only.contains(contestant));
     // Kea's rate sets the pace of the light load.
@@ -24,51 +24,51 @@ pub(crate) fn measure(options: &Options, figures: &mut Figures) -> Result<()> {
             let others = options.other.iter().filter(|_| contestant.is_leasehold()).map(PathBuf::as_path);
             for program in [None].into_iter().chain(others.map(Some)) {
                 eprintln!("round {round} of {}: {}", options.rounds, contestant.name_with(program));
-                in_lab(|lab| one(lab, *contestant, program, options.seconds, figures))?;
+                in_lab(|lab| run_round(lab, *contestant, program, options.seconds, metrics))?;
             }
         }
     }
     Ok(())
 }
 
-/// Runs something in a new lab. An error has the ends of the lab's logs.
+/// Runs `work` in a new lab. Errors include the tails of the lab's logs.
 pub(crate) fn in_lab(work: impl FnOnce(&Lab) -> Result<()>) -> Result<()> {
     let lab = Lab::build().map_err(|error| error.context("the bench needs root, for network namespaces"))?;
     work(&lab).map_err(|error| anyhow::anyhow!("{error:#}\nThe logs end with:\n{}", lab.log_tails(15)))
 }
 
-fn one(
+fn run_round(
     lab: &Lab,
     contestant: Contestant,
     program: Option<&Path>,
     seconds: u32,
-    figures: &mut Figures,
+    metrics: &mut Metrics,
 ) -> Result<()> {
     let name = &contestant.name_with(program);
-    let serving = contestant.start(lab, program)?;
+    let server = contestant.start(lab, program)?;
     let generator = contestant.generator(lab);
     generator.first_lease(1)?;
-    let all_out = format!("--in-flight {IN_FLIGHT} --duration {seconds}s");
+    let full_load = format!("--in-flight {IN_FLIGHT} --duration {seconds}s");
 
-    let arguments = format!("{all_out} --clients {} --seed 2", CLIENTS_A_SECOND * seconds);
-    let exchanges = generator.measure(&serving, "new_lease", &arguments)?;
-    exchanges.note(figures, name, "exchanges");
+    let arguments = format!("{full_load} --clients {} --seed 2", CLIENTS_PER_SECOND * seconds);
+    let exchanges = generator.measure(&server, "new_lease", &arguments)?;
+    exchanges.record(metrics, name, "exchanges");
 
-    // So many that a lease is not renewed twice within one batch to the store, which would flatter Leasehold. The slow
-    // ones would not give that many leases in the time.
+    // Enough clients that no lease is renewed twice within one batch to the store, which would favour Leasehold.
+    // Scaled by the rate, since slow servers could not assign as many leases in time.
     let clients = (exchanges.per_second / 5.0).max(f64::from(IN_FLIGHT));
-    let arguments = format!("{all_out} --clients {clients:.0} --renew-interval 0s --seed 3");
-    generator.measure(&serving, "renewal", &arguments)?.note(figures, name, "renewals");
+    let arguments = format!("{full_load} --clients {clients:.0} --renew-interval 0s --seed 3");
+    generator.measure(&server, "renewal", &arguments)?.record(metrics, name, "renewals");
 
-    let keas = figures.median(Contestant::Kea.name(), "exchanges.per_second");
-    if let Some(half) = keas.map(|rate| rate / 2.0).filter(|half| *half < exchanges.per_second) {
+    let kea_rate = metrics.median(Contestant::Kea.name(), "exchanges.per_second");
+    if let Some(half) = kea_rate.map(|rate| rate / 2.0).filter(|half| *half < exchanges.per_second) {
         let clients = half * f64::from(seconds + 1);
         let arguments = format!("--rate {half:.0}/s --duration {seconds}s --clients {clients:.0} --seed 4");
-        generator.measure(&serving, "new_lease", &arguments)?.note(figures, name, "light");
+        generator.measure(&server, "new_lease", &arguments)?.record(metrics, name, "light");
     }
-    // perfdhcp sends to one server only. It does not wait for answers, so it is told to offer what was just served.
+    // perfdhcp supports only one server. It is open-loop, so offer the rate that was just achieved.
     if contestant.sides().len() == 1 {
-        figures.note(name, "perfdhcp.per_second", generator.perfdhcp(exchanges.per_second, seconds)?);
+        metrics.record(name, "perfdhcp.per_second", generator.perfdhcp(exchanges.per_second, seconds)?);
     }
     Ok(())
 }

@@ -1,24 +1,24 @@
-//! The medians as tables in Markdown.
+//! Renders the medians as Markdown tables.
 
 use crate::contestant::Contestant;
-use crate::figures::Figures;
+use crate::metrics::Metrics;
 
-pub(crate) fn all(figures: &Figures) -> String {
+pub(crate) fn all(metrics: &Metrics) -> String {
     let tables = [
-        of_load(figures, "exchanges", "new leases, four messages each"),
-        of_load(figures, "renewals", "renewals"),
-        of_load(figures, "light", "new leases at half of Kea's rate"),
-        of_perfdhcp(figures),
-        of_cores(figures),
-        of_scale(figures),
-        ratios(figures),
-        table(&["figure", "goal", "measured", "verdict"], crate::goals::rows(figures)),
+        load_table(metrics, "exchanges", "new leases, four messages each"),
+        load_table(metrics, "renewals", "renewals"),
+        load_table(metrics, "light", "new leases at half of Kea's rate"),
+        perfdhcp_table(metrics),
+        cores_table(metrics),
+        scale_table(metrics),
+        ratio_table(metrics),
+        table(&["figure", "goal", "measured", "verdict"], crate::goals::rows(metrics)),
     ];
     tables.into_iter().flatten().collect::<Vec<_>>().join("\n")
 }
 
-/// Three digits that count, and commas between thousands. Nothing for a figure that was not measured.
-pub(crate) fn number(value: Option<f64>) -> String {
+/// Formats with three significant digits and thousands separators. `None` becomes an empty string.
+pub(crate) fn format_number(value: Option<f64>) -> String {
     match value {
         None => String::new(),
         Some(value) if value < 10.0 => format!("{value:.2}"),
@@ -39,21 +39,21 @@ fn table(head: &[&str], rows: impl IntoIterator<Item = Vec<String>>) -> Option<S
     (!rows.is_empty()).then(|| format!("| {} |\n|{}\n{rows}", head.join(" | "), " --- |".repeat(head.len())))
 }
 
-fn of_load(figures: &Figures, load: &str, title: &str) -> Option<String> {
+fn load_table(metrics: &Metrics, load: &str, title: &str) -> Option<String> {
     let rate = format!("{load}.per_second");
     let row = |name: &str| {
-        let of = |figure: &str| figures.median(name, &format!("{load}.{figure}"));
-        let against_kea = figures.ratio(name, Contestant::Kea.name(), &rate);
+        let median = |metric: &str| metrics.median(name, &format!("{load}.{metric}"));
+        let against_kea = metrics.ratio(name, Contestant::Kea.name(), &rate);
         let values = [
-            of("per_second"),
+            median("per_second"),
             against_kea,
-            of("cpu_us"),
-            of("frontends_cpu_us"),
-            of("stores_cpu_us"),
-            of("p50_ms"),
-            of("p99_ms"),
+            median("cpu_us"),
+            median("frontends_cpu_us"),
+            median("stores_cpu_us"),
+            median("p50_ms"),
+            median("p99_ms"),
         ];
-        [name.to_owned()].into_iter().chain(values.map(number)).collect()
+        [name.to_owned()].into_iter().chain(values.map(format_number)).collect()
     };
     let head = [
         title,
@@ -65,61 +65,64 @@ fn of_load(figures: &Figures, load: &str, title: &str) -> Option<String> {
         "p50, ms",
         "p99, ms",
     ];
-    // Whoever kept the light load's pace only in its fastest rounds would be flattered by their median.
+    // Omit servers that sustained the light load only in their fastest rounds, whose median would be biased.
     let in_all_rounds =
-        |name: &&str| figures.rounds(name, &rate) == figures.rounds(name, "exchanges.per_second");
-    table(&head, figures.with(&rate).into_iter().filter(in_all_rounds).map(row))
+        |name: &&str| metrics.rounds(name, &rate) == metrics.rounds(name, "exchanges.per_second");
+    table(&head, metrics.contestants_with(&rate).into_iter().filter(in_all_rounds).map(row))
 }
 
-fn of_perfdhcp(figures: &Figures) -> Option<String> {
+fn perfdhcp_table(metrics: &Metrics) -> Option<String> {
     let rate = "perfdhcp.per_second";
     let row = |name: &str| {
-        let values = [figures.median(name, "exchanges.per_second"), figures.median(name, rate)];
-        [name.to_owned()].into_iter().chain(values.map(number)).collect()
+        let values = [metrics.median(name, "exchanges.per_second"), metrics.median(name, rate)];
+        [name.to_owned()].into_iter().chain(values.map(format_number)).collect()
     };
     table(
         &["new leases by perfdhcp", "offered a second", "given a second"],
-        figures.with(rate).into_iter().map(row),
+        metrics.contestants_with(rate).into_iter().map(row),
     )
 }
 
-fn of_cores(figures: &Figures) -> Option<String> {
+fn cores_table(metrics: &Metrics) -> Option<String> {
     let rate = "burst.per_second";
     let row = |name: &str| {
-        let values = [figures.median(name, rate), figures.ratio(name, &crate::cores::name(0), rate)];
-        [name.to_owned()].into_iter().chain(values.map(number)).collect()
+        let values = [metrics.median(name, rate), metrics.ratio(name, &crate::cores::name(0), rate)];
+        [name.to_owned()].into_iter().chain(values.map(format_number)).collect()
     };
-    table(&["a burst of Solicits", "answers a second", "ratio"], figures.with(rate).into_iter().map(row))
+    table(
+        &["a burst of Solicits", "answers a second", "ratio"],
+        metrics.contestants_with(rate).into_iter().map(row),
+    )
 }
 
-fn of_scale(figures: &Figures) -> Option<String> {
+fn scale_table(metrics: &Metrics) -> Option<String> {
     const ROWS: [(&str, &str); 13] = [
         ("leases", "scale.leases"),
         ("CPU for a new lease in an empty cluster, µs", "few.cpu_us"),
         ("CPU for a new lease after all these, µs", "many.cpu_us"),
         ("memory of the frontend, MiB", "scale.frontend_mib"),
-        ("that is for each lease, octets", "scale.frontend_octets_a_lease"),
-        ("for each further lease, octets", "scale.frontend_octets_a_further_lease"),
+        ("per lease, bytes", "scale.frontend_octets_a_lease"),
+        ("per additional lease, bytes", "scale.frontend_octets_a_further_lease"),
         ("memory of the largest store node, MiB", "scale.store_mib"),
-        ("that is for each lease, octets", "scale.store_octets_a_lease"),
-        ("for each further lease, octets", "scale.store_octets_a_further_lease"),
+        ("per lease, bytes", "scale.store_octets_a_lease"),
+        ("per additional lease, bytes", "scale.store_octets_a_further_lease"),
         ("a fresh frontend gives its first lease after, s", "scale.fresh_frontend_first_lease_s"),
         ("it has loaded all leases after, s", "scale.fresh_frontend_loaded_s"),
         ("all processes killed and started: first lease after, s", "scale.restart_first_lease_s"),
         ("updates that three nodes commit in a second", "scale.committed_per_second"),
     ];
-    let names = figures.with("scale.leases");
-    let row = |(what, figure): (&str, &str)| {
+    let names = metrics.contestants_with("scale.leases");
+    let row = |(what, metric): (&str, &str)| {
         [what.to_owned()]
             .into_iter()
-            .chain(names.iter().map(|name| number(figures.median(name, figure))))
+            .chain(names.iter().map(|name| format_number(metrics.median(name, metric))))
             .collect()
     };
     table(&[&["at scale"], &names[..]].concat(), ROWS.into_iter().filter(|_| !names.is_empty()).map(row))
 }
 
-/// Each way to run Leasehold against the Kea that is nearest to it.
-fn ratios(figures: &Figures) -> Option<String> {
+/// Compares each Leasehold setup with the closest Kea setup.
+fn ratio_table(metrics: &Metrics) -> Option<String> {
     let pairs = [
         (Contestant::Leasehold, Contestant::Kea),
         (Contestant::LeaseholdPair, Contestant::KeaPair),
@@ -127,9 +130,14 @@ fn ratios(figures: &Figures) -> Option<String> {
         (Contestant::LeaseholdCommitWait, Contestant::KeaPostgresql),
     ];
     let row = |(ours, theirs): (Contestant, Contestant)| {
-        let ratio = |figure| figures.ratio(ours.name(), theirs.name(), figure);
+        let ratio = |metric| metrics.ratio(ours.name(), theirs.name(), metric);
         let (new, renewals) = (ratio("exchanges.per_second")?, ratio("renewals.per_second"));
-        Some(vec![ours.name().to_owned(), theirs.name().to_owned(), number(Some(new)), number(renewals)])
+        Some(vec![
+            ours.name().to_owned(),
+            theirs.name().to_owned(),
+            format_number(Some(new)),
+            format_number(renewals),
+        ])
     };
     table(&["ratio of", "to", "new leases", "renewals"], pairs.into_iter().filter_map(row))
 }

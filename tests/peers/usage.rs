@@ -1,4 +1,4 @@
-//! The processor time and the memory of all processes that this one has started, from `/proc`.
+//! CPU time and memory of all descendant processes, read from `/proc`.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -6,40 +6,39 @@ use std::time::Duration;
 
 use leasehold::load::cpu::cpu_time;
 
-/// What one process has used so far.
 #[derive(Debug)]
-pub(crate) struct Used {
-    /// `frontend` and `store` for those of Leasehold, and `other` for the rest.
+pub(crate) struct ProcessUsage {
+    /// `frontend` or `store` for Leasehold's processes, otherwise `other`.
     pub(crate) kind: &'static str,
     pub(crate) cpu: Duration,
-    pub(crate) resident_octets: f64,
+    pub(crate) resident_bytes: f64,
 }
 
 /// By process id.
-pub(crate) type Usage = BTreeMap<u32, Used>;
+pub(crate) type Usage = BTreeMap<u32, ProcessUsage>;
 
-pub(crate) fn now() -> Usage {
-    let (mut usage, mut open) = (Usage::new(), children(std::process::id()));
-    while let Some(pid) = open.pop() {
-        open.extend(children(pid));
-        // It may have ended meanwhile.
+pub(crate) fn sample() -> Usage {
+    let (mut usage, mut pending) = (Usage::new(), children(std::process::id()));
+    while let Some(pid) = pending.pop() {
+        pending.extend(children(pid));
+        // The process may have exited in the meantime.
         usage.extend(used(pid).map(|used| (pid, used)));
     }
     usage
 }
 
-/// The seconds of processor time between two readings, of one kind or of all.
+/// CPU seconds between two samples, for one kind of process or for all.
 pub(crate) fn cpu_seconds(before: &Usage, after: &Usage, kind: Option<&str>) -> f64 {
     let chosen = after.iter().filter(|(_, used)| kind.is_none_or(|kind| kind == used.kind));
-    let since = |(pid, used): (&u32, &Used)| {
+    let since = |(pid, used): (&u32, &ProcessUsage)| {
         used.cpu.saturating_sub(before.get(pid).map_or(Duration::ZERO, |used| used.cpu))
     };
     chosen.map(since).sum::<Duration>().as_secs_f64()
 }
 
 /// The memory of the largest process of a kind.
-pub(crate) fn resident_octets(usage: &Usage, kind: &str) -> f64 {
-    usage.values().filter(|used| used.kind == kind).map(|used| used.resident_octets).fold(0.0, f64::max)
+pub(crate) fn resident_bytes(usage: &Usage, kind: &str) -> f64 {
+    usage.values().filter(|used| used.kind == kind).map(|used| used.resident_bytes).fold(0.0, f64::max)
 }
 
 fn children(parent: u32) -> Vec<u32> {
@@ -53,9 +52,9 @@ fn status(pid: u32, key: &str) -> Option<u32> {
     text.lines().find_map(|line| line.strip_prefix(key))?.split_whitespace().next()?.parse().ok()
 }
 
-fn used(pid: u32) -> Option<Used> {
-    let words = fs::read_to_string(format!("/proc/{pid}/cmdline")).ok()?;
-    let kind = ["frontend", "store"].into_iter().find(|kind| words.split('\0').nth(1) == Some(kind));
-    let resident_octets = f64::from(status(pid, "VmRSS:")?) * 1024.0;
-    Some(Used { kind: kind.unwrap_or("other"), cpu: cpu_time(pid).ok()?.used, resident_octets })
+fn used(pid: u32) -> Option<ProcessUsage> {
+    let cmdline = fs::read_to_string(format!("/proc/{pid}/cmdline")).ok()?;
+    let kind = ["frontend", "store"].into_iter().find(|kind| cmdline.split('\0').nth(1) == Some(kind));
+    let resident_bytes = f64::from(status(pid, "VmRSS:")?) * 1024.0;
+    Some(ProcessUsage { kind: kind.unwrap_or("other"), cpu: cpu_time(pid).ok()?.used, resident_bytes })
 }

@@ -10,7 +10,7 @@ use leasehold::load::client::Behaviour;
 use leasehold::load::{Outcome, Plan, Run};
 use leasehold::local::{LocalCluster, Options};
 use leasehold_proto::lease::{Lease, LeaseState};
-use leasehold_proto::words::Prefix;
+use leasehold_proto::types::Prefix;
 
 /// The relay's address on the clients' link.
 pub const LINK_ADDRESS: Ipv6Addr = Ipv6Addr::new(0x2001, 0xdb8, 1, 0, 0, 0, 0, 1);
@@ -52,26 +52,27 @@ pools = ["addresses", "prefixes"]
 buckets = "hot-standby"
 "#;
 
-/// The `leasehold` program, built beside this test by the same cargo.
+/// The `leasehold` binary from the same cargo build as this test.
 ///
 /// # Panics
-/// When it is not there: `cargo build --release --bins` makes it.
+///
+/// If it is missing. `cargo build --release --bins` builds it.
 #[must_use]
 pub fn binary() -> PathBuf {
-    let test = std::env::current_exe().expect("a test knows where it lies");
-    // Tests lie in `deps`, and the bench lies beside the program.
-    let folder =
-        test.ancestors().skip(1).find(|folder| !folder.ends_with("deps")).expect("a file lies in a folder");
-    let binary = folder.join("leasehold");
+    let test = std::env::current_exe().expect("the test binary's path");
+    // Tests are in `deps`, whereas the benchmark is next to the binary.
+    let dir = test.ancestors().skip(1).find(|dir| !dir.ends_with("deps")).expect("a parent directory");
+    let binary = dir.join("leasehold");
     assert!(binary.is_file(), "{} is missing: run `cargo test` without `--package`", binary.display());
     binary
 }
 
-/// Compiles C source to a library, unless that is there. Returns the setting by which `env` loads it into a program.
+/// Compiles C source into a shared library unless it already exists. Returns the `LD_PRELOAD` assignment for `env`.
 ///
 /// # Errors
-/// When it cannot be compiled.
-pub fn preloaded(library: &std::path::Path, source: &str) -> anyhow::Result<String> {
+///
+/// If compilation fails.
+pub fn build_preload(library: &std::path::Path, source: &str) -> anyhow::Result<String> {
     if !library.exists() {
         let file = library.with_extension("c");
         std::fs::write(&file, source)?;
@@ -82,31 +83,31 @@ pub fn preloaded(library: &std::path::Path, source: &str) -> anyhow::Result<Stri
     Ok(format!("LD_PRELOAD={}", library.display()))
 }
 
-/// A process that is ended with the test.
 #[derive(Debug)]
-pub struct Ending(pub Child);
+pub struct KillOnDrop(pub Child);
 
-impl Drop for Ending {
+impl Drop for KillOnDrop {
     fn drop(&mut self) {
         let _ = self.0.kill();
         let _ = self.0.wait();
     }
 }
 
-/// Prepares a cluster without starting it. The returned folder must live longer than the cluster.
+/// Prepares a cluster without starting it. The returned directory must outlive the cluster.
 ///
 /// # Panics
-/// When the files cannot be written.
+///
+/// If the files cannot be written.
 #[must_use]
 pub fn lay_out(stores: usize, frontends: &[&str]) -> (LocalCluster, tempfile::TempDir) {
-    let folder = tempfile::Builder::new().prefix("leasehold-test-").tempdir().expect("a temporary folder");
+    let dir = tempfile::Builder::new().prefix("leasehold-test-").tempdir().expect("a temporary directory");
     let options = Options {
-        folder: folder.path().to_owned(),
+        dir: dir.path().to_owned(),
         binary: binary(),
         stores,
         frontends: frontends.iter().map(|name| (*name).to_owned()).collect(),
     };
-    (LocalCluster::lay_out(options).expect("the layout"), folder)
+    (LocalCluster::create(options).expect("the layout"), dir)
 }
 
 /// Three store nodes and two frontends, configured and serving.
@@ -114,11 +115,11 @@ pub fn lay_out(stores: usize, frontends: &[&str]) -> (LocalCluster, tempfile::Te
 /// # Panics
 /// When they do not come up.
 #[must_use]
-pub fn serving() -> (LocalCluster, tempfile::TempDir) {
-    let (mut cluster, folder) = lay_out(3, &["fe-a", "fe-b"]);
+pub fn start_serving() -> (LocalCluster, tempfile::TempDir) {
+    let (mut cluster, dir) = lay_out(3, &["fe-a", "fe-b"]);
     cluster.start_all().expect("processes");
     configure(&mut cluster);
-    (cluster, folder)
+    (cluster, dir)
 }
 
 /// Applies [`NETWORK`] and waits until the frontends serve.
@@ -126,7 +127,7 @@ pub fn serving() -> (LocalCluster, tempfile::TempDir) {
 /// # Panics
 /// When they do not in time.
 pub fn configure(cluster: &mut LocalCluster) {
-    let file = cluster.layout().folder().join("network.toml");
+    let file = cluster.layout().dir().join("network.toml");
     cluster.layout().write(&file, NETWORK).expect("the network file");
     cluster.apply_network(&file).expect("the network");
     cluster.wait_serving(&["fe-a", "fe-b"]).expect("service");
@@ -140,7 +141,7 @@ pub fn servers(cluster: &LocalCluster) -> Vec<SocketAddrV6> {
 
 /// Clients with an address and a prefix each that renew every second, all bound after about a second.
 #[must_use]
-pub fn renewing(cluster: &LocalCluster, clients: u32, duration: Duration) -> Plan {
+pub fn renewal_plan(cluster: &LocalCluster, clients: u32, duration: Duration) -> Plan {
     Plan {
         behaviour: Behaviour {
             addresses: true,
@@ -157,9 +158,9 @@ pub fn renewing(cluster: &LocalCluster, clients: u32, duration: Duration) -> Pla
     }
 }
 
-/// New clients at an even pace, each with an address.
+/// New clients that arrive at a constant rate and request one address each.
 #[must_use]
-pub fn newcomers(cluster: &LocalCluster, per_second: u32, duration: Duration) -> Plan {
+pub fn new_client_plan(cluster: &LocalCluster, per_second: u32, duration: Duration) -> Plan {
     let seconds = u32::try_from(duration.as_secs()).unwrap_or(u32::MAX);
     Plan {
         in_flight: None,
@@ -171,12 +172,13 @@ pub fn newcomers(cluster: &LocalCluster, per_second: u32, duration: Duration) ->
     }
 }
 
-/// The active leases that are committed, with the octets of their clients' DUIDs.
+/// The committed active leases and their clients' DUIDs.
 ///
 /// # Panics
-/// When the store does not list them, or lists what cannot be read.
+///
+/// If the leases cannot be listed or decoded.
 #[must_use]
-pub fn active(cluster: &mut LocalCluster) -> BTreeMap<Prefix, Vec<u8>> {
+pub fn active_leases(cluster: &mut LocalCluster) -> BTreeMap<Prefix, Vec<u8>> {
     let listing = cluster.leases().expect("a list of leases");
     listing
         .iter()
@@ -186,10 +188,7 @@ pub fn active(cluster: &mut LocalCluster) -> BTreeMap<Prefix, Vec<u8>> {
         .collect()
 }
 
-/// Checks that every client was answered, none of them wrongly, and that none lost a lease.
-///
-/// # Panics
-/// When this is not so.
+/// Asserts that every client was answered correctly and none lost a lease.
 pub fn expect_clean(what: &str, outcome: &Outcome) {
     let report = &outcome.report;
     println!(
@@ -205,34 +204,36 @@ pub fn expect_clean(what: &str, outcome: &Outcome) {
 }
 
 /// Waits until a run has lasted this many milliseconds, or has ended.
-pub fn pause(run: &Run, until_ms: u64) {
+pub fn wait_for_elapsed(run: &Run, until_ms: u64) {
     while run.snapshot().elapsed_ms < until_ms && !run.is_finished() {
         std::thread::sleep(Duration::from_millis(20));
     }
 }
 
-/// Checks that every lease which a client holds is on record for that client, once the waiting updates have arrived.
+/// Waits until the store records every held lease for its client.
 ///
 /// # Panics
-/// When this is not so in time.
+///
+/// On timeout.
 pub fn expect_all_committed(cluster: &mut LocalCluster, outcomes: &[&Outcome]) {
     cluster
         .wait_until("all promises in the store", TIMEOUT, |cluster| {
-            let active = active(cluster);
+            let committed = active_leases(cluster);
             let missing = outcomes
                 .iter()
                 .flat_map(|o| &o.held)
-                .filter(|held| active.get(&held.prefix) != Some(&held.duid))
+                .filter(|held| committed.get(&held.prefix) != Some(&held.duid))
                 .count();
             if missing == 0 { Ok(Some(())) } else { Err(format!("{missing} leases are missing")) }
         })
         .expect("all promises in the store");
 }
 
-/// Waits until a run has been given this many more leases.
+/// Waits until a run has obtained `more` additional leases.
 ///
 /// # Panics
-/// When that does not happen in time.
+///
+/// On timeout.
 pub fn wait_for_leases(run: &Run, more: u64) {
     wait_for_more("leases", more, || run.snapshot().leases_given);
 }
@@ -251,50 +252,50 @@ fn wait_for_more(what: &str, more: u64, count: impl Fn() -> u64) {
         .expect("clients are served");
 }
 
-/// The longest time that clients are at work in [`under_load`].
+/// Maximum duration of the load in [`under_load`].
 const LOAD_MAX: Duration = Duration::from_secs(600);
 
-/// Lets `event` happen while clients are served, some renewing and some new, and checks what all of them got.
+/// Runs `event` while new and renewing clients are being served, then checks their leases.
 ///
 /// # Panics
-/// When a client was not answered, a lease was lost, given twice or is not on record.
+///
+/// If a client went unanswered, or a lease was lost, assigned twice or not recorded.
 pub fn under_load(cluster: &mut LocalCluster, what: &str, event: impl FnOnce(&mut LocalCluster, &Run)) {
     under_load_with(cluster, what, None, event);
 }
 
-/// As [`under_load`], and the new clients renew after `renew_after`.
-///
-/// # Panics
-/// As [`under_load`].
+/// Like [`under_load`], but the new clients also renew after `renew_after`.
 pub fn under_load_with(
     cluster: &mut LocalCluster,
     what: &str,
     renew_after: Option<Duration>,
     event: impl FnOnce(&mut LocalCluster, &Run),
 ) {
-    let mut arriving = Plan { renews_when_due: renew_after.is_some(), ..newcomers(cluster, 50, LOAD_MAX) };
+    let mut arriving =
+        Plan { renews_when_due: renew_after.is_some(), ..new_client_plan(cluster, 50, LOAD_MAX) };
     arriving.behaviour.renew_after = renew_after;
-    let regulars = Run::start(renewing(cluster, 300, LOAD_MAX)).expect("clients that renew");
+    let renewers = Run::start(renewal_plan(cluster, 300, LOAD_MAX)).expect("clients that renew");
     let arrivals = Run::start(arriving).expect("new clients");
-    wait_for_renewals(&regulars, 300);
+    wait_for_renewals(&renewers, 300);
     let before = cluster
         .wait_until("600 committed leases", TIMEOUT, |cluster| {
-            Ok(Some(active(cluster)).filter(|all| all.len() >= 600))
+            Ok(Some(active_leases(cluster)).filter(|all| all.len() >= 600))
         })
         .expect("leases before the event");
     event(cluster, &arrivals);
-    wait_for_renewals(&regulars, 900);
+    wait_for_renewals(&renewers, 900);
     assert!(!arrivals.is_finished(), "{what} took longer than {} s", LOAD_MAX.as_secs());
-    regulars.finish_early();
+    renewers.finish_early();
     arrivals.finish_early();
-    let (regulars, arrivals) = (regulars.join().expect("their end"), arrivals.join().expect("their end"));
-    expect_clean(what, &regulars);
+    let (renewers, arrivals) =
+        (renewers.join().expect("the run's outcome"), arrivals.join().expect("the run's outcome"));
+    expect_clean(what, &renewers);
     expect_clean(what, &arrivals);
-    assert_eq!(regulars.report.clients_bound, 300);
-    expect_all_committed(cluster, &[&regulars, &arrivals]);
-    let after = active(cluster);
+    assert_eq!(renewers.report.clients_bound, 300);
+    expect_all_committed(cluster, &[&renewers, &arrivals]);
+    let after = active_leases(cluster);
     let lost: Vec<_> = before.iter().filter(|(prefix, duid)| after.get(prefix) != Some(duid)).collect();
     assert!(lost.is_empty(), "committed leases lost: {lost:?}");
-    let held: BTreeSet<Prefix> = regulars.held.iter().chain(&arrivals.held).map(|h| h.prefix).collect();
-    assert_eq!(held.len(), regulars.held.len() + arrivals.held.len(), "an address is held twice");
+    let held: BTreeSet<Prefix> = renewers.held.iter().chain(&arrivals.held).map(|h| h.prefix).collect();
+    assert_eq!(held.len(), renewers.held.len() + arrivals.held.len(), "an address is held twice");
 }

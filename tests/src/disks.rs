@@ -1,4 +1,4 @@
-//! Disks that hang or are full: small ext4 file systems in files, in a mount namespace of their own. Needs root.
+//! Hanging or full disks: small loop-mounted ext4 images in a private mount namespace. Needs root.
 
 use std::ffi::OsString;
 use std::fs;
@@ -8,9 +8,9 @@ use std::process::{Child, Command, Stdio};
 
 use anyhow::{Context as _, Result, ensure};
 
-/// Mounts a disk on each argument, and keeps the namespace until its input ends. Without extents no file can reserve
-/// space, so a full disk is full for RocksDB at once. The disks are thawed also if the test is killed, since a process
-/// that writes to a frozen one cannot end.
+/// Mounts a disk on each argument and keeps the namespace alive until stdin closes. Disabling extents prevents
+/// preallocation, so RocksDB notices a full disk immediately. The disks are thawed even if the test is killed,
+/// because a process writing to a frozen disk cannot exit.
 const KEEPER: &str = r#"
 trap '' INT TERM
 for folder; do
@@ -23,20 +23,21 @@ for folder; do fsfreeze -u "$folder" 2>/dev/null; done
 "#;
 const FILLER: &str = "filler";
 
-/// A disk for each of some folders. Drop it before the processes that use it, if a disk may be frozen.
+/// One disk per directory. If a disk may be frozen, drop this before the processes that use it.
 #[derive(Debug)]
 pub struct Disks {
     keeper: Child,
 }
 
 impl Disks {
-    /// Mounts an empty disk on each folder.
+    /// Mounts an empty disk on each directory.
     ///
     /// # Errors
-    /// Without root or without loop devices.
-    pub fn mount(folders: &[PathBuf]) -> Result<Self> {
+    ///
+    /// Without root or loop devices.
+    pub fn mount(dirs: &[PathBuf]) -> Result<Self> {
         let mut command = Command::new("unshare");
-        command.args(["--mount", "--", "sh", "-c", KEEPER, "sh"]).args(folders);
+        command.args(["--mount", "--", "sh", "-c", KEEPER, "sh"]).args(dirs);
         let keeper = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn();
         let mut disks = Self { keeper: keeper.context("cannot run unshare")? };
         let output = BufReader::new(disks.keeper.stdout.take().context("no output")?);
@@ -45,7 +46,7 @@ impl Disks {
         Ok(disks)
     }
 
-    /// The words before a program that is to see the disks.
+    /// The command prefix that runs a program in the disks' namespace.
     #[must_use]
     pub fn enter(&self) -> Vec<OsString> {
         ["nsenter", "--target", &self.keeper.id().to_string(), "--mount", "--"].map(OsString::from).to_vec()
@@ -55,49 +56,52 @@ impl Disks {
     ///
     /// # Errors
     /// When the disk is frozen already.
-    pub fn freeze(&self, folder: &Path) -> Result<()> {
-        self.fsfreeze("--freeze", folder)
+    pub fn freeze(&self, dir: &Path) -> Result<()> {
+        self.fsfreeze("--freeze", dir)
     }
 
-    /// Lets the writes go on.
+    /// Resumes writes.
     ///
     /// # Errors
-    /// When the disk is not frozen.
-    pub fn thaw(&self, folder: &Path) -> Result<()> {
-        self.fsfreeze("--unfreeze", folder)
+    ///
+    /// If the disk is not frozen.
+    pub fn thaw(&self, dir: &Path) -> Result<()> {
+        self.fsfreeze("--unfreeze", dir)
     }
 
-    /// Takes all free space of a disk.
+    /// Uses up all free space on a disk.
     ///
     /// # Errors
-    /// When the disk fails in another way.
-    pub fn fill(&self, folder: &Path) -> Result<()> {
-        let mut file = fs::File::create(self.outside(folder).join(FILLER)).context("cannot fill the disk")?;
-        let mut piece: &[u8] = &[0; 64 * 1024];
-        while !piece.is_empty() {
-            match file.write_all(piece) {
+    ///
+    /// On any I/O error other than a full disk.
+    pub fn fill(&self, dir: &Path) -> Result<()> {
+        let mut file = fs::File::create(self.host_path(dir).join(FILLER)).context("cannot fill the disk")?;
+        let mut chunk: &[u8] = &[0; 64 * 1024];
+        while !chunk.is_empty() {
+            match file.write_all(chunk) {
                 Ok(()) => {}
-                Err(error) if error.kind() == ErrorKind::StorageFull => piece = &piece[..piece.len() / 2],
+                Err(error) if error.kind() == ErrorKind::StorageFull => chunk = &chunk[..chunk.len() / 2],
                 Err(error) => return Err(error).context("cannot fill the disk"),
             }
         }
         Ok(())
     }
 
-    /// Gives that space back.
+    /// Undoes [`Self::fill`].
     ///
     /// # Errors
-    /// When the disk was not filled.
-    pub fn free(&self, folder: &Path) -> Result<()> {
-        fs::remove_file(self.outside(folder).join(FILLER)).context("cannot free the disk")
+    ///
+    /// If the disk was not filled.
+    pub fn free(&self, dir: &Path) -> Result<()> {
+        fs::remove_file(self.host_path(dir).join(FILLER)).context("cannot free the disk")
     }
 
     /// Deletes everything on a disk.
     ///
     /// # Errors
     /// When something cannot be deleted.
-    pub fn wipe(&self, folder: &Path) -> Result<()> {
-        for entry in fs::read_dir(self.outside(folder))? {
+    pub fn wipe(&self, dir: &Path) -> Result<()> {
+        for entry in fs::read_dir(self.host_path(dir))? {
             let path = entry?.path();
             let removed = if path.is_dir() { fs::remove_dir_all(&path) } else { fs::remove_file(&path) };
             removed.with_context(|| format!("cannot delete {}", path.display()))?;
@@ -105,16 +109,16 @@ impl Disks {
         Ok(())
     }
 
-    fn fsfreeze(&self, what: &str, folder: &Path) -> Result<()> {
-        let status = Command::new("fsfreeze").arg(what).arg(self.outside(folder)).status()?;
-        ensure!(status.success(), "fsfreeze {what} {}: {status}", folder.display());
+    fn fsfreeze(&self, flag: &str, dir: &Path) -> Result<()> {
+        let status = Command::new("fsfreeze").arg(flag).arg(self.host_path(dir)).status()?;
+        ensure!(status.success(), "fsfreeze {flag} {}: {status}", dir.display());
         Ok(())
     }
 
     /// The path by which a process outside the namespace reaches a disk.
-    fn outside(&self, folder: &Path) -> PathBuf {
+    fn host_path(&self, dir: &Path) -> PathBuf {
         let mut path = OsString::from(format!("/proc/{}/root", self.keeper.id()));
-        path.push(folder);
+        path.push(dir);
         path.into()
     }
 }

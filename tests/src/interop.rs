@@ -1,8 +1,7 @@
-//! Leasehold itself in the lab: three store nodes and two partner frontends in namespaces of their own.
+//! A Leasehold cluster in the lab: three store nodes and two partner frontends, each in its own namespace.
 //!
-//! Processes are started and asked with the ordinary `leasehold` program. Port 547 and multicast are used as in real
-//! service, with mutual TLS between all nodes. Scenarios use a [`Deployment`] as [`ServerUnderTest`]. Every wait is
-//! bounded.
+//! Processes are started and queried with the normal `leasehold` binary, and use port 547, multicast and mutual TLS
+//! as in production. Scenarios use a [`Deployment`] as their [`ServerUnderTest`]. Every wait has a timeout.
 
 mod admin;
 mod layout;
@@ -19,53 +18,49 @@ use nix::sys::signal::Signal;
 use serde_json::Value;
 
 use crate::cluster::binary;
-use crate::netns::scenario::{Facts, ServerUnderTest};
+use crate::netns::scenario::{ServerConfig, ServerUnderTest};
 use crate::netns::{Lab, Node, Prefix, Proc, Side, wait_until};
 pub(crate) use layout::name_of;
-use layout::{Layout, SIDES, STORES, folder_of};
+use layout::{Layout, SIDES, STORES, cluster_dir};
 
 /// How long processes may take to start and to elect a leader.
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
-/// A lifetime in a [`Setup`] that means "without end".
-pub const ENDLESS: u64 = u64::MAX;
+/// An infinite lifetime in a [`Setup`].
+pub const INFINITE: u64 = u64::MAX;
 
 /// The settings of a cluster.
 #[derive(Clone, Debug)]
 pub struct Setup {
-    /// Preferred lifetime of every lease, seconds, or [`ENDLESS`]: T1 is half of it, T2 four fifths.
+    /// Preferred lifetime of every lease, or [`INFINITE`]. T1 is 50% of it and T2 80%.
     pub preferred_secs: u64,
-    /// Valid lifetime of every lease, seconds, or [`ENDLESS`].
+    /// Valid lifetime of every lease, or [`INFINITE`].
     pub valid_secs: u64,
-    /// Autonomy of every pool, as the network file says it; `None` is the default.
+    /// Autonomy of every pool, in network file syntax; `None` uses the default.
     pub autonomy: Option<&'static str>,
     /// Whether clients that accept Reconfigure are given a key for it.
     pub reconfigure: bool,
-    /// A network file in place of the one that follows from the fields above.
+    /// Overrides the network file generated from the fields above.
     pub network: Option<String>,
-    /// Words that are put before the program of some processes: wrappers that then become the program.
-    pub wrapped: Vec<(Node, Vec<OsString>)>,
-    /// Further tables for the files.
-    pub added: Added,
+    /// Per-node command prefixes. Each wrapper must `exec` the binary.
+    pub wrappers: Vec<(Node, Vec<OsString>)>,
+    pub extra: ExtraConfig,
     /// The frontends that run.
     pub frontends: &'static [Side],
-    /// The program of store nodes and frontends, in place of the one that was built.
+    /// Overrides the binary for store nodes and frontends.
     pub program: Option<PathBuf>,
 }
 
-/// Text that is put at the end of each kind of file.
+/// TOML appended to each kind of configuration file.
 #[derive(Clone, Debug, Default)]
-pub struct Added {
-    /// For each store node.
+pub struct ExtraConfig {
     pub store: String,
-    /// For each frontend.
     pub frontend: String,
-    /// For the network.
     pub network: String,
 }
 
 impl Default for Setup {
-    /// T1 is 20 s and T2 32 s, so that a Renew sent again after some 10 s comes before T2.
+    /// T1 is 20 s and T2 32 s, so that a Renew retransmitted after about 10 s still precedes T2.
     fn default() -> Self {
         Self {
             preferred_secs: 40,
@@ -73,20 +68,20 @@ impl Default for Setup {
             autonomy: None,
             reconfigure: false,
             network: None,
-            wrapped: Vec::new(),
-            added: Added::default(),
+            wrappers: Vec::new(),
+            extra: ExtraConfig::default(),
             frontends: &SIDES,
             program: None,
         }
     }
 }
 
-/// Three store nodes and two frontends that serve.
+/// A running cluster of three store nodes and two frontends.
 #[derive(Debug)]
 pub struct Deployment<'lab> {
     lab: &'lab Lab,
     setup: Setup,
-    folder: PathBuf,
+    dir: PathBuf,
     running: BTreeMap<Node, Proc>,
 }
 
@@ -105,18 +100,18 @@ impl<'lab> Deployment<'lab> {
     /// # Errors
     /// As [`Deployment::start`].
     pub fn start_with(lab: &'lab Lab, setup: Setup) -> Result<Self> {
-        let folder = folder_of(lab);
-        fs::create_dir_all(&folder).context("cannot create the cluster's folder")?;
-        Layout::new(lab, &folder, &setup)?.write()?;
-        let mut deployment = Self { lab, setup, folder, running: BTreeMap::new() };
+        let dir = cluster_dir(lab);
+        fs::create_dir_all(&dir).context("cannot create the cluster's directory")?;
+        Layout::new(lab, &dir, &setup)?.write()?;
+        let mut deployment = Self { lab, setup, dir, running: BTreeMap::new() };
         let frontends = deployment.setup.frontends;
         for node in STORES.map(Node::Store).chain(frontends.iter().copied().map(Node::Frontend)) {
             deployment.run(node)?;
         }
         let mut last = String::new();
-        let network = deployment.folder.join("network.toml").display().to_string();
+        let network = deployment.dir.join("network.toml").display().to_string();
         // The store refuses until a leader is elected.
-        let applied = wait_until("the network configuration to be taken", PATIENCE, || {
+        let applied = wait_until("the network configuration to be applied", TIMEOUT, || {
             Ok(deployment
                 .admin(&["network", "apply", &network])
                 .map_err(|error| last = format!("{error:#}"))
@@ -127,18 +122,19 @@ impl<'lab> Deployment<'lab> {
         Ok(deployment)
     }
 
-    /// Every node that runs a process, the store's first.
+    /// Every node that runs a process, store nodes first.
     pub fn nodes() -> impl Iterator<Item = Node> {
         STORES.map(Node::Store).chain(SIDES.map(Node::Frontend))
     }
 
-    /// The data folder that a store node will have in this lab.
+    /// The data directory that a store node will use in this lab.
     ///
     /// # Errors
-    /// For other nodes, which have none.
-    pub fn data_folder(lab: &Lab, node: Node) -> Result<PathBuf> {
-        ensure!(matches!(node, Node::Store(_)), "{node} has no data folder");
-        Ok(folder_of(lab).join(format!("{}.data", name_of(node)?)))
+    ///
+    /// If `node` is not a store node.
+    pub fn data_dir(lab: &Lab, node: Node) -> Result<PathBuf> {
+        ensure!(matches!(node, Node::Store(_)), "{node} has no data directory");
+        Ok(cluster_dir(lab).join(format!("{}.data", name_of(node)?)))
     }
 
     /// Starts the process of a node, which must not be running.
@@ -156,13 +152,13 @@ impl<'lab> Deployment<'lab> {
     pub fn run_with(&mut self, node: Node, arguments: &[&str]) -> Result<()> {
         ensure!(!self.running.contains_key(&node), "{node} is running already");
         let kind = if matches!(node, Node::Store(_)) { "store" } else { "frontend" };
-        let file = self.folder.join(format!("{}.toml", name_of(node)?));
-        let wrapper = self.setup.wrapped.iter().find(|(wrapped, _)| *wrapped == node);
-        let mut words = wrapper.map(|(_, words)| words.clone()).unwrap_or_default();
+        let file = self.dir.join(format!("{}.toml", name_of(node)?));
+        let wrapper = self.setup.wrappers.iter().find(|(wrapped, _)| *wrapped == node);
+        let mut argv = wrapper.map(|(_, argv)| argv.clone()).unwrap_or_default();
         let program = self.setup.program.clone().unwrap_or_else(binary);
-        words.extend([program.into(), kind.into(), "-c".into(), file.into()]);
-        words.extend(arguments.iter().map(OsString::from));
-        self.running.insert(node, self.lab.spawn(node, &words)?);
+        argv.extend([program.into(), kind.into(), "-c".into(), file.into()]);
+        argv.extend(arguments.iter().map(OsString::from));
+        self.running.insert(node, self.lab.spawn(node, &argv)?);
         Ok(())
     }
 
@@ -172,17 +168,18 @@ impl<'lab> Deployment<'lab> {
     /// When it is not running.
     pub fn kill_node(&mut self, node: Node) -> Result<()> {
         let process = self.running.remove(&node);
-        process.with_context(|| format!("{node} does not run"))?.kill()
+        process.with_context(|| format!("{node} is not running"))?.kill()
     }
 
-    /// Stops the process of a node with SIGTERM and waits for its end.
+    /// Sends SIGTERM to a node's process and waits for it to exit.
     ///
     /// # Errors
-    /// When it is not running, or does not end in time.
+    ///
+    /// If it is not running, or on timeout.
     pub fn stop_node(&mut self, node: Node) -> Result<ExitStatus> {
-        let mut process = self.running.remove(&node).with_context(|| format!("{node} does not run"))?;
+        let mut process = self.running.remove(&node).with_context(|| format!("{node} is not running"))?;
         process.signal(Signal::SIGTERM)?;
-        process.wait_exit(PATIENCE)
+        process.wait_exit(TIMEOUT)
     }
 
     /// Sends a signal to the process of a node.
@@ -193,11 +190,12 @@ impl<'lab> Deployment<'lab> {
         self.process(node)?.signal(signal)
     }
 
-    /// The output of a node's process, if the process has ended by itself. Afterwards it counts as not running.
+    /// If a node's process has exited, marks it as not running and returns its output.
     ///
     /// # Errors
-    /// When it was not running, or the kernel reports an error.
-    pub fn ended(&mut self, node: Node) -> Result<Option<String>> {
+    ///
+    /// If it was not running, or its status cannot be read.
+    pub fn try_reap(&mut self, node: Node) -> Result<Option<String>> {
         if self.process(node)?.status()?.is_none() {
             return Ok(None);
         }
@@ -209,31 +207,32 @@ impl<'lab> Deployment<'lab> {
     /// # Errors
     /// When it was killed or stopped and not started again.
     pub fn process(&mut self, node: Node) -> Result<&mut Proc> {
-        self.running.get_mut(&node).with_context(|| format!("{node} does not run"))
+        self.running.get_mut(&node).with_context(|| format!("{node} is not running"))
     }
 
-    /// Starts `leasehold load WORDS` in the relay's namespace. It acts as a relay with clients behind it, and sends to
-    /// both frontends.
+    /// Starts `leasehold load` with `args` in the relay's namespace, relaying to both frontends.
     ///
     /// # Errors
-    /// When it cannot be started.
-    pub fn load(&self, words: &[&str]) -> Result<Proc> {
+    ///
+    /// If it cannot be started.
+    pub fn load(&self, args: &[&str]) -> Result<Proc> {
         let mut command: Vec<OsString> = vec![binary().into(), "load".into(), "--relay".into()];
         for side in SIDES {
             command.extend(["--server".into(), format!("[{}]:547", self.lab.near_address(side)).into()]);
         }
         command.extend(["--link-address".into(), self.lab.relay_link_address().to_string().into()]);
-        command.extend(["--output", "json"].iter().chain(words).map(OsString::from));
+        command.extend(["--output", "json"].iter().chain(args).map(OsString::from));
         self.lab.spawn(Node::Relay, &command)
     }
 }
 
-/// Waits up to `patience` until a `leasehold load` ends by itself, and returns its report.
+/// Waits for `leasehold load` to exit and returns its report.
 ///
 /// # Errors
-/// When it does not end in time or prints no report. A report that shows failed checks is no error.
-pub fn load_report(mut load: Proc, patience: Duration) -> Result<Value> {
-    load.wait_exit(patience)?;
+///
+/// On timeout, or if there is no report. Failed checks within a report are not an error.
+pub fn load_report(mut load: Proc, timeout: Duration) -> Result<Value> {
+    load.wait_exit(timeout)?;
     let output = load.output();
     let json = output.find('{').and_then(|at| output.get(at..)).unwrap_or_default();
     let report = serde_json::Deserializer::from_str(json).into_iter().next();
@@ -241,9 +240,9 @@ pub fn load_report(mut load: Proc, patience: Duration) -> Result<Value> {
 }
 
 impl ServerUnderTest for Deployment<'_> {
-    fn facts(&self) -> Facts {
+    fn config(&self) -> ServerConfig {
         let prefix = |text: &str| text.parse().expect("a constant that is a prefix");
-        Facts {
+        ServerConfig {
             t1: Duration::from_secs(self.setup.preferred_secs / 2),
             t2: Duration::from_secs(self.setup.preferred_secs.saturating_mul(8) / 10),
             direct_addresses: prefix("2001:db8:1:0:1::/80"),
@@ -255,7 +254,7 @@ impl ServerUnderTest for Deployment<'_> {
         }
     }
 
-    fn serving(&mut self) -> Result<Side> {
+    fn active_side(&mut self) -> Result<Side> {
         let status = self.admin(&["status"])?;
         // With hot standby, the primary serves while it is live.
         match status["relationships"][0]["primary_live"].as_bool() {
@@ -269,8 +268,8 @@ impl ServerUnderTest for Deployment<'_> {
         self.kill_node(Node::Frontend(side))
     }
 
-    fn holds(&mut self, leased: Prefix) -> Result<bool> {
+    fn is_leased(&mut self, leased: Prefix) -> Result<bool> {
         let name = if leased.length == 128 { leased.address.to_string() } else { leased.to_string() };
-        Ok(self.active()?.contains_key(&name))
+        Ok(self.active_leases()?.contains_key(&name))
     }
 }

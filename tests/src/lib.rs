@@ -1,14 +1,14 @@
-//! The shared code of tests that cover several parts.
+//! The harness for end-to-end tests.
 //!
 //! - [`cluster`]: real processes on loopback.
-//! - [`netns`] and [`debian`]: real clients and relays in network namespaces, their programs unpacked privately.
-//! - [`interop`]: Leasehold's own processes in these namespaces.
-//! - [`failures`]: failures of these processes, judged by the traffic.
-//! - [`disks`]: disks that hang or are full.
-//! - [`clients`]: every client program through every case that it supports, judged in the same way.
-//! - [`table`]: the results of both.
-//! - [`released`]: the programs of earlier releases, and what they printed.
-//! - [`differential`]: the same messages to Leasehold and to Kea, and the differences in their answers.
+//! - [`netns`] and [`debian`]: third-party clients and relays in network namespaces, unpacked without installing.
+//! - [`interop`]: a Leasehold cluster in those namespaces.
+//! - [`failures`]: fault injection on that cluster, checked against captured traffic.
+//! - [`disks`]: hanging or full disks.
+//! - [`clients`]: every client program in every case it supports, also checked against captured traffic.
+//! - [`table`]: result tables for `failures` and `clients`.
+//! - [`released`]: binaries of earlier releases and their output.
+//! - [`differential`]: compares Leasehold's and Kea's responses to the same messages.
 //!
 //! The tests themselves are in `tests/tests/integration`.
 
@@ -19,7 +19,7 @@ pub mod differential;
 pub mod disks;
 pub mod failures;
 pub mod interop;
-pub mod moving;
+pub mod migration;
 pub mod netns;
 pub mod released;
 pub mod table;

@@ -1,4 +1,4 @@
-//! Earlier releases: their program, and whether this one still says all that they said.
+//! Binaries of earlier releases, and checks that the current output is compatible with theirs.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -11,14 +11,14 @@ use serde_json::Value;
 pub enum Release {
     /// The first one, with format 2.
     First,
-    /// The latest one.
     Latest,
 }
 
-/// The binary of a release. The first test that asks builds it, which takes some minutes.
+/// The binary of a release. The first call builds it, which takes minutes.
 ///
 /// # Panics
-/// When it cannot be built, for example in a shallow clone.
+///
+/// If the build fails, for example in a shallow clone.
 #[must_use]
 pub fn program(release: Release) -> PathBuf {
     // Tests run in the directory of their package.
@@ -28,54 +28,53 @@ pub fn program(release: Release) -> PathBuf {
     String::from_utf8_lossy(&built.stdout).trim().into()
 }
 
-/// Runs `leasehold admin` of a program, which answers in JSON.
+/// Runs `leasehold admin` from the given binary with JSON output.
 ///
 /// # Panics
-/// When the program cannot be run.
+///
+/// If the binary cannot be run.
 #[must_use]
-pub fn admin(program: &Path, profile: &Path, words: &[&str]) -> Output {
+pub fn admin(program: &Path, profile: &Path, args: &[&str]) -> Output {
     let mut command = Command::new(program);
-    command.args(["admin", "-c"]).arg(profile).args(["--output", "json"]).args(words);
+    command.args(["admin", "-c"]).arg(profile).args(["--output", "json"]).args(args);
     command.stdin(Stdio::null()).output().expect("the program runs")
 }
 
-/// What a program printed.
+/// Parses a command's output.
 ///
 /// # Panics
-/// When it failed, or printed no JSON.
+///
+/// If the command failed or did not print JSON.
 #[must_use]
 pub fn json(what: &str, output: &Output) -> Value {
     assert!(output.status.success(), "{what}: {}", String::from_utf8_lossy(&output.stderr));
     serde_json::from_slice(&output.stdout).expect("JSON")
 }
 
-/// The names of all fields, also of those in lists.
-fn fields(of: &Value) -> BTreeSet<String> {
-    match of {
-        Value::Object(of) => {
-            let mut all: BTreeSet<String> = of.keys().cloned().collect();
-            for (name, value) in of {
+/// The dotted paths of all fields, including those inside arrays.
+fn fields(node: &Value) -> BTreeSet<String> {
+    match node {
+        Value::Object(node) => {
+            let mut all: BTreeSet<String> = node.keys().cloned().collect();
+            for (name, value) in node {
                 all.extend(fields(value).into_iter().map(|field| format!("{name}.{field}")));
             }
             all
         }
-        Value::Array(of) => of.iter().flat_map(fields).collect(),
+        Value::Array(node) => node.iter().flat_map(fields).collect(),
         _ => BTreeSet::new(),
     }
 }
 
-/// Checks that this program prints every field that an earlier one printed, whatever their values.
-///
-/// # Panics
-/// Names the fields that are gone.
+/// Asserts that `new` has every field of `old`, ignoring values.
 pub fn expect_fields(what: &str, old: &Value, new: &Value) {
     let (old, new) = (fields(old), fields(new));
-    let gone: Vec<&String> = old.difference(&new).collect();
-    assert!(gone.is_empty(), "{what}: fields are gone: {gone:?}");
+    let missing: Vec<&String> = old.difference(&new).collect();
+    assert!(missing.is_empty(), "{what}: missing fields: {missing:?}");
 }
 
-/// Fields that another look tells anew, since they follow the time.
-const PASSING: [&str; 7] = [
+/// Fields whose values depend on the time of the query.
+const VOLATILE_FIELDS: [&str; 7] = [
     "quarantine_for_ms",
     "at_most_ms",
     "cluster_time_ms",
@@ -85,15 +84,15 @@ const PASSING: [&str; 7] = [
     "ago_ms",
 ];
 
-/// What a program printed, without the fields that follow the time.
+/// Recursively removes the [`VOLATILE_FIELDS`].
 #[must_use]
-pub fn lasting(printed: Value) -> Value {
+pub fn strip_volatile(printed: Value) -> Value {
     match printed {
         Value::Object(fields) => {
-            let fields = fields.into_iter().filter(|(name, _)| !PASSING.contains(&name.as_str()));
-            fields.map(|(name, value)| (name, lasting(value))).collect()
+            let fields = fields.into_iter().filter(|(name, _)| !VOLATILE_FIELDS.contains(&name.as_str()));
+            fields.map(|(name, value)| (name, strip_volatile(value))).collect()
         }
-        Value::Array(items) => items.into_iter().map(lasting).collect(),
+        Value::Array(items) => items.into_iter().map(strip_volatile).collect(),
         other => other,
     }
 }

@@ -1,7 +1,7 @@
-//! Tables that tests fill. They are stored in `test-tables` in cargo's target directory, and `make test-system` prints them.
+//! Result tables, stored in `test-tables` in cargo's target directory and printed by `make test-system`.
 //!
-//! Columns are separated by ` | `. A line replaces an older one with the same key, so a single test renews only its own
-//! lines. Several tests may write at once.
+//! Columns are separated by ` | `. A line replaces any older one with the same key, so each test updates only its own
+//! lines. Concurrent writers are safe.
 
 use std::fs::{self, File};
 use std::io::{self, Read as _, Seek as _, Write as _};
@@ -26,23 +26,22 @@ fn update(path: &Path, head: &str, key_columns: usize, lines: &[String]) -> io::
     let mut table = String::new();
     file.read_to_string(&mut table)?;
     for line in lines {
-        table = with(&table, head, key_columns, line);
+        table = upsert(&table, head, key_columns, line);
     }
     file.set_len(0)?;
     file.rewind()?;
     file.write_all(table.as_bytes())
 }
 
-/// Where a table is.
 fn path(name: &str) -> Result<PathBuf> {
-    let target = binary().ancestors().nth(2).context("the program lies in no target folder")?.to_owned();
-    let folder = target.join("test-tables");
-    fs::create_dir_all(&folder).with_context(|| format!("cannot create {}", folder.display()))?;
-    Ok(folder.join(format!("{name}.table")))
+    let target = binary().ancestors().nth(2).context("the binary is not in a target directory")?.to_owned();
+    let dir = target.join("test-tables");
+    fs::create_dir_all(&dir).with_context(|| format!("cannot create {}", dir.display()))?;
+    Ok(dir.join(format!("{name}.table")))
 }
 
-/// Puts a line into a table: in the place of the older one, or at the end.
-fn with(table: &str, head: &str, key_columns: usize, line: &str) -> String {
+/// Replaces the line with the same key, or appends.
+fn upsert(table: &str, head: &str, key_columns: usize, line: &str) -> String {
     let mut lines: Vec<&str> = table.lines().filter(|old| *old != head).collect();
     let found = lines
         .iter_mut()
@@ -57,13 +56,13 @@ fn with(table: &str, head: &str, key_columns: usize, line: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::with;
+    use super::upsert;
 
     #[test]
-    fn a_line_replaces_the_older_one_of_its_key() {
+    fn line_replaces_older_line_with_same_key() {
         let mut table = String::new();
         for line in ["kill | a | 1", "kill again | a | 2", "kill | b | 3", "kill | a | 4"] {
-            table = with(&table, "failure | who | ms", 2, line);
+            table = upsert(&table, "failure | who | ms", 2, line);
         }
         assert_eq!(table, "failure | who | ms\nkill | a | 4\nkill again | a | 2\nkill | b | 3\n");
     }

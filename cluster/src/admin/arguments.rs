@@ -4,8 +4,8 @@ use std::net::Ipv6Addr;
 use std::time::Duration;
 
 use clap::{Args, Subcommand, ValueEnum};
+use leasehold_proto::types::{Duid, Prefix};
 use leasehold_proto::v1;
-use leasehold_proto::words::{Duid, Prefix};
 
 use super::{Output, StoreArguments, backup, client, history, hosts, network, reconfigure, trace};
 
@@ -22,7 +22,7 @@ pub struct AdminCommand {
     /// Repeat the command every 2s, or at the given interval (--watch=10s).
     ///
     /// Works with commands that show current state, such as `status`, `pools` and `events`.
-    #[arg(long, global = true, value_name = "DURATION", value_parser = super::watch::parse_pause)]
+    #[arg(long, global = true, value_name = "DURATION", value_parser = super::watch::parse_interval)]
     #[arg(num_args = 0..=1, require_equals = true, default_missing_value = "2s")]
     pub(super) watch: Option<Duration>,
     /// Read one node's local state, which may be out of date but needs no quorum.
@@ -165,7 +165,7 @@ pub(super) enum Action {
     /// Runs until you press Ctrl-C. If a store node fails, the stream resumes on another node. With --output
     /// json, each line is one object.
     #[command(subcommand)]
-    Follow(super::follow::Followed),
+    Follow(super::follow::FollowTarget),
     /// Show the audit log.
     ///
     /// Each record shows who requested a change or a backup, from which address, with which certificate, and
@@ -335,7 +335,7 @@ pub(super) enum FrontendAction {
     },
 }
 
-/// Reads an address, or the prefix that begins with it.
+/// Parses an address, or a prefix as its first address.
 pub(super) fn parse_lease(text: &str) -> Result<Ipv6Addr, String> {
     let address = match text.parse::<Prefix>() {
         Ok(prefix) => Ok(Ipv6Addr::from_bits(prefix.bits())),
@@ -344,7 +344,7 @@ pub(super) fn parse_lease(text: &str) -> Result<Ipv6Addr, String> {
     address.map_err(|_| "expected an IPv6 address or prefix".to_owned())
 }
 
-/// An address, and the prefix length after it; 0 if there is none.
+/// Parses an address with an optional prefix length (0 if absent).
 fn parse_with_length(text: &str) -> Result<(Ipv6Addr, u32), String> {
     let length = text.split_once('/').and_then(|(_, length)| length.trim().parse().ok());
     Ok((parse_lease(text)?, length.unwrap_or(0)))

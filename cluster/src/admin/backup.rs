@@ -1,4 +1,4 @@
-//! `leasehold admin backup FILE`: the state of a cluster that serves, in a file from which one can be founded anew.
+//! `leasehold admin backup FILE`: saves a running cluster's state for a later restore.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -12,8 +12,7 @@ use serde::Serialize;
 use super::connect::StoreAccess;
 use crate::exit::{ExitKind, Failure};
 
-/// How long the next piece may take.
-const PIECE_TIMEOUT: Duration = Duration::from_secs(60);
+const CHUNK_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Arguments of `leasehold admin backup`.
 #[derive(Args, Debug)]
@@ -27,7 +26,7 @@ pub(super) struct BackupArguments {
     pub(super) check: bool,
 }
 
-/// What a backup holds; field names are stable.
+/// Summary of a backup. Field names are stable.
 #[derive(Debug, Serialize)]
 pub(super) struct BackupView {
     file: String,
@@ -46,40 +45,39 @@ impl From<ExportError> for Failure {
 }
 
 impl BackupArguments {
-    /// Checks the file.
     pub(super) fn check(&self) -> Result<BackupView, Failure> {
         Ok(self.view(export::check(&self.file)?))
     }
 
-    /// Takes a backup from the first node that has all that is committed now.
+    /// Takes a backup from the first node that has applied everything committed so far.
     pub(super) async fn take(&self, access: &StoreAccess, stale: bool) -> Result<BackupView, Failure> {
-        let mut draft = Draft::of_backup(&self.file)?;
+        let mut draft = Draft::for_backup(&self.file)?;
         let mut request = v1::BackupRequest::default();
         if !stale {
             let status =
                 access.call(async |mut store| store.status(v1::StatusRequest { stale }).await).await?;
             request.at_least_index = status.applied_index;
         }
-        let mut pieces = access.call(async |mut store| store.backup(request).await).await?;
+        let mut chunks = access.call(async |mut store| store.backup(request).await).await?;
         let style = ProgressStyle::with_template("{spinner} {bytes} {msg}")
             .unwrap_or_else(|_| ProgressStyle::default_spinner());
         let progress =
             ProgressBar::new_spinner().with_style(style).with_finish(indicatif::ProgressFinish::AndClear);
-        let broke = |why: &str| {
+        let interrupted = |why: &str| {
             Failure::new(
                 ExitKind::Unreachable,
                 format!("backup interrupted: {why}; nothing was written, try again"),
             )
         };
         loop {
-            let next = tokio::time::timeout(PIECE_TIMEOUT, pieces.message()).await;
-            let next = next.map_err(|_| broke("timed out waiting for the store node"))?;
-            let Some(piece) = next.map_err(|status| broke(status.message()))? else { break };
-            draft.append(&piece.octets)?;
-            progress.inc(piece.octets.len() as u64);
+            let next = tokio::time::timeout(CHUNK_TIMEOUT, chunks.message()).await;
+            let next = next.map_err(|_| interrupted("timed out waiting for the store node"))?;
+            let Some(chunk) = next.map_err(|status| interrupted(status.message()))? else { break };
+            draft.append(&chunk.octets)?;
+            progress.inc(chunk.octets.len() as u64);
         }
         progress.set_message("received, verifying");
-        Ok(self.view(draft.keep_checked()?))
+        Ok(self.view(draft.verify_and_persist()?))
     }
 
     fn view(&self, report: ExportReport) -> BackupView {
@@ -95,11 +93,11 @@ impl BackupArguments {
     }
 }
 
-pub(super) fn written(view: &BackupView) -> String {
+pub(super) fn written_message(view: &BackupView) -> String {
     format!("Wrote and verified the backup {} {}", view.file, contents(view))
 }
 
-pub(super) fn words(view: &BackupView) -> String {
+pub(super) fn valid_message(view: &BackupView) -> String {
     format!("{} is a valid backup {}", view.file, contents(view))
 }
 

@@ -1,23 +1,22 @@
-//! `leasehold admin status --check`: what needs a person.
+//! `leasehold admin status --check`: lists problems that need attention.
 
 use super::view::{JsonRecord, StatusView};
-use super::{AdminCommand, print};
+use super::{AdminCommand, render};
 use crate::exit::{ExitKind, Failure};
 use crate::output;
 
-/// Says that all is well; or prints the findings, and fails.
+/// Returns a success message, or prints the findings and fails.
 pub(super) fn report(command: &AdminCommand, status: &StatusView) -> Result<String, Failure> {
     let found = findings(status);
-    let words = if found.is_empty() { "no problems found".to_owned() } else { found.join("\n") };
-    let text = print(command, &JsonRecord(vec![("findings", found.clone().into())]), |_| words)?;
+    let summary = if found.is_empty() { "no problems found".to_owned() } else { found.join("\n") };
+    let text = render(command, &JsonRecord(vec![("findings", found.clone().into())]), |_| summary)?;
     if found.is_empty() {
         return Ok(text);
     }
     output::print(text)?;
-    Err(Failure::new(ExitKind::NeedsPerson, format!("problems found: {}", found.len())))
+    Err(Failure::new(ExitKind::NeedsAttention, format!("problems found: {}", found.len())))
 }
 
-/// The findings, a sentence each.
 fn findings(status: &StatusView) -> Vec<String> {
     let mut found = Vec::new();
     if status.leader.is_none() {
@@ -25,7 +24,7 @@ fn findings(status: &StatusView) -> Vec<String> {
     } else if status.network_version == 0 {
         found.push("there is no network configuration; run `leasehold admin network apply FILE`".to_owned());
     }
-    // A frontend that recovers needs nobody, and only the leader knows states.
+    // RECOVER needs no operator action, and UNKNOWN only means that this node is not the leader.
     let failed =
         status.relationships.iter().filter(|r| !["NORMAL", "RECOVER", "UNKNOWN"].contains(&r.state.as_str()));
     found.extend(

@@ -1,9 +1,8 @@
-//! Finding a store node that answers.
+//! The store client, with failover between nodes.
 //!
-//! Asks the given nodes in turn. When a node names the leader, the leader is asked next, at most [`FOLLOWED_MAX`]
-//! times. A call to one node ends after [`CALL_TIMEOUT`]. Any node may answer a read, since reads are linearizable
-//! unless stale ones are asked for. Addresses that cannot be reached are noted even if another node answers: otherwise
-//! a typing error would show only when the other nodes are down.
+//! Tries the configured nodes in order and follows up to [`REDIRECTS_MAX`] redirects to the leader. Any node may
+//! serve a read, because reads are linearizable unless stale ones are requested. Unreachable addresses are recorded
+//! even if another node responds, or a typo would go unnoticed until the other nodes fail.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::error::Error as _;
@@ -17,23 +16,23 @@ use tokio::task::JoinSet;
 use tonic::transport::Channel;
 use tonic::{Code, Response, Status};
 
-use super::election::Signs;
+use super::election::RetryState;
 use crate::progress;
 
-/// How long one node may take to answer.
+/// Timeout for one RPC to one node.
 pub const CALL_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How often one call follows a node's word on who leads: an election may change that once or twice meanwhile.
-pub const FOLLOWED_MAX: usize = 4;
+/// Maximum redirects per call. An election may change the leader once or twice meanwhile.
+pub const REDIRECTS_MAX: usize = 4;
 
-/// How long a command waits for an election, and how often it asks meanwhile.
-const ELECTION_PATIENCE: Duration = Duration::from_secs(8);
+/// How long a command keeps retrying during an election.
+const ELECTION_TIMEOUT: Duration = Duration::from_secs(8);
 const ELECTION_PAUSE: Duration = Duration::from_millis(200);
 
-/// The metadata key in which a node names the leader's address.
+/// The gRPC metadata key for the leader's address.
 pub const LEADER_METADATA: &str = "leasehold-leader";
 
-/// Why the store did not do what it was asked.
+/// Why a request to the store failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum AdminError {
     /// No node could be reached.
@@ -42,115 +41,104 @@ pub enum AdminError {
         /// Each address with its reason.
         tried: Vec<String>,
     },
-    /// Nodes were reached, but none could do it now.
+    /// Some nodes responded, but none could handle the request.
     #[error("the store is unavailable:\n{}", tried.join("\n"))]
-    Unable {
+    Unavailable {
         /// Each address with its reason.
         tried: Vec<String>,
     },
-    /// A node refused.
     #[error("refused by {address}: {message}")]
-    Refused {
-        /// The node's address.
-        address: String,
-        /// Its reason.
-        message: String,
-    },
-    /// What was asked for is not there.
+    Refused { address: String, message: String },
     #[error("{message}")]
-    NotFound {
-        /// What is not there, in words.
-        message: String,
-    },
+    NotFound { message: String },
 }
 
-/// The longest answer that is accepted, in octets. A configuration may have 8 MiB, and a list of ranges more.
-const ANSWER_LEN_MAX: usize = 64 << 20;
+/// In bytes. A configuration can be 8 MiB, and a range list larger.
+const RESPONSE_LEN_MAX: usize = 64 << 20;
 
-/// Where the store is and how to connect to it.
+/// A client for the store's admin services.
 #[derive(Clone, Debug)]
 pub struct StoreAccess {
     addresses: Vec<String>,
     security: Security,
-    /// Given addresses that could not be reached, and why.
-    silent: Arc<Mutex<BTreeMap<String, String>>>,
-    /// The node that answered last, if this access stays with it.
-    last: Option<Arc<Mutex<Option<Connected>>>>,
-    /// Whether calls wait for an election, and show on a terminal that they last.
-    is_for_a_command: bool,
+    /// The error for each unreachable configured address.
+    unreachable: Arc<Mutex<BTreeMap<String, String>>>,
+    /// The last node that responded, if this client is sticky.
+    last: Option<Arc<Mutex<Option<Connection>>>>,
+    /// Whether calls retry during an election and show a spinner.
+    is_interactive: bool,
 }
 
-/// An address, and the connection to it.
-type Connected = (String, Channel);
+type Connection = (String, Channel);
 
 impl StoreAccess {
-    /// Access to the store whose nodes are at these addresses, at least one.
+    /// `addresses` must not be empty.
     #[must_use]
     pub fn new(addresses: Vec<String>, security: Security) -> Self {
-        Self { addresses, security, silent: Arc::default(), last: None, is_for_a_command: false }
+        Self { addresses, security, unreachable: Arc::default(), last: None, is_interactive: false }
     }
 
-    /// For callers that do not try again by themselves.
-    pub(super) fn for_a_command(self) -> Self {
-        Self { is_for_a_command: true, ..self }
+    /// Enables retries during elections, for callers without their own retry loop.
+    pub(super) fn interactive(self) -> Self {
+        Self { is_interactive: true, ..self }
     }
 
-    /// A copy for many calls in a row: it stays connected to the node that answered last, and asks that node first.
-    pub(crate) fn staying(&self) -> Self {
+    /// Returns a client for a series of calls. It reuses the connection to the last node that responded.
+    pub(crate) fn sticky(&self) -> Self {
         Self { last: Some(Arc::default()), ..self.clone() }
     }
 
-    /// The client of the service `Leases` at the same nodes. Must be called within a tokio runtime.
+    /// Returns a `Leases` service client for the same nodes. Requires a tokio runtime.
     pub(crate) fn feed(&self) -> Result<Feed, TlsError> {
         Feed::new(&self.addresses, &self.security)
     }
 
-    /// The addresses that it was given.
     pub(crate) fn addresses(&self) -> &[String] {
         &self.addresses
     }
 
-    /// How it connects.
     pub(crate) fn security(&self) -> &Security {
         &self.security
     }
 
-    /// Who may answer. In plain text nobody has an identity, and none is expected.
-    pub(crate) fn expected(&self) -> ExpectedServer {
+    /// The required server identity. Not checked without TLS.
+    pub(crate) fn expected_server(&self) -> ExpectedServer {
         let cluster = self.security.identity().map(|own| own.cluster().to_owned()).unwrap_or_default();
         ExpectedServer::any_store(cluster)
     }
 
     fn client(&self, address: &str) -> Result<Channel, String> {
-        channel(address, &self.security, self.expected()).map_err(|error| error.to_string())
+        channel(address, &self.security, self.expected_server()).map_err(|error| error.to_string())
     }
 
-    /// A copy that asks these nodes, too.
-    pub(super) fn with_more(&self, more: impl Iterator<Item = String>) -> Self {
+    /// Returns a client that also tries these nodes.
+    pub(super) fn with_nodes(&self, more: impl Iterator<Item = String>) -> Self {
         let more = more.filter(|address| !self.addresses.contains(address));
         Self::new(self.addresses.iter().cloned().chain(more).collect(), self.security.clone())
     }
 
-    /// The given addresses that could not be reached so far, each with the reason.
+    /// The configured addresses found unreachable so far, with their errors.
     #[must_use]
-    pub fn silent(&self) -> BTreeMap<String, String> {
-        self.silent.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    pub fn unreachable(&self) -> BTreeMap<String, String> {
+        self.unreachable.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    fn note_silent(&self, address: &str, why: String) {
+    fn record_unreachable(&self, address: &str, why: String) {
         if self.addresses.iter().any(|given| given == address) {
-            self.silent.lock().unwrap_or_else(PoisonError::into_inner).insert(address.to_owned(), why);
+            self.unreachable.lock().unwrap_or_else(PoisonError::into_inner).insert(address.to_owned(), why);
         }
     }
 
-    /// Connects to every given address, all at once, and notes those that cannot be reached.
-    pub async fn try_all(&self) {
+    /// Connects to all configured addresses concurrently and records the unreachable ones.
+    pub async fn probe_all(&self) {
         let mut attempts = JoinSet::new();
         for address in &self.addresses {
-            let (address, connector) = (address.clone(), connector(&self.security, self.expected()));
+            let (address, connector) = (address.clone(), connector(&self.security, self.expected_server()));
             attempts.spawn(async move {
                 let failed = match endpoint(&address) {
-                    Ok(endpoint) => endpoint.connect_with_connector(connector).await.err().map(|e| cause(&e)),
+                    Ok(endpoint) => {
+                        endpoint.connect_with_connector(connector).await.err().map(|e| root_cause(&e))
+                    }
                     Err(error) => Some(error.to_string()),
                 };
                 (address, failed)
@@ -158,57 +146,54 @@ impl StoreAccess {
         }
         while let Some(done) = attempts.join_next().await {
             if let Ok((address, Some(why))) = done {
-                self.note_silent(&address, why);
+                self.record_unreachable(&address, why);
             }
         }
     }
 
-    /// Makes one call, at whichever node answers it.
-    ///
-    /// # Errors
-    /// When no node answers, or one refuses.
+    /// Sends an RPC to the first node that can handle it. Fails if none can, or if one refuses.
     pub async fn call<T>(
         &self,
-        ask: impl AsyncFn(AdminClient<Channel>) -> Result<Response<T>, Status>,
+        rpc: impl AsyncFn(AdminClient<Channel>) -> Result<Response<T>, Status>,
     ) -> Result<T, AdminError> {
-        let admin = |channel| AdminClient::new(channel).max_decoding_message_size(ANSWER_LEN_MAX);
-        self.call_on(async |channel| ask(admin(channel)).await).await
+        let admin = |channel| AdminClient::new(channel).max_decoding_message_size(RESPONSE_LEN_MAX);
+        self.call_on(async |channel| rpc(admin(channel)).await).await
     }
 
-    /// As [`StoreAccess::call`], for any service of the store.
+    /// Like [`StoreAccess::call`], for any of the store's services.
     pub(super) async fn call_on<T>(
         &self,
-        ask: impl AsyncFn(Channel) -> Result<Response<T>, Status>,
+        rpc: impl AsyncFn(Channel) -> Result<Response<T>, Status>,
     ) -> Result<T, AdminError> {
-        let began = Instant::now();
-        // On the heap, since commands hold many calls in one future.
+        let start = Instant::now();
+        // Boxed, because a command's future may contain many calls.
         let rounds = Box::pin(async {
             loop {
-                let mut signs = Signs::default();
-                let answer = self.round(&ask, &mut signs).await;
-                let may_wait = self.is_for_a_command && began.elapsed() < ELECTION_PATIENCE;
-                if answer.is_ok() || !may_wait || !signs.allow_another_round() {
-                    return answer;
+                let mut retry = RetryState::default();
+                let response = self.try_nodes(&rpc, &mut retry).await;
+                let may_wait = self.is_interactive && start.elapsed() < ELECTION_TIMEOUT;
+                if response.is_ok() || !may_wait || !retry.should_retry() {
+                    return response;
                 }
-                drop(answer);
+                drop(response);
                 tokio::time::sleep(ELECTION_PAUSE).await;
             }
         });
-        // Whoever makes many calls in a row shows the progress of them all.
-        if self.is_for_a_command && self.last.is_none() {
-            progress::waiting("waiting for the store", rounds).await
+        // Users of a sticky client show their own progress.
+        if self.is_interactive && self.last.is_none() {
+            progress::with_spinner("waiting for the store", rounds).await
         } else {
             rounds.await
         }
     }
 
-    /// Asks each node once, and the leaders that they name.
-    async fn round<T>(
+    /// Tries each node once, following redirects.
+    async fn try_nodes<T>(
         &self,
-        ask: &impl AsyncFn(Channel) -> Result<Response<T>, Status>,
-        signs: &mut Signs,
+        rpc: &impl AsyncFn(Channel) -> Result<Response<T>, Status>,
+        retry: &mut RetryState,
     ) -> Result<T, AdminError> {
-        // Each address, and which node named it as the leader's, if one did.
+        // Each address, with the node that redirected to it, if any.
         let mut next: VecDeque<(String, Option<String>)> =
             self.addresses.iter().map(|address| (address.clone(), None)).collect();
         let last = || self.last.as_ref().map(|last| last.lock().unwrap_or_else(PoisonError::into_inner));
@@ -217,27 +202,27 @@ impl StoreAccess {
             client
         });
         let mut tried = Vec::new();
-        let mut followed = 0;
+        let mut redirects = 0;
         let mut any_reached = false;
-        while let Some((address, named_by)) = next.pop_front() {
-            let shown = match &named_by {
+        while let Some((address, redirected_by)) = next.pop_front() {
+            let label = match &redirected_by {
                 Some(by) => format!("  {address} (leader address reported by {by})"),
                 None => format!("  {address}"),
             };
             let client = match connected.take().map_or_else(|| self.client(&address), Ok) {
                 Ok(client) => client,
                 Err(message) => {
-                    tried.push(format!("{shown}: {message}"));
-                    self.note_silent(&address, message);
+                    tried.push(format!("{label}: {message}"));
+                    self.record_unreachable(&address, message);
                     continue;
                 }
             };
-            let status = match tokio::time::timeout(CALL_TIMEOUT, ask(client.clone())).await {
-                Ok(Ok(answer)) => {
+            let status = match tokio::time::timeout(CALL_TIMEOUT, rpc(client.clone())).await {
+                Ok(Ok(response)) => {
                     if let Some(mut last) = last() {
                         *last = Some((address, client));
                     }
-                    return Ok(answer.into_inner());
+                    return Ok(response.into_inner());
                 }
                 Ok(Err(status)) => status,
                 Err(_) => {
@@ -246,25 +231,25 @@ impl StoreAccess {
             };
             let leader = leader_of(&status);
             if leader.is_some() {
-                signs.note_referral();
+                retry.record_redirect();
             } else {
-                signs.note(&status);
+                retry.record_error(&status);
             }
             match leader {
-                Some(leader) if followed < FOLLOWED_MAX => {
-                    followed += 1;
-                    // This node answered, even if the leader that it names does not.
+                Some(leader) if redirects < REDIRECTS_MAX => {
+                    redirects += 1;
+                    // This node responded, even if the leader turns out to be unreachable.
                     any_reached = true;
                     next.push_front((leader, Some(address)));
                 }
-                _ if is_passing(status.code()) => {
-                    // A status from a node has no source. One that was made on this side has.
-                    let is_silent = status.source().is_some() || status.code() == Code::DeadlineExceeded;
-                    if is_silent {
-                        self.note_silent(&address, status.message().to_owned());
+                _ if is_transient(status.code()) => {
+                    // Only locally generated statuses have a source.
+                    let is_unreachable = status.source().is_some() || status.code() == Code::DeadlineExceeded;
+                    if is_unreachable {
+                        self.record_unreachable(&address, status.message().to_owned());
                     }
-                    any_reached |= !is_silent;
-                    tried.push(format!("{shown}: {}", status.message()));
+                    any_reached |= !is_unreachable;
+                    tried.push(format!("{label}: {}", status.message()));
                 }
                 _ if status.code() == Code::NotFound => {
                     return Err(AdminError::NotFound { message: status.message().to_owned() });
@@ -279,18 +264,17 @@ impl StoreAccess {
                 _ => return Err(AdminError::Refused { address, message: status.message().to_owned() }),
             }
         }
-        Err(if any_reached { AdminError::Unable { tried } } else { AdminError::Unreachable { tried } })
+        Err(if any_reached { AdminError::Unavailable { tried } } else { AdminError::Unreachable { tried } })
     }
 }
 
 /// Whether another node, or the same one a moment later, may succeed.
-fn is_passing(code: Code) -> bool {
+fn is_transient(code: Code) -> bool {
     matches!(code, Code::Unavailable | Code::DeadlineExceeded | Code::Cancelled | Code::Unknown)
 }
 
-/// The innermost cause, which says what happened.
-fn cause(error: &dyn std::error::Error) -> String {
-    error.source().map_or_else(|| error.to_string(), cause)
+fn root_cause(error: &dyn std::error::Error) -> String {
+    error.source().map_or_else(|| error.to_string(), root_cause)
 }
 
 fn leader_of(status: &Status) -> Option<String> {

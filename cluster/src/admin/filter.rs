@@ -1,7 +1,7 @@
-//! `--filter`: chooses the rows of a list by the fields of their JSON form.
+//! `--filter`: selects list rows by their JSON fields.
 
 use clap::Args;
-use leasehold_proto::words::did_you_mean;
+use leasehold_proto::types::did_you_mean;
 use serde::Serialize;
 use serde_json::Value;
 
@@ -20,17 +20,17 @@ pub(super) struct RowFilter {
 
 #[derive(Clone, Debug)]
 struct Condition {
-    /// A field, and the fields inside it.
+    /// The dotted field path, split into segments.
     path: Vec<String>,
-    test: Test,
-    /// In small letters.
+    operator: Operator,
+    /// Lowercased.
     value: String,
 }
 
 #[derive(Clone, Copy, Debug)]
-enum Test {
-    Is,
-    IsNot,
+enum Operator {
+    Equals,
+    NotEquals,
     Contains,
 }
 
@@ -39,31 +39,32 @@ impl RowFilter {
         self.conditions.is_empty()
     }
 
-    /// Whether a row is to be shown. Fails if a condition names a field that the row does not have.
-    pub(super) fn keeps(&self, row: &impl Serialize) -> Result<bool, Failure> {
+    /// Fails if a condition refers to an unknown field.
+    pub(super) fn matches(&self, row: &impl Serialize) -> Result<bool, Failure> {
         if self.is_empty() {
             return Ok(true);
         }
         let row = serde_json::to_value(row).map_err(|error| Failure::new(ExitKind::Other, error))?;
-        // Every condition is tried, so that a wrong field is refused even if another condition leaves no row.
-        self.conditions.iter().try_fold(true, |all, condition| Ok(condition.holds(&row)? && all))
+        // No short-circuit, so that an unknown field is reported even if another condition rejects the row.
+        self.conditions.iter().try_fold(true, |all, condition| Ok(condition.matches(&row)? && all))
     }
 
-    /// The rows that are to be shown.
-    pub(super) fn kept<V: Serialize>(&self, rows: impl IntoIterator<Item = V>) -> Result<Vec<V>, Failure> {
-        let judged = |row: V| self.keeps(&row).map(|is_kept| is_kept.then_some(row)).transpose();
-        rows.into_iter().filter_map(judged).collect()
+    /// Returns the matching rows.
+    pub(super) fn apply<V: Serialize>(&self, rows: impl IntoIterator<Item = V>) -> Result<Vec<V>, Failure> {
+        let select = |row: V| self.matches(&row).map(|is_kept| is_kept.then_some(row)).transpose();
+        rows.into_iter().filter_map(select).collect()
     }
 }
 
 impl Condition {
     fn parse(text: &str) -> Result<Self, String> {
         let (field, rest) = text.split_at(text.find(['=', '!', '~']).unwrap_or(0));
-        let mut tests = [("=", Test::Is), ("!=", Test::IsNot), ("~", Test::Contains)].into_iter();
-        match tests.find_map(|(sign, test)| Some((test, rest.strip_prefix(sign)?))) {
-            Some((test, value)) if !field.trim().is_empty() => Ok(Self {
+        let mut tests =
+            [("=", Operator::Equals), ("!=", Operator::NotEquals), ("~", Operator::Contains)].into_iter();
+        match tests.find_map(|(symbol, operator)| Some((operator, rest.strip_prefix(symbol)?))) {
+            Some((operator, value)) if !field.trim().is_empty() => Ok(Self {
                 path: field.trim().split('.').map(str::to_owned).collect(),
-                test,
+                operator,
                 value: value.trim().to_lowercase(),
             }),
             _ => {
@@ -72,7 +73,7 @@ impl Condition {
         }
     }
 
-    fn holds(&self, row: &Value) -> Result<bool, Failure> {
+    fn matches(&self, row: &Value) -> Result<bool, Failure> {
         let field = &self.path[0];
         if row.get(field).is_none() {
             let known: Vec<&str> =
@@ -83,15 +84,15 @@ impl Condition {
             return Err(Failure::new(ExitKind::Usage, message));
         }
         let is = |spelling: &str| spelling == self.value;
-        Ok(match self.test {
-            Test::Is => any(row, &self.path, &is),
-            Test::IsNot => !any(row, &self.path, &is),
-            Test::Contains => any(row, &self.path, &|spelling| spelling.contains(&self.value)),
+        Ok(match self.operator {
+            Operator::Equals => any(row, &self.path, &is),
+            Operator::NotEquals => !any(row, &self.path, &is),
+            Operator::Contains => any(row, &self.path, &|spelling| spelling.contains(&self.value)),
         })
     }
 }
 
-/// Whether a value at the end of the path passes the test. Values are spelt as in JSON, and as in the tables.
+/// Whether any value at `path` satisfies `test`. Both the JSON and the table spelling are tried.
 fn any(value: &Value, path: &[String], test: &dyn Fn(&str) -> bool) -> bool {
     match (value, path) {
         (Value::Array(items), _) if !items.is_empty() => items.iter().any(|item| any(item, path, test)),
@@ -118,7 +119,7 @@ mod tests {
             json!({ "name": "b", "state": "FREE", "live": false, "host": "x=y", "shares": [] }),
         ];
         let conditions = conditions.iter().map(|text| Condition::parse(text).unwrap()).collect();
-        Ok(RowFilter { conditions }.kept(&rows)?.iter().filter_map(|row| row["name"].as_str()).collect())
+        Ok(RowFilter { conditions }.apply(&rows)?.iter().filter_map(|row| row["name"].as_str()).collect())
     }
 
     #[test]
@@ -142,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn a_wrong_condition_is_refused_and_the_fields_are_named() {
+    fn invalid_condition_is_refused_with_field_list() {
         let failure = names(&["name=nobody", "stat=active"]).unwrap_err();
         assert_eq!(failure.kind, ExitKind::Usage);
         assert!(

@@ -1,44 +1,45 @@
-//! Lays out a table that is wider than the terminal. Nothing is left out, and no address is broken, so it can be copied.
+//! Wraps tables that are wider than the terminal. Nothing is truncated, and addresses stay on one line so that they
+//! can be copied.
 
 use comfy_table::{Row, Table};
 use console::measure_text_width;
 
-use crate::output::harmless;
+use crate::output::sanitize;
 
-/// What stands before the lines that continue a row.
+/// Indentation of continuation lines.
 const INDENT: &str = "     ";
 
-/// The table in lines of at most `width`, or `None` if it fits as it is. The first columns stay columns. The other
-/// cells go below their row, each with its heading.
-pub(super) fn fitted(table: &Table, width: usize) -> Option<String> {
+/// Wraps the table to `width`, or returns `None` if it already fits. Cells of overflowing columns move below their
+/// row, labelled with their heading.
+pub(super) fn wrap_table(table: &Table, width: usize) -> Option<String> {
     // A column has a space on each side.
     let widths: Vec<usize> = table.column_max_content_widths().iter().map(|w| usize::from(*w) + 2).collect();
-    let staying = (1..=widths.len()).take_while(|count| widths[..*count].iter().sum::<usize>() <= width + 1);
-    let staying = staying.count().max(1);
-    if staying >= widths.len() {
+    let fitting = (1..=widths.len()).take_while(|count| widths[..*count].iter().sum::<usize>() <= width + 1);
+    let fitting = fitting.count().max(1);
+    if fitting >= widths.len() {
         return None;
     }
-    let cells = |row: &Row| row.cell_iter().map(|cell| harmless(&cell.content())).collect::<Vec<_>>();
+    let cells = |row: &Row| row.cell_iter().map(|cell| sanitize(&cell.content())).collect::<Vec<_>>();
     let columns = |cells: &[String]| -> String {
         let padded = |(cell, width): (&String, &usize)| {
             format!(" {cell}{}", " ".repeat(width.saturating_sub(1 + measure_text_width(cell))))
         };
-        cells.iter().zip(&widths).take(staying).map(padded).collect()
+        cells.iter().zip(&widths).take(fitting).map(padded).collect()
     };
     let header = table.header().map(cells);
     let mut lines: Vec<String> = header.iter().map(|header| columns(header)).collect();
     for row in table.row_iter().map(cells) {
         let first = columns(&row);
         let Some(header) = &header else {
-            // A fact goes on beside its name.
+            // In a key-value table, the value wraps beside its key.
             let indent = " ".repeat(measure_text_width(&first) + 1);
             lines.push(first + " ");
-            fill(&mut lines, &row.get(staying..).unwrap_or_default().join(" "), &indent, width);
+            fill(&mut lines, &row.get(fitting..).unwrap_or_default().join(" "), &indent, width);
             continue;
         };
         lines.push(first);
         let rest =
-            header.iter().zip(&row).skip(staying).filter(|(_, cell)| !matches!(cell.as_str(), "" | "-"));
+            header.iter().zip(&row).skip(fitting).filter(|(_, cell)| !matches!(cell.as_str(), "" | "-"));
         for (at, (heading, cell)) in rest.enumerate() {
             let text = if heading.is_empty() { cell.clone() } else { format!("{heading}: {cell}") };
             match lines.last_mut() {
@@ -55,7 +56,7 @@ pub(super) fn fitted(table: &Table, width: usize) -> Option<String> {
     Some(lines.iter().map(|line| line.trim_end()).collect::<Vec<_>>().join("\n"))
 }
 
-/// Adds the words of a text to the last line, and to further ones.
+/// Appends `text` to the last line, with word wrapping.
 fn fill(lines: &mut Vec<String>, text: &str, indent: &str, width: usize) {
     for (at, word) in text.split_whitespace().enumerate() {
         match lines.last_mut() {
@@ -79,10 +80,10 @@ mod tests {
         rows.add_row(["2001:db8::1", "ACTIVE", "000300015254", "the partner is not heard on this link"]);
         rows.add_row(["2001:db8::22", "FREE", "0001", "-"]);
         let widest = text(&rows).lines().map(str::len).max().unwrap();
-        assert_eq!(fitted(&rows, widest), None);
-        assert!(fitted(&rows, widest - 1).is_some());
+        assert_eq!(wrap_table(&rows, widest), None);
+        assert!(wrap_table(&rows, widest - 1).is_some());
         assert_eq!(
-            fitted(&rows, 30).unwrap().lines().collect::<Vec<_>>(),
+            wrap_table(&rows, 30).unwrap().lines().collect::<Vec<_>>(),
             [
                 " lease         state",
                 " 2001:db8::1   ACTIVE",
@@ -93,15 +94,15 @@ mod tests {
                 "     duid: 0001",
             ]
         );
-        assert!(fitted(&rows, 1).unwrap().contains("\n     000300015254\n"), "a word stays whole");
+        assert!(wrap_table(&rows, 1).unwrap().contains("\n     000300015254\n"), "a word stays whole");
     }
 
     #[test]
-    fn a_long_fact_goes_on_beside_its_name() {
+    fn long_value_wraps_beside_its_key() {
         let mut facts = Table::new();
         facts.add_row(["held", "for another hour, or less"]).add_row(["leader", "store-1"]);
         assert_eq!(
-            fitted(&facts, 24).unwrap(),
+            wrap_table(&facts, 24).unwrap(),
             " held    for another\n         hour, or less\n leader  store-1"
         );
     }

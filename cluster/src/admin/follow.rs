@@ -1,4 +1,4 @@
-//! `leasehold admin follow`: prints each change of events, leases or pools, until it is interrupted.
+//! `leasehold admin follow`: streams events, lease changes or pool changes until interrupted.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -8,25 +8,24 @@ use std::time::Duration;
 use clap::Subcommand;
 use leasehold_proto::event::event_label;
 use leasehold_proto::feed::FeedError;
-use leasehold_proto::time::span_words;
+use leasehold_proto::time::format_millis;
+use leasehold_proto::types::Duid;
 use leasehold_proto::v1::{self, lease_selection::By, watch_leases_request::From};
-use leasehold_proto::words::Duid;
-use leasehold_store::history::moment_text;
+use leasehold_store::history::format_timestamp;
 use serde::Serialize;
 
 use super::connect::{AdminError, StoreAccess};
-use super::following::{Following, Piece};
-use super::history::moment;
-use super::view::{self, JsonRecord, prefix_text, some};
+use super::history::datetime;
+use super::view::{self, JsonRecord, non_empty, prefix_text};
+use super::watcher::{Chunk, Watcher};
 use super::{AdminCommand, client, hex};
 use crate::exit::{ExitKind, Failure};
-use crate::output::{self, harmless};
+use crate::output::{self, sanitize};
 
-/// The time between two attempts while no store node answers.
-const PAUSE: Duration = Duration::from_millis(250);
+const RETRY_DELAY: Duration = Duration::from_millis(250);
 
 #[derive(Debug, Subcommand)]
-pub(super) enum Followed {
+pub(super) enum FollowTarget {
     /// Print events as they occur.
     Events {
         /// Resume after event N, or use 0 to start at the oldest [default: new events only].
@@ -57,44 +56,44 @@ fn parse_revision(text: &str) -> Result<v1::Revision, String> {
     read().ok_or_else(|| "expected a `revision` from the JSON output, such as 1.2345".to_owned())
 }
 
-/// Whether the store has answered yet, and whether it is known to be away.
+/// Tracks connectivity, so that each change is reported once.
 #[derive(Default)]
-struct Contact {
-    had: bool,
+struct Connectivity {
+    was_connected: bool,
     is_lost: bool,
 }
 
-impl Contact {
-    fn is_there(&mut self) {
-        if !self.had {
-            output::tell("following changes; press Ctrl-C to stop");
+impl Connectivity {
+    fn on_connected(&mut self) {
+        if !self.was_connected {
+            output::eprint("following changes; press Ctrl-C to stop");
         } else if self.is_lost {
-            output::tell("reconnected to the store");
+            output::eprint("reconnected to the store");
         }
-        (self.had, self.is_lost) = (true, false);
+        (self.was_connected, self.is_lost) = (true, false);
     }
 
     /// Waits for the next attempt. Fails if the store has never answered, since the profile may be wrong.
-    async fn is_away(&mut self, why: impl Display) -> Result<(), Failure> {
-        if !self.had {
+    async fn on_unavailable(&mut self, why: impl Display) -> Result<(), Failure> {
+        if !self.was_connected {
             return Err(Failure::new(ExitKind::Unreachable, why));
         }
         if !std::mem::replace(&mut self.is_lost, true) {
-            output::tell(format_args!("waiting for the store: {why}"));
+            output::eprint(format_args!("waiting for the store: {why}"));
         }
-        tokio::time::sleep(PAUSE).await;
+        tokio::time::sleep(RETRY_DELAY).await;
         Ok(())
     }
 
-    async fn next<P: Piece>(&mut self, following: &mut Following<P>) -> Result<P, Failure> {
+    async fn next<P: Chunk>(&mut self, watcher: &mut Watcher<P>) -> Result<P, Failure> {
         loop {
-            match following.next().await {
-                Ok(piece) => {
-                    self.is_there();
-                    return Ok(piece);
+            match watcher.next().await {
+                Ok(chunk) => {
+                    self.on_connected();
+                    return Ok(chunk);
                 }
-                Err(error @ (AdminError::Unreachable { .. } | AdminError::Unable { .. })) => {
-                    self.is_away(error).await?
+                Err(error @ (AdminError::Unreachable { .. } | AdminError::Unavailable { .. })) => {
+                    self.on_unavailable(error).await?
                 }
                 Err(error) => return Err(error.into()),
             }
@@ -102,49 +101,51 @@ impl Contact {
     }
 }
 
-fn print(command: &AdminCommand, record: &impl Serialize, words: &str) -> Result<(), Failure> {
-    if !command.filter.keeps(record)? {
+fn print(command: &AdminCommand, record: &impl Serialize, line: &str) -> Result<(), Failure> {
+    if !command.filter.matches(record)? {
         return Ok(());
     }
-    output::print(command.output.one_of_many(record, |_| harmless(words))?)
+    output::print(command.output.render_item(record, |_| sanitize(line))?)
 }
 
 pub(super) async fn run(
     command: &AdminCommand,
     access: &StoreAccess,
-    what: &Followed,
+    target: &FollowTarget,
 ) -> Result<String, Failure> {
-    match what {
-        Followed::Events { after } => events(command, access, *after).await,
-        Followed::Leases { duid, address, after } => {
+    match target {
+        FollowTarget::Events { after } => events(command, access, *after).await,
+        FollowTarget::Leases { duid, address, after } => {
             let by_duid = duid.as_ref().map(|duid| By::Duid(duid.as_bytes().to_vec()));
             let by = by_duid.or(address.map(|address| By::Address(address.octets().to_vec())));
             leases(command, access, &v1::LeaseSelection { by, ..Default::default() }, *after).await
         }
-        Followed::Pools => pools(command, access).await,
+        FollowTarget::Pools => pools(command, access).await,
     }
 }
 
 async fn events(command: &AdminCommand, access: &StoreAccess, after: Option<u64>) -> Result<String, Failure> {
     let after = after.map(|number| v1::EventPosition { incarnation: 0, number });
-    let (mut following, mut contact) = (Following::<v1::EventPiece>::new(access, after), Contact::default());
+    let (mut watcher, mut connectivity) =
+        (Watcher::<v1::EventPiece>::new(access, after), Connectivity::default());
     loop {
-        let piece = contact.next(&mut following).await?;
-        for event in &piece.events {
+        let chunk = connectivity.next(&mut watcher).await?;
+        for event in &chunk.events {
             let v1::EventInfo { number, subject, what, reason, .. } = event;
             let what = event_label(what);
-            let words = format!("{number}  {}  {subject}  {what}  {reason}", moment::text(event.unix_ms));
-            print(command, &view::event(event, piece.cluster_time_ms), &words)?;
+            let line = format!("{number}  {}  {subject}  {what}  {reason}", datetime::text(event.unix_ms));
+            print(command, &view::event(event, chunk.cluster_time_ms), &line)?;
         }
     }
 }
 
 async fn pools(command: &AdminCommand, access: &StoreAccess) -> Result<String, Failure> {
-    let (mut following, mut contact) = (Following::<v1::PoolPiece>::new(access, None), Contact::default());
+    let (mut watcher, mut connectivity) =
+        (Watcher::<v1::PoolPiece>::new(access, None), Connectivity::default());
     let mut known: BTreeMap<u32, v1::PoolInfo> = BTreeMap::new();
     loop {
         let v1::PoolPiece { is_whole, mut pools, mut removed, cluster_time_ms, .. } =
-            contact.next(&mut following).await?;
+            connectivity.next(&mut watcher).await?;
         if is_whole {
             removed = known.keys().filter(|id| pools.iter().all(|pool| pool.id != **id)).copied().collect();
         }
@@ -152,11 +153,11 @@ async fn pools(command: &AdminCommand, access: &StoreAccess) -> Result<String, F
         for pool in view::pools(&v1::ListPoolsAnswer { pools, cluster_time_ms }) {
             let leases: String =
                 pool.leases.iter().map(|(state, count)| format!(", {count} {state}")).collect();
-            let words = format!(
+            let line = format!(
                 "{}  {} granted, {} closed, {} not granted{leases}",
                 pool.pool, pool.granted, pool.closed, pool.free
             );
-            print(command, &pool, &words)?;
+            print(command, &pool, &line)?;
         }
         for pool in removed.iter().filter_map(|id| known.remove(id)) {
             let record = JsonRecord(vec![
@@ -164,8 +165,8 @@ async fn pools(command: &AdminCommand, access: &StoreAccess) -> Result<String, F
                 ("id", pool.id.into()),
                 ("removed", true.into()),
             ]);
-            // It lacks most fields that a filter may name.
-            output::print(command.output.one_of_many(&record, |_| format!("{}  removed", pool.name))?)?;
+            // Not filtered, because the record has few of the filterable fields.
+            output::print(command.output.render_item(&record, |_| format!("{}  removed", pool.name))?)?;
         }
     }
 }
@@ -177,32 +178,33 @@ async fn leases(
     after: Option<v1::Revision>,
 ) -> Result<String, Failure> {
     let feed = access.feed().map_err(|error| Failure::new(ExitKind::Configuration, error))?;
-    let (mut watch, mut contact) = (feed.watch(selection, after.map(From::After)), Contact::default());
+    let (mut watch, mut connectivity) =
+        (feed.watch(selection, after.map(From::After)), Connectivity::default());
     loop {
         match watch.next().await {
-            Ok(piece) => {
-                contact.is_there();
-                piece.leases.iter().try_for_each(|lease| print_lease(command, &piece, lease))?;
+            Ok(chunk) => {
+                connectivity.on_connected();
+                chunk.leases.iter().try_for_each(|lease| print_lease(command, &chunk, lease))?;
             }
-            Err(error @ FeedError::Unavailable(_)) => contact.is_away(error).await?,
+            Err(error @ FeedError::Unavailable(_)) => connectivity.on_unavailable(error).await?,
             Err(error) => return Err(Failure::new(ExitKind::Refused, error)),
         }
     }
 }
 
-fn print_lease(command: &AdminCommand, piece: &v1::LeasePiece, lease: &v1::HeldLease) -> Result<(), Failure> {
+fn print_lease(command: &AdminCommand, chunk: &v1::LeasePiece, lease: &v1::HeldLease) -> Result<(), Failure> {
     let (prefix, duid) = (lease.prefix.as_ref().map(prefix_text).unwrap_or_default(), hex(&lease.duid));
-    let revision = piece.revision.unwrap_or_default();
+    let revision = chunk.revision.unwrap_or_default();
     let valid_secs = Some(lease.valid_left_secs).filter(|secs| *secs != u32::MAX);
     let state = match valid_secs {
         _ if lease.ended => "ended".to_owned(),
-        Some(secs) => format!("valid for {}", span_words(u64::from(secs) * 1000)),
+        Some(secs) => format!("valid for {}", format_millis(u64::from(secs) * 1000)),
         None => "valid forever".to_owned(),
     };
-    let words = format!("{}  {prefix}  {}  {duid}  {state}", moment::text(piece.unix_ms), lease.link);
+    let line = format!("{}  {prefix}  {}  {duid}  {state}", datetime::text(chunk.unix_ms), lease.link);
     let record = JsonRecord(vec![
         ("revision", format!("{}.{}", revision.incarnation, revision.index).into()),
-        ("time", moment_text(piece.unix_ms).into()),
+        ("time", format_timestamp(chunk.unix_ms).into()),
         ("lease", prefix.into()),
         ("ended", lease.ended.into()),
         ("link", lease.link.as_str().into()),
@@ -210,7 +212,7 @@ fn print_lease(command: &AdminCommand, piece: &v1::LeasePiece, lease: &v1::HeldL
         ("ia", if lease.kind() == v1::IaKind::Pd { "pd" } else { "na" }.into()),
         ("iaid", lease.iaid.into()),
         ("valid_left_secs", valid_secs.into()),
-        ("fqdn", lease.name.as_ref().and_then(|name| some(&name.fqdn)).into()),
+        ("fqdn", lease.name.as_ref().and_then(|name| non_empty(&name.fqdn)).into()),
     ]);
-    print(command, &record, &words)
+    print(command, &record, &line)
 }

@@ -1,7 +1,7 @@
-//! `leasehold admin nodes`: changes the store's members.
+//! `leasehold admin nodes`: changes the store's membership.
 //!
-//! The store takes a change one step further with each call, and every call is safe to repeat. So a command repeats its
-//! call until the change is complete, also through an election.
+//! Each RPC advances a change by one step and is safe to repeat, so a command repeats it until the change is
+//! complete, even across an election.
 
 use std::cell::Cell;
 
@@ -14,8 +14,8 @@ use tonic::{Response, Status};
 
 use super::confirm;
 use super::connect::{AdminError, LEADER_METADATA, StoreAccess};
-use super::patience::{Waiting, through_elections};
-use super::{AdminCommand, print, table};
+use super::retry::{Poller, retry_during_election};
+use super::{AdminCommand, render, table};
 use crate::config::peer_address;
 use crate::exit::Failure;
 use crate::output;
@@ -90,21 +90,21 @@ pub(super) enum NodeAction {
 struct ChangeView {
     node: String,
     done: String,
-    /// False if all was so already.
+    /// False if no change was needed.
     changed: bool,
     nodes: Vec<v1::StoreNodeInfo>,
     warnings: Vec<String>,
 }
 
-pub(super) async fn act(
+pub(super) async fn run(
     command: &AdminCommand,
-    given: &StoreAccess,
+    configured: &StoreAccess,
     action: &NodeAction,
 ) -> Result<String, Failure> {
-    // The nodes of the profile may be those that leave.
+    // Use all members, since the nodes in the profile may be the ones being removed.
     let request = v1::ListStoreNodesRequest { stale: true };
-    let before = given.call(async |mut store| store.list_store_nodes(request).await).await?.nodes;
-    let access = &given.with_more(before.iter().map(|node| node.address.clone()));
+    let before = configured.call(async |mut store| store.list_store_nodes(request).await).await?.nodes;
+    let access = &configured.with_nodes(before.iter().map(|node| node.address.clone()));
     let (name, done, change) = match action {
         NodeAction::Add { name, address, learner } => {
             let request = v1::AddMemberRequest { name: name.clone(), address: address.clone() };
@@ -128,7 +128,7 @@ pub(super) async fn act(
             let request = |dry_run| v1::RemoveMemberRequest { name: name.clone(), dry_run };
             let plan = check(access, async |mut store| store.remove_member(request(true)).await).await?;
             if plan.changed {
-                confirm::plan(&removal(name, &plan.nodes), *yes)?;
+                confirm::plan(&removal_plan(name, &plan.nodes), *yes)?;
             }
             let change =
                 complete(access, async |mut store| store.remove_member(request(false)).await).await?;
@@ -158,23 +158,26 @@ pub(super) async fn act(
             let change = complete(access, async |mut store| store.move_member(request.clone()).await).await?;
             (name, format!("is at {address}"), change)
         }
-        NodeAction::Lead { name } => (name, "leads".to_owned(), lead(access, name).await?),
+        NodeAction::Lead { name } => (name, "leads".to_owned(), transfer_leadership(access, name).await?),
     };
     let v1::MemberChange { changed, nodes, mut warnings, .. } = change;
     if !matches!(action, NodeAction::Lead { .. }) {
-        warnings.extend(unlisted(given.addresses(), &nodes));
+        warnings.extend(unlisted_warning(configured.addresses(), &nodes));
     }
     for warning in &warnings {
-        output::tell(format_args!("warning: {warning}"));
+        output::eprint(format_args!("warning: {warning}"));
     }
     let view = ChangeView { node: name.clone(), done, changed, nodes, warnings };
-    print(command, &view, |view| {
+    render(command, &view, |view| {
         let already = if view.changed { "" } else { " (no change needed)" };
         format!("{} {}{already}\n{}", view.node, table::done_label(&view.done), table::nodes(&view.nodes))
     })
 }
 
-pub(super) async fn lead(access: &StoreAccess, name: &str) -> Result<v1::MemberChange, Failure> {
+pub(super) async fn transfer_leadership(
+    access: &StoreAccess,
+    name: &str,
+) -> Result<v1::MemberChange, Failure> {
     let request = v1::MoveLeadershipRequest { name: name.to_owned() };
     complete(access, async |mut store| store.move_leadership(request.clone()).await).await
 }
@@ -184,66 +187,66 @@ async fn promote(access: &StoreAccess, name: &str) -> Result<v1::MemberChange, F
     complete(access, async |mut store| store.promote_member(request.clone()).await).await
 }
 
-type Answer = Result<Response<v1::MemberChange>, Status>;
+type ChangeResult = Result<Response<v1::MemberChange>, Status>;
 
 /// Repeats a call until its change is complete.
 async fn complete(
     access: &StoreAccess,
-    ask: impl AsyncFn(MembersClient<Channel>) -> Answer,
+    rpc: impl AsyncFn(MembersClient<Channel>) -> ChangeResult,
 ) -> Result<v1::MemberChange, Failure> {
-    let (waiting, mut changed) = (Waiting::begin(), false);
+    let (poller, mut changed) = (Poller::start(), false);
     loop {
-        let change = call(access, &ask).await?;
+        let change = call(access, &rpc).await?;
         changed |= change.changed;
         if change.waits_for.is_empty() {
             return Ok(v1::MemberChange { changed, ..change });
         }
-        waiting.go_on(&change.waits_for).await?;
+        poller.wait(&change.waits_for).await?;
     }
 }
 
 /// Repeats a dry run until it is known whether there is anything to change.
 async fn check(
     access: &StoreAccess,
-    ask: impl AsyncFn(MembersClient<Channel>) -> Answer,
+    rpc: impl AsyncFn(MembersClient<Channel>) -> ChangeResult,
 ) -> Result<v1::MemberChange, Failure> {
-    let waiting = Waiting::begin();
+    let poller = Poller::start();
     loop {
-        let plan = call(access, &ask).await?;
+        let plan = call(access, &rpc).await?;
         if plan.changed || plan.waits_for.is_empty() {
             return Ok(plan);
         }
-        waiting.go_on(&plan.waits_for).await?;
+        poller.wait(&plan.waits_for).await?;
     }
 }
 
 async fn call(
     access: &StoreAccess,
-    ask: &impl AsyncFn(MembersClient<Channel>) -> Answer,
+    rpc: &impl AsyncFn(MembersClient<Channel>) -> ChangeResult,
 ) -> Result<v1::MemberChange, AdminError> {
-    through_elections(async || {
-        let names_leader = Cell::new(false);
-        let answer = access.call_on(async |channel| {
-            let answer = ask(MembersClient::new(channel)).await;
-            names_leader
-                .set(answer.as_ref().is_err_and(|status| status.metadata().contains_key(LEADER_METADATA)));
-            answer
+    retry_during_election(async || {
+        let is_redirect = Cell::new(false);
+        let result = access.call_on(async |channel| {
+            let result = rpc(MembersClient::new(channel)).await;
+            is_redirect
+                .set(result.as_ref().is_err_and(|status| status.metadata().contains_key(LEADER_METADATA)));
+            result
         });
-        match answer.await {
-            // Many nodes in a row have named a leader that is gone.
-            Err(AdminError::Refused { address, message }) if names_leader.get() => {
-                Err(AdminError::Unable { tried: vec![format!("  {address}: {message}")] })
+        match result.await {
+            // The redirect limit was hit while following a stale leader address.
+            Err(AdminError::Refused { address, message }) if is_redirect.get() => {
+                Err(AdminError::Unavailable { tried: vec![format!("  {address}: {message}")] })
             }
-            answer => answer,
+            result => result,
         }
     })
     .await
 }
 
-/// What the removal of a node does.
-fn removal(name: &str, nodes: &[v1::StoreNodeInfo]) -> String {
-    let leads = nodes.iter().any(|node| node.name == name && node.role == "leader");
-    let first = if leads { "transfer leadership, " } else { "" };
+/// Describes the effect of removing a node.
+fn removal_plan(name: &str, nodes: &[v1::StoreNodeInfo]) -> String {
+    let is_leader = nodes.iter().any(|node| node.name == name && node.role == "leader");
+    let first = if is_leader { "transfer leadership, " } else { "" };
     let voters: Vec<_> = nodes.iter().filter(|node| node.name != name && node.role != "learner").collect();
     let spare = voters.iter().filter(|node| node.reachable).count().saturating_sub(voters.len() / 2 + 1);
     let names: Vec<&str> = voters.iter().map(|node| node.name.as_str()).collect();
@@ -254,10 +257,10 @@ fn removal(name: &str, nodes: &[v1::StoreNodeInfo]) -> String {
     )
 }
 
-/// A reminder if the profile lacks members. Frontends' files are then likely to lack them, too.
-fn unlisted(given: &[String], nodes: &[v1::StoreNodeInfo]) -> Option<String> {
+/// Warns if the profile omits some members, in which case the frontends' node files probably do too.
+fn unlisted_warning(configured: &[String], nodes: &[v1::StoreNodeInfo]) -> Option<String> {
     let all: Vec<&String> = nodes.iter().map(|node| &node.address).collect();
-    all.iter().any(|address| !given.contains(address)).then(|| {
+    all.iter().any(|address| !configured.contains(address)).then(|| {
         format!("update the list of store nodes in frontend node files and admin profiles: store = {all:?}")
     })
 }

@@ -1,17 +1,17 @@
-//! `leasehold admin names`: the names of leases in the DNS, and how far their updates have come.
+//! `leasehold admin names`: lists DNS names and the status of their updates.
 
 use std::net::Ipv6Addr;
 
 use clap::{Args, Subcommand};
 use leasehold_proto::v1::{self, UpdateState};
-use leasehold_store_core::machine::NAMES_AT_ONCE;
+use leasehold_store_core::machine::NAMES_PER_BATCH;
 use serde::Serialize;
 
 use super::connect::StoreAccess;
 use super::table::{table, text};
-use super::{AdminCommand, hex, print};
+use super::{AdminCommand, hex, render};
 use crate::exit::Failure;
-use crate::output::{self, harmless};
+use crate::output::{self, sanitize};
 use crate::progress::Counter;
 
 #[derive(Args, Debug)]
@@ -30,7 +30,7 @@ pub(super) struct NamesCommand {
 }
 
 impl NamesCommand {
-    pub(super) fn only_lists(&self) -> bool {
+    pub(super) fn is_list(&self) -> bool {
         self.action.is_none()
     }
 }
@@ -66,7 +66,7 @@ struct UpdateView {
 }
 
 #[derive(Serialize)]
-struct Changed {
+struct ChangeCount {
     changed: u64,
 }
 
@@ -92,7 +92,7 @@ fn view(row: &v1::NameRow) -> NameView {
     }
 }
 
-fn words(views: &[NameView]) -> String {
+fn format_table(views: &[NameView]) -> String {
     let mut rows = table(["name", "address", "duid", "action", "AAAA", "PTR", "problem"]);
     for view in views {
         let updates = [&view.forward, &view.reverse];
@@ -101,21 +101,21 @@ fn words(views: &[NameView]) -> String {
         let problem =
             updates.into_iter().flatten().find_map(|update| update.problem.as_deref()).unwrap_or("-");
         let address = view.address.map(|address| address.to_string()).unwrap_or_default();
-        let aim = if view.removing { "remove" } else { "add" }.to_owned();
+        let action = if view.removing { "remove" } else { "add" }.to_owned();
         rows.add_row([
-            harmless(&view.name),
+            sanitize(&view.name),
             address,
             view.duid.clone(),
-            aim,
+            action,
             forward,
             reverse,
-            harmless(problem),
+            sanitize(problem),
         ]);
     }
     text(&rows)
 }
 
-pub(super) async fn act(
+pub(super) async fn run(
     command: &AdminCommand,
     access: &StoreAccess,
     names: &NamesCommand,
@@ -130,30 +130,30 @@ pub(super) async fn act(
     let mut rows = Vec::new();
     let counter = Counter::new("names read");
     let zones = loop {
-        let answer = access.call(async |mut store| store.list_names(request.clone()).await).await?;
-        rows.extend(answer.names);
+        let response = access.call(async |mut store| store.list_names(request.clone()).await).await?;
+        rows.extend(response.names);
         counter.set(rows.len() as u64);
-        if answer.next.is_empty() {
-            break answer.zones;
+        if response.next.is_empty() {
+            break response.zones;
         }
-        request.after = answer.next;
+        request.after = response.next;
     };
     drop(counter);
     for v1::ZoneUpdate { zone, problem, .. } in zones {
-        output::tell(harmless(&format!("warning: updates to zone {zone} are pending: {problem}")));
+        output::eprint(sanitize(&format!("warning: updates to zone {zone} are pending: {problem}")));
     }
     let Some(action) = &names.action else {
-        return print(command, &command.filter.kept(rows.iter().map(view))?, |views| words(views));
+        return render(command, &command.filter.apply(rows.iter().map(view))?, |views| format_table(views));
     };
     let (forget, mut changed) = (matches!(action, Action::Forget), 0);
     let counter = Counter::new("names changed");
-    for piece in rows.chunks(NAMES_AT_ONCE) {
-        let order =
-            v1::RepeatNames { addresses: piece.iter().map(|row| row.address.clone()).collect(), forget };
+    for chunk in rows.chunks(NAMES_PER_BATCH) {
+        let repeat =
+            v1::RepeatNames { addresses: chunk.iter().map(|row| row.address.clone()).collect(), forget };
         changed +=
-            u64::from(access.call(async |mut store| store.repeat_names(order.clone()).await).await?.changed);
+            u64::from(access.call(async |mut store| store.repeat_names(repeat.clone()).await).await?.changed);
         counter.set(changed);
     }
-    let what = if forget { "Removals cancelled" } else { "DNS names queued for update" };
-    print(command, &Changed { changed }, |done| format!("{what}: {}", done.changed))
+    let label = if forget { "Removals cancelled" } else { "DNS names queued for update" };
+    render(command, &ChangeCount { changed }, |done| format!("{label}: {}", done.changed))
 }

@@ -7,7 +7,7 @@ use super::connect::{AdminError, StoreAccess};
 
 const PAGE_SIZE: u32 = 5000;
 
-/// A list of leases that is being read.
+/// A cursor over a lease list.
 pub struct Pages {
     access: StoreAccess,
     /// `None` after the last page.
@@ -15,15 +15,15 @@ pub struct Pages {
 }
 
 impl Pages {
-    /// The next page; `None` after the last.
+    /// Returns the next page, or `None` after the last.
     ///
-    /// # Errors
-    /// As [`StoreAccess::call`]. The list cannot go on at another node.
+    /// Fails like [`StoreAccess::call`]. A listing cannot resume on another node.
     pub async fn next(&mut self) -> Result<Option<v1::PageLeasesAnswer>, AdminError> {
         let Some(request) = self.request.take() else { return Ok(None) };
         let selection = request.selection.clone().unwrap_or_default();
         let page = self.access.call(async |mut store| {
-            // A client has few leases, and the stream need not wait for others' lists. The first release has no pages.
+            // Use the streaming RPC for a single client, which has few leases and should not queue behind other
+            // listings, and for the first release, which has no paging.
             if selection.duid.is_empty() {
                 match store.page_leases(request.clone()).await {
                     Err(status) if status.code() == Code::Unimplemented => {}
@@ -51,7 +51,7 @@ impl Pages {
 }
 
 impl StoreAccess {
-    /// The selected leases, for a caller that needs only one page at a time.
+    /// Lists the selected leases one page at a time.
     #[must_use]
     pub fn pages(&self, selection: &v1::ListLeasesRequest) -> Pages {
         let request = v1::PageLeasesRequest {
@@ -59,21 +59,18 @@ impl StoreAccess {
             page_size: PAGE_SIZE,
             page_token: Vec::new(),
         };
-        Pages { access: self.staying(), request: Some(request) }
+        Pages { access: self.sticky(), request: Some(request) }
     }
 
-    /// All selected leases.
-    ///
-    /// # Errors
-    /// As [`StoreAccess::call`]. A list that breaks off is begun anew, once.
+    /// Returns all selected leases, restarting once if the listing is interrupted. Fails like [`StoreAccess::call`].
     pub async fn leases(&self, selection: &v1::ListLeasesRequest) -> Result<Vec<v1::LeaseInfo>, AdminError> {
-        let (mut pages, mut leases, mut is_repeat) = (self.pages(selection), Vec::new(), false);
+        let (mut pages, mut leases, mut is_retry) = (self.pages(selection), Vec::new(), false);
         loop {
             match pages.next().await {
                 Ok(Some(page)) => leases.extend(page.leases),
                 Ok(None) => return Ok(leases),
-                Err(_) if !is_repeat && !leases.is_empty() => {
-                    (pages, leases, is_repeat) = (self.pages(selection), Vec::new(), true)
+                Err(_) if !is_retry && !leases.is_empty() => {
+                    (pages, leases, is_retry) = (self.pages(selection), Vec::new(), true)
                 }
                 Err(error) => return Err(error),
             }

@@ -7,8 +7,8 @@ use leasehold_proto::v1;
 
 use super::arguments::parse_lease;
 use super::connect::{AdminError, StoreAccess};
-use super::{AdminCommand, print, table, view};
-use crate::config::parse_span;
+use super::{AdminCommand, render, table, view};
+use crate::config::parse_duration;
 use crate::exit::Failure;
 
 #[derive(Debug, Subcommand)]
@@ -28,7 +28,7 @@ pub(super) enum QuarantineAction {
         #[arg(value_parser = parse_lease)]
         address: Ipv6Addr,
         /// Length of the quarantine, such as 7d, or `ever` [default: the pool's decline_quarantine].
-        #[arg(long = "for", value_name = "DURATION", value_parser = parse_for)]
+        #[arg(long = "for", value_name = "DURATION", value_parser = parse_quarantine_ms)]
         for_ms: Option<u64>,
     },
     /// Release a quarantined or declined address from quarantine.
@@ -41,11 +41,11 @@ pub(super) enum QuarantineAction {
     },
 }
 
-pub(super) fn parse_for(text: &str) -> Result<u64, String> {
+pub(super) fn parse_quarantine_ms(text: &str) -> Result<u64, String> {
     if text == "ever" {
         return Ok(u64::MAX);
     }
-    match u64::try_from(parse_span(text)?.as_millis()) {
+    match u64::try_from(parse_duration(text)?.as_millis()) {
         Ok(0) => {
             Err("the duration must be greater than 0; to end a lease without quarantine, use `lease end`"
                 .to_owned())
@@ -56,7 +56,7 @@ pub(super) fn parse_for(text: &str) -> Result<u64, String> {
 
 impl QuarantineAction {
     pub(super) async fn send(&self, access: &StoreAccess) -> Result<v1::LeaseInfo, AdminError> {
-        let answer = access.call(async |mut store| match *self {
+        let response = access.call(async |mut store| match *self {
             QuarantineAction::End { address } => {
                 store.end_lease(v1::EndLeaseRequest { address: address.octets().to_vec() }).await
             }
@@ -73,14 +73,14 @@ impl QuarantineAction {
                     .await
             }
         });
-        answer.await
+        response.await
     }
 }
 
-pub(super) async fn act(
+pub(super) async fn run(
     command: &AdminCommand,
     access: &StoreAccess,
     action: &QuarantineAction,
 ) -> Result<String, Failure> {
-    print(command, &view::LeaseView::of(&action.send(access).await?), table::lease)
+    render(command, &view::LeaseView::new(&action.send(access).await?), table::lease)
 }

@@ -1,11 +1,11 @@
-//! `leasehold admin reconfigure`: asks clients to renew, rebind or request information now.
+//! `leasehold admin reconfigure`: makes clients renew, rebind or request information immediately.
 //!
-//! The store counts the clients that can be asked, and the frontends ask them.
+//! The store counts the eligible clients, and the frontends send the messages.
 
 use clap::{Args, ValueEnum};
+use leasehold_proto::types::Duid;
 use leasehold_proto::v1;
 use leasehold_proto::v1::reconfigure_request::Whom;
-use leasehold_proto::words::Duid;
 
 use super::connect::{AdminError, StoreAccess};
 use super::view::ReconfigureView;
@@ -14,7 +14,7 @@ use super::view::ReconfigureView;
 #[derive(Args, Debug)]
 pub(super) struct ReconfigureCommand {
     #[command(flatten)]
-    whom: WhomArgs,
+    whom: TargetArgs,
     /// Message that the clients should send in response.
     #[arg(long, value_enum)]
     message: Message,
@@ -22,7 +22,7 @@ pub(super) struct ReconfigureCommand {
 
 #[derive(Args, Debug)]
 #[group(required = true, multiple = false)]
-struct WhomArgs {
+struct TargetArgs {
     /// Reconfigure this client (DUID in hex; colons or dashes are optional).
     #[arg(long, value_parser = super::client::parse_duid)]
     duid: Option<Duid>,
@@ -61,7 +61,7 @@ impl Message {
 
 impl ReconfigureCommand {
     fn request(&self) -> v1::ReconfigureRequest {
-        let WhomArgs { duid, link, pool, all } = &self.whom;
+        let TargetArgs { duid, link, pool, all } = &self.whom;
         let duid = duid.as_ref().map(|duid| Whom::Duid(duid.as_bytes().to_vec()));
         let link = link.clone().map(Whom::Link);
         let pool = pool.clone().map(Whom::Pool);
@@ -70,15 +70,12 @@ impl ReconfigureCommand {
     }
 }
 
-/// Sends the order to the store.
-///
-/// # Errors
-/// The store is out of reach, or refuses.
-pub(super) async fn order(
+/// Submits the request to the store.
+pub(super) async fn submit(
     command: &ReconfigureCommand,
     access: &StoreAccess,
 ) -> Result<ReconfigureView, AdminError> {
     let request = command.request();
-    let answer = access.call(async |mut store| store.reconfigure(request.clone()).await).await?;
-    Ok(ReconfigureView { number: answer.number, leases: answer.leases, message: command.message.name() })
+    let response = access.call(async |mut store| store.reconfigure(request.clone()).await).await?;
+    Ok(ReconfigureView { number: response.number, leases: response.leases, message: command.message.name() })
 }

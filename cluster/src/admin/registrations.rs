@@ -2,7 +2,7 @@
 
 use std::net::Ipv6Addr;
 
-use leasehold_proto::time::span_words;
+use leasehold_proto::time::format_millis;
 use leasehold_proto::v1;
 use serde::Serialize;
 
@@ -27,11 +27,11 @@ pub(super) struct RegistrationView {
 }
 
 impl RegistrationView {
-    fn of(info: &v1::RegistrationInfo, now_ms: u64) -> Self {
+    fn new(info: &v1::RegistrationInfo, now_ms: u64) -> Self {
         let registration = info.registration.clone().unwrap_or_default();
-        let octets: Option<[u8; 16]> = registration.address.try_into().ok();
+        let bytes: Option<[u8; 16]> = registration.address.try_into().ok();
         Self {
-            address: octets.map(Ipv6Addr::from),
+            address: bytes.map(Ipv6Addr::from),
             link: info.link_name.clone(),
             duid: hex(&registration.duid),
             cluster_time_ms: now_ms,
@@ -45,25 +45,24 @@ impl RegistrationView {
     }
 }
 
-/// Lists all registrations that match. The store sends them in pieces.
+/// Fetches all pages of matching registrations.
 pub(super) async fn list(
     access: &StoreAccess,
     mut request: v1::ListRegistrationsRequest,
 ) -> Result<Vec<RegistrationView>, AdminError> {
-    let (mut views, access, counter) = (Vec::new(), access.staying(), Counter::new("registrations read"));
+    let (mut views, access, counter) = (Vec::new(), access.sticky(), Counter::new("registrations read"));
     loop {
-        let answer = access.call(async |mut store| store.list_registrations(request.clone()).await).await?;
-        let now = answer.cluster_time_ms;
-        views.extend(answer.registrations.iter().map(|info| RegistrationView::of(info, now)));
+        let response = access.call(async |mut store| store.list_registrations(request.clone()).await).await?;
+        let now = response.cluster_time_ms;
+        views.extend(response.registrations.iter().map(|info| RegistrationView::new(info, now)));
         counter.set(views.len() as u64);
-        if answer.next.is_empty() {
+        if response.next.is_empty() {
             return Ok(views);
         }
-        request.after = answer.next;
+        request.after = response.next;
     }
 }
 
-/// The registrations as a table for people.
 pub(super) fn table(views: &[RegistrationView]) -> String {
     let mut rows = tables::table(["address", "link", "duid", "expires in", "frontend"]);
     for view in views {
@@ -71,7 +70,11 @@ pub(super) fn table(views: &[RegistrationView]) -> String {
             or_dash(view.address.map(|address| address.to_string()).as_ref()),
             view.link.clone(),
             view.duid.clone(),
-            if view.valid_until_ms == u64::MAX { "never".to_owned() } else { span_words(view.valid_for_ms) },
+            if view.valid_until_ms == u64::MAX {
+                "never".to_owned()
+            } else {
+                format_millis(view.valid_for_ms)
+            },
             or_dash(view.frontend.as_ref()),
         ]);
     }

@@ -1,4 +1,4 @@
-//! The options that say where the store is, and who asks it.
+//! Command-line options for the store's addresses and the client's credentials.
 
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -8,7 +8,7 @@ use clap::Args;
 use leasehold_proto::tls::{SecurityConfig, TlsFiles};
 
 use super::connect::StoreAccess;
-use crate::config::{AdminProfile, PACKAGE_FOLDER, is_loopback, peer_address};
+use crate::config::{AdminProfile, PACKAGE_DIR, is_loopback, peer_address};
 use crate::context::Contexts;
 use crate::exit::{ExitKind, Failure};
 use crate::output;
@@ -40,15 +40,15 @@ pub(crate) struct StoreArguments {
     /// Connect without TLS (loopback addresses only).
     #[arg(long, global = true, conflicts_with_all = ["config", "ca", "cert", "key", "crl"])]
     insecure_loopback: bool,
-    /// Found once, so that a question names the cluster that is acted on, even if the context changes meanwhile.
+    /// Cached, so that a prompt refers to the cluster being changed even if the context is switched meanwhile.
     #[arg(skip)]
     source: OnceLock<Result<ProfileSource, Failure>>,
 }
 
-/// Where a command takes the store's addresses and its certificate from.
+/// Where the store addresses and credentials come from.
 #[derive(Debug)]
 pub(crate) enum ProfileSource {
-    /// `--store` with these addresses, and the options beside it.
+    /// `--store` with these addresses, plus the TLS options.
     Options(Vec<String>),
     File(PathBuf),
     Context(String),
@@ -65,33 +65,34 @@ impl fmt::Display for ProfileSource {
 }
 
 impl StoreArguments {
-    /// Reads the certificates. Connects to nobody yet.
+    /// Loads the certificates without connecting.
     pub(crate) fn access(&self) -> Result<StoreAccess, Failure> {
         let AdminProfile { store, security } = self.profile()?;
         let security = security.open().map_err(|error| Failure::new(ExitKind::Configuration, error))?;
-        Ok(StoreAccess::new(store, security).for_a_command())
+        Ok(StoreAccess::new(store, security).interactive())
     }
 
-    /// What `-c`, or `--store` and the options beside it, say.
-    pub(crate) fn given_source(&self) -> Option<ProfileSource> {
+    /// The source given explicitly with `-c`, `--store` or the TLS options.
+    pub(crate) fn explicit_source(&self) -> Option<ProfileSource> {
         let has_options = self.insecure_loopback || !self.store.is_empty() || self.cert.is_some();
         let options = has_options.then(|| ProfileSource::Options(self.store.clone()));
         self.config.clone().map(ProfileSource::File).or(options)
     }
 
-    /// The first of: `-c` or `--store`, `--context`, the variable, `context use`, the package's profile.
+    /// In order of precedence: `-c` or `--store`, `--context`, `LEASEHOLD_CONTEXT`, `context use`, the package's
+    /// profile.
     pub(crate) fn source(&self) -> Result<&ProfileSource, Failure> {
         let find = || {
-            Ok(match (self.given_source(), &self.context) {
+            Ok(match (self.explicit_source(), &self.context) {
                 (Some(given), None) => given,
                 (Some(given), Some(name)) => {
                     let message = format!("cannot use both {given} and context {name}; specify only one");
                     return Err(Failure::new(ExitKind::Usage, message));
                 }
                 (None, Some(name)) => ProfileSource::Context(name.clone()),
-                (None, None) => match (Contexts::chosen()?, Path::new(PACKAGE_FOLDER).join("admin.toml")) {
+                (None, None) => match (Contexts::selected()?, Path::new(PACKAGE_DIR).join("admin.toml")) {
                     (Some(name), _) => ProfileSource::Context(name),
-                    (None, usual) if usual.exists() => ProfileSource::File(usual),
+                    (None, default_path) if default_path.exists() => ProfileSource::File(default_path),
                     (None, _) => ProfileSource::Options(Vec::new()),
                 },
             })
@@ -99,19 +100,19 @@ impl StoreArguments {
         self.source.get_or_init(find).as_ref().map_err(Failure::clone)
     }
 
-    /// Names the context, if there is one. For commands that change something: their line may not show it.
-    pub(crate) fn tell_context(&self) {
+    /// Prints the active context, if any, since a modifying command may not show it on its command line.
+    pub(crate) fn print_context(&self) {
         if let Ok(context @ ProfileSource::Context(_)) = self.source() {
-            output::tell(format_args!("Using {context}."));
+            output::eprint(format_args!("Using {context}."));
         }
     }
 
-    /// The addresses of the store, and the files of the certificates.
+    /// Resolves the store addresses and certificate paths.
     pub(crate) fn profile(&self) -> Result<AdminProfile, Failure> {
         let usage = |message: String| Failure::new(ExitKind::Usage, message);
         let file = match self.source()? {
             ProfileSource::File(file) => file.clone(),
-            ProfileSource::Context(name) => Contexts::of_user()?.profile(name)?,
+            ProfileSource::Context(name) => Contexts::for_user()?.profile(name)?,
             ProfileSource::Options(store) if store.is_empty() => {
                 return Err(usage(
                     "no cluster specified; pass -c FILE or --store ADDR:PORT, or select a context with \

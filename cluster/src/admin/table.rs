@@ -1,16 +1,15 @@
-//! What `leasehold admin` prints for people: tables, with time spans instead of points in time.
-//!
-//! Lays out the store's answers, or views of them, as text without escape sequences, so that it can be piped.
+//! Human-readable output of `leasehold admin`. Times are relative, and there are no escape sequences, so the text can
+//! be piped.
 
 use comfy_table::{Table, presets};
 use leasehold_proto::event::event_label;
 use leasehold_proto::lease::LeaseState;
-use leasehold_proto::time::span_words;
+use leasehold_proto::time::format_millis;
 use leasehold_proto::v1;
 
 use super::hex;
-use super::history::moment;
-use super::view::{ActView, LeaseView, PoolView, ReconfigureView, StatusView, address, prefix_text};
+use super::history::datetime;
+use super::view::{ActionView, LeaseView, PoolView, ReconfigureView, StatusView, address, prefix_text};
 
 /// An empty table with these columns.
 pub(crate) fn table<const N: usize>(header: [&str; N]) -> Table {
@@ -19,16 +18,17 @@ pub(crate) fn table<const N: usize>(header: [&str; N]) -> Table {
     table
 }
 
-/// A table as lines, without spaces at their ends. For a terminal it is made to fit.
+/// Renders a table without trailing spaces, wrapped to the terminal if there is one.
 pub(crate) fn text(table: &Table) -> String {
-    if let Some(fitted) = crate::output::size().and_then(|(width, _)| super::fit::fitted(table, width.into()))
+    if let Some(fitted) =
+        crate::output::terminal_size().and_then(|(width, _)| super::fit::wrap_table(table, width.into()))
     {
         return fitted;
     }
     table.lines().map(|line| line.trim_end().to_owned()).collect::<Vec<_>>().join("\n")
 }
 
-fn yes(flag: bool) -> String {
+fn yes_no(flag: bool) -> String {
     if flag { "yes" } else { "no" }.to_owned()
 }
 
@@ -40,18 +40,19 @@ pub(super) fn dash_if_empty(text: &str) -> String {
     if text.is_empty() { "-" } else { text }.to_owned()
 }
 
-/// How long the lease still belongs to its client, for the states in which it does.
+/// The remaining validity of an active or expired lease.
 fn valid(view: &LeaseView) -> String {
-    let holds = [LeaseState::Active, LeaseState::Expired].iter().any(|state| state.name() == view.state);
-    if holds { remaining(view.valid_for_ms) } else { "-".to_owned() }
+    let is_assigned =
+        [LeaseState::Active, LeaseState::Expired].iter().any(|state| state.name() == view.state);
+    if is_assigned { remaining(view.valid_for_ms) } else { "-".to_owned() }
 }
 
-/// `for 1h 3m`, `for ever`, `until 5m ago`.
-fn remaining(span_ms: Option<i64>) -> String {
-    match span_ms {
+/// `for 1h 3m`, `forever`, `until 5m ago`.
+fn remaining(duration_ms: Option<i64>) -> String {
+    match duration_ms {
         None => "forever".to_owned(),
-        Some(ms) if ms >= 0 => format!("for {}", span_words(ms.unsigned_abs())),
-        Some(ms) => format!("until {} ago", span_words(ms.unsigned_abs())),
+        Some(ms) if ms >= 0 => format!("for {}", format_millis(ms.unsigned_abs())),
+        Some(ms) => format!("until {} ago", format_millis(ms.unsigned_abs())),
     }
 }
 
@@ -65,28 +66,31 @@ fn origin(view: &LeaseView) -> String {
 }
 
 fn ago(now: u64, at: u64) -> String {
-    format!("{} ago", span_words(now.saturating_sub(at)))
+    format!("{} ago", format_millis(now.saturating_sub(at)))
 }
 
 pub(super) fn status(view: &StatusView) -> String {
-    let mut facts = Table::new();
-    facts.load_preset(presets::NOTHING);
+    let mut fields = Table::new();
+    fields.load_preset(presets::NOTHING);
     let leader = view.leader.clone().unwrap_or_else(|| "none; the store cannot accept writes".to_owned());
     let leases: Vec<String> = view.leases.iter().map(|(state, count)| format!("{count} {state}")).collect();
-    for (what, value) in [
+    for (label, value) in [
         ("cluster", view.cluster.clone()),
         ("queried node", view.node.clone()),
         ("leader", format!("{leader} (term {})", view.term)),
         ("applied", format!("log index {}", view.applied_index)),
-        ("cluster time", format!("{} (incarnation {})", span_words(view.cluster_time_ms), view.incarnation)),
+        (
+            "cluster time",
+            format!("{} (incarnation {})", format_millis(view.cluster_time_ms), view.incarnation),
+        ),
         ("network", format!("version {}", view.network_version)),
         ("leases", if leases.is_empty() { "none".to_owned() } else { leases.join(", ") }),
     ] {
-        facts.add_row([what.to_owned(), value]);
+        fields.add_row([label.to_owned(), value]);
     }
     if view.reservations > 0 {
         let StatusView { fixed_leases, reservations, reservations_waiting, .. } = view;
-        facts.add_row([
+        fields.add_row([
             "reservations".to_owned(),
             format!("{reservations} ({fixed_leases} in use, {reservations_waiting} pending)"),
         ]);
@@ -96,9 +100,9 @@ pub(super) fn status(view: &StatusView) -> String {
             u64::MAX => {
                 "until an operator overrides the hold (a pool has unlimited autonomy or lifetimes)".to_owned()
             }
-            until => format!("for another {}", span_words(until.saturating_sub(view.cluster_time_ms))),
+            until => format!("for another {}", format_millis(until.saturating_sub(view.cluster_time_ms))),
         };
-        let but = match view.pools_not_held.as_slice() {
+        let exceptions = match view.pools_not_held.as_slice() {
             [] => String::new(),
             pools => format!(", except in {}", pools.join(", ")),
         };
@@ -110,14 +114,17 @@ pub(super) fn status(view: &StatusView) -> String {
                 names.join(", ")
             ),
         };
-        facts.add_row(["restore hold".to_owned(), format!("no ranges will be granted {held}{but}{earlier}")]);
+        fields.add_row([
+            "restore hold".to_owned(),
+            format!("no ranges will be granted {held}{exceptions}{earlier}"),
+        ]);
     }
-    let mut out = text(&facts);
+    let mut out = text(&fields);
     if !view.relationships.is_empty() {
         let header = ["relationship", "state", "primary", "up", "secondary", "up", "changed", "reason"];
         let mut relationships = table(header);
         for r in &view.relationships {
-            let up = |live: bool| if r.state == "UNKNOWN" { "unknown".to_owned() } else { yes(live) };
+            let up = |live: bool| if r.state == "UNKNOWN" { "unknown".to_owned() } else { yes_no(live) };
             relationships.add_row([
                 r.name.clone(),
                 r.state.clone(),
@@ -158,11 +165,11 @@ pub(super) fn leases(views: &[LeaseView]) -> String {
 }
 
 pub(super) fn lease(view: &LeaseView) -> String {
-    let mut facts = Table::new();
-    facts.load_preset(presets::NOTHING);
+    let mut fields = Table::new();
+    fields.load_preset(presets::NOTHING);
     let now = view.cluster_time_ms;
     let secs = |secs: Option<u32>| {
-        secs.map_or_else(|| "infinite".to_owned(), |secs| span_words(u64::from(secs) * 1000))
+        secs.map_or_else(|| "infinite".to_owned(), |secs| format_millis(u64::from(secs) * 1000))
     };
     let changed_by = match (&view.frontend, view.epoch) {
         (Some(frontend), epoch) => format!("{frontend}, epoch {epoch}"),
@@ -206,16 +213,16 @@ pub(super) fn lease(view: &LeaseView) -> String {
     if let Some(fqdn) = &view.fqdn {
         rows.push(("DNS name", fqdn.clone()));
     }
-    for (what, value) in rows {
-        facts.add_row([what.to_owned(), value]);
+    for (label, value) in rows {
+        fields.add_row([label.to_owned(), value]);
     }
-    text(&facts)
+    text(&fields)
 }
 
 pub(super) fn ranges(ranges: &[v1::RangeInfo]) -> String {
     let mut rows = table(["pool", "index", "first", "last", "state", "frontend", "epoch", "leases"]);
     for range in ranges {
-        let bound = |octets: &[u8]| match (address(octets), range.length_bits) {
+        let bound = |bytes: &[u8]| match (address(bytes), range.length_bits) {
             (None, _) => "-".to_owned(),
             (Some(address), 128) => address.to_string(),
             (Some(address), length) => format!("{address}/{length}"),
@@ -234,7 +241,7 @@ pub(super) fn ranges(ranges: &[v1::RangeInfo]) -> String {
     text(&rows)
 }
 
-/// The state of a frontend's session, in a word or two.
+/// A short label for the session's state.
 pub(super) fn session(info: &v1::FrontendInfo) -> &'static str {
     match info {
         _ if info.epoch == 0 => "never seen",
@@ -296,8 +303,8 @@ pub(super) fn frontends(sessions: &[v1::FrontendInfo]) -> String {
             info.name.clone(),
             info.epoch.to_string(),
             state_label(session(info)).to_owned(),
-            yes(info.live),
-            if was_seen { format!("{} ago", span_words(info.extended_ms_ago)) } else { "-".to_owned() },
+            yes_no(info.live),
+            if was_seen { format!("{} ago", format_millis(info.extended_ms_ago)) } else { "-".to_owned() },
             info.ranges_granted.to_string(),
             info.ranges_closed.to_string(),
             info.dirty_leases.to_string(),
@@ -319,7 +326,7 @@ pub(super) fn nodes(nodes: &[v1::StoreNodeInfo]) -> String {
             node.address.clone(),
             node.raft_id.to_string(),
             node.role.clone(),
-            yes(node.reachable),
+            yes_no(node.reachable),
             node.matched_index.to_string(),
             dash_if_empty(&node.version),
         ]);
@@ -350,7 +357,7 @@ pub(super) fn events(events: &[v1::EventInfo], now_ms: u64) -> String {
     for event in events {
         rows.add_row([
             event.number.to_string(),
-            if event.unix_ms == 0 { ago(now_ms, event.at_ms) } else { moment::text(event.unix_ms) },
+            if event.unix_ms == 0 { ago(now_ms, event.at_ms) } else { datetime::text(event.unix_ms) },
             event.subject.clone(),
             event_label(&event.what),
             event.reason.clone(),
@@ -364,7 +371,7 @@ pub(super) fn reconfigure(view: &ReconfigureView) -> String {
     format!("Reconfigure request {number}: asking the clients of {leases} leases to send {message}")
 }
 
-pub(super) fn act(view: &ActView) -> String {
+pub(super) fn action(view: &ActionView) -> String {
     let sessions: Vec<String> = view.sessions.iter().map(ToString::to_string).collect();
     match sessions[..] {
         [] => format!("{}: {}", view.frontend, done_label(&view.done)),
@@ -387,20 +394,20 @@ pub(super) fn pools(views: &[PoolView]) -> String {
     ];
     let mut rows = table(header);
     for view in views {
-        let span = |ms: Option<i64>| {
+        let reopens = |ms: Option<i64>| {
             ms.map_or_else(
                 || "after operator action".to_owned(),
-                |ms| format!("in {}", span_words(ms.max(0).unsigned_abs())),
+                |ms| format!("in {}", format_millis(ms.max(0).unsigned_abs())),
             )
         };
         let until = match view.closed_for_ms {
             None => "-".to_owned(),
-            Some((first, last)) if first == last => span(last),
-            Some((first, last)) => format!("first {}, last {}", span(first), span(last)),
+            Some((first, last)) if first == last => reopens(last),
+            Some((first, last)) => format!("first {}, last {}", reopens(first), reopens(last)),
         };
         let leases: Vec<String> =
             view.leases.iter().map(|(state, count)| format!("{count} {state}")).collect();
-        let free_at: Vec<String> =
+        let reserves: Vec<String> =
             view.shares.iter().map(|share| format!("{} {}", share.frontend, share.free)).collect();
         let notes: Vec<&str> = [
             (view.retired, "retired"),
@@ -409,7 +416,7 @@ pub(super) fn pools(views: &[PoolView]) -> String {
             (view.waits_after_restore, "on hold after a restore"),
         ]
         .into_iter()
-        .filter_map(|(is, word)| is.then_some(word))
+        .filter_map(|(is, label)| is.then_some(label))
         .collect();
         rows.add_row([
             view.pool.clone(),
@@ -420,11 +427,11 @@ pub(super) fn pools(views: &[PoolView]) -> String {
             view.closed.clone(),
             until,
             if leases.is_empty() { "none".to_owned() } else { leases.join(", ") },
-            // The store counts only in small pools.
-            if free_at.is_empty() && view.granted != "0" {
+            // The store counts the reserve only in small pools.
+            if reserves.is_empty() && view.granted != "0" {
                 "not counted".to_owned()
             } else {
-                dash_if_empty(&free_at.join(", "))
+                dash_if_empty(&reserves.join(", "))
             },
             notes.join(", "),
         ]);

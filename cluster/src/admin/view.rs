@@ -1,10 +1,11 @@
-//! What `leasehold admin` prints, as data: the JSON form, whose field names are stable.
+//! Structured output of `leasehold admin`. Field names are stable.
 //!
-//! Turns the answers of the `Admin` service into what programs read; [`super::table`] lays it out for people. What both
-//! need in another form than the answer's has a type here, all else is a [`JsonRecord`]. Frontends and store nodes are
-//! written as the answer has them. Times are cluster time in milliseconds, `null` for never. Spans count from the
-//! cluster time of the answer, and are negative for the past. What clients control is hexadecimal or escaped, and
-//! reconfigure keys are left out (SEC-07).
+//! Data that [`super::table`] also needs in converted form has its own type, and the rest uses [`JsonRecord`].
+//! Frontends and store nodes are serialized as received.
+//!
+//! Times are cluster time in milliseconds, with `null` for never. Durations are relative to the response's cluster
+//! time and negative for the past. Client-controlled data is hex or escaped, and Reconfigure keys are omitted
+//! (SEC-07).
 
 use std::collections::BTreeMap;
 use std::net::Ipv6Addr;
@@ -12,13 +13,12 @@ use std::net::Ipv6Addr;
 use leasehold_proto::event::event_label;
 use leasehold_proto::lease::LeaseState;
 use leasehold_proto::v1;
-use leasehold_store::history::moment_text;
+use leasehold_store::history::format_timestamp;
 use serde::{Serialize, Serializer};
 use serde_json::Value;
 
 use super::hex;
 
-/// The cluster at a glance.
 #[derive(Debug, Serialize)]
 pub(super) struct StatusView {
     pub(super) cluster: String,
@@ -28,11 +28,11 @@ pub(super) struct StatusView {
     pub(super) applied_index: u64,
     pub(super) cluster_time_ms: u64,
     pub(super) incarnation: u32,
-    /// Until when no range is granted, if the cluster was founded anew from an old one.
+    /// After a restore, no ranges are granted until this time.
     pub(super) grants_held_until_ms: Option<u64>,
-    /// Pools that have ranges to grant even while grants are held.
+    /// Pools exempt from the hold.
     pub(super) pools_not_held: Vec<String>,
-    /// While grants are held: the wait ends once these frontends have handed over what they know.
+    /// The hold ends early once these frontends have reported their leases.
     pub(super) frontends_awaited: Vec<String>,
     pub(super) network_version: u64,
     pub(super) leases: BTreeMap<String, u64>,
@@ -41,11 +41,10 @@ pub(super) struct StatusView {
     pub(super) reservations: u64,
     pub(super) reservations_waiting: u64,
     pub(super) relationships: Vec<RelationshipView>,
-    /// What is wrong although the cluster serves, a sentence each.
+    /// Problems that do not stop service, one sentence each.
     pub(super) warnings: Vec<String>,
 }
 
-/// One relationship's state.
 #[derive(Debug, Serialize)]
 pub(super) struct RelationshipView {
     pub(super) name: String,
@@ -59,42 +58,41 @@ pub(super) struct RelationshipView {
 }
 
 impl StatusView {
-    pub(super) fn of(answer: &v1::StatusAnswer) -> Self {
-        let leases = answer.leases.iter().map(|entry| (state_name(entry.state), entry.count));
-        let relationships = answer.relationships.iter().map(|r| RelationshipView {
+    pub(super) fn new(response: &v1::StatusAnswer) -> Self {
+        let leases = response.leases.iter().map(|entry| (state_name(entry.state), entry.count));
+        let relationships = response.relationships.iter().map(|r| RelationshipView {
             name: r.name.clone(),
             state: r.state.clone(),
-            reason: some(&r.reason),
+            reason: non_empty(&r.reason),
             since_ms: r.since_ms,
             primary: r.primary.clone(),
             primary_live: r.primary_live,
-            secondary: some(&r.secondary),
-            secondary_live: some(&r.secondary).map(|_| r.secondary_live),
+            secondary: non_empty(&r.secondary),
+            secondary_live: non_empty(&r.secondary).map(|_| r.secondary_live),
         });
         Self {
-            cluster: answer.cluster.clone(),
-            node: answer.node.clone(),
-            leader: some(&answer.leader),
-            term: answer.term,
-            applied_index: answer.applied_index,
-            cluster_time_ms: answer.cluster_time_ms,
-            incarnation: answer.incarnation,
-            grants_held_until_ms: (answer.grants_held_until_ms > answer.cluster_time_ms)
-                .then_some(answer.grants_held_until_ms),
-            frontends_awaited: answer.frontends_awaited.clone(),
-            pools_not_held: answer.pools_not_held.clone(),
-            network_version: answer.network_version,
+            cluster: response.cluster.clone(),
+            node: response.node.clone(),
+            leader: non_empty(&response.leader),
+            term: response.term,
+            applied_index: response.applied_index,
+            cluster_time_ms: response.cluster_time_ms,
+            incarnation: response.incarnation,
+            grants_held_until_ms: (response.grants_held_until_ms > response.cluster_time_ms)
+                .then_some(response.grants_held_until_ms),
+            frontends_awaited: response.frontends_awaited.clone(),
+            pools_not_held: response.pools_not_held.clone(),
+            network_version: response.network_version,
             leases: leases.collect(),
-            fixed_leases: answer.fixed_leases,
-            reservations: answer.reservations,
-            reservations_waiting: answer.reservations_waiting,
+            fixed_leases: response.fixed_leases,
+            reservations: response.reservations,
+            reservations_waiting: response.reservations_waiting,
             relationships: relationships.collect(),
-            warnings: answer.warnings.clone(),
+            warnings: response.warnings.clone(),
         }
     }
 }
 
-/// One lease.
 #[derive(Debug, Serialize)]
 pub(super) struct LeaseView {
     pub(super) lease: String,
@@ -124,17 +122,17 @@ pub(super) struct LeaseView {
     /// A fixed lease has no pool.
     pub(super) fixed: bool,
     pub(super) host: Option<String>,
-    /// Whether it is in quarantine, and for how long yet. `null` with `true`: until an operator ends it.
+    /// If this is set and `quarantine_for_ms` is `null`, the quarantine lasts until an operator ends it.
     pub(super) in_quarantine: bool,
     pub(super) quarantine_for_ms: Option<i64>,
 }
 
 impl LeaseView {
-    pub(super) fn of(info: &v1::LeaseInfo) -> Self {
+    pub(super) fn new(info: &v1::LeaseInfo) -> Self {
         let lease = info.lease.clone().unwrap_or_default();
         let binding = lease.binding.unwrap_or_default();
         let now = info.cluster_time_ms;
-        // Without a relay chain, `relay` has the address of a client that was heard directly.
+        // Without a relay chain, `relay` holds the address of a directly connected client.
         let relayed = lease.relay.as_ref().filter(|relay| !relay.relay_chain.is_empty());
         Self {
             lease: lease.prefix.as_ref().map(prefix_text).unwrap_or_default(),
@@ -149,24 +147,24 @@ impl LeaseView {
             },
             iaid: binding.iaid,
             cluster_time_ms: now,
-            valid_until_ms: moment(lease.valid_until_ms),
-            valid_for_ms: moment(lease.valid_until_ms).map(|at| difference(at, now)),
+            valid_until_ms: finite_time(lease.valid_until_ms),
+            valid_for_ms: finite_time(lease.valid_until_ms).map(|at| difference(at, now)),
             preferred_lifetime_secs: lifetime(lease.preferred_lifetime_secs),
             valid_lifetime_secs: lifetime(lease.valid_lifetime_secs),
-            acked_until_ms: moment(lease.acked_until_ms),
-            acked_for_ms: moment(lease.acked_until_ms).map(|at| difference(at, now)),
+            acked_until_ms: finite_time(lease.acked_until_ms),
+            acked_for_ms: finite_time(lease.acked_until_ms).map(|at| difference(at, now)),
             state_since_ms: lease.state_since_ms,
             client_last_contact_ms: lease.client_last_contact_ms,
-            frontend: some(&info.frontend),
+            frontend: non_empty(&info.frontend),
             epoch: lease.epoch,
             version: lease.version,
             relay_peer_address: relayed.and_then(|relay| address(&relay.peer_address)),
             relay_chain: relayed.map(|relay| hex(&relay.relay_chain)),
             reconfigure: lease.reconfigure,
             fixed: info.fixed,
-            host: some(&info.host),
+            host: non_empty(&info.host),
             in_quarantine: info.quarantine_until_ms > 0,
-            quarantine_for_ms: moment(info.quarantine_until_ms)
+            quarantine_for_ms: finite_time(info.quarantine_until_ms)
                 .filter(|at| *at > 0)
                 .map(|at| difference(at, now)),
             fqdn: lease.name.as_ref().map(|name| name.fqdn.escape_default().to_string()),
@@ -174,7 +172,7 @@ impl LeaseView {
     }
 }
 
-/// A record without a type of its own: fields with stable names, in order.
+/// An ad hoc JSON object with ordered fields.
 #[derive(Debug)]
 pub(super) struct JsonRecord(pub(super) Vec<(&'static str, Value)>);
 
@@ -184,7 +182,6 @@ impl Serialize for JsonRecord {
     }
 }
 
-/// One range.
 pub(super) fn range(info: &v1::RangeInfo) -> JsonRecord {
     JsonRecord(vec![
         ("pool", info.pool.as_str().into()),
@@ -193,16 +190,15 @@ pub(super) fn range(info: &v1::RangeInfo) -> JsonRecord {
         ("last", address(&info.last).map(|last| last.to_string()).into()),
         ("length_bits", info.length_bits.into()),
         ("state", info.state.as_str().into()),
-        ("frontend", some(&info.frontend).into()),
+        ("frontend", non_empty(&info.frontend).into()),
         ("epoch", info.epoch.into()),
         ("leases", info.leases.into()),
     ])
 }
 
-/// One conflict that reconciliation found.
 pub(super) fn conflict(info: &v1::ConflictInfo, now_ms: u64) -> JsonRecord {
-    let lost_duid = octets(&info.lost_duid);
-    let lost_until = moment(info.lost_valid_until_ms).filter(|_| lost_duid.is_some());
+    let lost_duid = non_empty_hex(&info.lost_duid);
+    let lost_until = finite_time(info.lost_valid_until_ms).filter(|_| lost_duid.is_some());
     JsonRecord(vec![
         ("number", info.number.into()),
         ("at_ms", info.at_ms.into()),
@@ -217,7 +213,6 @@ pub(super) fn conflict(info: &v1::ConflictInfo, now_ms: u64) -> JsonRecord {
     ])
 }
 
-/// One event that the leader noted.
 pub(super) fn event(info: &v1::EventInfo, now_ms: u64) -> JsonRecord {
     JsonRecord(vec![
         ("number", info.number.into()),
@@ -227,7 +222,7 @@ pub(super) fn event(info: &v1::EventInfo, now_ms: u64) -> JsonRecord {
         ("what", info.what.as_str().into()),
         ("label", event_label(&info.what).into()),
         ("reason", info.reason.as_str().into()),
-        ("time", (info.unix_ms > 0).then(|| moment_text(info.unix_ms)).flatten().into()),
+        ("time", (info.unix_ms > 0).then(|| format_timestamp(info.unix_ms)).flatten().into()),
         ("alarm", info.alarm.into()),
     ])
 }
@@ -246,16 +241,16 @@ pub(super) struct PoolView {
     pub(super) granted: String,
     pub(super) closed: String,
     pub(super) free: String,
-    /// Time until the first and until the last closed range opens. `null` inside: only an operator can open it.
+    /// Time until the first and the last closed range reopen. An inner `null` means that operator action is required.
     pub(super) closed_for_ms: Option<(Option<i64>, Option<i64>)>,
     pub(super) leases: BTreeMap<String, u64>,
     /// Reserved, registered or anycast, and without a lease.
     pub(super) set_aside: u64,
-    /// What each frontend could give by itself. Empty for pools of more than 65,536.
+    /// Each frontend's reserve. Empty for pools larger than 65,536.
     pub(super) shares: Vec<PoolShareView>,
 }
 
-/// What a frontend owns of a pool.
+/// A frontend's share of a pool.
 #[derive(Debug, Serialize)]
 pub(super) struct PoolShareView {
     pub(super) frontend: String,
@@ -264,11 +259,11 @@ pub(super) struct PoolShareView {
 }
 
 /// Pools, by name.
-pub(super) fn pools(answer: &v1::ListPoolsAnswer) -> Vec<PoolView> {
-    let count = |octets: &[u8]| {
-        <[u8; 16]>::try_from(octets).map_or_else(|_| hex(octets), |o| u128::from_be_bytes(o).to_string())
+pub(super) fn pools(response: &v1::ListPoolsAnswer) -> Vec<PoolView> {
+    let count = |bytes: &[u8]| {
+        <[u8; 16]>::try_from(bytes).map_or_else(|_| hex(bytes), |o| u128::from_be_bytes(o).to_string())
     };
-    let until = |ms| moment(ms).map(|at| difference(at, answer.cluster_time_ms));
+    let until = |ms| finite_time(ms).map(|at| difference(at, response.cluster_time_ms));
     let share = |share: &v1::PoolShare| PoolShareView {
         frontend: share.frontend.clone(),
         granted: share.granted,
@@ -277,7 +272,7 @@ pub(super) fn pools(answer: &v1::ListPoolsAnswer) -> Vec<PoolView> {
     let view = |info: &v1::PoolInfo| PoolView {
         pool: info.name.clone(),
         id: info.id,
-        relationship: some(&info.relationship),
+        relationship: non_empty(&info.relationship),
         retired: info.retired,
         shrinking: info.shrinking,
         renew_only: info.renew_only,
@@ -292,37 +287,37 @@ pub(super) fn pools(answer: &v1::ListPoolsAnswer) -> Vec<PoolView> {
         set_aside: info.set_aside,
         shares: info.shares.iter().map(share).collect(),
     };
-    answer.pools.iter().map(view).collect()
+    response.pools.iter().map(view).collect()
 }
 
-/// The outcome of draining a frontend, declaring it down, or taking either back.
+/// The result of an `admin frontend` command.
 #[derive(Debug, Serialize)]
-pub(super) struct ActView {
+pub(super) struct ActionView {
     pub(super) frontend: String,
     pub(super) done: String,
-    /// Epochs of the sessions that it concerns.
+    /// Epochs of the affected sessions.
     pub(super) sessions: Vec<u64>,
 }
 
 /// The outcome of `reconfigure`.
 #[derive(Debug, Serialize)]
 pub(super) struct ReconfigureView {
-    /// The number of the order; orders are counted from the founding of the cluster.
+    /// The request's sequence number, counted since bootstrap.
     pub(super) number: u64,
-    /// How many leases have clients that can be asked.
+    /// The number of leases whose clients accept Reconfigure.
     pub(super) leases: u64,
     pub(super) message: &'static str,
 }
 
-pub(super) fn some(text: &str) -> Option<String> {
+pub(super) fn non_empty(text: &str) -> Option<String> {
     (!text.is_empty()).then(|| text.to_owned())
 }
 
-fn octets(octets: &[u8]) -> Option<String> {
-    (!octets.is_empty()).then(|| hex(octets))
+fn non_empty_hex(bytes: &[u8]) -> Option<String> {
+    (!bytes.is_empty()).then(|| hex(bytes))
 }
 
-fn moment(ms: u64) -> Option<u64> {
+fn finite_time(ms: u64) -> Option<u64> {
     (ms != u64::MAX).then_some(ms)
 }
 
@@ -334,8 +329,8 @@ fn difference(at: u64, now: u64) -> i64 {
     i64::try_from(i128::from(at) - i128::from(now)).unwrap_or(i64::MAX)
 }
 
-pub(super) fn address(octets: &[u8]) -> Option<Ipv6Addr> {
-    <[u8; 16]>::try_from(octets).ok().map(Ipv6Addr::from)
+pub(super) fn address(bytes: &[u8]) -> Option<Ipv6Addr> {
+    <[u8; 16]>::try_from(bytes).ok().map(Ipv6Addr::from)
 }
 
 pub(super) fn prefix_text(prefix: &v1::Prefix) -> String {

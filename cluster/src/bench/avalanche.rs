@@ -1,8 +1,9 @@
-//! `leasehold bench avalanche`: a whole network comes back at once, with the priorities of an overload and without.
+//! `leasehold bench avalanche`: simulates a whole network recovering from an outage, with and without overload
+//! priorities.
 //!
-//! Each run sends the avalanche to both frontends of one cluster, which differ only in `[overload] priorities`, and
-//! medians are printed at the end. Each run takes new clients, and the frontends share no pool. The store is checked,
-//! too: no client may have two leases, however often it had to ask.
+//! Each run sends new clients to each of two frontends, which have separate pools and differ only in `[overload]
+//! priorities`. The report shows the medians. The store is also checked: retransmissions must not leave a client with
+//! two leases.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -13,7 +14,7 @@ use clap::Args;
 use leasehold_proto::v1;
 
 use super::{as_f64, cpu_times, median, start_cluster};
-use crate::config::parse_span;
+use crate::config::parse_duration;
 use crate::exit::{ExitKind, Failure};
 use crate::load::message::ClientDuid;
 use crate::load::{
@@ -81,7 +82,7 @@ pub(super) struct AvalancheCommand {
     #[arg(long, default_value_t = AVALANCHE_CLIENTS_DEFAULT, value_parser = clap::value_parser!(u32).range(1..=i64::from(CLIENTS_MAX)))]
     clients: u32,
     /// Time within which all clients start.
-    #[arg(long, default_value = "1s", value_parser = parse_span)]
+    #[arg(long, default_value = "1s", value_parser = parse_duration)]
     window: Duration,
     /// Percentage of clients that already have a lease.
     #[arg(long, default_value_t = 50, value_parser = clap::value_parser!(u32).range(0..=100))]
@@ -99,14 +100,12 @@ struct VariantRun {
     dropped_by_kernel: u64,
 }
 
-/// Runs the bench.
-///
-/// # Errors
-/// What prevented the bench; a wrong answer or a double promise; a client with two leases in the store.
+/// Runs the benchmark. Fails on an invalid response, a duplicate assignment, or a client with two leases in the
+/// store.
 pub(super) fn run(command: &AvalancheCommand) -> Result<(), Failure> {
-    let folder = super::folder()?;
+    let dir = super::temp_dir()?;
     let names = VARIANTS.map(|variant| variant.name);
-    let mut cluster = start_cluster(folder.path(), &names, NETWORK, |layout| {
+    let mut cluster = start_cluster(dir.path(), &names, NETWORK, |layout| {
         let file = layout.config_file(VARIANTS[1].name);
         let text = std::fs::read_to_string(&file)
             .map_err(|e| Failure::new(ExitKind::Other, format!("{}: {e}", file.display())))?;
@@ -164,10 +163,10 @@ fn measure(cluster: &mut LocalCluster, plan: &Plan, variant: &Variant) -> Result
     let before = cpu_times(cluster)?;
     let dropped_before = dropped_by_kernel(cluster, variant)?;
     let report = Run::start(plan.clone())?.join()?.report;
-    super::wait_clean(cluster)?;
+    super::wait_all_reported(cluster)?;
     let after = cpu_times(cluster)?;
     if !report.passed {
-        return Err(Failure::new(ExitKind::Judged, report));
+        return Err(Failure::new(ExitKind::CheckFailed, report));
     }
     check_store(cluster, plan, variant, &report)?;
     let used = before.iter().zip(&after).filter(|((name, _), _)| name == variant.name);
@@ -183,17 +182,17 @@ fn dropped_by_kernel(cluster: &LocalCluster, variant: &Variant) -> Result<u64, F
         std::fs::read_to_string(TABLE).map_err(|e| Failure::new(ExitKind::Other, format!("{TABLE}: {e}")))?;
     let frontends = cluster.layout().frontends();
     let address = frontends.iter().find(|(name, _)| name == variant.name).map(|(_, address)| *address);
-    let ending = address.map(|address| format!(":{:04X}", address.port())).unwrap_or_default();
+    let port_suffix = address.map(|address| format!(":{:04X}", address.port())).unwrap_or_default();
     // The second column is the local address and port in hexadecimal, the last one the number of drops.
     let row =
-        text.lines().find(|line| line.split_whitespace().nth(1).is_some_and(|at| at.ends_with(&ending)));
+        text.lines().find(|line| line.split_whitespace().nth(1).is_some_and(|at| at.ends_with(&port_suffix)));
     let drops = row.and_then(|row| row.split_whitespace().last()?.parse().ok());
     drops.ok_or_else(|| {
         Failure::new(ExitKind::Other, format!("{TABLE} does not show the socket of {}", variant.name))
     })
 }
 
-/// Checks that all clients that are bound have a lease in the store, and that nobody has two.
+/// Checks that every bound client has a lease in the store, and that none has two.
 fn check_store(
     cluster: &mut LocalCluster,
     plan: &Plan,
@@ -201,27 +200,28 @@ fn check_store(
     report: &Report,
 ) -> Result<(), Failure> {
     let request = v1::ListLeasesRequest { link: variant.link.to_owned(), ..v1::ListLeasesRequest::default() };
-    let leases = cluster.leases_of(&request)?;
-    let mut held: BTreeMap<u32, u32> = BTreeMap::new();
+    let leases = cluster.leases_matching(&request)?;
+    let mut lease_counts: BTreeMap<u32, u32> = BTreeMap::new();
     for lease in leases.iter().filter_map(|info| info.lease.as_ref()) {
         let duid = lease.binding.as_ref().map(|binding| binding.duid.as_slice());
-        if let Some(client) = duid.and_then(|duid| ClientDuid::client_of(plan.run(), duid)) {
-            *held.entry(client).or_default() += 1;
+        if let Some(client) = duid.and_then(|duid| ClientDuid::client_of(plan.run_number(), duid)) {
+            *lease_counts.entry(client).or_default() += 1;
         }
     }
-    let twice = held.values().filter(|leases| **leases > 1).count();
-    if twice > 0 {
-        let message =
-            format!("{twice} clients have multiple leases in the store: retransmissions created new leases");
-        return Err(Failure::new(ExitKind::Judged, message));
+    let duplicates = lease_counts.values().filter(|leases| **leases > 1).count();
+    if duplicates > 0 {
+        let message = format!(
+            "{duplicates} clients have multiple leases in the store: retransmissions created new leases"
+        );
+        return Err(Failure::new(ExitKind::CheckFailed, message));
     }
-    if (held.len() as u64) < report.clients_bound {
+    if (lease_counts.len() as u64) < report.clients_bound {
         let message = format!(
             "{} clients are bound, but only {} have a lease in the store",
             report.clients_bound,
-            held.len()
+            lease_counts.len()
         );
-        return Err(Failure::new(ExitKind::Judged, message));
+        return Err(Failure::new(ExitKind::CheckFailed, message));
     }
     Ok(())
 }
@@ -236,27 +236,27 @@ impl fmt::Display for Comparison<'_> {
             write!(f, "{:>12}", variant.link)?;
         }
         writeln!(f)?;
-        let bound = |figure: fn(&Percentiles) -> u64| {
+        let bound = |metric: fn(&Percentiles) -> u64| {
             move |run: &VariantRun| {
-                run.report.avalanche.as_ref().map_or(0.0, |a| as_f64(figure(&a.bound_after)) / 1e6)
+                run.report.avalanche.as_ref().map_or(0.0, |a| as_f64(metric(&a.bound_after)) / 1e6)
             }
         };
         self.line(f, "all clients bound (s)", 3, &bound(|p| p.max_us))?;
         self.line(f, "  p50", 3, &bound(|p| p.p50_us))?;
         self.line(f, "  p90", 3, &bound(|p| p.p90_us))?;
         self.line(f, "  p99", 3, &bound(|p| p.p99_us))?;
-        for (part, words) in [
+        for (part, label) in [
             ("renew", "all Renews answered (s)"),
             ("rebind", "all Rebinds answered (s)"),
             ("solicit", "all new clients bound (s)"),
         ] {
-            let of_part = |figure: fn(&Percentiles) -> u64| {
+            let of_part = |metric: fn(&Percentiles) -> u64| {
                 move |run: &VariantRun| {
                     let part = run.report.avalanche.as_ref().and_then(|a| a.by_part.get(part));
-                    part.map_or(0.0, |part| as_f64(figure(&part.bound_after)) / 1e6)
+                    part.map_or(0.0, |part| as_f64(metric(&part.bound_after)) / 1e6)
                 }
             };
-            self.line(f, words, 3, &of_part(|p| p.max_us))?;
+            self.line(f, label, 3, &of_part(|p| p.max_us))?;
             self.line(f, "  p50", 3, &of_part(|p| p.p50_us))?;
             self.line(f, "  p99", 3, &of_part(|p| p.p99_us))?;
         }
@@ -282,13 +282,13 @@ impl Comparison<'_> {
     fn line(
         &self,
         f: &mut fmt::Formatter<'_>,
-        what: &str,
+        label: &str,
         digits: usize,
-        figure: &dyn Fn(&VariantRun) -> f64,
+        metric: &dyn Fn(&VariantRun) -> f64,
     ) -> fmt::Result {
-        write!(f, "  {what:<34}")?;
+        write!(f, "  {label:<34}")?;
         for runs in self.0 {
-            write!(f, "{:>12.digits$}", median(runs.iter().map(figure).collect()))?;
+            write!(f, "{:>12.digits$}", median(runs.iter().map(metric).collect()))?;
         }
         writeln!(f)
     }

@@ -1,7 +1,6 @@
-//! A server that decides nothing: the limit against which real ones are measured.
+//! A stateless server with canned responses, as an upper bound for benchmarks.
 //!
-//! It receives and sends as a frontend does. Its answer to a relayed message has an address made of the client's DUID,
-//! and it remembers nothing.
+//! It uses the frontend's packet loop, and answers relayed messages with an address derived from the client's DUID.
 
 use std::net::SocketAddrV6;
 use std::sync::Arc;
@@ -29,7 +28,7 @@ pub(super) struct CannedCommand {
     listen: SocketAddrV6,
 }
 
-/// Answers until the process is ended.
+/// Serves until the process is killed.
 pub(super) fn run(command: &CannedCommand) -> Result<(), Failure> {
     let serve = || -> Result<(), Box<dyn std::error::Error>> {
         let config = SocketConfig { local: command.listen, receive_buffer_len: RECEIVE_BUFFER_LEN };
@@ -43,13 +42,13 @@ pub(super) fn run(command: &CannedCommand) -> Result<(), Failure> {
         };
         output::print(format_args!("canned answers at {}", command.listen))
             .map_err(|failure| failure.message)?;
-        Ok(packets.run(&mut Canned(Vec::new()))?)
+        Ok(packets.run(&mut CannedServer(Vec::new()))?)
     };
     serve().map_err(|error| Failure::new(ExitKind::Other, error))
 }
 
-/// Holds the buffer of the answer.
-struct Canned(Vec<u8>);
+/// Holds the response buffer.
+struct CannedServer(Vec<u8>);
 
 fn option(mut options: &[u8], wanted: u16) -> Option<&[u8]> {
     loop {
@@ -62,19 +61,19 @@ fn option(mut options: &[u8], wanted: u16) -> Option<&[u8]> {
     }
 }
 
-fn write_head(out: &mut Vec<u8>, code: u16, len: usize) -> Option<()> {
+fn write_header(out: &mut Vec<u8>, code: u16, len: usize) -> Option<()> {
     out.extend(code.to_be_bytes());
     out.extend(u16::try_from(len).ok()?.to_be_bytes());
     Some(())
 }
 
 fn write_option(out: &mut Vec<u8>, code: u16, data: &[u8]) -> Option<()> {
-    write_head(out, code, data.len())?;
+    write_header(out, code, data.len())?;
     out.extend(data);
     Some(())
 }
 
-fn write_answer(forward: &[u8], out: &mut Vec<u8>) -> Option<()> {
+fn write_response(forward: &[u8], out: &mut Vec<u8>) -> Option<()> {
     const IA_LEN: usize = 40;
     let (header, relay_options) = forward.split_first_chunk::<RELAY_HEADER_LEN>()?;
     let ([kind, transaction @ ..], options) =
@@ -85,15 +84,15 @@ fn write_answer(forward: &[u8], out: &mut Vec<u8>) -> Option<()> {
     if let Some(port) = option(relay_options, opt::RELAY_SOURCE_PORT) {
         write_option(out, opt::RELAY_SOURCE_PORT, port)?;
     }
-    write_head(out, opt::RELAY_MESSAGE, 4 * 4 + duid.len() + SERVER_DUID.len() + IA_LEN)?;
+    write_header(out, opt::RELAY_MESSAGE, 4 * 4 + duid.len() + SERVER_DUID.len() + IA_LEN)?;
     out.push(if *kind == msg::SOLICIT { msg::ADVERTISE } else { msg::REPLY });
     out.extend(transaction);
     write_option(out, opt::CLIENT_ID, duid)?;
     write_option(out, opt::SERVER_ID, &SERVER_DUID)?;
-    write_head(out, opt::IA_NA, IA_LEN)?;
+    write_header(out, opt::IA_NA, IA_LEN)?;
     out.extend(iaid);
     out.extend([1800_u32, 2880].map(u32::to_be_bytes).as_flattened());
-    write_head(out, opt::IA_ADDR, 24)?;
+    write_header(out, opt::IA_ADDR, 24)?;
     // The first half of the link-address, and the end of the DUID.
     out.extend(&header[2..10]);
     out.extend(duid.last_chunk::<8>()?);
@@ -101,10 +100,10 @@ fn write_answer(forward: &[u8], out: &mut Vec<u8>) -> Option<()> {
     Some(())
 }
 
-impl PacketHandler for Canned {
+impl PacketHandler for CannedServer {
     fn handle(&mut self, _now: LocalTime, packet: &Received<'_>, out: &mut Outbox) {
         self.0.clear();
-        if write_answer(packet.bytes, &mut self.0).is_some() {
+        if write_response(packet.bytes, &mut self.0).is_some() {
             out.push(
                 &self.0,
                 ReplyPath { destination: packet.source, interface_index: 0, source: packet.reply_source() },
@@ -112,7 +111,7 @@ impl PacketHandler for Canned {
         }
     }
 
-    fn turn(&mut self, _now: LocalTime, _out: &mut Outbox) {}
+    fn tick(&mut self, _now: LocalTime, _out: &mut Outbox) {}
 
     fn send_limit(&self) -> SendLimit {
         SendLimit::NONE
@@ -129,16 +128,16 @@ mod tests {
     use leasehold_frontend::codec::reply::{ServerMessage, unwrap_relay_reply};
 
     #[test]
-    fn a_whole_message_gets_a_sound_answer_and_one_that_is_cut_gets_none() {
+    fn answers_complete_messages_and_ignores_truncated_ones() {
         let mut request = vec![msg::REQUEST, 1, 2, 3];
         write_option(&mut request, opt::CLIENT_ID, &[0, 3, 0, 1, 2, 0, 0, 0, 0, 7]);
         write_option(&mut request, opt::IA_NA, &[9; 12]);
         let mut forward = vec![msg::RELAY_FORWARD; RELAY_HEADER_LEN];
         write_option(&mut forward, opt::RELAY_MESSAGE, &request);
         let mut answer = Vec::new();
-        write_answer(&forward, &mut answer).unwrap();
+        write_response(&forward, &mut answer).unwrap();
         let reply = ServerMessage::decode(unwrap_relay_reply(&answer).unwrap().payload).unwrap();
         assert_eq!(reply.ias[0].leases().next().unwrap().bits, 0x0c0c_0c0c_0c0c_0c0c_0001_0200_0000_0007);
-        assert!((0..forward.len()).all(|len| write_answer(&forward[..len], &mut Vec::new()).is_none()));
+        assert!((0..forward.len()).all(|len| write_response(&forward[..len], &mut Vec::new()).is_none()));
     }
 }

@@ -1,9 +1,8 @@
-//! `leasehold bench`: one frontend with a three-node store behind it, all on this machine, under the load generator.
+//! `leasehold bench`: runs the load generator against one frontend and a three-node store on this machine.
 //!
-//! Prints the medians of several runs, which hold for this machine at this hour. Each run takes new clients: in its
-//! first part they get leases by four messages, in its second part they renew them without a pause. CPU time is what
-//! the kernel charged to each process (user and system, all threads). [`avalanche`] is another bench, in which all
-//! clients come at once.
+//! Each run uses new clients and has two phases: four-message exchanges, then back-to-back renewals. The report shows
+//! the medians. CPU time is user plus system time over all threads of a process. [`avalanche`] is a separate
+//! benchmark in which all clients start together.
 
 mod avalanche;
 mod canned;
@@ -15,7 +14,7 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 
-use crate::config::parse_span;
+use crate::config::parse_duration;
 use crate::exit::{ExitKind, Failure};
 use crate::load::client::Behaviour;
 use crate::load::cpu::{CpuTime, cpu_time};
@@ -52,12 +51,12 @@ pools = ["addresses"]
 #[command(args_conflicts_with_subcommands = true)]
 pub struct BenchCommand {
     #[command(subcommand)]
-    other: Option<Other>,
+    other: Option<BenchKind>,
     /// Number of runs; the report shows the medians.
     #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u32).range(1..=100))]
     runs: u32,
     /// Duration of each phase of a run (new leases, then renewals).
-    #[arg(long, default_value = "5s", value_parser = parse_span)]
+    #[arg(long, default_value = "5s", value_parser = parse_duration)]
     duration: Duration,
     /// Number of concurrent exchanges.
     #[arg(long, default_value_t = 32, value_parser = clap::value_parser!(u32).range(1..=100_000))]
@@ -69,7 +68,7 @@ pub struct BenchCommand {
 
 /// What is measured instead.
 #[derive(Debug, Subcommand)]
-enum Other {
+enum BenchKind {
     /// Measure recovery from an outage, with and without overload priorities.
     Avalanche(avalanche::AvalancheCommand),
     /// Send canned responses to measure this machine's maximum rate (not for real clients).
@@ -77,7 +76,7 @@ enum Other {
     Canned(canned::CannedCommand),
 }
 
-/// The figures of one part of one run.
+/// The results of one phase of one run.
 struct Measurement {
     per_second: f64,
     p50_us: u64,
@@ -86,73 +85,73 @@ struct Measurement {
     cpu_us: BTreeMap<String, f64>,
 }
 
-/// Runs the bench.
-///
-/// # Errors
-/// What prevented the bench, or a wrong answer.
+/// Runs the benchmark. An invalid response fails it.
 pub fn run(command: &BenchCommand) -> Result<(), Failure> {
     match &command.other {
-        Some(Other::Avalanche(command)) => return avalanche::run(command),
-        Some(Other::Canned(command)) => return canned::run(command),
+        Some(BenchKind::Avalanche(command)) => return avalanche::run(command),
+        Some(BenchKind::Canned(command)) => return canned::run(command),
         None => {}
     }
-    let folder = folder()?;
-    let mut cluster = start_cluster(folder.path(), &["fe-a"], NETWORK, |_| Ok(()))?;
+    let dir = temp_dir()?;
+    let mut cluster = start_cluster(dir.path(), &["fe-a"], NETWORK, |_| Ok(()))?;
     let mut new_leases = Vec::new();
     let mut renewals = Vec::new();
     for number in 1..=command.runs {
         let seed = u64::from(number);
-        let plan = exchanges(command, &cluster, seed);
-        let part =
+        let plan = new_lease_plan(command, &cluster, seed);
+        let measurement =
             measure(&mut cluster, &plan, |r| (r.leases_given, r.new_lease.p50_us, r.new_lease.p99_us))?;
-        output::print(format_args!("run {number}: {:>8.0} four-message exchanges/s", part.per_second))?;
-        new_leases.push(part);
-        let plan = renewing(command, &cluster, seed + 1_000_000);
-        let part =
+        output::print(format_args!(
+            "run {number}: {:>8.0} four-message exchanges/s",
+            measurement.per_second
+        ))?;
+        new_leases.push(measurement);
+        let plan = renewal_plan(command, &cluster, seed + 1_000_000);
+        let measurement =
             measure(&mut cluster, &plan, |r| (r.renewals_answered, r.renewal.p50_us, r.renewal.p99_us))?;
-        output::print(format_args!("run {number}: {:>8.0} renewals/s", part.per_second))?;
-        renewals.push(part);
+        output::print(format_args!("run {number}: {:>8.0} renewals/s", measurement.per_second))?;
+        renewals.push(measurement);
     }
     output::print(format_args!(
         "\nmedians of {} runs of {} s, {} in flight:\n{}\n{}",
         command.runs,
         command.duration.as_secs_f64(),
         command.in_flight,
-        Medians { what: "four-message exchanges", parts: &new_leases },
-        Medians { what: "renewals", parts: &renewals }
+        Medians { label: "four-message exchanges", measurements: &new_leases },
+        Medians { label: "renewals", measurements: &renewals }
     ))
 }
 
-fn folder() -> Result<tempfile::TempDir, Failure> {
+fn temp_dir() -> Result<tempfile::TempDir, Failure> {
     tempfile::Builder::new()
         .prefix("leasehold-bench-")
         .tempdir()
         .map_err(|e| Failure::new(ExitKind::Other, format!("cannot create a temporary directory: {e}")))
 }
 
-/// Starts a cluster and waits until it serves. `change` may change its files before that.
+/// Starts a cluster and waits until it is serving. `customize` can edit its files first.
 fn start_cluster(
-    folder: &std::path::Path,
+    dir: &std::path::Path,
     frontends: &[&str],
     network_text: &str,
-    change: impl FnOnce(&Layout) -> Result<(), Failure>,
+    customize: impl FnOnce(&Layout) -> Result<(), Failure>,
 ) -> Result<LocalCluster, Failure> {
     let binary = std::env::current_exe()
         .map_err(|e| Failure::new(ExitKind::Other, format!("cannot locate the leasehold binary: {e}")))?;
     let names = frontends.iter().map(|name| (*name).to_owned()).collect();
-    let options = Options { folder: folder.to_owned(), binary, stores: 3, frontends: names };
-    let mut cluster = LocalCluster::lay_out(options)?;
-    change(cluster.layout())?;
+    let options = Options { dir: dir.to_owned(), binary, stores: 3, frontends: names };
+    let mut cluster = LocalCluster::create(options)?;
+    customize(cluster.layout())?;
     cluster.start_all()?;
-    let network = folder.join("network.toml");
+    let network = dir.join("network.toml");
     cluster.layout().write(&network, network_text).map_err(LocalError::from)?;
     cluster.apply_network(&network)?;
     cluster.wait_serving(frontends)?;
     Ok(cluster)
 }
 
-/// Each client gets a new lease. There are more clients than can have their turn.
-fn exchanges(command: &BenchCommand, cluster: &LocalCluster, seed: u64) -> Plan {
+/// The plan for the new-lease phase, with more clients than the run can use up.
+fn new_lease_plan(command: &BenchCommand, cluster: &LocalCluster, seed: u64) -> Plan {
     const CLIENTS_PER_SECOND_MAX: u64 = 150_000;
     let clients = (command.duration.as_secs() + 1) * CLIENTS_PER_SECOND_MAX;
     Plan {
@@ -163,7 +162,7 @@ fn exchanges(command: &BenchCommand, cluster: &LocalCluster, seed: u64) -> Plan 
     }
 }
 
-fn renewing(command: &BenchCommand, cluster: &LocalCluster, seed: u64) -> Plan {
+fn renewal_plan(command: &BenchCommand, cluster: &LocalCluster, seed: u64) -> Plan {
     Plan {
         behaviour: Behaviour {
             addresses: true,
@@ -185,17 +184,17 @@ fn servers(cluster: &LocalCluster) -> Vec<std::net::SocketAddrV6> {
 fn measure(
     cluster: &mut LocalCluster,
     plan: &Plan,
-    figures: impl Fn(&Report) -> (u64, u64, u64),
+    metrics: impl Fn(&Report) -> (u64, u64, u64),
 ) -> Result<Measurement, Failure> {
     let before = cpu_times(cluster)?;
     let report = Run::start(plan.clone())?.join()?.report;
-    // The store's work on these exchanges counts, too, so wait until it has taken them all.
-    wait_clean(cluster)?;
+    // Include the store's CPU time for these exchanges.
+    wait_all_reported(cluster)?;
     let after = cpu_times(cluster)?;
     if !report.passed {
-        return Err(Failure::new(ExitKind::Judged, report));
+        return Err(Failure::new(ExitKind::CheckFailed, report));
     }
-    let (count, p50_us, p99_us) = figures(&report);
+    let (count, p50_us, p99_us) = metrics(&report);
     let cpu_us = before
         .iter()
         .zip(&after)
@@ -208,7 +207,7 @@ fn measure(
 }
 
 /// Waits until the store has all leases.
-fn wait_clean(cluster: &mut LocalCluster) -> Result<(), LocalError> {
+fn wait_all_reported(cluster: &mut LocalCluster) -> Result<(), LocalError> {
     cluster.wait_until("all leases to reach the store", Duration::from_secs(60), |cluster| {
         let dirty: u64 = cluster.frontends().map_err(|e| e.to_string())?.iter().map(|f| f.dirty_leases).sum();
         if dirty == 0 { Ok(Some(())) } else { Err(format!("{dirty} leases are unreported")) }
@@ -224,23 +223,25 @@ fn cpu_times(cluster: &LocalCluster) -> Result<Vec<(String, CpuTime)>, Failure> 
 }
 
 struct Medians<'a> {
-    what: &'a str,
-    parts: &'a [Measurement],
+    label: &'a str,
+    measurements: &'a [Measurement],
 }
 
 impl fmt::Display for Medians<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let all = |figure: &dyn Fn(&Measurement) -> f64| median(self.parts.iter().map(figure).collect());
+        let all =
+            |metric: &dyn Fn(&Measurement) -> f64| median(self.measurements.iter().map(metric).collect());
         let millis = |us: f64| us / 1000.0;
         writeln!(
             f,
             "  {}: {:.0}/s, p50 {:.2} ms, p99 {:.2} ms",
-            self.what,
+            self.label,
             all(&|p| p.per_second),
             millis(all(&|p| as_f64(p.p50_us))),
             millis(all(&|p| as_f64(p.p99_us))),
         )?;
-        let names: Vec<&String> = self.parts.first().map(|p| p.cpu_us.keys().collect()).unwrap_or_default();
+        let names: Vec<&String> =
+            self.measurements.first().map(|p| p.cpu_us.keys().collect()).unwrap_or_default();
         let mut sum = 0.0;
         write!(f, "    CPU time per operation:")?;
         for name in names {
@@ -252,9 +253,9 @@ impl fmt::Display for Medians<'_> {
     }
 }
 
-fn median(mut figures: Vec<f64>) -> f64 {
-    figures.sort_by(f64::total_cmp);
-    figures.get(figures.len() / 2).copied().unwrap_or(0.0)
+fn median(mut values: Vec<f64>) -> f64 {
+    values.sort_by(f64::total_cmp);
+    values.get(values.len() / 2).copied().unwrap_or(0.0)
 }
 
 #[expect(clippy::cast_precision_loss, reason = "counts are far below 2^52")]

@@ -1,9 +1,9 @@
-//! Files with the certificates, or the revocation lists, of several authorities: `ca.pem` and `crl.pem` during a rotation.
+//! PEM bundles of CA certificates or revocation lists. During a rotation, `ca.pem` and `crl.pem` cover several CAs.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use leasehold_proto::tls::{certificate_facts, explain_pem};
+use leasehold_proto::tls::{certificate_info, explain_pem};
 use rcgen::KeyPair;
 use rustls::RootCertStore;
 use rustls::crypto::ring;
@@ -12,16 +12,15 @@ use rustls_pki_types::pem::{self, PemObject};
 use rustls_pki_types::{CertificateDer, CertificateRevocationListDer, UnixTime};
 use x509_parser::prelude::{CertificateRevocationList, FromDer, X509Certificate, X509Name};
 
-use super::authority::{CA_FILE, since_epoch};
+use super::ca::{CA_FILE, since_epoch};
 use super::error::CertsError;
 use super::files::{read, replace};
 
-/// The certificate of an authority, or its revocation list.
+/// A CA certificate or a revocation list.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Item {
-    /// The authority's subject.
-    pub(super) authority: String,
-    /// The cluster that the subject names.
+    pub(super) ca_subject: String,
+    /// The cluster name in the CA's subject.
     pub(super) cluster: String,
     pub(super) pem: String,
     pub(super) der: Vec<u8>,
@@ -35,7 +34,7 @@ impl Item {
         Ok(Self::new(parsed.subject(), pem, &der))
     }
 
-    pub(super) fn list(pem: &str) -> Result<Self, String> {
+    pub(super) fn crl(pem: &str) -> Result<Self, String> {
         let der = CertificateRevocationListDer::from_pem_slice(pem.as_bytes())
             .map_err(|error| explain_pem(&error, pem.as_bytes(), "X509 CRL"))?;
         let (_, parsed) = CertificateRevocationList::from_der(&der).map_err(|error| error.to_string())?;
@@ -45,17 +44,17 @@ impl Item {
     fn new(name: &X509Name<'_>, pem: &str, der: &[u8]) -> Self {
         let cluster = name.iter_organization().next().and_then(|part| part.as_str().ok()).unwrap_or_default();
         let pem = format!("{}\n", pem.trim());
-        Self { authority: name.to_string(), cluster: cluster.to_owned(), pem, der: der.to_vec() }
+        Self { ca_subject: name.to_string(), cluster: cluster.to_owned(), pem, der: der.to_vec() }
     }
 
     fn parsed(&self) -> Option<X509Certificate<'_>> {
         X509Certificate::from_der(&self.der).ok().map(|(_, parsed)| parsed)
     }
 
-    /// Checks the signature as of the certificate's last second, so that expired ones count, too.
+    /// Verifies the signature as of the certificate's last valid second, so that expired certificates also match.
     pub(super) fn has_signed(&self, certificate: &CertificateDer<'_>) -> bool {
         let verify = || {
-            let last = since_epoch(certificate_facts(certificate).ok()?.not_after_unix_secs);
+            let last = since_epoch(certificate_info(certificate).ok()?.not_after_unix_secs);
             let mut roots = RootCertStore::empty();
             roots.add(CertificateDer::from(&self.der[..])).ok()?;
             let provider = Arc::new(ring::default_provider());
@@ -67,7 +66,7 @@ impl Item {
     }
 }
 
-/// The items of a file, in their order. There is at least one.
+/// The items of a file, in order. Never empty.
 #[derive(Debug)]
 pub(super) struct Bundle {
     pub(super) path: PathBuf,
@@ -75,49 +74,45 @@ pub(super) struct Bundle {
 }
 
 impl Bundle {
-    /// The certificates in an authority's own folder.
-    pub(super) fn of_authority(dir: &Path) -> Result<Self, CertsError> {
+    /// Reads `ca.pem` in a CA directory.
+    pub(super) fn from_ca_dir(dir: &Path) -> Result<Self, CertsError> {
         let path = dir.join(CA_FILE);
-        if path.exists() {
-            Self::certificates(&path)
-        } else {
-            Err(CertsError::NoAuthority { dir: dir.to_owned() })
-        }
+        if path.exists() { Self::certificates(&path) } else { Err(CertsError::NoCa { dir: dir.to_owned() }) }
     }
 
     pub(super) fn certificates(path: &Path) -> Result<Self, CertsError> {
         Self::read(path, "CERTIFICATE", Item::certificate)
     }
 
-    pub(super) fn lists(path: &Path) -> Result<Self, CertsError> {
-        Self::read(path, "X509 CRL", Item::list)
+    pub(super) fn crls(path: &Path) -> Result<Self, CertsError> {
+        Self::read(path, "X509 CRL", Item::crl)
     }
 
     fn read(path: &Path, kind: &str, item: fn(&str) -> Result<Item, String>) -> Result<Self, CertsError> {
         let unusable = |detail| CertsError::Content { path: path.to_owned(), detail };
         let (text, end) = (read(path)?, format!("-----END {kind}-----"));
-        // A last piece that is cut off is an error, since it would be lost when the file is written.
-        let pieces = text.split_inclusive(end.as_str()).filter(|piece| piece.contains("-----BEGIN"));
-        let items = pieces.map(item).collect::<Result<Vec<_>, _>>().map_err(unusable)?;
+        // A truncated last item is an error, because rewriting the file would drop it.
+        let chunks = text.split_inclusive(end.as_str()).filter(|chunk| chunk.contains("-----BEGIN"));
+        let items = chunks.map(item).collect::<Result<Vec<_>, _>>().map_err(unusable)?;
         if items.is_empty() {
             return Err(unusable(explain_pem(&pem::Error::NoItemsFound, text.as_bytes(), kind)));
         }
         Ok(Self { path: path.to_owned(), items })
     }
 
-    /// The authority that has this key.
-    pub(super) fn of_key(&self, key: &KeyPair) -> Option<&Item> {
+    /// Finds the CA with this key.
+    pub(super) fn find_by_key(&self, key: &KeyPair) -> Option<&Item> {
         let has_key =
             |own: X509Certificate<'_>| *own.public_key().subject_public_key.data == *key.public_key_raw();
         self.items.iter().find(|item| item.parsed().is_some_and(has_key))
     }
 
-    /// The authority that signed a certificate.
+    /// Finds the CA that signed a certificate.
     pub(super) fn signer_of(&self, certificate: &CertificateDer<'_>) -> Option<&Item> {
         self.items.iter().find(|item| item.has_signed(certificate))
     }
 
-    /// Replaces the file in one step, unless it has these items already. Returns whether it changed.
+    /// Atomically rewrites the file if the items differ. Returns whether it changed.
     pub(super) fn set(&mut self, items: Vec<Item>) -> Result<bool, CertsError> {
         if items == self.items {
             return Ok(false);
@@ -128,9 +123,9 @@ impl Bundle {
     }
 }
 
-/// The last second of the authority with this subject in a `ca` file.
-pub(crate) fn authority_until_unix_secs(ca: &Path, subject: &str) -> Option<i64> {
+/// The expiry time of the CA with this subject in a `ca` file.
+pub(crate) fn ca_expiry_unix_secs(ca: &Path, subject: &str) -> Option<i64> {
     let bundle = Bundle::certificates(ca).ok()?;
-    let named = bundle.items.iter().filter(|item| item.authority == subject);
+    let named = bundle.items.iter().filter(|item| item.ca_subject == subject);
     named.filter_map(|item| Some(item.parsed()?.validity().not_after.timestamp())).max()
 }

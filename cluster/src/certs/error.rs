@@ -1,117 +1,58 @@
-//! What can keep the certificate authority from doing what it was asked.
+//! Errors of the certificate authority.
 
 use std::io;
 use std::path::PathBuf;
 
 use leasehold_proto::identity::{Identity, IdentityError};
 
-use super::authority::MAX_DAYS;
+use super::ca::MAX_DAYS;
 
-/// Why the authority could not do what it was asked.
 #[derive(Debug, thiserror::Error)]
 pub enum CertsError {
     /// A file would be overwritten.
     #[error("{} already exists; move it away or choose another directory (with `certs issue`, use --out)", path.display())]
-    Exists {
-        /// The file.
-        path: PathBuf,
-    },
-    /// A file cannot be read or written.
+    Exists { path: PathBuf },
     #[error("cannot read or write {}: {source}", path.display())]
-    File {
-        /// The file.
-        path: PathBuf,
-        /// The system's answer.
-        source: io::Error,
-    },
-    /// A file does not hold what it should.
+    File { path: PathBuf, source: io::Error },
+    /// A file's contents are invalid.
     #[error("cannot use {}: {detail}", path.display())]
-    Content {
-        /// The file.
-        path: PathBuf,
-        /// What is wrong with it.
-        detail: String,
-    },
-    /// There is no authority in the folder.
+    Content { path: PathBuf, detail: String },
     #[error("no CA found in {}; create one with `leasehold certs init`", dir.display())]
-    NoAuthority {
-        /// The folder.
-        dir: PathBuf,
-    },
-    /// The authority's key can be read by everybody.
+    NoCa { dir: PathBuf },
     #[error("{} is accessible to all users (mode {mode:03o}); run `chmod 600` on it", path.display())]
-    KeyExposed {
-        /// The key file.
-        path: PathBuf,
-        /// Its permission bits.
-        mode: u32,
-    },
-    /// A cluster or node name is not usable.
+    KeyExposed { path: PathBuf, mode: u32 },
     #[error(transparent)]
     Identity(#[from] IdentityError),
-    /// The number of days is out of bounds.
     #[error("invalid validity period of {days} days; expected 1 to {MAX_DAYS}")]
-    Days {
-        /// What was asked for.
-        days: u32,
-    },
-    /// Another authority signed the certificate.
+    Days { days: u32 },
     #[error("{} was not signed by the CA in {}; set --dir to the directory of the CA that issued it", path.display(), dir.display())]
-    NotOurs {
-        /// The certificate file.
-        path: PathBuf,
-        /// The authority's folder.
-        dir: PathBuf,
-    },
-    /// The certificate is on the list already.
+    ForeignCa { path: PathBuf, dir: PathBuf },
     #[error("{identity} in {} is already revoked", path.display())]
-    AlreadyRevoked {
-        /// The certificate file.
-        path: PathBuf,
-        /// Its holder.
-        identity: Box<Identity>,
-    },
-    /// A revoked certificate was to be renewed.
+    AlreadyRevoked { path: PathBuf, identity: Box<Identity> },
     #[error("{identity} in {} is revoked and cannot be renewed; create a new key and certificate with \
              `leasehold certs issue`", path.display())]
-    Revoked {
-        /// The certificate file.
-        path: PathBuf,
-        /// Its holder.
-        identity: Box<Identity>,
-    },
-    /// A certificate was to be revoked by its holder's name, and there is no copy of one.
+    Revoked { path: PathBuf, identity: Box<Identity> },
+    /// Revocation by name found no saved certificate.
     #[error("{} has no valid certificate for {identity}; specify the certificate file instead", dir.display())]
     NotIssued {
-        /// Where the copies are.
+        /// The CA directory.
         dir: PathBuf,
-        /// The holder that was named.
         identity: Box<Identity>,
     },
-    /// A key cannot be replaced by one of the same owner.
+    /// A key cannot be replaced without changing its owner.
     #[error("cannot preserve the owner and group of {}; run this command as root", path.display())]
-    Owner {
-        /// The key file.
-        path: PathBuf,
-    },
-    /// The authority that signed a certificate is still trusted, but cannot sign any more.
+    Owner { path: PathBuf },
+    /// The issuing CA is still trusted, but its key is missing.
     #[error("cannot revoke or renew {}: the key of its CA is missing from {}; replace that CA with \
              `leasehold certs rotate`", path.display(), dir.display())]
-    NoKey {
-        /// The certificate file.
-        path: PathBuf,
-        /// The authority's folder.
-        dir: PathBuf,
-    },
-    /// A step of a rotation was asked for before its turn.
+    NoKey { path: PathBuf, dir: PathBuf },
+    /// A rotation step was run out of order.
     #[error("an earlier step is incomplete; run `leasehold certs rotate {first} --dir {}` first", dir.display())]
     TooEarly {
-        /// The step that is due.
+        /// The step that must run first.
         first: &'static str,
-        /// The authority's folder.
         dir: PathBuf,
     },
-    /// The certificate library failed.
     #[error("cannot create the certificate: {0}")]
-    Make(#[from] rcgen::Error),
+    Generate(#[from] rcgen::Error),
 }

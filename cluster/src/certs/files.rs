@@ -27,7 +27,7 @@ pub(super) fn write_set(files: &[(&Path, &str, u32)]) -> Result<(), CertsError> 
     for (index, (path, text, mode)) in files.iter().enumerate() {
         if let Err(error) = write_new(path, text, *mode) {
             for (written, _, _) in &files[..index] {
-                // If it cannot be removed, the first error still tells why.
+                // Best effort: the original error is the one to report.
                 let _ = fs::remove_file(written);
             }
             return Err(error);
@@ -38,95 +38,96 @@ pub(super) fn write_set(files: &[(&Path, &str, u32)]) -> Result<(), CertsError> 
 
 /// Writes a new file. Fails if it exists already.
 fn write_new(path: &Path, text: &str, mode: u32) -> Result<(), CertsError> {
-    let failed = |source: io::Error| match source.kind() {
+    let file_error = |source: io::Error| match source.kind() {
         io::ErrorKind::AlreadyExists => CertsError::Exists { path: path.to_owned() },
         _ => CertsError::File { path: path.to_owned(), source },
     };
-    let file = OpenOptions::new().write(true).create_new(true).mode(mode).open(path).map_err(failed)?;
-    fill(file, text).map_err(|source| {
-        // Half a file is worse than none.
+    let file = OpenOptions::new().write(true).create_new(true).mode(mode).open(path).map_err(file_error)?;
+    write_and_sync(file, text).map_err(|source| {
+        // Do not leave a partial file.
         let _ = fs::remove_file(path);
         CertsError::File { path: path.to_owned(), source }
     })
 }
 
-/// Replaces a file in one step, so readers see either the old or the new version. It keeps its owner and mode.
+/// Atomically replaces a file, preserving its owner and mode.
 pub(super) fn replace(path: &Path, text: &str) -> Result<(), CertsError> {
-    Draft::of(path, text)?.put_in_place()
+    StagedFile::replacing(path, text)?.commit()
 }
 
-/// The next content of a file, written beside it.
-pub(super) struct Draft {
-    beside: PathBuf,
+/// A temporary file that replaces `file` on commit.
+pub(super) struct StagedFile {
+    temp: PathBuf,
     file: PathBuf,
-    /// Only root may give a file away.
+    /// Whether `chown` succeeded. Changing the owner requires root.
     has_owner: bool,
 }
 
-impl Draft {
-    /// For a file that is there, with its owner and mode. A node may read it through a link, and as another user.
-    pub(super) fn of(path: &Path, text: &str) -> Result<Self, CertsError> {
-        let file = fs::canonicalize(path).map_err(failed(path))?;
-        let was = fs::metadata(&file).map_err(failed(path))?;
-        Self::like(file, text, Some(&was))
+impl StagedFile {
+    /// Stages a replacement for an existing file. Follows symlinks and preserves owner and mode, since a node may
+    /// read it through a link or as another user.
+    pub(super) fn replacing(path: &Path, text: &str) -> Result<Self, CertsError> {
+        let file = fs::canonicalize(path).map_err(file_error(path))?;
+        let metadata = fs::metadata(&file).map_err(file_error(path))?;
+        Self::new(file, text, Some(&metadata))
     }
 
-    /// For any file, with the owner and mode of `model`. Without one, only this user can read it.
-    pub(super) fn like(file: PathBuf, text: &str, model: Option<&Metadata>) -> Result<Self, CertsError> {
-        let beside = file.with_added_extension("new");
+    /// Stages a file with the owner and mode of `model`, or else readable only by this user.
+    pub(super) fn new(file: PathBuf, text: &str, model: Option<&Metadata>) -> Result<Self, CertsError> {
+        let temp = file.with_added_extension("new");
         // A run that was killed may have left one.
-        let _ = fs::remove_file(&beside);
-        write_new(&beside, text, SECRET)?;
-        let mut draft = Self { beside, file, has_owner: true };
+        let _ = fs::remove_file(&temp);
+        write_new(&temp, text, SECRET)?;
+        let mut staged = Self { temp, file, has_owner: true };
         if let Some(model) = model {
-            draft.has_owner = chown(&draft.beside, Some(model.uid()), Some(model.gid())).is_ok();
+            staged.has_owner = chown(&staged.temp, Some(model.uid()), Some(model.gid())).is_ok();
             let mode = Permissions::from_mode(model.mode() & 0o777);
-            fs::set_permissions(&draft.beside, mode).map_err(failed(&draft.beside))?;
+            fs::set_permissions(&staged.temp, mode).map_err(file_error(&staged.temp))?;
         }
-        Ok(draft)
+        Ok(staged)
     }
 
-    /// For a key: with another owner it would shut its holder out.
-    pub(super) fn need_owner(self) -> Result<Self, CertsError> {
+    /// Fails unless the owner was preserved. A key with the wrong owner would lock its user out.
+    pub(super) fn require_owner(self) -> Result<Self, CertsError> {
         if self.has_owner { Ok(self) } else { Err(CertsError::Owner { path: self.file.clone() }) }
     }
 
-    pub(super) fn put_in_place(self) -> Result<(), CertsError> {
-        rename(&self.beside, &self.file)
+    pub(super) fn commit(self) -> Result<(), CertsError> {
+        rename(&self.temp, &self.file)
     }
 }
 
-impl Drop for Draft {
+impl Drop for StagedFile {
     fn drop(&mut self) {
-        // It is gone if it was put in place.
-        let _ = fs::remove_file(&self.beside);
+        // Fails harmlessly after a commit.
+        let _ = fs::remove_file(&self.temp);
     }
 }
 
-/// Renames a file for good: after a crash, no later change is there without this one.
+/// Renames durably, so that no later change can survive a crash without this one.
 pub(super) fn rename(from: &Path, to: &Path) -> Result<(), CertsError> {
-    fs::rename(from, to).map_err(failed(to))?;
-    let folder = to.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
-    File::open(folder).and_then(|folder| folder.sync_all()).map_err(failed(folder))
+    fs::rename(from, to).map_err(file_error(to))?;
+    let dir = to.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."));
+    File::open(dir).and_then(|dir| dir.sync_all()).map_err(file_error(dir))
 }
 
-/// Keeps other commands from changing an authority's folder, until the result is dropped.
+/// Locks the CA directory against other commands until the result is dropped.
 pub(super) fn lock(dir: &Path) -> Result<File, CertsError> {
-    File::open(dir).and_then(|folder| folder.lock().map(|()| folder)).map_err(failed(dir))
+    File::open(dir).and_then(|file| file.lock().map(|()| file)).map_err(file_error(dir))
 }
 
-/// Makes the error of a file out of the system's answer.
-pub(super) fn failed(path: &Path) -> impl Fn(io::Error) -> CertsError {
+pub(super) fn file_error(path: &Path) -> impl Fn(io::Error) -> CertsError {
     move |source| CertsError::File { path: path.to_owned(), source }
 }
 
-/// Reads a PEM file in any encoding that editors save. Octets that are not text cannot belong to a PEM item.
+/// Reads a PEM file in any common text encoding. Lossy decoding is safe, because invalid bytes cannot be part of a
+/// PEM item.
 pub(super) fn read(path: &Path) -> Result<String, CertsError> {
-    let octets = fs::read(path).map_err(|source| CertsError::File { path: path.to_owned(), source })?;
-    Ok(String::from_utf8_lossy(&pem_text(octets)).into_owned())
+    let bytes = fs::read(path).map_err(|source| CertsError::File { path: path.to_owned(), source })?;
+    Ok(String::from_utf8_lossy(&pem_text(bytes)).into_owned())
 }
 
-fn fill(mut file: File, text: &str) -> io::Result<()> {
+fn write_and_sync(mut file: File, text: &str) -> io::Result<()> {
     file.write_all(text.as_bytes())?;
     file.sync_all()
 }

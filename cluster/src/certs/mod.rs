@@ -1,16 +1,13 @@
-//! `leasehold certs`: making, renewing, revoking and rotating the certificates of a cluster.
+//! `leasehold certs`: issues, renews, revokes and rotates a cluster's certificates. They are verified in
+//! `leasehold_proto::tls`.
 //!
-//! Has the command line and what it prints, such as the `[tls]` table that a node needs. Certificates are made in
-//! `authority` and verified in `leasehold_proto::tls`.
-//!
-//! No file is overwritten except a certificate that is renewed, the revocation list, which only grows, and what a
-//! rotation replaces. New keys have mode 0600.
+//! Files are overwritten only by renewal, revocation (the list only grows) and rotation. New keys have mode 0600.
 
-mod authority;
 mod bundle;
+mod ca;
+mod crl;
 mod error;
 mod files;
-mod list;
 mod renewal;
 mod revocation;
 mod rotate;
@@ -25,8 +22,8 @@ use clap::{Args, Subcommand};
 use leasehold_proto::identity::Role;
 use leasehold_proto::tls::TlsFiles;
 
-pub use authority::{CertificateAuthority, DEFAULT_DAYS, Issued, Validity};
-pub(crate) use bundle::authority_until_unix_secs;
+pub(crate) use bundle::ca_expiry_unix_secs;
+pub use ca::{CertificateAuthority, DEFAULT_DAYS, IssuedCert, Validity};
 pub use error::CertsError;
 pub use show::inspect;
 
@@ -123,14 +120,11 @@ impl From<CertsError> for Failure {
     }
 }
 
-/// Runs `leasehold certs`.
-///
-/// # Errors
-/// Whatever is in the way, with the file and the remedy; nothing is left half-written.
+/// Runs `leasehold certs`. A failure leaves no partially written files.
 pub fn run(command: CertsCommand) -> Result<(), Failure> {
-    let said = match command.action {
+    let message = match command.action {
         CertsAction::Init { dir, cluster } => {
-            let authority = CertificateAuthority::create(&dir, &cluster)?;
+            let ca = CertificateAuthority::create(&dir, &cluster)?;
             format!(
                 "Created the CA for cluster {cluster}:
   {}  (copy to every node: `ca` under [tls])
@@ -138,21 +132,20 @@ pub fn run(command: CertsCommand) -> Result<(), Failure> {
   {}  (keep it secret and back it up)
 Next, issue a certificate for each node and user:
   leasehold certs issue --dir {} --role store|frontend|admin|operator|viewer --name NAME",
-                authority.ca_file().display(),
-                authority.crl_file().display(),
-                authority.key_file().display(),
+                ca.ca_file().display(),
+                ca.crl_file().display(),
+                ca.key_file().display(),
                 dir.display(),
             )
         }
         CertsAction::Issue { dir, role, name, days, out } => {
-            let authority = CertificateAuthority::open(&dir)?;
-            let issued =
-                authority.issue(role, &name, Validity::days(days)?, out.as_deref().unwrap_or(&dir))?;
-            let configuration = configuration(&issued.files)?;
+            let ca = CertificateAuthority::open(&dir)?;
+            let issued = ca.issue(role, &name, Validity::days(days)?, out.as_deref().unwrap_or(&dir))?;
+            let tls_table = tls_table(&issued.files)?;
             format!(
                 "{}Issued {} for {days} days. Renew it with `leasehold certs renew` before it expires.\n\
-                 Add this to the node file or admin profile:\n{configuration}",
-                issued.not_kept.map_or_else(String::new, |why| {
+                 Add this to the node file or admin profile:\n{tls_table}",
+                issued.copy_error.map_or_else(String::new, |why| {
                     format!(
                         "warning: cannot save a copy in the CA directory, so you will need the \
                          certificate file to revoke it: {why}\n"
@@ -162,12 +155,12 @@ Next, issue a certificate for each node and user:
             )
         }
         CertsAction::Renew { dir, files, days } => {
-            let (authority, validity) = (CertificateAuthority::open(&dir)?, Validity::days(days)?);
+            let (ca, validity) = (CertificateAuthority::open(&dir)?, Validity::days(days)?);
             for file in files {
-                let (holder, not_kept) = authority.renew(&file, validity)?;
-                output::print(format_args!("Renewed {holder} in {} for {days} days.", file.display()))?;
-                not_kept.inspect(|why| {
-                    output::tell(format_args!(
+                let (identity, copy_error) = ca.renew(&file, validity)?;
+                output::print(format_args!("Renewed {identity} in {} for {days} days.", file.display()))?;
+                copy_error.inspect(|why| {
+                    output::eprint(format_args!(
                         "warning: cannot save a copy of the certificate in the CA directory: {why}"
                     ))
                 });
@@ -179,32 +172,32 @@ Next, issue a certificate for each node and user:
         CertsAction::Rotate(step) => return rotate::run(&step),
         CertsAction::Show { file } => inspect(&file)?,
         CertsAction::Revoke { dir, file, role, name } => {
-            let authority = CertificateAuthority::open(&dir)?;
+            let ca = CertificateAuthority::open(&dir)?;
             let revoked = match (file, role, name) {
                 (None, Some(role), Some(name)) => {
-                    let (who, copies) = authority.revoke_all(role, &name)?;
+                    let (who, copies) = ca.revoke_all(role, &name)?;
                     let files: String = copies.iter().map(|file| format!("  {}\n", file.display())).collect();
                     format!(
                         "these certificates issued to {who}:\n{files}To revoke a certificate that is not \
                          listed, specify its file"
                     )
                 }
-                (file, ..) => authority.revoke(&file.unwrap_or_default())?.to_string(),
+                (file, ..) => ca.revoke(&file.unwrap_or_default())?.to_string(),
             };
             format!(
                 "Revoked {revoked}.\nCopy {} to every node, replacing the existing list. Within \
                  seconds, nodes close and reject connections that use a revoked certificate; no restart \
                  is needed.\nIf you revoked a frontend's certificate, also stop the frontend. Otherwise \
                  it keeps serving clients until its autonomy expires.",
-                authority.crl_file().display()
+                ca.crl_file().display()
             )
         }
     };
-    output::print(said.trim_end_matches('\n'))
+    output::print(message.trim_end_matches('\n'))
 }
 
 /// The `[tls]` table with absolute paths.
-fn configuration(files: &TlsFiles) -> Result<String, CertsError> {
+fn tls_table(files: &TlsFiles) -> Result<String, CertsError> {
     let absolute = |path: &Path| {
         std::path::absolute(path).map_err(|source| CertsError::File { path: path.to_owned(), source })
     };

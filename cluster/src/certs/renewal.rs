@@ -1,33 +1,30 @@
-//! Renews a certificate in its place. The key stays, so one file changes, and no secret has to travel.
+//! Renews certificates in place. The key is kept, so only one file changes and no secret has to be copied.
 
 use std::path::Path;
 
 use leasehold_proto::identity::Identity;
-use leasehold_proto::tls::certificate_facts;
+use leasehold_proto::tls::certificate_info;
 use rcgen::SubjectPublicKeyInfo;
 
-use super::authority::{CertificateAuthority, Validity, first_certificate};
+use super::ca::{CertificateAuthority, Validity, first_certificate};
 use super::error::CertsError;
 use super::files::replace;
 use super::revocation::{is_revoked, public_key};
 
 impl CertificateAuthority {
-    /// Replaces the certificate in a file by one for the same holder and key. Returns the holder, and why the authority
-    /// has no copy if it has none.
-    ///
-    /// # Errors
-    /// [`CertsError`]: not ours, revoked, or a file that cannot be replaced.
+    /// Replaces a certificate with a new one for the same identity and key. Returns the identity and any error from
+    /// saving the CA's copy. Fails if the certificate is revoked or from another CA.
     pub fn renew(&self, path: &Path, validity: Validity) -> Result<(Identity, Option<String>), CertsError> {
-        let holder = certificate_facts(&first_certificate(path)?)?.identity;
-        // During a rotation the certificate stays with its authority: not everybody may trust the other one yet.
+        let identity = certificate_info(&first_certificate(path)?)?.identity;
+        // Keep the same CA during a rotation, since not every node may trust the new one yet.
         let signer = self.signer_of(path)?;
         if is_revoked(&self.dir, path)? {
-            return Err(CertsError::Revoked { path: path.to_owned(), identity: Box::new(holder) });
+            return Err(CertsError::Revoked { path: path.to_owned(), identity: Box::new(identity) });
         }
         let key = SubjectPublicKeyInfo::from_der(&public_key(path)?)?;
-        let certificate = signer.sign(&holder, validity, &key)?;
+        let certificate = signer.sign(&identity, validity, &key)?;
         replace(path, &certificate.pem())?;
-        let not_kept = self.keep_copy(&holder, certificate.der(), &certificate.pem());
-        Ok((holder, not_kept))
+        let copy_error = self.save_copy(&identity, certificate.der(), &certificate.pem());
+        Ok((identity, copy_error))
     }
 }

@@ -1,90 +1,89 @@
-//! Revokes certificates. Each goes on the list of the authority that signed it, and during a rotation there are two.
+//! Certificate revocation. During a rotation, each of the two CAs has its own list.
 
 use std::path::{Path, PathBuf};
 
 use leasehold_proto::identity::{Identity, Role};
-use leasehold_proto::tls::certificate_facts;
+use leasehold_proto::tls::certificate_info;
 
-use super::authority::{
+use super::bundle::{Bundle, Item};
+use super::ca::{
     CRL_FILE, CertificateAuthority, KEY_FILE, NEXT_KEY_FILE, OLD_KEY_FILE, copies, first_certificate,
     now_unix_secs, with_parsed,
 };
-use super::bundle::{Bundle, Item};
+use super::crl::Revocations;
 use super::error::CertsError;
 use super::files::lock;
-use super::list::Revocations;
 
-/// The authority's copy of a certificate that has not expired, and whose signer is still trusted.
-pub(super) struct InForce {
+/// A saved copy of an unexpired certificate from a trusted CA.
+pub(super) struct ValidCert {
     pub(super) path: PathBuf,
-    pub(super) holder: Identity,
-    /// The place of its signer in `ca.pem`, where the oldest comes first.
+    pub(super) identity: Identity,
+    /// Index of its CA in `ca.pem`, oldest first.
     pub(super) signer: usize,
 }
 
 impl CertificateAuthority {
-    /// Puts a certificate on the revocation list, and with it all that were renewed for its key. During a rotation, a
-    /// certificate of the new authority takes its holder's old ones with it. Returns whose it was.
+    /// Revokes a certificate and all others with the same key, and returns its identity. During a rotation, revoking
+    /// a certificate of the new CA also revokes that identity's old ones.
     ///
-    /// # Errors
-    /// [`CertsError`]: not ours, revoked already, or a list that cannot be read or replaced.
+    /// Fails if the certificate is already revoked or from another CA, or if the list cannot be updated.
     pub fn revoke(&self, path: &Path) -> Result<Identity, CertsError> {
-        let holder = certificate_facts(&first_certificate(path)?)?.identity;
-        // The lock keeps two revocations at the same time from losing an entry.
+        let identity = certificate_info(&first_certificate(path)?)?.identity;
+        // Concurrent revocations could otherwise lose an entry.
         let _guard = lock(&self.dir)?;
         let signer = self.signer_of(path)?;
-        let mut is_new = signer.put_on_list(path)?;
-        // `rotate` has put the new certificate into this file, while its holder may still have the old one.
-        let authorities = Bundle::of_authority(&self.dir)?.items;
-        let place = authorities.iter().position(|item| item.authority == signer.subject).unwrap_or(0);
-        for old in in_force(&self.dir, |copy| *copy == holder)?.iter().filter(|copy| copy.signer < place) {
-            is_new |= self.signer_of(&old.path)?.put_on_list(&old.path)?;
+        let mut is_new = signer.add_to_crl(path)?;
+        // `rotate` may have replaced this file while its owner still has the old certificate.
+        let cas = Bundle::from_ca_dir(&self.dir)?.items;
+        let signer_index = cas.iter().position(|item| item.ca_subject == signer.subject).unwrap_or(0);
+        for old in
+            valid_certs(&self.dir, |copy| *copy == identity)?.iter().filter(|copy| copy.signer < signer_index)
+        {
+            is_new |= self.signer_of(&old.path)?.add_to_crl(&old.path)?;
         }
         if !is_new {
-            return Err(CertsError::AlreadyRevoked { path: path.to_owned(), identity: Box::new(holder) });
+            return Err(CertsError::AlreadyRevoked { path: path.to_owned(), identity: Box::new(identity) });
         }
-        Ok(holder)
+        Ok(identity)
     }
 
-    /// Revokes all certificates of a holder that have a copy here and have not expired. Returns the holder and the
-    /// copies' files.
+    /// Revokes all unexpired saved certificates of an identity. Returns the identity and the paths of the copies.
     ///
-    /// # Errors
-    /// [`CertsError::NotIssued`], or as [`Self::revoke`].
+    /// Fails with [`CertsError::NotIssued`] if there are none, or like [`Self::revoke`].
     pub fn revoke_all(&self, role: Role, name: &str) -> Result<(Identity, Vec<PathBuf>), CertsError> {
-        let holder = Identity::new(self.cluster(), role, name)?;
+        let identity = Identity::new(self.cluster(), role, name)?;
         let _guard = lock(&self.dir)?;
-        let mut theirs = in_force(&self.dir, |copy| *copy == holder)?;
-        if theirs.is_empty() {
-            return Err(CertsError::NotIssued { dir: self.dir.clone(), identity: Box::new(holder) });
+        let mut certs = valid_certs(&self.dir, |copy| *copy == identity)?;
+        if certs.is_empty() {
+            return Err(CertsError::NotIssued { dir: self.dir.clone(), identity: Box::new(identity) });
         }
-        // The newest authority first, since the key of the old one may be lost.
-        theirs.sort_by_key(|copy| std::cmp::Reverse(copy.signer));
-        for copy in &theirs {
-            self.signer_of(&copy.path)?.put_on_list(&copy.path)?;
+        // Newest CA first, since the old CA's key may be lost.
+        certs.sort_by_key(|copy| std::cmp::Reverse(copy.signer));
+        for copy in &certs {
+            self.signer_of(&copy.path)?.add_to_crl(&copy.path)?;
         }
-        Ok((holder, theirs.into_iter().map(|copy| copy.path).collect()))
+        Ok((identity, certs.into_iter().map(|copy| copy.path).collect()))
     }
 
-    /// The authority of this folder that signed a certificate.
+    /// Opens the CA in this directory that signed a certificate.
     pub(super) fn signer_of(&self, path: &Path) -> Result<Self, CertsError> {
-        let (authorities, dir) = (Bundle::of_authority(&self.dir)?, self.dir.clone());
-        let Some(signer) = authorities.signer_of(&first_certificate(path)?) else {
-            return Err(CertsError::NotOurs { path: path.to_owned(), dir });
+        let (cas, dir) = (Bundle::from_ca_dir(&self.dir)?, self.dir.clone());
+        let Some(signer) = cas.signer_of(&first_certificate(path)?) else {
+            return Err(CertsError::ForeignCa { path: path.to_owned(), dir });
         };
         let mut all = [KEY_FILE, OLD_KEY_FILE, NEXT_KEY_FILE]
             .into_iter()
             .filter_map(|name| Self::with_key(&self.dir, name).ok());
-        all.find(|authority| authority.subject == signer.authority)
+        all.find(|ca| ca.subject == signer.ca_subject)
             .ok_or_else(|| CertsError::NoKey { path: path.to_owned(), dir })
     }
 
-    /// Adds the certificates with the key of this one to our list. Returns whether any was not there yet.
-    fn put_on_list(&self, path: &Path) -> Result<bool, CertsError> {
+    /// Adds all certificates that share this one's key to the CRL. Returns whether it changed.
+    fn add_to_crl(&self, path: &Path) -> Result<bool, CertsError> {
         let unusable = |detail| CertsError::Content { path: self.crl_file(), detail };
-        let mut lists = Bundle::lists(&self.crl_file())?;
-        let mut items = lists.items.clone();
-        let own = items.iter_mut().find(|list| list.authority == self.subject);
+        let mut crls = Bundle::crls(&self.crl_file())?;
+        let mut items = crls.items.clone();
+        let own = items.iter_mut().find(|list| list.ca_subject == self.subject);
         let own = own.ok_or_else(|| {
             unusable(format!(
                 "the revocation list of {} is missing; restore the file from a backup",
@@ -92,48 +91,48 @@ impl CertificateAuthority {
             ))
         })?;
         let (mut list, mut is_new) = (Revocations::parse(&own.pem).map_err(unusable)?, false);
-        for file in of_same_key(&self.dir, path)? {
+        for file in with_same_key(&self.dir, path)? {
             is_new |= list.add(&serial(&file)?);
         }
         if is_new {
-            *own = Item::list(&list.sign(&self.issuer)?).map_err(unusable)?;
+            *own = Item::crl(&list.sign(&self.issuer)?).map_err(unusable)?;
         }
-        lists.set(items)
+        crls.set(items)
     }
 }
 
-/// The copies of the wanted holders that nodes accept: not expired, not revoked, and of an authority in `ca.pem`.
-pub(super) fn in_force(
+/// The saved certificates of the selected identities that are unexpired, unrevoked and signed by a CA in `ca.pem`.
+pub(super) fn valid_certs(
     dir: &Path,
     is_wanted: impl Fn(&Identity) -> bool,
-) -> Result<Vec<InForce>, CertsError> {
-    let (authorities, lists) = (Bundle::of_authority(dir)?, lists(dir)?);
-    let judge = |path: PathBuf| {
+) -> Result<Vec<ValidCert>, CertsError> {
+    let (cas, crls) = (Bundle::from_ca_dir(dir)?, crls(dir)?);
+    let check = |path: PathBuf| {
         let (copy, serial) = (first_certificate(&path).ok()?, serial(&path).ok()?);
-        let facts = certificate_facts(&copy).ok().filter(|facts| is_wanted(&facts.identity))?;
-        let has_ended =
-            facts.not_after_unix_secs < now_unix_secs() || lists.iter().any(|list| list.contains(&serial));
-        let signer = authorities.items.iter().position(|item| !has_ended && item.has_signed(&copy))?;
-        Some(InForce { path, holder: facts.identity, signer })
+        let facts = certificate_info(&copy).ok().filter(|facts| is_wanted(&facts.identity))?;
+        let is_invalid =
+            facts.not_after_unix_secs < now_unix_secs() || crls.iter().any(|list| list.contains(&serial));
+        let signer = cas.items.iter().position(|item| !is_invalid && item.has_signed(&copy))?;
+        Some(ValidCert { path, identity: facts.identity, signer })
     };
-    Ok(copies(dir)?.into_iter().filter_map(judge).collect())
+    Ok(copies(dir)?.into_iter().filter_map(check).collect())
 }
 
-/// Whether a certificate is on a list of the authority's folder, or another one with its key.
+/// Whether this certificate, or any other with the same key, is revoked.
 pub(super) fn is_revoked(dir: &Path, path: &Path) -> Result<bool, CertsError> {
-    let lists = lists(dir)?;
-    let serials = of_same_key(dir, path)?.iter().map(|file| serial(file)).collect::<Result<Vec<_>, _>>()?;
-    Ok(lists.iter().any(|list| serials.iter().any(|serial| list.contains(serial))))
+    let crls = crls(dir)?;
+    let serials = with_same_key(dir, path)?.iter().map(|file| serial(file)).collect::<Result<Vec<_>, _>>()?;
+    Ok(crls.iter().any(|list| serials.iter().any(|serial| list.contains(serial))))
 }
 
-fn lists(dir: &Path) -> Result<Vec<Revocations>, CertsError> {
-    let Bundle { path, items } = Bundle::lists(&dir.join(CRL_FILE))?;
-    let lists: Result<_, _> = items.iter().map(|list| Revocations::parse(&list.pem)).collect();
-    lists.map_err(|detail| CertsError::Content { path, detail })
+fn crls(dir: &Path) -> Result<Vec<Revocations>, CertsError> {
+    let Bundle { path, items } = Bundle::crls(&dir.join(CRL_FILE))?;
+    let crls: Result<_, _> = items.iter().map(|list| Revocations::parse(&list.pem)).collect();
+    crls.map_err(|detail| CertsError::Content { path, detail })
 }
 
-/// A certificate's file, and then the authority's copies of all that have its key.
-fn of_same_key(dir: &Path, path: &Path) -> Result<Vec<PathBuf>, CertsError> {
+/// Returns `path`, followed by all saved copies with the same key.
+fn with_same_key(dir: &Path, path: &Path) -> Result<Vec<PathBuf>, CertsError> {
     let key = public_key(path)?;
     let copies = copies(dir)?.into_iter().filter(|copy| public_key(copy).is_ok_and(|other| other == key));
     Ok(std::iter::once(path.to_owned()).chain(copies).collect())

@@ -1,41 +1,36 @@
-//! What a certificate file or a revocation list holds, for people.
-//!
-//! The text of `leasehold certs show`. It does not say whether a certificate should be trusted.
+//! `leasehold certs show`: describes certificates and revocation lists, without verifying them.
 
 use std::fmt::Write as _;
 use std::path::Path;
 
-use leasehold_proto::tls::certificate_facts;
+use leasehold_proto::tls::certificate_info;
 use rustls_pki_types::pem::PemObject;
 use rustls_pki_types::{CertificateDer, CertificateRevocationListDer};
 use x509_parser::prelude::{CertificateRevocationList, FromDer};
 
-use super::authority::{DAY_SECS, first_certificate, now_unix_secs, with_parsed};
+use super::ca::{DAY_SECS, first_certificate, now_unix_secs, with_parsed};
 use super::error::CertsError;
 use super::files::read;
 
-/// What a file holds, in several lines for people.
-///
-/// # Errors
-/// [`CertsError`] if the file can be read neither as a certificate nor as a revocation list.
+/// Describes the certificates and revocation lists in a file. Fails if it contains neither.
 pub fn inspect(path: &Path) -> Result<String, CertsError> {
     let text = read(path)?;
     let certificates: Vec<_> = CertificateDer::pem_slice_iter(text.as_bytes()).flatten().collect();
     let lists: Vec<_> = CertificateRevocationListDer::pem_slice_iter(text.as_bytes()).flatten().collect();
     if certificates.is_empty() && lists.is_empty() {
         // Nothing could be read. This reports what is wrong with the first certificate.
-        return first_certificate(path).and_then(|certificate| certificate_words(path, &certificate));
+        return first_certificate(path).and_then(|certificate| describe_certificate(path, &certificate));
     }
-    let certificates = certificates.iter().map(|certificate| certificate_words(path, certificate));
+    let certificates = certificates.iter().map(|certificate| describe_certificate(path, certificate));
     let lists = lists.iter().map(|list| {
-        revocation_list(list).map_err(|detail| CertsError::Content { path: path.to_owned(), detail })
+        describe_crl(list).map_err(|detail| CertsError::Content { path: path.to_owned(), detail })
     });
     Ok(certificates.chain(lists).collect::<Result<Vec<_>, _>>()?.join("\n"))
 }
 
-fn certificate_words(path: &Path, certificate: &CertificateDer<'_>) -> Result<String, CertsError> {
+fn describe_certificate(path: &Path, certificate: &CertificateDer<'_>) -> Result<String, CertsError> {
     with_parsed(path, certificate, |parsed| {
-        let who = match certificate_facts(certificate) {
+        let who = match certificate_info(certificate) {
             Ok(facts) => facts.identity.to_string(),
             Err(_) if parsed.is_ca() => format!("certificate authority ({})", parsed.subject()),
             Err(error) => format!("none: {error}"),
@@ -56,7 +51,7 @@ fn certificate_words(path: &Path, certificate: &CertificateDer<'_>) -> Result<St
     })
 }
 
-fn revocation_list(list: &[u8]) -> Result<String, String> {
+fn describe_crl(list: &[u8]) -> Result<String, String> {
     let (_, list) = CertificateRevocationList::from_der(list).map_err(|error| error.to_string())?;
     let mut text = String::new();
     // Writing to a String cannot fail.

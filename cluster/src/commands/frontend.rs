@@ -8,30 +8,26 @@ use super::{NodeCommand, logging, signals};
 use crate::cli::runtime;
 use crate::config::FrontendFile;
 use crate::exit::{ExitKind, Failure};
-use crate::monitoring::{self, WatchedFrontend};
+use crate::monitoring::{self, MonitoredFrontend};
 
-/// Serves until SIGTERM or SIGINT, then stops cleanly: promises nothing new, tells the store everything, and gives the
-/// ranges back.
-///
-/// # Errors
-/// Configuration errors with file, line and field; why it cannot start; why it ended by itself.
+/// Serves until SIGTERM or SIGINT. It then stops making promises, reports all leases and returns its ranges.
 pub fn run(command: &NodeCommand) -> Result<(), Failure> {
     let file = FrontendFile::load(&command.config).map_err(|e| Failure::new(ExitKind::Configuration, e))?;
-    logging::begin(file.log);
+    logging::init(file.log);
     let runtime = runtime()?;
     let metrics = monitoring::listen(file.metrics.map(|metrics| metrics.listen))?;
-    let process = process(file)?;
-    let security = process.security.clone();
-    let running = FrontendProcess::start(process).map_err(|e| Failure::new(kind_of(&e), e))?;
-    let watched = Arc::new(WatchedFrontend {
-        figures: running.figures(),
+    let process_config = process_config(file)?;
+    let security = process_config.security.clone();
+    let running = FrontendProcess::start(process_config).map_err(|e| Failure::new(exit_kind(&e), e))?;
+    let watched = Arc::new(MonitoredFrontend {
+        metrics: running.metrics(),
         leasequeries: running.leasequeries(),
         security,
     });
     let ended = running.wait();
     runtime.block_on(async {
         tokio::select! {
-            () = signals::serve_until_asked_to_stop(watched, metrics) => {}
+            () = signals::serve_until_signal(watched, metrics) => {}
             // Log reference: The frontend's packet thread exited, so the frontend is shutting down. Restart
             // it and report a bug, including the preceding log lines.
             () = ended => tracing::error!(event = "packet_thread_ended", "the packet thread has failed"),
@@ -41,7 +37,7 @@ pub fn run(command: &NodeCommand) -> Result<(), Failure> {
     running.shutdown().map(|_| ()).map_err(|e| Failure::new(ExitKind::Other, e))
 }
 
-fn process(file: FrontendFile) -> Result<FrontendConfig, Failure> {
+fn process_config(file: FrontendFile) -> Result<FrontendConfig, Failure> {
     let security = file.security.open().map_err(|e| Failure::new(ExitKind::Configuration, e))?;
     Ok(FrontendConfig {
         frontend: file.name,
@@ -51,15 +47,15 @@ fn process(file: FrontendFile) -> Result<FrontendConfig, Failure> {
         interfaces: file.interfaces,
         security,
         status_socket: file.status_socket,
-        lock_file: file.lock_file.map_or(LockFile::Usual, LockFile::At),
+        lock_file: file.lock_file.map_or(LockFile::Default, LockFile::At),
         hash_key: None,
         overload: file.overload,
         leasequery: file.leasequery,
     })
 }
 
-/// Whether the configuration is to blame: it is for a wrong certificate or address, not for a port that is in use.
-fn kind_of(error: &StartError) -> ExitKind {
+/// A wrong certificate or address is a configuration error; a port in use is not.
+fn exit_kind(error: &StartError) -> ExitKind {
     match error {
         StartError::NoStore | StartError::WrongCertificate { .. } => ExitKind::Configuration,
         _ => ExitKind::Other,

@@ -1,7 +1,7 @@
-//! `leasehold frontend-status --socket PATH`: asks a frontend on this machine how long it can go on without the store.
+//! `leasehold frontend-status`: shows how long the local frontend can serve without the store.
 //!
-//! Prints a sentence and a table for people; programs get the frontend's own answer as JSON. The command needs no store
-//! and no certificate, so it works when nothing else does.
+//! The command needs neither the store nor a certificate, so it works during an outage. Its JSON output is the
+//! frontend's own budget.
 
 use std::io::ErrorKind;
 use std::os::unix::fs::FileTypeExt;
@@ -9,8 +9,10 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Args;
-use leasehold_frontend::process::status_socket::{Answer, BUDGET_REQUEST, BudgetView, PoolView, VERSION};
-use leasehold_proto::time::span_words;
+use leasehold_frontend::process::status_socket::{
+    BUDGET_REQUEST, BudgetView, PoolView, StatusResponse, VERSION,
+};
+use leasehold_proto::time::format_millis;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::UnixStream;
 
@@ -20,10 +22,10 @@ use crate::cli::runtime;
 use crate::exit::{ExitKind, Failure};
 use crate::output;
 
-/// How long to wait for the answer. The frontend answers in milliseconds, or gives up a waiting request after 2 s.
-const PATIENCE: Duration = Duration::from_secs(10);
-/// The longest answer that is read, in octets: enough for some ten thousand pools.
-const ANSWER_MAX: u64 = 16 << 20;
+/// The frontend responds within milliseconds, or drops a stalled request after 2 s.
+const TIMEOUT: Duration = Duration::from_secs(10);
+/// In bytes: enough for tens of thousands of pools.
+const RESPONSE_LEN_MAX: u64 = 16 << 20;
 
 /// Arguments of `leasehold frontend-status`.
 #[derive(Args, Debug)]
@@ -39,36 +41,20 @@ pub struct FrontendStatusCommand {
     json: bool,
 }
 
-/// Why there is no answer.
+/// Why a status query failed.
 #[derive(Debug, thiserror::Error)]
-pub enum AskError {
-    /// No frontend can be reached.
+pub enum QueryError {
     #[error("cannot reach the frontend at {}: {}", path.display(), why_unreachable(path, source))]
-    Unreachable {
-        /// The socket's path.
-        path: PathBuf,
-        /// The system's error.
-        source: std::io::Error,
-    },
-    /// The connection was made, but no whole answer came in time.
-    #[error("the frontend at {} did not send a complete response within {} s", path.display(), PATIENCE.as_secs())]
-    Late {
-        /// The socket's path.
-        path: PathBuf,
-    },
-    /// The answer cannot be read.
+    Unreachable { path: PathBuf, source: std::io::Error },
+    #[error("the frontend at {} did not send a complete response within {} s", path.display(), TIMEOUT.as_secs())]
+    Timeout { path: PathBuf },
     #[error("invalid response from {}: {what}; check that the socket belongs to a frontend of the same \
              release", path.display())]
-    Unreadable {
-        /// The socket's path.
-        path: PathBuf,
-        /// What is wrong with it.
-        what: String,
-    },
+    InvalidResponse { path: PathBuf, what: String },
 }
 
 fn why_unreachable(path: &Path, error: &std::io::Error) -> String {
-    // The kernel reports "connection refused" for every file that is no socket.
+    // The kernel reports "connection refused" for any file that is not a socket.
     let is_other = std::fs::metadata(path).is_ok_and(|found| !found.file_type().is_socket());
     match error.kind() {
         _ if is_other => {
@@ -87,57 +73,51 @@ fn why_unreachable(path: &Path, error: &std::io::Error) -> String {
     }
 }
 
-impl AskError {
+impl QueryError {
     fn kind(&self) -> ExitKind {
         match self {
-            Self::Unreachable { .. } | Self::Late { .. } => ExitKind::Unreachable,
-            Self::Unreadable { .. } => ExitKind::Other,
+            Self::Unreachable { .. } | Self::Timeout { .. } => ExitKind::Unreachable,
+            Self::InvalidResponse { .. } => ExitKind::Other,
         }
     }
 }
 
-/// Asks the frontend and prints the answer.
-///
-/// # Errors
-/// Why there is no answer, with its exit code.
 pub fn run(command: &FrontendStatusCommand) -> Result<(), Failure> {
     let path = &command.socket;
-    let budget = runtime()?.block_on(ask(path)).map_err(|error| Failure::new(error.kind(), error))?;
-    let form = if command.json { Output::Json } else { command.output };
-    output::print(form.whole(&budget, words)?)
+    let budget = runtime()?.block_on(query(path)).map_err(|error| Failure::new(error.kind(), error))?;
+    let format = if command.json { Output::Json } else { command.output };
+    output::print(format.render(&budget, format_budget)?)
 }
 
-/// Asks a frontend for its survival budget.
-///
-/// # Errors
-/// [`AskError`].
-pub async fn ask(path: &Path) -> Result<BudgetView, AskError> {
-    let unreadable = |what: String| AskError::Unreadable { path: path.to_owned(), what };
-    let answer = match tokio::time::timeout(PATIENCE, exchange(path)).await {
-        Ok(Ok(answer)) => answer,
-        Ok(Err(source)) => return Err(AskError::Unreachable { path: path.to_owned(), source }),
-        Err(_) => return Err(AskError::Late { path: path.to_owned() }),
+/// Fetches a frontend's survival budget.
+pub async fn query(path: &Path) -> Result<BudgetView, QueryError> {
+    let invalid = |what: String| QueryError::InvalidResponse { path: path.to_owned(), what };
+    let response = match tokio::time::timeout(TIMEOUT, exchange(path)).await {
+        Ok(Ok(response)) => response,
+        Ok(Err(source)) => return Err(QueryError::Unreachable { path: path.to_owned(), source }),
+        Err(_) => return Err(QueryError::Timeout { path: path.to_owned() }),
     };
-    let answer: Answer = serde_json::from_slice(&answer).map_err(|error| unreadable(error.to_string()))?;
-    match answer {
-        Answer { version, .. } if version != VERSION => {
-            Err(unreadable(format!("unsupported version {version} (expected {VERSION})")))
+    let response: StatusResponse =
+        serde_json::from_slice(&response).map_err(|error| invalid(error.to_string()))?;
+    match response {
+        StatusResponse { version, .. } if version != VERSION => {
+            Err(invalid(format!("unsupported version {version} (expected {VERSION})")))
         }
-        Answer { budget: Some(budget), .. } => Ok(budget),
-        Answer { error, .. } => Err(unreadable(error.unwrap_or_else(|| "empty response".to_owned()))),
+        StatusResponse { budget: Some(budget), .. } => Ok(budget),
+        StatusResponse { error, .. } => Err(invalid(error.unwrap_or_else(|| "empty response".to_owned()))),
     }
 }
 
 async fn exchange(path: &Path) -> std::io::Result<Vec<u8>> {
     let mut stream = UnixStream::connect(path).await?;
     stream.write_all(format!("{BUDGET_REQUEST}\n").as_bytes()).await?;
-    let mut answer = Vec::new();
-    stream.take(ANSWER_MAX).read_to_end(&mut answer).await?;
-    Ok(answer)
+    let mut response = Vec::new();
+    stream.take(RESPONSE_LEN_MAX).read_to_end(&mut response).await?;
+    Ok(response)
 }
 
-/// The answer for people: a sentence, then a line for each pool.
-fn words(budget: &BudgetView) -> String {
+/// Formats the summary and a table of pools.
+fn format_budget(budget: &BudgetView) -> String {
     let mut rows = table([
         "pool",
         "link",
@@ -163,12 +143,12 @@ fn words(budget: &BudgetView) -> String {
             },
             pool.new_leases.to_string(),
             pool.slots_owned.to_string(),
-            pace(pool),
-            span(pool.lasts_ms),
-            span(pool.autonomy_left_ms),
-            span(pool.autonomy_ms),
+            recent_demand(pool),
+            duration_text(pool.lasts_ms),
+            duration_text(pool.autonomy_left_ms),
+            duration_text(pool.autonomy_ms),
             known.map_or_else(|| "-".to_owned(), |known| known.active.to_string()),
-            known.map_or_else(|| "-".to_owned(), |known| span(known.acknowledged_left_ms)),
+            known.map_or_else(|| "-".to_owned(), |known| duration_text(known.acknowledged_left_ms)),
         ]);
     }
     let warnings = budget.warnings.iter().map(|warning| format!("\nwarning: {warning}"));
@@ -176,18 +156,18 @@ fn words(budget: &BudgetView) -> String {
     if budget.pools.is_empty() { head } else { format!("{head}\n\n{}", text(&rows)) }
 }
 
-fn pace(pool: &PoolView) -> String {
-    format!("{} in {}", pool.new_leases_of_late, span_words(pool.of_late_ms))
+fn recent_demand(pool: &PoolView) -> String {
+    format!("{} in {}", pool.new_leases_of_late, format_millis(pool.of_late_ms))
 }
 
-fn span(ms: Option<u64>) -> String {
-    ms.map_or_else(|| "unlimited".to_owned(), span_words)
+fn duration_text(ms: Option<u64>) -> String {
+    ms.map_or_else(|| "unlimited".to_owned(), format_millis)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use leasehold_frontend::process::status_socket::{KnownView, StoreView};
+    use leasehold_frontend::process::status_socket::{KnownLeasesView, StoreView};
 
     fn view() -> BudgetView {
         let pool = PoolView {
@@ -204,7 +184,7 @@ mod tests {
             autonomy_ms: None,
             autonomy_left_ms: None,
             mclt_secs: Some(3600),
-            known: Some(KnownView { active: 47, acknowledged_left_ms: Some(7_200_000) }),
+            known: Some(KnownLeasesView { active: 47, acknowledged_left_ms: Some(7_200_000) }),
         };
         let homes = PoolView {
             name: "homes".to_owned(),
@@ -235,8 +215,8 @@ mod tests {
     }
 
     #[test]
-    fn fo_904_people_read_a_sentence_and_a_line_for_each_pool() {
-        let text = words(&view());
+    fn fo_904_text_output_has_summary_and_row_per_pool() {
+        let text = format_budget(&view());
         let lines: Vec<Vec<&str>> =
             text.lines().map(|l| l.split("  ").filter(|w| !w.is_empty()).map(str::trim).collect()).collect();
         assert_eq!(lines[0], ["fe-a: The store is away."]);
@@ -260,36 +240,36 @@ mod tests {
             lines[4],
             ["homes", "office", "/56 prefixes", "17", "64", "5 in 10m", "34m", "1m", "4h", "-", "-"]
         );
-        assert!(!words(&BudgetView { pools: Vec::new(), ..view() }).contains('\n'));
+        assert!(!format_budget(&BudgetView { pools: Vec::new(), ..view() }).contains('\n'));
         let warned = BudgetView { pools: Vec::new(), warnings: vec!["eth0 is open".to_owned()], ..view() };
-        assert_eq!(words(&warned), "fe-a: The store is away.\nwarning: eth0 is open");
+        assert_eq!(format_budget(&warned), "fe-a: The store is away.\nwarning: eth0 is open");
     }
 
     #[tokio::test]
-    async fn who_asks_where_no_frontend_answers_is_told_why() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("fe.sock");
-        let gone = ask(&path).await.unwrap_err();
-        assert_eq!(gone.kind(), ExitKind::Unreachable);
-        assert!(gone.to_string().contains("status_socket"), "{gone}");
-        let file = folder.path().join("fe-a.toml");
+    async fn query_errors_explain_the_cause() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("fe.sock");
+        let missing = query(&path).await.unwrap_err();
+        assert_eq!(missing.kind(), ExitKind::Unreachable);
+        assert!(missing.to_string().contains("status_socket"), "{missing}");
+        let file = dir.path().join("fe-a.toml");
         std::fs::write(&file, "").unwrap();
-        let no_socket = ask(&file).await.unwrap_err().to_string();
+        let no_socket = query(&file).await.unwrap_err().to_string();
         assert!(no_socket.contains("fe-a.toml: not a socket;"), "{no_socket}");
         let listener = tokio::net::UnixListener::bind(&path).unwrap();
         let other = tokio::spawn(async move {
-            for answer in ["nonsense", r#"{"version":9}"#, r#"{"version":1,"error":"no"}"#] {
+            for response in ["nonsense", r#"{"version":9}"#, r#"{"version":1,"error":"no"}"#] {
                 let (mut stream, _) = listener.accept().await.unwrap();
                 let mut request = [0; 7];
                 stream.read_exact(&mut request).await.unwrap();
                 assert_eq!(&request, b"budget\n");
-                stream.write_all(answer.as_bytes()).await.unwrap();
+                stream.write_all(response.as_bytes()).await.unwrap();
             }
         });
         for part in ["expected", "version 9", "fe.sock: no;"] {
-            let error = ask(&path).await.unwrap_err();
+            let error = query(&path).await.unwrap_err();
             assert!(
-                matches!(error, AskError::Unreadable { .. }) && error.to_string().contains(part),
+                matches!(error, QueryError::InvalidResponse { .. }) && error.to_string().contains(part),
                 "{error}"
             );
         }

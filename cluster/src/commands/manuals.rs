@@ -1,4 +1,4 @@
-//! `leasehold man`: the manual pages, made from the command line itself.
+//! `leasehold man`: generates man pages from the command-line definition.
 
 use std::path::Path;
 
@@ -7,11 +7,9 @@ use clap::CommandFactory;
 use crate::cli::Cli;
 use crate::exit::{ExitKind, Failure};
 
-/// Writes a manual page for each command into a folder.
-pub(crate) fn man(folder: &Path) -> Result<(), Failure> {
-    let written =
-        std::fs::create_dir_all(folder).and_then(|()| clap_mangen::generate_to(Cli::command(), folder));
-    written.map_err(|error| {
-        Failure::new(ExitKind::Other, format!("cannot write to {}: {error}", folder.display()))
-    })
+/// Writes one page per command.
+pub(crate) fn man(dir: &Path) -> Result<(), Failure> {
+    let written = std::fs::create_dir_all(dir).and_then(|()| clap_mangen::generate_to(Cli::command(), dir));
+    written
+        .map_err(|error| Failure::new(ExitKind::Other, format!("cannot write to {}: {error}", dir.display())))
 }

@@ -1,7 +1,7 @@
-//! The long-running commands `store` and `frontend`, and those that read a stopped store node or ask a frontend.
+//! The long-running `store` and `frontend` commands, plus `store-export` and `frontend-status`.
 //!
-//! From a configuration file to a running process and its end: logging, signals, exit code. What runs inside is in
-//! `leasehold_store` and `leasehold_frontend`.
+//! This module handles configuration, logging, signals and exit codes. The servers are in `leasehold_store` and
+//! `leasehold_frontend`.
 
 pub mod frontend;
 pub mod frontend_status;

@@ -1,20 +1,20 @@
-//! Waits for the signal that asks a process to stop cleanly, and has the process watched meanwhile.
+//! Runs a process's monitoring until it receives a shutdown signal.
 
 use std::net::TcpListener;
 use std::sync::Arc;
 
 use tokio::signal::unix::{SignalKind, signal};
 
-use crate::monitoring::{self, Watched};
+use crate::monitoring::{self, Monitored};
 
-/// Returns at SIGTERM or SIGINT. Systemd hears that the process is up only once these signals are caught.
-pub(super) async fn serve_until_asked_to_stop(process: Arc<dyn Watched>, metrics: Option<TcpListener>) {
+/// Returns on SIGTERM or SIGINT. systemd is notified of readiness only after the handlers are installed.
+pub(super) async fn serve_until_signal(process: Arc<dyn Monitored>, metrics: Option<TcpListener>) {
     match signal(SignalKind::terminate()).and_then(|first| Ok((first, signal(SignalKind::interrupt())?))) {
         Ok((mut terminate, mut interrupt)) => {
             let signal = tokio::select! {
                 _ = terminate.recv() => "SIGTERM",
                 _ = interrupt.recv() => "SIGINT",
-                never = monitoring::watch(process, metrics) => never,
+                never = monitoring::monitor(process, metrics) => never,
             };
             tracing::info!(event = "stopping", "received {signal}, shutting down");
         }
@@ -24,5 +24,5 @@ pub(super) async fn serve_until_asked_to_stop(process: Arc<dyn Watched>, metrics
             tracing::error!(event = "signals_failed", %error, "cannot install signal handlers, shutting down")
         }
     }
-    monitoring::tell_stopping();
+    monitoring::notify_stopping();
 }

@@ -49,13 +49,10 @@ pub struct StoreCommand {
     same_network: bool,
 }
 
-/// Runs until SIGTERM or SIGINT.
-///
-/// # Errors
-/// Configuration errors with file, line and field; why it cannot start; why it had to stop.
+/// Runs until SIGTERM, SIGINT or a fatal error.
 pub fn run(command: &StoreCommand) -> Result<(), Failure> {
     let file = StoreFile::load(&command.config).map_err(|e| Failure::new(ExitKind::Configuration, e))?;
-    logging::begin(file.log);
+    logging::init(file.log);
     let mut process = file.process;
     if command.rejoin {
         process.on_damage = OnDamage::Rejoin;
@@ -70,18 +67,19 @@ pub fn run(command: &StoreCommand) -> Result<(), Failure> {
         .build()
         .map_err(|error| Failure::new(ExitKind::Other, format!("cannot start the runtime: {error}")))?;
     runtime.block_on(async {
-        let running = Arc::new(StoreProcess::start(process).await.map_err(|e| Failure::new(kind_of(&e), e))?);
-        // Only now: the start has waited for an earlier process of this node to end.
+        let running =
+            Arc::new(StoreProcess::start(process).await.map_err(|e| Failure::new(exit_kind(&e), e))?);
+        // Bind only after startup, which waits for this node's previous process to exit.
         let reason = match monitoring::listen(file.metrics.map(|metrics| metrics.listen)) {
             Ok(metrics) => tokio::select! {
-                () = signals::serve_until_asked_to_stop(Arc::clone(&running) as _, metrics) => StopReason::Asked,
+                () = signals::serve_until_signal(Arc::clone(&running) as _, metrics) => StopReason::Requested,
                 reason = running.wait() => reason,
             },
             Err(failure) => StopReason::Failed(failure.message),
         };
         running.shutdown().await;
         match reason {
-            StopReason::Asked => Ok(()),
+            StopReason::Requested => Ok(()),
             StopReason::Failed(message) => {
                 // Log reference: The store node has stopped because of the failure in the message. See
                 // `store_stops`.
@@ -92,8 +90,8 @@ pub fn run(command: &StoreCommand) -> Result<(), Failure> {
     })
 }
 
-/// Whether the configuration is to blame: it is for names and certificates, not for ports and disks.
-fn kind_of(error: &StartError) -> ExitKind {
+/// Wrong names and certificates are configuration errors; port and disk failures are not.
+fn exit_kind(error: &StartError) -> ExitKind {
     match error {
         StartError::Tls(_) | StartError::Name(_) | StartError::WrongCertificate { .. } => {
             ExitKind::Configuration

@@ -22,10 +22,7 @@ pub struct StoreExportCommand {
     out: PathBuf,
 }
 
-/// Writes the export and says what is in it.
-///
-/// # Errors
-/// Configuration errors; why the data cannot be read or the file not be written.
+/// Writes the export and prints a summary.
 pub fn run(command: &StoreExportCommand) -> Result<(), Failure> {
     let file = StoreFile::load(&command.config).map_err(|e| Failure::new(ExitKind::Configuration, e))?;
     let report = export::export(&file.process.data_dir, &DiskLimits::default(), &command.out)
@@ -39,7 +36,7 @@ pub fn run(command: &StoreExportCommand) -> Result<(), Failure> {
         report.network_version,
         report.leases
     ))?;
-    if let Some(reason) = report.left_out {
+    if let Some(reason) = report.log_error {
         output::print(format_args!("The end of the log could not be read: {reason}"))?;
     }
     output::print("If you export several nodes, restore from the export with the highest log index.")

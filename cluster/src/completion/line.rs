@@ -1,26 +1,26 @@
-//! Reads a command line as a shell would, and runs nothing of it.
+//! Splits a partial command line like a shell, without evaluating it.
 
 /// A line up to the cursor.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Typed {
+pub(super) struct PartialLine {
     /// Without quotes. The last one is the word at the cursor, and may be empty.
     pub(super) words: Vec<String>,
-    /// The quote that is open at the cursor, or nothing.
+    /// The quote that is open at the cursor, or an empty string.
     quote: &'static str,
 }
 
-impl Typed {
-    pub(super) fn read(line: &str) -> Option<Self> {
-        // The letter makes a word of nothing, too, and gives a last backslash something to act on.
+impl PartialLine {
+    pub(super) fn parse(line: &str) -> Option<Self> {
+        // The extra `x` preserves an empty last word and completes a trailing backslash.
         let closed = |quote| Some((shlex::split(&format!("{line}x{quote}"))?, quote));
         let (mut words, quote) = ["", "\"", "'"].into_iter().find_map(closed)?;
         words.last_mut()?.pop().filter(|last| *last == 'x')?;
         Some(Self { words, quote })
     }
 
-    /// What bash must put in the place of `end`, so that the word at the cursor becomes `whole`. For bash a word
-    /// ends at `:` and `=`, so `end` may be only a part of it.
-    pub(super) fn for_bash(&self, end: &str, whole: &str) -> Option<String> {
+    /// Returns the replacement for `end` that completes the current word to `whole`. Bash also splits words at `:`
+    /// and `=`, so `end` may be only a suffix of the word.
+    pub(super) fn bash_replacement(&self, end: &str, whole: &str) -> Option<String> {
         let rest = whole.strip_prefix(self.words.last()?.as_str())?;
         let is_open = self.quote != "'" && end.chars().rev().take_while(|c| *c == '\\').count() % 2 == 1;
         let quoted = |c: char| match (self.quote, c) {
@@ -42,8 +42,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn words_end_where_the_shell_ends_them_for_a_program() {
-        let words = |line| Typed::read(line).unwrap().words.join("|");
+    fn splits_words_like_a_shell() {
+        let words = |line| PartialLine::parse(line).unwrap().words.join("|");
         assert_eq!(words("leasehold --store [::1]:7547 --pool="), "leasehold|--store|[::1]:7547|--pool=");
         assert_eq!(words(r"leasehold -c 'a b' c\ d "), "leasehold|-c|a b|c d|");
         assert_eq!(words("leasehold \"it's o"), "leasehold|it's o");
@@ -51,18 +51,21 @@ mod tests {
     }
 
     #[test]
-    fn a_name_stays_one_word_of_text_however_it_was_begun() {
+    fn completion_is_escaped_in_every_quoting_style() {
         let name = "a b$(c)`d`'\"!*;";
         for (typed, end, closing) in
             [("", "", ""), ("a", "a", ""), (r"a\", r"a\", ""), ("'a ", "a ", "'"), ("\"a", "a", "\"")]
         {
-            let reply = Typed::read(&format!("leasehold {typed}")).unwrap().for_bash(end, name).unwrap();
+            let reply = PartialLine::parse(&format!("leasehold {typed}"))
+                .unwrap()
+                .bash_replacement(end, name)
+                .unwrap();
             let line = format!("printf '<%s>' {}{reply}{closing}", typed.strip_suffix(end).unwrap());
             let printed = std::process::Command::new("bash").args(["-c", &line]).output().unwrap().stdout;
             assert_eq!(String::from_utf8(printed).unwrap(), format!("<{name}>"), "{line}");
         }
         assert_eq!(
-            Typed::read("leasehold --pool=l").unwrap().for_bash("l", "--pool=lan#0").unwrap(),
+            PartialLine::parse("leasehold --pool=l").unwrap().bash_replacement("l", "--pool=lan#0").unwrap(),
             "lan#0"
         );
     }

@@ -1,7 +1,7 @@
-//! `leasehold completions`: a script for the shell, and the answer when this script asks at a Tab.
+//! `leasehold completions`: prints a shell completion script, and answers that script's completion requests.
 //!
-//! The answer's first line is `files` if the shell is to complete a file by itself. Otherwise it is `words`, and each
-//! further line is a word.
+//! A response starts with the line `files` if the shell should complete a path itself. Otherwise it starts with
+//! `words`, followed by one candidate per line.
 
 mod line;
 mod names;
@@ -15,10 +15,10 @@ use clap_complete::engine::{ArgValueCandidates, ArgValueCompleter, CompletionCan
 use crate::cli::Cli;
 use crate::exit::Failure;
 use crate::output;
-use line::Typed;
-use names::Named;
+use line::PartialLine;
+use names::NameKind;
 
-/// Stands for all files among the candidates. No word of a command line can hold it.
+/// Placeholder candidate for file completion. NUL cannot occur in an argument.
 const FILES: char = '\0';
 
 /// Arguments of `leasehold completions`.
@@ -33,7 +33,7 @@ pub(crate) struct CompletionsCommand {
 
 pub(crate) fn run(command: &CompletionsCommand) -> Result<(), Failure> {
     if let [before, whole, end @ ..] = command.asked.as_slice() {
-        let lines = answer(command.shell, before, whole, end.first().map_or("", String::as_str));
+        let lines = complete_line(command.shell, before, whole, end.first().map_or("", String::as_str));
         return output::print(lines.map_or_else(|| "words".to_owned(), |lines| lines.join("\n")));
     }
     let mut script = Vec::new();
@@ -46,10 +46,10 @@ pub(crate) fn run(command: &CompletionsCommand) -> Result<(), Failure> {
     output::print(String::from_utf8_lossy(&script).trim_end())
 }
 
-fn answer(shell: Shell, before: &str, whole: &str, end: &str) -> Option<Vec<String>> {
-    let typed = Typed::read(before)?;
+fn complete_line(shell: Shell, before: &str, whole: &str, end: &str) -> Option<Vec<String>> {
+    let typed = PartialLine::parse(before)?;
     let all_words = shlex::split(whole).unwrap_or_else(|| typed.words.clone());
-    let mut command = with_names(Cli::command(), "", false, &all_words);
+    let mut command = with_completers(Cli::command(), "", false, &all_words);
     let words: Vec<OsString> = typed.words.iter().map(OsString::from).collect();
     let found = complete(&mut command, words, typed.words.len() - 1, None).ok()?;
     let mut found: Vec<(&str, &CompletionCandidate)> =
@@ -57,7 +57,7 @@ fn answer(shell: Shell, before: &str, whole: &str, end: &str) -> Option<Vec<Stri
     if found.iter().any(|(word, _)| word.ends_with(FILES)) {
         return Some(vec!["files".to_owned()]);
     }
-    // Options come once their dash is typed, or if nothing else can follow.
+    // Offer options only after a dash, or if there are no other candidates.
     if found.iter().any(|(word, _)| !word.starts_with('-')) {
         found.retain(|(word, _)| !word.starts_with('-'));
     }
@@ -66,7 +66,7 @@ fn answer(shell: Shell, before: &str, whole: &str, end: &str) -> Option<Vec<Stri
         let help = help.lines().next().unwrap_or_default();
         match shell {
             _ if word.contains(char::is_control) => None,
-            Shell::Bash => typed.for_bash(end, word),
+            Shell::Bash => typed.bash_replacement(end, word),
             Shell::Zsh => {
                 let word = word.replace('\\', r"\\").replace(':', r"\:");
                 Some(if help.is_empty() { word } else { format!("{word}:{help}") })
@@ -77,42 +77,42 @@ fn answer(shell: Shell, before: &str, whole: &str, end: &str) -> Option<Vec<Stri
     Some(["words".to_owned()].into_iter().chain(found.into_iter().filter_map(line)).collect())
 }
 
-/// Tells the arguments of a command and its subcommands where their values come from.
-fn with_names(command: Command, parent: &str, has_store: bool, words: &[String]) -> Command {
+/// Recursively attaches value completers to a command's arguments.
+fn with_completers(command: Command, parent: &str, has_store: bool, words: &[String]) -> Command {
     let has_store =
         has_store || command.get_arguments().any(|argument| argument.get_id() == "insecure_loopback");
     let name = command.get_name().to_owned();
-    let is_of_nodes = parent == "nodes" && name != "add";
+    let takes_node_name = parent == "nodes" && name != "add";
     let command = command.mut_args(|argument| {
-        let named = match argument.get_id().as_str() {
-            "context" => Some(Named::Context),
+        let kind = match argument.get_id().as_str() {
+            "context" => Some(NameKind::Context),
             _ if !has_store => None,
-            "pool" => Some(Named::Pool),
-            "link" => Some(Named::Link),
-            "only" => Some(Named::Relationship),
-            "frontend" if name != "add" => Some(Named::Frontend),
-            "node" | "name" if is_of_nodes => Some(Named::Node),
+            "pool" => Some(NameKind::Pool),
+            "link" => Some(NameKind::Link),
+            "only" => Some(NameKind::Relationship),
+            "frontend" if name != "add" => Some(NameKind::Frontend),
+            "node" | "name" if takes_node_name => Some(NameKind::Node),
             _ => None,
         };
-        match named {
-            Some(named) => {
+        match kind {
+            Some(kind) => {
                 let words = words.to_vec();
                 argument.add(ArgValueCandidates::new(move || -> Vec<CompletionCandidate> {
-                    names::find(named, &words).into_iter().flatten().map(CompletionCandidate::new).collect()
+                    names::find(kind, &words).into_iter().flatten().map(CompletionCandidate::new).collect()
                 }))
             }
-            None if takes_file(&name, &argument) => argument.add(ArgValueCompleter::new(|begun: &OsStr| {
-                let is_option = begun.as_encoded_bytes().starts_with(b"-");
+            None if takes_file(&name, &argument) => argument.add(ArgValueCompleter::new(|prefix: &OsStr| {
+                let is_option = prefix.as_encoded_bytes().starts_with(b"-");
                 Vec::from_iter((!is_option).then(|| CompletionCandidate::new(FILES.to_string())))
             })),
             None => argument,
         }
     });
-    command.mut_subcommands(|inner| with_names(inner, &name, has_store, words))
+    command.mut_subcommands(|inner| with_completers(inner, &name, has_store, words))
 }
 
 fn takes_file(command: &str, argument: &Arg) -> bool {
-    // These take a file or something else, so their type is no path.
+    // These accept a file or another value, so they are not typed as paths.
     let is_either =
         matches!((command, argument.get_id().as_str()), ("diff", "from" | "to") | (_, "server_duid"));
     is_either
@@ -124,7 +124,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn commands_options_values_and_files_are_told_apart() {
+    fn completes_commands_options_values_and_files() {
         for (line, end, lines) in [
             ("leasehold adm", "adm", "words|admin"),
             ("leasehold admin --store [::1]:7547 poo", "poo", "words|pools"),
@@ -138,7 +138,7 @@ mod tests {
             ("leasehold admin network apply --dry", "--dry", "words|--dry-run"),
             ("leasehold admin -c /no/such/file leases --pool ", "", "words"),
         ] {
-            assert_eq!(answer(Shell::Bash, line, line, end).unwrap().join("|"), lines, "{line}");
+            assert_eq!(complete_line(Shell::Bash, line, line, end).unwrap().join("|"), lines, "{line}");
         }
     }
 }

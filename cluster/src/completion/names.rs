@@ -1,4 +1,4 @@
-//! The names that completions offer: those of the cluster to which the line would go, and the contexts.
+//! Completion candidates: context names, and names fetched from the cluster that the command line selects.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -10,12 +10,11 @@ use crate::admin::StoreArguments;
 use crate::admin::connect::{AdminError, StoreAccess};
 use crate::context::Contexts;
 
-/// How long a Tab may wait for the cluster.
-const PATIENCE: Duration = Duration::from_secs(1);
+/// How long a completion waits for the cluster.
+const TIMEOUT: Duration = Duration::from_secs(1);
 
-/// What an argument names.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Named {
+pub(super) enum NameKind {
     Context,
     Pool,
     Link,
@@ -30,53 +29,53 @@ struct StoreOptions {
     store: StoreArguments,
 }
 
-/// The names; none if anything is in the way.
-pub(super) fn find(named: Named, words: &[String]) -> Option<BTreeSet<String>> {
-    if matches!(named, Named::Context) {
-        return Some(Contexts::of_user().ok()?.names().into_iter().collect());
+/// Returns the candidates, or `None` on any error.
+pub(super) fn find(kind: NameKind, words: &[String]) -> Option<BTreeSet<String>> {
+    if matches!(kind, NameKind::Context) {
+        return Some(Contexts::for_user().ok()?.names().into_iter().collect());
     }
     let access = StoreOptions::try_parse_from(store_options(words)).ok()?.store.access().ok()?;
     let runtime = crate::cli::runtime().ok()?;
     let names =
-        runtime.block_on(async { tokio::time::timeout(PATIENCE, ask(named, &access.staying())).await });
-    // A look-up in the DNS may still be under way.
+        runtime.block_on(async { tokio::time::timeout(TIMEOUT, fetch(kind, &access.sticky())).await });
+    // Do not wait for a pending DNS lookup.
     runtime.shutdown_background();
     names.ok()?.ok()
 }
 
-/// Any node answers a stale read, also without a majority.
-async fn ask(named: Named, access: &StoreAccess) -> Result<BTreeSet<String>, AdminError> {
+/// Uses stale reads, which any node can serve without a quorum.
+async fn fetch(kind: NameKind, access: &StoreAccess) -> Result<BTreeSet<String>, AdminError> {
     let stale = true;
     let network = async || {
         let request = v1::ShowNetworkRequest { stale, ..Default::default() };
         access.call(async |mut store| store.show_network(request).await).await
     };
-    Ok(match named {
-        Named::Context => BTreeSet::new(),
-        Named::Link => network().await?.links.into_iter().map(|link| link.name).collect(),
-        Named::Relationship => network().await?.relationships.into_iter().map(|pair| pair.name).collect(),
-        Named::Pool => {
-            let answer =
+    Ok(match kind {
+        NameKind::Context => BTreeSet::new(),
+        NameKind::Link => network().await?.links.into_iter().map(|link| link.name).collect(),
+        NameKind::Relationship => network().await?.relationships.into_iter().map(|pair| pair.name).collect(),
+        NameKind::Pool => {
+            let response =
                 access.call(async |mut store| store.list_pools(v1::ListPoolsRequest { stale }).await);
-            let parts: Vec<String> = answer.await?.pools.into_iter().map(|pool| pool.name).collect();
-            // A pool that is in force in parts, as `lan#0`, can be named as a whole.
-            let wholes = parts.iter().filter_map(|name| Some(name.split_once('#')?.0.to_owned()));
-            wholes.chain(parts.iter().cloned()).collect()
+            let parts: Vec<String> = response.await?.pools.into_iter().map(|pool| pool.name).collect();
+            // For a shard such as `lan#0`, also offer the pool's base name.
+            let base_names = parts.iter().filter_map(|name| Some(name.split_once('#')?.0.to_owned()));
+            base_names.chain(parts.iter().cloned()).collect()
         }
-        Named::Frontend => {
+        NameKind::Frontend => {
             let request = v1::ListFrontendsRequest { stale };
-            let answer = access.call(async |mut store| store.list_frontends(request).await).await?;
-            answer.frontends.into_iter().map(|frontend| frontend.name).collect()
+            let response = access.call(async |mut store| store.list_frontends(request).await).await?;
+            response.frontends.into_iter().map(|frontend| frontend.name).collect()
         }
-        Named::Node => {
+        NameKind::Node => {
             let request = v1::ListStoreNodesRequest { stale };
-            let answer = access.call(async |mut store| store.list_store_nodes(request).await).await?;
-            answer.nodes.into_iter().map(|node| node.name).collect()
+            let response = access.call(async |mut store| store.list_store_nodes(request).await).await?;
+            response.nodes.into_iter().map(|node| node.name).collect()
         }
     })
 }
 
-/// The program's name, and the options among the words that say where the store is.
+/// Builds an argument list with only the store connection options from `words`.
 fn store_options(words: &[String]) -> Vec<String> {
     let known = StoreOptions::command();
     let (mut kept, mut words) = (vec!["leasehold".to_owned()], words.iter());
@@ -96,14 +95,14 @@ fn store_options(words: &[String]) -> Vec<String> {
         };
         kept.push(option.to_owned());
         if argument.get_action().takes_values() {
-            kept.extend(value.or_else(|| words.next().map(String::as_str)).map(with_home));
+            kept.extend(value.or_else(|| words.next().map(String::as_str)).map(expand_home));
         }
     }
     kept
 }
 
-/// The shell has not expanded the line.
-fn with_home(value: &str) -> String {
+/// Expands `~` and `$HOME`, since the shell passes the line unexpanded.
+fn expand_home(value: &str) -> String {
     let inside = ["~/", "$HOME/", "${HOME}/"].iter().find_map(|home| value.strip_prefix(home));
     let path = inside.and_then(|rest| Some(std::env::home_dir()?.join(rest).display().to_string()));
     path.unwrap_or_else(|| value.to_owned())
@@ -114,7 +113,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_options_that_find_the_store_are_taken_from_the_line() {
+    fn extracts_only_store_options() {
         let kept = |line: &str| store_options(&shlex::split(line).unwrap())[1..].join("|");
         assert_eq!(kept("leasehold admin -c 'a b.toml' leases --pool x"), "--config|a b.toml");
         assert_eq!(kept("leasehold admin leases --link -ca.toml"), "--config|a.toml");

@@ -1,6 +1,4 @@
-//! The profile of an administrator: where the store is, and which certificate to connect with.
-//!
-//! Reads and checks the file. Nothing is connected to here.
+//! The admin profile: store addresses and client credentials.
 
 use std::path::Path;
 
@@ -17,15 +15,11 @@ use super::syntax::parse;
 pub struct AdminProfile {
     /// Addresses of store nodes, at least one.
     pub store: Vec<String>,
-    /// How connections are protected.
     pub security: SecurityConfig,
 }
 
 impl AdminProfile {
-    /// Reads and checks a file. Relative paths in it are relative to its folder.
-    ///
-    /// # Errors
-    /// Everything wrong in it.
+    /// Loads and validates a file. Relative paths are resolved against its directory.
     pub fn load(path: &Path) -> Result<Self, ConfigErrors> {
         Self::from_source(&Source::read(path)?)
     }
@@ -38,10 +32,7 @@ impl AdminProfile {
         problems.finish(profile)
     }
 
-    /// The profile as a file, with all defaults written out.
-    ///
-    /// # Errors
-    /// When a path in it is not UTF-8.
+    /// Serializes the profile with all defaults. Fails if a path is not UTF-8.
     pub fn to_toml(&self) -> Result<String, toml::ser::Error> {
         let (insecure_loopback, tls) = security_text(&self.security);
         toml::to_string(&ProfileText { insecure_loopback, admin: AdminText { store: &self.store }, tls })
@@ -53,19 +44,19 @@ fn read<'d>(mut root: Table<'d>, problems: &'d Problems<'d>) -> Option<AdminProf
         root.missing("admin", "add an [admin] table with store = [\"store-1:7547\", …]");
         return None;
     };
-    let (has_store, at) = (admin.has("store"), admin.place("store"));
+    let (has_store, at) = (admin.has("store"), admin.offset("store"));
     let store = admin.list("store", peer_address);
     if store.is_empty() {
         let what = if has_store { "no valid address" } else { "missing" };
         admin.problem(at, "store", format!("{what}; list the store nodes, such as [\"store-1:7547\"]"));
     }
-    admin.done();
+    admin.finish();
     let addresses: Vec<(String, Located<String>)> =
         store.iter().map(|address| ("admin.store".to_owned(), address.clone())).collect();
     let security = read_security(&mut root, problems.source, &addresses, |at, field, message| {
         problems.add(at, field, message);
     });
-    root.done();
+    root.finish();
     Some(AdminProfile {
         store: store.into_iter().map(|address| address.value).collect(),
         security: security?,

@@ -1,7 +1,7 @@
-//! What the files of all nodes share: names, addresses, `[tls]` or `insecure_loopback`, `[log]` and `[metrics]`.
+//! Settings common to all node files: names, addresses, `[tls]` or `insecure_loopback`, `[log]` and `[metrics]`.
 //!
-//! Files that are named here are read when the node starts. [`SecurityConfig::InsecureLoopback`] is only returned if
-//! all addresses given are loopback ones.
+//! Referenced files are not read until the node starts. [`SecurityConfig::InsecureLoopback`] is accepted only if
+//! every address is a loopback address.
 
 use std::net::{Ipv6Addr, SocketAddr};
 
@@ -12,13 +12,12 @@ use serde::Serialize;
 use super::document::{Located, Table};
 use super::error::Source;
 
-/// How much is logged.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum LogLevel {
-    /// Errors that stop a node or lose something.
+    /// Errors that stop a node or lose data.
     Error,
-    /// What needs attention.
+    /// Conditions that need attention.
     Warn,
     /// Changes of state. This is the default, and silent as long as nothing changes.
     #[default]
@@ -43,14 +42,13 @@ impl LogLevel {
     }
 }
 
-/// In which form logs are written.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum LogFormat {
-    /// Lines for people: the default.
+    /// Human-readable lines.
     #[default]
     Text,
-    /// One JSON object a line.
+    /// One JSON object per line.
     Json,
     /// Entries of the systemd journal, with level and fields.
     Journald,
@@ -59,9 +57,7 @@ pub enum LogFormat {
 /// `[log]`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct LogConfig {
-    /// How much is logged.
     pub level: LogLevel,
-    /// The form of the lines.
     pub format: LogFormat,
 }
 
@@ -79,7 +75,7 @@ pub(super) fn read_log(root: &mut Table<'_>) -> LogConfig {
         "journald" => Ok(LogFormat::Journald),
         _ => Err(format!("invalid log format `{text}`: expected text, json or journald")),
     });
-    table.done();
+    table.finish();
     LogConfig {
         level: level.map(|l| l.value).unwrap_or_default(),
         format: format.map(|f| f.value).unwrap_or_default(),
@@ -100,14 +96,13 @@ pub(super) fn read_metrics(root: &mut Table<'_>) -> Option<MetricsConfig> {
         "specify the address and port to listen on, such as \"[::1]:9547\"",
         listen_address,
     );
-    table.done();
+    table.finish();
     Some(MetricsConfig { listen: listen?.value })
 }
 
-/// An address to listen on.
 pub(super) fn listen_address(text: &str) -> Result<SocketAddr, String> {
     text.parse().map_err(|_| {
-        let why = address_fault(text).unwrap_or_else(|| "expected IPV4:PORT or [IPV6]:PORT".to_owned());
+        let why = diagnose_address(text).unwrap_or_else(|| "expected IPV4:PORT or [IPV6]:PORT".to_owned());
         format!("invalid listen address `{text}`: {why}")
     })
 }
@@ -164,33 +159,33 @@ pub(super) fn read_tls(mut table: Table<'_>, source: &Source) -> Option<TlsFiles
     let cert = table.required("cert", "specify this node's certificate file", path);
     let key = table.required("key", "specify this node's private key file", path);
     let crl = table.parsed("crl", path);
-    table.done();
+    table.finish();
     Some(TlsFiles { ca: ca?.value, cert: cert?.value, key: key?.value, crl: crl.map(|crl| crl.value) })
 }
 
-/// The name of a node or a cluster, as it stands in certificates.
+/// Returns a parser for a node or cluster name, as used in certificates.
 pub(super) fn name(what: &'static str) -> impl Fn(&str) -> Result<String, String> {
     move |text| check_name(what, text).map(|()| text.to_owned()).map_err(|error| error.to_string())
 }
 
 /// An address to connect to: `HOST:PORT` or `[IPV6]:PORT`.
 pub(crate) fn peer_address(text: &str) -> Result<String, String> {
-    let unreadable = || {
-        let why = address_fault(text).unwrap_or_else(|| "expected HOST:PORT or [IPV6]:PORT".to_owned());
+    let invalid = || {
+        let why = diagnose_address(text).unwrap_or_else(|| "expected HOST:PORT or [IPV6]:PORT".to_owned());
         format!("invalid address `{text}`: {why}")
     };
     if let Ok(address) = text.parse::<SocketAddr>() {
-        return if address.port() == 0 { Err(unreadable()) } else { Ok(text.to_owned()) };
+        return if address.port() == 0 { Err(invalid()) } else { Ok(text.to_owned()) };
     }
-    let (host, port) = text.rsplit_once(':').ok_or_else(unreadable)?;
-    let host_fits = !host.is_empty()
+    let (host, port) = text.rsplit_once(':').ok_or_else(invalid)?;
+    let is_valid_host = !host.is_empty()
         && host.bytes().all(|b| b.is_ascii_alphanumeric() || matches!(b, b'-' | b'.' | b'_'));
-    let port_fits = port.parse::<u16>().is_ok_and(|port| port > 0);
-    if host_fits && port_fits { Ok(text.to_owned()) } else { Err(unreadable()) }
+    let is_valid_port = port.parse::<u16>().is_ok_and(|port| port > 0);
+    if is_valid_host && is_valid_port { Ok(text.to_owned()) } else { Err(invalid()) }
 }
 
-/// What is wrong with an address that has the right form: its port, or the IPv6 address in brackets.
-fn address_fault(text: &str) -> Option<String> {
+/// Diagnoses an invalid port or bracketed IPv6 address in an otherwise well-formed address.
+fn diagnose_address(text: &str) -> Option<String> {
     let (host, port) = text.rsplit_once(':')?;
     let is_number = !port.is_empty() && port.bytes().all(|byte| byte.is_ascii_digit());
     if !is_number || host.is_empty() {
@@ -227,7 +222,7 @@ pub(crate) fn is_loopback(address: &str) -> bool {
     }
 }
 
-/// How the security settings are written: `insecure_loopback` or `[tls]`.
+/// The values to serialize for `insecure_loopback` and `[tls]`.
 pub(super) fn security_text(security: &SecurityConfig) -> (Option<bool>, Option<&TlsFiles>) {
     match security {
         SecurityConfig::InsecureLoopback => (Some(true), None),
@@ -253,8 +248,8 @@ mod tests {
             ("[::1]:0", "`: port 0 is out of range"),
             ("2001:db8::1:7548", "`: expected HOST:PORT or [IPV6]:PORT"),
         ] {
-            let said = peer_address(bad).unwrap_err();
-            assert!(said.contains(why), "{said}");
+            let message = peer_address(bad).unwrap_err();
+            assert!(message.contains(why), "{message}");
         }
         assert!(is_loopback("127.0.0.9:1") && is_loopback("[::1]:1") && is_loopback("localhost:1"));
         assert!(!is_loopback("10.0.0.1:1") && !is_loopback("store.example:1"));

@@ -1,6 +1,4 @@
-//! Whole numbers that consist of digits only.
-//!
-//! Files and arguments use the same notation.
+//! Strict integer parsing, shared by files and command-line arguments.
 
 use std::str::FromStr;
 

@@ -1,20 +1,19 @@
-//! Reads TOML tables key by key, so that all errors are found in one pass, each with its line.
+//! Reads TOML tables key by key, reporting wrong types and missing or unknown keys with their lines.
 //!
-//! Checks types, and reports missing and unknown keys. Callers give parsers for single values. serde's derive is not
-//! used for reading, because it stops at the first error. If a reader returns `None` for a required key, it has noted a
-//! problem.
+//! serde is not used because it stops at the first error. Whenever a reader returns `None` for a required key, it has
+//! recorded an error.
 
 use std::collections::BTreeMap;
 
 use leasehold_proto::options::catalogue::by_name;
-use leasehold_proto::words::nearest;
+use leasehold_proto::types::nearest;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
 use super::error::Problems;
 use super::outline::{KnownKey, Shape};
 
-/// The tables that only one kind of file has, and whose file that is.
+/// Tables that identify a kind of file, with a description of that kind.
 const KINDS: [(&str, &str); 4] = [
     ("store", "a store node file"),
     ("frontend", "a frontend node file"),
@@ -22,7 +21,7 @@ const KINDS: [(&str, &str); 4] = [
     ("link", "a network file"),
 ];
 
-/// A value and its place in the file.
+/// A value and its position in the file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Located<T> {
     pub(crate) value: T,
@@ -33,7 +32,7 @@ pub(crate) struct Located<T> {
 /// One table of the document.
 pub(crate) struct Table<'d> {
     path: String,
-    /// Where the table begins in the file.
+    /// Byte offset of the table.
     pub(crate) at: usize,
     entries: BTreeMap<&'d str, (usize, &'d Spanned<DeValue<'d>>)>,
     known: Vec<KnownKey>,
@@ -57,12 +56,12 @@ impl<'d> Table<'d> {
         if self.path.is_empty() { key.to_owned() } else { format!("{}.{key}", self.path) }
     }
 
-    /// Notes a problem with a value of this table.
+    /// Records an error for a key of this table.
     pub(crate) fn problem(&self, at: usize, key: &str, message: impl Into<String>) {
         self.problems.add(at, self.field(key), message);
     }
 
-    /// Notes a warning about a value of this table: it is allowed, but probably a mistake.
+    /// Records a warning for a key of this table.
     pub(crate) fn warning(&self, at: usize, key: &str, message: impl Into<String>) {
         self.problems.warn(at, self.field(key), message);
     }
@@ -71,49 +70,49 @@ impl<'d> Table<'d> {
         self.entries.contains_key(key)
     }
 
-    /// All keys that have not been read yet, and where they stand.
+    /// The unread keys and their offsets.
     pub(crate) fn keys(&self) -> impl Iterator<Item = (&'d str, usize)> {
         self.entries.iter().map(|(key, (at, _))| (*key, *at))
     }
 
-    /// Where a key stands, or where the table begins if the key is missing.
-    pub(crate) fn place(&self, key: &str) -> usize {
+    /// The offset of a key, or of the table if the key is missing.
+    pub(crate) fn offset(&self, key: &str) -> usize {
         self.entries.get(key).map_or(self.at, |(at, _)| *at)
     }
 
     fn take(&mut self, key: &'static str, shape: Shape) -> Option<(usize, &'d Spanned<DeValue<'d>>)> {
-        self.knows(key, shape, false);
+        self.declare(key, shape, false);
         self.entries.remove(key)
     }
 
-    /// Notes what a key holds. Only the first word on a key counts, so callers can say more than the type that they read
-    /// next.
-    pub(crate) fn knows(&mut self, key: &'static str, shape: Shape, is_required: bool) {
+    /// Declares a key's type. The first declaration wins, so a caller can declare a more specific type before reading
+    /// the key.
+    pub(crate) fn declare(&mut self, key: &'static str, shape: Shape, is_required: bool) {
         if self.known.iter().all(|known| known.key != key) {
             self.known.push(KnownKey { key, shape, is_required });
         }
     }
 
-    fn wrong_type(&self, at: usize, key: &str, wanted: &str, found: &DeValue<'_>) {
+    fn wrong_type(&self, at: usize, key: &str, expected: &str, found: &DeValue<'_>) {
         let written = found.as_str().unwrap_or_default();
         // A number or a boolean in quotes.
-        let is_quoted = match wanted {
+        let is_quoted = match expected {
             "an integer" => written.parse::<u64>().is_ok(),
-            _ => wanted.contains("`true`") && written.parse::<bool>().is_ok(),
+            _ => expected.contains("`true`") && written.parse::<bool>().is_ok(),
         };
         let remedy = if is_quoted { format!("; write {written} without quotes") } else { String::new() };
-        self.problem(at, key, format!("must be {wanted}, not {}{remedy}", type_name(found)));
+        self.problem(at, key, format!("must be {expected}, not {}{remedy}", type_name(found)));
     }
 
-    /// Notes that a key is not there; `remedy` says what to write.
+    /// Reports a missing key. `remedy` explains what to add.
     pub(crate) fn missing(&self, key: &str, remedy: &str) {
         let other = KINDS.iter().find(|(other, _)| self.path.is_empty() && *other != key && self.has(other));
         match other.filter(|_| KINDS.iter().any(|(kind, _)| *kind == key)) {
-            Some((other, whose)) => {
+            Some((other, description)) => {
                 self.problem(
                     self.at,
                     key,
-                    format!("missing; this file contains [{other}], so it appears to be {whose}"),
+                    format!("missing; this file contains [{other}], so it appears to be {description}"),
                 );
             }
             None => self.problem(self.at, key, format!("missing; {remedy}")),
@@ -125,17 +124,19 @@ impl<'d> Table<'d> {
         match value.get_ref().as_str() {
             Some(text) => Some(Located { value: text.to_owned(), at }),
             None => {
-                let is_duration =
-                    self.known.iter().any(|known| known.key == key && matches!(known.shape, Shape::Span(_)));
-                let wanted =
+                let is_duration = self
+                    .known
+                    .iter()
+                    .any(|known| known.key == key && matches!(known.shape, Shape::Duration(_)));
+                let expected =
                     if is_duration { "a duration with a unit, such as \"3600s\"" } else { "a quoted string" };
-                self.wrong_type(at, key, wanted, value.get_ref());
+                self.wrong_type(at, key, expected, value.get_ref());
                 None
             }
         }
     }
 
-    /// A string that `parse` understands.
+    /// Reads a string and converts it with `parse`.
     pub(crate) fn parsed<T>(
         &mut self,
         key: &'static str,
@@ -151,14 +152,14 @@ impl<'d> Table<'d> {
         }
     }
 
-    /// Like [`Self::parsed`], for a key that must be there.
+    /// Like [`Self::parsed`], but reports a missing key.
     pub(crate) fn required<T>(
         &mut self,
         key: &'static str,
         remedy: &str,
         parse: impl FnOnce(&str) -> Result<T, String>,
     ) -> Option<Located<T>> {
-        self.knows(key, Shape::Text, true);
+        self.declare(key, Shape::Text, true);
         if !self.has(key) {
             self.missing(key, remedy);
             return None;
@@ -175,14 +176,14 @@ impl<'d> Table<'d> {
         found.map(|value| Located { value, at })
     }
 
-    /// A whole number within bounds.
+    /// Reads an integer in `min..=max`.
     pub(crate) fn number(&mut self, key: &'static str, min: u64, max: u64) -> Option<Located<u64>> {
         let (at, value) = self.take(key, Shape::Number(min, max))?;
         let Some(integer) = value.get_ref().as_integer() else {
             self.wrong_type(at, key, "an integer", value.get_ref());
             return None;
         };
-        match whole_number(value.get_ref()).filter(|n| (min..=max).contains(n)) {
+        match as_u64(value.get_ref()).filter(|n| (min..=max).contains(n)) {
             Some(value) => Some(Located { value, at }),
             None => {
                 self.problem(at, key, format!("must be from {min} to {max}, not {}", integer.as_str()));
@@ -191,33 +192,28 @@ impl<'d> Table<'d> {
         }
     }
 
-    /// A number up to 1, in thousandths, of which it has at least `least`. `meaning` is for the error message.
-    pub(crate) fn thousandths(
-        &mut self,
-        key: &'static str,
-        meaning: &str,
-        least: u32,
-    ) -> Option<Located<u32>> {
-        let (at, value) = self.take(key, Shape::Thousandths(least))?;
+    /// Reads a fraction as thousandths, in `min..=1000`. `meaning` is used in the error message.
+    pub(crate) fn thousandths(&mut self, key: &'static str, meaning: &str, min: u32) -> Option<Located<u32>> {
+        let (at, value) = self.take(key, Shape::Thousandths(min))?;
         let value = value.get_ref();
         let text = value.as_float().map(|float| float.as_str()).or(value.as_integer().map(|n| n.as_str()));
         let thousandths = text.and_then(|text| text.parse::<f64>().ok()).map(|part| part * 1000.0);
         let part = thousandths.and_then(|exact| {
             let part: u32 = format!("{exact:.0}").parse().ok()?;
-            ((least..=1000).contains(&part) && (exact - f64::from(part)).abs() < 1e-6).then_some(part)
+            ((min..=1000).contains(&part) && (exact - f64::from(part)).abs() < 1e-6).then_some(part)
         });
         if part.is_none() {
             let found = text.unwrap_or(type_name(value));
             let message = format!(
                 "must be {meaning} (from {} to 1, with at most three decimal places), not {found}",
-                f64::from(least) / 1000.0
+                f64::from(min) / 1000.0
             );
             self.problem(at, key, message);
         }
         part.map(|value| Located { value, at })
     }
 
-    /// An array of strings that `parse` understands; an absent one is empty.
+    /// Reads an array of strings and converts each with `parse`. Empty if the key is absent.
     pub(crate) fn list<T>(
         &mut self,
         key: &'static str,
@@ -243,13 +239,13 @@ impl<'d> Table<'d> {
         out
     }
 
-    /// A string that `parse` understands, or an array of such strings; an absent one is empty.
+    /// Like [`Self::list`], but also accepts a single string.
     pub(crate) fn one_or_list<T>(
         &mut self,
         key: &'static str,
         parse: impl Fn(&str) -> Result<T, String>,
     ) -> Vec<Located<T>> {
-        self.knows(key, Shape::TextOrTexts, false);
+        self.declare(key, Shape::TextOrTexts, false);
         match self.entries.get(key) {
             Some((_, value)) if value.get_ref().as_str().is_some() => {
                 self.parsed(key, parse).into_iter().collect()
@@ -258,10 +254,10 @@ impl<'d> Table<'d> {
         }
     }
 
-    /// A whole number within bounds, or an array of such numbers; an absent one is empty.
+    /// Reads an integer or an array of integers in `min..=max`. Empty if the key is absent.
     pub(crate) fn numbers(&mut self, key: &'static str, min: u64, max: u64) -> Vec<Located<u64>> {
         let shape = Shape::NumberOrNumbers(min, max);
-        self.knows(key, shape, false);
+        self.declare(key, shape, false);
         let is_array = |entry: &(usize, &'d Spanned<DeValue<'d>>)| entry.1.get_ref().as_array().is_some();
         if !self.entries.get(key).is_some_and(is_array) {
             return self.number(key, min, max).into_iter().collect();
@@ -269,7 +265,7 @@ impl<'d> Table<'d> {
         let Some((at, value)) = self.take(key, shape) else { return Vec::new() };
         let mut out = Vec::new();
         for item in value.get_ref().as_array().into_iter().flat_map(|array| array.iter()) {
-            match whole_number(item.get_ref()).filter(|number| (min..=max).contains(number)) {
+            match as_u64(item.get_ref()).filter(|number| (min..=max).contains(number)) {
                 Some(value) => out.push(Located { value, at: item.span().start }),
                 None => self.problem(at, key, format!("must be integers from {min} to {max}")),
             }
@@ -277,20 +273,20 @@ impl<'d> Table<'d> {
         out
     }
 
-    /// A whole number within bounds, or the word that means "no number".
+    /// Reads an integer in `min..=max`, or `keyword`, which yields `None`.
     pub(crate) fn number_or(
         &mut self,
         key: &'static str,
-        word: &'static str,
+        keyword: &'static str,
         min: u64,
         max: u64,
     ) -> Option<Located<Option<u64>>> {
-        let (at, value) = self.take(key, Shape::NumberOr(word, min, max))?;
+        let (at, value) = self.take(key, Shape::NumberOr(keyword, min, max))?;
         let value = value.get_ref();
-        if value.as_str() == Some(word) {
+        if value.as_str() == Some(keyword) {
             return Some(Located { value: None, at });
         }
-        if let Some(number) = whole_number(value).filter(|n| (min..=max).contains(n)) {
+        if let Some(number) = as_u64(value).filter(|n| (min..=max).contains(n)) {
             return Some(Located { value: Some(number), at });
         }
         let found = match (value.as_str(), value.as_integer()) {
@@ -298,18 +294,16 @@ impl<'d> Table<'d> {
             (None, Some(integer)) => integer.as_str().to_owned(),
             (None, None) => type_name(value).to_owned(),
         };
-        let message = format!("must be an integer from {min} to {max}, or \"{word}\", not {found}");
+        let message = format!("must be an integer from {min} to {max}, or \"{keyword}\", not {found}");
         self.problem(at, key, message);
         None
     }
 
-    /// Whether a key holds an empty array.
     pub(crate) fn is_empty_list(&self, key: &str) -> bool {
         let array = self.entries.get(key).and_then(|(_, value)| value.get_ref().as_array());
         array.is_some_and(|array| array.is_empty())
     }
 
-    /// Whether a key holds a table.
     pub(crate) fn is_table(&self, key: &str) -> bool {
         self.entries.get(key).is_some_and(|(_, value)| value.get_ref().as_table().is_some())
     }
@@ -339,12 +333,12 @@ impl<'d> Table<'d> {
     /// An array of tables inside this one; an absent one is empty.
     pub(crate) fn tables(&mut self, key: &'static str) -> Vec<Self> {
         let Some((at, value)) = self.take(key, Shape::Tables) else { return Vec::new() };
-        let mut wanted = format!("an array of tables ([[{}]])", self.field(key));
+        let mut expected = format!("an array of tables ([[{}]])", self.field(key));
         if key == "option" {
-            wanted.push_str(" of option definitions (option values belong in [options])");
+            expected.push_str(" of option definitions (option values belong in [options])");
         }
         let Some(array) = value.get_ref().as_array() else {
-            self.wrong_type(at, key, &wanted, value.get_ref());
+            self.wrong_type(at, key, &expected, value.get_ref());
             return Vec::new();
         };
         let mut out = Vec::new();
@@ -355,14 +349,14 @@ impl<'d> Table<'d> {
                     let path = format!("{}[{}]", self.field(key), i + 1);
                     out.push(Self::new(path, at, table, self.problems));
                 }
-                None => self.wrong_type(at, key, &wanted, item.get_ref()),
+                None => self.wrong_type(at, key, &expected, item.get_ref()),
             }
         }
         out
     }
 
-    /// Ends the reading: reports all keys that were not read as unknown.
-    pub(crate) fn done(self) {
+    /// Reports all unread keys as unknown.
+    pub(crate) fn finish(self) {
         self.problems.outline(&self.path, &self.known, false);
         let keys = || self.known.iter().map(|known| known.key);
         let known = || keys().map(|key| format!("`{key}`")).collect::<Vec<_>>().join(", ");
@@ -372,8 +366,8 @@ impl<'d> Table<'d> {
                 None if has_options && by_name(key).is_some() => {
                     format!("this is a DHCPv6 option; set it as `options.{key}`")
                 }
-                Some(meant) => {
-                    format!("unknown key; did you mean `{meant}`? (valid keys: {})", known())
+                Some(suggestion) => {
+                    format!("unknown key; did you mean `{suggestion}`? (valid keys: {})", known())
                 }
                 None => format!("unknown key; valid keys: {}", known()),
             };
@@ -382,8 +376,7 @@ impl<'d> Table<'d> {
     }
 }
 
-/// A whole number, at least 0.
-pub(crate) fn whole_number(value: &DeValue<'_>) -> Option<u64> {
+pub(crate) fn as_u64(value: &DeValue<'_>) -> Option<u64> {
     let integer = value.as_integer()?;
     u64::from_str_radix(integer.as_str(), integer.radix()).ok()
 }

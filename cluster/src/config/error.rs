@@ -1,13 +1,13 @@
-//! Errors and warnings about a configuration file, each with file, line, field, and what to do.
+//! Configuration errors and warnings, each with its file, line, field and remedy.
 //!
-//! Reading goes on after an error, so that all errors are reported at once, in the order of the file.
+//! Parsing continues after an error, so that all errors are reported together, in file order.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::fmt;
 use std::path::PathBuf;
 
-use super::odd;
+use super::confusables;
 use super::outline::{KnownKey, Outline};
 pub(crate) use super::source::Source;
 
@@ -17,13 +17,12 @@ pub(crate) use super::source::Source;
 pub struct ConfigError {
     /// The path of the file, as it was given.
     pub file: PathBuf,
-    /// The line, from 1. 0 if the error is about the whole file.
+    /// One-based, or 0 if the error concerns the whole file.
     pub line: usize,
-    /// The key with its tables, as `store.node[2].address` (counted from 1). Empty if it is about the whole file.
+    /// The key path, such as `store.node[2].address` (one-based). Empty if the error concerns the whole file.
     pub field: String,
     /// What is wrong and what to do.
     pub message: String,
-    /// Whether this is only a warning.
     pub is_warning: bool,
 }
 
@@ -48,7 +47,7 @@ impl fmt::Display for ConfigError {
 #[error("{}", lines(.0))]
 pub struct ConfigErrors(pub Vec<ConfigError>);
 
-/// The errors as text, one on a line.
+/// Formats the errors, one per line.
 pub(crate) fn lines(errors: &[ConfigError]) -> String {
     errors.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n")
 }
@@ -56,7 +55,6 @@ pub(crate) fn lines(errors: &[ConfigError]) -> String {
 /// A file without errors, and the warnings about it.
 #[derive(Clone, Debug)]
 pub struct Checked<T> {
-    /// What the file says.
     pub config: T,
     /// The warnings, in the order of the file's lines.
     pub warnings: Vec<ConfigError>,
@@ -68,7 +66,7 @@ pub struct Checked<T> {
 pub(crate) struct Problems<'s> {
     pub(crate) source: &'s Source,
     found: RefCell<Vec<ConfigError>>,
-    /// Which keys were known in which table, if somebody wants to know.
+    /// The declared keys of each table, if they are being collected.
     outlines: Option<RefCell<Vec<Outline>>>,
 }
 
@@ -77,39 +75,39 @@ impl<'s> Problems<'s> {
         Self { source, found: RefCell::new(Vec::new()), outlines: None }
     }
 
-    /// Also notes which keys the reader knows.
+    /// Also collects the declared keys, for the schema.
     pub(crate) fn with_outlines(source: &'s Source) -> Self {
         Self { outlines: Some(RefCell::default()), ..Self::new(source) }
     }
 
-    /// Notes the keys that are known in a table.
+    /// Records a table's declared keys.
     pub(crate) fn outline(&self, path: &str, known: &[KnownKey], is_open: bool) {
         if let Some(outlines) = &self.outlines {
             outlines.borrow_mut().push(Outline { path: path.to_owned(), known: known.to_vec(), is_open });
         }
     }
 
-    /// The tables that were read, each with the keys that are known there.
+    /// Returns the declared keys of every table that was read.
     pub(crate) fn into_outlines(self) -> Vec<Outline> {
         self.outlines.map(RefCell::into_inner).unwrap_or_default()
     }
 
-    /// Notes an error at an offset of the text.
+    /// Records an error at a byte offset.
     pub(crate) fn add(&self, offset: usize, field: impl Into<String>, message: impl Into<String>) {
-        self.note(offset, field.into(), message.into(), false);
+        self.record(offset, field.into(), message.into(), false);
     }
 
-    /// Notes a warning.
+    /// Records a warning.
     pub(crate) fn warn(&self, offset: usize, field: impl Into<String>, message: impl Into<String>) {
-        self.note(offset, field.into(), message.into(), true);
+        self.record(offset, field.into(), message.into(), true);
     }
 
-    fn note(&self, offset: usize, field: String, message: String, is_warning: bool) {
+    fn record(&self, offset: usize, field: String, message: String, is_warning: bool) {
         self.found.borrow_mut().push(ConfigError {
             file: self.source.path.clone(),
             line: self.source.line(offset),
             field,
-            message: odd::named(message),
+            message: confusables::annotate(message),
             is_warning,
         });
     }
@@ -120,15 +118,15 @@ impl<'s> Problems<'s> {
         found.iter().filter(|found| !found.is_warning).map(|found| found.field.clone()).collect()
     }
 
-    /// The value, if there was no error. Warnings go to the source. If the value is missing although no error was
-    /// noted, this is a bug, and the error says so.
+    /// Returns the value if there were no errors, and moves the warnings to the source. A missing value without a
+    /// recorded error is a bug.
     pub(crate) fn finish<T>(self, value: Option<T>) -> Result<T, ConfigErrors> {
         let mut found = self.found.into_inner();
         let any_error = found.iter().any(|found| !found.is_warning);
         found.sort_by_key(|error| error.line);
-        // The TOML parser may stumble over one line many times.
-        let mut told = BTreeSet::new();
-        found.retain(|error| told.insert(error.to_string()));
+        // The TOML parser may report the same error several times.
+        let mut seen = BTreeSet::new();
+        found.retain(|error| seen.insert(error.to_string()));
         match value {
             Some(value) if !any_error => {
                 self.source.warnings.borrow_mut().extend(found);

@@ -1,7 +1,4 @@
-//! The configuration of a frontend.
-//!
-//! Reads and checks the file, and writes it with all defaults. It only names the link of an interface; links are
-//! defined in the network file. Source: RFC 9915 §7.2 (port 547).
+//! The frontend node file. Interfaces refer by name to links defined in the network file.
 
 use std::net::{Ipv6Addr, SocketAddrV6};
 use std::path::{Path, PathBuf};
@@ -9,7 +6,7 @@ use std::path::{Path, PathBuf};
 use leasehold_frontend::leasequery::LeasequeryConfig;
 use leasehold_frontend::process::{FrontendInterface, Overload};
 use leasehold_proto::tls::{SecurityConfig, TlsFiles};
-use leasehold_proto::words::FrontendId;
+use leasehold_proto::types::FrontendId;
 use serde::Serialize;
 
 use super::common::{
@@ -20,7 +17,7 @@ use super::error::{ConfigErrors, Problems, Source};
 use super::leasequery::{self, LeasequeryText};
 use super::syntax::parse;
 
-/// The port of servers and relays. Other ports are for tests only, since clients and relays know just this one.
+/// RFC 9915 §7.2. Other ports are only useful for tests, since clients and relays always use this one.
 const SERVER_PORT: u16 = 547;
 
 /// Longest name of a network interface, in bytes: `IFNAMSIZ` without the final zero.
@@ -29,7 +26,7 @@ const INTERFACE_NAME_MAX: usize = 15;
 /// Longest path of a Unix socket, in bytes: `sun_path` without the final zero.
 pub(crate) const SOCKET_PATH_MAX: usize = 107;
 
-/// Bounds of the receive buffer: room for a batch of ordinary datagrams, and what the kernel can count.
+/// The receive buffer must hold a batch of ordinary datagrams and fit the kernel's counter.
 const RECEIVE_BUFFER_LEN_MIN: u64 = 64 << 10;
 const RECEIVE_BUFFER_LEN_MAX: u64 = 1 << 30;
 
@@ -45,32 +42,27 @@ pub struct FrontendFile {
     pub cluster: String,
     /// Addresses of store nodes, at least one.
     pub store: Vec<String>,
-    /// The address on which DHCPv6 is served: `[::]:547`, or one that hears only what is sent to it.
+    /// The DHCPv6 listen address: `[::]:547`, or a specific address for unicast only.
     pub listen: SocketAddrV6,
-    /// The socket on which `leasehold frontend-status` asks. Without it there is none.
+    /// The socket for `leasehold frontend-status`. Disabled if `None`.
     pub status_socket: Option<PathBuf>,
-    /// The file that is locked while the frontend runs, so that a restarted one can prove that its predecessor is gone.
-    /// Without it, the frontend uses a file of its own in `/run/lock`, or in another place that outlasts the process.
+    /// Locked while the frontend runs, so that a restarted frontend can prove that its predecessor has terminated.
+    /// Defaults to a file in `/run/lock` or another location that outlives the process.
     pub lock_file: Option<PathBuf>,
-    /// The interfaces on which clients are heard. None if only relays are served, by unicast.
+    /// The interfaces to serve. Empty if the frontend only receives unicast from relays.
     pub interfaces: Vec<FrontendInterface>,
     /// What happens when more messages arrive than can be answered.
     pub overload: Overload,
     /// Whether leasequeries are answered.
     pub leasequery: Option<LeasequeryConfig>,
-    /// How connections to the store are protected.
     pub security: SecurityConfig,
-    /// Logging.
     pub log: LogConfig,
     /// Whether metrics are served.
     pub metrics: Option<MetricsConfig>,
 }
 
 impl FrontendFile {
-    /// Reads and checks a file. Relative paths in it are relative to its folder.
-    ///
-    /// # Errors
-    /// Everything wrong in it.
+    /// Loads and validates a file. Relative paths are resolved against its directory.
     pub fn load(path: &Path) -> Result<Self, ConfigErrors> {
         Self::from_source(&Source::read(path)?)
     }
@@ -82,10 +74,7 @@ impl FrontendFile {
         problems.finish(config)
     }
 
-    /// The file with all defaults written out.
-    ///
-    /// # Errors
-    /// When a path in it is not UTF-8.
+    /// Serializes the file with all defaults. Fails if a path is not UTF-8.
     pub fn to_toml(&self) -> Result<String, toml::ser::Error> {
         let (insecure_loopback, tls) = security_text(&self.security);
         toml::to_string(&FrontendText {
@@ -101,7 +90,7 @@ impl FrontendFile {
             },
             interface: &self.interfaces,
             overload: self.overload,
-            leasequery: self.leasequery.as_ref().map(LeasequeryText::of),
+            leasequery: self.leasequery.as_ref().map(LeasequeryText::new),
             log: self.log,
             metrics: self.metrics,
             tls,
@@ -114,7 +103,7 @@ fn read<'d>(mut root: Table<'d>, problems: &'d Problems<'d>) -> Option<FrontendF
         root.missing("frontend", "add a [frontend] table with name, cluster and store");
         return None;
     };
-    let own = frontend.required("name", "specify the frontend name used in its certificate", |text| {
+    let own_name = frontend.required("name", "specify the frontend name used in its certificate", |text| {
         FrontendId::new(text).map_err(|error| error.to_string())
     });
     let cluster = frontend.required(
@@ -122,7 +111,7 @@ fn read<'d>(mut root: Table<'d>, problems: &'d Problems<'d>) -> Option<FrontendF
         "specify the cluster name used in the certificates",
         name("cluster name"),
     );
-    let (has_store, store_at) = (frontend.has("store"), frontend.place("store"));
+    let (has_store, store_at) = (frontend.has("store"), frontend.offset("store"));
     let store = frontend.list("store", peer_address);
     if !has_store {
         frontend.missing(
@@ -142,7 +131,7 @@ fn read<'d>(mut root: Table<'d>, problems: &'d Problems<'d>) -> Option<FrontendF
         text => Ok(problems.source.resolve(text)),
     });
     let status_socket = frontend.parsed("status_socket", |text| socket_path(problems.source, text));
-    frontend.done();
+    frontend.finish();
 
     let interfaces = read_interfaces(&mut root);
     if let Some(address) = address.as_ref().filter(|a| !a.value.is_unspecified() && !interfaces.is_empty()) {
@@ -165,10 +154,10 @@ fn read<'d>(mut root: Table<'d>, problems: &'d Problems<'d>) -> Option<FrontendF
     let leasequery = leasequery::read(&mut root, problems.source);
     let log = read_log(&mut root);
     let metrics = read_metrics(&mut root);
-    root.done();
+    root.finish();
     let port = port.and_then(|port| u16::try_from(port.value).ok()).unwrap_or(SERVER_PORT);
     Some(FrontendFile {
-        name: own?.value,
+        name: own_name?.value,
         cluster: cluster?.value,
         store: store.into_iter().map(|address| address.value).collect(),
         listen: SocketAddrV6::new(address.map_or(Ipv6Addr::UNSPECIFIED, |a| a.value), port, 0, 0),
@@ -210,7 +199,7 @@ fn read_overload(root: &mut Table<'_>) -> Overload {
     }
     let threads = table.number("send_threads", 0, SEND_THREADS_MAX);
     config.send_threads = threads.and_then(|threads| u8::try_from(threads.value).ok());
-    table.done();
+    table.finish();
     config
 }
 
@@ -218,10 +207,10 @@ fn read_interfaces(root: &mut Table<'_>) -> Vec<FrontendInterface> {
     let mut out: Vec<FrontendInterface> = Vec::new();
     for mut table in root.tables("interface") {
         let interface = table.required("name", "specify the interface name shown by `ip link`", |text| {
-            let fits = (1..=INTERFACE_NAME_MAX).contains(&text.len())
+            let is_valid = (1..=INTERFACE_NAME_MAX).contains(&text.len())
                 && !text.contains(|c: char| c == '/' || c.is_whitespace() || c.is_control());
             let message = "is not a valid interface name: expected 1 to 15 bytes, without `/` or whitespace";
-            if fits { Ok(text.to_owned()) } else { Err(format!("`{text}` {message}")) }
+            if is_valid { Ok(text.to_owned()) } else { Err(format!("`{text}` {message}")) }
         });
         let has_link = table.has("link");
         let link = table.parsed("link", |text| {
@@ -236,7 +225,7 @@ fn read_interfaces(root: &mut Table<'_>) -> Vec<FrontendInterface> {
             let message = format!("`{}` is listed twice; merge the two entries", interface.value);
             table.problem(interface.at, "name", message);
         }
-        table.done();
+        table.finish();
         if let Some(interface) = interface {
             out.push(FrontendInterface { name: interface.value, link: link.map(|link| link.value), relays });
         }

@@ -3,23 +3,23 @@
 use std::path::Path;
 use std::time::Duration;
 
-use leasehold_store::history::{HistoryConfig, Lines, LinesTo};
+use leasehold_store::history::{HistoryConfig, LinesConfig, LinesTarget};
 use serde::Serialize;
 
 use super::document::Table;
+use super::duration::{format_duration, parse_duration};
 use super::error::Source;
 use super::outline::Shape;
-use super::span::{parse_span, span_text};
 
-/// `keep` below this is surely a slip, such as `6m` for six months.
+/// A shorter `keep` is almost certainly a mistake, such as `6m` for six months.
 const KEEP_MIN: Duration = Duration::from_secs(3600);
 
-/// Reads the table, if there is one. `data`: the node's data folder.
+/// Reads the table, if present. `data` is the node's data directory.
 pub(super) fn read(root: &mut Table<'_>, source: &Source, data: &Path) -> Option<HistoryConfig> {
     let mut table = root.table("history")?;
-    table.knows("keep", Shape::Span(None), true);
+    table.declare("keep", Shape::Duration(None), true);
     let keep = table.required("keep", "specify how long to keep the lease history, such as \"90d\"", |text| {
-        let keep = parse_span(text)?;
+        let keep = parse_duration(text)?;
         if keep < KEEP_MIN {
             return Err(format!("`{text}` is below the minimum of one hour (`m` means minutes); use days, such as \"180d\""));
         }
@@ -29,23 +29,24 @@ pub(super) fn read(root: &mut Table<'_>, source: &Source, data: &Path) -> Option
         "" => Err("must not be empty; specify a path or omit the key".to_owned()),
         text => Ok(source.resolve(text)),
     };
-    let folder = table.parsed("folder", path).map_or_else(|| data.join("history"), |folder| folder.value);
+    let dir = table.parsed("folder", path).map_or_else(|| data.join("history"), |dir| dir.value);
     let (file, syslog, hash_key) =
         (table.parsed("file", path), table.parsed("syslog", path), table.parsed("hash_key", path));
     if let (Some(_), Some(syslog)) = (&file, &syslog) {
         table.problem(syslog.at, "syslog", "conflicts with `file`; set only one of them");
     }
-    let to =
-        file.map(|file| LinesTo::File(file.value)).or(syslog.map(|socket| LinesTo::Syslog(socket.value)));
+    let to = file
+        .map(|file| LinesTarget::File(file.value))
+        .or(syslog.map(|socket| LinesTarget::Syslog(socket.value)));
     if let (None, Some(key)) = (&to, &hash_key) {
         table.problem(key.at, "hash_key", "requires `file` or `syslog`");
     }
-    table.done();
-    let lines = to.map(|to| Lines { to, hash_key: hash_key.map(|key| key.value) });
-    Some(HistoryConfig { folder, keep: keep?.value, lines })
+    table.finish();
+    let lines = to.map(|to| LinesConfig { to, hash_key: hash_key.map(|key| key.value) });
+    Some(HistoryConfig { dir, keep: keep?.value, lines })
 }
 
-/// The table as it is written. TOML leaves out what is `None`.
+/// The serialized form. TOML omits `None` fields.
 #[derive(Serialize)]
 pub(super) struct HistoryText<'c> {
     keep: String,
@@ -56,14 +57,14 @@ pub(super) struct HistoryText<'c> {
 }
 
 impl<'c> HistoryText<'c> {
-    pub(super) fn of(config: &'c HistoryConfig) -> Self {
+    pub(super) fn new(config: &'c HistoryConfig) -> Self {
         let lines = config.lines.as_ref();
         let (file, syslog) = match lines.map(|lines| &lines.to) {
-            Some(LinesTo::File(file)) => (Some(file.as_path()), None),
-            Some(LinesTo::Syslog(socket)) => (None, Some(socket.as_path())),
+            Some(LinesTarget::File(file)) => (Some(file.as_path()), None),
+            Some(LinesTarget::Syslog(socket)) => (None, Some(socket.as_path())),
             None => (None, None),
         };
         let hash_key = lines.and_then(|lines| lines.hash_key.as_deref());
-        Self { keep: span_text(config.keep), folder: &config.folder, file, syslog, hash_key }
+        Self { keep: format_duration(config.keep), folder: &config.dir, file, syslog, hash_key }
     }
 }

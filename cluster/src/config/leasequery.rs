@@ -9,9 +9,9 @@ use super::document::Table;
 use super::error::Source;
 use super::network::parse_prefix_or_address;
 
-/// Source: RFC 5460 §5.6.
-const CONNECTIONS: usize = 10;
-/// Each needs one of the 100 calls that a store node allows a connection.
+/// RFC 5460 §5.6.
+const CONNECTIONS_DEFAULT: usize = 10;
+/// Each uses one of the 100 concurrent RPCs that a store node allows per connection.
 const CONNECTIONS_MAX: u64 = 64;
 
 pub(super) fn read(root: &mut Table<'_>, source: &Source) -> Option<LeasequeryConfig> {
@@ -45,22 +45,22 @@ pub(super) fn read(root: &mut Table<'_>, source: &Source) -> Option<LeasequeryCo
         ("tls", has_tls && !bulk, "requires `bulk = true`, because TLS applies only to TCP"),
     ] {
         if is_wrong {
-            table.problem(table.place(key), key, message);
+            table.problem(table.offset(key), key, message);
         }
     }
-    table.done();
+    table.finish();
     Some(LeasequeryConfig {
         allow,
         bulk,
         active,
         insecure,
-        connections: connections.unwrap_or(CONNECTIONS),
+        connections: connections.unwrap_or(CONNECTIONS_DEFAULT),
         withheld,
         tls,
     })
 }
 
-/// The table as it is written.
+/// The serialized form.
 #[derive(Serialize)]
 pub(super) struct LeasequeryText<'c> {
     allow: Vec<String>,
@@ -73,7 +73,7 @@ pub(super) struct LeasequeryText<'c> {
 }
 
 impl<'c> LeasequeryText<'c> {
-    pub(super) fn of(config: &'c LeasequeryConfig) -> Self {
+    pub(super) fn new(config: &'c LeasequeryConfig) -> Self {
         let LeasequeryConfig { bulk, active, insecure, connections, .. } = *config;
         let allow = config.allow.iter().map(ToString::to_string).collect();
         Self {

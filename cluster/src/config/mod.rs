@@ -1,26 +1,25 @@
-//! Configuration: the files of store nodes, frontends and administrators, and the network file.
+//! Parsing, validation and defaults for node files, admin profiles and the network file, plus `leasehold config`.
 //!
-//! Reads and checks the files (TOML; unknown keys are refused, time spans need a unit), holds the defaults, and has
-//! `leasehold config check`. A checked file has no contradictions. All errors of a file are reported at once, each with
-//! file, line, field and remedy. Sockets and data folders are not opened here.
+//! The files are TOML. Unknown keys are rejected and durations need a unit. All errors in a file are reported
+//! together, each with its line, field and remedy. No sockets or data directories are opened.
 
 mod admin;
-mod advice;
 mod common;
+mod confusables;
 mod digits;
 mod document;
+mod duplicates;
+mod duration;
 mod error;
 mod frontend;
 mod history;
 mod leasequery;
+mod lints;
 mod network;
-mod odd;
 mod outline;
 mod source;
-mod span;
 mod store;
 mod syntax;
-mod twice;
 
 #[cfg(test)]
 mod tests;
@@ -28,21 +27,23 @@ mod tests;
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
-use leasehold_proto::words::nearest;
+use leasehold_proto::types::nearest;
 
 pub use admin::AdminProfile;
 pub use common::{LogConfig, LogFormat, LogLevel, MetricsConfig};
 pub(crate) use common::{is_loopback, peer_address};
+pub(crate) use duration::lifetime_text;
+pub use duration::{format_duration, parse_duration};
 pub(crate) use error::lines;
 pub use error::{Checked, ConfigError, ConfigErrors};
 pub use frontend::FrontendFile;
 pub(crate) use frontend::SOCKET_PATH_MAX;
-pub(crate) use network::{HostNotation, KNOWN_BY, differences, hardware_address, host_cell, in_place_of};
+pub(crate) use network::{
+    HostNotation, IDENTIFIER_KEYS, differences, hardware_address_hint, host_cell, resolve_against,
+};
 pub use network::{NetworkConfig, network_toml, network_view};
 pub(crate) use network::{options_table, parse_prefix_or_address};
-pub(crate) use source::{OCTETS_MAX, Source, editable_text, spreadsheet_text};
-pub(crate) use span::lifetime_text;
-pub use span::{parse_span, span_text};
+pub(crate) use source::{BYTES_MAX, Source, editable_text, spreadsheet_text};
 pub use store::StoreFile;
 
 use crate::exit::{ExitKind, Failure};
@@ -51,8 +52,8 @@ use document::Table;
 use error::Problems;
 use syntax::parse;
 
-/// Where the package's services have their files.
-pub const PACKAGE_FOLDER: &str = "/etc/leasehold";
+/// The configuration directory of the packaged services.
+pub const PACKAGE_DIR: &str = "/etc/leasehold";
 /// The status socket of the package's frontend.
 pub const PACKAGE_STATUS_SOCKET: &str = "/run/leasehold-frontend/status.sock";
 
@@ -77,9 +78,6 @@ enum ConfigAction {
 }
 
 /// Runs `leasehold config`.
-///
-/// # Errors
-/// The file's errors, all of them, with the exit code for configuration errors.
 pub fn run(command: &ConfigCommand) -> Result<(), Failure> {
     let file = match &command.action {
         ConfigAction::Check { file } => file,
@@ -87,19 +85,19 @@ pub fn run(command: &ConfigCommand) -> Result<(), Failure> {
     };
     let Checked { config, warnings, .. } =
         AnyConfig::check(file).map_err(|errors| Failure::new(ExitKind::Configuration, errors))?;
-    // Read by its absolute path, the file has absolute paths: what is printed means the same wherever it is saved.
+    // Reload by absolute path, so that the printed paths stay valid wherever the output is saved.
     let absolute = std::path::absolute(file).ok().and_then(|path| AnyConfig::load(&path).ok());
     let effective = absolute
         .unwrap_or(config)
         .to_toml()
         .map_err(|error| Failure::new(ExitKind::Configuration, format!("{}: {error}", file.display())))?;
     if !warnings.is_empty() {
-        output::tell(lines(&warnings));
+        output::eprint(lines(&warnings));
     }
     output::print(effective.trim_end_matches('\n'))
 }
 
-/// Checks a file that was read, and returns it with its warnings.
+/// Parses `source` with `read` and collects its warnings.
 fn checked<T>(
     source: Source,
     read: impl FnOnce(&Source) -> Result<T, ConfigErrors>,
@@ -109,18 +107,12 @@ fn checked<T>(
 }
 
 impl NetworkConfig {
-    /// Reads and checks a file, with its warnings.
-    ///
-    /// # Errors
-    /// Everything wrong in it.
+    /// Loads and validates a file, keeping its warnings.
     pub fn check(path: &Path) -> Result<Checked<Self>, ConfigErrors> {
         checked(Source::read(path)?, Self::from_source)
     }
 
-    /// Like [`Self::check`], for a text that is in no file. `name` stands in front of errors and warnings.
-    ///
-    /// # Errors
-    /// Everything wrong in it.
+    /// Like [`Self::check`], for in-memory text. `name` replaces the path in diagnostics.
     pub(crate) fn check_text(name: &str, text: &str) -> Result<Checked<Self>, ConfigErrors> {
         checked(Source::new(Path::new(name), text), Self::from_source)
     }
@@ -129,33 +121,23 @@ impl NetworkConfig {
 /// A checked file of any kind.
 #[derive(Clone, Debug, PartialEq)]
 pub enum AnyConfig {
-    /// The file of a store node.
     Store(StoreFile),
-    /// The file of a frontend.
     Frontend(FrontendFile),
-    /// The profile of an administrator.
     Admin(AdminProfile),
-    /// The network file.
     Network(Box<NetworkConfig>),
 }
 
 impl AnyConfig {
-    /// Reads a file. Its top-level keys tell its kind: `[store]`, `[frontend]`, `[admin]`, or else the network.
-    ///
-    /// # Errors
-    /// Everything wrong in it.
+    /// Loads a file, detecting its kind from its top-level keys.
     pub fn load(path: &Path) -> Result<Self, ConfigErrors> {
         Self::check(path).map(|checked| checked.config)
     }
 
-    /// Like [`Self::load`], with warnings, also those about the files and certificates that it names.
-    ///
-    /// # Errors
-    /// Everything wrong in it.
+    /// Like [`Self::load`], but also returns warnings, including those about referenced files and certificates.
     pub fn check(path: &Path) -> Result<Checked<Self>, ConfigErrors> {
         checked(Source::read(path)?, |source| {
             let config = Self::from_source(source)?;
-            advice::advise(source, &config);
+            lints::check(source, &config);
             Ok(config)
         })
     }
@@ -169,10 +151,7 @@ impl AnyConfig {
         }
     }
 
-    /// The file with all defaults written out.
-    ///
-    /// # Errors
-    /// When a path in it is not UTF-8.
+    /// Serializes the file with all defaults. Fails if a path is not UTF-8.
     pub fn to_toml(&self) -> Result<String, toml::ser::Error> {
         match self {
             Self::Store(config) => config.to_toml(),
@@ -191,7 +170,7 @@ enum Kind {
     Network,
 }
 
-/// The top-level keys that tell the kind of a file.
+/// The top-level keys that identify each kind of file.
 const KIND_KEYS: [(&[&str], Kind); 4] = [
     (&["store"], Kind::Store),
     (&["frontend"], Kind::Frontend),
@@ -212,13 +191,13 @@ fn kind(source: &Source) -> Result<Kind, ConfigErrors> {
             (Some((_, kind)), None) => return Some(*kind),
             (None, _) => {
                 let known = || KIND_KEYS.iter().flat_map(|(keys, _)| keys.iter().copied());
-                let slips = root
+                let typos = root
                     .rest()
                     .into_iter()
                     .filter_map(|(key, at, _)| Some((key, at, nearest(key, known())?)));
-                match slips.min_by_key(|(_, at, _)| *at) {
-                    Some((key, at, meant)) => {
-                        problems.add(at, key, format!("unknown key; did you mean `{meant}`?"));
+                match typos.min_by_key(|(_, at, _)| *at) {
+                    Some((key, at, suggestion)) => {
+                        problems.add(at, key, format!("unknown key; did you mean `{suggestion}`?"));
                     }
                     None => problems.add(
                         0,

@@ -1,7 +1,4 @@
-//! The configuration of a store node.
-//!
-//! Reads and checks the file, and writes it with all defaults. The data folder, sockets and certificates are not opened
-//! here.
+//! The store node file. Loading it does not open the data directory, sockets or certificates.
 
 use std::net::SocketAddr;
 use std::path::Path;
@@ -18,28 +15,24 @@ use super::common::{
     security_text,
 };
 use super::document::{Located, Table};
+use super::duration::{format_duration, parse_duration};
 use super::error::{ConfigErrors, Problems, Source};
 use super::history::{self, HistoryText};
 use super::outline::Shape;
-use super::span::{parse_span, span_text};
 use super::syntax::parse;
 
 /// The content of a store node's file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StoreFile {
-    /// The settings of the process. Those that only arguments can set have their defaults.
+    /// Settings that exist only on the command line are left at their defaults.
     pub process: StoreConfig,
-    /// Logging.
     pub log: LogConfig,
     /// Whether metrics are served.
     pub metrics: Option<MetricsConfig>,
 }
 
 impl StoreFile {
-    /// Reads and checks a file. Relative paths in it are relative to its folder.
-    ///
-    /// # Errors
-    /// Everything wrong in it.
+    /// Loads and validates a file. Relative paths are resolved against its directory.
     pub fn load(path: &Path) -> Result<Self, ConfigErrors> {
         Self::from_source(&Source::read(path)?)
     }
@@ -51,10 +44,7 @@ impl StoreFile {
         problems.finish(config)
     }
 
-    /// The file with all defaults written out.
-    ///
-    /// # Errors
-    /// When a path in it is not UTF-8.
+    /// Serializes the file with all defaults. Fails if a path is not UTF-8.
     pub fn to_toml(&self) -> Result<String, toml::ser::Error> {
         let process = &self.process;
         let (insecure_loopback, tls) = security_text(&process.security);
@@ -68,10 +58,10 @@ impl StoreFile {
                 node: &process.nodes,
             },
             raft: RaftText {
-                heartbeat: span_text(process.timing.heartbeat),
-                silence: span_text(process.timing.silence),
+                heartbeat: format_duration(process.timing.heartbeat),
+                silence: format_duration(process.timing.silence),
             },
-            history: process.history.as_ref().map(HistoryText::of),
+            history: process.history.as_ref().map(HistoryText::new),
             dns: process.dns_keys.as_deref().map(|keys| DnsText { keys }),
             log: self.log,
             metrics: self.metrics,
@@ -85,7 +75,7 @@ fn read<'d>(mut root: Table<'d>, problems: &'d Problems<'d>) -> Option<StoreFile
         root.missing("store", "add a [store] table with name, cluster, data and listen");
         return None;
     };
-    let own = store.required("name", "specify the node name used in its certificate", name("node name"));
+    let own_name = store.required("name", "specify the node name used in its certificate", name("node name"));
     let cluster =
         store.required("cluster", "specify the cluster name used in the certificates", name("cluster name"));
     let data = store.required("data", "specify this node's data directory", |text| {
@@ -100,8 +90,8 @@ fn read<'d>(mut root: Table<'d>, problems: &'d Problems<'d>) -> Option<StoreFile
         "specify the address and port to listen on, such as \"[::]:7547\"",
         listen_address,
     );
-    let nodes = read_nodes(&mut store, own.as_ref());
-    store.done();
+    let nodes = read_nodes(&mut store, own_name.as_ref());
+    store.finish();
 
     let mut addresses: Vec<(String, Located<String>)> = nodes
         .iter()
@@ -128,11 +118,11 @@ fn read<'d>(mut root: Table<'d>, problems: &'d Problems<'d>) -> Option<StoreFile
             table.required("keys", "specify the file that contains the TSIG keys for DNS updates", |text| {
                 Ok(problems.source.resolve(text))
             });
-        table.done();
+        table.finish();
         Some(keys?.value)
     });
-    root.done();
-    let (name, listen) = (own?.value, listen?.value);
+    root.finish();
+    let (name, listen) = (own_name?.value, listen?.value);
     let nodes: Vec<NodeAddress> = nodes.into_iter().map(|node| node.value).collect();
     let advertise = nodes.iter().find(|node| node.name == name).map(|node| node.address.clone());
     let process = StoreConfig {
@@ -153,7 +143,7 @@ fn read<'d>(mut root: Table<'d>, problems: &'d Problems<'d>) -> Option<StoreFile
     Some(StoreFile { process, log, metrics })
 }
 
-fn read_nodes(store: &mut Table<'_>, own: Option<&Located<String>>) -> Vec<Located<NodeAddress>> {
+fn read_nodes(store: &mut Table<'_>, own_name: Option<&Located<String>>) -> Vec<Located<NodeAddress>> {
     let tables = store.tables("node");
     if tables.is_empty() {
         store.missing("node", "add a [[store.node]] table for each initial store node, including this one");
@@ -180,7 +170,7 @@ fn read_nodes(store: &mut Table<'_>, own: Option<&Located<String>>) -> Vec<Locat
                 table.problem(address.at, "address", format!("`{}` is listed twice", address.value));
             }
         }
-        table.done();
+        table.finish();
         match (node, address) {
             (Some(node), Some(address)) => {
                 nodes.push(Located {
@@ -191,13 +181,14 @@ fn read_nodes(store: &mut Table<'_>, own: Option<&Located<String>>) -> Vec<Locat
             _ => complete = false,
         }
     }
-    if let Some(own) = own
+    if let Some(own_name) = own_name
         && listed
         && complete
-        && !nodes.iter().any(|node| node.value.name == own.value)
+        && !nodes.iter().any(|node| node.value.name == own_name.value)
     {
-        let message = format!("`{}` has no [[store.node]] entry; add one or correct the name", own.value);
-        store.problem(own.at, "name", message);
+        let message =
+            format!("`{}` has no [[store.node]] entry; add one or correct the name", own_name.value);
+        store.problem(own_name.at, "name", message);
     }
     nodes
 }
@@ -205,10 +196,10 @@ fn read_nodes(store: &mut Table<'_>, own: Option<&Located<String>>) -> Vec<Locat
 fn read_raft(root: &mut Table<'_>) -> Timing {
     let default = Timing::default();
     let Some(mut table) = root.table("raft") else { return default };
-    table.knows("heartbeat", Shape::Span(None), false);
-    table.knows("silence", Shape::Span(None), false);
-    let heartbeat = table.parsed("heartbeat", parse_span);
-    let silence = table.parsed("silence", parse_span);
+    table.declare("heartbeat", Shape::Duration(None), false);
+    table.declare("silence", Shape::Duration(None), false);
+    let heartbeat = table.parsed("heartbeat", parse_duration);
+    let silence = table.parsed("silence", parse_duration);
     let at = |field: &Option<Located<Duration>>, table: &Table<'_>| field.as_ref().map_or(table.at, |f| f.at);
     let value = |field: &Option<Located<Duration>>, default| field.as_ref().map_or(default, |f| f.value);
     let timing =
@@ -217,10 +208,11 @@ fn read_raft(root: &mut Table<'_>) -> Timing {
         table.problem(at(&heartbeat, &table), "heartbeat", "must be greater than 0");
     }
     if timing.silence <= timing.heartbeat * 4 {
-        let message = format!("must be more than four times the heartbeat ({})", span_text(timing.heartbeat));
+        let message =
+            format!("must be more than four times the heartbeat ({})", format_duration(timing.heartbeat));
         table.problem(at(&silence, &table), "silence", message);
     }
-    table.done();
+    table.finish();
     timing
 }
 

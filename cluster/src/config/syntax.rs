@@ -1,4 +1,4 @@
-//! Parses TOML text, and explains syntax errors whose cause the author cannot see.
+//! Parses TOML, with extra diagnostics for syntax errors that are hard to spot.
 
 use std::collections::BTreeSet;
 
@@ -7,9 +7,9 @@ use toml::de::{DeTable, DeValue};
 
 use super::error::Problems;
 use super::source::Source;
-use super::{odd, twice};
+use super::{confusables, duplicates};
 
-/// Parses a file's text, and notes syntax errors.
+/// Parses the source and records syntax errors.
 pub(crate) fn parse<'s>(problems: &Problems<'s>) -> Option<Spanned<DeTable<'s>>> {
     let source = problems.source;
     let (table, errors) = DeTable::parse_recoverable(&source.text);
@@ -24,7 +24,7 @@ pub(crate) fn parse<'s>(problems: &Problems<'s>) -> Option<Spanned<DeTable<'s>>>
                 }
             }
             None if error.message() == "duplicate key" => {
-                let (at, message) = twice::explain(source, offset);
+                let (at, message) = duplicates::explain(source, offset);
                 problems.add(at, "", message);
             }
             None => problems.add(offset, "", format!("invalid TOML: {}", error.message())),
@@ -33,33 +33,33 @@ pub(crate) fn parse<'s>(problems: &Problems<'s>) -> Option<Spanned<DeTable<'s>>>
     if !errors.is_empty() {
         return None;
     }
-    for (at, octet) in undecoded_values(source, table.get_ref()) {
-        problems.add(at, "", source.undecoded_message(at, octet));
+    for (at, byte) in undecoded_values(source, table.get_ref()) {
+        problems.add(at, "", source.undecoded_message(at, byte));
     }
     Some(table)
 }
 
-/// The cause of a syntax error that its author cannot see in the line.
+/// Looks for invalid UTF-8, a Markdown fence or a confusable character in the line.
 fn cause(source: &Source, offset: usize) -> Option<String> {
-    let (begin, line) = source.line_at(offset);
-    let in_line = |(at, _): &&(usize, u8)| (begin..=begin + line.len()).contains(at);
-    if let Some((at, octet)) = source.undecoded.iter().find(in_line) {
-        return Some(source.undecoded_message(*at, *octet));
+    let (start, line) = source.line_at(offset);
+    let in_line = |(at, _): &&(usize, u8)| (start..=start + line.len()).contains(at);
+    if let Some((at, byte)) = source.undecoded.iter().find(in_line) {
+        return Some(source.undecoded_message(*at, *byte));
     }
     if line.trim_start().starts_with("```") {
         return Some("unexpected Markdown code fence; delete this line".to_owned());
     }
-    let (column, odd) = odd::in_line(line)?;
-    Some(format!("invalid TOML: column {column} contains {odd}"))
+    let (column, confusable) = confusables::find_in_line(line)?;
+    Some(format!("invalid TOML: column {column} contains {confusable}"))
 }
 
-/// Octets inside keys and values that are not UTF-8. In comments they do no harm.
+/// Finds invalid UTF-8 in keys and values. It is harmless in comments.
 fn undecoded_values(source: &Source, root: &DeTable<'_>) -> Vec<(usize, u8)> {
     let mut found = Vec::new();
     if source.undecoded.is_empty() {
         return found;
     }
-    let mut look = |text: &str, span: std::ops::Range<usize>| {
+    let mut scan = |text: &str, span: std::ops::Range<usize>| {
         let first = source.undecoded.partition_point(|(at, _)| *at < span.start);
         let inside = source.undecoded.get(first).filter(|(at, _)| span.contains(at));
         found.extend(inside.filter(|_| text.contains(char::REPLACEMENT_CHARACTER)));
@@ -68,12 +68,12 @@ fn undecoded_values(source: &Source, root: &DeTable<'_>) -> Vec<(usize, u8)> {
     let mut values = Vec::new();
     while let Some(table) = tables.pop() {
         for (key, value) in table.iter() {
-            look(key.get_ref(), key.span());
+            scan(key.get_ref(), key.span());
             values.push(value);
         }
         while let Some(value) = values.pop() {
             match value.get_ref() {
-                DeValue::String(text) => look(text, value.span()),
+                DeValue::String(text) => scan(text, value.span()),
                 DeValue::Array(items) => values.extend(items.iter()),
                 DeValue::Table(table) => tables.push(table),
                 _ => {}

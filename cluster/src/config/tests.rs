@@ -1,8 +1,8 @@
-//! What people see: files with their defaults, and errors.
+//! Tests of effective configurations and error messages.
 
+mod encodings;
 mod mutations;
 mod released;
-mod saved;
 mod warnings;
 
 use std::path::Path;
@@ -106,7 +106,7 @@ key = "etc/s1.key"
 }
 
 #[test]
-fn store_errors_come_all_at_once_with_line_field_and_remedy() {
+fn all_store_errors_are_reported_with_line_field_and_remedy() {
     let text = r#"insecure_loopback = true
 [store]
 name = "S1"
@@ -229,7 +229,7 @@ etc/leasehold.toml:8: overload.priority: unknown key; did you mean `priorities`?
 }
 
 #[test]
-fn frontend_errors_come_all_at_once() {
+fn all_frontend_errors_are_reported() {
     let text = r#"[frontend]
 name = "fe-a"
 store = []
@@ -262,7 +262,7 @@ etc/leasehold.toml:10: interface[2].relays: must be `true` or `false`, not an in
 }
 
 #[test]
-fn one_bracket_too_few_is_told_where_it_is_missing() {
+fn missing_bracket_is_reported_on_its_line() {
     let link = "name = \"lan\"\nprefixes = [\"2001:db8:1::/64\"]\n";
     assert_eq!(
         errors(&format!("[link]\n{link}[[link]]\n{link}")),
@@ -287,7 +287,7 @@ fn one_bracket_too_few_is_told_where_it_is_missing() {
 }
 
 #[test]
-fn the_kind_of_a_file_is_told_by_its_keys() {
+fn file_kind_is_detected_from_keys() {
     assert_eq!(
         errors("[other]\n"),
         "etc/leasehold.toml:1: unknown file type: expected [store] or [frontend] (node file), [admin] (admin profile) or [[link]] (network file)"
@@ -402,7 +402,7 @@ fn a_duration_needs_a_unit() {
 }
 
 #[test]
-fn network_reading_errors_come_all_at_once() {
+fn all_network_parse_errors_are_reported() {
     let text = r#"
 [[link]]
 name = "lan"
@@ -450,7 +450,7 @@ etc/leasehold.toml:35: relationship[1].pools: unknown pool `gone`"
     );
 }
 
-const LEFT_TO_STORE: &str = r#"
+const AUTO_NETWORK: &str = r#"
 [[link]]
 name = "lan"
 prefixes = ["2001:db8:1::/64"]
@@ -465,8 +465,8 @@ frontends = ["fe-a", "fe-b", "fe-c"]
 "#;
 
 #[test]
-fn relationships_left_to_the_store_read_back_as_written() {
-    let config = NetworkConfig::from_text(Path::new("net.toml"), LEFT_TO_STORE).unwrap();
+fn auto_table_round_trips() {
+    let config = NetworkConfig::from_text(Path::new("net.toml"), AUTO_NETWORK).unwrap();
     let text = network_toml(&config.network).unwrap();
     let expected = "[auto]\nfrontends = [\"fe-a\", \"fe-b\", \"fe-c\"]\nshards = 8\nbuckets = \"hot-standby\"\n\
                     answering = \"buckets\"\ntakeover_after = \"500ms\"\npreference = 0\n";
@@ -475,29 +475,29 @@ fn relationships_left_to_the_store_read_back_as_written() {
 }
 
 #[test]
-fn a_number_of_shards_that_is_not_written_is_left_to_what_is_in_force() {
+fn omitted_shard_count_is_sent_as_zero() {
     let shards = |text: &str| {
         let config = NetworkConfig::from_text(Path::new("net.toml"), text).unwrap();
         config.to_wire().auto.unwrap().shards
     };
-    assert_eq!(shards(LEFT_TO_STORE), 0);
-    assert_eq!(shards(&format!("{LEFT_TO_STORE}shards = 4\n")), 4);
+    assert_eq!(shards(AUTO_NETWORK), 0);
+    assert_eq!(shards(&format!("{AUTO_NETWORK}shards = 4\n")), 4);
 }
 
 #[test]
-fn fo_102_errors_of_what_is_left_to_the_store_name_line_and_field() {
-    let text = LEFT_TO_STORE.replace("[\"fe-a\", \"fe-b\", \"fe-c\"]", "[\"fe-a\", \"fe-a\"]\nshards = 3");
+fn fo_102_auto_errors_have_line_and_field() {
+    let text = AUTO_NETWORK.replace("[\"fe-a\", \"fe-b\", \"fe-c\"]", "[\"fe-a\", \"fe-a\"]\nshards = 3");
     assert_eq!(
         errors(&text),
         "etc/leasehold.toml:12: auto.frontends: `fe-a` is listed twice
 etc/leasehold.toml:13: auto.shards: must be 2, 4, 8 or 16"
     );
-    let text = LEFT_TO_STORE.replace("lan-na", "lan#1");
+    let text = AUTO_NETWORK.replace("lan-na", "lan#1");
     assert!(
         errors(&text).contains("leasehold.toml:7: pool[1].name: invalid name `lan#1`"),
         "{}",
         errors(&text)
     );
-    let text = LEFT_TO_STORE.split("[auto]").next().unwrap().to_owned();
+    let text = AUTO_NETWORK.split("[auto]").next().unwrap().to_owned();
     assert!(errors(&text).contains("or [auto] to create relationships automatically"), "{}", errors(&text));
 }

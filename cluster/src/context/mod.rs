@@ -1,6 +1,6 @@
-//! `leasehold context`: names for the profiles of several clusters, and which of them commands go to.
+//! `leasehold context`: manages named admin profiles and selects the current one.
 
-mod folder;
+mod storage;
 
 use std::io::Write;
 
@@ -13,8 +13,8 @@ use crate::admin::{Output, ProfileSource, StoreArguments};
 use crate::config::AdminProfile;
 use crate::exit::{ExitKind, Failure};
 use crate::output;
-pub(crate) use folder::Contexts;
-use folder::VARIABLE;
+use storage::CONTEXT_ENV;
+pub(crate) use storage::Contexts;
 
 /// Arguments of `leasehold context`.
 #[derive(Args, Debug)]
@@ -82,24 +82,24 @@ struct ContextView {
 }
 
 pub(crate) fn run(command: &ContextCommand) -> Result<(), Failure> {
-    let contexts = Contexts::of_user()?;
+    let contexts = Contexts::for_user()?;
     output::print(match &command.action {
         Action::Add { name, store } => add(&contexts, name, store)?,
-        Action::Use { context, .. } => choose(&contexts, context.as_deref())?,
+        Action::Use { context, .. } => switch_to(&contexts, context.as_deref())?,
         Action::List { output } => {
             let views: Result<Vec<_>, _> =
                 contexts.names().iter().map(|name| view(&contexts, name)).collect();
-            output.whole(&views?, |views| rows(views))?
+            output.render(&views?, |views| rows(views))?
         }
         Action::Show { context, output } => {
             let none = || Failure::new(ExitKind::Other, "no context is in use; see `leasehold context list`");
-            let name = context.clone().or(Contexts::chosen()?).ok_or_else(none)?;
-            output.whole(&view(&contexts, &name)?, facts)?
+            let name = context.clone().or(Contexts::selected()?).ok_or_else(none)?;
+            output.render(&view(&contexts, &name)?, details)?
         }
         Action::Remove { context } => {
             contexts.remove(context)?;
             if contexts.current()?.as_ref() == Some(context) {
-                format!("Removed context {context}. {}", choose(&contexts, None)?)
+                format!("Removed context {context}. {}", switch_to(&contexts, None)?)
             } else {
                 format!("Removed context {context}.")
             }
@@ -108,12 +108,12 @@ pub(crate) fn run(command: &ContextCommand) -> Result<(), Failure> {
 }
 
 fn add(contexts: &Contexts, name: &str, store: &StoreArguments) -> Result<String, Failure> {
-    let Some(source) = store.given_source() else {
+    let Some(source) = store.explicit_source() else {
         let message =
             "no cluster specified; pass a profile with -c FILE, or --store with --ca, --cert and --key";
         return Err(Failure::new(ExitKind::Usage, message));
     };
-    // A wrong profile or certificate is refused now, and not at the first use.
+    // Validate the profile and certificate now rather than on first use.
     store.access()?;
     if let ProfileSource::File(profile) = source {
         contexts.add(name, |file| std::os::unix::fs::symlink(std::path::absolute(profile)?, file))?;
@@ -131,12 +131,12 @@ fn add(contexts: &Contexts, name: &str, store: &StoreArguments) -> Result<String
     Ok(format!("Added context {name}. To switch to it, run `leasehold context use {name}`."))
 }
 
-fn choose(contexts: &Contexts, name: Option<&str>) -> Result<String, Failure> {
+fn switch_to(contexts: &Contexts, name: Option<&str>) -> Result<String, Failure> {
     name.map(|name| contexts.profile(name)).transpose()?;
     contexts.set_current(name)?;
-    if let Some(other) = Contexts::chosen()?.filter(|chosen| Some(chosen.as_str()) != name) {
-        output::tell(format_args!(
-            "warning: this shell will keep using context `{other}` until you unset {VARIABLE}"
+    if let Some(other) = Contexts::selected()?.filter(|selected| Some(selected.as_str()) != name) {
+        output::eprint(format_args!(
+            "warning: this shell will keep using context `{other}` until you unset {CONTEXT_ENV}"
         ));
     }
     Ok(name.map_or_else(|| "No context is in use.".to_owned(), |name| format!("Switched to context {name}.")))
@@ -147,7 +147,7 @@ fn view(contexts: &Contexts, name: &str) -> Result<ContextView, Failure> {
     let profile = AdminProfile::load(&file);
     Ok(ContextView {
         name: name.to_owned(),
-        in_use: Contexts::chosen()?.as_deref() == Some(name),
+        in_use: Contexts::selected()?.as_deref() == Some(name),
         profile: file.display().to_string(),
         store: profile.as_ref().map(|profile| profile.store.clone()).unwrap_or_default(),
         certificate: match &profile {
@@ -170,14 +170,14 @@ fn rows(views: &[ContextView]) -> String {
     text(&rows)
 }
 
-fn facts(view: &ContextView) -> String {
-    let facts = [
+fn details(view: &ContextView) -> String {
+    let details = [
         ("context", Some(format!("{}{}", view.name, if view.in_use { " (in use)" } else { "" }))),
         ("profile", Some(view.profile.clone())),
         ("store", view.problem.is_none().then(|| view.store.join(" "))),
         ("certificate", view.certificate.clone()),
         ("problem", view.problem.clone()),
     ];
-    let lines = facts.into_iter().filter_map(|(what, value)| Some(format!(" {what:<11}  {}", value?)));
+    let lines = details.into_iter().filter_map(|(label, value)| Some(format!(" {label:<11}  {}", value?)));
     lines.collect::<Vec<_>>().join("\n")
 }

@@ -1,10 +1,10 @@
-//! `leasehold demo`: a whole cluster on loopback, clients, two failures, a verdict.
+//! `leasehold demo`: runs a cluster and clients on loopback, injects two failures and checks the result.
 //!
-//! The [`verdict`] depends only on what clients were promised and what the store has at the end. The demo needs no
-//! root, since its clients act as a relay that uses its own source port (RFC 8357). All processes are ordinary ones of
-//! this program, with ordinary files ([`crate::local`]).
+//! The [`verdict`] depends only on what clients were promised and on the store's final state. Root is not required,
+//! because the clients act as a relay with its own source port (RFC 8357). The nodes are ordinary `leasehold`
+//! processes ([`crate::local`]).
 
-mod story;
+mod scenario;
 mod verdict;
 
 use std::path::PathBuf;
@@ -31,16 +31,13 @@ pub struct DemoCommand {
     folder: Option<PathBuf>,
 }
 
-/// Runs the demo; its verdict is the exit code.
-///
-/// # Errors
-/// What prevented the demo, or a verdict that is not clean.
+/// Runs the demo. Fails unless the verdict is clean.
 pub fn run(command: &DemoCommand) -> Result<(), Failure> {
-    let verdict = story::tell(command)?;
+    let verdict = scenario::run(command)?;
     output::print(format_args!("\n{verdict}"))?;
     if verdict.is_clean() {
         Ok(())
     } else {
-        Err(Failure::new(ExitKind::Judged, "the demo failed; see the report above"))
+        Err(Failure::new(ExitKind::CheckFailed, "the demo failed; see the report above"))
     }
 }

@@ -5,15 +5,14 @@ use std::fmt;
 use std::time::Duration;
 
 use leasehold_proto::lease::{Lease, LeaseState};
+use leasehold_proto::types::Prefix;
 use leasehold_proto::v1;
-use leasehold_proto::words::Prefix;
 
-use crate::load::{LeaseAtEnd, Outcome};
+use crate::load::{FinalLease, Outcome};
 
-/// What was counted and found.
 #[derive(Debug, Default)]
 pub(super) struct Verdict {
-    leases_given: u64,
+    leases_assigned: u64,
     renewals_answered: u64,
     longest_new_lease: Duration,
     longest_renewal: Duration,
@@ -21,13 +20,13 @@ pub(super) struct Verdict {
     committed: usize,
     committed_lost: Vec<String>,
     promised_not_in_store: Vec<String>,
-    given_twice: u64,
-    wrong_answers: u64,
-    expired_or_taken: u64,
-    took: Duration,
+    assigned_twice: u64,
+    invalid_responses: u64,
+    expired_or_withdrawn: u64,
+    elapsed: Duration,
 }
 
-/// Who has which lease according to the store: address or prefix, and the DUID of its binding.
+/// The store's leases: the client DUID for each address or prefix.
 pub(super) type Committed = BTreeMap<Prefix, Vec<u8>>;
 
 /// The active leases in a listing.
@@ -45,19 +44,24 @@ impl Verdict {
     /// the end. No client released anything, so each committed lease must still belong to the same client. The
     /// exception is a lease that its client never used: when a frontend dies, its partner may answer a message again,
     /// and the client keeps the first answer.
-    pub(super) fn reach(runs: &[Outcome], before: &Committed, after: &Committed, took: Duration) -> Self {
-        let mut verdict = Self { committed: before.len(), took, ..Self::default() };
+    pub(super) fn evaluate(
+        runs: &[Outcome],
+        before: &Committed,
+        after: &Committed,
+        elapsed: Duration,
+    ) -> Self {
+        let mut verdict = Self { committed: before.len(), elapsed, ..Self::default() };
         for (prefix, duid) in before {
             let held = runs.iter().flat_map(|run| &run.held);
             if after.get(prefix) != Some(duid) && !uses_another(held, *prefix, duid) {
                 verdict.committed_lost.push(prefix.to_string());
             }
         }
-        let mut holders: BTreeMap<Prefix, &LeaseAtEnd> = BTreeMap::new();
+        let mut owners: BTreeMap<Prefix, &FinalLease> = BTreeMap::new();
         for run in runs {
             let report = &run.report;
             let waits = &report.longest_waits;
-            verdict.leases_given += report.leases_given;
+            verdict.leases_assigned += report.leases_given;
             verdict.renewals_answered += report.renewals_answered;
             let ms = |a: u64, b: u64| Duration::from_millis(a.max(b));
             verdict.longest_new_lease =
@@ -65,19 +69,19 @@ impl Verdict {
             verdict.longest_renewal =
                 verdict.longest_renewal.max(ms(waits.renewal_ms, waits.unanswered_renewal_ms));
             verdict.unanswered_at_end += report.clients_unanswered;
-            verdict.given_twice += report.double_promises;
-            verdict.wrong_answers += report.wrong_answers.values().sum::<u64>();
-            verdict.expired_or_taken += report.leases_expired + report.leases_lost;
+            verdict.assigned_twice += report.double_promises;
+            verdict.invalid_responses += report.wrong_answers.values().sum::<u64>();
+            verdict.expired_or_withdrawn += report.leases_expired + report.leases_lost;
             for held in &run.held {
                 // Each run finds double promises among its own clients. This finds those between the two runs.
-                if holders.insert(held.prefix, held).is_some_and(|other| other.duid != held.duid) {
-                    verdict.given_twice += 1;
+                if owners.insert(held.prefix, held).is_some_and(|other| other.duid != held.duid) {
+                    verdict.assigned_twice += 1;
                 }
                 if after.get(&held.prefix) != Some(&held.duid) {
                     let of_client = |(_, duid): &(&Prefix, &Vec<u8>)| **duid == held.duid;
                     let instead: Vec<String> =
                         after.iter().filter(of_client).map(|(prefix, _)| prefix.to_string()).collect();
-                    let duid: String = held.duid.iter().map(|octet| format!("{octet:02x}")).collect();
+                    let duid: String = held.duid.iter().map(|byte| format!("{byte:02x}")).collect();
                     let has = if instead.is_empty() { "nothing".to_owned() } else { instead.join(", ") };
                     verdict.promised_not_in_store.push(format!(
                         "{} held by client {duid} (the store has {has} for this client)",
@@ -89,21 +93,20 @@ impl Verdict {
         verdict
     }
 
-    /// Whether nothing went wrong.
     pub(super) fn is_clean(&self) -> bool {
-        self.leases_given > 0
+        self.leases_assigned > 0
             && self.renewals_answered > 0
             && self.unanswered_at_end == 0
             && self.committed_lost.is_empty()
             && self.promised_not_in_store.is_empty()
-            && self.given_twice == 0
-            && self.wrong_answers == 0
-            && self.expired_or_taken == 0
+            && self.assigned_twice == 0
+            && self.invalid_responses == 0
+            && self.expired_or_withdrawn == 0
     }
 }
 
 /// Whether the client holds other addresses (or prefixes), and not this one.
-fn uses_another<'h>(held: impl Iterator<Item = &'h LeaseAtEnd>, lease: Prefix, duid: &[u8]) -> bool {
+fn uses_another<'h>(held: impl Iterator<Item = &'h FinalLease>, lease: Prefix, duid: &[u8]) -> bool {
     let mut theirs = held
         .filter(|held| held.duid == duid && held.prefix.is_address() == lease.is_address())
         .map(|held| held.prefix)
@@ -115,7 +118,7 @@ impl fmt::Display for Verdict {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let ms = |d: Duration| format!("{} ms", d.as_millis());
         let rows = [
-            ("clients assigned a lease", self.leases_given.to_string()),
+            ("clients assigned a lease", self.leases_assigned.to_string()),
             ("successful renewals", self.renewals_answered.to_string()),
             ("longest wait for a new lease", ms(self.longest_new_lease)),
             ("longest wait for a renewal", ms(self.longest_renewal)),
@@ -123,14 +126,14 @@ impl fmt::Display for Verdict {
             ("leases committed before the failures", self.committed.to_string()),
             ("committed leases lost", self.committed_lost.len().to_string()),
             ("client leases missing from the store", self.promised_not_in_store.len().to_string()),
-            ("addresses or prefixes assigned twice", self.given_twice.to_string()),
-            ("leases expired or withdrawn", self.expired_or_taken.to_string()),
-            ("invalid responses", self.wrong_answers.to_string()),
-            ("total time", format!("{:.1} s", self.took.as_secs_f64())),
+            ("addresses or prefixes assigned twice", self.assigned_twice.to_string()),
+            ("leases expired or withdrawn", self.expired_or_withdrawn.to_string()),
+            ("invalid responses", self.invalid_responses.to_string()),
+            ("total time", format!("{:.1} s", self.elapsed.as_secs_f64())),
         ];
         writeln!(f, "Result: {}", if self.is_clean() { "PASSED" } else { "FAILED" })?;
-        for (what, figure) in rows {
-            writeln!(f, "  {what:<44}{figure:>10}")?;
+        for (label, value) in rows {
+            writeln!(f, "  {label:<44}{value:>10}")?;
         }
         for (how, prefixes) in
             [("lost", &self.committed_lost), ("missing from the store", &self.promised_not_in_store)]
@@ -153,17 +156,17 @@ mod tests {
     }
 
     #[test]
-    fn a_committed_lease_that_is_gone_or_anothers_is_lost() {
+    fn missing_or_reassigned_committed_lease_is_lost() {
         let before = committed(&[(1, 1), (2, 2), (3, 3)]);
         let after = committed(&[(1, 1), (2, 9)]);
-        let verdict = Verdict::reach(&[], &before, &after, Duration::ZERO);
+        let verdict = Verdict::evaluate(&[], &before, &after, Duration::ZERO);
         assert_eq!(verdict.committed_lost.len(), 2);
         assert!(!verdict.is_clean());
     }
 
     #[test]
-    fn what_its_client_never_took_is_not_lost() {
-        let held = |bits, duid: u8| LeaseAtEnd {
+    fn lease_unused_by_its_client_is_not_lost() {
+        let held = |bits, duid: u8| FinalLease {
             duid: vec![duid],
             kind: IaKind::Na,
             iaid: 1,
@@ -177,7 +180,7 @@ mod tests {
 
     #[test]
     fn a_demo_in_which_nothing_was_leased_is_not_clean() {
-        let verdict = Verdict::reach(&[], &committed(&[]), &committed(&[]), Duration::ZERO);
+        let verdict = Verdict::evaluate(&[], &committed(&[]), &committed(&[]), Duration::ZERO);
         assert!(!verdict.is_clean());
     }
 }

@@ -1,7 +1,7 @@
-//! `leasehold doctor`: checks the nodes of this machine and the cluster, and says how to mend what is wrong.
+//! `leasehold doctor`: checks the local nodes and the cluster, and suggests fixes.
 //!
-//! [`node`] and [`cluster`] each gather facts first, and then judge them by pure functions. [`report`] collects and
-//! prints the verdicts. Nothing is changed, and no port is bound.
+//! [`node`] and [`cluster`] first gather data and then evaluate it with pure functions. [`report`] collects and
+//! prints the verdicts. Nothing is modified, and no port is bound.
 
 mod certificate;
 mod cluster;
@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 
 use crate::admin::{self, Output, ProfileSource, StoreArguments};
-use crate::config::PACKAGE_FOLDER;
+use crate::config::PACKAGE_DIR;
 use crate::exit::{ExitKind, Failure};
 use crate::output;
 use report::{Check, Report, Verdict};
@@ -34,44 +34,44 @@ pub(crate) struct DoctorCommand {
     measure_disk: Option<PathBuf>,
 }
 
-/// Runs `leasehold doctor`. It ends as `leasehold admin status --check` does.
+/// Runs `leasehold doctor`, with the same exit codes as `leasehold admin status --check`.
 pub(crate) fn run(command: &DoctorCommand) -> Result<(), Failure> {
-    if let Some(folder) = &command.measure_disk {
-        return output::print(admin::json(&node::disk::measure(folder))?);
+    if let Some(dir) = &command.measure_disk {
+        return output::print(admin::json(&node::disk::measure(dir))?);
     }
     let mut files = command.files.clone();
     if files.is_empty() {
-        files = ["store.toml", "frontend.toml"].map(|name| Path::new(PACKAGE_FOLDER).join(name)).into();
+        files = ["store.toml", "frontend.toml"].map(|name| Path::new(PACKAGE_DIR).join(name)).into();
         files.retain(|file| file.exists());
     }
     let (runtime, mut report) = (crate::cli::runtime()?, Report::default());
     for file in &files {
-        runtime.block_on(node::examine(file, &mut report));
+        runtime.block_on(node::check(file, &mut report));
     }
-    let unasked = match command.store.access() {
+    let cluster_error = match command.store.access() {
         Ok(access) => runtime.block_on(cluster::examine(&access, &mut report)).err(),
         Err(failure) if files.is_empty() => return Err(failure),
         Err(failure) => {
             let why = format!("the cluster checks need a profile: {failure}");
             report.add("cluster", Check::Reach, vec![Verdict::Unchecked(why)]);
-            // Most machines of nodes have no profile.
-            let is_named =
+            // Most node machines have no profile, so fail only if one was specified.
+            let is_specified =
                 !matches!(command.store.source(), Ok(ProfileSource::Options(store)) if store.is_empty());
-            is_named.then_some(failure)
+            is_specified.then_some(failure)
         }
     };
-    output::print(command.output.whole(&report, Report::text)?)?;
+    output::print(command.output.render(&report, Report::text)?)?;
     if let Ok(source @ (ProfileSource::File(_) | ProfileSource::Context(_))) = command.store.source() {
         let advice = if report.findings.is_empty() {
             ""
         } else {
             " Run the suggested commands against the same cluster."
         };
-        output::tell(format_args!("Checked the cluster selected by {source}.{advice}"));
+        output::eprint(format_args!("Checked the cluster selected by {source}.{advice}"));
     }
-    match (unasked, report.findings.len()) {
+    match (cluster_error, report.findings.len()) {
         (Some(failure), _) => Err(failure),
         (None, 0) => Ok(()),
-        (None, count) => Err(Failure::new(ExitKind::NeedsPerson, format!("problems found: {count}"))),
+        (None, count) => Err(Failure::new(ExitKind::NeedsAttention, format!("problems found: {count}"))),
     }
 }

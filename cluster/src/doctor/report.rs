@@ -1,10 +1,9 @@
-//! What the checks found, for people and for programs.
+//! Collects and formats the results of the checks.
 
 use serde::{Serialize, Serializer};
 
-use crate::output::harmless;
+use crate::output::sanitize;
 
-/// What is checked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Check {
     File,
@@ -27,7 +26,7 @@ pub(super) enum Check {
 }
 
 impl Check {
-    /// Programs read these names, so they are stable.
+    /// These names appear in the JSON output and must stay stable.
     fn name(self) -> String {
         format!("{self:?}").to_lowercase()
     }
@@ -42,9 +41,9 @@ impl Serialize for Check {
 /// One result of a check.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Verdict {
-    /// What was seen. It counts only if the check has no other verdict.
-    Well(String),
-    /// Why the check, or a part of it, could not be made.
+    /// A pass, with details. Reported only if the check has no other kind of verdict.
+    Pass(String),
+    /// Why all or part of the check could not be run.
     Unchecked(String),
     Finding {
         problem: String,
@@ -64,7 +63,7 @@ pub(super) struct Finding {
     remedy: String,
 }
 
-/// A check that passed, or could not be made.
+/// A check that passed or could not be run.
 #[derive(Debug, Serialize)]
 struct Note {
     subject: String,
@@ -83,12 +82,12 @@ pub(super) struct Report {
 impl Report {
     /// Adds all verdicts of one check. The subject is a node's name, `profile` or `cluster`.
     pub(super) fn add(&mut self, subject: &str, check: Check, verdicts: Vec<Verdict>) {
-        let is_well = verdicts.iter().all(|verdict| matches!(verdict, Verdict::Well(_)));
+        let all_passed = verdicts.iter().all(|verdict| matches!(verdict, Verdict::Pass(_)));
         for verdict in verdicts {
             let subject = subject.to_owned();
             match verdict {
-                Verdict::Well(detail) if is_well => self.ok.push(Note { subject, check, detail }),
-                Verdict::Well(_) => {}
+                Verdict::Pass(detail) if all_passed => self.ok.push(Note { subject, check, detail }),
+                Verdict::Pass(_) => {}
                 Verdict::Unchecked(detail) => self.unchecked.push(Note { subject, check, detail }),
                 Verdict::Finding { problem, remedy } => {
                     self.findings.push(Finding { subject, check, problem, remedy })
@@ -103,8 +102,8 @@ impl Report {
         let notes: Vec<_> = ok.chain(self.unchecked.iter().map(|note| ("not checked", note))).collect();
         let width = notes.iter().map(|(_, note)| note.subject.chars().count()).max().unwrap_or(0);
         let mut lines = Vec::new();
-        for (word, Note { subject, check, detail }) in notes {
-            lines.push(format!("{word:11}  {subject:width$}  {:12}  {}", check.name(), indented(detail)));
+        for (label, Note { subject, check, detail }) in notes {
+            lines.push(format!("{label:11}  {subject:width$}  {:12}  {}", check.name(), indented(detail)));
         }
         for Finding { subject, check, problem, remedy } in &self.findings {
             lines.push(format!(
@@ -124,14 +123,14 @@ impl Report {
     }
 }
 
-/// Other processes wrote parts of the text, and no line of theirs may pass for one of the report.
+/// Escapes and indents text from other processes, so that it cannot forge a line of the report.
 fn indented(text: &str) -> String {
-    text.lines().map(harmless).collect::<Vec<_>>().join("\n    ")
+    text.lines().map(sanitize).collect::<Vec<_>>().join("\n    ")
 }
 
-/// The verdicts as one text, for tests to search.
+/// Renders verdicts for test assertions.
 #[cfg(test)]
-pub(super) fn told(verdicts: Vec<Verdict>) -> String {
+pub(super) fn render(verdicts: Vec<Verdict>) -> String {
     let mut report = Report::default();
     report.add("x", Check::File, verdicts);
     report.text()
@@ -142,13 +141,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_check_is_ok_only_if_all_of_it_was_made_and_passed() {
-        let well = || Verdict::Well("fine".to_owned());
-        assert_eq!(told(vec![well()]), "ok           x  file          fine\n\nno problems found");
+    fn check_is_ok_only_if_every_part_passed() {
+        let pass = || Verdict::Pass("fine".to_owned());
+        assert_eq!(render(vec![pass()]), "ok           x  file          fine\n\nno problems found");
         assert_eq!(
-            told(vec![well(), Verdict::Unchecked("why".to_owned())]),
+            render(vec![pass(), Verdict::Unchecked("why".to_owned())]),
             "not checked  x  file          why\n\nincomplete: the checks that ran passed, but 1 could not be run"
         );
-        assert_eq!(told(vec![well(), finding("a\nok\u{1b}", "b")]), "x, file: a\n    ok\\u001b\n  remedy: b");
+        assert_eq!(
+            render(vec![pass(), finding("a\nok\u{1b}", "b")]),
+            "x, file: a\n    ok\\u001b\n  remedy: b"
+        );
     }
 }

@@ -1,38 +1,37 @@
-//! A network file while it is put together: tables with their keys and comments, and names that the file accepts.
+//! Building blocks for a generated network file: commented TOML tables and valid, unique names.
 
 use std::collections::BTreeMap;
 use std::net::Ipv6Addr;
 
 use leasehold_proto::time::Lifetime;
+use leasehold_proto::types::Prefix;
 use leasehold_proto::v1;
-use leasehold_proto::words::Prefix;
 
 use super::values;
 use crate::config::{host_cell, lifetime_text};
-use crate::output::harmless;
+use crate::output::sanitize;
 
-/// The longest name that leaves room for a number behind it.
+/// Maximum name length, leaving room for a numeric suffix.
 const NAME_LEN_MAX: usize = 54;
 
-/// 100::, where a block begins that nobody routes.
+/// 100::, the start of an unrouted block.
 const UNROUTED: u128 = 0x100 << 112;
 
-/// One table of the file.
+/// A TOML table in the network file.
 #[derive(Debug, Default)]
 pub(super) struct Table {
-    /// As `[[pool]]`.
-    head: &'static str,
+    /// For example, `[[pool]]`.
+    header: &'static str,
     pub(super) comments: Vec<String>,
     keys: Vec<(&'static str, toml::Value, Vec<String>)>,
     pub(super) options: toml::Table,
     pub(super) option_comments: Vec<String>,
-    /// It is written as a comment.
-    pub(super) is_struck: bool,
+    pub(super) is_commented_out: bool,
 }
 
 impl Table {
-    pub(super) fn new(head: &'static str) -> Self {
-        Self { head, ..Self::default() }
+    pub(super) fn new(header: &'static str) -> Self {
+        Self { header, ..Self::default() }
     }
 
     pub(super) fn definition(option: &v1::OptionDefinition, comments: Vec<String>) -> Self {
@@ -44,8 +43,8 @@ impl Table {
         table
     }
 
-    /// A pool that leases nothing, since only links with a pool are served. `place`: that of the link among all.
-    pub(super) fn idle_pool(name: &str, link: &str, on_link: Prefix, place: usize) -> Self {
+    /// A pool that assigns no leases, needed because only links with a pool are served.
+    pub(super) fn placeholder_pool(name: &str, link: &str, on_link: Prefix, link_index: usize) -> Self {
         let mut table = Self::new("[[pool]]");
         table.comments = vec![
             "Placeholder pool that assigns no leases. A link is served only if it has a pool.".to_owned(),
@@ -53,7 +52,7 @@ impl Table {
         table.set("name", name);
         table.set("link", link);
         if values::is_link_local(on_link) {
-            table.set("prefixes", format!("{}/64", Ipv6Addr::from(UNROUTED | (place as u128) << 64)));
+            table.set("prefixes", format!("{}/64", Ipv6Addr::from(UNROUTED | (link_index as u128) << 64)));
             table.set("delegated_length", 64);
         } else {
             table.set(
@@ -66,10 +65,10 @@ impl Table {
     }
 
     pub(super) fn is_host(&self) -> bool {
-        self.head == "[[host]]"
+        self.header == "[[host]]"
     }
 
-    /// A key of a host, as a cell of CSV.
+    /// Formats one of a host's keys as a CSV cell.
     pub(super) fn cell(&self, key: &str) -> String {
         match self.keys.iter().find(|(known, ..)| *known == key) {
             Some((_, value, _)) => host_cell(key, value),
@@ -81,11 +80,11 @@ impl Table {
     }
 
     pub(super) fn set(&mut self, key: &'static str, value: impl Into<toml::Value>) {
-        self.set_with(key, value, Vec::new());
+        self.set_with_comments(key, value, Vec::new());
     }
 
-    /// An empty list says nothing, and is left out.
-    pub(super) fn set_with(
+    /// Sets a key with comments. Empty arrays are omitted.
+    pub(super) fn set_with_comments(
         &mut self,
         key: &'static str,
         value: impl Into<toml::Value>,
@@ -99,12 +98,12 @@ impl Table {
 
     pub(super) fn text(&self) -> String {
         let mut text = comment(&self.comments);
-        let strike = if self.is_struck { "# " } else { "" };
+        let marker = if self.is_commented_out { "# " } else { "" };
         let line = |text: &mut String, line: &str| {
-            text.extend(line.lines().map(|line| format!("{strike}{line}\n")));
+            text.extend(line.lines().map(|line| format!("{marker}{line}\n")));
         };
         if !self.keys.is_empty() {
-            line(&mut text, self.head);
+            line(&mut text, self.header);
         }
         for (key, value, comments) in &self.keys {
             text += &comment(comments);
@@ -112,10 +111,10 @@ impl Table {
         }
         text += &comment(&self.option_comments);
         if !self.options.is_empty() {
-            let owner = self.head.trim_matches(['[', ']']);
+            let owner = self.header.trim_matches(['[', ']']);
             line(
                 &mut text,
-                &if owner == "options" { self.head.to_owned() } else { format!("[{owner}.options]") },
+                &if owner == "options" { self.header.to_owned() } else { format!("[{owner}.options]") },
             );
         }
         for (key, value) in &self.options {
@@ -129,35 +128,41 @@ pub(crate) fn lifetime(secs: u32) -> String {
     lifetime_text(Lifetime::from_wire(secs))
 }
 
-/// Widens the bounds of all pools to these lifetimes, since classes may have no others here.
+/// Widens the global lifetime bounds to cover these values, because class lifetimes must lie within the bounds.
 pub(super) fn write_bounds(preferred: &[u32], valid: &[u32], table: &mut Table) {
-    let ends = |all: &[u32]| (all.iter().copied().min().unwrap_or(0), all.iter().copied().max().unwrap_or(0));
-    let (preferred, valid) = (ends(preferred), ends(valid));
-    let why = vec!["These bounds are wide enough for the lifetimes that classes set.".to_owned()];
-    table.set_with("preferred_min", lifetime(preferred.0.min(valid.0)), why);
+    let min_max =
+        |all: &[u32]| (all.iter().copied().min().unwrap_or(0), all.iter().copied().max().unwrap_or(0));
+    let (preferred, valid) = (min_max(preferred), min_max(valid));
+    let comments = vec!["These bounds are wide enough for the lifetimes that classes set.".to_owned()];
+    table.set_with_comments("preferred_min", lifetime(preferred.0.min(valid.0)), comments);
     table.set("preferred_max", lifetime(preferred.1.min(valid.1)));
     table.set("valid_min", lifetime(valid.0));
     table.set("valid_max", lifetime(valid.1));
 }
 
-/// Whatever the texts have in them stays inside comments.
+/// Formats `texts` as TOML comments, sanitised so that no input can escape the comment.
 pub(super) fn comment(texts: &[String]) -> String {
     let lines = texts.iter().flat_map(|text| text.split('\n')).map(|line| line.replace('\t', "    "));
-    lines.map(|line| format!("# {}", harmless(line.trim_end())).trim_end().to_owned() + "\n").collect()
+    lines.map(|line| format!("# {}", sanitize(line.trim_end())).trim_end().to_owned() + "\n").collect()
 }
 
-/// The names that were given to items of one kind, and how often each was wanted.
+/// Allocates unique names for one kind of item. Maps each name to the number of times it was requested.
 #[derive(Debug, Default)]
-pub(super) struct Names(BTreeMap<String, usize>);
+pub(super) struct NameAllocator(BTreeMap<String, usize>);
 
-impl Names {
-    /// A name that no other item has, as near to the wanted one as the rules for names allow.
-    pub(super) fn give(&mut self, wanted: &str) -> String {
-        let fit = |c: char| if c.is_ascii_alphanumeric() || c == '.' { c.to_ascii_lowercase() } else { '-' };
-        let fitted: String =
-            wanted.chars().map(fit).skip_while(|c| !c.is_ascii_alphanumeric()).take(NAME_LEN_MAX).collect();
+impl NameAllocator {
+    /// Returns a valid, unique name that is as close as possible to `preferred`.
+    pub(super) fn allocate(&mut self, preferred: &str) -> String {
+        let sanitise =
+            |c: char| if c.is_ascii_alphanumeric() || c == '.' { c.to_ascii_lowercase() } else { '-' };
+        let sanitised: String = preferred
+            .chars()
+            .map(sanitise)
+            .skip_while(|c| !c.is_ascii_alphanumeric())
+            .take(NAME_LEN_MAX)
+            .collect();
         let stem =
-            Some(fitted.trim_end_matches(['-', '.'])).filter(|stem| !stem.is_empty()).unwrap_or("unnamed");
+            Some(sanitised.trim_end_matches(['-', '.'])).filter(|stem| !stem.is_empty()).unwrap_or("unnamed");
         let mut name = stem.to_owned();
         while self.0.contains_key(&name) {
             let count = self.0.entry(stem.to_owned()).or_default();

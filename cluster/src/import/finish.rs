@@ -1,14 +1,14 @@
-//! The last steps of a conversion: the relationship, and the texts of the files.
+//! The final steps of a conversion: building the relationship and rendering the output files.
 
 use std::path::Path;
 
-use leasehold_proto::options::octets_text;
+use leasehold_proto::options::format_bytes;
 
 use super::Arguments;
 use super::draft::Table;
 use crate::config::NetworkConfig;
 
-/// The keys that converted hosts have.
+/// CSV columns for converted hosts.
 const COLUMNS: [&str; 14] = [
     "name",
     "link",
@@ -40,29 +40,29 @@ pub(super) fn relationship(
     }
     table.set("pools", pools);
     preference.into_iter().for_each(|value| table.set("preference", value));
-    server_duid.into_iter().for_each(|duid| table.set("server_duid", octets_text(duid)));
+    server_duid.into_iter().for_each(|duid| table.set("server_duid", format_bytes(duid)));
     table
 }
 
-pub(super) fn no_duid(server: &str, file: &str) -> String {
+pub(super) fn missing_duid_note(server: &str, file: &str) -> String {
     format!(
         "the server DUID differs from {server}'s, so Renew messages from existing clients will get no \
          response; to keep the DUID, pass --server-duid {file}"
     )
 }
 
-/// The network file, between two comments, and the hosts as CSV if they go into a file of their own.
+/// Renders the network file between a header and a footer comment, and the hosts as CSV if `--hosts` is set.
 ///
-/// Other servers check little of a host. One that is refused here must not keep the whole file from being used. So it
-/// becomes a comment, and `refuse` is told its number among the hosts, from 0, and why.
-pub(super) fn texts(
+/// Other servers barely validate hosts, and one invalid host must not make the whole file unusable. Such a host is
+/// commented out, and `refuse` is called with its zero-based index and the reason.
+pub(super) fn render(
     arguments: &Arguments,
-    [first, last]: [&str; 2],
+    [header, footer]: [&str; 2],
     mut tables: Vec<Table>,
     refuse: impl Fn(usize, String),
 ) -> (String, Option<String>) {
     let text = |tables: &[Table]| {
-        format!("{first}\n{}{last}", tables.iter().map(Table::text).collect::<String>())
+        format!("{header}\n{}{footer}", tables.iter().map(Table::text).collect::<String>())
             .trim_start()
             .to_owned()
     };
@@ -77,7 +77,7 @@ pub(super) fn texts(
             error.field.strip_prefix("host[").and_then(|rest| rest.split_once(']')?.0.parse::<usize>().ok());
         if let Some(at) = number.and_then(|number| number.checked_sub(1)).filter(|at| *at < hosts.len()) {
             refuse(at, format!("{}; the reservation is commented out in the network file", error.message));
-            hosts[at].is_struck = true;
+            hosts[at].is_commented_out = true;
         }
     }
     (text(&tables), None)
@@ -85,10 +85,10 @@ pub(super) fn texts(
 
 fn csv(hosts: &[Table]) -> String {
     let mut out = csv::Writer::from_writer(Vec::new());
-    // The mark keeps a spreadsheet from taking a cell for a formula, and is dropped when the file is read.
-    let marked =
+    // The apostrophe stops spreadsheets from treating the cell as a formula. It is stripped on import.
+    let escape =
         |cell: String| if cell.starts_with(['=', '+', '-', '@']) { format!("'{cell}") } else { cell };
-    let rows = hosts.iter().map(|host| COLUMNS.map(|key| marked(host.cell(key))));
+    let rows = hosts.iter().map(|host| COLUMNS.map(|key| escape(host.cell(key))));
     for row in std::iter::once(COLUMNS.map(str::to_owned)).chain(rows) {
         // Writing into memory cannot fail.
         let _ = out.write_record(row);

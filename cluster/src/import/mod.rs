@@ -1,5 +1,5 @@
-//! `leasehold import`: makes a network file of another server's configuration, and reports what became of each parameter.
-//! [`leases`] brings its leases into the store.
+//! `leasehold import`: converts another server's configuration to a network file and reports the outcome for each
+//! parameter. [`leases`] imports its leases into the store.
 
 pub(crate) mod dhcpd;
 mod draft;
@@ -15,7 +15,7 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
-use leasehold_proto::words::{Duid, FrontendId};
+use leasehold_proto::types::{Duid, FrontendId};
 
 use crate::config::{ConfigErrors, NetworkConfig};
 use crate::exit::{ExitKind, Failure};
@@ -68,7 +68,7 @@ struct Arguments {
 /// A converted configuration.
 struct Imported {
     text: String,
-    /// The hosts as CSV, if they are not in the text.
+    /// The hosts as CSV, if they are not included in `text`.
     hosts: Option<String>,
     report: Report,
 }
@@ -76,7 +76,8 @@ struct Imported {
 /// Runs `leasehold import`.
 ///
 /// # Errors
-/// The file cannot be read or written, or the network file that was written needs mending.
+///
+/// Fails if a file cannot be read or written, or if the generated network file is invalid.
 pub fn run(command: &ImportCommand) -> Result<(), Failure> {
     match &command.from {
         Server::Kea(arguments) => convert(arguments, kea::import),
@@ -93,11 +94,13 @@ fn convert(arguments: &Arguments, import: fn(&Arguments) -> Result<Imported, Str
         ));
     }
     let Imported { text, hosts, report } =
-        import(arguments).map_err(|why| Failure::new(ExitKind::Configuration, why))?;
-    if let Some(there) = [&arguments.out, &arguments.hosts].into_iter().flatten().find(|path| path.exists()) {
+        import(arguments).map_err(|reason| Failure::new(ExitKind::Configuration, reason))?;
+    if let Some(existing) =
+        [&arguments.out, &arguments.hosts].into_iter().flatten().find(|path| path.exists())
+    {
         return Err(Failure::new(
             ExitKind::Other,
-            format!("{} already exists; specify a different file", there.display()),
+            format!("{} already exists; specify a different file", existing.display()),
         ));
     }
     if let Some((path, hosts)) = arguments.hosts.as_ref().zip(hosts) {
@@ -107,7 +110,7 @@ fn convert(arguments: &Arguments, import: fn(&Arguments) -> Result<Imported, Str
         Some(path) => write_new(path, &text)?,
         None => output::print(text.trim_end())?,
     }
-    output::tell(report.text(arguments.all));
+    output::eprint(report.text(arguments.all));
     let name = arguments.out.as_deref().unwrap_or(Path::new("the network file"));
     NetworkConfig::from_text(name, &text).map(drop).map_err(|errors: ConfigErrors| {
         Failure::new(

@@ -1,55 +1,55 @@
-//! What became of each parameter of the old server.
+//! The conversion report: the outcome for each parameter of the old server.
 
 use std::cell::RefCell;
 use std::fmt::Write;
 
-use crate::output::harmless;
+use crate::output::sanitize;
 
-/// In the order in which one outweighs the other, where a parameter counts in several places.
+/// In ascending order of precedence, for parameters that are used in several places.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Verdict {
-    Taken,
+    Converted,
     Changed(String),
-    LeftOut(String),
+    Skipped(String),
 }
 
-/// A parameter of the old server's file, which collects verdicts while it is converted.
-pub(super) trait Judged {
+/// A parameter in the old server's configuration, which accumulates verdicts during conversion.
+pub(super) trait HasVerdict {
     fn verdict_cell(&self) -> &RefCell<Option<Verdict>>;
 
     fn verdict(&self) -> Option<Verdict> {
         self.verdict_cell().borrow().clone()
     }
 
-    /// Adds a verdict. All changes are told, and the first reason to leave the parameter out.
-    fn judge(&self, verdict: Verdict) {
-        let both = match (self.verdict(), verdict) {
+    /// Merges in a verdict. Keeps every change, but only the first reason for skipping.
+    fn add_verdict(&self, verdict: Verdict) {
+        let merged = match (self.verdict(), verdict) {
             (Some(Verdict::Changed(old)), Verdict::Changed(new)) if !old.contains(&new) => {
                 Verdict::Changed(format!("{old}; {new}"))
             }
-            (Some(old @ Verdict::Changed(_)), Verdict::Changed(_)) | (Some(old @ Verdict::LeftOut(_)), _) => {
+            (Some(old @ Verdict::Changed(_)), Verdict::Changed(_)) | (Some(old @ Verdict::Skipped(_)), _) => {
                 old
             }
-            (old, new) => old.unwrap_or(Verdict::Taken).max(new),
+            (old, new) => old.unwrap_or(Verdict::Converted).max(new),
         };
-        self.verdict_cell().replace(Some(both));
+        self.verdict_cell().replace(Some(merged));
     }
 
-    fn take(&self) {
-        self.judge(Verdict::Taken);
+    fn mark_converted(&self) {
+        self.add_verdict(Verdict::Converted);
     }
 
-    fn change(&self, how: impl Into<String>) {
-        self.judge(Verdict::Changed(how.into()));
+    fn mark_changed(&self, description: impl Into<String>) {
+        self.add_verdict(Verdict::Changed(description.into()));
     }
 
-    fn leave_out(&self, why: impl Into<String>) {
-        self.judge(Verdict::LeftOut(why.into()));
+    fn mark_skipped(&self, reason: impl Into<String>) {
+        self.add_verdict(Verdict::Skipped(reason.into()));
     }
 
-    /// Leaves it out, and returns nothing.
-    fn refuse<T>(&self, why: impl Into<String>) -> Option<T> {
-        self.leave_out(why);
+    /// Marks the parameter as skipped and returns `None`.
+    fn refuse<T>(&self, reason: impl Into<String>) -> Option<T> {
+        self.mark_skipped(reason);
         None
     }
 }
@@ -57,7 +57,7 @@ pub(super) trait Judged {
 #[derive(Debug)]
 pub(super) struct Entry {
     /// File and line.
-    pub(super) place: String,
+    pub(super) location: String,
     pub(super) parameter: String,
     pub(super) verdict: Verdict,
 }
@@ -65,32 +65,32 @@ pub(super) struct Entry {
 #[derive(Debug, Default)]
 pub(super) struct Report {
     pub(super) entries: Vec<Entry>,
-    /// What the operator has yet to do.
+    /// Follow-up actions for the operator.
     pub(super) notes: Vec<String>,
 }
 
 impl Report {
-    pub(super) fn text(&self, with_taken: bool) -> String {
+    pub(super) fn text(&self, include_converted: bool) -> String {
         let mut parts: [Vec<String>; 3] = Default::default();
-        for Entry { place, parameter, verdict } in &self.entries {
-            let (part, why) = match verdict {
-                Verdict::Taken => (0, String::new()),
-                Verdict::Changed(why) => (1, format!(": {why}")),
-                Verdict::LeftOut(why) => (2, format!(": {why}")),
+        for Entry { location, parameter, verdict } in &self.entries {
+            let (part, reason) = match verdict {
+                Verdict::Converted => (0, String::new()),
+                Verdict::Changed(reason) => (1, format!(": {reason}")),
+                Verdict::Skipped(reason) => (2, format!(": {reason}")),
             };
-            parts[part].push(harmless(&format!("{place}: {parameter}{why}").replace('\n', " ")));
+            parts[part].push(sanitize(&format!("{location}: {parameter}{reason}").replace('\n', " ")));
         }
         let titles = ["Converted", "Converted with changes", "Not converted"];
         let mut text = String::new();
         for (title, lines) in
-            titles.iter().zip(&parts).skip((!with_taken).into()).filter(|(_, lines)| !lines.is_empty())
+            titles.iter().zip(&parts).skip((!include_converted).into()).filter(|(_, lines)| !lines.is_empty())
         {
             let _ = writeln!(text, "{title}:\n  {}\n", lines.join("\n  "));
         }
         text.extend(self.notes.iter().map(|note| format!("note: {note}\n")));
-        let [taken, changed, left_out] = parts.map(|lines| lines.len());
+        let [converted, changed, skipped] = parts.map(|lines| lines.len());
         format!(
-            "{text}{taken} parameters converted, {changed} converted with changes, {left_out} not converted"
+            "{text}{converted} parameters converted, {changed} converted with changes, {skipped} not converted"
         )
     }
 }

@@ -1,4 +1,4 @@
-//! Kea's file becomes a network that means the same, and no parameter is passed over.
+//! Tests that a Kea configuration converts to an equivalent network and that every parameter is reported.
 
 use std::fs;
 
@@ -13,9 +13,9 @@ const SUBNET: &str = r#""subnet6": [{ "subnet": "2001:db8::/64", "pools": [{ "po
 
 /// Imports the first of these files.
 fn import_files(files: &[(&str, &[u8])]) -> Result<Imported, String> {
-    let folder = tempfile::tempdir().unwrap();
-    files.iter().for_each(|(name, octets)| fs::write(folder.path().join(name), octets).unwrap());
-    let (file, frontend) = (folder.path().join(files[0].0), vec![FrontendId::new("fe-a").unwrap()]);
+    let dir = tempfile::tempdir().unwrap();
+    files.iter().for_each(|(name, bytes)| fs::write(dir.path().join(name), bytes).unwrap());
+    let (file, frontend) = (dir.path().join(files[0].0), vec![FrontendId::new("fe-a").unwrap()]);
     kea::import(&Arguments { file, out: None, frontend, server_duid: None, hosts: None, all: false })
 }
 
@@ -39,7 +39,7 @@ fn fixed_secs(network: &Network, host: usize) -> u32 {
 
 fn option(options: Option<&v1::DhcpOptions>, code: u32) -> String {
     let found = options.into_iter().flat_map(|options| &options.options).find(|option| option.code == code);
-    found.into_iter().flat_map(|option| &option.data).map(|octet| format!("{octet:02x}")).collect()
+    found.into_iter().flat_map(|option| &option.data).map(|byte| format!("{byte:02x}")).collect()
 }
 
 #[test]
@@ -77,7 +77,7 @@ fn subnets_become_links_with_their_pools_and_hosts() {
 }
 
 #[test]
-fn options_have_keas_octets_and_classes_keas_order() {
+fn option_bytes_and_class_order_match_kea() {
     let network = network(&import(CAMPUS));
     let wire = network.to_wire();
     let classes: Vec<_> =
@@ -109,14 +109,14 @@ fn options_have_keas_octets_and_classes_keas_order() {
 }
 
 #[test]
-fn what_is_left_out_is_told_with_its_line_and_every_comment_stays() {
+fn reports_skipped_parameters_by_line_and_keeps_comments() {
     let Imported { text, report, .. } = import(CAMPUS);
-    let left_out = report.entries.iter().filter(|entry| matches!(entry.verdict, Verdict::LeftOut(_)));
-    let left_out: Vec<_> = left_out
-        .map(|entry| format!("{} {}", entry.place.rsplit(':').next().unwrap(), entry.parameter))
+    let skipped = report.entries.iter().filter(|entry| matches!(entry.verdict, Verdict::Skipped(_)));
+    let skipped: Vec<_> = skipped
+        .map(|entry| format!("{} {}", entry.location.rsplit(':').next().unwrap(), entry.parameter))
         .collect();
     assert_eq!(
-        left_out,
+        skipped,
         [
             "3 interfaces-config",
             "12 option-data[4]",
@@ -143,24 +143,24 @@ fn what_is_left_out_is_told_with_its_line_and_every_comment_stays() {
 }
 
 #[test]
-fn the_file_may_come_from_any_editor_in_pieces_or_from_config_get() {
-    let wanted = network(&import(CAMPUS));
+fn accepts_bom_crlf_utf16_includes_and_config_get_output() {
+    let expected = network(&import(CAMPUS));
     let utf_16: Vec<u8> = format!("\u{feff}{CAMPUS}").encode_utf16().flat_map(u16::to_le_bytes).collect();
     let (head, tail) = CAMPUS.split_at(CAMPUS.find("\"subnet6\"").unwrap());
     let (windows, including) =
         (format!("\u{feff}{}", CAMPUS.replace('\n', "\r\n")), format!("{head}<?include \"tail.json\"?>"));
-    let answer = format!("[{{ \"result\": 0, \"arguments\": {CAMPUS} }}]");
-    for octets in [windows.as_bytes(), &utf_16, including.as_bytes(), answer.as_bytes()] {
+    let response = format!("[{{ \"result\": 0, \"arguments\": {CAMPUS} }}]");
+    for bytes in [windows.as_bytes(), &utf_16, including.as_bytes(), response.as_bytes()] {
         assert_eq!(
-            network(&import_files(&[("kea.conf", octets), ("tail.json", tail.as_bytes())]).unwrap()),
-            wanted
+            network(&import_files(&[("kea.conf", bytes), ("tail.json", tail.as_bytes())]).unwrap()),
+            expected
         );
     }
 }
 
 #[test]
-fn a_file_that_cannot_be_read_is_refused_at_its_line() {
-    for (text, words) in [
+fn parse_errors_include_line_number() {
+    for (text, expected) in [
         ("", ":1: unexpected end of file"),
         ("{ \"Dhcp4\": {} }", "kea-dhcp6"),
         ("{ \"a\": 1\n \"b\": 2 }", ":2: expected `,` or `}`"),
@@ -175,12 +175,12 @@ fn a_file_that_cannot_be_read_is_refused_at_its_line() {
         (&"[".repeat(100_000), "more than 64"),
     ] {
         let error = import_files(&[("kea.conf", text.as_bytes())]).err().unwrap();
-        assert!(error.contains(words), "{error}");
+        assert!(error.contains(expected), "{error}");
     }
 }
 
 #[test]
-fn text_of_the_old_file_stays_text_and_no_cut_of_it_causes_a_panic() {
+fn input_is_escaped_and_corrupt_input_does_not_panic() {
     let odd = r#""comment": "a\n[auto]\r\u001b", "client-classes": [{ "name": "\"]\n", "test": "'''\"\n" }, { "name": "ä" }],
         "option-def": [{ "name": "x", "code": 300, "type": "empty", "encapsulate": "dhcp6" }], "option-data": [{ "name": "x" }]"#;
     let network = network(&import(&format!("{{ \"Dhcp6\": {{ {odd}, {SUBNET} }} }}")));
@@ -195,7 +195,7 @@ fn text_of_the_old_file_stays_text_and_no_cut_of_it_causes_a_panic() {
 }
 
 #[test]
-fn what_kea_allows_and_a_link_does_not_is_made_to_fit() {
+fn adjusts_subnets_that_are_not_valid_links() {
     let network = network(&import(
         r#"{ "Dhcp6": { "relay-supplied-options": ["110", "dns-servers"], "subnet6": [
             { "id": 1, "subnet": "2001:db8::/46", "pd-pools": [{ "prefix": "2001:db8:1::", "prefix-len": 48, "delegated-len": 56 }] },
@@ -210,7 +210,7 @@ fn what_kea_allows_and_a_link_does_not_is_made_to_fit() {
 }
 
 #[test]
-fn a_host_keeps_what_its_subnet_gives_and_always_send_holds_for_inner_values() {
+fn host_inherits_subnet_settings_and_always_send() {
     let imported = import(
         r#"{ "Dhcp6": { "option-data": [{ "code": 23, "data": "::1", "always-send": true },
                 { "space": "vendor-4491", "code": 33, "data": "cm", "always-send": true }],
@@ -228,7 +228,7 @@ fn a_host_keeps_what_its_subnet_gives_and_always_send_holds_for_inner_values() {
 }
 
 #[test]
-fn many_classes_share_one_list_of_the_links_whose_option_goes_first() {
+fn classes_share_one_list_of_overriding_links() {
     let own = r#""option-data": [{ "code": 23, "data": "::1" }]"#;
     let each =
         |count: usize, one: &dyn Fn(usize) -> String| (1..=count).map(one).collect::<Vec<_>>().join(",");
@@ -239,7 +239,7 @@ fn many_classes_share_one_list_of_the_links_whose_option_goes_first() {
 }
 
 #[test]
-fn a_reserved_prefix_has_its_subnets_lifetime_and_a_subnet_that_is_all_delegated_is_told() {
+fn reserved_prefix_inherits_lifetime_and_fully_delegated_subnet_is_reported() {
     let imported = import(
         r#"{ "Dhcp6": { "subnet6": [
             { "subnet": "2001:db8:3::/48", "pd-pools": [{ "prefix": "2001:db8:3::", "prefix-len": 48, "delegated-len": 56 }] },
@@ -250,18 +250,18 @@ fn a_reserved_prefix_has_its_subnets_lifetime_and_a_subnet_that_is_all_delegated
 }
 
 #[test]
-fn subnets_without_numbers_are_counted_as_kea_does() {
+fn automatic_subnet_ids_match_kea() {
     let shared = r#""shared-networks": [{ "name": "n", "subnet6": [{ "subnet": "2001:db8:2::/64" }] }]"#;
     let file = tempfile::NamedTempFile::new().unwrap();
     fs::write(&file, format!(r#"{{ "Dhcp6": {{ {SUBNET}, {shared} }} }}"#)).unwrap();
     let subnets = kea::subnets::Subnets::read(file.path()).unwrap();
-    let numbers =
-        ["2001:db8::1/128", "2001:db8:2::1/128"].map(|address| subnets.of_address(address.parse().unwrap()));
+    let numbers = ["2001:db8::1/128", "2001:db8:2::1/128"]
+        .map(|address| subnets.id_for_address(address.parse().unwrap()));
     assert_eq!(numbers, [Some(2), Some(1)]);
 }
 
 #[test]
-fn a_host_is_served_as_in_its_subnet_wherever_it_is_written() {
+fn host_uses_subnet_settings_wherever_it_is_declared() {
     let imported = import(
         r#"{ "Dhcp6": { "reservations-global": true,
             "reservations": [{ "duid": "00030002", "ip-addresses": ["2001:db8:2::5"], "prefixes": ["2001:db8:c000::/48"] }],
@@ -283,7 +283,7 @@ fn a_host_is_served_as_in_its_subnet_wherever_it_is_written() {
 }
 
 #[test]
-fn a_relay_whose_address_lies_in_another_subnet_joins_the_two() {
+fn relay_address_in_another_subnet_merges_the_subnets() {
     let network = network(&import(
         r#"{ "Dhcp6": { "subnet6": [
             { "subnet": "2001:db8:5::/64", "client-class": "phones", "pools": [{ "pool": "2001:db8:5::/80" }] },
@@ -306,7 +306,7 @@ fn relays_in_a_transit_subnet_choose_their_own_links() {
 }
 
 #[test]
-fn two_relays_of_one_guarded_subnet_join_it_and_a_pool_may_span_the_parts_around_a_relay() {
+fn guarded_subnet_with_two_relays_merges_and_pool_may_span_split_prefixes() {
     let link_count = |guard: &str| {
         let file = r#"{ "Dhcp6": { "client-classes": [{ "name": "a", "test": "option[16].exists" }], "subnet6": [
             { "subnet": "2001:db8:1::/64", "pools": [{ "pool": "2001:db8:1::100 - 2001:db8:1::2ff" }] },

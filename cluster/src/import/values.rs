@@ -1,23 +1,23 @@
-//! Turns the values of options into octets. The types have Kea's names.
+//! Encodes option values, using Kea's type names.
 
 use std::collections::BTreeSet;
 use std::net::{Ipv4Addr, Ipv6Addr};
 
-use leasehold_proto::options::{Dictionary, Value, encode_name, octets_of};
-use leasehold_proto::words::Prefix;
+use leasehold_proto::options::{Dictionary, Value, encode_name, parse_bytes};
+use leasehold_proto::types::Prefix;
 
-/// Reads octets as Kea writes them: hexadecimal digits, parted by colons, spaces or nothing, or text in single quotes.
-pub(super) fn binary(text: &str) -> Option<Vec<u8>> {
+/// Parses Kea's binary notation: hex digits, optionally separated by colons or spaces, or a single-quoted string.
+pub(super) fn parse_binary(text: &str) -> Option<Vec<u8>> {
     let text = text.trim();
     if let Some(quoted) = text.strip_prefix('\'').and_then(|text| text.strip_suffix('\'')) {
         return Some(quoted.into());
     }
     let digits = text.strip_prefix("0x").or_else(|| text.strip_prefix("0X")).unwrap_or(text);
-    let even = digits.split([':', ' ']).map(|group| format!("{}{group}", &"0"[..group.len() % 2]));
-    octets_of(&format!("0x{}", even.collect::<String>())).ok()
+    let padded = digits.split([':', ' ']).map(|group| format!("{}{group}", &"0"[..group.len() % 2]));
+    parse_bytes(&format!("0x{}", padded.collect::<String>())).ok()
 }
 
-/// The values between commas. A backslash keeps a comma, or another backslash, in its value.
+/// Splits at commas. A backslash escapes a comma or another backslash.
 fn split(data: &str) -> Vec<String> {
     let (mut values, mut value, mut chars) = (Vec::new(), String::new(), data.chars().peekable());
     while let Some(c) = chars.next() {
@@ -31,44 +31,44 @@ fn split(data: &str) -> Vec<String> {
     values.iter().map(|value| value.trim().to_owned()).filter(|value| !value.is_empty()).collect()
 }
 
-/// The octets of a list of values, and whether values were left over. In an array the last type repeats.
+/// Encodes comma-separated values, and returns whether there were excess values. In an array the last type repeats.
 pub(super) fn encode(types: &[&str], is_array: bool, data: &str) -> Result<(Vec<u8>, bool), String> {
     let values = split(data);
     match types {
         ["empty"] => return Ok((Vec::new(), !values.is_empty())),
-        ["dnr"] => return resolver(&values).map(|octets| (octets, false)),
+        ["dnr"] => return encode_resolver(&values).map(|bytes| (bytes, false)),
         _ if values.len() < types.len() => {
             return Err(format!("`data` is missing a value of type {}", types[values.len()]));
         }
         _ => {}
     }
-    let again = types.last().filter(|_| is_array).into_iter().cycle();
-    let each = types.iter().chain(again).zip(&values).map(|(kind, value)| {
-        one(kind, value).ok_or_else(|| format!("`{value}` is not a valid {kind} value"))
+    let repeated = types.last().filter(|_| is_array).into_iter().cycle();
+    let encoded = types.iter().chain(repeated).zip(&values).map(|(kind, value)| {
+        encode_value(kind, value).ok_or_else(|| format!("`{value}` is not a valid {kind} value"))
     });
-    Ok((each.collect::<Result<Vec<_>, _>>()?.concat(), !is_array && values.len() > types.len()))
+    Ok((encoded.collect::<Result<Vec<_>, _>>()?.concat(), !is_array && values.len() > types.len()))
 }
 
-fn number(text: &str) -> Option<i64> {
+fn parse_number(text: &str) -> Option<i64> {
     let hex = text.strip_prefix("0x").or_else(|| text.strip_prefix("0X")).unwrap_or(text);
     text.parse().or_else(|_| i64::from_str_radix(hex, 16)).ok()
 }
 
-pub(super) fn one(kind: &str, text: &str) -> Option<Vec<u8>> {
+pub(super) fn encode_value(kind: &str, text: &str) -> Option<Vec<u8>> {
     Some(match kind {
         "string" => text.into(),
-        "binary" => binary(text)?,
+        "binary" => parse_binary(text)?,
         "boolean" => match text.to_ascii_lowercase().as_str() {
             "false" | "0" => vec![0],
             "true" | "1" => vec![1],
             _ => return None,
         },
-        "uint8" => u8::try_from(number(text)?).ok()?.to_be_bytes().into(),
-        "uint16" => u16::try_from(number(text)?).ok()?.to_be_bytes().into(),
-        "uint32" => u32::try_from(number(text)?).ok()?.to_be_bytes().into(),
-        "int8" => i8::try_from(number(text)?).ok()?.to_be_bytes().into(),
-        "int16" => i16::try_from(number(text)?).ok()?.to_be_bytes().into(),
-        "int32" => i32::try_from(number(text)?).ok()?.to_be_bytes().into(),
+        "uint8" => u8::try_from(parse_number(text)?).ok()?.to_be_bytes().into(),
+        "uint16" => u16::try_from(parse_number(text)?).ok()?.to_be_bytes().into(),
+        "uint32" => u32::try_from(parse_number(text)?).ok()?.to_be_bytes().into(),
+        "int8" => i8::try_from(parse_number(text)?).ok()?.to_be_bytes().into(),
+        "int16" => i16::try_from(parse_number(text)?).ok()?.to_be_bytes().into(),
+        "int32" => i32::try_from(parse_number(text)?).ok()?.to_be_bytes().into(),
         "ipv4-address" => text.parse::<Ipv4Addr>().ok()?.octets().into(),
         "ipv6-address" => text.parse::<Ipv6Addr>().ok()?.octets().into(),
         "ipv6-prefix" => {
@@ -87,29 +87,29 @@ pub(super) fn one(kind: &str, text: &str) -> Option<Vec<u8>> {
     })
 }
 
-/// Reads a prefix, which may have the bits of a host.
+/// Parses a prefix, ignoring any host bits.
 pub(super) fn prefix(text: &str) -> Option<Prefix> {
     let (address, length) = text.split_once('/')?;
     Prefix::containing(address.trim().parse::<Ipv6Addr>().ok()?.to_bits(), length.trim().parse().ok()?).ok()
 }
 
-/// Kea's notation for an encrypted resolver (RFC 9463): priority, name, addresses, parameters.
-fn resolver(values: &[String]) -> Result<Vec<u8>, String> {
+/// Encodes Kea's notation for an encrypted resolver (RFC 9463): priority, name, addresses, parameters.
+fn encode_resolver(values: &[String]) -> Result<Vec<u8>, String> {
     let text = |text: &str| Value::Text(text.to_owned());
-    let whole =
+    let integer =
         |text: &str| text.parse().map(Value::Integer).map_err(|_| format!("`{text}` is not a number"));
-    let parameter = |said: &str| {
-        let (key, value) = said.split_once('=').unwrap_or((said, ""));
+    let parameter = |pair: &str| {
+        let (key, value) = pair.split_once('=').unwrap_or((pair, ""));
         let value = match key {
             "alpn" => Value::List(value.split(',').map(text).collect()),
-            "port" => whole(value)?,
+            "port" => integer(value)?,
             _ => text(value),
         };
         Ok((key.to_owned(), value))
     };
     let field = |(key, value): (&str, &String)| {
         let value = match key {
-            "priority" => whole(value)?,
+            "priority" => integer(value)?,
             "name" => text(value),
             "addresses" => Value::List(value.split_whitespace().map(text).collect()),
             _ => Value::Table(value.split_whitespace().map(parameter).collect::<Result<_, String>>()?),
@@ -123,9 +123,9 @@ fn resolver(values: &[String]) -> Result<Vec<u8>, String> {
     Ok(instances.into_iter().flat_map(|instance| instance.data).collect())
 }
 
-/// The type that a network file has for these fields, of which the last may repeat.
-pub(super) fn our_type(types: &[&str], is_array: bool) -> Option<String> {
-    let ours = |kind: &&str| {
+/// The network file's type for these fields. In an array the last field repeats.
+pub(super) fn native_type(types: &[&str], is_array: bool) -> Option<String> {
+    let translate = |kind: &&str| {
         Some(match *kind {
             "string" => "string",
             "empty" => "empty",
@@ -142,31 +142,33 @@ pub(super) fn our_type(types: &[&str], is_array: bool) -> Option<String> {
             _ => return None,
         })
     };
-    Some(types.iter().map(ours).collect::<Option<Vec<_>>>()?.join(", ") + if is_array { "+" } else { "" })
+    Some(
+        types.iter().map(translate).collect::<Option<Vec<_>>>()?.join(", ") + if is_array { "+" } else { "" },
+    )
 }
 
-/// What the report says of a subnet in which delegated prefixes lie.
+/// Report message for a subnet that contains delegated prefixes.
 pub(super) const DELEGATED: &str = "delegated prefixes are excluded from the link's prefixes; a relay whose link-address is in a delegated \
      prefix gets no response until you add a `select` for it";
 
-/// The parts of a prefix around those that are delegated.
-pub(super) fn without(prefix: Prefix, delegated: &BTreeSet<Prefix>) -> Vec<Prefix> {
-    let (mut left, mut parts) = (vec![prefix], Vec::new());
-    while let Some(part) = left.pop() {
+/// Returns the prefixes that remain after removing `delegated` from `prefix`.
+pub(super) fn subtract(prefix: Prefix, delegated: &BTreeSet<Prefix>) -> Vec<Prefix> {
+    let (mut pending, mut parts) = (vec![prefix], Vec::new());
+    while let Some(part) = pending.pop() {
         let inside = delegated.range(part..=Prefix::address(part.last_bits())).next();
         match inside.filter(|inside| part.contains(**inside)) {
             None => parts.push(part),
             Some(inside) if *inside == part => {}
             Some(_) => {
                 let half = |bits| Prefix::containing(bits, u32::from(part.len_bits()) + 1).ok();
-                left.extend([part.last_bits(), part.bits()].into_iter().filter_map(half));
+                pending.extend([part.last_bits(), part.bits()].into_iter().filter_map(half));
             }
         }
     }
     parts
 }
 
-/// What the report says of a subnet that [`is_link_local`].
+/// Report message for a subnet that [`is_link_local`].
 pub(super) const LINK_LOCAL: &str = "omitted from the link's prefixes because it includes link-local addresses, which cannot select a link; \
      for relayed clients, add the link's prefix or a `select`";
 

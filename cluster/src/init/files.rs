@@ -13,7 +13,7 @@ use crate::certs::{CertificateAuthority, DEFAULT_DAYS, Validity};
 use crate::config::{AnyConfig, PACKAGE_STATUS_SOCKET};
 use crate::exit::{ExitKind, Failure};
 
-/// All that may be written into the site's folder.
+/// Every entry that may be created in the site's directory.
 pub(super) const TOP_LEVEL: [&str; 9] = [
     "store.toml",
     "frontend.toml",
@@ -29,45 +29,40 @@ pub(super) const TOP_LEVEL: [&str; 9] = [
 const STORE_METRICS_PORT: u16 = 9547;
 const FRONTEND_METRICS_PORT: u16 = 9548;
 
-/// Writes the site into an empty folder. `packaged`: its nodes will run as the package's services.
+/// Writes the site into an empty directory. `packaged` means that the nodes will run as the package's services.
 pub(super) fn write(site: &Site, dir: &Path, packaged: bool) -> Result<(), Failure> {
-    write_checked(&dir.join("network.toml"), &network(site))?;
-    private_folder(&dir.join("authority"))?;
-    let authority = CertificateAuthority::create(&dir.join("authority"), &site.cluster)?;
+    write_checked(&dir.join("network.toml"), &network_toml(site))?;
+    create_private_dir(&dir.join("authority"))?;
+    let ca = CertificateAuthority::create(&dir.join("authority"), &site.cluster)?;
     let machine = |node: &Node| -> Result<PathBuf, Failure> {
         let Some(host) = &node.host else { return Ok(dir.to_owned()) };
-        let folder = dir.join("machines").join(host);
-        private_folder(&folder).map(|()| folder)
+        let machine_dir = dir.join("machines").join(host);
+        create_private_dir(&machine_dir).map(|()| machine_dir)
     };
     for node in &site.stores {
-        write_node(&authority, &machine(node)?, (Role::Store, &node.name), store(site, node, packaged))?;
+        write_node(&ca, &machine(node)?, (Role::Store, &node.name), store_toml(site, node, packaged))?;
     }
     for node in &site.frontends {
-        write_node(
-            &authority,
-            &machine(node)?,
-            (Role::Frontend, &node.name),
-            frontend(site, node, packaged),
-        )?;
+        write_node(&ca, &machine(node)?, (Role::Frontend, &node.name), frontend_toml(site, node, packaged))?;
     }
-    write_node(&authority, dir, (Role::Admin, "admin"), format!("[admin]\nstore = {}\n", store_list(site)))
+    write_node(&ca, dir, (Role::Admin, "admin"), format!("[admin]\nstore = {}\n", store_list(site)))
 }
 
-/// Writes `ROLE.toml`, and its certificate files into the folder `ROLE`.
+/// Writes `ROLE.toml`, and the certificate files in the directory `ROLE`.
 fn write_node(
-    authority: &CertificateAuthority,
+    ca: &CertificateAuthority,
     dir: &Path,
     (role, name): (Role, &str),
     text: String,
 ) -> Result<(), Failure> {
-    let folder = dir.join(role.to_string());
-    private_folder(&folder)?;
-    let issued = authority.issue(role, name, Validity::days(DEFAULT_DAYS)?, &folder)?.files;
-    fs::rename(&issued.cert, folder.join("cert.pem"))
-        .and_then(|()| fs::rename(&issued.key, folder.join("key.pem")))
-        .and_then(|()| fs::copy(authority.ca_file(), folder.join("ca.pem")))
-        .and_then(|_| fs::copy(authority.crl_file(), folder.join("crl.pem")))
-        .map_err(|error| failed(&folder, &error))?;
+    let cert_dir = dir.join(role.to_string());
+    create_private_dir(&cert_dir)?;
+    let issued = ca.issue(role, name, Validity::days(DEFAULT_DAYS)?, &cert_dir)?.files;
+    fs::rename(&issued.cert, cert_dir.join("cert.pem"))
+        .and_then(|()| fs::rename(&issued.key, cert_dir.join("key.pem")))
+        .and_then(|()| fs::copy(ca.ca_file(), cert_dir.join("ca.pem")))
+        .and_then(|_| fs::copy(ca.crl_file(), cert_dir.join("crl.pem")))
+        .map_err(|error| write_error(&cert_dir, &error))?;
     let tls = format!(
         "\n[tls]\nca = \"{role}/ca.pem\"\ncert = \"{role}/cert.pem\"\nkey = \"{role}/key.pem\"\ncrl = \"{role}/crl.pem\"\n"
     );
@@ -77,7 +72,7 @@ fn write_node(
 fn write_checked(path: &Path, text: &str) -> Result<(), Failure> {
     let written = fs::File::create(path)
         .and_then(|mut file| file.write_all(text.as_bytes()).and_then(|()| file.sync_all()));
-    written.map_err(|error| failed(path, &error))?;
+    written.map_err(|error| write_error(path, &error))?;
     AnyConfig::load(path).map(drop).map_err(|errors| {
         let lines: Vec<String> =
             errors.0.iter().map(|error| format!("  {}: {}", error.field, error.message)).collect();
@@ -89,11 +84,11 @@ fn write_checked(path: &Path, text: &str) -> Result<(), Failure> {
     })
 }
 
-fn private_folder(path: &Path) -> Result<(), Failure> {
-    DirBuilder::new().recursive(true).mode(0o700).create(path).map_err(|error| failed(path, &error))
+fn create_private_dir(path: &Path) -> Result<(), Failure> {
+    DirBuilder::new().recursive(true).mode(0o700).create(path).map_err(|error| write_error(path, &error))
 }
 
-fn failed(path: &Path, error: &std::io::Error) -> Failure {
+fn write_error(path: &Path, error: &std::io::Error) -> Failure {
     Failure::new(ExitKind::Other, format!("cannot write {}: {error}", path.display()))
 }
 
@@ -110,9 +105,9 @@ fn metrics_and_log(site: &Site, port: u16, packaged: bool) -> String {
     format!("\n[metrics]\nlisten = \"{}\"\n{log}", SocketAddr::new(site.metrics, port))
 }
 
-fn store(site: &Site, own: &Node, packaged: bool) -> String {
+fn store_toml(site: &Site, this_node: &Node, packaged: bool) -> String {
     let data = if packaged { "/var/lib/leasehold-store" } else { "data" };
-    let listen = if own.host.is_some() { "[::]" } else { "[::1]" };
+    let listen = if this_node.host.is_some() { "[::]" } else { "[::1]" };
     let nodes = site.stores.iter().map(|node| {
         format!("\n[[store.node]]\nname = \"{}\"\naddress = \"{}\"\n", node.name, node.address())
     });
@@ -120,17 +115,17 @@ fn store(site: &Site, own: &Node, packaged: bool) -> String {
         "[store]\nname = \"{}\"\ncluster = \"{}\"\ndata = \"{data}\"\nlisten = \"{listen}:{STORE_PORT}\"\n{}\n\
          # Lease history, shown by `leasehold admin history`. Remove this table to disable it.\n\
          [history]\nkeep = \"90d\"\n{}",
-        own.name,
+        this_node.name,
         site.cluster,
         nodes.collect::<String>(),
         metrics_and_log(site, STORE_METRICS_PORT, packaged)
     )
 }
 
-fn frontend(site: &Site, own: &Node, packaged: bool) -> String {
+fn frontend_toml(site: &Site, this_node: &Node, packaged: bool) -> String {
     let mut text = format!(
         "[frontend]\nname = \"{}\"\ncluster = \"{}\"\nstore = {}\n",
-        own.name,
+        this_node.name,
         site.cluster,
         store_list(site)
     );
@@ -152,7 +147,7 @@ fn frontend(site: &Site, own: &Node, packaged: bool) -> String {
     text + &metrics_and_log(site, FRONTEND_METRICS_PORT, packaged)
 }
 
-fn network(site: &Site) -> String {
+fn network_toml(site: &Site) -> String {
     let mut text = "# After editing this file, run: leasehold admin network apply FILE\n".to_owned();
     if !site.dns.is_empty() {
         text += &format!("\n[options]\ndns_servers = {}\n", list(site.dns.iter().map(ToString::to_string)));

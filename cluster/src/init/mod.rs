@@ -1,7 +1,7 @@
-//! `leasehold init`: writes the certificates, the node files and a first network file of a site.
+//! `leasehold init`: generates a site's certificates, node files and initial network file.
 
-mod asking;
 mod files;
+mod prompts;
 mod site;
 mod start;
 #[cfg(test)]
@@ -12,9 +12,9 @@ use std::net::{IpAddr, Ipv6Addr};
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use leasehold_proto::words::Prefix;
+use leasehold_proto::types::Prefix;
 
-use crate::config::PACKAGE_FOLDER;
+use crate::config::PACKAGE_DIR;
 use crate::exit::{ExitKind, Failure};
 use crate::output;
 use site::Site;
@@ -71,25 +71,26 @@ pub struct InitCommand {
 /// Runs `leasehold init`.
 ///
 /// # Errors
-/// What is in the way. No file is overwritten, and after an error in the answers none is left.
+///
+/// Fails rather than overwrite a file. Invalid settings leave no files behind.
 pub fn run(mut command: InitCommand) -> Result<(), Failure> {
-    let dir = command.dir.clone().unwrap_or_else(|| PACKAGE_FOLDER.into());
-    refuse_used(&dir)?;
+    let dir = command.dir.clone().unwrap_or_else(|| PACKAGE_DIR.into());
+    ensure_unused(&dir)?;
     if command.prefix.is_none()
         && let Some(mut terminal) = output::terminal()
     {
-        asking::ask(&mut command, &mut terminal, &mut std::io::stdin().lock())?;
+        prompts::prompt(&mut command, &mut terminal, &mut std::io::stdin().lock())?;
     }
-    let site = Site::of(&command).map_err(|why| Failure::new(ExitKind::Usage, why))?;
+    let site = Site::from_command(&command).map_err(|reason| Failure::new(ExitKind::Usage, reason))?;
     if command.start {
-        start::need_systemd()?;
+        start::require_systemd()?;
     }
     write(&site, &dir)?;
     output::print(site.summary(&dir))?;
     if command.start { start::start(&dir) } else { output::print(site.next_steps(&dir)) }
 }
 
-fn refuse_used(dir: &Path) -> Result<(), Failure> {
+fn ensure_unused(dir: &Path) -> Result<(), Failure> {
     match files::TOP_LEVEL.iter().map(|name| dir.join(name)).find(|path| path.symlink_metadata().is_ok()) {
         Some(path) => Err(Failure::new(
             ExitKind::Other,
@@ -103,19 +104,19 @@ fn refuse_used(dir: &Path) -> Result<(), Failure> {
     }
 }
 
-/// Writes everything into a draft folder, and moves it into place once it is checked.
+/// Writes the files to a staging directory and moves them into place once validated.
 fn write(site: &Site, dir: &Path) -> Result<(), Failure> {
     let failed = |error: std::io::Error| {
         let remedy = "run as root, or choose another directory with --dir";
         Failure::new(ExitKind::Other, format!("cannot write to {}: {error}; {remedy}", dir.display()))
     };
     fs::create_dir_all(dir).map_err(failed)?;
-    let draft = tempfile::Builder::new().prefix(".init-").tempdir_in(dir).map_err(failed)?;
-    // A site on this machine in another folder is a trial, and keeps its data there.
-    let is_packaged = dir == Path::new(PACKAGE_FOLDER) || site.stores.iter().any(|node| node.host.is_some());
-    files::write(site, draft.path(), is_packaged)?;
-    for name in files::TOP_LEVEL.iter().filter(|name| draft.path().join(name).exists()) {
-        fs::rename(draft.path().join(name), dir.join(name)).map_err(failed)?;
+    let staging = tempfile::Builder::new().prefix(".init-").tempdir_in(dir).map_err(failed)?;
+    // A single-machine site outside the package directory is a trial, and keeps its data in its own directory.
+    let is_packaged = dir == Path::new(PACKAGE_DIR) || site.stores.iter().any(|node| node.host.is_some());
+    files::write(site, staging.path(), is_packaged)?;
+    for name in files::TOP_LEVEL.iter().filter(|name| staging.path().join(name).exists()) {
+        fs::rename(staging.path().join(name), dir.join(name)).map_err(failed)?;
     }
     fs::File::open(dir).and_then(|dir| dir.sync_all()).map_err(failed)
 }

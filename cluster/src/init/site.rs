@@ -1,12 +1,12 @@
-//! The site that `leasehold init` was asked for: its machines and its link, checked, and what to say about it.
+//! The validated description of the site that `leasehold init` creates, with its summary and next steps.
 
 use std::net::{IpAddr, Ipv6Addr};
 use std::path::Path;
 
-use leasehold_proto::words::Prefix;
+use leasehold_proto::types::Prefix;
 
 use super::InitCommand;
-use crate::config::{PACKAGE_FOLDER, peer_address};
+use crate::config::{PACKAGE_DIR, peer_address};
 
 pub(super) const STORE_PORT: u16 = 7547;
 /// Frontends are called `fe-a` to `fe-z`.
@@ -16,7 +16,7 @@ const FRONTENDS_MAX: usize = 26;
 #[derive(Debug)]
 pub(super) struct Node {
     pub(super) name: String,
-    /// The name or address of its machine; none for this machine.
+    /// Hostname or address. `None` means this machine.
     pub(super) host: Option<String>,
 }
 
@@ -28,13 +28,13 @@ pub(super) struct Site {
     pub(super) prefix: Prefix,
     pub(super) interface: Option<String>,
     pub(super) relay_interface: Option<String>,
-    /// What is delegated, and in which length.
+    /// The delegation pool and the delegated length.
     pub(super) delegated: Option<(Prefix, u8)>,
     pub(super) dns: Vec<Ipv6Addr>,
     pub(super) metrics: IpAddr,
 }
 
-/// Reads a prefix, also as `ip address` shows it: with the bits of a host.
+/// Parses a prefix, allowing host bits as in the output of `ip address`.
 pub(super) fn parse_prefix(text: &str) -> Result<Prefix, String> {
     let (address, length) = text.trim().split_once('/').unwrap_or_default();
     let prefix = address.parse::<Ipv6Addr>().ok().zip(length.parse().ok());
@@ -42,7 +42,7 @@ pub(super) fn parse_prefix(text: &str) -> Result<Prefix, String> {
     prefix.ok_or_else(|| format!("`{text}` is not an IPv6 prefix; use the form 2001:db8:1::/64"))
 }
 
-/// Reads the name or address of a machine. It also names a folder.
+/// Parses a hostname or address. The result is also used as a directory name.
 pub(super) fn parse_host(text: &str) -> Result<String, String> {
     let host = text.trim().trim_start_matches('[').trim_end_matches(']').to_lowercase();
     match host.parse::<IpAddr>() {
@@ -55,27 +55,27 @@ pub(super) fn parse_host(text: &str) -> Result<String, String> {
 }
 
 impl Node {
-    /// Its host as it stands before a port or a path.
+    /// The host, in brackets if it is an IPv6 address.
     fn bracketed(&self) -> String {
         let host = self.host.as_deref().unwrap_or("::1");
         if host.contains(':') { format!("[{host}]") } else { host.to_owned() }
     }
 
-    /// Where a store node is reached.
+    /// The store node's `host:port`.
     pub(super) fn address(&self) -> String {
         format!("{}:{STORE_PORT}", self.bracketed())
     }
 }
 
 fn nodes(hosts: &[String], option: &str, name: impl Fn(usize) -> String) -> Result<Vec<Node>, String> {
-    if let Some((_, twice)) = hosts.iter().enumerate().find(|(at, host)| hosts[..*at].contains(host)) {
-        return Err(format!("{option} lists {twice} twice; each node needs a separate machine"));
+    if let Some((_, duplicate)) = hosts.iter().enumerate().find(|(at, host)| hosts[..*at].contains(host)) {
+        return Err(format!("{option} lists {duplicate} twice; each node needs a separate machine"));
     }
     Ok((0..hosts.len().max(1)).map(|at| Node { name: name(at), host: hosts.get(at).cloned() }).collect())
 }
 
 impl Site {
-    pub(super) fn of(command: &InitCommand) -> Result<Self, String> {
+    pub(super) fn from_command(command: &InitCommand) -> Result<Self, String> {
         let prefix = command.prefix.ok_or(
             "missing --prefix; specify the client link, for example --prefix 2001:db8:1::/64 --interface \
              eth0, or run in a terminal to be prompted",
@@ -105,7 +105,7 @@ impl Site {
         })
     }
 
-    /// Each machine once: a node on it, and the services that it runs.
+    /// Returns one node for each distinct machine, with the services that the machine runs.
     fn machines(&self) -> Vec<(&Node, Vec<&'static str>)> {
         let mut machines: Vec<(&Node, Vec<_>)> =
             self.stores.iter().map(|node| (node, vec!["store"])).collect();
@@ -141,15 +141,15 @@ impl Site {
     }
 
     pub(super) fn next_steps(&self, dir: &Path) -> String {
-        let is_packaged = dir == Path::new(PACKAGE_FOLDER);
-        let dir = shell_word(&dir.display().to_string());
+        let is_packaged = dir == Path::new(PACKAGE_DIR);
+        let dir = shell_quote(&dir.display().to_string());
         let mut lines = vec!["\nNext:".to_owned()];
         for (node, services) in self.machines() {
             let units: Vec<String> = services.iter().map(|service| format!("leasehold-{service}")).collect();
             let start = format!("systemctl enable --now {}", units.join(" "));
             match &node.host {
                 Some(host) => {
-                    let to = shell_word(&format!("root@{}:{PACKAGE_FOLDER}/", node.bracketed()));
+                    let to = shell_quote(&format!("root@{}:{PACKAGE_DIR}/", node.bracketed()));
                     lines.push(format!("  scp -r {dir}/machines/{host}/* {to}"));
                     lines.push(format!("  ssh root@{host} {start}"));
                 }
@@ -159,8 +159,8 @@ impl Site {
                 ),
             }
         }
-        // A context would win over the package's profile.
-        let admin = if is_packaged && matches!(crate::context::Contexts::chosen(), Ok(None)) {
+        // An active context would override the package's profile.
+        let admin = if is_packaged && matches!(crate::context::Contexts::selected(), Ok(None)) {
             "leasehold admin".to_owned()
         } else {
             format!("leasehold admin -c {dir}/admin.toml")
@@ -171,8 +171,8 @@ impl Site {
     }
 }
 
-/// A text as one word for a shell.
-fn shell_word(text: &str) -> String {
+/// Quotes `text` for a shell, if necessary.
+fn shell_quote(text: &str) -> String {
     let is_plain = text.chars().all(|c| c.is_ascii_alphanumeric() || "/._-@:".contains(c));
     if is_plain { text.to_owned() } else { format!("'{}'", text.replace('\'', "'\\''")) }
 }

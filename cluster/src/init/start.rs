@@ -1,7 +1,7 @@
-//! `leasehold init --start`: starts a site on this machine, and gives it its network.
+//! `leasehold init --start`: starts a single-machine site and applies its network file.
 //!
-//! A store node does not apply the first network by itself. After the loss of its data it would do so again, and give
-//! addresses that are in use to other clients.
+//! A store node deliberately does not apply the initial network itself: after losing its data it would do so again,
+//! and addresses still in use would be reassigned.
 
 use std::path::Path;
 use std::process::Command;
@@ -15,13 +15,14 @@ use crate::exit::{ExitKind, Failure};
 use crate::output;
 
 const UNITS: [&str; 2] = ["leasehold-store", "leasehold-frontend"];
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 const POLL: Duration = Duration::from_millis(100);
 
-/// Checks that systemd runs, and has the package's units.
-pub(super) fn need_systemd() -> Result<(), Failure> {
-    let has_units =
-        || Command::new("systemctl").arg("cat").args(UNITS).output().is_ok_and(|said| said.status.success());
+/// Checks that systemd is running and that the package's units are installed.
+pub(super) fn require_systemd() -> Result<(), Failure> {
+    let has_units = || {
+        Command::new("systemctl").arg("cat").args(UNITS).output().is_ok_and(|output| output.status.success())
+    };
     if sd_notify::booted().unwrap_or(false) && has_units() {
         return Ok(());
     }
@@ -57,12 +58,12 @@ pub(super) fn start(dir: &Path) -> Result<(), Failure> {
         profile.security.open().map_err(|e| Failure::new(ExitKind::Configuration, e))?,
     );
     let runtime = crate::cli::runtime()?;
-    let wait_for = |what, is_there: fn(&v1::StatusAnswer) -> bool| {
-        let began = Instant::now();
-        while began.elapsed() < PATIENCE {
-            let asking =
+    let wait_for = |what, is_ready: fn(&v1::StatusAnswer) -> bool| {
+        let started = Instant::now();
+        while started.elapsed() < TIMEOUT {
+            let request =
                 access.call(async |mut store| store.status(v1::StatusRequest { stale: false }).await);
-            if let Some(status) = runtime.block_on(asking).ok().filter(is_there) {
+            if let Some(status) = runtime.block_on(request).ok().filter(is_ready) {
                 return Ok(status);
             }
             std::thread::sleep(POLL);

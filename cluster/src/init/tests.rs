@@ -1,4 +1,4 @@
-//! What `leasehold init` writes. That such a site serves is tested with processes, in `tests/manual`.
+//! Tests the files that `leasehold init` writes. `tests/manual` checks with real processes that the site works.
 
 use std::os::unix::fs::PermissionsExt;
 
@@ -8,14 +8,14 @@ use super::*;
 use crate::config::AnyConfig;
 
 #[derive(Debug, Parser)]
-struct Line {
+struct Cli {
     #[command(flatten)]
     init: InitCommand,
 }
 
 fn init(dir: &Path, line: &str) -> Result<(), Failure> {
-    let words = ["init", "--dir", dir.to_str().unwrap()].into_iter().chain(line.split(' '));
-    run(Line::try_parse_from(words).map_err(|error| Failure::new(ExitKind::Usage, error))?.init)
+    let args = ["init", "--dir", dir.to_str().unwrap()].into_iter().chain(line.split(' '));
+    run(Cli::try_parse_from(args).map_err(|error| Failure::new(ExitKind::Usage, error))?.init)
 }
 
 #[test]
@@ -46,9 +46,9 @@ fn each_machine_gets_files_without_a_warning_and_only_its_own_keys() {
 }
 
 #[test]
-fn wrong_answers_leave_nothing_behind() {
+fn invalid_settings_leave_no_files() {
     let dir = tempfile::tempdir().unwrap();
-    for (line, words) in [
+    for (line, expected) in [
         ("--prefix 2001:db8::/64 --delegate 2001:db8::/32", "network.toml would have errors"),
         ("--prefix 2001:db8::/64 --interface a/b", "not a valid interface name"),
         ("--prefix 2001:db8::/64 --cluster My\"Site", "cluster name"),
@@ -57,28 +57,28 @@ fn wrong_answers_leave_nothing_behind() {
         ("--prefix 2001:db8::/64 --store .. --frontend a", "invalid host"),
         ("--prefix 10.0.0.0/8", "not an IPv6 prefix"),
     ] {
-        let said = init(dir.path(), line).unwrap_err().message;
-        assert!(said.contains(words), "{line}: {said}");
+        let message = init(dir.path(), line).unwrap_err().message;
+        assert!(message.contains(expected), "{line}: {message}");
         assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 0, "{line}");
     }
 }
 
 #[test]
-fn a_person_is_asked_again_after_a_slip() {
-    let (mut command, mut asked) = (InitCommand::default(), Vec::new());
+fn prompts_again_after_invalid_input() {
+    let (mut command, mut transcript) = (InitCommand::default(), Vec::new());
     let answers =
         "a b\na, b, c\n\n2001:db8::/64\neth7\n\n2001:db8::\n2001:db8::/64\n2001:db8:f::/60\n\n2001:db8::53\n";
-    asking::ask(&mut command, &mut asked, &mut answers.as_bytes()).unwrap();
-    let site = Site::of(&command).unwrap();
+    prompts::prompt(&mut command, &mut transcript, &mut answers.as_bytes()).unwrap();
+    let site = Site::from_command(&command).unwrap();
     assert_eq!((site.stores.len(), site.frontends.len(), site.dns.len()), (3, 2, 1));
     assert_eq!((site.interface.as_deref(), site.relay_interface), (Some("eth7"), None));
-    let asked = String::from_utf8(asked).unwrap();
-    for words in [
+    let transcript = String::from_utf8(transcript).unwrap();
+    for expected in [
         "/64` is not an interface name",
         "`2001:db8::` is not an IPv6 prefix",
         "/60 is too small to contain a /56",
     ] {
-        assert!(asked.contains(words), "{asked}");
+        assert!(transcript.contains(expected), "{transcript}");
     }
-    assert!(asking::ask(&mut InitCommand::default(), &mut Vec::new(), &mut &b"\n"[..]).is_err());
+    assert!(prompts::prompt(&mut InitCommand::default(), &mut Vec::new(), &mut &b"\n"[..]).is_err());
 }

@@ -1,8 +1,9 @@
-//! A whole network that comes back at once: some clients still have leases, others do not.
+//! Simulates a whole network coming back online at once, with a mix of new clients and clients that still have
+//! leases.
 //!
-//! Decides what each client does, records when it is bound, and reports how long that took. Sending and clocks are the
-//! generator's. Clients that return with leases get them beforehand, without haste, and the report leaves this out. All
-//! times count from the first client's start.
+//! Assigns each client a cohort and reports how long the clients took to bind, measured from the first client's
+//! start. The generator does the sending and timekeeping. Returning clients obtain their leases in a warm-up that the
+//! report excludes.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -13,34 +14,31 @@ use serde::Serialize;
 
 use super::oracle::ClientNumber;
 use super::report::Percentiles;
-use super::stats::SpanHistogram;
+use super::stats::DurationHistogram;
 
 /// The settings of an avalanche.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Avalanche {
     /// All clients start within this time, at an even rate.
     pub window: Duration,
-    /// How many of 100 clients return with leases. The others are new.
+    /// Percentage of clients that return with leases. The rest are new.
     pub returning_percent: u32,
-    /// How many of 100 returning clients send Rebind, to any server. The others send Renew, to their own server.
+    /// Percentage of returning clients that send Rebind. The rest send Renew.
     pub rebinding_percent: u32,
 }
 
-/// What a client does first.
+/// A group of clients, defined by the first message they send.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Part {
-    /// It extends its leases at their server.
+pub enum Cohort {
     Renew,
-    /// It extends its leases at any server.
     Rebind,
-    /// It looks for leases.
     Solicit,
 }
 
-impl Part {
+impl Cohort {
     const ALL: [Self; 3] = [Self::Renew, Self::Rebind, Self::Solicit];
 
-    /// The name in reports. It never changes.
+    /// The stable name used in reports.
     const fn name(self) -> &'static str {
         match self {
             Self::Renew => "renew",
@@ -51,26 +49,25 @@ impl Part {
 }
 
 impl Avalanche {
-    /// The part of a client. Parts are spread evenly over the client numbers.
+    /// Returns a client's cohort. Cohorts are spread evenly over the client numbers.
     #[must_use]
-    pub fn part(&self, client: ClientNumber) -> Part {
-        // 37 and 100 have no common divisor. So each hundred clients take each value once, and neighbours differ.
-        let place = (client % 100) * 37 % 100;
-        if place >= self.returning_percent {
-            Part::Solicit
-        } else if place * 100 < self.returning_percent * self.rebinding_percent {
-            Part::Rebind
+    pub fn cohort(&self, client: ClientNumber) -> Cohort {
+        // 37 and 100 are coprime, so this permutes each block of 100 clients and separates neighbours.
+        let rank = (client % 100) * 37 % 100;
+        if rank >= self.returning_percent {
+            Cohort::Solicit
+        } else if rank * 100 < self.returning_percent * self.rebinding_percent {
+            Cohort::Rebind
         } else {
-            Part::Renew
+            Cohort::Renew
         }
     }
 
-    /// How many clients start in a second.
     pub(super) fn rate_per_sec(&self, clients: u32) -> f64 {
         f64::from(clients) / self.window.as_secs_f64().max(0.001)
     }
 
-    /// All clients in the order in which they start. It looks random, and is the same for the same seed.
+    /// The order in which clients start: a shuffle determined by `seed`.
     pub(super) fn order(clients: u32, seed: u64) -> Vec<ClientNumber> {
         let mut order: Vec<ClientNumber> = (0..clients).collect();
         order.sort_by_cached_key(|number| mix(seed ^ u64::from(*number)));
@@ -78,7 +75,7 @@ impl Avalanche {
     }
 }
 
-/// The last steps of SplitMix64: they turn neighbouring numbers into unrelated ones.
+/// The SplitMix64 finaliser.
 fn mix(value: u64) -> u64 {
     let z = value.wrapping_mul(0x9e37_79b9_7f4a_7c15);
     let z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
@@ -86,77 +83,82 @@ fn mix(value: u64) -> u64 {
     z ^ (z >> 31)
 }
 
-/// Counts who is bound while an avalanche is under way.
+/// Tracks which clients are bound during an avalanche.
 #[derive(Debug)]
 pub(super) struct AvalancheTally {
-    began: LocalTime,
-    last_begun: LocalTime,
-    parts: Vec<Part>,
+    started: LocalTime,
+    last_started: LocalTime,
+    cohorts: Vec<Cohort>,
     is_bound: Vec<bool>,
     unbound: u32,
-    all: SpanHistogram,
-    by_part: [SpanHistogram; Part::ALL.len()],
+    all: DurationHistogram,
+    by_cohort: [DurationHistogram; Cohort::ALL.len()],
 }
 
 impl AvalancheTally {
-    /// Begins the avalanche. `parts` has the part of each client.
-    pub(super) fn new(now: LocalTime, parts: Vec<Part>) -> Self {
+    /// Starts tracking at `now`. `cohorts` is indexed by client number.
+    pub(super) fn new(now: LocalTime, cohorts: Vec<Cohort>) -> Self {
         Self {
-            began: now,
-            last_begun: now,
-            is_bound: vec![false; parts.len()],
-            unbound: u32::try_from(parts.len()).unwrap_or(u32::MAX),
-            parts,
-            all: SpanHistogram::new(),
-            by_part: std::array::from_fn(|_| SpanHistogram::new()),
+            started: now,
+            last_started: now,
+            is_bound: vec![false; cohorts.len()],
+            unbound: u32::try_from(cohorts.len()).unwrap_or(u32::MAX),
+            cohorts,
+            all: DurationHistogram::new(),
+            by_cohort: std::array::from_fn(|_| DurationHistogram::new()),
         }
     }
 
-    pub(super) fn part(&self, client: ClientNumber) -> Part {
-        self.parts[client as usize]
+    pub(super) fn cohort(&self, client: ClientNumber) -> Cohort {
+        self.cohorts[client as usize]
     }
 
-    /// Notes that a client sends its first message.
-    pub(super) fn begin(&mut self, now: LocalTime) {
-        self.last_begun = now;
+    /// Records that a client is sending its first message.
+    pub(super) fn record_start(&mut self, now: LocalTime) {
+        self.last_started = now;
     }
 
-    /// Notes that a client has its leases. Only the first time counts.
-    pub(super) fn bound(&mut self, now: LocalTime, client: ClientNumber) {
+    /// Records that a client is bound. Only the first call for each client counts.
+    pub(super) fn record_bound(&mut self, now: LocalTime, client: ClientNumber) {
         if std::mem::replace(&mut self.is_bound[client as usize], true) {
             return;
         }
         self.unbound -= 1;
-        let after = now.saturating_since(self.began);
-        self.all.record(after);
-        self.by_part[self.part(client) as usize].record(after);
+        let elapsed = now.saturating_since(self.started);
+        self.all.record(elapsed);
+        self.by_cohort[self.cohort(client) as usize].record(elapsed);
     }
 
     /// Whether all clients are bound.
-    pub(super) fn is_over(&self) -> bool {
+    pub(super) fn is_complete(&self) -> bool {
         self.unbound == 0
     }
 
     pub(super) fn report(&self) -> AvalancheReport {
-        let by_part = Part::ALL.into_iter().map(|part| {
-            let clients = self.parts.iter().filter(|other| **other == part).count();
+        let by_cohort = Cohort::ALL.into_iter().map(|cohort| {
+            let clients = self.cohorts.iter().filter(|other| **other == cohort).count();
             let clients = u64::try_from(clients).unwrap_or(u64::MAX);
-            (part.name(), PartReport { clients, bound_after: Percentiles::of(&self.by_part[part as usize]) })
+            (
+                cohort.name(),
+                CohortReport {
+                    clients,
+                    bound_after: Percentiles::from_histogram(&self.by_cohort[cohort as usize]),
+                },
+            )
         });
-        let window = self.last_begun.saturating_since(self.began);
+        let window = self.last_started.saturating_since(self.started);
         AvalancheReport {
             begun_within_ms: u64::try_from(window.as_millis()).unwrap_or(u64::MAX),
             unbound: self.unbound,
-            bound_after: Percentiles::of(&self.all),
-            by_part: by_part.filter(|(_, part)| part.clients > 0).collect(),
+            bound_after: Percentiles::from_histogram(&self.all),
+            by_part: by_cohort.filter(|(_, cohort)| cohort.clients > 0).collect(),
         }
     }
 }
 
-/// The results for one part.
+/// The results for one cohort.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
-pub struct PartReport {
-    /// How many clients had this part.
+pub struct CohortReport {
     pub clients: u64,
     /// The time from the start of the avalanche until clients were bound.
     pub bound_after: Percentiles,
@@ -172,24 +174,24 @@ pub struct AvalancheReport {
     pub unbound: u32,
     /// The time from the start of the avalanche until clients were bound.
     pub bound_after: Percentiles,
-    /// The same for each part.
-    pub by_part: BTreeMap<&'static str, PartReport>,
+    /// The same for each cohort.
+    pub by_part: BTreeMap<&'static str, CohortReport>,
 }
 
 impl fmt::Display for AvalancheReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "avalanche: all clients started within {} ms", self.begun_within_ms)?;
-        let mut line = |what: &str, bound: &Percentiles| {
+        let mut line = |label: &str, bound: &Percentiles| {
             let [p50, p90, p99, all] = [bound.p50_us, bound.p90_us, bound.p99_us, bound.max_us].map(seconds);
             writeln!(
                 f,
-                "{what:<22}{:>10} bound: p50 {p50:.3} s, p90 {p90:.3} s, p99 {p99:.3} s, max {all:.3} s",
+                "{label:<22}{:>10} bound: p50 {p50:.3} s, p90 {p90:.3} s, p99 {p99:.3} s, max {all:.3} s",
                 bound.count
             )
         };
         line("all", &self.bound_after)?;
-        for (name, part) in &self.by_part {
-            line(&format!("starting with {name}"), &part.bound_after)?;
+        for (name, cohort) in &self.by_part {
+            line(&format!("starting with {name}"), &cohort.bound_after)?;
         }
         if self.unbound > 0 {
             writeln!(f, "NOT BOUND: {} clients", self.unbound)?;
@@ -207,19 +209,24 @@ mod tests {
     use super::*;
 
     #[test]
-    fn parts_have_the_sizes_asked_for() {
+    fn cohorts_have_the_configured_sizes() {
         for (returning_percent, rebinding_percent, renew, rebind) in
             [(0, 50, 0, 0), (100, 0, 100, 0), (100, 100, 0, 100), (50, 50, 25, 25), (60, 25, 45, 15)]
         {
-            let shape = Avalanche { window: Duration::from_secs(1), returning_percent, rebinding_percent };
-            let count = |part| (0..1_000).filter(|client| shape.part(*client) == part).count();
-            assert_eq!((count(Part::Renew), count(Part::Rebind)), (renew * 10, rebind * 10), "{shape:?}");
-            assert_eq!(count(Part::Solicit), 1_000 - (renew + rebind) * 10);
+            let avalanche =
+                Avalanche { window: Duration::from_secs(1), returning_percent, rebinding_percent };
+            let count = |cohort| (0..1_000).filter(|client| avalanche.cohort(*client) == cohort).count();
+            assert_eq!(
+                (count(Cohort::Renew), count(Cohort::Rebind)),
+                (renew * 10, rebind * 10),
+                "{avalanche:?}"
+            );
+            assert_eq!(count(Cohort::Solicit), 1_000 - (renew + rebind) * 10);
         }
     }
 
     #[test]
-    fn the_order_holds_everybody_once_and_repeats_for_its_seed() {
+    fn order_is_a_seeded_permutation() {
         let order = Avalanche::order(1_000, 7);
         assert_eq!(order, Avalanche::order(1_000, 7));
         assert_ne!(order, Avalanche::order(1_000, 8));
@@ -230,19 +237,19 @@ mod tests {
     }
 
     #[test]
-    fn a_client_counts_when_it_is_bound_first() {
+    fn only_the_first_binding_counts() {
         let at = |ms: u64| LocalTime::from_millis(5_000 + ms);
-        let mut tally = AvalancheTally::new(at(0), vec![Part::Renew, Part::Solicit]);
-        tally.begin(at(9));
-        tally.bound(at(10), 0);
-        tally.bound(at(20), 0);
-        assert!(!tally.is_over());
+        let mut tally = AvalancheTally::new(at(0), vec![Cohort::Renew, Cohort::Solicit]);
+        tally.record_start(at(9));
+        tally.record_bound(at(10), 0);
+        tally.record_bound(at(20), 0);
+        assert!(!tally.is_complete());
         let report = tally.report();
         assert_eq!((report.unbound, report.begun_within_ms, report.bound_after.count), (1, 9, 1));
         assert!(report.to_string().contains("NOT BOUND: 1 clients"), "{report}");
-        tally.bound(at(2_000), 1);
+        tally.record_bound(at(2_000), 1);
         let report = tally.report();
-        assert!(tally.is_over());
+        assert!(tally.is_complete());
         assert_eq!((report.by_part["renew"].clients, report.by_part["solicit"].bound_after.count), (1, 1));
         assert!((10_000..10_100).contains(&report.by_part["renew"].bound_after.max_us));
     }

@@ -4,33 +4,21 @@
 
 use std::time::Duration;
 
-/// Why a process's CPU time cannot be read.
 #[derive(Debug, thiserror::Error)]
 pub enum CpuError {
-    /// There is no such process, or it may not be read.
+    /// The process does not exist, or access is denied.
     #[error("cannot read the CPU time of process {pid}: {source}; is it running?")]
-    Read {
-        /// The process id.
-        pid: u32,
-        /// The system's error.
-        source: std::io::Error,
-    },
-    /// The file does not have the form that Linux writes.
+    Read { pid: u32, source: std::io::Error },
     #[error("cannot parse /proc/{pid}/stat")]
-    Content {
-        /// The process id.
-        pid: u32,
-    },
+    Parse { pid: u32 },
 }
 
-/// A process's CPU time, user and system, all threads, since it started.
+/// A process's total user and system CPU time, across all threads.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CpuTime {
-    /// The process id.
     pub pid: u32,
     /// The name of the program.
     pub name: String,
-    /// The CPU time.
     pub used: Duration,
 }
 
@@ -41,7 +29,7 @@ pub struct CpuTime {
 pub fn cpu_time(pid: u32) -> Result<CpuTime, CpuError> {
     let path = format!("/proc/{pid}/stat");
     let text = std::fs::read_to_string(path).map_err(|source| CpuError::Read { pid, source })?;
-    parse(pid, &text).ok_or(CpuError::Content { pid })
+    parse(pid, &text).ok_or(CpuError::Parse { pid })
 }
 
 /// The name is in parentheses and may contain any character. Fields 14 and 15 are user and system ticks.
@@ -67,7 +55,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_with_parentheses_and_spaces_are_no_trouble() {
+    fn parses_names_with_parentheses_and_spaces() {
         let text = "7 (a) b (c)) S 1 7 7 0 -1 4194560 1 2 3 4 250 150 0 0 20 0 1 0 5 6 7";
         let cpu = parse(7, text).unwrap();
         assert_eq!(cpu.name, "a) b (c)");

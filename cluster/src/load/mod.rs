@@ -1,23 +1,23 @@
-//! `leasehold load`: runs thousands of DHCPv6 clients, checks every answer, and measures.
+//! `leasehold load`: runs thousands of DHCPv6 clients, validates every response and measures performance.
 //!
-//! [`client`] has the clients and [`oracle`] finds double promises; both are pure. `generator` sends their messages at
-//! a pace, or all at once ([`avalanche`]). It knows only what clients see, and nothing of the store. A [`Plan`] goes
-//! in, and a [`Report`] comes out; [`Snapshot`] shows a run while it goes on. An *exchange* is one message and its
-//! answer. Messages go to whatever servers are given: use only your own.
+//! [`client`] implements the clients and [`oracle`] detects duplicate assignments; both are pure. `generator` sends
+//! their messages at a set rate or in a burst ([`avalanche`]). It sees only what clients see and never contacts the
+//! store. A run takes a [`Plan`] and produces a [`Report`], with live progress in [`Snapshot`]. An *exchange* is one
+//! message and its response. Run it only against your own servers.
 
 pub mod avalanche;
 pub mod client;
 pub mod cpu;
+mod cross_check;
 mod generator;
-pub mod judge;
 pub mod message;
 pub mod oracle;
 mod plan;
 mod report;
 pub mod retransmit;
-mod second_reading;
 mod stats;
 mod transport;
+pub mod validation;
 
 #[cfg(test)]
 mod tests;
@@ -30,7 +30,7 @@ use std::sync::atomic::Ordering;
 use leasehold_frontend::codec::ia::IaKind;
 use leasehold_frontend::io::packet_loop::{PacketLoop, PacketLoopError, PacketThread};
 use leasehold_frontend::io::{InterfaceTable, PacketStats, ServerSocket, SocketConfig, SocketError, Waker};
-use leasehold_proto::words::Prefix;
+use leasehold_proto::types::Prefix;
 
 pub use avalanche::{Avalanche, AvalancheReport};
 pub use plan::{
@@ -44,44 +44,36 @@ use crate::exit::{ExitKind, Failure};
 use crate::output;
 use crate::progress::Counter;
 use generator::Generator;
-use stats::Shares;
+use stats::ResponseCounts;
 
-/// The receive buffer to ask for, in octets. One socket stands for up to a hundred thousand clients, each of which
-/// would have its own buffer, so it must hold answers to all of them. The kernel takes the size as a bound and reserves
-/// nothing. Without CAP_NET_ADMIN it gives less (sysctl net.core.rmem_max).
+/// Requested receive buffer size, in bytes. One socket replaces those of up to 100,000 clients, so it must hold the
+/// responses to all of them. The size is a limit, not an allocation. Without CAP_NET_ADMIN, it is capped at
+/// net.core.rmem_max.
 const RECEIVE_BUFFER_LEN: usize = 256 << 20;
 
-/// Why a run cannot start or go on.
+/// An error that prevents or aborts a run.
 #[derive(Debug, thiserror::Error)]
 pub enum LoadError {
-    /// The socket cannot be opened.
     #[error(transparent)]
     Socket(#[from] SocketError),
-    /// The thread of the clients failed.
     #[error(transparent)]
     Thread(#[from] PacketLoopError),
 }
 
 /// A lease that a client held when the run ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct LeaseAtEnd {
-    /// The client's DUID.
+pub struct FinalLease {
     pub duid: Vec<u8>,
-    /// Address or prefix.
     pub kind: IaKind,
-    /// The IAID.
     pub iaid: u32,
-    /// The address or prefix.
     pub prefix: Prefix,
 }
 
 /// The result of a run.
 #[derive(Clone, Debug)]
 pub struct Outcome {
-    /// The measurements, and the errors that were found.
     pub report: Report,
-    /// The leases that clients hold at the end.
-    pub held: Vec<LeaseAtEnd>,
+    pub held: Vec<FinalLease>,
 }
 
 /// A run on its own thread.
@@ -96,12 +88,13 @@ impl Run {
     /// Opens the socket and starts the run.
     ///
     /// # Errors
-    /// When the socket or the thread cannot be made.
+    ///
+    /// Fails if the socket or the thread cannot be created.
     pub fn start(plan: Plan) -> Result<Self, LoadError> {
         let socket_config =
             SocketConfig { local: plan.target.local(), receive_buffer_len: RECEIVE_BUFFER_LEN };
         let waker = Waker::new()?;
-        let shares = Shares::new(plan.target.servers());
+        let shares = ResponseCounts::new(plan.target.servers());
         let progress = Arc::new(Progress { shares, ..Progress::default() });
         let packets = Arc::new(PacketStats::default());
         let packet_loop = PacketLoop {
@@ -109,7 +102,7 @@ impl Run {
             interfaces: Arc::new(InterfaceTable::new(Vec::new())?),
             waker: waker.clone(),
             stats: Arc::clone(&packets),
-            // Answers are taken in the order in which they arrive.
+            // Process responses in arrival order.
             admission: None,
             send_threads: 0,
         };
@@ -117,32 +110,32 @@ impl Run {
         Ok(Self { thread: packet_loop.spawn(generator)?, progress, packets })
     }
 
-    /// The counters at this moment. This is cheap, and works from any thread.
+    /// Returns the current counters. Cheap, and callable from any thread.
     #[must_use]
     pub fn snapshot(&self) -> Snapshot {
         self.progress.snapshot()
     }
 
-    /// Messages answered so far by each server, if a relay sends them. Only the first answer counts. Cheap; from any
-    /// thread.
+    /// Messages answered by each server so far, in relay mode. Only the first response to a message counts. Cheap,
+    /// and callable from any thread.
     #[must_use]
-    pub fn answers_by_server(&self) -> BTreeMap<SocketAddrV6, u64> {
+    pub fn responses_by_server(&self) -> BTreeMap<SocketAddrV6, u64> {
         self.progress.shares.by_server()
     }
 
-    /// The live counters, to be shared.
+    /// A shared handle to the live counters.
     #[must_use]
     pub fn progress(&self) -> Arc<Progress> {
         Arc::clone(&self.progress)
     }
 
-    /// Whether the run has ended, so that [`Run::join`] returns at once.
+    /// Whether the run has ended, so that [`Run::join`] will not block.
     #[must_use]
     pub fn is_finished(&self) -> bool {
         self.thread.is_finished()
     }
 
-    /// Ends the run early: no further exchange begins, and answers are awaited for a short time.
+    /// Stops starting exchanges. The run ends after a short wait for outstanding responses.
     pub fn finish_early(&self) {
         self.progress.stop.store(true, Ordering::Relaxed);
     }
@@ -159,7 +152,7 @@ impl Run {
         let dropped = self.packets.counts().datagrams_dropped_by_kernel;
         let now = leasehold_frontend::io::clock::now();
         let held = generator.clients.iter().flat_map(|client| {
-            client.leases().filter(|(_, lease)| lease.valid_until > now).map(|(kind, lease)| LeaseAtEnd {
+            client.leases().filter(|(_, lease)| lease.valid_until > now).map(|(kind, lease)| FinalLease {
                 duid: client.duid().as_bytes().to_vec(),
                 kind,
                 iaid: client.iaid(),
@@ -167,7 +160,7 @@ impl Run {
             })
         });
         Ok(Outcome {
-            report: Report::of(&generator, self.progress.snapshot().clients_bound, dropped),
+            report: Report::new(&generator, self.progress.snapshot().clients_bound, dropped),
             held: held.collect(),
         })
     }
@@ -179,7 +172,8 @@ const JOIN_POLL: std::time::Duration = std::time::Duration::from_millis(5);
 /// Runs `leasehold load`.
 ///
 /// # Errors
-/// What prevented the run; or, after the report, that there was a wrong answer or a double promise.
+///
+/// Fails if the run cannot proceed or, after printing the report, if the run did not pass.
 pub fn run(command: LoadCommand) -> Result<(), Failure> {
     let plan = command.plan().map_err(|message| Failure::new(ExitKind::Usage, message))?;
     let cpu_times = || {
@@ -197,20 +191,20 @@ pub fn run(command: LoadCommand) -> Result<(), Failure> {
     drop(counter);
     let mut report = run.join().map_err(failed)?.report;
     report.add_cpu(&before, &cpu_times()?);
-    output::print(command.output.whole(&report, Report::to_string)?)?;
+    output::print(command.output.render(&report, Report::to_string)?)?;
     if report.passed {
         Ok(())
     } else if report.exchanges == 0 && !report.refusals.is_empty() {
         let message = "the servers responded but assigned no leases; run `leasehold admin pools` to check \
          whether the pool is exhausted or closed to these clients";
-        Err(Failure::new(ExitKind::Judged, message))
+        Err(Failure::new(ExitKind::CheckFailed, message))
     } else if report.exchanges == 0 {
         let message = "no client received a response; check that a frontend serves the clients' link and receives \
              messages from their relay";
-        Err(Failure::new(ExitKind::Judged, message))
+        Err(Failure::new(ExitKind::CheckFailed, message))
     } else {
         Err(Failure::new(
-            ExitKind::Judged,
+            ExitKind::CheckFailed,
             "found invalid responses or duplicate assignments; see the report",
         ))
     }

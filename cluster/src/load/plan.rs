@@ -1,6 +1,4 @@
-//! What a run of the load generator is to do, from the command line or from code.
-//!
-//! Reads the arguments, checks them and fills in the defaults.
+//! The configuration of a load run, with its command-line arguments and defaults.
 
 use std::net::{Ipv6Addr, SocketAddrV6};
 use std::time::Duration;
@@ -11,59 +9,52 @@ use super::avalanche::Avalanche;
 use super::client::Behaviour;
 use super::transport::Target;
 use crate::admin::Output;
-use crate::config::parse_span;
+use crate::config::parse_duration;
 
-/// The most clients in one run. A million clients take some 400 MB.
+/// Maximum number of clients in a run. A million clients use about 400 MB.
 pub const CLIENTS_MAX: u32 = 10_000_000;
 
-/// How many clients wait for answers at once, if neither a rate nor a limit is given.
+/// Default limit on concurrent exchanges, used if neither a rate nor a limit is set.
 pub const IN_FLIGHT_DEFAULT: u32 = 64;
 
-/// The default number of clients.
 const CLIENTS_DEFAULT: u32 = 1_000;
-/// The default number of clients in an avalanche.
 pub const AVALANCHE_CLIENTS_DEFAULT: u32 = 100_000;
 
-/// For how long exchanges are begun by default.
 const DURATION_DEFAULT: Duration = Duration::from_secs(10);
-/// How long an avalanche may take by default: ten times the first retransmission time of a Renew.
+/// Default time limit for an avalanche: ten times the initial Renew retransmission timeout.
 pub const AVALANCHE_DURATION_DEFAULT: Duration = Duration::from_secs(100);
 
-/// How long answers are awaited at the end: enough to send a message again once or twice.
+/// Default wait for outstanding responses at the end: enough for one or two retransmissions.
 const GRACE_DEFAULT: Duration = Duration::from_secs(5);
 
-/// What a run of the load generator does.
+/// The configuration of a load run.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Plan {
-    /// Where the clients are, and where their messages go.
     pub target: Target,
-    /// The number of clients.
     pub clients: u32,
-    /// How they behave.
     pub behaviour: Behaviour,
-    /// How many exchanges (new leases, renewals, releases) begin in a second. `None`: no limit.
+    /// Exchanges (new leases, renewals, releases) started per second. `None` means unlimited.
     pub rate_per_sec: Option<f64>,
-    /// Renewals begin when they are due, and only new leases keep to the rate. Otherwise renewals wait for newcomers.
+    /// Exempts renewals from the rate limit. Otherwise they queue behind new clients.
     pub renews_when_due: bool,
-    /// How many clients may wait for answers at once. `None`: no limit.
+    /// Maximum number of clients awaiting a response. `None` means unlimited.
     pub in_flight: Option<u32>,
-    /// For how long exchanges are begun. An avalanche ends when all clients are bound, or after this time.
+    /// How long to keep starting exchanges. An avalanche ends earlier if all clients are bound.
     pub duration: Duration,
-    /// All clients start at once, some of them with leases. Rate and limit are for the time before the avalanche.
+    /// Starts all clients at once, some with leases. The rate and in-flight limits then apply only to the warm-up.
     pub avalanche: Option<Avalanche>,
-    /// Each client gives its leases back and starts again, until the end.
+    /// Makes each client repeatedly obtain and release its leases.
     pub cycle: bool,
-    /// All leases are given back at the end.
     pub release_at_end: bool,
-    /// How long answers are awaited after the last exchange has begun.
+    /// How long to wait for responses after the last exchange has started.
     pub grace: Duration,
     /// Determines DUIDs, transaction ids and retransmission times. With the same seed, a run has the same clients.
     pub seed: u64,
 }
 
 impl Plan {
-    /// Clients behind one relay that sends to all servers. Each asks for an address, [`IN_FLIGHT_DEFAULT`] at a time,
-    /// for 10 s.
+    /// A default plan for clients behind a relay that forwards to all `servers`. They request addresses,
+    /// [`IN_FLIGHT_DEFAULT`] at a time, for 10 s.
     #[must_use]
     pub fn relayed(servers: Vec<SocketAddrV6>, link_address: Ipv6Addr, clients: u32) -> Self {
         Self {
@@ -82,9 +73,9 @@ impl Plan {
         }
     }
 
-    /// The number of the run, which is part of every DUID.
+    /// The run number, which is embedded in every DUID.
     #[must_use]
-    pub fn run(&self) -> u32 {
+    pub fn run_number(&self) -> u32 {
         let folded = (self.seed ^ (self.seed >> 32)) & u64::from(u32::MAX);
         u32::try_from(folded).unwrap_or(0)
     }
@@ -136,12 +127,12 @@ pub struct LoadCommand {
     /// How long to generate load [default: 10s].
     ///
     /// With --avalanche, this is the time limit and defaults to 100s.
-    #[arg(long, value_parser = parse_span)]
+    #[arg(long, value_parser = parse_duration)]
     duration: Option<Duration>,
     /// Simulate recovery from an outage by starting all clients within this window.
     ///
     /// Returning clients obtain their leases before the measurement starts.
-    #[arg(long, value_name = "WINDOW", value_parser = parse_span, conflicts_with_all = ["rate", "renew_interval", "cycle"])]
+    #[arg(long, value_name = "WINDOW", value_parser = parse_duration, conflicts_with_all = ["rate", "renew_interval", "cycle"])]
     avalanche: Option<Duration>,
     /// Percentage of clients that already have a lease.
     #[arg(long, default_value_t = 50, requires = "avalanche", value_parser = clap::value_parser!(u32).range(0..=100))]
@@ -150,7 +141,7 @@ pub struct LoadCommand {
     #[arg(long, default_value_t = 50, requires = "avalanche", value_parser = clap::value_parser!(u32).range(0..=100))]
     rebinding: u32,
     /// Renew this long after each Reply instead of at T1 (0s renews continuously).
-    #[arg(long, value_parser = parse_span)]
+    #[arg(long, value_parser = parse_duration)]
     renew_interval: Option<Duration>,
     /// Make each client repeatedly obtain and release a lease.
     #[arg(long, conflicts_with = "renew_interval")]
@@ -194,7 +185,7 @@ impl LoadCommand {
         };
         let in_flight = match (self.in_flight, self.rate) {
             (None, None) => Some(IN_FLIGHT_DEFAULT),
-            (given, _) => given,
+            (limit, _) => limit,
         };
         let avalanche = self.avalanche.map(|window| Avalanche {
             window,

@@ -1,10 +1,10 @@
-//! The report of a run, for programs and for people.
+//! The report of a run, as JSON or text.
 //!
-//! The field names never change. Latencies are in microseconds, from the first sending of a message to its answer.
-//! Waits are in milliseconds, from a client's first Solicit or Renew to its Reply.
+//! Field names are stable. Latencies are in microseconds, from a message's first transmission to its response. Waits
+//! are in milliseconds, from a client's first Solicit or Renew to its Reply.
 //!
-//! A run passes if no response was wrong, even if clients were refused. The lease count is a count of clients.
-//! Final Releases count as exchanges but not towards the rate. An interrupted run prints no report.
+//! Refusals alone do not fail a run. The lease count is a count of clients. Final Releases count as exchanges but not
+//! towards the rate. An interrupted run prints no report.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -15,35 +15,30 @@ use serde::Serialize;
 use super::avalanche::AvalancheReport;
 use super::cpu::CpuTime;
 use super::generator::Generator;
-use super::stats::{Exchange, SpanHistogram};
+use super::stats::{DurationHistogram, Exchange};
 
 /// Percentiles of durations, in microseconds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize)]
 pub struct Percentiles {
-    /// How many durations there are.
+    /// Number of samples.
     pub count: u64,
-    /// The median.
     pub p50_us: u64,
-    /// 90 % are not longer.
     pub p90_us: u64,
-    /// 99 % are not longer.
     pub p99_us: u64,
-    /// 99.9 % are not longer.
     pub p99_9_us: u64,
-    /// The longest.
     pub max_us: u64,
 }
 
 impl Percentiles {
-    pub(super) fn of(spans: &SpanHistogram) -> Self {
-        let at = |quantile: f64| spans.histogram.value_at_quantile(quantile);
+    pub(super) fn from_histogram(durations: &DurationHistogram) -> Self {
+        let at = |quantile: f64| durations.histogram.value_at_quantile(quantile);
         Self {
-            count: spans.histogram.len(),
+            count: durations.histogram.len(),
             p50_us: at(0.5),
             p90_us: at(0.9),
             p99_us: at(0.99),
             p99_9_us: at(0.999),
-            max_us: u64::try_from(spans.longest.as_micros()).unwrap_or(u64::MAX),
+            max_us: u64::try_from(durations.longest.as_micros()).unwrap_or(u64::MAX),
         }
     }
 }
@@ -51,49 +46,43 @@ impl Percentiles {
 /// The longest time that any client waited, in milliseconds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct LongestWaits {
-    /// For a new lease, if it came.
     pub new_lease_ms: u64,
-    /// For a renewal, if it came.
     pub renewal_ms: u64,
-    /// For a new lease, if it had not come at the end.
+    /// Among requests still unanswered at the end.
     pub unanswered_new_lease_ms: u64,
-    /// For a renewal, if it had not come at the end.
+    /// Among renewals still unanswered at the end.
     pub unanswered_renewal_ms: u64,
 }
 
 /// CPU time of one process during the run.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct CpuReport {
-    /// The process id.
     pub pid: u32,
     /// The name of the program.
     pub name: String,
-    /// CPU time in seconds.
     pub cpu_seconds: f64,
-    /// CPU time in microseconds for each exchange.
     pub us_per_exchange: f64,
 }
 
 /// The results of a run.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 pub struct Report {
-    /// Whether there was no wrong answer and no double promise.
+    /// Whether at least one exchange completed, with no invalid responses or duplicate assignments.
     pub passed: bool,
-    /// For how long exchanges were begun, in seconds.
+    /// Length of the measurement period, during which exchanges were started.
     pub seconds: f64,
-    /// The number of clients.
     pub clients: u32,
     /// How many clients held leases at the end.
     pub clients_bound: u64,
-    /// How many clients still had no answer at the end, after the grace time.
+    /// Clients still without a response after the grace period.
     pub clients_unanswered: u64,
-    /// Messages that were answered, also after the measurement ended.
+    /// Completed exchanges, including those after the measurement period.
     pub exchanges: u64,
-    /// Messages answered in a second, while exchanges were begun.
+    /// The rate during the measurement period.
     pub exchanges_per_second: f64,
-    /// New leases, by four messages, or by two with Rapid Commit.
+    /// New leases, with or without Rapid Commit.
     pub leases_given: u64,
-    /// New leases in a second, while exchanges were begun.
+    /// The rate during the measurement period.
     pub leases_given_per_second: f64,
     /// Renewals that extended the leases.
     pub renewals_answered: u64,
@@ -103,57 +92,58 @@ pub struct Report {
     pub new_lease: Percentiles,
     /// How long clients waited for renewals.
     pub renewal: Percentiles,
-    /// The longest waits.
     pub longest_waits: LongestWaits,
     /// Datagrams sent. A message to two servers counts twice.
     pub datagrams_sent: u64,
-    /// Datagrams received.
     pub datagrams_received: u64,
-    /// Datagrams that the kernel dropped because this process was too slow. Then the measurement is not valid.
+    /// Datagrams that the kernel dropped because this process was too slow. Any drops invalidate the measurement.
     pub datagrams_dropped_here: u64,
-    /// Messages answered by each server, if the servers are given. Only the first answer to a message counts.
+    /// Messages answered by each server, in relay mode. Only the first response to a message counts.
     pub answers_by_server: BTreeMap<String, u64>,
     /// Retransmissions by kind of message.
     pub retransmissions: BTreeMap<&'static str, u64>,
-    /// Further answers to messages that had been answered already.
+    /// Responses to messages that were already answered.
     pub late_answers: u64,
     /// Datagrams discarded, by reason.
     pub discards: BTreeMap<&'static str, u64>,
     /// Refusals by status code.
     pub refusals: BTreeMap<u16, u64>,
-    /// Leases that a server took back or did not know.
+    /// Leases that a server revoked or did not recognise.
     pub leases_lost: u64,
-    /// Leases that expired because nobody extended them.
+    /// Leases that expired without being extended.
     pub leases_expired: u64,
-    /// Answers that no correct server gives, by error.
+    /// Invalid responses, by fault.
     pub wrong_answers: BTreeMap<String, u64>,
-    /// Examples of wrong answers.
+    /// Examples of invalid responses.
     pub wrong_examples: Vec<String>,
-    /// Promises of an address or prefix that another client held.
+    /// Assignments of an address or prefix that another client held.
     pub double_promises: u64,
-    /// Examples of double promises.
+    /// Examples of duplicate assignments.
     pub double_examples: Vec<String>,
-    /// The results of the avalanche, if there was one. Then all other figures are about the avalanche alone.
+    /// Avalanche results. If present, the other fields also cover only the avalanche.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub avalanche: Option<AvalancheReport>,
-    /// The CPU time of the processes that were named.
+    /// CPU time of the processes passed to `--report-cpu`.
     pub cpu: Vec<CpuReport>,
 }
 
 impl Report {
-    pub(super) fn of(generator: &Generator, bound: u64, dropped_here: u64) -> Self {
+    pub(super) fn new(generator: &Generator, bound: u64, dropped_here: u64) -> Self {
         let stats = &generator.stats;
-        let seconds = generator.ended.saturating_since(generator.began).as_secs_f64();
+        let seconds = generator.ended.saturating_since(generator.started).as_secs_f64();
         let per_second = |count: u64| if seconds > 0.0 { as_f64(count) / seconds } else { 0.0 };
-        let ms = |span: Duration| u64::try_from(span.as_millis()).unwrap_or(u64::MAX);
+        let ms = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
         let latency = Exchange::ALL
             .into_iter()
-            .map(|exchange| (exchange.name(), Percentiles::of(&stats.exchanges[exchange as usize])))
+            .map(|exchange| {
+                (exchange.name(), Percentiles::from_histogram(&stats.exchanges[exchange as usize]))
+            })
             .filter(|(_, percentiles)| percentiles.count > 0);
-        let (new_lease, renewal) = (Percentiles::of(&stats.new_lease), Percentiles::of(&stats.renewal));
+        let (new_lease, renewal) =
+            (Percentiles::from_histogram(&stats.new_lease), Percentiles::from_histogram(&stats.renewal));
         let exchanges = stats.exchanges_done();
         Self {
-            passed: stats.wrong.is_empty() && stats.double_promises == 0 && exchanges > 0,
+            passed: stats.faults.is_empty() && stats.duplicates == 0 && exchanges > 0,
             seconds,
             clients: generator.plan.clients,
             clients_bound: bound,
@@ -176,20 +166,20 @@ impl Report {
             datagrams_received: stats.received,
             datagrams_dropped_here: dropped_here,
             answers_by_server: generator
-                .answers_by_server()
+                .responses_by_server()
                 .into_iter()
                 .map(|(server, answers)| (server.to_string(), answers))
                 .collect(),
-            retransmissions: stats.sent_again.clone(),
+            retransmissions: stats.retransmissions.clone(),
             late_answers: stats.late,
             discards: stats.discards.clone(),
             refusals: stats.refused.clone(),
             leases_lost: stats.lost,
             leases_expired: stats.expired,
-            wrong_answers: stats.wrong.iter().map(|(fault, count)| (fault.to_string(), *count)).collect(),
-            wrong_examples: stats.wrong_examples.clone(),
-            double_promises: stats.double_promises,
-            double_examples: stats.double_examples.clone(),
+            wrong_answers: stats.faults.iter().map(|(fault, count)| (fault.to_string(), *count)).collect(),
+            wrong_examples: stats.fault_examples.clone(),
+            double_promises: stats.duplicates,
+            double_examples: stats.duplicate_examples.clone(),
             avalanche: generator.avalanche_report(),
             cpu: Vec::new(),
         }
@@ -216,16 +206,16 @@ fn as_f64(count: u64) -> f64 {
 
 impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let counted = |n: u64, noun: &str| format!("{n} {noun}{}", if n == 1 { "" } else { "s" });
+        let plural = |n: u64, noun: &str| format!("{n} {noun}{}", if n == 1 { "" } else { "s" });
         writeln!(
             f,
             "{} in {:.2} s ({:.0}/s); {} assigned ({:.0}/s), {}; {} of {} clients hold leases",
-            counted(self.exchanges, "exchange"),
+            plural(self.exchanges, "exchange"),
             self.seconds,
             self.exchanges_per_second,
-            counted(self.leases_given, "lease"),
+            plural(self.leases_given, "lease"),
             self.leases_given_per_second,
-            counted(self.renewals_answered, "renewal"),
+            plural(self.renewals_answered, "renewal"),
             self.clients_bound,
             self.clients
         )?;
@@ -283,21 +273,29 @@ impl fmt::Display for Report {
             writeln!(f, "  {example}")?;
         }
         let verdict = if self.passed { "PASSED" } else { "FAILED" };
-        let wrong: u64 = self.wrong_answers.values().sum();
-        let why = if self.exchanges == 0 { "no exchange completed; " } else { "" };
-        write!(f, "{verdict}: {why}{wrong} invalid responses, {} duplicate assignments", self.double_promises)
+        let invalid: u64 = self.wrong_answers.values().sum();
+        let reason = if self.exchanges == 0 { "no exchange completed; " } else { "" };
+        write!(
+            f,
+            "{verdict}: {reason}{invalid} invalid responses, {} duplicate assignments",
+            self.double_promises
+        )
     }
 }
 
-/// The name that RFC 9915 §21.13 gives a status code.
+/// The name of a status code in RFC 9915 §21.13.
 fn status_name(code: u16) -> String {
     format!("{:?}", dhcproto::v6::Status::from(code))
 }
 
-fn counts<K: fmt::Display>(f: &mut fmt::Formatter<'_>, what: &str, counts: &BTreeMap<K, u64>) -> fmt::Result {
+fn counts<K: fmt::Display>(
+    f: &mut fmt::Formatter<'_>,
+    label: &str,
+    counts: &BTreeMap<K, u64>,
+) -> fmt::Result {
     if counts.is_empty() {
         return Ok(());
     }
     let list: Vec<String> = counts.iter().map(|(name, count)| format!("{name} {count}")).collect();
-    writeln!(f, "{what}: {}", list.join(", "))
+    writeln!(f, "{label}: {}", list.join(", "))
 }

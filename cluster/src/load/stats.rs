@@ -12,9 +12,9 @@ use hdrhistogram::Histogram;
 use leasehold_frontend::codec::message::MessageKind;
 use serde::Serialize;
 
-use super::judge::Fault;
+use super::validation::Fault;
 
-/// A kind of exchange: one message and its answer.
+/// A kind of exchange: one message and its response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Exchange {
     /// Solicit and Advertise.
@@ -32,11 +32,10 @@ pub enum Exchange {
 }
 
 impl Exchange {
-    /// All kinds.
     pub const ALL: [Self; 6] =
         [Self::Offer, Self::RapidCommit, Self::Request, Self::Renew, Self::Rebind, Self::Release];
 
-    /// The name in reports. It never changes.
+    /// The stable name used in reports.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -50,7 +49,7 @@ impl Exchange {
     }
 
     /// The exchange that ends with a Reply to this kind of message.
-    pub(super) const fn replied(kind: MessageKind) -> Self {
+    pub(super) const fn for_reply_to(kind: MessageKind) -> Self {
         match kind {
             MessageKind::Solicit => Self::RapidCommit,
             MessageKind::Renew => Self::Renew,
@@ -61,76 +60,75 @@ impl Exchange {
     }
 }
 
-/// The longest duration in a histogram: one hour, in microseconds. Longer ones count as an hour. The longest wait is
-/// also kept by itself.
-const SPAN_MAX_US: u64 = 3_600_000_000;
+/// Histograms saturate at one hour. The true maximum is tracked separately.
+const DURATION_MAX_US: u64 = 3_600_000_000;
 
 /// How many examples of each kind of error are kept.
 pub(super) const EXAMPLES_MAX: usize = 10;
 
-/// A histogram of durations, and the longest one.
+/// A histogram of durations, with their exact maximum.
 #[derive(Clone, Debug)]
-pub(super) struct SpanHistogram {
+pub(super) struct DurationHistogram {
     pub(super) histogram: Histogram<u64>,
     pub(super) longest: Duration,
 }
 
-impl SpanHistogram {
+impl DurationHistogram {
     pub(super) fn new() -> Self {
-        let histogram = Histogram::new_with_bounds(1, SPAN_MAX_US, 3)
+        let histogram = Histogram::new_with_bounds(1, DURATION_MAX_US, 3)
             .expect("the bounds are in order, the precision is 0 to 5");
         Self { histogram, longest: Duration::ZERO }
     }
 
-    pub(super) fn record(&mut self, span: Duration) {
-        self.longest = self.longest.max(span);
-        self.histogram.saturating_record(u64::try_from(span.as_micros()).unwrap_or(SPAN_MAX_US));
+    pub(super) fn record(&mut self, duration: Duration) {
+        self.longest = self.longest.max(duration);
+        self.histogram.saturating_record(u64::try_from(duration.as_micros()).unwrap_or(DURATION_MAX_US));
     }
 }
 
 /// All counters of a run.
 #[derive(Debug)]
 pub(super) struct Stats {
-    pub(super) exchanges: [SpanHistogram; Exchange::ALL.len()],
-    pub(super) new_lease: SpanHistogram,
-    pub(super) renewal: SpanHistogram,
+    pub(super) exchanges: [DurationHistogram; Exchange::ALL.len()],
+    pub(super) new_lease: DurationHistogram,
+    pub(super) renewal: DurationHistogram,
     pub(super) sent: u64,
-    pub(super) sent_again: BTreeMap<&'static str, u64>,
+    pub(super) retransmissions: BTreeMap<&'static str, u64>,
     pub(super) received: u64,
     pub(super) late: u64,
     pub(super) discards: BTreeMap<&'static str, u64>,
     pub(super) refused: BTreeMap<u16, u64>,
     pub(super) lost: u64,
     pub(super) expired: u64,
-    pub(super) wrong: BTreeMap<Fault, u64>,
-    pub(super) wrong_examples: Vec<String>,
-    pub(super) double_promises: u64,
-    pub(super) double_examples: Vec<String>,
+    pub(super) faults: BTreeMap<Fault, u64>,
+    pub(super) fault_examples: Vec<String>,
+    pub(super) duplicates: u64,
+    pub(super) duplicate_examples: Vec<String>,
 }
 
 impl Stats {
     pub(super) fn new() -> Self {
         Self {
-            exchanges: std::array::from_fn(|_| SpanHistogram::new()),
-            new_lease: SpanHistogram::new(),
-            renewal: SpanHistogram::new(),
+            exchanges: std::array::from_fn(|_| DurationHistogram::new()),
+            new_lease: DurationHistogram::new(),
+            renewal: DurationHistogram::new(),
             sent: 0,
-            sent_again: BTreeMap::new(),
+            retransmissions: BTreeMap::new(),
             received: 0,
             late: 0,
             discards: BTreeMap::new(),
             refused: BTreeMap::new(),
             lost: 0,
             expired: 0,
-            wrong: BTreeMap::new(),
-            wrong_examples: Vec::new(),
-            double_promises: 0,
-            double_examples: Vec::new(),
+            faults: BTreeMap::new(),
+            fault_examples: Vec::new(),
+            duplicates: 0,
+            duplicate_examples: Vec::new(),
         }
     }
 
-    pub(super) fn exchange(&mut self, exchange: Exchange, after: Duration) {
-        self.exchanges[exchange as usize].record(after);
+    pub(super) fn record_exchange(&mut self, exchange: Exchange, latency: Duration) {
+        self.exchanges[exchange as usize].record(latency);
     }
 
     pub(super) fn discard(&mut self, reason: &'static str) {
@@ -138,35 +136,34 @@ impl Stats {
     }
 
     pub(super) fn exchanges_done(&self) -> u64 {
-        self.exchanges.iter().map(|spans| spans.histogram.len()).sum()
+        self.exchanges.iter().map(|durations| durations.histogram.len()).sum()
     }
 }
 
-/// The number of answers from each server. Only servers that were given are counted, so that memory is bounded. Of
-/// several answers to one message only the first counts.
+/// Responses per server, counting only the first response to each message. Only configured servers are tracked, to
+/// bound memory.
 #[derive(Debug, Default)]
-pub(super) struct Shares(BTreeMap<SocketAddrV6, AtomicU64>);
+pub(super) struct ResponseCounts(BTreeMap<SocketAddrV6, AtomicU64>);
 
-impl Shares {
+impl ResponseCounts {
     pub(super) fn new(servers: &[SocketAddrV6]) -> Self {
         Self(servers.iter().map(|server| (*server, AtomicU64::new(0))).collect())
     }
 
-    /// Counts an answer from this source.
     pub(super) fn count(&self, source: SocketAddrV6) {
-        // Only one of the two addresses may have a scope id.
-        let is_it = |server: &SocketAddrV6| (server.ip(), server.port()) == (source.ip(), source.port());
-        if let Some((_, answers)) = self.0.iter().find(|(server, _)| is_it(server)) {
-            answers.fetch_add(1, Ordering::Relaxed);
+        // Ignore the scope ID, which may be set on only one side.
+        let is_source = |server: &SocketAddrV6| (server.ip(), server.port()) == (source.ip(), source.port());
+        if let Some((_, responses)) = self.0.iter().find(|(server, _)| is_source(server)) {
+            responses.fetch_add(1, Ordering::Relaxed);
         }
     }
 
-    pub(super) fn forget(&self) {
-        self.0.values().for_each(|answers| answers.store(0, Ordering::Relaxed));
+    pub(super) fn reset(&self) {
+        self.0.values().for_each(|responses| responses.store(0, Ordering::Relaxed));
     }
 
     pub(super) fn by_server(&self) -> BTreeMap<SocketAddrV6, u64> {
-        self.0.iter().map(|(server, answers)| (*server, answers.load(Ordering::Relaxed))).collect()
+        self.0.iter().map(|(server, responses)| (*server, responses.load(Ordering::Relaxed))).collect()
     }
 }
 
@@ -178,23 +175,22 @@ macro_rules! progress {
             $(pub(super) $name: AtomicU64,)+
             pub(super) finished: AtomicBool,
             pub(super) stop: AtomicBool,
-            pub(super) shares: Shares,
+            pub(super) shares: ResponseCounts,
         }
 
-        /// The live view at one moment.
+        /// A copy of the live counters.
         #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
         pub struct Snapshot {
             $($(#[doc = $doc])+ pub $name: u64,)+
         }
 
         impl Progress {
-            /// Reads all numbers. They may come from slightly different moments.
+            /// Reads all counters. The snapshot is not atomic.
             #[must_use]
             pub fn snapshot(&self) -> Snapshot {
                 Snapshot { $($name: self.$name.load(Ordering::Relaxed),)+ }
             }
 
-            /// Publishes new numbers.
             pub(super) fn show(&self, snapshot: &Snapshot) {
                 $(self.$name.store(snapshot.$name, Ordering::Relaxed);)+
             }
@@ -207,7 +203,7 @@ progress! {
     elapsed_ms,
     /// Messages answered, of any kind.
     exchanges,
-    /// New leases, by four messages, or by two with Rapid Commit.
+    /// New leases, with or without Rapid Commit.
     leases_given,
     /// Renews and Rebinds that extended the leases.
     renewals_answered,
@@ -215,26 +211,26 @@ progress! {
     releases_answered,
     /// Retransmissions.
     retransmissions,
-    /// Clients that hold leases and ask for nothing.
+    /// Clients that hold leases and have no request outstanding.
     clients_bound,
-    /// Clients that wait for an answer.
+    /// Clients awaiting a response.
     clients_waiting,
-    /// The longest time that a client has been waiting for a new lease so far, in milliseconds.
+    /// The longest current wait for a new lease.
     waiting_new_lease_ms,
     /// The same for renewals.
     waiting_renewal_ms,
-    /// The longest time that a client has waited for a new lease in the whole run, answered or not, in milliseconds.
+    /// The longest wait for a new lease in the whole run, answered or not.
     longest_new_lease_ms,
     /// The same for renewals.
     longest_renewal_ms,
-    /// Leases that a server took back or did not know.
+    /// Leases that a server revoked or did not recognise.
     leases_lost,
-    /// Leases that expired because nobody extended them.
+    /// Leases that expired without being extended.
     leases_expired,
-    /// Answers that refused with a status code.
+    /// Responses with an error status.
     refusals,
-    /// Answers that no correct server gives.
+    /// Invalid responses.
     wrong_answers,
-    /// Promises of a lease that another client held.
+    /// Assignments of a lease that another client held.
     double_promises,
 }

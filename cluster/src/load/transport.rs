@@ -1,8 +1,7 @@
-//! How messages of generated clients travel: by unicast from a relay, or by multicast from the clients.
+//! Transport for generated clients: unicast from a relay, or multicast on a link (RFC 9915 §9, §19.1; RFC 8357 §5.1).
 //!
-//! Adds the Relay-forward level to a message, and checks the Relay-reply that comes back. The relay uses the Relay
-//! Source Port option, so it needs no privileged port. The client's number is part of its peer-address. Source: RFC
-//! 9915 §9, §19.1; RFC 8357 §5.1.
+//! The relay wraps each message in a Relay-forward and validates the Relay-reply. It uses the Relay Source Port
+//! option, so it needs no privileged port. The peer-address encodes the client number.
 
 use std::net::{Ipv6Addr, SocketAddrV6};
 
@@ -17,35 +16,32 @@ use leasehold_frontend::io::socket::ALL_RELAYS_AND_SERVERS;
 
 use super::oracle::ClientNumber;
 
-/// Where the clients are, and where their messages go.
+/// How the clients reach the servers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Target {
     /// Behind one relay, which sends each message to every server.
     Relay {
         /// The servers, at least one.
         servers: Vec<SocketAddrV6>,
-        /// The relay's address on the clients' link, by which servers know the link.
+        /// The relay's address on the clients' link, which servers use to select the link.
         link_address: Ipv6Addr,
     },
-    /// On the link of an interface. Messages go to All_DHCP_Relay_Agents_and_Servers from port 546, which needs a
-    /// privilege.
-    Direct {
-        /// The interface's index.
-        interface_index: u32,
-    },
+    /// Directly on an interface's link. Messages go to All_DHCP_Relay_Agents_and_Servers from the privileged port
+    /// 546.
+    Direct { interface_index: u32 },
 }
 
-/// Option 135 as a relay sends it: it asks for answers to the port from which this came.
+/// Option 135, which directs responses to the relay's source port.
 const SOURCE_PORT: [RawOption<'static>; 1] = [RawOption { code: opt::RELAY_SOURCE_PORT, data: &[0, 0] }];
 
 /// The content of a datagram from a server.
 pub(super) struct Unwrapped<'a> {
     /// The message for the client.
     pub(super) payload: &'a [u8],
-    /// The client whose number is in the Relay-reply.
+    /// The client number in the Relay-reply's peer-address.
     pub(super) client: Option<ClientNumber>,
-    /// Whether the header of the Relay-reply is that of the Relay-forward.
-    pub(super) header_fits: bool,
+    /// Whether the Relay-reply's header matches the Relay-forward's.
+    pub(super) header_matches: bool,
 }
 
 impl Target {
@@ -77,7 +73,7 @@ impl Target {
         }
     }
 
-    /// The servers that were given. There are none with multicast.
+    /// The configured servers. Empty for multicast.
     pub(super) fn servers(&self) -> &[SocketAddrV6] {
         match self {
             Self::Relay { servers, .. } => servers,
@@ -90,7 +86,7 @@ impl Target {
         RelayHeader { hop_count: 0, link_address, peer_address }
     }
 
-    /// Writes a client's message, and a relay level around it if there is a relay. `inner` writes the message itself.
+    /// Writes a message with `inner`, wrapped in a Relay-forward in relay mode.
     pub(super) fn wrap<'b>(
         &self,
         client: ClientNumber,
@@ -106,19 +102,19 @@ impl Target {
         }
     }
 
-    /// Unwraps a server's datagram. `None` if there is a relay, and this is not a Relay-reply.
+    /// Unwraps a server's datagram. In relay mode, returns `None` unless it is a Relay-reply.
     pub(super) fn unwrap<'a>(&self, bytes: &'a [u8]) -> Option<Unwrapped<'a>> {
         match self {
-            Self::Direct { .. } => Some(Unwrapped { payload: bytes, client: None, header_fits: true }),
+            Self::Direct { .. } => Some(Unwrapped { payload: bytes, client: None, header_matches: true }),
             Self::Relay { link_address, .. } => {
                 let reply = unwrap_relay_reply(bytes).ok()?;
                 let level = reply.levels.first()?;
                 let [.., a, b, c, d] = level.header.peer_address.octets();
                 let client = u32::from_be_bytes([a, b, c, d]);
-                let header_fits = reply.levels.len() == 1
+                let header_matches = reply.levels.len() == 1
                     && level.header == Self::header(client, *link_address)
                     && level.options.first(opt::RELAY_SOURCE_PORT) == Some(&[0, 0]);
-                Some(Unwrapped { payload: reply.payload, client: Some(client), header_fits })
+                Some(Unwrapped { payload: reply.payload, client: Some(client), header_matches })
             }
         }
     }

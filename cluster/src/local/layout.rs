@@ -1,4 +1,4 @@
-//! The files of a cluster on loopback, with certificates and free ports, and an administrator's profile.
+//! Generates the certificates, node files and admin profile of a loopback cluster, using free ports.
 
 use std::fmt::Write as _;
 use std::net::{Ipv6Addr, SocketAddrV6, TcpListener, UdpSocket};
@@ -14,15 +14,15 @@ use crate::config::{ConfigErrors, SOCKET_PATH_MAX};
 
 /// The cluster's name in certificates and files.
 const CLUSTER: &str = "local";
-/// How many days the certificates are valid.
+/// Certificate validity.
 const VALID_DAYS: u32 = 30;
 
 /// The settings of a cluster.
 #[derive(Debug, Clone)]
 pub struct Options {
-    /// An existing folder for everything.
-    pub folder: PathBuf,
-    /// The `leasehold` program.
+    /// An existing directory that holds all files.
+    pub dir: PathBuf,
+    /// The `leasehold` binary.
     pub binary: PathBuf,
     /// The number of store nodes. They are called `store-1`, `store-2` and so on.
     pub stores: usize,
@@ -30,21 +30,13 @@ pub struct Options {
     pub frontends: Vec<String>,
 }
 
-/// Why the files cannot be laid out.
+/// An error while generating a cluster's files.
 #[derive(Debug, thiserror::Error)]
 pub enum LayoutError {
-    /// A file cannot be written.
     #[error("{}: {source}", path.display())]
-    File {
-        /// The file's path.
-        path: PathBuf,
-        /// The system's error.
-        source: std::io::Error,
-    },
-    /// There is no free port.
+    File { path: PathBuf, source: std::io::Error },
     #[error("no free port on [::1]: {0}; check that IPv6 is enabled on the loopback interface")]
     Port(std::io::Error),
-    /// The certificates cannot be made.
     #[error(transparent)]
     Certificates(#[from] CertsError),
     /// A configuration file or a network file has errors.
@@ -67,7 +59,8 @@ impl Layout {
     /// Writes all files.
     ///
     /// # Errors
-    /// When a file cannot be written, or there is no port or certificate.
+    ///
+    /// Fails if a file cannot be written, no port is free or a certificate cannot be issued.
     pub fn create(options: Options) -> Result<Self, LayoutError> {
         let stores = (1..=options.stores)
             .map(|n| Ok((format!("store-{n}"), free_address()?)))
@@ -89,81 +82,75 @@ impl Layout {
         Ok(layout)
     }
 
-    /// The store nodes, each with the address on which it listens.
+    /// The name and listen address of each store node.
     #[must_use]
     pub fn stores(&self) -> &[(String, SocketAddrV6)] {
         &self.stores
     }
 
-    /// The frontends, each with the address on which it serves DHCPv6.
+    /// The name and DHCPv6 address of each frontend.
     #[must_use]
     pub fn frontends(&self) -> &[(String, SocketAddrV6)] {
         &self.frontends
     }
 
-    /// The `leasehold` program.
     #[must_use]
     pub fn binary(&self) -> &Path {
         &self.options.binary
     }
 
-    /// The folder of the cluster.
     #[must_use]
-    pub fn folder(&self) -> &Path {
-        &self.options.folder
+    pub fn dir(&self) -> &Path {
+        &self.options.dir
     }
 
     /// The configuration file of a process.
     #[must_use]
     pub fn config_file(&self, name: &str) -> PathBuf {
-        self.options.folder.join(format!("{name}.toml"))
+        self.options.dir.join(format!("{name}.toml"))
     }
 
     /// The log file of a process.
     #[must_use]
     pub fn log_file(&self, name: &str) -> PathBuf {
-        self.options.folder.join(format!("{name}.log"))
+        self.options.dir.join(format!("{name}.log"))
     }
 
     /// The status socket of a frontend, for `leasehold frontend-status`.
     #[must_use]
     pub fn status_socket(&self, name: &str) -> PathBuf {
-        self.options.folder.join(format!("{name}.sock"))
+        self.options.dir.join(format!("{name}.sock"))
     }
 
-    /// The data folder of a store node.
+    /// The data directory of a store node.
     #[must_use]
-    pub fn data_folder(&self, name: &str) -> PathBuf {
-        self.options.folder.join(format!("{name}.data"))
+    pub fn data_dir(&self, name: &str) -> PathBuf {
+        self.options.dir.join(format!("{name}.data"))
     }
 
     /// The administrator's profile, for `leasehold admin -c FILE`.
     #[must_use]
     pub fn profile_file(&self) -> PathBuf {
-        self.options.folder.join("admin.toml")
+        self.options.dir.join("admin.toml")
     }
 
-    /// Writes a file into the folder.
-    ///
-    /// # Errors
-    /// When it cannot be written.
     pub fn write(&self, path: &Path, text: &str) -> Result<(), LayoutError> {
         std::fs::write(path, text).map_err(|source| LayoutError::File { path: path.to_owned(), source })
     }
 
-    /// The folder of the cluster's certificates.
+    /// The certificate directory.
     #[must_use]
     pub fn certificates(&self) -> PathBuf {
-        self.options.folder.join("certs")
+        self.options.dir.join("certs")
     }
 
     fn write_certificates(&self) -> Result<(), LayoutError> {
-        let folder = self.certificates();
-        let authority = CertificateAuthority::create(&folder, CLUSTER)?;
+        let dir = self.certificates();
+        let ca = CertificateAuthority::create(&dir, CLUSTER)?;
         let stores = self.stores.iter().map(|(name, _)| (Role::Store, name.as_str()));
         let frontends = self.frontends.iter().map(|(name, _)| (Role::Frontend, name.as_str()));
         for (role, name) in stores.chain(frontends).chain([(Role::Admin, "admin")]) {
-            authority.issue(role, name, Validity::days(VALID_DAYS)?, &folder)?;
+            ca.issue(role, name, Validity::days(VALID_DAYS)?, &dir)?;
         }
         Ok(())
     }
@@ -186,7 +173,7 @@ impl Layout {
     }
 
     fn frontend_text(&self, name: &str, address: SocketAddrV6) -> String {
-        // If the folder's path is too long for a socket, there is no status socket.
+        // Omit the status socket if its path would be too long.
         let socket = self.status_socket(name);
         let fits = socket.as_os_str().len() <= SOCKET_PATH_MAX;
         let socket = if fits { format!("status_socket = \"{name}.sock\"\n") } else { String::new() };
@@ -209,27 +196,28 @@ impl Layout {
     }
 }
 
-/// An address on loopback whose TCP and UDP ports were free just now.
+/// Returns a loopback address whose TCP and UDP ports are currently free.
 ///
 /// The port is below Linux's ephemeral range, so the kernel does not assign it to another socket while its node is
 /// stopped. Successive calls return different ports.
 ///
 /// # Errors
-/// When no port can be bound.
+///
+/// Fails if no port can be bound.
 pub fn free_address() -> Result<SocketAddrV6, LayoutError> {
     const PORTS: Range<u16> = 10_000..29_000;
     static TRIED: AtomicUsize = AtomicUsize::new(0);
-    // Processes with neighbouring ids start far apart.
+    // Spread out the starting ports of processes with consecutive PIDs.
     let start = (std::process::id() as usize % PORTS.len()) * 7919;
-    let mut last = std::io::ErrorKind::AddrInUse.into();
+    let mut last_error = std::io::ErrorKind::AddrInUse.into();
     for _ in 0..1000 {
         let offset = (start + TRIED.fetch_add(1, Ordering::Relaxed)) % PORTS.len();
         let port = PORTS.start + u16::try_from(offset).unwrap_or(0);
         let address = SocketAddrV6::new(Ipv6Addr::LOCALHOST, port, 0, 0);
         match TcpListener::bind(address).and_then(|_| UdpSocket::bind(address)) {
             Ok(_) => return Ok(address),
-            Err(error) => last = error,
+            Err(error) => last_error = error,
         }
     }
-    Err(LayoutError::Port(last))
+    Err(LayoutError::Port(last_error))
 }

@@ -1,10 +1,10 @@
-//! A whole cluster on loopback, as real processes. The demo, the benches and the process tests use it.
+//! Runs a whole cluster as real processes on loopback, for the demo, benchmarks and process tests.
 //!
-//! Writes its files, starts its processes, and ends them when it is dropped. All processes are ordinary ones of this
-//! program, with ordinary files, so whatever works here also works by hand.
+//! The processes are killed on drop. They use the normal binary and configuration files, so anything done here can be
+//! reproduced manually.
 
-mod asking;
 mod layout;
+mod queries;
 
 pub use layout::{Layout, LayoutError, Options, free_address};
 
@@ -16,7 +16,7 @@ use std::time::{Duration, Instant};
 use crate::admin::connect::StoreAccess;
 use crate::config::AdminProfile;
 
-/// Why a cluster does not come up, or a process does not do what it is told.
+/// An error while starting or controlling a local cluster.
 #[derive(Debug, thiserror::Error)]
 pub enum LocalError {
     /// The files could not be written.
@@ -24,35 +24,23 @@ pub enum LocalError {
     Layout(#[from] LayoutError),
     /// A process could not be started or signalled.
     #[error("{name}: {source}")]
-    Process {
-        /// The process's name.
-        name: String,
-        /// The system's error.
-        source: std::io::Error,
-    },
-    /// A process ended by itself.
+    Process { name: String, source: std::io::Error },
     #[error("{name} exited unexpectedly ({status}); last lines of {}:\n{tail}", log.display())]
-    Ended {
-        /// The process's name.
+    Exited {
         name: String,
-        /// Its exit status.
         status: ExitStatus,
-        /// Its log file.
         log: PathBuf,
         /// The log's last lines.
         tail: String,
     },
-    /// Something did not happen in time.
     #[error("timed out after {} s waiting for {what}: {last}", waited.as_secs())]
-    Late {
-        /// What was awaited.
+    Timeout {
+        /// The awaited condition.
         what: String,
-        /// How long it was awaited.
         waited: Duration,
-        /// What prevented it in the last attempt.
+        /// Why the last attempt failed.
         last: String,
     },
-    /// There is no process of that name.
     #[error("no process named `{0}` in this cluster")]
     Unknown(String),
 }
@@ -77,15 +65,15 @@ pub struct LocalCluster {
     keep_running: bool,
 }
 
-/// The pause between two attempts while something is awaited.
-const POLL: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 impl LocalCluster {
-    /// Writes folder, certificates and files. Starts nothing.
+    /// Creates the directory, certificates and configuration files, without starting anything.
     ///
     /// # Errors
-    /// When a file cannot be written or no port is free.
-    pub fn lay_out(options: Options) -> Result<Self, LocalError> {
+    ///
+    /// Fails if a file cannot be written or no port is free.
+    pub fn create(options: Options) -> Result<Self, LocalError> {
         let layout = Layout::create(options)?;
         let member = |name: &str, kind: &str| Member {
             name: name.to_owned(),
@@ -114,15 +102,16 @@ impl LocalCluster {
         &self.layout
     }
 
-    /// Lets the processes go on when this value is dropped.
+    /// Leaves the processes running when this value is dropped.
     pub fn keep_running(&mut self) {
         self.keep_running = true;
     }
 
-    /// Sets the `leasehold` program that a process uses from its next start on.
+    /// Sets the `leasehold` binary for subsequent starts of a process.
     ///
     /// # Errors
-    /// When there is no such process.
+    ///
+    /// Fails if there is no such process.
     pub fn set_program(&mut self, name: &str, program: &Path) -> Result<(), LocalError> {
         program.clone_into(&mut self.member(name)?.program);
         Ok(())
@@ -137,10 +126,11 @@ impl LocalCluster {
         names.iter().try_for_each(|name| self.start(name))
     }
 
-    /// Starts a process, and appends to its log. Does nothing if it runs.
+    /// Starts a process unless it is already running, appending to its log.
     ///
     /// # Errors
-    /// When there is no such process or it cannot be started.
+    ///
+    /// Fails if there is no such process or it cannot be spawned.
     pub fn start(&mut self, name: &str) -> Result<(), LocalError> {
         let member = self.member(name)?;
         if member.child.is_some() {
@@ -171,10 +161,11 @@ impl LocalCluster {
         self.members.iter().filter_map(|m| Some((m.name.clone(), m.child.as_ref()?.id()))).collect()
     }
 
-    /// Kills a process with SIGKILL, and waits until it has ended.
+    /// Sends SIGKILL and waits for the process to exit.
     ///
     /// # Errors
-    /// When there is no such process, or it does not run.
+    ///
+    /// Fails if the process is unknown or not running.
     pub fn kill(&mut self, name: &str) -> Result<(), LocalError> {
         let mut child = self.take_child(name)?;
         let failed = |source| LocalError::Process { name: name.to_owned(), source };
@@ -183,47 +174,51 @@ impl LocalCluster {
         Ok(())
     }
 
-    /// Stops a process with SIGTERM, and waits until it has ended.
+    /// Sends SIGTERM and waits for the process to exit.
     ///
     /// # Errors
-    /// When there is no such process, it does not run, or does not stop within `patience`. Then it is killed.
-    pub fn stop(&mut self, name: &str, patience: Duration) -> Result<ExitStatus, LocalError> {
+    ///
+    /// Fails if the process is unknown or not running, or if it does not exit within `timeout`, in which case it is
+    /// killed.
+    pub fn stop(&mut self, name: &str, timeout: Duration) -> Result<ExitStatus, LocalError> {
         self.signal(name, nix::sys::signal::Signal::SIGTERM)?;
         let mut child = self.take_child(name)?;
         let failed = |source| LocalError::Process { name: name.to_owned(), source };
-        let began = Instant::now();
-        while began.elapsed() < patience {
+        let started = Instant::now();
+        while started.elapsed() < timeout {
             if let Some(status) = child.try_wait().map_err(failed)? {
                 return Ok(status);
             }
-            std::thread::sleep(POLL);
+            std::thread::sleep(POLL_INTERVAL);
         }
         child.kill().map_err(failed)?;
         child.wait().map_err(failed)?;
-        Err(LocalError::Late {
+        Err(LocalError::Timeout {
             what: format!("{name} to stop"),
-            waited: patience,
+            waited: timeout,
             last: "the process was killed".to_owned(),
         })
     }
 
-    /// Sends a signal to a process, such as SIGSTOP and SIGCONT to pause it.
+    /// Sends a signal, such as SIGSTOP or SIGCONT.
     ///
     /// # Errors
-    /// When there is no such process or it does not run.
+    ///
+    /// Fails if the process is unknown or not running.
     pub fn signal(&mut self, name: &str, signal: nix::sys::signal::Signal) -> Result<(), LocalError> {
-        let gone =
+        let not_running =
             || LocalError::Process { name: name.to_owned(), source: std::io::ErrorKind::NotFound.into() };
-        let pid = self.pid(name).ok_or_else(gone)?;
-        let pid = nix::unistd::Pid::from_raw(i32::try_from(pid).map_err(|_| gone())?);
+        let pid = self.pid(name).ok_or_else(not_running)?;
+        let pid = nix::unistd::Pid::from_raw(i32::try_from(pid).map_err(|_| not_running())?);
         nix::sys::signal::kill(pid, signal)
             .map_err(|errno| LocalError::Process { name: name.to_owned(), source: errno.into() })
     }
 
-    /// Checks that every process that was started still runs.
+    /// Checks that every started process is still running.
     ///
     /// # Errors
-    /// The first process that ended, with the end of its log.
+    ///
+    /// Returns the first process that has exited, with the tail of its log.
     pub fn check_alive(&mut self) -> Result<(), LocalError> {
         for member in &mut self.members {
             let Some(child) = &mut member.child else { continue };
@@ -234,7 +229,7 @@ impl LocalCluster {
                 member.child = None;
                 let (name, log) = (member.name.clone(), member.log.clone());
                 let tail = tail(&log);
-                return Err(LocalError::Ended { name, status, log, tail });
+                return Err(LocalError::Exited { name, status, log, tail });
             }
         }
         Ok(())
@@ -259,7 +254,7 @@ impl Drop for LocalCluster {
         }
         for member in &mut self.members {
             if let Some(child) = &mut member.child {
-                // The process may have ended by itself. Errors are ignored here.
+                // Ignore errors: the process may already have exited.
                 let _ = child.kill();
                 let _ = child.wait();
             }

@@ -1,4 +1,5 @@
-//! Answers `/metrics`, `/livez` and `/readyz`. Nobody has to prove who he is, so what a caller can cost is bounded.
+//! Serves `/metrics`, `/livez` and `/readyz`. There is no authentication, so the resources a client can use are
+//! bounded.
 
 use std::collections::VecDeque;
 use std::convert::Infallible;
@@ -14,49 +15,50 @@ use hyper::{Method, Request, Response, StatusCode};
 use hyper_util::rt::TokioIo;
 use tokio::task::{AbortHandle, JoinSet};
 
-use super::Watched;
+use super::Monitored;
 use crate::exit::{ExitKind, Failure};
 
-/// The most open connections. The oldest one goes, so that idle ones cannot keep Prometheus out.
+/// At this limit the oldest connection is closed, so that idle connections cannot lock out Prometheus.
 const CONNECTIONS_MAX: usize = 32;
-/// How long a connection may take for its one request and the answer.
-const ANSWER_WITHIN: Duration = Duration::from_secs(10);
+/// Time limit for a connection's single request and response.
+const CONNECTION_TIMEOUT: Duration = Duration::from_secs(10);
 const REQUEST_LEN_MAX: usize = 16 << 10;
-/// For this long, all callers get the same text.
-const SHEET_KEPT_FOR: Duration = Duration::from_millis(250);
-/// The pause after the kernel refused a connection, as it does when the process has no descriptors left.
-const AFTER_REFUSAL: Duration = Duration::from_millis(100);
+/// How long the rendered metrics are cached.
+const CACHE_TTL: Duration = Duration::from_millis(250);
+/// Delay after `accept` fails, for example because the process is out of file descriptors.
+const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 
 const OPEN_METRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 const PLAIN: &str = "text/plain; charset=utf-8";
 
-/// Opens the port of `[metrics] listen`, if there is one.
+/// Binds the `[metrics] listen` address, if configured.
 pub(crate) fn listen(address: Option<SocketAddr>) -> Result<Option<TcpListener>, Failure> {
     let Some(address) = address else { return Ok(None) };
-    let listener = TcpListener::bind(address).and_then(|open| open.set_nonblocking(true).map(|()| open));
+    let listener =
+        TcpListener::bind(address).and_then(|socket| socket.set_nonblocking(true).map(|()| socket));
     listener.map(Some).map_err(|error| {
         let remedy = "choose another address or port for `listen` under [metrics]";
         Failure::new(ExitKind::Other, format!("cannot serve metrics on {address}: {error}; {remedy}"))
     })
 }
 
-struct Answers {
-    process: Arc<dyn Watched>,
-    sheet: Mutex<Option<(Instant, Bytes)>>,
+struct Handler {
+    process: Arc<dyn Monitored>,
+    cache: Mutex<Option<(Instant, Bytes)>>,
 }
 
-pub(super) async fn serve(listener: TcpListener, process: Arc<dyn Watched>) {
+pub(super) async fn serve(listener: TcpListener, process: Arc<dyn Monitored>) {
     let listener = match tokio::net::TcpListener::from_std(listener) {
         Ok(listener) => listener,
         // Log reference: `/metrics`, `/livez` and `/readyz` are unavailable, but the process keeps running. Fix
         // the reported error and restart it.
         Err(error) => return tracing::error!(event = "metrics_not_served", %error, "cannot serve metrics"),
     };
-    let answers = Arc::new(Answers { process, sheet: Mutex::default() });
+    let handler = Arc::new(Handler { process, cache: Mutex::default() });
     let (mut connections, mut by_age) = (JoinSet::new(), VecDeque::<AbortHandle>::new());
     loop {
         let Ok((stream, _)) = listener.accept().await else {
-            tokio::time::sleep(AFTER_REFUSAL).await;
+            tokio::time::sleep(ACCEPT_BACKOFF).await;
             continue;
         };
         while connections.try_join_next().is_some() {}
@@ -64,27 +66,27 @@ pub(super) async fn serve(listener: TcpListener, process: Arc<dyn Watched>) {
         if by_age.len() == CONNECTIONS_MAX {
             by_age.pop_front().inspect(AbortHandle::abort);
         }
-        let answers = Arc::clone(&answers);
+        let handler = Arc::clone(&handler);
         let service = hyper::service::service_fn(move |request| {
-            std::future::ready(Ok::<_, Infallible>(answers.to(&request)))
+            std::future::ready(Ok::<_, Infallible>(handler.handle(&request)))
         });
         let mut server = http1::Builder::new();
-        let talk = server
+        let connection = server
             .keep_alive(false)
             .half_close(true)
             .max_buf_size(REQUEST_LEN_MAX)
             .serve_connection(TokioIo::new(stream), service);
-        by_age.push_back(connections.spawn(tokio::time::timeout(ANSWER_WITHIN, talk)));
-        // Gives the connection its turn before a later one can take its place.
+        by_age.push_back(connections.spawn(tokio::time::timeout(CONNECTION_TIMEOUT, connection)));
+        // Let the connection run before a newer one can evict it.
         tokio::task::yield_now().await;
     }
 }
 
-impl Answers {
-    fn to(&self, request: &Request<Incoming>) -> Response<Full<Bytes>> {
+impl Handler {
+    fn handle(&self, request: &Request<Incoming>) -> Response<Full<Bytes>> {
         let verdict = |verdict: Result<(), String>| match verdict {
             Ok(()) => (StatusCode::OK, PLAIN, "ok\n".into()),
-            Err(why) => (StatusCode::SERVICE_UNAVAILABLE, PLAIN, format!("{why}\n").into()),
+            Err(reason) => (StatusCode::SERVICE_UNAVAILABLE, PLAIN, format!("{reason}\n").into()),
         };
         let (status, kind, body): (_, _, Bytes) = match request.uri().path() {
             _ if ![Method::GET, Method::HEAD].contains(request.method()) => {
@@ -102,12 +104,12 @@ impl Answers {
     }
 
     fn metrics(&self) -> Bytes {
-        let mut kept = self.sheet.lock().unwrap_or_else(PoisonError::into_inner);
-        kept.take_if(|(made, _)| made.elapsed() > SHEET_KEPT_FOR);
-        let make = || {
-            let text = super::sheet(&*self.process).text();
+        let mut cached = self.cache.lock().unwrap_or_else(PoisonError::into_inner);
+        cached.take_if(|(rendered_at, _)| rendered_at.elapsed() > CACHE_TTL);
+        let render = || {
+            let text = super::collect(&*self.process).text();
             (Instant::now(), text.into())
         };
-        kept.get_or_insert_with(make).1.clone()
+        cached.get_or_insert_with(render).1.clone()
     }
 }

@@ -1,10 +1,11 @@
-//! What a running process shows to machines: `/metrics`, `/livez` and `/readyz` over HTTP, and its state to systemd.
+//! Serves `/metrics`, `/livez` and `/readyz` over HTTP and reports the process state to systemd.
 //!
-//! Store nodes and frontends keep their own figures. This module names them; docs/reference/metrics.md has the table.
+//! Store nodes and frontends keep their own counters; this module maps them to the metrics in
+//! docs/reference/metrics.md.
 
 mod frontend;
 mod http;
-mod sheet;
+mod metric_set;
 mod store;
 mod systemd;
 
@@ -14,31 +15,31 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use leasehold_proto::process::VERSION;
 
-pub(crate) use frontend::WatchedFrontend;
+pub(crate) use frontend::MonitoredFrontend;
 pub(crate) use http::listen;
-use sheet::Sheet;
-pub(crate) use systemd::tell_stopping;
+use metric_set::MetricSet;
+pub(crate) use systemd::notify_stopping;
 
 use crate::commands::logging;
 
-/// The time between two looks at the process for systemd.
-const LOOK_EACH: Duration = Duration::from_secs(1);
+/// Interval between reports to systemd.
+const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A store node or a frontend.
-pub(crate) trait Watched: Send + Sync + 'static {
-    /// Whether the process still does its rounds. If not, only a restart helps.
+pub(crate) trait Monitored: Send + Sync + 'static {
+    /// Fails if the process has stalled and needs a restart.
     fn liveness(&self) -> Result<(), String>;
 
-    /// Whether the process can do its job now. If not, why.
+    /// Fails with the reason if the process cannot currently serve.
     fn readiness(&self) -> Result<(), String>;
 
-    /// Adds the metrics of its kind.
-    fn write(&self, sheet: &mut Sheet);
+    /// Adds the role-specific metrics.
+    fn write(&self, out: &mut MetricSet);
 }
 
-/// Tells systemd that the process is up, and then answers and reports for as long as it is polled.
-pub(crate) async fn watch(process: Arc<dyn Watched>, listener: Option<TcpListener>) -> ! {
-    let mut systemd = systemd::Supervisor::tell_ready();
+/// Notifies systemd that the process has started, then serves HTTP and reports to systemd until dropped.
+pub(crate) async fn monitor(process: Arc<dyn Monitored>, listener: Option<TcpListener>) -> ! {
+    let mut systemd = systemd::Notifier::notify_ready();
     let _serving = listener.map(|listener| {
         let mut serving = tokio::task::JoinSet::new();
         serving.spawn(http::serve(listener, Arc::clone(&process)));
@@ -46,36 +47,36 @@ pub(crate) async fn watch(process: Arc<dyn Watched>, listener: Option<TcpListene
     });
     loop {
         systemd.report(&*process);
-        logging::tell_left_out();
-        tokio::time::sleep(LOOK_EACH).await;
+        logging::report_suppressed();
+        tokio::time::sleep(REPORT_INTERVAL).await;
     }
 }
 
-/// All metrics of a process.
-fn sheet(process: &dyn Watched) -> Sheet {
-    let mut sheet = Sheet::default();
-    sheet.gauges("build_info", "Always 1, labelled with the version", ["version"], [([VERSION], 1)]);
-    sheet.gauge("ready", "1 if /readyz reports ready", process.readiness().is_ok());
+/// Collects all metrics of a process.
+fn collect(process: &dyn Monitored) -> MetricSet {
+    let mut out = MetricSet::default();
+    out.gauges("build_info", "Always 1, labelled with the version", ["version"], [([VERSION], 1)]);
+    out.gauge("ready", "1 if /readyz reports ready", process.readiness().is_ok());
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    sheet.gauge("time_seconds", "Wall-clock time of this machine, in Unix seconds", now);
-    sheet.counter(
+    out.gauge("time_seconds", "Wall-clock time of this machine, in Unix seconds", now);
+    out.counter(
         "log_lines_lost",
         "Log lines dropped by rate limiting or a blocked output",
         logging::lost_lines(),
     );
-    process.write(&mut sheet);
-    sheet
+    process.write(&mut out);
+    out
 }
 
-/// The metrics that both kinds of process have, from their own sources.
-fn write_common(sheet: &mut Sheet, network_version: u64, certificate_until_unix_secs: Option<i64>) {
-    sheet.gauge(
+/// Adds the metrics common to store nodes and frontends.
+fn write_common(out: &mut MetricSet, network_version: u64, certificate_until_unix_secs: Option<i64>) {
+    out.gauge(
         "network_version",
         "Version of the active network configuration; 0 if there is none",
         network_version,
     );
     let until = certificate_until_unix_secs.map(|secs| ([""; 0], u64::try_from(secs).unwrap_or(0)));
-    sheet.gauges(
+    out.gauges(
         "certificate_expiry_timestamp_seconds",
         "Expiry time of this process's certificate; absent with insecure_loopback",
         [],

@@ -1,11 +1,11 @@
-//! Keeps the routes in Linux's routing table, through iproute2's `ip`. BIRD and FRR learn them from there.
+//! Installs routes in the Linux routing table with iproute2's `ip`. BIRD and FRR can import them from there.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::net::Ipv6Addr;
 use std::process::Stdio;
 
-use leasehold_proto::words::Prefix;
+use leasehold_proto::types::Prefix;
 use serde::Deserialize;
 use tokio::io::AsyncWriteExt;
 use tokio::process::Command;
@@ -13,18 +13,18 @@ use tokio::process::Command;
 use super::table::{Change, Hop};
 use crate::config::parse_prefix_or_address;
 
-/// The routes of one table that have one protocol number. All of them are this command's.
+/// The routes that this command owns, identified by table and protocol number.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Kernel {
     pub(super) table: u32,
     pub(super) protocol: u8,
 }
 
-/// With a metric of their own, these routes replace nobody else's, and a static one goes before them.
+/// A dedicated metric keeps these routes from replacing others, and lets static routes take precedence.
 const METRIC: u32 = 2048;
 
 #[derive(Deserialize)]
-struct Listed {
+struct KernelRoute {
     dst: String,
     gateway: Option<Ipv6Addr>,
     dev: Option<String>,
@@ -46,7 +46,7 @@ async fn ip(arguments: &[&str], input: String) -> Result<Vec<u8>, String> {
     let stdin = child.stdin.take();
     let write = async move {
         if let Some(mut stdin) = stdin {
-            // If `ip` ends early, its own words say why.
+            // If `ip` exits early, its stderr has the reason.
             stdin.write_all(input.as_bytes()).await.ok();
         }
     };
@@ -59,34 +59,40 @@ async fn ip(arguments: &[&str], input: String) -> Result<Vec<u8>, String> {
 }
 
 impl Kernel {
-    /// Errors: the first route that the kernel refuses. The others are changed all the same.
-    pub(super) async fn change(self, changes: &[Change]) -> Result<(), String> {
+    /// Applies all changes, even if some fail. The error describes the first rejected route.
+    pub(super) async fn apply(self, changes: &[Change]) -> Result<(), String> {
         let (mut lines, Self { table, protocol }) = (String::new(), self);
         for (prefix, hop) in changes {
-            let (verb, way) = match hop {
+            let (verb, next_hop) = match hop {
                 Some(Hop { via, interface: Some(name) }) => ("replace", format!("via {via} dev {name} ")),
                 Some(Hop { via, .. }) => ("replace", format!("via {via} ")),
                 None => ("del", String::new()),
             };
             // Writing into a String cannot fail.
-            let _ =
-                writeln!(lines, "route {verb} {prefix} {way}table {table} proto {protocol} metric {METRIC}");
+            let _ = writeln!(
+                lines,
+                "route {verb} {prefix} {next_hop}table {table} proto {protocol} metric {METRIC}"
+            );
         }
         if changes.is_empty() {
             return Ok(());
         }
-        ip(&["-force", "-batch", "-"], lines).await.map(drop).map_err(|why| {
-            let line = why.rsplit_once("-:").and_then(|(_, line)| line.trim().parse::<usize>().ok());
-            match (line.and_then(|line| changes.get(line.checked_sub(1)?)), why.split_once(" Command failed"))
-            {
-                (Some((prefix, Some(hop))), Some((why, _))) => format!("{prefix} via {}: {why}", hop.via),
-                _ => why,
+        ip(&["-force", "-batch", "-"], lines).await.map(drop).map_err(|reason| {
+            let line = reason.rsplit_once("-:").and_then(|(_, line)| line.trim().parse::<usize>().ok());
+            match (
+                line.and_then(|line| changes.get(line.checked_sub(1)?)),
+                reason.split_once(" Command failed"),
+            ) {
+                (Some((prefix, Some(hop))), Some((reason, _))) => {
+                    format!("{prefix} via {}: {reason}", hop.via)
+                }
+                _ => reason,
             }
         })
     }
 
-    /// Makes the kernel's routes the wanted ones. It drops those of an interface that goes down.
-    pub(super) async fn mend(self, wanted: &BTreeMap<Prefix, Hop>) -> Result<(), String> {
+    /// Makes the kernel's routes match `desired`. The kernel drops routes when their interface goes down.
+    pub(super) async fn reconcile(self, desired: &BTreeMap<Prefix, Hop>) -> Result<(), String> {
         let [table, protocol, metric] =
             [self.table, self.protocol.into(), METRIC].map(|number| number.to_string());
         let listed = match ip(
@@ -95,25 +101,25 @@ impl Kernel {
         )
         .await
         {
-            Err(why) if why.contains("table does not exist") => Vec::new(),
-            listed => serde_json::from_slice::<Vec<Listed>>(&listed?)
+            Err(reason) if reason.contains("table does not exist") => Vec::new(),
+            listed => serde_json::from_slice::<Vec<KernelRoute>>(&listed?)
                 .map_err(|error| format!("cannot parse the output of `ip -json`: {error}"))?,
         };
-        let there: BTreeMap<Prefix, Listed> = listed
+        let installed: BTreeMap<Prefix, KernelRoute> = listed
             .into_iter()
             .filter_map(|route| Some((parse_prefix_or_address(&route.dst).ok()?, route)))
             .collect();
-        let is_there = |prefix, hop: &Hop| {
-            there.get(prefix).is_some_and(|route| {
+        let is_installed = |prefix, hop: &Hop| {
+            installed.get(prefix).is_some_and(|route| {
                 route.gateway == Some(hop.via) && (hop.interface.is_none() || hop.interface == route.dev)
             })
         };
-        let missing = wanted
+        let missing = desired
             .iter()
-            .filter(|(prefix, hop)| !is_there(*prefix, hop))
+            .filter(|(prefix, hop)| !is_installed(*prefix, hop))
             .map(|(prefix, hop)| (*prefix, Some(hop.clone())));
-        let left_over =
-            there.keys().filter(|prefix| !wanted.contains_key(prefix)).map(|prefix| (*prefix, None));
-        self.change(&missing.chain(left_over).collect::<Vec<_>>()).await
+        let stale =
+            installed.keys().filter(|prefix| !desired.contains_key(prefix)).map(|prefix| (*prefix, None));
+        self.apply(&missing.chain(stale).collect::<Vec<_>>()).await
     }
 }

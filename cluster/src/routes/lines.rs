@@ -1,4 +1,4 @@
-//! The routes as a feed of lines.
+//! Formats route changes as a line-oriented feed.
 
 use leasehold_proto::v1::Revision;
 use serde_json::json;
@@ -7,12 +7,12 @@ use super::table::{Change, Hop};
 use crate::admin::Output;
 use crate::exit::Failure;
 
-/// The lines for the changes of one revision. With `is_all`, the reader is first told to drop the routes that it has.
+/// Formats the changes of one revision. A snapshot starts with `reset`, which makes the consumer drop its routes.
 pub(super) fn lines(
     output: Output,
     revision: Revision,
     changes: &[Change],
-    is_all: bool,
+    is_snapshot: bool,
 ) -> Result<String, Failure> {
     let revision = format!("{}.{}", revision.incarnation, revision.index);
     let change = |(prefix, hop): &Change| match hop {
@@ -24,10 +24,9 @@ pub(super) fn lines(
         }
         None => (json!({ "event": "remove", "prefix": prefix.to_string() }), format!("remove {prefix}")),
     };
-    let reset = is_all.then(|| (json!({ "event": "reset" }), "reset".to_owned()));
+    let reset = is_snapshot.then(|| (json!({ "event": "reset" }), "reset".to_owned()));
     let end = (json!({ "event": "revision", "revision": revision }), format!("revision {revision}"));
     let all = reset.into_iter().chain(changes.iter().map(change)).chain([end]);
-    let lines: Result<Vec<_>, _> =
-        all.map(|(record, words)| output.one_of_many(&record, |_| words)).collect();
+    let lines: Result<Vec<_>, _> = all.map(|(record, text)| output.render_item(&record, |_| text)).collect();
     Ok(lines?.join("\n"))
 }

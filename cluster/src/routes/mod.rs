@@ -1,6 +1,7 @@
-//! `leasehold routes`: the delegated prefixes and their next hops, as lines or as routes of the kernel (docs/guides/integrations.md).
+//! `leasehold routes`: prints routes for delegated prefixes or installs them in the kernel
+//! (docs/guides/integrations.md).
 //!
-//! It asks the store and no frontend. While the store is out of reach, the routes stay as they are.
+//! It queries only the store. Routes stay unchanged while the store is unreachable.
 
 mod kernel;
 mod lines;
@@ -13,9 +14,9 @@ use std::time::{Duration, Instant};
 
 use clap::Args;
 use leasehold_proto::feed::{Feed, FeedError, Watch};
+use leasehold_proto::types::Prefix;
 use leasehold_proto::v1::watch_leases_request::From;
 use leasehold_proto::v1::{HeldLease, LeaseSelection, Revision, ShowNetworkRequest};
-use leasehold_proto::words::Prefix;
 
 use crate::admin::connect::StoreAccess;
 use crate::admin::{Output, StoreArguments};
@@ -26,13 +27,13 @@ use kernel::Kernel;
 use lines::lines;
 use table::{RouteTable, Router};
 
-const RETRY_PAUSE: Duration = Duration::from_millis(100);
-/// How often the kernel's routes are compared with the wanted ones, if that takes little time.
-const MEND_EACH: Duration = Duration::from_secs(2);
-/// Comparing takes at most this part of the time.
-const MEND_SHARE: u32 = 50;
-/// How long the routes may wait for the names of the links.
-const NETWORK_WITHIN: Duration = Duration::from_millis(500);
+const RETRY_DELAY: Duration = Duration::from_millis(100);
+/// Interval between successful reconciliations of the kernel's routes, unless they are slow.
+const RECONCILE_INTERVAL: Duration = Duration::from_secs(2);
+/// The pause after a reconciliation is at least this multiple of its duration.
+const RECONCILE_PAUSE_FACTOR: u32 = 50;
+/// Maximum time by which fetching the link names may delay the routes.
+const NETWORK_QUERY_TIMEOUT: Duration = Duration::from_millis(500);
 const SELECTION: LeaseSelection = LeaseSelection { by: None, link_address: Vec::new(), only_prefixes: true };
 
 #[derive(Args, Debug)]
@@ -79,26 +80,27 @@ pub(crate) struct RoutesCommand {
 }
 
 fn parse_interface(text: &str) -> Result<(String, String), String> {
-    let fits = |name: &str| {
+    let is_valid_name = |name: &str| {
         (1..=15).contains(&name.len())
             && name.bytes().all(|b| b.is_ascii_alphanumeric() || b"-_.@".contains(&b))
     };
-    let both = text.split_once('=').filter(|(name, link)| fits(name) && !link.is_empty());
-    both.map(|(name, link)| (link.to_owned(), name.to_owned()))
+    let pair = text.split_once('=').filter(|(name, link)| is_valid_name(name) && !link.is_empty());
+    pair.map(|(name, link)| (link.to_owned(), name.to_owned()))
         .ok_or_else(|| "expected an interface and its link, such as eth1=lan".to_owned())
 }
 
 fn parse_revision(text: &str) -> Result<Revision, String> {
-    let read = text
+    let parsed = text
         .split_once('.')
         .and_then(|(incarnation, index)| Some((incarnation.parse().ok()?, index.parse().ok()?)));
-    read.map(|(incarnation, index)| Revision { incarnation, index })
+    parsed
+        .map(|(incarnation, index)| Revision { incarnation, index })
         .ok_or_else(|| "expected a revision from earlier output, such as 1.4711".to_owned())
 }
 
 pub(crate) fn run(command: &RoutesCommand) -> Result<(), Failure> {
     let access = command.store.access()?;
-    command.store.tell_context();
+    command.store.print_context();
     let router = Router {
         interfaces: command.interface.iter().cloned().collect(),
         relays: command.relay.clone(),
@@ -117,7 +119,7 @@ pub(crate) fn run(command: &RoutesCommand) -> Result<(), Failure> {
             feed,
             table,
             kernel,
-            mend_at: Instant::now(),
+            reconcile_at: Instant::now(),
             problems: [None, None],
         }
         .follow()
@@ -131,8 +133,8 @@ struct Follower<'c> {
     feed: Feed,
     table: RouteTable,
     kernel: Option<Kernel>,
-    mend_at: Instant,
-    /// What was last told of the store and of the kernel, so that it is told once.
+    reconcile_at: Instant,
+    /// The current store error and kernel error, kept so that each is reported once.
     problems: [Option<String>; 2],
 }
 
@@ -141,7 +143,7 @@ impl<'c> Follower<'c> {
         self.command.interface.iter().map(|(link, _)| link.as_str()).collect()
     }
 
-    fn links_without(&self, leases: &[HeldLease]) -> BTreeSet<&'c str> {
+    fn links_without_leases(&self, leases: &[HeldLease]) -> BTreeSet<&'c str> {
         let mut links = self.links();
         for lease in leases {
             links.remove(lease.link.as_str());
@@ -152,27 +154,28 @@ impl<'c> Follower<'c> {
     async fn follow(mut self) -> Result<(), Failure> {
         let mut watch: Option<Watch> =
             self.command.after.map(|after| self.feed.watch(&SELECTION, Some(From::After(after))));
-        // After `--after`, the routes from before are known only to the reader.
-        let mut knows_all = false;
+        // With `--after`, only the consumer knows the earlier routes.
+        let mut has_snapshot = false;
         loop {
-            let is_all = watch.is_none();
+            let is_snapshot = watch.is_none();
             let next = match &mut watch {
                 Some(watch) => {
-                    watch.next().await.map(|piece| (piece.revision.unwrap_or_default(), piece.leases))
+                    watch.next().await.map(|chunk| (chunk.revision.unwrap_or_default(), chunk.leases))
                 }
                 None => self.all_leases().await,
             };
             match next {
                 Ok((revision, leases)) => {
-                    self.problem(0, None);
-                    knows_all |= is_all;
-                    let unknown = if is_all { self.links_without(&leases) } else { BTreeSet::new() };
-                    // The question to the store delays the routes only if every link may be mistyped.
+                    self.set_problem(0, None);
+                    has_snapshot |= is_snapshot;
+                    let unknown =
+                        if is_snapshot { self.links_without_leases(&leases) } else { BTreeSet::new() };
+                    // Delay the routes for this query only if every link name may be mistyped.
                     let none_is_known = unknown.len() == self.links().len();
                     if none_is_known {
                         self.check_links(unknown.clone()).await?;
                     }
-                    self.take(revision, &leases, is_all, knows_all).await?;
+                    self.apply(revision, &leases, is_snapshot, has_snapshot).await?;
                     if !none_is_known {
                         self.check_links(unknown).await?;
                     }
@@ -186,100 +189,101 @@ impl<'c> Follower<'c> {
                 Err(FeedError::TooOld) => watch = None,
                 Err(error) if self.command.once => return Err(Failure::new(ExitKind::Unreachable, error)),
                 Err(error) => {
-                    self.problem(0, Some(error.to_string()));
-                    tokio::time::sleep(RETRY_PAUSE).await;
+                    self.set_problem(0, Some(error.to_string()));
+                    tokio::time::sleep(RETRY_DELAY).await;
                 }
             }
-            if knows_all && self.mend_at <= Instant::now() {
-                self.mend().await;
+            if has_snapshot && self.reconcile_at <= Instant::now() {
+                self.reconcile().await;
             }
         }
     }
 
-    /// A mistyped link would lose its routes. One link that is gone must not keep the others from theirs.
+    /// Checks that the links exist, because a mistyped name would lose its routes. Fails only if none exists, so that
+    /// one removed link does not block the others.
     async fn check_links(&self, mut unknown: BTreeSet<&str>) -> Result<(), Failure> {
         if unknown.is_empty() {
             return Ok(());
         }
         let request = ShowNetworkRequest { stale: true, ..Default::default() };
-        let asked = self.access.call(async |mut store| store.show_network(request).await);
-        let Ok(Ok(network)) = tokio::time::timeout(NETWORK_WITHIN, asked).await else { return Ok(()) };
+        let call = self.access.call(async |mut store| store.show_network(request).await);
+        let Ok(Ok(network)) = tokio::time::timeout(NETWORK_QUERY_TIMEOUT, call).await else { return Ok(()) };
         for link in &network.links {
             unknown.remove(link.name.as_str());
         }
         let Some(link) = unknown.first() else { return Ok(()) };
-        let why = output::harmless(&format!(
+        let reason = output::sanitize(&format!(
             "--interface: the network has no link `{link}`; see `leasehold admin network show`"
         ));
         if unknown.len() == self.links().len() {
-            return Err(Failure::new(ExitKind::Configuration, why));
+            return Err(Failure::new(ExitKind::Configuration, reason));
         }
-        output::tell(format!("warning: {why}"));
+        output::eprint(format!("warning: {reason}"));
         Ok(())
     }
 
     async fn all_leases(&self) -> Result<(Revision, Vec<HeldLease>), FeedError> {
-        let (mut pieces, mut all) = (self.feed.query(&SELECTION).await?, (Revision::default(), Vec::new()));
-        while let Some(piece) = pieces.next().await? {
-            all.0 = piece.revision.unwrap_or_default();
-            all.1.extend(piece.leases);
+        let (mut chunks, mut all) = (self.feed.query(&SELECTION).await?, (Revision::default(), Vec::new()));
+        while let Some(chunk) = chunks.next().await? {
+            all.0 = chunk.revision.unwrap_or_default();
+            all.1.extend(chunk.leases);
         }
         Ok(all)
     }
 
-    async fn take(
+    async fn apply(
         &mut self,
         revision: Revision,
         leases: &[HeldLease],
-        is_all: bool,
-        knows_all: bool,
+        is_snapshot: bool,
+        has_snapshot: bool,
     ) -> Result<(), Failure> {
-        let mut changes = self.table.take(leases, is_all);
+        let mut changes = self.table.apply(leases, is_snapshot);
         match self.kernel {
-            Some(_) if is_all => self.mend().await,
+            Some(_) if is_snapshot => self.reconcile().await,
             Some(kernel) if !changes.is_empty() => {
-                if kernel.change(&changes).await.is_err() {
-                    self.mend_at = self.mend_at.min(Instant::now() + RETRY_PAUSE);
+                if kernel.apply(&changes).await.is_err() {
+                    self.reconcile_at = self.reconcile_at.min(Instant::now() + RETRY_DELAY);
                 }
             }
             Some(_) => {}
             None => {
-                if is_all {
+                if is_snapshot {
                     changes = self
                         .table
                         .routes()
                         .iter()
                         .map(|(prefix, hop)| (*prefix, Some(hop.clone())))
                         .collect();
-                } else if !knows_all {
-                    changes = self.table.as_they_are(leases);
+                } else if !has_snapshot {
+                    changes = self.table.routes_for(leases);
                 }
-                if is_all || !changes.is_empty() {
-                    output::print(lines(self.command.output, revision, &changes, is_all)?)?;
+                if is_snapshot || !changes.is_empty() {
+                    output::print(lines(self.command.output, revision, &changes, is_snapshot)?)?;
                 }
             }
         }
         Ok(())
     }
 
-    async fn mend(&mut self) {
+    async fn reconcile(&mut self) {
         let Some(kernel) = self.kernel else { return };
-        let began = Instant::now();
-        let problem = kernel.mend(self.table.routes()).await.err();
-        // An interface may come up a moment after this command, when the router starts.
-        let pause = if problem.is_some() { RETRY_PAUSE } else { MEND_EACH };
-        self.mend_at = Instant::now() + pause.max(began.elapsed() * MEND_SHARE);
-        self.problem(1, problem.map(|why| format!("cannot update kernel routes: {why}")));
+        let started = Instant::now();
+        let problem = kernel.reconcile(self.table.routes()).await.err();
+        // At boot, an interface may come up shortly after this command starts.
+        let pause = if problem.is_some() { RETRY_DELAY } else { RECONCILE_INTERVAL };
+        self.reconcile_at = Instant::now() + pause.max(started.elapsed() * RECONCILE_PAUSE_FACTOR);
+        self.set_problem(1, problem.map(|reason| format!("cannot update kernel routes: {reason}")));
     }
 
-    fn problem(&mut self, of: usize, problem: Option<String>) {
-        match (&self.problems[of], &problem) {
-            (None, Some(why)) => output::tell(output::harmless(&format!("warning: {why}"))),
+    fn set_problem(&mut self, index: usize, problem: Option<String>) {
+        match (&self.problems[index], &problem) {
+            (None, Some(reason)) => output::eprint(output::sanitize(&format!("warning: {reason}"))),
             (Some(_), None) => {
-                output::tell(["reconnected to the store", "kernel routes are up to date again"][of])
+                output::eprint(["reconnected to the store", "kernel routes are up to date again"][index])
             }
             _ => {}
         }
-        self.problems[of] = problem;
+        self.problems[index] = problem;
     }
 }

@@ -1,11 +1,11 @@
-//! Makes routes of delegated prefixes: the next hop of each, and aggregates. Pure.
+//! Computes next hops and aggregate routes for delegated prefixes. Performs no I/O.
 
 use std::collections::BTreeMap;
 use std::net::Ipv6Addr;
 
 use leasehold_proto::convert;
+use leasehold_proto::types::Prefix;
 use leasehold_proto::v1::HeldLease;
-use leasehold_proto::words::Prefix;
 use serde::Serialize;
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -15,35 +15,35 @@ pub(super) struct Hop {
     pub(super) interface: Option<String>,
 }
 
-/// A route that is new or has changed, or with `None` one that is gone.
+/// An added or changed route, or a removed one if the hop is `None`.
 pub(super) type Change = (Prefix, Option<Hop>);
 
-/// Where the router stands.
+/// The router's position in the network.
 #[derive(Debug, Default)]
 pub(super) struct Router {
-    /// The interface of each link on which it is, by the link's name.
+    /// The interface of each attached link, by link name.
     pub(super) interfaces: BTreeMap<String, String>,
-    /// If there are some: only clients of relays with these addresses count.
+    /// If not empty, only clients behind these relays get routes.
     pub(super) relays: Vec<Prefix>,
     /// Whether clients of other links are routed to their relays.
     pub(super) is_upstream: bool,
 }
 
-fn address(octets: &[u8]) -> Option<Ipv6Addr> {
-    <[u8; 16]>::try_from(octets).ok().map(Ipv6Addr::from).filter(|address| !address.is_unspecified())
+fn address(bytes: &[u8]) -> Option<Ipv6Addr> {
+    <[u8; 16]>::try_from(bytes).ok().map(Ipv6Addr::from).filter(|address| !address.is_unspecified())
 }
 
 impl Router {
     fn hop(&self, lease: &HeldLease) -> Option<Hop> {
-        let of_relay = lease
+        let relay_addresses = lease
             .path
             .iter()
             .flat_map(|path| [&path.relay, &path.link_address])
-            .filter_map(|octets| address(octets));
+            .filter_map(|bytes| address(bytes));
         let is_listed = |relay: Ipv6Addr| {
             self.relays.iter().any(|listed| listed.contains(Prefix::address(relay.to_bits())))
         };
-        if !self.relays.is_empty() && !of_relay.clone().any(is_listed) {
+        if !self.relays.is_empty() && !relay_addresses.clone().any(is_listed) {
             return None;
         }
         match self.interfaces.get(&lease.link) {
@@ -53,17 +53,17 @@ impl Router {
             }),
             None => {
                 let mut routable =
-                    of_relay.filter(|relay| self.is_upstream && !relay.is_unicast_link_local());
+                    relay_addresses.filter(|relay| self.is_upstream && !relay.is_unicast_link_local());
                 Some(Hop { via: routable.next()?, interface: None })
             }
         }
     }
 }
 
-/// The prefixes of one block of a pool that lie behind relays.
+/// The relayed prefixes within one block of a pool.
 #[derive(Debug)]
 struct Aggregate {
-    /// The hop of its route. It stays for as long as a prefix has it.
+    /// The aggregate's next hop, kept as long as any of its prefixes uses it.
     hop: Hop,
     counts: BTreeMap<Hop, usize>,
 }
@@ -71,9 +71,9 @@ struct Aggregate {
 #[derive(Debug, Default)]
 pub(super) struct RouteTable {
     router: Router,
-    /// The length of aggregates, unless their pool is longer. `None`: there are none.
+    /// The aggregate prefix length, or the pool's if that is longer. `None` disables aggregation.
     aggregate_bits: Option<u8>,
-    /// The hop of each delegated prefix, and the aggregate in which it counts.
+    /// The next hop and enclosing aggregate of each delegated prefix.
     prefixes: BTreeMap<Prefix, (Hop, Option<Prefix>)>,
     aggregates: BTreeMap<Prefix, Aggregate>,
     routes: BTreeMap<Prefix, Hop>,
@@ -88,16 +88,16 @@ impl RouteTable {
         &self.routes
     }
 
-    /// Takes changed leases. With `is_all`, these are all leases, and any other has ended. Returns how the routes
-    /// change, new ones first, so that no prefix is without a route in between.
-    pub(super) fn take(&mut self, leases: &[HeldLease], is_all: bool) -> Vec<Change> {
+    /// Applies lease changes, or replaces all leases if `is_snapshot`. Returns the route changes with removals last,
+    /// so that no prefix is temporarily unrouted.
+    pub(super) fn apply(&mut self, leases: &[HeldLease], is_snapshot: bool) -> Vec<Change> {
         let mut touched = Vec::new();
-        if is_all {
+        if is_snapshot {
             touched.extend(self.routes.keys());
             self.prefixes.clear();
             self.aggregates.values_mut().for_each(|aggregate| aggregate.counts.clear());
         }
-        let mut blocks: Vec<Prefix> = self.aggregates.keys().filter(|_| is_all).copied().collect();
+        let mut blocks: Vec<Prefix> = self.aggregates.keys().filter(|_| is_snapshot).copied().collect();
         for lease in leases {
             let read = |prefix: &Option<_>| convert::prefix(prefix.as_ref()?).ok();
             let Some(prefix) = read(&lease.prefix) else { continue };
@@ -135,18 +135,20 @@ impl RouteTable {
                 );
             }
         }
-        let mut changes: Vec<Change> = touched.into_iter().filter_map(|prefix| self.settle(prefix)).collect();
+        let mut changes: Vec<Change> =
+            touched.into_iter().filter_map(|prefix| self.update_route(prefix)).collect();
         changes.sort_by_key(|(_, hop)| hop.is_none());
         changes
     }
 
-    /// The routes of these leases, whether they have changed or not.
-    pub(super) fn as_they_are(&self, leases: &[HeldLease]) -> Vec<Change> {
+    /// The current routes of these leases, whether changed or not.
+    pub(super) fn routes_for(&self, leases: &[HeldLease]) -> Vec<Change> {
         let prefixes = leases.iter().filter_map(|lease| convert::prefix(lease.prefix.as_ref()?).ok());
         prefixes.map(|prefix| (prefix, self.routes.get(&prefix).cloned())).collect()
     }
 
-    /// Gives an aggregate the hop of most of its prefixes, if it has no route yet or none has its hop. Returns whether it did.
+    /// Selects the most common hop for an aggregate that has no route yet or whose hop is unused. Returns whether it
+    /// did.
     fn choose_hop(&mut self, block: Prefix) -> bool {
         let Some(aggregate) = self.aggregates.get_mut(&block) else { return false };
         aggregate.counts.retain(|_, count| *count > 0);
@@ -160,15 +162,15 @@ impl RouteTable {
         true
     }
 
-    fn settle(&mut self, prefix: Prefix) -> Option<Change> {
+    fn update_route(&mut self, prefix: Prefix) -> Option<Change> {
         let hop_of = |block: &Prefix| self.aggregates.get(block).map(|aggregate| &aggregate.hop);
         let own =
             self.prefixes.get(&prefix).filter(|(hop, block)| block.as_ref().and_then(hop_of) != Some(hop));
-        let wanted = own.map(|(hop, _)| hop).or_else(|| hop_of(&prefix)).cloned();
-        let old = match &wanted {
+        let desired = own.map(|(hop, _)| hop).or_else(|| hop_of(&prefix)).cloned();
+        let old = match &desired {
             Some(hop) => self.routes.insert(prefix, hop.clone()),
             None => self.routes.remove(&prefix),
         };
-        (old != wanted).then_some((prefix, wanted))
+        (old != desired).then_some((prefix, desired))
     }
 }

@@ -1,16 +1,16 @@
-//! Next hops, and aggregates that leave no prefix without its own.
+//! Tests next-hop selection, and that aggregation preserves every prefix's next hop.
 
 use std::collections::BTreeMap;
 use std::net::Ipv6Addr;
 
+use leasehold_proto::types::Prefix;
 use leasehold_proto::v1::{HeldLease, RelayData, RelayPath};
-use leasehold_proto::words::Prefix;
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 
 use super::table::{RouteTable, Router};
 
-fn octets(address: &str) -> Vec<u8> {
+fn bytes(address: &str) -> Vec<u8> {
     address.parse::<Ipv6Addr>().unwrap().octets().into()
 }
 
@@ -20,10 +20,10 @@ fn lease(number: u8, relay: &str) -> HeldLease {
         prefix: prefix(&format!("2001:db8:100:{number:x}00::/56")),
         pool: prefix("2001:db8:100::/48"),
         link: "far".into(),
-        relay: Some(RelayData { peer_address: octets("fe80::c"), ..Default::default() }),
+        relay: Some(RelayData { peer_address: bytes("fe80::c"), ..Default::default() }),
         path: (!relay.is_empty()).then(|| RelayPath {
-            relay: octets(relay),
-            link_address: octets("2001:db8:2::1"),
+            relay: bytes(relay),
+            link_address: bytes("2001:db8:2::1"),
             ..Default::default()
         }),
         ..Default::default()
@@ -31,7 +31,7 @@ fn lease(number: u8, relay: &str) -> HeldLease {
 }
 
 #[test]
-fn the_next_hop_is_the_client_on_an_own_link_and_else_its_relay() {
+fn next_hop_is_client_on_attached_link_otherwise_relay() {
     let upstream = |relays: &[&str]| Router {
         is_upstream: true,
         relays: relays.iter().map(|r| r.parse().unwrap()).collect(),
@@ -48,7 +48,7 @@ fn the_next_hop_is_the_client_on_an_own_link_and_else_its_relay() {
         (on("far"), "2001:db8::9", Some("fe80::c")),
         (on("near"), "2001:db8::9", None),
     ] {
-        let changes = RouteTable::new(router, None).take(&[lease(1, relay)], true);
+        let changes = RouteTable::new(router, None).apply(&[lease(1, relay)], true);
         assert_eq!(
             changes.first().and_then(|(_, hop)| Some(hop.as_ref()?.via.to_string())).as_deref(),
             expected,
@@ -58,7 +58,7 @@ fn the_next_hop_is_the_client_on_an_own_link_and_else_its_relay() {
 }
 
 #[test]
-fn the_longest_route_of_every_prefix_leads_to_its_relay_whatever_changes() {
+fn longest_match_reaches_the_relay_after_random_changes() {
     for (seed, aggregate) in (0..60).zip([None, Some(0), Some(54)].into_iter().cycle()) {
         let mut rng = SmallRng::seed_from_u64(seed);
         let mut table = RouteTable::new(Router { is_upstream: true, ..Router::default() }, aggregate);
@@ -69,7 +69,7 @@ fn the_longest_route_of_every_prefix_leads_to_its_relay_whatever_changes() {
             drop(if changed.ended { held.remove(&number) } else { held.insert(number, relay) });
             let all: Vec<_> = held.iter().map(|(number, relay)| lease(*number, relay)).collect();
             for (prefix, hop) in
-                if rng.random_bool(0.1) { table.take(&all, true) } else { table.take(&[changed], false) }
+                if rng.random_bool(0.1) { table.apply(&all, true) } else { table.apply(&[changed], false) }
             {
                 let old = hop.clone().and_then(|hop| routes.insert(prefix, hop));
                 assert!(if hop.is_some() { old != hop } else { routes.remove(&prefix).is_some() });
@@ -85,10 +85,10 @@ fn the_longest_route_of_every_prefix_leads_to_its_relay_whatever_changes() {
 }
 
 #[test]
-fn the_prefixes_of_one_relay_have_one_route() {
+fn prefixes_behind_one_relay_aggregate_to_one_route() {
     let leases: Vec<_> = (0..200).map(|number| lease(number, "2001:db8::9")).collect();
     let changes =
-        RouteTable::new(Router { is_upstream: true, ..Router::default() }, Some(0)).take(&leases, true);
+        RouteTable::new(Router { is_upstream: true, ..Router::default() }, Some(0)).apply(&leases, true);
     assert_eq!(
         changes.iter().map(|(prefix, _)| prefix.to_string()).collect::<Vec<_>>(),
         ["2001:db8:100::/48"]

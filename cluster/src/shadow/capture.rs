@@ -1,4 +1,4 @@
-//! Hears the datagrams of DHCPv6 on interfaces, or reads them from a capture file. Sends nothing.
+//! Passively captures DHCPv6 datagrams on interfaces, or reads them from a capture file.
 
 use std::fs::File;
 use std::io::{BufRead, BufReader, IoSliceMut};
@@ -17,14 +17,14 @@ use pcap_file::pcapng::{Block, PcapNgReader};
 use socket2::{Domain, SockFilter, Socket, Type};
 
 pub(super) const SERVER_PORT: u16 = 547;
-/// Room for some seconds of a busy server.
+/// Enough for a few seconds of a busy server's traffic.
 const BUFFER_LEN: usize = 32 << 20;
 
 #[derive(Debug)]
 pub(super) struct Datagram {
-    /// Since any moment that is the same for all.
+    /// Time since an arbitrary origin shared by all datagrams.
     pub(super) at: Duration,
-    /// Its place among the interfaces that are listened on.
+    /// Index into the list of captured interfaces.
     pub(super) interface: usize,
     pub(super) source: (Ipv6Addr, u16),
     pub(super) destination: Ipv6Addr,
@@ -32,35 +32,42 @@ pub(super) struct Datagram {
 }
 
 #[derive(Debug)]
-pub(super) enum Heard {
+pub(super) enum CaptureEvent {
     Datagram(Datagram),
-    /// The number of packets that were dropped, cut off, or fragments.
+    /// The number of packets that were dropped, truncated or fragmented.
     Missed(u64),
-    /// The end, and why, if it is not the expected one.
+    /// The capture has ended, with a reason if it was abnormal.
     End(Option<String>),
 }
 
-fn datagram(packet: &SlicedPacket<'_>, at: Duration, interface: usize) -> Option<Heard> {
+fn datagram(packet: &SlicedPacket<'_>, at: Duration, interface: usize) -> Option<CaptureEvent> {
     let Some(NetSlice::Ipv6(ip)) = &packet.net else { return None };
-    let is_ours = |ports: [u16; 2]| ports.contains(&SERVER_PORT);
+    let is_dhcp = |ports: [u16; 2]| ports.contains(&SERVER_PORT);
     let Some(TransportSlice::Udp(udp)) = &packet.transport else {
         let [a, b, c, d] = *ip.payload().payload.first_chunk().filter(|_| ip.is_payload_fragmented())?;
-        return is_ours([u16::from_be_bytes([a, b]), u16::from_be_bytes([c, d])]).then_some(Heard::Missed(1));
+        return is_dhcp([u16::from_be_bytes([a, b]), u16::from_be_bytes([c, d])])
+            .then_some(CaptureEvent::Missed(1));
     };
-    is_ours([udp.source_port(), udp.destination_port()]).then(|| {
+    is_dhcp([udp.source_port(), udp.destination_port()]).then(|| {
         let (source, destination) =
             ((ip.header().source_addr(), udp.source_port()), ip.header().destination_addr());
-        Heard::Datagram(Datagram { at, interface, source, destination, payload: udp.payload().to_vec() })
+        CaptureEvent::Datagram(Datagram {
+            at,
+            interface,
+            source,
+            destination,
+            payload: udp.payload().to_vec(),
+        })
     })
 }
 
-/// Passes on the datagrams of a file of tcpdump or Wireshark, until `take` returns false.
-pub(super) fn read(path: &Path, mut take: impl FnMut(Heard) -> bool) -> Result<(), String> {
-    let wrong = |error: &dyn std::error::Error| {
+/// Passes the datagrams in a pcap or pcapng file to `handle` until it returns `false`.
+pub(super) fn read(path: &Path, mut handle: impl FnMut(CaptureEvent) -> bool) -> Result<(), String> {
+    let describe = |error: &dyn std::error::Error| {
         format!("{}: cannot be read as pcap or pcapng: {error}", path.display())
     };
-    let mut file = BufReader::new(File::open(path).map_err(|error| wrong(&error))?);
-    let mut frame = |kind, data: &[u8], whole_len: u32, at| {
+    let mut file = BufReader::new(File::open(path).map_err(|error| describe(&error))?);
+    let mut frame = |kind, data: &[u8], original_len: u32, at| {
         let packet = match kind {
             DataLink::ETHERNET => SlicedPacket::from_ethernet(data).ok(),
             DataLink::RAW | DataLink::IPV6 => SlicedPacket::from_ip(data).ok(),
@@ -81,13 +88,14 @@ pub(super) fn read(path: &Path, mut take: impl FnMut(Heard) -> bool) -> Result<(
                 ));
             }
         };
-        let cut = (packet.is_none() && data.len() < whole_len as usize).then_some(Heard::Missed(1));
-        Ok(packet.and_then(|packet| datagram(&packet, at, 0)).or(cut).is_none_or(&mut take))
+        let truncated =
+            (packet.is_none() && data.len() < original_len as usize).then_some(CaptureEvent::Missed(1));
+        Ok(packet.and_then(|packet| datagram(&packet, at, 0)).or(truncated).is_none_or(&mut handle))
     };
-    // A capture that was not ended cleanly breaks off, and what it has before is good.
+    // An interrupted capture leaves a truncated file, whose complete packets are still usable.
     let mut broken = None;
-    if file.fill_buf().map_err(|error| wrong(&error))?.starts_with(b"\n\r\r\n") {
-        let mut reader = PcapNgReader::new(file).map_err(|error| wrong(&error))?;
+    if file.fill_buf().map_err(|error| describe(&error))?.starts_with(b"\n\r\r\n") {
+        let mut reader = PcapNgReader::new(file).map_err(|error| describe(&error))?;
         while let Some(Ok((block, _))) = reader.next_block().map(|next| next.map_err(|_| broken = Some(()))) {
             let Block::EnhancedPacket(packet) = block else { continue };
             let packet = packet.into_owned();
@@ -98,7 +106,7 @@ pub(super) fn read(path: &Path, mut take: impl FnMut(Heard) -> bool) -> Result<(
             }
         }
     } else {
-        let mut reader = PcapReader::new(file).map_err(|error| wrong(&error))?;
+        let mut reader = PcapReader::new(file).map_err(|error| describe(&error))?;
         let kind = reader.header().datalink;
         while let Some(Ok(packet)) = reader.next_packet().map(|next| next.map_err(|_| broken = Some(()))) {
             if !frame(kind, packet.data(), packet.orig_len(), packet.timestamp())? {
@@ -106,26 +114,26 @@ pub(super) fn read(path: &Path, mut take: impl FnMut(Heard) -> bool) -> Result<(
             }
         }
     }
-    take(Heard::End(
+    handle(CaptureEvent::End(
         broken.map(|()| format!("{} is truncated; comparing the complete packets only", path.display())),
     ));
     Ok(())
 }
 
-/// Opens a socket that hears what an interface receives and sends.
+/// Opens a socket that captures both directions on an interface.
 pub(super) fn open(name: &str) -> Result<Socket, String> {
     let index = nix::net::if_::if_nametoindex(name).map_err(|_| format!("there is no interface `{name}`"))?;
-    let wrong = |error: std::io::Error| {
+    let describe = |error: std::io::Error| {
         format!("cannot capture on {name}: {error}. This requires root or CAP_NET_RAW")
     };
-    let socket = Socket::new(Domain::PACKET, Type::DGRAM, None).map_err(wrong)?;
-    socket.attach_filter(&filter()).map_err(wrong)?;
+    let socket = Socket::new(Domain::PACKET, Type::DGRAM, None).map_err(describe)?;
+    socket.attach_filter(&filter()).map_err(describe)?;
     if socket::setsockopt(&socket, sockopt::RcvBufForce, &BUFFER_LEN).is_err() {
-        socket.set_recv_buffer_size(BUFFER_LEN).map_err(wrong)?;
+        socket.set_recv_buffer_size(BUFFER_LEN).map_err(describe)?;
     }
     let address = libc::sockaddr_ll {
         sll_family: libc::AF_PACKET.try_into().unwrap_or_default(),
-        // Only a socket for all protocols hears what the machine sends.
+        // Only an `ETH_P_ALL` socket sees outgoing packets.
         sll_protocol: u16::try_from(libc::ETH_P_ALL).unwrap_or_default().to_be(),
         sll_ifindex: index.cast_signed(),
         sll_hatype: 0,
@@ -133,19 +141,19 @@ pub(super) fn open(name: &str) -> Result<Socket, String> {
         sll_halen: 0,
         sll_addr: [0; 8],
     };
-    #[expect(unsafe_code, reason = "nix makes such an address only from a pointer")]
-    // SAFETY: the pointer is to a whole `sockaddr_ll`, which lives through the call and is copied.
+    #[expect(unsafe_code, reason = "nix can construct a LinkAddr only from a raw pointer")]
+    // SAFETY: the pointer refers to an initialised `sockaddr_ll` that outlives the call, which copies it.
     let address = unsafe { LinkAddr::from_raw(std::ptr::from_ref(&address).cast(), None) };
     let address = address.ok_or(Errno::EINVAL);
     let bound = socket::setsockopt(&socket, sockopt::RxqOvfl, &1)
         .and_then(|()| socket::bind(socket.as_raw_fd(), &address?));
-    bound.map_err(|error| wrong(error.into())).map(|()| socket)
+    bound.map_err(|error| describe(error.into())).map(|()| socket)
 }
 
-/// Lets through IPv6 with UDP from or to port 547, and fragments. Source: the kernel's networking/filter.rst.
+/// A BPF filter that accepts IPv6 UDP from or to port 547, and fragments. See the kernel's networking/filter.rst.
 fn filter() -> [SockFilter; 12] {
     const LOAD_HALF: u16 = 0x28;
-    const LOAD_OCTET: u16 = 0x30;
+    const LOAD_BYTE: u16 = 0x30;
     const IF_EQUAL: u16 = 0x15;
     const KEEP: u16 = 0x06;
     const PROTOCOL: u32 = 0xffff_f000;
@@ -153,7 +161,7 @@ fn filter() -> [SockFilter; 12] {
     [
         (LOAD_HALF, 0, 0, PROTOCOL),
         (IF_EQUAL, 0, 9, 0x86dd),
-        (LOAD_OCTET, 0, 0, 6),
+        (LOAD_BYTE, 0, 0, 6),
         (IF_EQUAL, 6, 0, 44),
         (IF_EQUAL, 0, 6, 17),
         (LOAD_HALF, 0, 0, 40),
@@ -167,8 +175,8 @@ fn filter() -> [SockFilter; 12] {
     .map(|(code, then, otherwise, value)| SockFilter::new(code, then, otherwise, value))
 }
 
-/// Passes on what a socket hears, until nobody takes it.
-pub(super) fn listen(socket: &Socket, interface: usize, began: Instant, to: &SyncSender<Heard>) {
+/// Forwards captured datagrams until the receiver is dropped.
+pub(super) fn listen(socket: &Socket, interface: usize, started: Instant, sender: &SyncSender<CaptureEvent>) {
     let (mut buffer, mut control, mut dropped) = (vec![0; 1 << 16], nix::cmsg_space!(u32), 0);
     loop {
         let mut parts = [IoSliceMut::new(&mut buffer)];
@@ -180,7 +188,9 @@ pub(super) fn listen(socket: &Socket, interface: usize, began: Instant, to: &Syn
         ) {
             Ok(message) => message,
             Err(Errno::EINTR | Errno::ENETDOWN) => continue,
-            Err(error) => return drop(to.send(Heard::End(Some(format!("capture failed: {error}"))))),
+            Err(error) => {
+                return drop(sender.send(CaptureEvent::End(Some(format!("capture failed: {error}")))));
+            }
         };
         let count = message.cmsgs().into_iter().flatten().find_map(|control| match control {
             ControlMessageOwned::RxqOvfl(count) => Some(count),
@@ -189,20 +199,20 @@ pub(super) fn listen(socket: &Socket, interface: usize, began: Instant, to: &Syn
         let missed = count
             .map(|count| count.wrapping_sub(std::mem::replace(&mut dropped, count)))
             .filter(|missed| *missed > 0);
-        // Loopback has each packet twice.
+        // On loopback, each packet is captured twice.
         let is_copy = message.address.is_some_and(|from| {
             from.hatype() == libc::ARPHRD_LOOPBACK && from.pkttype() == libc::PACKET_OUTGOING
         });
         let len = message.bytes;
-        let heard = SlicedPacket::from_ip(&buffer[..len])
+        let event = SlicedPacket::from_ip(&buffer[..len])
             .ok()
             .filter(|_| !is_copy)
-            .and_then(|packet| datagram(&packet, began.elapsed(), interface));
+            .and_then(|packet| datagram(&packet, started.elapsed(), interface));
         if missed
-            .map(|missed| Heard::Missed(missed.into()))
+            .map(|missed| CaptureEvent::Missed(missed.into()))
             .into_iter()
-            .chain(heard)
-            .any(|heard| to.send(heard).is_err())
+            .chain(event)
+            .any(|event| sender.send(event).is_err())
         {
             return;
         }

@@ -1,12 +1,13 @@
-//! `leasehold shadow`: hears what a live server is asked and answers, and tells where Leasehold would answer otherwise
+//! `leasehold shadow`: captures a live server's traffic and reports where Leasehold would respond differently
 //! (docs/guides/migration.md).
 //!
-//! `capture` hears datagrams, and `pairs` finds the answer to each message. The `twin` gives its own, `compare` and
-//! `options` find the differences, and `tally` counts them. `following` keeps the twin's leases those of the live server.
+//! `capture` reads datagrams and `pairs` matches messages with responses. The `twin` produces Leasehold's response,
+//! `compare` and `options` find the differences, and `tally` counts them. `lease_sync` keeps the twin's leases in
+//! step with the live server's.
 
 mod capture;
 mod compare;
-mod following;
+mod lease_sync;
 mod options;
 mod pairs;
 mod tally;
@@ -26,23 +27,23 @@ use leasehold_frontend::codec::wire::opt;
 use leasehold_frontend::engine::{Interface, Packet};
 use leasehold_proto::network::Network;
 use leasehold_proto::options::Dictionary;
+use leasehold_proto::types::did_you_mean;
 use leasehold_proto::v1;
-use leasehold_proto::words::did_you_mean;
 use nix::sys::signal::{SigSet, Signal};
 
 use crate::admin::{Output, hex, read_hosts};
-use crate::config::{NetworkConfig, parse_span};
+use crate::config::{NetworkConfig, parse_duration};
 use crate::exit::{ExitKind, Failure};
 use crate::output;
-use capture::Heard;
+use capture::CaptureEvent;
 use compare::Comparison;
 use pairs::{Pair, Pairs};
 use tally::Tally;
 use twin::Twin;
 
-/// The most datagrams that wait to be compared.
+/// Maximum number of datagrams queued for comparison.
 const QUEUE_LEN: usize = 16_384;
-/// At this number of leases the twin forgets them all, to bound its memory. It learns each again when its client renews.
+/// The twin is reset at this many leases, to bound memory. It relearns each lease on renewal.
 const LEARNT_MAX: usize = 500_000;
 
 /// Arguments of `leasehold shadow`.
@@ -64,7 +65,7 @@ pub struct ShadowCommand {
     #[arg(long, value_name = "FILE")]
     hosts: Option<PathBuf>,
     /// Capture for this long, for example 10m [default: until Ctrl-C].
-    #[arg(long, value_name = "DURATION", value_parser = parse_span, conflicts_with = "read")]
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration, conflicts_with = "read")]
     duration: Option<Duration>,
     /// Output format.
     #[arg(long, value_enum, default_value_t = Output::Table)]
@@ -73,44 +74,45 @@ pub struct ShadowCommand {
 
 struct Shadow {
     twin: Twin,
-    /// What the twin is made of.
-    parts: (v1::Network, Vec<v1::Host>, Vec<Interface>),
+    /// The inputs needed to rebuild the twin.
+    twin_inputs: (v1::Network, Vec<v1::Host>, Vec<Interface>),
     network: Arc<Network>,
     dictionary: Dictionary,
-    /// Those that the network file has.
+    /// The server DUIDs in the network file.
     server_duids: Vec<Vec<u8>>,
     pairs: Pairs,
     tally: Tally,
-    /// Whether the first difference of each kind is told at once.
+    /// Whether to print the first difference of each kind immediately.
     is_live: bool,
 }
 
 /// Runs `leasehold shadow`.
 ///
 /// # Errors
-/// A file cannot be read, or an interface cannot be listened on.
+///
+/// Fails if a file cannot be read or an interface cannot be captured.
 pub fn run(command: &ShadowCommand) -> Result<(), Failure> {
-    let wrong = |why: String| Failure::new(ExitKind::Configuration, why);
+    let config_error = |reason: String| Failure::new(ExitKind::Configuration, reason);
     let network =
-        NetworkConfig::load(&command.network).map_err(|errors| wrong(errors.to_string()))?.to_wire();
+        NetworkConfig::load(&command.network).map_err(|errors| config_error(errors.to_string()))?.to_wire();
     let hosts = command
         .hosts
         .as_ref()
         .map(|file| read_hosts(file, &network.definitions))
         .transpose()
-        .map_err(wrong)?;
-    let named = command
+        .map_err(config_error)?;
+    let sources = command
         .interface
         .iter()
-        .map(|said| said.split_once('=').map_or((&said[..], None), |(name, link)| (name, Some(link))));
-    let named = named.chain(command.read.as_ref().map(|_| ("capture", command.link.as_deref())));
+        .map(|arg| arg.split_once('=').map_or((&arg[..], None), |(name, link)| (name, Some(link))));
+    let sources = sources.chain(command.read.as_ref().map(|_| ("capture", command.link.as_deref())));
     let interface = |(index, (name, link)): (u32, (&str, Option<&str>))| Interface {
         index,
         name: name.to_owned(),
         link: link.map(str::to_owned),
         relays: true,
     };
-    let interfaces: Vec<Interface> = (1..).zip(named).map(interface).collect();
+    let interfaces: Vec<Interface> = (1..).zip(sources).map(interface).collect();
     let links = || network.links.iter().map(|link| link.name.as_str());
     if let Some(unknown) = interfaces
         .iter()
@@ -122,15 +124,16 @@ pub fn run(command: &ShadowCommand) -> Result<(), Failure> {
             format!("there is no link `{unknown}`{}", did_you_mean(unknown, links())),
         ));
     }
-    let mut shadow = Shadow::new(network, &hosts.unwrap_or_default(), interfaces.clone()).map_err(wrong)?;
+    let mut shadow =
+        Shadow::new(network, &hosts.unwrap_or_default(), interfaces.clone()).map_err(config_error)?;
     match &command.read {
-        Some(file) => capture::read(file, |heard| shadow.take(heard)).map_err(wrong)?,
-        None => {
-            shadow.listen(&interfaces, command.duration).map_err(|why| Failure::new(ExitKind::Other, why))?
-        }
+        Some(file) => capture::read(file, |event| shadow.handle(event)).map_err(config_error)?,
+        None => shadow
+            .listen(&interfaces, command.duration)
+            .map_err(|reason| Failure::new(ExitKind::Other, reason))?,
     }
-    let tally = shadow.close();
-    output::print(command.output.whole(&tally, |tally| tally.text())?)
+    let tally = shadow.finish();
+    output::print(command.output.render(&tally, |tally| tally.text())?)
 }
 
 impl Shadow {
@@ -140,7 +143,7 @@ impl Shadow {
         let (twin, network) = Twin::new(wire.clone(), hosts, interfaces.clone())?;
         Ok(Self {
             twin,
-            parts: (wire, hosts.to_vec(), interfaces),
+            twin_inputs: (wire, hosts.to_vec(), interfaces),
             network,
             dictionary,
             server_duids,
@@ -153,86 +156,88 @@ impl Shadow {
     fn listen(&mut self, interfaces: &[Interface], duration: Option<Duration>) -> Result<(), String> {
         let sockets: Vec<_> =
             interfaces.iter().map(|interface| capture::open(&interface.name)).collect::<Result<_, _>>()?;
-        let (began, (to, heard)) = (Instant::now(), mpsc::sync_channel(QUEUE_LEN));
+        let (started, (sender, incoming)) = (Instant::now(), mpsc::sync_channel(QUEUE_LEN));
         let signals = SigSet::from_iter([Signal::SIGINT, Signal::SIGTERM]);
         signals.thread_block().map_err(|error| format!("cannot install signal handlers: {error}"))?;
         for (at, socket) in sockets.into_iter().enumerate() {
-            let to = to.clone();
-            std::thread::spawn(move || capture::listen(&socket, at, began, &to));
+            let sender = sender.clone();
+            std::thread::spawn(move || capture::listen(&socket, at, started, &sender));
         }
-        std::thread::spawn(move || signals.wait().map(|_| to.send(Heard::End(None))));
+        std::thread::spawn(move || signals.wait().map(|_| sender.send(CaptureEvent::End(None))));
         self.is_live = true;
-        output::tell("Listening without responding. Press Ctrl-C to stop and print a summary.");
-        while duration.is_none_or(|duration| began.elapsed() < duration) {
-            match heard.recv_timeout(Duration::from_millis(200)).map(|heard| self.take(heard)) {
+        output::eprint("Listening without responding. Press Ctrl-C to stop and print a summary.");
+        while duration.is_none_or(|duration| started.elapsed() < duration) {
+            match incoming.recv_timeout(Duration::from_millis(200)).map(|incoming| self.handle(incoming)) {
                 Ok(true) => {}
-                Err(RecvTimeoutError::Timeout) => self.reach(began.elapsed()),
+                Err(RecvTimeoutError::Timeout) => self.advance_to(started.elapsed()),
                 Ok(false) | Err(RecvTimeoutError::Disconnected) => break,
             }
         }
         Ok(())
     }
 
-    /// Returns whether more is to come.
-    fn take(&mut self, heard: Heard) -> bool {
-        match heard {
-            Heard::Datagram(datagram) => {
-                self.reach(datagram.at);
-                if let Some(pair) = self.pairs.take(datagram) {
-                    self.judge(&pair);
+    /// Returns `false` at the end of the capture.
+    fn handle(&mut self, event: CaptureEvent) -> bool {
+        match event {
+            CaptureEvent::Datagram(datagram) => {
+                self.advance_to(datagram.at);
+                if let Some(pair) = self.pairs.push(datagram) {
+                    self.compare_pair(&pair);
                 }
             }
-            Heard::Missed(count) => self.tally.missed_packets += count,
-            Heard::End(why) => {
-                why.into_iter().for_each(|why| output::tell(format_args!("warning: {why}")));
+            CaptureEvent::Missed(count) => self.tally.missed_packets += count,
+            CaptureEvent::End(reason) => {
+                reason.into_iter().for_each(|reason| output::eprint(format_args!("warning: {reason}")));
                 return false;
             }
         }
         true
     }
 
-    fn reach(&mut self, now: Duration) {
-        while let Some(pair) = self.pairs.overdue(now) {
-            self.judge(&pair);
+    fn advance_to(&mut self, now: Duration) {
+        while let Some(pair) = self.pairs.pop_overdue(now) {
+            self.compare_pair(&pair);
         }
-        let (wire, hosts, interfaces) = &self.parts;
+        let (wire, hosts, interfaces) = &self.twin_inputs;
         if self.twin.learnt >= LEARNT_MAX
-            && let Ok(anew) = Twin::new(wire.clone(), hosts, interfaces.clone())
+            && let Ok(fresh) = Twin::new(wire.clone(), hosts, interfaces.clone())
         {
-            (self.twin, self.network) = anew;
+            (self.twin, self.network) = fresh;
         }
-        self.twin.reach(now);
+        self.twin.advance_to(now);
     }
 
-    fn judge(&mut self, Pair { message: datagram, client, answer }: &Pair) {
-        // Declared first, since both answers are compared as of one lifetime.
-        let own_answer;
-        let Ok(live) = answer.as_deref().map(ServerMessage::decode).transpose() else {
+    fn compare_pair(&mut self, Pair { message: datagram, client, response }: &Pair) {
+        // Declared first, because the two responses must share a borrow lifetime.
+        let twin_response;
+        let Ok(live) = response.as_deref().map(ServerMessage::decode).transpose() else {
             self.tally.missed_packets += 1;
             return;
         };
-        // The twin stands in for whichever server answered. So a DUID that differs hides no other difference.
+        // Readdress the message to the twin, so that a different server DUID does not mask other differences.
         let (server, ours) = (
             live.as_ref().and_then(|live| live.server_id),
             self.network.relationships[0].server_duid.clone(),
         );
-        let asked =
+        let addressee =
             pairs::innermost(&datagram.payload).and_then(|(inner, _)| pairs::option(inner, opt::SERVER_ID));
-        let is_for_us = asked
-            .is_some_and(|asked| Some(asked) == server || self.server_duids.iter().any(|duid| duid == asked));
-        let readdressed = pairs::addressed_to(&datagram.payload, ours.as_bytes(), 0).filter(|_| is_for_us);
+        let is_for_us = addressee.is_some_and(|addressee| {
+            Some(addressee) == server || self.server_duids.iter().any(|duid| duid == addressee)
+        });
+        let readdressed = pairs::with_server_id(&datagram.payload, ours.as_bytes(), 0).filter(|_| is_for_us);
         let bytes = readdressed.as_ref().unwrap_or(&datagram.payload);
         let message = decode(bytes).ok().map(|decoded| decoded.message);
         if let Some((message, live)) = message.as_ref().zip(live.as_ref()) {
-            following::before(&mut self.twin, message, live);
+            lease_sync::before_request(&mut self.twin, message, live);
         }
         let ((source, source_port), destination) = (datagram.source, datagram.destination);
         let interface_index = u32::try_from(datagram.interface + 1).unwrap_or(0);
         let event;
-        (own_answer, event) =
-            self.twin.ask(&Packet { bytes, source, source_port, destination, interface_index }, *client);
-        let answer =
-            own_answer.as_deref().and_then(|answer| ServerMessage::decode(pairs::innermost(answer)?.0).ok());
+        (twin_response, event) =
+            self.twin.handle(&Packet { bytes, source, source_port, destination, interface_index }, *client);
+        let response = twin_response
+            .as_deref()
+            .and_then(|response| ServerMessage::decode(pairs::innermost(response)?.0).ok());
         let (network, dictionary, machine) = (&*self.network, &self.dictionary, &self.twin.machine);
         let mut comparison = Comparison {
             network,
@@ -240,40 +245,41 @@ impl Shadow {
             machine,
             message: message.as_ref(),
             event: &event,
-            found: Vec::new(),
+            differences: Vec::new(),
         };
-        comparison.compare(live.as_ref(), answer.as_ref());
+        comparison.compare(live.as_ref(), response.as_ref());
         if let Some(server) = server.filter(|server| self.server_duids.iter().all(|duid| duid != server)) {
             let ours = self
                 .server_duids
                 .first()
                 .filter(|duid| !duid.is_empty())
                 .map_or("a generated DUID".to_owned(), |duid| hex(duid));
-            comparison.differ("server DUID", [hex(server), ours], |_| {
+            comparison.record_if_different("server DUID", [hex(server), ours], |_| {
                 "clients renew with the DUID of their current server: set `server_duid`".to_owned()
             });
         }
-        let found = comparison.found;
+        let differences = comparison.differences;
         self.tally.compared += 1;
         self.tally.answered += u64::from(live.is_some());
-        self.tally.alike += u64::from(found.is_empty());
+        self.tally.alike += u64::from(differences.is_empty());
         self.tally.only_expected +=
-            u64::from(!found.is_empty() && found.iter().all(|difference| difference.is_expected));
-        let who = if event.duid.is_empty() { client.to_string() } else { hex(&event.duid) };
-        for difference in found {
+            u64::from(!differences.is_empty() && differences.iter().all(|difference| difference.is_expected));
+        let client_label = if event.duid.is_empty() { client.to_string() } else { hex(&event.duid) };
+        for difference in differences {
             let kind = if event.message.is_empty() { "message" } else { &event.message };
-            if let Some(new) = self.tally.add([kind, &event.link, &who], difference).filter(|_| self.is_live)
+            if let Some(new) =
+                self.tally.add([kind, &event.link, &client_label], difference).filter(|_| self.is_live)
             {
-                output::tell(new.line());
+                output::eprint(new.line());
             }
         }
-        following::after(&mut self.twin, live.as_ref(), answer.as_ref());
+        lease_sync::after_response(&mut self.twin, live.as_ref(), response.as_ref());
     }
 
-    fn close(mut self) -> Tally {
+    fn finish(mut self) -> Tally {
         (self.tally.unfinished, self.tally.lone_answers) =
-            (self.pairs.waiting() as u64, self.pairs.lone_answers);
-        self.tally.close();
+            (self.pairs.pending() as u64, self.pairs.unmatched_responses);
+        self.tally.finish();
         self.tally
     }
 }

@@ -1,4 +1,4 @@
-//! Compares the options of two answers, and finds where the network has ours.
+//! Compares the options of two responses and finds where Leasehold's value is configured.
 
 use std::collections::BTreeSet;
 use std::net::Ipv6Addr;
@@ -13,8 +13,8 @@ use super::compare::Comparison;
 use crate::admin::hex;
 use crate::config::options_table;
 
-/// The options that are compared by what they mean.
-const STRUCTURE: [u16; 7] = [
+/// Options that are compared semantically rather than byte by byte.
+const STRUCTURAL: [u16; 7] = [
     opt::CLIENT_ID,
     opt::SERVER_ID,
     opt::IA_NA,
@@ -37,25 +37,23 @@ fn name(data: &[u8]) -> String {
 }
 
 impl Comparison<'_, '_> {
-    pub(super) fn options<'a>(&mut self, live: &ServerMessage<'a>, ours: &ServerMessage<'a>) {
+    pub(super) fn compare_options<'a>(&mut self, live: &ServerMessage<'a>, ours: &ServerMessage<'a>) {
         let codes: BTreeSet<u16> =
             live.options.iter().chain(ours.options.iter()).map(|option| option.code).collect();
-        for code in codes.into_iter().filter(|code| !STRUCTURE.contains(code)) {
-            let values = [live, ours].map(|answer| answer.options.all(code).collect::<BTreeSet<_>>());
-            if values[0] == values[1]
-                || code == opt::CLIENT_FQDN && name_but_address(live) == name_but_address(ours)
-            {
+        for code in codes.into_iter().filter(|code| !STRUCTURAL.contains(code)) {
+            let values = [live, ours].map(|response| response.options.all(code).collect::<BTreeSet<_>>());
+            if values[0] == values[1] || code == opt::CLIENT_FQDN && masked_fqdn(live) == masked_fqdn(ours) {
                 continue;
             }
             let about = catalogue::by_code(code)
                 .map_or(format!("option {code}"), |known| format!("option {code} ({})", known.name));
-            self.differ(about, [0, 1].map(|at| self.shown(code, &values[at])), |this| {
-                this.why(code, &values[1])
+            self.record_if_different(about, [0, 1].map(|at| self.format_option(code, &values[at])), |this| {
+                this.explain_option(code, &values[1])
             });
         }
     }
 
-    fn shown(&self, code: u16, values: &BTreeSet<&[u8]>) -> String {
+    fn format_option(&self, code: u16, values: &BTreeSet<&[u8]>) -> String {
         let options = values.iter().map(|data| v1::DhcpOption {
             code: code.into(),
             data: data.to_vec(),
@@ -75,27 +73,27 @@ impl Comparison<'_, '_> {
         }
     }
 
-    fn why(&self, code: u16, ours: &BTreeSet<&[u8]>) -> String {
-        let is_asked = self.message.is_some_and(|message| message.oro.contains(code));
-        match self.place(code) {
+    fn explain_option(&self, code: u16, ours: &BTreeSet<&[u8]>) -> String {
+        let is_requested = self.message.is_some_and(|message| message.oro.contains(code));
+        match self.option_scope(code) {
             _ if self.event.options_left_out.contains(&code.into()) => {
                 "the response would exceed `answer_octets`".to_owned()
             }
-            _ if code == opt::CLIENT_FQDN && !is_asked => {
+            _ if code == opt::CLIENT_FQDN && !is_requested => {
                 "the name is sent only to clients that request it (RFC 4704)".to_owned()
             }
             _ if code == opt::CLIENT_FQDN => {
                 "the name comes from [names] or the host reservation, and the flags from `update`".to_owned()
             }
             _ if code == opt::IA_TA => "temporary addresses are obsolete and not supported".to_owned(),
-            Some(place) if !ours.is_empty() => format!("configured in {place}{}", self.classes()),
-            Some(place) if !is_asked => {
-                format!("the client did not request it, and {place} does not `force` it")
+            Some(scope) if !ours.is_empty() => format!("configured in {scope}{}", self.classes_suffix()),
+            Some(scope) if !is_requested => {
+                format!("the client did not request it, and {scope} does not `force` it")
             }
             Some(_) => "not allowed in the response to this message type".to_owned(),
             None if ours.is_empty() => format!(
                 "not configured in [options] or for the client's link, pool, classes or host{}",
-                self.classes()
+                self.classes_suffix()
             ),
             None => {
                 "added by the protocol, a relay, or the pool of another of the client's leases".to_owned()
@@ -103,8 +101,8 @@ impl Comparison<'_, '_> {
         }
     }
 
-    /// The most specific place that has an option for the client.
-    fn place(&self, code: u16) -> Option<String> {
+    /// The most specific scope that sets this option for the client.
+    fn option_scope(&self, code: u16) -> Option<String> {
         let (network, event) = (self.network, self.event);
         let has = |options: &Options| options.iter().any(|option| option.code == code);
         let host = self.machine.host_named(&event.host).filter(|host| has(&host.settings().options));
@@ -116,22 +114,22 @@ impl Comparison<'_, '_> {
             .iter()
             .find(|pool| has(&pool.options) && leased().any(|lease| lease.pool == pool.name));
         let link = network.link_named(&event.link).filter(|link| has(&link.options));
-        let places = [
+        let scopes = [
             host.map(|_| "the client's host reservation".to_owned()),
             class.map(|class| format!("class {}", class.name)),
             pool.map(|pool| format!("pool {}", pool.name)),
             link.map(|link| format!("link {}", link.name)),
             has(&network.options).then(|| "[options]".to_owned()),
         ];
-        places.into_iter().flatten().next()
+        scopes.into_iter().flatten().next()
     }
 }
 
-/// The name that an answer tells, without the address of which it may be made.
-fn name_but_address(answer: &ServerMessage<'_>) -> String {
-    let told = answer.options.first(opt::CLIENT_FQDN).map(name).unwrap_or_default();
-    let leases = answer.ias.iter().flat_map(|ia| ia.leases());
-    leases.fold(told, |told, lease| {
-        told.replace(&Ipv6Addr::from_bits(lease.bits).to_string().replace(':', "-"), "*")
+/// The FQDN in a response, with any embedded leased address masked.
+fn masked_fqdn(response: &ServerMessage<'_>) -> String {
+    let fqdn = response.options.first(opt::CLIENT_FQDN).map(name).unwrap_or_default();
+    let leases = response.ias.iter().flat_map(|ia| ia.leases());
+    leases.fold(fqdn, |fqdn, lease| {
+        fqdn.replace(&Ipv6Addr::from_bits(lease.bits).to_string().replace(':', "-"), "*")
     })
 }

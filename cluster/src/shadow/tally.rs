@@ -1,39 +1,38 @@
-//! Counts the differences by their kinds, and keeps the first of each.
+//! Counts differences by kind, keeping the first example of each.
 
 use std::collections::HashMap;
 
 use serde::Serialize;
 
 use super::compare::Difference;
-use crate::output::harmless;
+use crate::output::sanitize;
 
-/// The most kinds that are kept.
 const KINDS_MAX: usize = 1000;
-/// The most characters of a value in a line.
+/// Maximum number of characters shown for a value.
 const SHOWN_MAX: usize = 200;
 
 #[derive(Default, Serialize)]
 pub(super) struct Tally {
     pub(super) compared: u64,
-    /// By the live server.
+    /// Messages that the live server answered.
     pub(super) answered: u64,
     pub(super) alike: u64,
-    /// Messages with no other differences than those that every network has.
+    /// Messages with only expected differences.
     pub(super) only_expected: u64,
-    /// Messages whose answers might yet have come.
+    /// Messages still awaiting a response at the end.
     pub(super) unfinished: u64,
     pub(super) lone_answers: u64,
     pub(super) missed_packets: u64,
     /// Differences of kinds beyond [`KINDS_MAX`].
     others: u64,
-    differences: Vec<Kind>,
+    differences: Vec<DifferenceKind>,
     #[serde(skip)]
     places: HashMap<[String; 4], usize>,
 }
 
 /// A kind of difference, with the values of the first client that had it.
 #[derive(Serialize)]
-pub(super) struct Kind {
+pub(super) struct DifferenceKind {
     count: u64,
     message: String,
     link: String,
@@ -44,25 +43,25 @@ pub(super) struct Kind {
     client: String,
 }
 
-impl Kind {
+impl DifferenceKind {
     pub(super) fn line(&self) -> String {
         let Self { message, link, about, reason, client, .. } = self;
-        let shown = |value: &str| value.chars().take(SHOWN_MAX).collect::<String>();
+        let truncate = |value: &str| value.chars().take(SHOWN_MAX).collect::<String>();
         let (live, ours, on) =
-            (shown(&self.live), shown(&self.leasehold), if link.is_empty() { "" } else { " on " });
-        harmless(&format!(
+            (truncate(&self.live), truncate(&self.leasehold), if link.is_empty() { "" } else { " on " });
+        sanitize(&format!(
             "{message}{on}{link}: {about}: live {live}, Leasehold {ours}: {reason} (first: {client})"
         ))
     }
 }
 
 impl Tally {
-    /// Counts a difference. Returns its kind if it is the first of that.
+    /// Counts a difference. Returns its kind if this is the first occurrence.
     pub(super) fn add(
         &mut self,
         [message, link, client]: [&str; 3],
         difference: Difference,
-    ) -> Option<&Kind> {
+    ) -> Option<&DifferenceKind> {
         let Difference { about, live, ours, reason, .. } = difference;
         let key = [message.to_owned(), link.to_owned(), about, reason];
         if let Some(at) = self.places.get(&key) {
@@ -74,7 +73,7 @@ impl Tally {
         }
         self.places.insert(key.clone(), self.differences.len());
         let [message, link, about, reason] = key;
-        self.differences.push(Kind {
+        self.differences.push(DifferenceKind {
             count: 1,
             message,
             link,
@@ -87,8 +86,8 @@ impl Tally {
         self.differences.last()
     }
 
-    /// Puts the most frequent kinds first. Nothing may be added afterwards.
-    pub(super) fn close(&mut self) {
+    /// Sorts the kinds by descending count. Do not call `add` afterwards.
+    pub(super) fn finish(&mut self) {
         self.differences.sort_by_key(|kind| std::cmp::Reverse(kind.count));
     }
 
@@ -114,7 +113,7 @@ impl Tally {
             ),
         ];
         lines.extend(
-            notes.iter().filter(|(count, _)| *count > 0).map(|(count, what)| format!("{count:>8}  {what}")),
+            notes.iter().filter(|(count, _)| *count > 0).map(|(count, label)| format!("{count:>8}  {label}")),
         );
         lines.push(format!(
             "{} messages compared: {} same, {} different.",

@@ -1,4 +1,4 @@
-//! A second twin with another network plays the live server.
+//! Tests the comparison, with a second twin acting as the live server.
 
 use std::path::Path;
 
@@ -18,7 +18,7 @@ fn shadow(network: &str) -> Shadow {
         .unwrap()
 }
 
-/// Has 50 clients solicit, request, renew and release. The shadow hears them from the message of the type `from` on.
+/// Runs Solicit, Request, Renew and Release for 50 clients. The shadow sees only message types of `from` and above.
 fn differences(live: &str, ours: &str, from: u8) -> Vec<String> {
     let (mut live, mut shadow, mut at) = (shadow(live), shadow(ours), Duration::ZERO);
     let (client, server) = ("fe80::c".parse().unwrap(), "ff02::1:2".parse().unwrap());
@@ -46,12 +46,12 @@ fn differences(live: &str, ours: &str, from: u8) -> Vec<String> {
                 interface_index: 1,
             };
             at += Duration::from_millis(10);
-            live.twin.reach(at);
-            last = live.twin.ask(&packet, client).0;
-            let heard = [(Some(bytes), client, server), (last.clone(), server, client)];
-            for (payload, source, destination) in heard.into_iter().filter(|_| kind >= from) {
+            live.twin.advance_to(at);
+            last = live.twin.handle(&packet, client).0;
+            let captured = [(Some(bytes), client, server), (last.clone(), server, client)];
+            for (payload, source, destination) in captured.into_iter().filter(|_| kind >= from) {
                 payload.map(|payload| {
-                    shadow.take(Heard::Datagram(Datagram {
+                    shadow.handle(CaptureEvent::Datagram(Datagram {
                         at,
                         interface: 0,
                         source: (source, 547),
@@ -62,9 +62,9 @@ fn differences(live: &str, ours: &str, from: u8) -> Vec<String> {
             }
         }
     }
-    shadow.reach(at + Duration::from_secs(10));
+    shadow.advance_to(at + Duration::from_secs(10));
     shadow
-        .close()
+        .finish()
         .text()
         .lines()
         .map(|line| line.trim().split(" (first").next().unwrap().to_owned())
@@ -72,13 +72,13 @@ fn differences(live: &str, ours: &str, from: u8) -> Vec<String> {
 }
 
 #[test]
-fn the_same_network_differs_in_nothing_whichever_free_address_each_takes() {
+fn identical_networks_match_despite_different_addresses() {
     assert_eq!(differences(NETWORK, NETWORK, 1), ["200 messages compared: 200 same, 0 different."]);
     assert_eq!(differences(NETWORK, NETWORK, 5), ["100 messages compared: 100 same, 0 different."]);
 }
 
 #[test]
-fn each_difference_has_its_reason() {
+fn each_difference_is_explained() {
     for (old, new, expected) in [
         (
             "::53",
@@ -104,7 +104,7 @@ fn each_difference_has_its_reason() {
     assert_eq!(
         differences(NETWORK, &NETWORK.replace("01:07", "01:08:09"), 1).len(),
         5,
-        "another DUID hides nothing"
+        "a different DUID must not affect other comparisons"
     );
     let silent = NETWORK.replace(
         "link = [",

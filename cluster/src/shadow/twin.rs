@@ -1,4 +1,5 @@
-//! A store and a frontend in one thread, without disk or sockets. They answer as a cluster with the same network would.
+//! An in-memory, single-threaded store and frontend that respond like a real cluster with the same network
+//! configuration.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,54 +9,54 @@ use leasehold_proto::network::Network;
 use leasehold_proto::session::ToStore;
 use leasehold_proto::time::{ClusterTime, LocalTime};
 use leasehold_proto::trace::{TraceFilter, TracedClient};
+use leasehold_proto::types::{FrontendId, LogIndex};
 use leasehold_proto::v1;
-use leasehold_proto::words::{FrontendId, LogIndex};
-use leasehold_store_core::hub::{ConnectionId, Hub, HubOutput, HubSettings};
-use leasehold_store_core::machine::{Command, CommandBatch, Found, HOSTS_AT_ONCE, Machine, Outcome};
+use leasehold_store_core::machine::{Bootstrap, Command, CommandBatch, HOSTS_PER_COMMAND, Machine, Outcome};
+use leasehold_store_core::manager::{ConnectionId, ManagerOutput, ManagerSettings, SessionManager};
 
 const NAME: &str = "shadow";
 const CONNECTION: ConnectionId = ConnectionId(1);
-/// Time passes in steps in which the frontend keeps its session.
+/// Time advances in steps short enough to keep the frontend's session alive.
 const STEP: Duration = Duration::from_millis(200);
-/// A longer silence counts as this long.
+/// Longer gaps between datagrams are shortened to this.
 const GAP_MAX: Duration = Duration::from_secs(600);
-/// The most steps for which a message may wait, and the most rounds of messages between store and frontend in one.
+/// Maximum steps to wait for a held message. `ROUNDS_MAX` limits the store-frontend rounds in each step.
 const STEPS_MAX: usize = 15;
 const ROUNDS_MAX: usize = 10_000;
 
 #[derive(Default)]
-struct Answer {
+struct ResponseSink {
     buffer: Vec<u8>,
-    whole: Option<Vec<u8>>,
+    committed: Option<Vec<u8>>,
 }
 
-impl ReplySink for Answer {
+impl ReplySink for ResponseSink {
     fn begin(&mut self) -> &mut Vec<u8> {
         self.buffer.clear();
         &mut self.buffer
     }
 
     fn commit(&mut self, _: ReplyTo) {
-        self.whole = Some(self.buffer.clone());
+        self.committed = Some(self.buffer.clone());
     }
 }
 
 pub(super) struct Twin {
     pub(super) machine: Machine,
-    /// For how many addresses the live server's answers have made records.
+    /// The number of lease records created from the live server's responses.
     pub(super) learnt: usize,
-    hub: Hub,
+    manager: SessionManager,
     engine: Engine,
     now: LocalTime,
-    /// The time of the datagrams that was last heard of.
-    heard_at: Option<Duration>,
-    answer: Answer,
-    /// What the frontend said last about the message in hand.
+    /// The latest capture timestamp.
+    last_capture_at: Option<Duration>,
+    sink: ResponseSink,
+    /// The frontend's latest trace event for the current message.
     event: Option<v1::TraceEvent>,
 }
 
 impl Twin {
-    /// One frontend serves all pools of the network, in the order in which their relationships list them.
+    /// Creates a twin whose single frontend serves all pools, in the order that their relationships list them.
     pub(super) fn new(
         mut network: v1::Network,
         hosts: &[v1::Host],
@@ -66,11 +67,11 @@ impl Twin {
         let listed: std::collections::BTreeSet<String> = pools.iter().cloned().collect();
         pools
             .extend(network.pools.iter().map(|pool| pool.name.clone()).filter(|pool| !listed.contains(pool)));
-        let of_auto = v1::Relationship {
+        let from_auto = v1::Relationship {
             preference: network.auto.take().map_or(0, |auto| auto.preference),
             ..Default::default()
         };
-        let first = network.relationships.first().cloned().unwrap_or(of_auto);
+        let first = network.relationships.first().cloned().unwrap_or(from_auto);
         network.relationships = vec![v1::Relationship {
             name: NAME.into(),
             primary: NAME.into(),
@@ -85,14 +86,14 @@ impl Twin {
         let mut twin = Self {
             machine: Machine::default(),
             learnt: 0,
-            hub: Hub::new(HubSettings::default()),
+            manager: SessionManager::new(ManagerSettings::default()),
             engine: Engine::new(Settings { frontend, hash_key: key, limits: Limits::default() }),
             now: LocalTime::from_millis(1000),
-            heard_at: None,
-            answer: Answer::default(),
+            last_capture_at: None,
+            sink: ResponseSink::default(),
             event: None,
         };
-        twin.apply(Command::Found(Found {
+        twin.apply(Command::Bootstrap(Bootstrap {
             cluster: NAME.into(),
             incarnation: 1,
             server_duid_seed: key,
@@ -106,32 +107,35 @@ impl Twin {
             .network()
             .cloned()
             .ok_or_else(|| format!("the network configuration was rejected: {outcome:?}"))?;
-        for piece in hosts.chunks(HOSTS_AT_ONCE) {
+        for chunk in hosts.chunks(HOSTS_PER_COMMAND) {
             let Some(Outcome::Hosts(results)) =
-                twin.apply(Command::PutHosts { hosts: piece.to_vec(), replace: false })
+                twin.apply(Command::PutHosts { hosts: chunk.to_vec(), replace: false })
             else {
                 continue;
             };
-            for (host, result) in piece.iter().zip(results).filter(|(_, result)| !result.refusal.is_empty()) {
-                crate::output::tell(format_args!("warning: skipping host {}: {}", host.name, result.refusal));
+            for (host, result) in chunk.iter().zip(results).filter(|(_, result)| !result.refusal.is_empty()) {
+                crate::output::eprint(format_args!(
+                    "warning: skipping host {}: {}",
+                    host.name, result.refusal
+                ));
             }
         }
-        twin.hub.lead(twin.now, &twin.machine);
+        twin.manager.become_leader(twin.now, &twin.machine);
         twin.engine.set_interfaces(interfaces);
         twin.engine.connected(twin.now);
-        // Ranges are granted, and reservations begin.
-        twin.pass(Duration::from_secs(5) + Duration::from_millis(hosts.len() as u64));
+        // Allow time for ranges to be granted and reservations to take effect.
+        twin.advance(Duration::from_secs(5) + Duration::from_millis(hosts.len() as u64));
         Ok((twin, network))
     }
 
     fn commit(&mut self, commands: Vec<Command>) -> Option<Outcome> {
         let index = LogIndex(self.machine.applied().0 + 1);
         let mut applied = self.machine.apply(index, &CommandBatch::new(self.time(), commands));
-        self.hub.applied(self.now, index, &applied, &self.machine);
+        self.manager.on_applied(self.now, index, &applied, &self.machine);
         applied.outcomes.pop()
     }
 
-    /// Has the store carry out a command.
+    /// Applies a command to the store.
     pub(super) fn apply(&mut self, command: Command) -> Option<Outcome> {
         self.commit(vec![command])
     }
@@ -140,30 +144,30 @@ impl Twin {
         ClusterTime::ZERO + self.now.saturating_since(LocalTime::ZERO)
     }
 
-    /// Lets the time come at which a datagram was heard.
-    pub(super) fn reach(&mut self, at: Duration) {
-        let before = self.heard_at.unwrap_or(at);
-        self.heard_at = Some(before.max(at));
-        self.pass(at.saturating_sub(before).min(GAP_MAX));
+    /// Advances time to a datagram's capture timestamp.
+    pub(super) fn advance_to(&mut self, at: Duration) {
+        let before = self.last_capture_at.unwrap_or(at);
+        self.last_capture_at = Some(before.max(at));
+        self.advance(at.saturating_sub(before).min(GAP_MAX));
     }
 
-    fn pass(&mut self, mut span: Duration) {
-        while !span.is_zero() {
-            self.now = self.now + span.min(STEP);
-            span = span.saturating_sub(STEP);
+    fn advance(&mut self, mut duration: Duration) {
+        while !duration.is_zero() {
+            self.now = self.now + duration.min(STEP);
+            duration = duration.saturating_sub(STEP);
             self.settle();
         }
     }
 
-    /// Carries messages between store and frontend until neither has anything to do now.
+    /// Exchanges messages between store and frontend until both are idle.
     fn settle(&mut self) {
         let (mut up, mut down) = (Vec::new(), Vec::new());
         for _ in 0..ROUNDS_MAX {
             let now = self.now;
-            let is_due = [self.engine.next_deadline(), self.hub.next_deadline()]
+            let is_due = [self.engine.next_deadline(), self.manager.next_deadline()]
                 .map(|at| at.is_some_and(|at| at <= now));
             if is_due[0] {
-                self.engine.turn(now, &mut self.answer);
+                self.engine.tick(now, &mut self.sink);
             }
             self.engine.drain(now, &mut up);
             for message in up.drain(..) {
@@ -175,27 +179,27 @@ impl Twin {
                             .filter(|event| event.occasion != "held-answer")
                             .or(self.event.take())
                     }
-                    message => self.hub.receive(now, CONNECTION, message, &self.machine),
+                    message => self.manager.receive(now, CONNECTION, message, &self.machine),
                 }
             }
             if self.machine.next_due().is_some_and(|due| due <= self.time()) {
                 self.commit(Vec::new());
             }
             if is_due[1] {
-                self.hub.turn(now, &self.machine);
+                self.manager.tick(now, &self.machine);
             }
-            self.hub.drain(&mut down);
+            self.manager.drain(&mut down);
             if down.is_empty() && is_due == [false; 2] {
                 return;
             }
             for output in down.drain(..) {
                 match output {
-                    HubOutput::Send(_, message) => self.engine.apply(now, message, &mut self.answer),
-                    HubOutput::Propose { token, command } => {
+                    ManagerOutput::Send(_, message) => self.engine.apply(now, message, &mut self.sink),
+                    ManagerOutput::Propose { token, command } => {
                         let outcome = self.apply(command).ok_or(());
-                        self.hub.proposed(now, token, outcome, &self.machine);
+                        self.manager.on_proposal_outcome(now, token, outcome, &self.machine);
                     }
-                    HubOutput::Close(_) => {
+                    ManagerOutput::Close(_) => {
                         self.engine.disconnected(now);
                         self.engine.connected(now);
                     }
@@ -204,25 +208,25 @@ impl Twin {
         }
     }
 
-    /// The answer to a client's message, and what the frontend says of its decision.
-    pub(super) fn ask(
+    /// Handles a client message and returns the response and its trace event.
+    pub(super) fn handle(
         &mut self,
         packet: &Packet<'_>,
         client: std::net::Ipv6Addr,
     ) -> (Option<Vec<u8>>, v1::TraceEvent) {
         self.settle();
-        (self.answer.whole, self.event) = (None, None);
+        (self.sink.committed, self.event) = (None, None);
         self.engine.set_traces(vec![TraceFilter { id: 1, client: TracedClient::Peer(client.to_bits()) }]);
-        self.engine.batch_begin(self.now);
-        self.engine.handle(self.now, packet, &mut self.answer);
+        self.engine.begin_batch(self.now);
+        self.engine.handle(self.now, packet, &mut self.sink);
         self.settle();
         for _ in 0..STEPS_MAX {
-            if self.answer.whole.is_none()
+            if self.sink.committed.is_none()
                 && self.event.as_ref().is_some_and(|event| event.decision == "kept")
             {
-                self.pass(STEP);
+                self.advance(STEP);
             }
         }
-        (self.answer.whole.take(), self.event.take().unwrap_or_default())
+        (self.sink.committed.take(), self.event.take().unwrap_or_default())
     }
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use console::measure_text_width;
-use leasehold_proto::time::span_words;
+use leasehold_proto::time::format_millis;
 use leasehold_proto::v1;
 use ratatui::buffer::Buffer;
 use ratatui::layout::{Constraint, Layout, Rect};
@@ -12,99 +12,103 @@ use ratatui::text::Line;
 use ratatui::widgets::{RenderDirection, Sparkline, Widget};
 
 use super::sections::{self, Section};
-use crate::admin::board::Board;
-use crate::output::harmless;
+use crate::admin::dashboard::Dashboard;
+use crate::output::sanitize;
 
-/// Figures that are older than this are called old.
-const OLD_AFTER: Duration = Duration::from_secs(3);
+/// Data older than this is flagged as stale.
+const STALE_AFTER: Duration = Duration::from_secs(3);
 const WARNINGS_MAX: usize = 3;
-/// The events in a frame that is printed as text.
-const EVENTS_AS_TEXT: usize = 10;
+/// Number of events in plain-text output.
+const TEXT_EVENTS_MAX: usize = 10;
 const ALARM: Style = Style::new().fg(Color::Red);
 
 /// Draws over the whole buffer.
-pub(super) fn draw(board: &Board, source: &str, buffer: &mut Buffer) {
+pub(super) fn draw(board: &Dashboard, source: &str, buffer: &mut Buffer) {
     let mut lines = buffer.area.rows().collect::<Vec<Rect>>().into_iter();
-    let head = head(board, source, WARNINGS_MAX);
-    // The lines come second, so that none is taken for nothing.
-    for (line, area) in head.into_iter().zip(lines.by_ref()) {
+    let banner = banner(board, source, WARNINGS_MAX);
+    // `lines` comes second, so that `zip` does not consume an extra row.
+    for (line, area) in banner.into_iter().zip(lines.by_ref()) {
         line.render(area, buffer);
     }
     if let Some(area) = lines.next() {
         let [label, curve] = Layout::horizontal([Constraint::Length(20), Constraint::Fill(1)]).areas(area);
-        Line::raw(answers(board)).render(label, buffer);
-        let shown = board.curve.iter().take(curve.width.into());
+        Line::raw(reply_rate(board)).render(label, buffer);
+        let shown = board.rate_history.iter().take(curve.width.into());
         Sparkline::default().data(shown).direction(RenderDirection::RightToLeft).render(curve, buffer);
     }
     let sections = sections::all(board);
     // Each section has an empty line and a header.
     let room = lines.len().saturating_sub(2 * sections.len());
-    let shares = shares(sections.each_ref().map(|section| section.rows.len()), room);
-    let tables = sections.iter().zip(shares).flat_map(|(section, share)| table(section, share));
+    let row_limits = row_limits(sections.each_ref().map(|section| section.rows.len()), room);
+    let tables = sections.iter().zip(row_limits).flat_map(|(section, max_rows)| table(section, max_rows));
     for (line, area) in tables.zip(lines) {
         line.render(area, buffer);
     }
 }
 
-/// The same without a screen: every row whole, and only the newest events.
-pub(super) fn text(board: &Board, source: &str) -> String {
-    let mut lines = head(board, source, usize::MAX);
-    lines.push(Line::raw(answers(board)));
+/// Renders a frame as plain text, with untruncated rows and only the latest events.
+pub(super) fn text(board: &Dashboard, source: &str) -> String {
+    let mut lines = banner(board, source, usize::MAX);
+    lines.push(Line::raw(reply_rate(board)));
     let mut sections = sections::all(board);
     let [.., events] = &mut sections;
-    events.rows.truncate(EVENTS_AS_TEXT);
+    events.rows.truncate(TEXT_EVENTS_MAX);
     lines.extend(sections.iter().flat_map(|section| table(section, usize::MAX)));
     lines.iter().map(|line| line.to_string().trim_end().to_owned()).collect::<Vec<_>>().join("\n")
 }
 
-fn head(board: &Board, source: &str, warnings_max: usize) -> Vec<Line<'static>> {
-    let status = &board.look.status;
-    let active = status.leases.iter().filter(|of| of.state() == v1::LeaseState::Active);
-    let active = active.map(|of| of.count).sum::<u64>() + status.fixed_leases;
+fn banner(board: &Dashboard, source: &str, warnings_max: usize) -> Vec<Line<'static>> {
+    let status = &board.snapshot.status;
+    let active = status.leases.iter().filter(|entry| entry.state() == v1::LeaseState::Active);
+    let active = active.map(|entry| entry.count).sum::<u64>() + status.fixed_leases;
     let title = format!(
         "{}: leader {} (term {}), network version {}, {active} active leases; {source}",
         status.cluster, status.leader, status.term, status.network_version
     );
-    let age = board.looked_at.map(|at| at.elapsed()).unwrap_or_default();
-    let old = (board.problem.is_some() || age > OLD_AFTER).then(|| {
-        let why = board.problem.as_deref().unwrap_or("waiting for the store");
-        let why = why.split_whitespace().collect::<Vec<_>>().join(" ");
-        format!("Last updated {} ago: {why}", span_words(age.as_secs().max(1) * 1000))
+    let age = board.updated_at.map(|at| at.elapsed()).unwrap_or_default();
+    let stale = (board.problem.is_some() || age > STALE_AFTER).then(|| {
+        let reason = board.problem.as_deref().unwrap_or("waiting for the store");
+        let reason = reason.split_whitespace().collect::<Vec<_>>().join(" ");
+        format!("Last updated {} ago: {reason}", format_millis(age.as_secs().max(1) * 1000))
     });
     let warnings = status.warnings.iter().take(warnings_max).map(|warning| format!("warning: {warning}"));
     let more = status.warnings.len().saturating_sub(warnings_max);
     let more = (more > 0).then(|| format!("… and {more} more; see `leasehold admin status`"));
-    let alarms = old.into_iter().chain(warnings).chain(more).map(|text| Line::styled(harmless(&text), ALARM));
-    [Line::styled(harmless(&title), Style::new().bold())].into_iter().chain(alarms).collect()
+    let alarms =
+        stale.into_iter().chain(warnings).chain(more).map(|text| Line::styled(sanitize(&text), ALARM));
+    [Line::styled(sanitize(&title), Style::new().bold())].into_iter().chain(alarms).collect()
 }
 
-fn answers(board: &Board) -> String {
-    format!("replies/s: {}", board.answers().map_or_else(|| "-".to_owned(), |answers| answers.to_string()))
+fn reply_rate(board: &Dashboard) -> String {
+    format!(
+        "replies/s: {}",
+        board.reply_rate().map_or_else(|| "-".to_owned(), |reply_rate| reply_rate.to_string())
+    )
 }
 
-/// Gives the lines to the sections in turn, as long as they want more.
-fn shares<const N: usize>(wanted: [usize; N], mut room: usize) -> [usize; N] {
-    let mut given = [0; N];
-    while room > 0 && given != wanted {
-        for (given, wanted) in given.iter_mut().zip(wanted) {
-            if room > 0 && *given < wanted {
-                *given += 1;
+/// Distributes `room` lines round-robin among the sections, up to the number that each needs.
+fn row_limits<const N: usize>(needed: [usize; N], mut room: usize) -> [usize; N] {
+    let mut allocated = [0; N];
+    while room > 0 && allocated != needed {
+        for (allocated, needed) in allocated.iter_mut().zip(needed) {
+            if room > 0 && *allocated < needed {
+                *allocated += 1;
                 room -= 1;
             }
         }
     }
-    given
+    allocated
 }
 
-/// An empty line, the header, and at most `share` rows. The header says if there are more.
-fn table(section: &Section, share: usize) -> Vec<Line<'static>> {
+/// Renders an empty line, the header and at most `max_rows` rows. The header indicates if rows are hidden.
+fn table(section: &Section, max_rows: usize) -> Vec<Line<'static>> {
     let mut header: Vec<String> = section.header.iter().map(|heading| (*heading).to_owned()).collect();
-    if let Some(last) = header.last_mut().filter(|_| section.rows.len() > share) {
-        *last = format!("{last}  ({share} of {})", section.rows.len());
+    if let Some(last) = header.last_mut().filter(|_| section.rows.len() > max_rows) {
+        *last = format!("{last}  ({max_rows} of {})", section.rows.len());
     }
     let mut rows = vec![(Style::new().reversed(), header)];
-    rows.extend(section.rows.iter().take(share).map(|(is_alarm, cells)| {
-        (if *is_alarm { ALARM } else { Style::new() }, cells.iter().map(|cell| harmless(cell)).collect())
+    rows.extend(section.rows.iter().take(max_rows).map(|(is_alarm, cells)| {
+        (if *is_alarm { ALARM } else { Style::new() }, cells.iter().map(|cell| sanitize(cell)).collect())
     }));
     let width = |column: usize| rows.iter().map(|(_, cells)| measure_text_width(&cells[column])).max();
     let widths: Vec<usize> = (0..section.header.len()).filter_map(width).collect();
@@ -120,9 +124,9 @@ fn table(section: &Section, share: usize) -> Vec<Line<'static>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::admin::board::Look;
+    use crate::admin::dashboard::Snapshot;
 
-    fn board() -> Board {
+    fn board() -> Dashboard {
         let pool = |number: u64| v1::PoolInfo {
             name: format!("pool-{number}"),
             slots: 100_u128.to_be_bytes().to_vec(),
@@ -131,12 +135,16 @@ mod tests {
             ..Default::default()
         };
         let event = v1::EventInfo { number: 1, reason: "a\u{1b}[2Jb".into(), ..Default::default() };
-        let mut board = Board::default();
-        board.add(Look { pools: (0..=96).map(pool).collect(), events: vec![event], ..Look::default() });
+        let mut board = Dashboard::default();
+        board.add(Snapshot {
+            pools: (0..=96).map(pool).collect(),
+            events: vec![event],
+            ..Snapshot::default()
+        });
         board
     }
 
-    fn drawn(board: &Board, width: u16, height: u16) -> String {
+    fn render(board: &Dashboard, width: u16, height: u16) -> String {
         let mut buffer = Buffer::empty(Rect::new(0, 0, width, height));
         draw(board, "context a", &mut buffer);
         buffer.content.iter().map(ratatui::buffer::Cell::symbol).collect()
@@ -144,21 +152,21 @@ mod tests {
 
     #[test]
     fn a_small_screen_shows_the_fullest_pools_and_the_events() {
-        let screen = drawn(&board(), 80, 14);
-        for words in ["pool-96  █████████·  96%  96      100   1.8e19", "(3 of 97)", r"a\u001b[2Jb"]
+        let screen = render(&board(), 80, 14);
+        for expected in ["pool-96  █████████·  96%  96      100   1.8e19", "(3 of 97)", r"a\u001b[2Jb"]
         {
-            assert!(screen.contains(words), "{words}: {screen}");
+            assert!(screen.contains(expected), "{expected}: {screen}");
         }
         assert!(!screen.contains("pool-93"), "{screen}");
         assert!(text(&board(), "context a").contains("pool-0 "));
     }
 
     #[test]
-    fn old_figures_are_called_old_and_any_size_can_be_drawn() {
-        let board = Board { problem: Some("cannot reach any store node:\n  a".into()), ..board() };
-        assert!(drawn(&board, 80, 24).contains(" ago: cannot reach any store node: a"));
+    fn flags_stale_data_and_draws_at_any_size() {
+        let board = Dashboard { problem: Some("cannot reach any store node:\n  a".into()), ..board() };
+        assert!(render(&board, 80, 24).contains(" ago: cannot reach any store node: a"));
         for (width, height) in [(0, 0), (1, 1), (3, 40), (300, 2)] {
-            assert_eq!(drawn(&board, width, height).chars().count(), usize::from(width * height));
+            assert_eq!(render(&board, width, height).chars().count(), usize::from(width * height));
         }
     }
 }

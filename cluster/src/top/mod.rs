@@ -1,4 +1,4 @@
-//! `leasehold top`: the cluster on one screen, live.
+//! `leasehold top`: a live, single-screen view of the cluster.
 
 mod frame;
 mod sections;
@@ -17,17 +17,17 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::oneshot;
 
 use crate::admin::StoreArguments;
-use crate::admin::board::{Board, Look};
 use crate::admin::connect::StoreAccess;
+use crate::admin::dashboard::{Dashboard, Snapshot};
 use crate::exit::{ExitKind, Failure};
 use crate::output;
 
-/// Frontends tell their counters each second.
-const LOOK_EACH: Duration = Duration::from_secs(1);
-/// A frame finds a new size of the terminal, and sends only what has changed.
-const DRAW_EACH: Duration = Duration::from_millis(200);
-/// How many further looks a single frame may wait for rates.
-const LOOKS_FOR_RATES: usize = 3;
+/// Frontends report their counters every second.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// Each redraw picks up terminal resizes and writes only the changes.
+const REDRAW_INTERVAL: Duration = Duration::from_millis(200);
+/// Maximum extra polls to obtain rates for a one-shot snapshot.
+const RATE_POLLS_MAX: usize = 3;
 /// q, Q, Ctrl-C and Ctrl-D.
 const QUIT_KEYS: &[u8] = b"qQ\x03\x04";
 
@@ -42,48 +42,48 @@ pub(crate) struct TopCommand {
 }
 
 pub(crate) fn run(command: &TopCommand) -> Result<(), Failure> {
-    let access = command.store.access()?.staying();
+    let access = command.store.access()?.sticky();
     let source = command.store.source()?.to_string();
     let runtime = crate::cli::runtime()?;
-    let mut board = Board::default();
-    // A wrong address or certificate is told as by any other command.
-    board.add(runtime.block_on(Look::take(&access, board.known(), false))?);
+    let mut board = Dashboard::default();
+    // Poll once first, so that a wrong address or certificate fails as in any other command.
+    board.add(runtime.block_on(Snapshot::fetch(&access, board.cursor(), false))?);
     let is_dumb = std::env::var_os("TERM").is_some_and(|term| term == "dumb");
-    if command.once || is_dumb || output::size().is_none() || !io::stdin().is_terminal() {
-        for _ in 0..LOOKS_FOR_RATES {
+    if command.once || is_dumb || output::terminal_size().is_none() || !io::stdin().is_terminal() {
+        for _ in 0..RATE_POLLS_MAX {
             if board.lacks_rates() {
-                std::thread::sleep(LOOK_EACH);
-                board.add(runtime.block_on(Look::take(&access, board.known(), false))?);
+                std::thread::sleep(POLL_INTERVAL);
+                board.add(runtime.block_on(Snapshot::fetch(&access, board.cursor(), false))?);
             }
         }
         return output::print(frame::text(&board, &source));
     }
     let board = RefCell::new(board);
-    let ended = runtime.block_on(async {
+    let result = runtime.block_on(async {
         tokio::select! {
-            ended = show(&board, &source) => ended,
-            never = keep_looking(&board, &access) => match never {},
+            result = draw_loop(&board, &source) => result,
+            never = poll_loop(&board, &access) => match never {},
         }
     });
     let _ = io::stdout().flush();
-    // A look-up in the DNS may still be under way.
+    // A DNS lookup may still be in progress.
     runtime.shutdown_background();
-    ended.map_err(|error| Failure::new(ExitKind::Other, format!("cannot use the terminal: {error}")))
+    result.map_err(|error| Failure::new(ExitKind::Other, format!("cannot use the terminal: {error}")))
 }
 
-async fn keep_looking(board: &RefCell<Board>, access: &StoreAccess) -> Infallible {
+async fn poll_loop(board: &RefCell<Dashboard>, access: &StoreAccess) -> Infallible {
     loop {
-        tokio::time::sleep(LOOK_EACH).await;
-        let known = board.borrow().known();
-        match Look::take(access, known, false).await {
-            Ok(look) => board.borrow_mut().add(look),
+        tokio::time::sleep(POLL_INTERVAL).await;
+        let known = board.borrow().cursor();
+        match Snapshot::fetch(access, known, false).await {
+            Ok(snapshot) => board.borrow_mut().add(snapshot),
             Err(error) => board.borrow_mut().problem = Some(error.to_string()),
         }
     }
 }
 
-/// Draws until a key or a signal ends it. The terminal is restored when `terminal` is dropped, also by a panic.
-async fn show(board: &RefCell<Board>, source: &str) -> io::Result<()> {
+/// Redraws until a quit key or signal. Dropping `terminal` restores the terminal, even on panic.
+async fn draw_loop(board: &RefCell<Dashboard>, source: &str) -> io::Result<()> {
     let (mut terminate, mut interrupt) = (signal(SignalKind::terminate())?, signal(SignalKind::interrupt())?);
     let screen = BufWriter::new(io::stdout().into_raw_mode()?).into_alternate_screen()?;
     let mut terminal = Terminal::new(TermionBackend::new(screen))?;
@@ -96,7 +96,7 @@ async fn show(board: &RefCell<Board>, source: &str) -> io::Result<()> {
     loop {
         terminal.draw(|screen| frame::draw(&board.borrow(), &source, screen.buffer_mut()))?;
         tokio::select! {
-            () = tokio::time::sleep(DRAW_EACH) => {}
+            () = tokio::time::sleep(REDRAW_INTERVAL) => {}
             _ = &mut has_quit => return Ok(()),
             _ = terminate.recv() => return Ok(()),
             _ = interrupt.recv() => return Ok(()),

@@ -1,27 +1,27 @@
-//! The tables of `top`, as text. In each the rows that need a look come first, since a screen may hold only some.
+//! The tables of `top`. Rows that need attention come first, because the screen may not fit them all.
 
 use std::cmp::Reverse;
 
 use leasehold_proto::event::event_label;
-use leasehold_proto::time::span_words;
+use leasehold_proto::time::format_millis;
 use leasehold_proto::v1;
 
-use crate::admin::board::{Board, in_use, state_of};
+use crate::admin::dashboard::{Dashboard, in_use, state_of};
 use crate::admin::table::state_label;
 
-/// The cells of a pool's bar.
+/// Width of a pool's usage bar, in cells.
 const BAR_LEN: u128 = 10;
-/// From this fill on the store calls a pool nearly full.
+/// The usage at which the store reports a pool as nearly full.
 const NEARLY_FULL_PERCENT: u128 = 95;
 
 pub(super) struct Section {
     pub(super) header: &'static [&'static str],
-    /// Whether the row needs a look, and its cells.
+    /// Whether the row needs attention, and its cells.
     pub(super) rows: Vec<(bool, Vec<String>)>,
 }
 
-pub(super) fn all(board: &Board) -> [Section; 4] {
-    [relationships(&board.look.status), frontends(board), pools(&board.look.pools), events(board)]
+pub(super) fn all(board: &Dashboard) -> [Section; 4] {
+    [relationships(&board.snapshot.status), frontends(board), pools(&board.snapshot.pools), events(board)]
 }
 
 fn alarms_first(header: &'static [&'static str], rows: impl Iterator<Item = (bool, Vec<String>)>) -> Section {
@@ -45,7 +45,7 @@ fn relationships(status: &v1::StatusAnswer) -> Section {
     )
 }
 
-fn frontends(board: &Board) -> Section {
+fn frontends(board: &Dashboard) -> Section {
     let row = |frontend: &v1::FrontendInfo| {
         let state = state_of(frontend);
         let label = match (state, frontend.heard) {
@@ -55,8 +55,8 @@ fn frontends(board: &Board) -> Section {
         let mut cells = vec![frontend.name.clone(), label.to_owned()];
         cells.extend(match board.rates(frontend) {
             Some(rates) => {
-                let [half, most] = rates.waits_us.map(wait);
-                [rates.messages.to_string(), rates.answers.to_string(), half, most]
+                let [p50, p99] = rates.latency_us.map(format_latency);
+                [rates.messages.to_string(), rates.answers.to_string(), p50, p99]
             }
             None => std::array::from_fn(|_| dash()),
         });
@@ -64,17 +64,18 @@ fn frontends(board: &Board) -> Section {
         let activity =
             frontend.activity.as_ref().filter(|told| frontend.live && !told.reserve_pool.is_empty());
         cells.push(activity.map_or_else(dash, |told| {
-            let lasts = told.reserve_lasts_ms.map(|ms| format!(", {}", span_words(ms))).unwrap_or_default();
+            let lasts =
+                told.reserve_lasts_ms.map(|ms| format!(", {}", format_millis(ms))).unwrap_or_default();
             format!("{} {}{lasts}", count(told.reserve.into()), told.reserve_pool)
         }));
         (state != "live", cells)
     };
     let header = &["frontend", "state", "requests/s", "replies/s", "p50", "p99", "unreported", "reserve"];
-    alarms_first(header, board.look.frontends.iter().map(row))
+    alarms_first(header, board.snapshot.frontends.iter().map(row))
 }
 
 fn pools(pools: &[v1::PoolInfo]) -> Section {
-    let number = |octets: &[u8]| <[u8; 16]>::try_from(octets).map_or(0, u128::from_be_bytes);
+    let number = |bytes: &[u8]| <[u8; 16]>::try_from(bytes).map_or(0, u128::from_be_bytes);
     let row = |pool: &v1::PoolInfo| {
         let used = in_use(pool);
         let size = number(&pool.slots);
@@ -91,15 +92,15 @@ fn pools(pools: &[v1::PoolInfo]) -> Section {
     Section { header: &["pool", "usage", "in use", "size", "not granted", "closed"], rows: rows.collect() }
 }
 
-fn events(board: &Board) -> Section {
+fn events(board: &Dashboard) -> Section {
     let row = |event: &v1::EventInfo| {
-        let what = if event.reason.is_empty() {
+        let description = if event.reason.is_empty() {
             event_label(&event.what)
         } else {
             format!("{}: {}", event_label(&event.what), event.reason)
         };
-        let ago = age(&board.look.status, event.at_ms);
-        (event.alarm, vec![event.number.to_string(), ago, event.subject.clone(), what])
+        let ago = age(&board.snapshot.status, event.at_ms);
+        (event.alarm, vec![event.number.to_string(), ago, event.subject.clone(), description])
     };
     Section {
         header: &["event", "age", "subject", "description"],
@@ -108,18 +109,18 @@ fn events(board: &Board) -> Section {
 }
 
 fn age(status: &v1::StatusAnswer, at_ms: u64) -> String {
-    span_words(status.cluster_time_ms.saturating_sub(at_ms).max(1000))
+    format_millis(status.cluster_time_ms.saturating_sub(at_ms).max(1000))
 }
 
-fn wait(step_us: Option<u64>) -> String {
-    match step_us {
+fn format_latency(bucket_us: Option<u64>) -> String {
+    match bucket_us {
         None => dash(),
         Some(u64::MAX) => ">5s".to_owned(),
         Some(us) => format!("≤{:?}", std::time::Duration::from_micros(us)),
     }
 }
 
-/// A pool may have 2^64 addresses, and a screen has no room for their digits.
+/// Uses scientific notation for large counts, since a pool may have 2^64 addresses.
 fn count(count: u128) -> String {
     if count < 100_000_000 { count.to_string() } else { format!("{count:.1e}") }
 }

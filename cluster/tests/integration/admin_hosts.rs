@@ -16,28 +16,28 @@ host = [{ name = 'nas', interface_id = 'p1', addresses = '2001:db8::8' }]
 
 #[test]
 fn hosts_are_added_imported_exported_and_removed() {
-    let folder = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     let options = Options {
-        folder: folder.path().to_owned(),
+        dir: dir.path().to_owned(),
         binary: BINARY.into(),
         stores: 1,
         frontends: vec!["fe-a".into()],
     };
-    let mut cluster = LocalCluster::lay_out(options).unwrap();
+    let mut cluster = LocalCluster::create(options).unwrap();
     cluster.start_all().unwrap();
     cluster.leader().unwrap();
     let profile = cluster.layout().profile_file();
     let run = |line: &str, code| {
         let mut command = Command::new(BINARY);
         command.args(["admin", "-c"]).arg(&profile).args(line.split(' '));
-        let output = command.current_dir(folder.path()).stdin(Stdio::null()).output().unwrap();
+        let output = command.current_dir(dir.path()).stdin(Stdio::null()).output().unwrap();
         assert_eq!(output.status.code(), Some(code), "{line}: {output:?}");
         (String::from_utf8(output.stdout).unwrap(), String::from_utf8(output.stderr).unwrap())
     };
     let data = |line: &str, code| {
         serde_json::from_str::<Value>(&run(&format!("{line} --output json"), code).0).unwrap()
     };
-    let write = |name, text: &str| fs::write(folder.path().join(name), text).unwrap();
+    let write = |name, text: &str| fs::write(dir.path().join(name), text).unwrap();
     write("n.toml", NETWORK);
     assert!(run("network apply n.toml", 0).0.contains("Reservation changes are in effect"));
     cluster.wait_serving(&["fe-a"]).unwrap();
@@ -56,13 +56,13 @@ fn hosts_are_added_imported_exported_and_removed() {
     assert_eq!(data("hosts --address 2001:db8::a", 0)["hosts"][0]["options"], json!({ "sol_max_rt": 3600 }));
     assert_eq!(data("hosts list --name nas", 0)["hosts"][0]["source"], "file");
 
-    // In the second file, each host wants the address of the next one.
+    // In the second file, each host takes over the next host's address.
     for (shift, outcome) in [(0, "added"), (1, "changed"), (1, "unchanged")] {
         let rows: Vec<String> =
             (0..2100).map(|n| format!("h{n};{n:012x};2001:db8::1:{:x}", n + shift)).collect();
         write("h.csv", &format!("Name;MAC;IPv6\nfar;525400000001;2001:db9::1\n{}", rows.join("\n")));
-        let said = data("hosts import h.csv", 3);
-        assert_eq!((&said[outcome], &said["refused"][0]["line"]), (&json!(2100), &json!(2)), "{outcome}");
+        let report = data("hosts import h.csv", 3);
+        assert_eq!((&report[outcome], &report["refused"][0]["line"]), (&json!(2100), &json!(2)), "{outcome}");
     }
     write("all.csv", &run("hosts export", 0).0);
     assert_eq!(data("hosts import all.csv", 0)["unchanged"], 2101);
@@ -76,8 +76,8 @@ fn hosts_are_added_imported_exported_and_removed() {
     run(&format!("{router}/48"), 0);
     assert!(run("lease free fd00:1:: --i-made-sure", 5).1.contains("with its length"));
     assert!(run("lease free fd00:1::/56 --i-made-sure", 0).0.contains("fd00:1::/56"));
-    let (said, refused) = run("hosts remove printer nas", 5);
-    assert!(said.contains("2001:db8::a will stop being reserved") && said.contains("fe-a"), "{said}");
+    let (report, refused) = run("hosts remove printer nas", 5);
+    assert!(report.contains("2001:db8::a will stop being reserved") && report.contains("fe-a"), "{report}");
     assert!(refused.contains("is defined in the network file"), "{refused}");
     assert_eq!(data("hosts --waiting --address 2001:db8::a", 0)["waits"][0]["waits_for"][0]["who"], "fe-a");
 }

@@ -5,5 +5,5 @@
 #![expect(clippy::unwrap_used, reason = "a panic fails the test")]
 
 mod admin_hosts;
-mod told;
 mod unread_output;
+mod warnings;

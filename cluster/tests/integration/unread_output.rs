@@ -1,5 +1,5 @@
-//! Commands whose output nobody reads, as in `leasehold … | head -1`. They end by SIGPIPE without a panic, as other
-//! programs do. Store nodes and frontends go on.
+//! Tests writing to a closed pipe, as in `leasehold … | head -1`. Commands die of SIGPIPE without panicking, while
+//! store nodes and frontends keep running.
 
 use std::collections::BTreeSet;
 use std::io::Read;
@@ -17,39 +17,39 @@ const NETWORK: &str = "[[link]]\nname = \"lan\"\nprefixes = [\"2001:db8::/64\"]\
                        [[pool]]\nname = \"a\"\nlink = \"lan\"\naddresses = \"2001:db8::/64\"\n\
                        [[relationship]]\nname = \"r\"\nprimary = \"fe-a\"\npools = [\"a\"]\n";
 
-/// A pipe that nobody reads.
-fn unread() -> Stdio {
+/// A pipe whose read end is closed.
+fn closed_pipe() -> Stdio {
     let (_, writer) = std::io::pipe().unwrap();
     writer.into()
 }
 
-/// Runs a command into such a pipe. Returns its exit status and what it wrote to standard error.
+/// Runs a command with a closed pipe as stdout. Returns its exit status and stderr.
 fn run(arguments: &[&str]) -> (ExitStatus, String) {
     let mut child = Command::new(BINARY)
         .args(arguments)
         .stdin(Stdio::null())
-        .stdout(unread())
+        .stdout(closed_pipe())
         .stderr(Stdio::piped())
         .spawn()
         .unwrap();
-    let mut said = String::new();
-    child.stderr.take().unwrap().read_to_string(&mut said).unwrap();
-    (child.wait().unwrap(), said)
+    let mut stderr = String::new();
+    child.stderr.take().unwrap().read_to_string(&mut stderr).unwrap();
+    (child.wait().unwrap(), stderr)
 }
 
-/// A process that is ended with the test.
-struct Running(Child);
+/// A child process that is killed on drop.
+struct ChildGuard(Child);
 
-impl Running {
-    /// Starts a long-running command whose log nobody reads.
+impl ChildGuard {
+    /// Starts a node that logs to a closed pipe.
     fn start(kind: &str, config: &Path) -> Self {
         let mut command = Command::new(BINARY);
         let command = command.args([kind, "-c"]).arg(config).stdin(Stdio::null());
-        Self(command.stdout(unread()).stderr(unread()).spawn().unwrap())
+        Self(command.stdout(closed_pipe()).stderr(closed_pipe()).spawn().unwrap())
     }
 }
 
-impl Drop for Running {
+impl Drop for ChildGuard {
     fn drop(&mut self) {
         let _ = self.0.kill();
         let _ = self.0.wait();
@@ -57,17 +57,17 @@ impl Drop for Running {
 }
 
 #[test]
-fn commands_end_by_sigpipe_and_nodes_go_on() {
-    let folder = tempfile::tempdir().unwrap();
+fn sigpipe_ends_commands_but_not_nodes() {
+    let dir = tempfile::tempdir().unwrap();
     let options = Options {
-        folder: folder.path().join("cluster"),
+        dir: dir.path().join("cluster"),
         binary: BINARY.into(),
         stores: 1,
         frontends: vec!["fe-a".to_owned()],
     };
-    std::fs::create_dir(&options.folder).unwrap();
-    let mut cluster = LocalCluster::lay_out(options).unwrap();
-    let file = |name: &str| cluster.layout().folder().join(name).display().to_string();
+    std::fs::create_dir(&options.dir).unwrap();
+    let mut cluster = LocalCluster::create(options).unwrap();
+    let file = |name: &str| cluster.layout().dir().join(name).display().to_string();
     let (profile, network, socket) = (file("admin.toml"), file("network.toml"), file("fe-a.sock"));
     let (pki, cert, export) = (file("pki"), file("pki/store-s.pem"), file("export"));
     let (site, pages, capture, back) = (file("site"), file("pages"), file("capture"), file("back"));
@@ -78,8 +78,8 @@ fn commands_end_by_sigpipe_and_nodes_go_on() {
     let server = cluster.layout().frontends()[0].1.to_string();
     std::fs::write(&network, NETWORK).unwrap();
 
-    let mut store = Running::start("store", &store_file);
-    let mut frontend = Running::start("frontend", &frontend_file);
+    let mut store = ChildGuard::start("store", &store_file);
+    let mut frontend = ChildGuard::start("frontend", &frontend_file);
     cluster.leader().unwrap();
     cluster.apply_network(Path::new(&network)).unwrap();
     cluster.wait_serving(&["fe-a"]).unwrap();
@@ -146,40 +146,40 @@ fn commands_end_by_sigpipe_and_nodes_go_on() {
         lines.push([&admin[..], &["--output", "json"], action].concat());
     }
     for line in &lines {
-        let (status, said) = run(line);
-        assert!(!said.contains("panicked"), "{line:?}: {said}");
-        assert_eq!(status.signal(), Some(libc::SIGPIPE), "{line:?}: {status}, {said}");
+        let (status, stderr) = run(line);
+        assert!(!stderr.contains("panicked"), "{line:?}: {stderr}");
+        assert_eq!(status.signal(), Some(libc::SIGPIPE), "{line:?}: {status}, {stderr}");
     }
 
-    // A node must go on even if nobody reads its log.
+    // Nodes must survive a closed log pipe.
     assert!(store.0.try_wait().unwrap().is_none() && frontend.0.try_wait().unwrap().is_none());
     let pid = nix::unistd::Pid::from_raw(store.0.id().try_into().unwrap());
     drop(frontend);
     nix::sys::signal::kill(pid, nix::sys::signal::Signal::SIGTERM).unwrap();
-    let asked = Instant::now();
+    let started = Instant::now();
     while store.0.try_wait().unwrap().is_none() {
-        assert!(asked.elapsed() < Duration::from_secs(20), "the store does not stop");
+        assert!(started.elapsed() < Duration::from_secs(20), "the store did not stop");
         std::thread::sleep(Duration::from_millis(20));
     }
     assert!(store.0.wait().unwrap().success(), "a clean stop");
     let store_export = ["store-export", "-c", store_file.to_str().unwrap(), &export];
-    let (status, said) = run(&store_export);
-    assert_eq!(status.signal(), Some(libc::SIGPIPE), "{status}, {said}");
+    let (status, stderr) = run(&store_export);
+    assert_eq!(status.signal(), Some(libc::SIGPIPE), "{status}, {stderr}");
     assert!(run(&["man", &pages]).0.success(), "it prints nothing");
 
-    let tried: BTreeSet<&str> =
+    let tested: BTreeSet<&str> =
         lines.iter().map(|line| line[0]).chain(["store", "frontend", "store-export", "man"]).collect();
     let command = Cli::command();
     let all: BTreeSet<&str> = command.get_subcommands().map(clap::Command::get_name).collect();
-    assert_eq!(tried, all, "every command is tried here");
+    assert_eq!(tested, all, "every command must be tested here");
 }
 
 #[test]
-fn a_log_whose_reader_pauses_stops_nobody() {
-    let folder = tempfile::tempdir().unwrap();
-    let (folder, binary) = (folder.path().to_owned(), BINARY.into());
+fn stalled_log_reader_does_not_block_the_store() {
+    let dir = tempfile::tempdir().unwrap();
+    let (dir, binary) = (dir.path().to_owned(), BINARY.into());
     let mut cluster =
-        LocalCluster::lay_out(Options { folder, binary, stores: 1, frontends: Vec::new() }).unwrap();
+        LocalCluster::create(Options { dir, binary, stores: 1, frontends: Vec::new() }).unwrap();
     let (mut reader, writer) = std::io::pipe().unwrap();
     let config = cluster.layout().config_file("store-1");
     let text = std::fs::read_to_string(&config).unwrap();
@@ -187,29 +187,29 @@ fn a_log_whose_reader_pauses_stops_nobody() {
     let store = {
         let mut command = Command::new(BINARY);
         command.args(["store", "-c"]).arg(config).env("LEASEHOLD_LOG", "trace");
-        Running(command.stdout(writer).stderr(Stdio::null()).spawn().unwrap())
+        ChildGuard(command.stdout(writer).stderr(Stdio::null()).spawn().unwrap())
     };
     cluster.status().unwrap();
-    // A pipe has room for some hundred lines. The store writes more than that while it is founded and asked.
-    let asked = Instant::now();
-    while asked.elapsed() < Duration::from_secs(3) {
+    // A pipe holds a few hundred lines. The store logs more than that while bootstrapping and answering requests.
+    let started = Instant::now();
+    while started.elapsed() < Duration::from_secs(3) {
         cluster.status().unwrap();
     }
     drop(store);
     let mut log = String::new();
     reader.read_to_string(&mut log).unwrap();
-    // A line that does not fit is left out whole.
-    assert!(log.len() >= 48 << 10, "the log was full: {} octets", log.len());
+    // A line that does not fit is dropped entirely.
+    assert!(log.len() >= 48 << 10, "the pipe should have filled up: {} bytes", log.len());
 }
 
 #[test]
-fn what_cannot_be_written_is_a_failure() {
+fn stdout_write_error_fails_the_command() {
     let full = std::fs::File::options().write(true).open("/dev/full").unwrap();
-    let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join("network.toml");
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("network.toml");
     std::fs::write(&file, NETWORK).unwrap();
     let output = Command::new(BINARY).args(["config", "check"]).arg(&file).stdout(full).output().unwrap();
     assert_eq!(output.status.code(), Some(1));
-    let said = String::from_utf8(output.stderr).unwrap();
-    assert!(said.starts_with("cannot write to standard output: No space left"), "{said}");
+    let stderr = String::from_utf8(output.stderr).unwrap();
+    assert!(stderr.starts_with("cannot write to standard output: No space left"), "{stderr}");
 }

@@ -1,24 +1,23 @@
-//! Why a message cannot be read, or gets no answer: one reason for each cause, with a stable name and index.
+//! Reasons for discarding a message without an answer (SV-131, RFC 9915 §16).
 //!
-//! The reasons of the decoder, of the checks and of the engine stand in one list, so that one array of
-//! `Discard::COUNT` counters holds them all. A bad message normally gets no answer (SV-131). The names are part of the
-//! metrics: new ones may be added, but none is changed. Source: RFC 9915 §16.
+//! The decoder, the validator and the engine share one list, so that one array of `Discard::COUNT` counters covers
+//! them all. The names are metric labels: add new ones, but never change existing ones.
 
 macro_rules! discards {
     ($($(#[$doc:meta])* $variant:ident => $name:literal, $text:literal;)+) => {
-        /// The reason why a message got no answer.
+        /// Why a message got no answer.
         ///
-        /// Order of variants is the order of [`Discard::ALL`] and of [`Discard::index`].
+        /// The variant order determines [`Discard::ALL`] and [`Discard::index`].
         #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, thiserror::Error)]
         pub enum Discard {
             $($(#[$doc])* #[error($text)] $variant,)+
         }
 
         impl Discard {
-            /// Every reason, in index order, each once.
+            /// All reasons, in index order.
             pub const ALL: &'static [Discard] = &[$(Discard::$variant,)+];
 
-            /// The name used in metrics: snake_case, stable.
+            /// The stable snake_case metric label.
             pub const fn name(self) -> &'static str {
                 match self { $(Discard::$variant => $name,)+ }
             }
@@ -31,13 +30,12 @@ discards! {
     OversizedDatagram => "oversized_datagram", "the datagram exceeds 65535 bytes";
     /// Ends inside the fixed header of a message or relay level.
     TruncatedHeader => "truncated_header", "the message header is truncated";
-    /// An option runs past its container, or a header of an option is cut (SV-111).
+    /// An option runs past its container, or its header is truncated (SV-111).
     TruncatedOption => "truncated_option", "an option runs past the end of its container";
-    /// An option whose length its definition does not allow (SV-111).
+    /// An option's length is invalid for its type (SV-111).
     BadOptionLength => "bad_option_length", "an option has an invalid length";
-    /// A Client or Server Identifier outside 3..=130 octets (SV-106).
+    /// A Client or Server Identifier outside 3..=130 bytes (SV-106).
     BadDuidLength => "bad_duid_length", "a DUID is shorter than 3 or longer than 130 bytes";
-    /// A prefix length above 128.
     BadPrefixLength => "bad_prefix_length", "a prefix length exceeds 128";
     /// More options than [`super::wire::OPTIONS_MAX`] (SEC-06).
     TooManyOptions => "too_many_options", "the message has too many options";
@@ -53,15 +51,11 @@ discards! {
     ServerMessage => "server_message", "only servers may send this message type";
     /// A registered message type that this server does not serve, or that is not expected from a server.
     UnsupportedMessage => "unsupported_message", "unsupported message type";
-    /// A message type nobody has registered (SV-108).
+    /// An unassigned message type (SV-108).
     UnknownMessage => "unknown_message", "unknown message type";
-    /// No Client Identifier where one is required.
     NoClientId => "no_client_id", "the Client Identifier is missing";
-    /// No Server Identifier where one is required.
     NoServerId => "no_server_id", "the Server Identifier is missing";
-    /// A Server Identifier where none may stand.
     UnexpectedServerId => "unexpected_server_id", "this message type must not have a Server Identifier";
-    /// The Server Identifier names another server.
     OtherServer => "other_server", "the Server Identifier belongs to another server";
     /// An Information-request with an IA_NA or IA_PD.
     IaInInformationRequest => "ia_in_information_request", "the Information-request contains an IA";
@@ -69,17 +63,15 @@ discards! {
     OroInRegistration => "oro_in_registration", "the registration has an Option Request option";
     /// An Addr-reg-inform without an IA Address at top level, or with several.
     RegistrationAddress => "registration_address", "the registration must contain exactly one address";
-    /// An Addr-reg-inform about another address than it comes from.
     RegistrationSource => "registration_source", "the address to register is not the source address";
-    /// An Addr-reg-inform on a link where addresses are not registered.
     RegistrationOff => "registration_off", "address registration is disabled on this link";
     /// An address outside the on-link prefixes of its client's link (RFC 9686 §4.2.1).
     RegistrationOffLink => "registration_off_link", "the address to register is not on this link";
     /// An address that is leased (RFC 9686 §4.2.1).
     RegistrationLeased => "registration_leased", "the address to register is leased";
-    /// More registrations than a client may have, or than are kept.
+    /// The per-client or total limit on registrations was reached.
     TooManyRegistrations => "too_many_registrations", "too many addresses are registered";
-    /// Nothing can be recorded now: the leases are not loaded yet, or the session is ending.
+    /// The leases are not loaded yet, or the session is ending.
     RegistrationNotNow => "registration_not_now", "registration is temporarily unavailable";
     /// A direct client message sent to a unicast address (SV-134).
     UnicastDestination => "unicast_destination", "a client message was sent to a unicast address";
@@ -87,11 +79,10 @@ discards! {
     RelayNotAllowed => "relay_not_allowed", "Relay-forward is not allowed from this address or interface";
     /// A client that the configuration does not allow (SEC-10).
     ClientNotAllowed => "client_not_allowed", "the client is denied by policy";
-    /// The expressions of the classes need more steps for the message than it may cost (SEC-06).
+    /// Evaluating the class expressions exceeded the step limit (SEC-06).
     TestsTooCostly => "tests_too_costly", "class expressions exceeded the evaluation limit for this message";
-    /// The client or relay sends more messages than it may (SEC-01).
+    /// The client or relay exceeded its rate limit (SEC-01).
     RateLimited => "rate_limited", "the sender exceeded its rate limit";
-    /// No network configuration has come from the store yet.
     NoConfiguration => "no_configuration", "no network configuration is loaded yet";
     /// No configured link matches (SV-155).
     NoLink => "no_link", "no configured link matches the message";
@@ -99,39 +90,37 @@ discards! {
     UnknownLinkConfirm => "unknown_link_confirm", "a Confirm came from an unknown link";
     /// A Confirm without any address (SV-322).
     ConfirmWithoutAddress => "confirm_without_address", "the Confirm contains no address";
-    /// The partner is to answer this message.
+    /// The partner is the preferred responder.
     NotOurs => "not_ours", "deferred to the partner";
-    /// The session's autonomy has ended, or its clock is in doubt: nothing may be promised (R4).
+    /// The session's autonomy has ended or its clock is suspect, so it cannot promise lifetimes (R4).
     AutonomyEnded => "autonomy_ended", "cannot assign leases until the store confirms the session";
-    /// This frontend has no free slot, and the store has not said that the pool is used up. New clients get no answer.
+    /// This frontend has no free slot for a new client, but the store has not reported the pool exhausted.
     RangesDry => "ranges_dry", "this frontend's ranges are exhausted, but the pool may not be";
-    /// There is no record of the lease, and nobody who could know has said whose it is (R7).
+    /// The lease is unrecorded, and neither the store nor the range owner has resolved it (R7).
     UnrecordedLease => "unrecorded_lease", "this frontend has no record of the requested lease";
-    /// Others were asked about a lease without a record (R7), but the message could not be kept until they answer.
+    /// A query about an unrecorded lease is pending (R7), and the message could not be held.
     AdoptionPending => "adoption_pending", "a query about the unknown lease is pending";
-    /// The store was asked for a range, but the message could not be kept until it comes.
+    /// A range request is pending, and the message could not be held.
     RangePending => "range_pending", "a request to the store for more addresses is pending";
-    /// Another server gave all leases that a Renew or Rebind names.
+    /// Another server assigned all the leases in a Renew or Rebind.
     AnothersLease => "anothers_lease", "another server assigned the requested leases";
-    /// The answer would have nothing to say in any IA (SV-342).
+    /// No IA would contain a lease or status (SV-342).
     NothingToSay => "nothing_to_say", "there is no lease or status to return for any IA";
     /// The answer is too long for its receiver (SV-113).
     ReplyTooLong => "reply_too_long", "the response is too large for a datagram";
-    /// The answer was held for the commit, and the store refused a lease in it (FO-903).
+    /// The store refused a lease in a pending reply (FO-903).
     PromiseRefused => "promise_refused", "the store rejected a lease in the response";
-    /// The answer was computed too long ago, or the deadline has passed. It was dropped just before sending (R4).
+    /// The check just before sending found the answer too old or past its deadline (R4).
     SentTooLate => "sent_too_late", "the response missed its send deadline";
-    /// More messages came in than can be answered. Those that were kept rank higher, or their relays have had fewer
-    /// answers.
+    /// Shed under overload, in favour of messages with a higher priority or from relays that have had fewer answers.
     Overload => "overload", "the queue is full and other messages have priority";
-    /// The message waited so long in an overload that its client has sent again or turned to another server.
+    /// Queued for so long that the client will have retransmitted or chosen another server.
     WaitedTooLong => "waited_too_long", "the message timed out in the queue";
-    /// A newer copy of the message came while it waited, and is answered instead.
+    /// A retransmission arrived while the message was queued, and is answered instead.
     Superseded => "superseded", "a retransmission replaced the message in the queue";
 }
 
 impl Discard {
-    /// How many reasons there are: the length of an array of counters.
     pub const COUNT: usize = Self::ALL.len();
 
     /// Position in [`Discard::ALL`], below [`Discard::COUNT`].

@@ -1,23 +1,20 @@
-//! Identity associations and their leases, as a message carries them: IA_NA with addresses, IA_PD with prefixes. An
-//! address that a client registers stands in the same option as a leased one.
+//! IA_NA, IA_PD, IA Address and IA Prefix (options 3, 25, 5 and 26; RFC 9915 §21.4, §21.6, §21.21, §21.22). Address
+//! registration also uses IA Address (RFC 9686 §4.2).
 //!
-//! Owns the layout of options 3, 5, 25 and 26, and how deep options nest: IA, lease, options of the lease, and no
-//! further. An IA inside an IA is skipped like any misplaced option (OP-01). So the depth is three whatever the packet
-//! contains, and nothing here recurses. dhcproto 0.15 recurses, and a datagram of nested IAs overflows its stack. Knows
-//! nothing of links, pools and bindings. Source: RFC 9915 §21.4, §21.6, §21.21, §21.22; RFC 9686 §4.2.
+//! Parsing never recurses and stops at three levels: IA, lease, lease options. A nested IA is skipped like any
+//! misplaced option (OP-01). dhcproto 0.15 recurses, so a datagram of nested IAs overflows its stack.
 
 use super::discard::Discard;
 use super::options::{OptionBudget, Options, OptionsIter, take_option};
 use super::wire::opt;
 
-pub use leasehold_proto::words::IaKind;
+pub use leasehold_proto::types::IaKind;
 
-/// Octets of IAID, T1 and T2 that open an IA_NA or IA_PD option.
+/// IAID, T1 and T2, in bytes.
 pub(super) const IA_HEADER_LEN: usize = 12;
-/// Bits of an IPv6 address, and so the length of an address seen as a prefix.
+/// The prefix length of a single address.
 pub const ADDRESS_LEN_BITS: u8 = 128;
 
-/// Code of the option for an IA of this kind.
 pub(super) const fn ia_option_code(kind: IaKind) -> u16 {
     match kind {
         IaKind::Na => opt::IA_NA,
@@ -25,7 +22,7 @@ pub(super) const fn ia_option_code(kind: IaKind) -> u16 {
     }
 }
 
-/// Code of the option that carries a lease inside such an IA.
+/// The option that carries leases in an IA of this kind.
 const fn lease_option_code(kind: IaKind) -> u16 {
     match kind {
         IaKind::Na => opt::IA_ADDR,
@@ -33,52 +30,48 @@ const fn lease_option_code(kind: IaKind) -> u16 {
     }
 }
 
-/// T1 and T2 of an IA as they stand on the wire.
+/// An IA's T1 and T2 in wire format.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Timers {
-    /// Seconds until the client renews; 0 leaves it to the client, [`super::wire::INFINITY_SECS`] is never.
+    /// Seconds until the client renews. 0 lets the client choose, and [`super::wire::INFINITY_SECS`] means never.
     pub t1_secs: u32,
     /// Seconds until the client rebinds; same special values.
     pub t2_secs: u32,
 }
 
-/// Lifetimes of one lease as they stand on the wire.
+/// A lease's lifetimes in wire format: seconds relative to the message, or [`super::wire::INFINITY_SECS`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct LeaseTimes {
-    /// Preferred lifetime in seconds from the message; [`super::wire::INFINITY_SECS`] is for ever.
     pub preferred_secs: u32,
-    /// Valid lifetime in seconds from the message; same special value.
     pub valid_secs: u32,
 }
 
-/// One IA of a client's message. Its T1 and T2 are not kept: a client's wishes are ignored (SV-136).
+/// An IA in a client message. The client's T1 and T2 hints are ignored (SV-136).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Ia<'a> {
-    /// Addresses or prefixes.
     pub kind: IaKind,
-    /// The client's number for this IA.
     pub iaid: u32,
     /// All options inside the IA, misplaced ones included.
     pub options: Options<'a>,
 }
 
 impl<'a> Ia<'a> {
-    /// The leases named in the IA, in wire order, prefixes with their host bits cleared. May repeat.
+    /// The listed leases in wire order, with host bits cleared. May contain duplicates.
     pub fn leases(&self) -> Leases<'a> {
         Leases { kind: self.kind, options: self.options.iter(), clear_host_bits: true }
     }
 }
 
-/// One address or prefix named in an IA.
+/// An address or prefix in an IA.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct IaLease<'a> {
-    /// The address, or the prefix left-aligned. From a client its host bits are cleared, from a server as sent.
+    /// The address or left-aligned prefix. Host bits are cleared in client messages and preserved in server messages.
     pub bits: u128,
-    /// 128 for an address; 0..=128 for a prefix, where `::/0` is no hint and `::/n` a hint of length only (PD-04).
+    /// 128 for an address, 0..=128 for a prefix. `::/0` means no hint, and `::/n` is a length-only hint (PD-04).
     pub len_bits: u8,
-    /// Preferred lifetime in seconds; a client's is ignored (SV-136).
+    /// Ignored in client messages (SV-136).
     pub preferred_secs: u32,
-    /// Valid lifetime in seconds; a client's is ignored (SV-136).
+    /// Ignored in client messages (SV-136).
     pub valid_secs: u32,
     /// Options inside the lease: Status Code, Prefix Exclude.
     pub options: Options<'a>,
@@ -93,7 +86,7 @@ pub struct Leases<'a> {
 }
 
 impl<'a> Leases<'a> {
-    /// The leases exactly as a server sent them, for tests that check a server.
+    /// Iterates without clearing host bits, so that tests see exactly what a server sent.
     pub(super) const fn as_sent(kind: IaKind, options: Options<'a>) -> Self {
         Self { kind, options: options.iter(), clear_host_bits: false }
     }
@@ -113,13 +106,13 @@ impl<'a> Iterator for Leases<'a> {
     }
 }
 
-/// The mask that keeps the first `len_bits` bits; all of them from 128 on.
+/// The netmask for `len_bits`, saturating at 128.
 pub(super) fn prefix_mask(len_bits: u8) -> u128 {
     let host_bits = u32::from(ADDRESS_LEN_BITS.saturating_sub(len_bits));
     u128::MAX.checked_shl(host_bits).unwrap_or(0)
 }
 
-/// Reads a lease option, whose nested options [`check_lease`] walks; `None` if it is too short.
+/// Parses a lease option, or returns `None` if it is too short. [`check_lease`] validates the nested options.
 fn read_lease(kind: IaKind, data: &[u8]) -> Option<IaLease<'_>> {
     match kind {
         IaKind::Na => {
@@ -131,7 +124,7 @@ fn read_lease(kind: IaKind, data: &[u8]) -> Option<IaLease<'_>> {
                 len_bits: ADDRESS_LEN_BITS,
                 preferred_secs: u32::from_be_bytes(*preferred),
                 valid_secs: u32::from_be_bytes(*valid),
-                options: Options::walked(rest),
+                options: Options::new_unchecked(rest),
             })
         }
         IaKind::Pd => {
@@ -144,13 +137,13 @@ fn read_lease(kind: IaKind, data: &[u8]) -> Option<IaLease<'_>> {
                 len_bits,
                 preferred_secs: u32::from_be_bytes(*preferred),
                 valid_secs: u32::from_be_bytes(*valid),
-                options: Options::walked(rest),
+                options: Options::new_unchecked(rest),
             })
         }
     }
 }
 
-/// The parts of an IA option, its inside checked down to the options of its leases.
+/// An IA option, validated down to the options of its leases.
 pub(super) struct IaParts<'a> {
     pub(super) iaid: u32,
     pub(super) timers: Timers,
@@ -190,7 +183,7 @@ pub(super) fn check_leases<'a>(
             return Err(Discard::BadOptionLength);
         }
     }
-    Ok(Options::walked(body))
+    Ok(Options::new_unchecked(body))
 }
 
 /// Reads one lease option and checks the options inside it.
@@ -200,20 +193,18 @@ fn check_lease<'a>(kind: IaKind, data: &'a [u8], budget: &mut OptionBudget) -> R
     if lease.len_bits > ADDRESS_LEN_BITS { Err(Discard::BadPrefixLength) } else { Ok(lease) }
 }
 
-/// The address that a client registers: the one IA Address option at the top level of an Addr-reg-inform.
+/// The single top-level IA Address option of an Addr-reg-inform.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RegistrationOption<'a> {
-    /// The option's data as received, since the answer repeats it.
+    /// The raw option data, which the answer echoes.
     pub data: &'a [u8],
-    /// The address.
     pub address: u128,
-    /// For how many seconds the client may use the address. [`super::wire::INFINITY_SECS`] means for ever, 0 ends the
-    /// registration.
+    /// The valid lifetime. [`super::wire::INFINITY_SECS`] means forever, and 0 ends the registration.
     pub valid_secs: u32,
 }
 
 impl<'a> RegistrationOption<'a> {
-    /// Reads and checks the option, the options inside included.
+    /// Parses and validates the option, including nested options.
     pub(super) fn read(data: &'a [u8], budget: &mut OptionBudget) -> Result<Self, Discard> {
         let lease = check_lease(IaKind::Na, data, budget)?;
         Ok(Self { data, address: lease.bits, valid_secs: lease.valid_secs })

@@ -1,11 +1,11 @@
-//! Reads one client message, once, into the fields that the engine needs.
+//! Single-pass decoding of client messages (RFC 9915 §8, §16, §21).
 //!
-//! Owns the message kinds that clients send, and the choice among repeats. The first instance of a singleton counts
-//! (SV-109), and so does the first IA with an IAID (SV-110); later ones are counted and ignored. Does not judge whether
-//! the message is valid for its kind (`validate`) or how it came (`relay`). Input: a client message from its type octet
-//! to its end. The output borrows from it; nothing is allocated for up to four IAs. Invariant: every option fits its
-//! container, and every option that is used has a legal length (SV-111). Octets after the last whole option are
-//! ignored, unless they begin an option that is used. Source: RFC 9915 §8, §16, §21.
+//! The first instance of a singleton option wins (SV-109), as does the first IA with a given IAID (SV-110).
+//! Duplicates are counted and ignored. The result borrows from the input and does not allocate for up to four IAs.
+//! Per-type rules are checked in `validate`.
+//!
+//! Invariant: every option fits its container, and every option that is used has a legal length (SV-111). Trailing
+//! bytes are ignored unless they start an option that is used.
 
 use smallvec::SmallVec;
 
@@ -15,24 +15,16 @@ use super::options::{OptionBudget, Options, Oro, RawOption, take_option};
 use super::validate::check_client_option;
 use super::wire::{IAS_MAX, msg, opt};
 
-/// The kinds of message that clients send and this server serves.
+/// The client message types that this server handles.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum MessageKind {
-    /// Looks for servers.
     Solicit,
-    /// Asks one server for leases.
     Request,
-    /// Asks whether addresses still fit the link.
     Confirm,
-    /// Extends leases at their server.
     Renew,
-    /// Extends leases at any server.
     Rebind,
-    /// Gives leases back.
     Release,
-    /// Says that addresses are in use by somebody else.
     Decline,
-    /// Asks for configuration without leases.
     InformationRequest,
     /// Registers an address that the client chose itself (RFC 9686).
     AddrRegInform,
@@ -52,9 +44,8 @@ impl MessageKind {
         MessageKind::AddrRegInform,
     ];
 
-    /// The kind of a message type octet.
-    ///
-    /// Errors: why a message of any other type is dropped (SV-108, tests/requirements.md#messages-that-are-discarded).
+    /// Parses a message type. For any other type, returns the reason to discard it (SV-108,
+    /// tests/requirements.md#messages-that-are-discarded).
     pub const fn from_wire(kind: u8) -> Result<Self, Discard> {
         match kind {
             msg::SOLICIT => Ok(MessageKind::Solicit),
@@ -78,7 +69,6 @@ impl MessageKind {
         }
     }
 
-    /// The message type octet.
     pub const fn to_wire(self) -> u8 {
         match self {
             MessageKind::Solicit => msg::SOLICIT,
@@ -93,7 +83,7 @@ impl MessageKind {
         }
     }
 
-    /// The name used in metrics and logs: snake_case, stable.
+    /// The stable snake_case name used in metrics and logs.
     pub const fn name(self) -> &'static str {
         match self {
             MessageKind::Solicit => "solicit",
@@ -114,46 +104,42 @@ impl MessageKind {
     }
 }
 
-/// The number by which a client matches answers to its message; three octets, copied unchanged (SV-201).
+/// Matches an answer to its request. Copied unchanged (SV-201).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct TransactionId(pub [u8; 3]);
 
-/// A client message with a valid structure. The lengths of repeated and ignored options were checked too.
+/// A well-formed client message. The lengths of duplicate and ignored options are validated too.
 #[derive(Clone, Debug)]
 pub struct ClientMessage<'a> {
-    /// What the client wants.
     pub kind: MessageKind,
-    /// Copied into the answer.
     pub transaction_id: TransactionId,
-    /// The client's DUID, opaque, 3..=130 octets (SV-106).
+    /// Opaque DUID of 3..=130 bytes (SV-106).
     pub client_id: Option<&'a [u8]>,
-    /// The DUID of the server to which the client sends, opaque, 3..=130 octets.
+    /// Opaque DUID of 3..=130 bytes.
     pub server_id: Option<&'a [u8]>,
-    /// How long the client has been trying, in 1/100 s. 0 if the client does not say; 0xffff means that long or
-    /// longer.
+    /// Elapsed Time. 0 if absent; saturates at 0xffff.
     pub elapsed_centisecs: u16,
-    /// Options that the client asks for; empty if it asks for none.
+    /// Option Request. Empty if absent.
     pub oro: Oro<'a>,
     /// Whether the client accepts a Reply to its Solicit.
     pub rapid_commit: bool,
     /// Whether the client accepts Reconfigure.
     pub reconfigure_accept: bool,
-    /// The IAs in wire order: at most [`IAS_MAX`], each (kind, IAID) once. IA_TA is left out (V-01); a server that
-    /// obeys RFC 8415 calls [`ClientMessage::temporary_ias`].
+    /// The IAs in wire order: at most [`IAS_MAX`], unique by (kind, IAID). IA_TA is omitted (V-01); use
+    /// [`ClientMessage::temporary_ias`] for RFC 8415 compatibility.
     pub ias: SmallVec<[Ia<'a>; 4]>,
     /// The address in an Addr-reg-inform, if the message has exactly one.
     pub registration: Option<RegistrationOption<'a>>,
-    /// Singleton options that were ignored as repeats (SV-109).
+    /// The number of duplicate singleton options ignored (SV-109).
     pub repeated_options: u16,
-    /// IAs that were ignored as repeats of an IAID of the same kind (SV-110).
+    /// The number of IAs ignored because of a duplicate (kind, IAID) (SV-110).
     pub repeated_iaids: u16,
-    /// All options as received. Use it for options without a field here: User Class, Vendor Class, Client FQDN, … For
-    /// a singleton take the first instance: `options.first(code)`. The content of these options was not checked.
+    /// All options as received, including those without a field here (User Class, Vendor Class, Client FQDN, …),
+    /// whose contents are not validated. Use `options.first(code)` for singletons.
     pub options: Options<'a>,
 }
 
 impl<'a> ClientMessage<'a> {
-    /// Reads one client message that fills `bytes`.
     pub(super) fn decode(bytes: &'a [u8], budget: &mut OptionBudget) -> Result<Self, Discard> {
         let (&kind, rest) = bytes.split_first().ok_or(Discard::TruncatedHeader)?;
         let kind = MessageKind::from_wire(kind)?;
@@ -174,30 +160,30 @@ impl<'a> ClientMessage<'a> {
             options: Options::default(),
         };
         let mut singletons_seen: u128 = 0;
-        let mut addresses_told = 0;
+        let mut address_count = 0;
         let mut rest = body;
         loop {
             let option = match take_option(&mut rest, budget) {
                 Ok(Some(option)) => option,
                 Ok(None) => break,
-                // Some versions of dhcpcd send more octets than they have written.
-                Err(Discard::TruncatedOption) if !begins_known_option(rest) => break,
+                // Some versions of dhcpcd send trailing garbage.
+                Err(Discard::TruncatedOption) if !starts_known_option(rest) => break,
                 Err(reason) => return Err(reason),
             };
             check_client_option(option)?;
             match option.code {
-                opt::IA_NA => message.take_ia(IaKind::Na, option.data, budget)?,
-                opt::IA_PD => message.take_ia(IaKind::Pd, option.data, budget)?,
+                opt::IA_NA => message.add_ia(IaKind::Na, option.data, budget)?,
+                opt::IA_PD => message.add_ia(IaKind::Pd, option.data, budget)?,
                 opt::IA_ADDR if kind == MessageKind::AddrRegInform => {
-                    addresses_told += 1;
-                    let told = RegistrationOption::read(option.data, budget)?;
-                    message.registration = Some(told).filter(|_| addresses_told == 1);
+                    address_count += 1;
+                    let registration = RegistrationOption::read(option.data, budget)?;
+                    message.registration = Some(registration).filter(|_| address_count == 1);
                 }
                 code if is_singleton(code) => {
                     let bit = 1u128 << (code & 127);
                     if singletons_seen & bit == 0 {
                         singletons_seen |= bit;
-                        message.take_singleton(option)?;
+                        message.set_singleton(option)?;
                     } else {
                         message.repeated_options = message.repeated_options.saturating_add(1);
                     }
@@ -205,11 +191,11 @@ impl<'a> ClientMessage<'a> {
                 _ => {}
             }
         }
-        message.options = Options::walked(&body[..body.len() - rest.len()]);
+        message.options = Options::new_unchecked(&body[..body.len() - rest.len()]);
         Ok(message)
     }
 
-    /// How long the client has been trying, in milliseconds; 655.35 s stands for that long or longer.
+    /// Elapsed Time in milliseconds. Saturates at 655.35 s.
     pub fn elapsed_ms(&self) -> u32 {
         u32::from(self.elapsed_centisecs) * 10
     }
@@ -219,7 +205,7 @@ impl<'a> ClientMessage<'a> {
         self.ias.iter().filter(move |ia| ia.kind == kind)
     }
 
-    fn take_singleton(&mut self, option: RawOption<'a>) -> Result<(), Discard> {
+    fn set_singleton(&mut self, option: RawOption<'a>) -> Result<(), Discard> {
         match option.code {
             opt::CLIENT_ID => self.client_id = Some(option.data),
             opt::SERVER_ID => self.server_id = Some(option.data),
@@ -227,15 +213,15 @@ impl<'a> ClientMessage<'a> {
             opt::RAPID_COMMIT => self.rapid_commit = true,
             opt::RECONF_ACCEPT => self.reconfigure_accept = true,
             opt::ELAPSED_TIME => {
-                let octets = option.data.first_chunk::<2>().ok_or(Discard::BadOptionLength)?;
-                self.elapsed_centisecs = u16::from_be_bytes(*octets);
+                let bytes = option.data.first_chunk::<2>().ok_or(Discard::BadOptionLength)?;
+                self.elapsed_centisecs = u16::from_be_bytes(*bytes);
             }
             _ => {}
         }
         Ok(())
     }
 
-    fn take_ia(&mut self, kind: IaKind, data: &'a [u8], budget: &mut OptionBudget) -> Result<(), Discard> {
+    fn add_ia(&mut self, kind: IaKind, data: &'a [u8], budget: &mut OptionBudget) -> Result<(), Discard> {
         let parts = read_ia(kind, data, budget)?;
         if self.ias.iter().any(|ia| ia.kind == kind && ia.iaid == parts.iaid) {
             self.repeated_iaids = self.repeated_iaids.saturating_add(1);
@@ -248,9 +234,9 @@ impl<'a> ClientMessage<'a> {
     }
 }
 
-/// Whether a repeat of this option in a client message is ignored and counted (SV-109).
+/// Whether duplicates of this option in a client message are ignored and counted (SV-109).
 ///
-/// Only options that are known here can be singletons. All of them have codes below 128.
+/// Only known options can be singletons, and all their codes are below 128.
 const fn is_singleton(code: u16) -> bool {
     matches!(
         code,
@@ -274,9 +260,9 @@ const fn is_singleton(code: u16) -> bool {
     )
 }
 
-/// Whether octets that are no whole option begin one that is read here.
-fn begins_known_option(octets: &[u8]) -> bool {
-    let Some(&[high, low, _, _]) = octets.first_chunk() else { return false };
+/// Whether `bytes` is a truncated instance of an option that the server uses.
+fn starts_known_option(bytes: &[u8]) -> bool {
+    let Some(&[high, low, _, _]) = bytes.first_chunk() else { return false };
     let code = u16::from_be_bytes([high, low]);
     is_singleton(code)
         || matches!(code, opt::IA_NA | opt::IA_PD | opt::IA_ADDR | opt::VENDOR_CLASS | opt::VENDOR_OPTS)

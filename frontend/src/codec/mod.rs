@@ -1,12 +1,13 @@
-//! The DHCPv6 codec: from the octets of a datagram to a checked message, and from answers to octets.
+//! The DHCPv6 wire format (RFC 9915 §8, §9, §16, §21).
 //!
-//! Owns everything that depends on the layout of DHCPv6 on the wire. Knows nothing of clocks, sockets, links, pools,
-//! bindings and policy. Decoding borrows from the datagram, reads it once, never recurses and never panics. It is
-//! bounded in depth, options, IAs and code lists (SEC-06; the limits are in [`wire`]). It allocates only for more than
-//! four IAs or two relay levels, whose lists then grow up to their limits. Encoding writes into a buffer of the caller,
-//! within a limit of the caller. The codec is our own because dhcproto 0.15 misreads relayed messages, and one datagram
-//! can crash it. Each of its defects is named in the module that avoids it. Source: RFC 9915 §8, §9, §16, §21.
+//! Decoding borrows from the datagram, takes one pass, and never recurses or panics. Nesting depth, options, IAs and
+//! code lists are limited (SEC-06, see [`wire`]). It allocates only for more than four IAs or two relay levels.
+//! Encoding writes into the caller's buffer, up to the caller's size limit.
+//!
+//! dhcproto 0.15 is not used because it misparses relayed messages and a single datagram can crash it. Each module
+//! lists the defects that it avoids.
 
+pub mod client_info;
 pub mod discard;
 pub mod encode;
 pub mod ia;
@@ -16,7 +17,6 @@ pub mod relay;
 pub mod relay_encode;
 pub mod reply;
 pub mod temporary;
-pub mod told;
 pub mod validate;
 pub mod wire;
 
@@ -35,19 +35,18 @@ pub use validate::{validate, validate_sender};
 
 use options::OptionBudget;
 
-/// A datagram that a server may have to answer.
+/// A decoded client message and its relay encapsulation.
 #[derive(Clone, Debug)]
 pub struct Decoded<'a> {
-    /// The client's message.
     pub message: ClientMessage<'a>,
-    /// The relays through which it came; `None` if it is straight from the client.
+    /// `None` if the message came directly from the client.
     pub relay: Option<RelayChain<'a>>,
 }
 
-/// Reads the payload of one UDP datagram received by a server.
+/// Decodes a UDP payload received by the server. The result is well formed, but not yet [`validate`]d.
 ///
-/// Cost: linear in `bytes`, at most [`wire::OPTIONS_MAX`] options. Errors: why the datagram is dropped: it is
-/// malformed, of a kind not served, or beyond a limit. The result has a valid structure, but is not yet [`validate`]d.
+/// Takes linear time and reads at most [`wire::OPTIONS_MAX`] options. Fails if the datagram is malformed, has an
+/// unsupported type or exceeds a limit.
 pub fn decode(bytes: &[u8]) -> Result<Decoded<'_>, Discard> {
     if bytes.len() > wire::DATAGRAM_LEN_MAX {
         return Err(Discard::OversizedDatagram);

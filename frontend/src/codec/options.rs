@@ -1,29 +1,26 @@
-//! Options as they lie in a datagram: type, length, value, one after the other.
+//! Zero-copy iteration over TLV options and option code lists, with a per-datagram option budget (RFC 9915 §21.1).
 //!
-//! Owns the walk over TLVs, the budget of options per datagram, and lists of option codes. Knows nothing of what an
-//! option means. Input: octets from the network; output: borrowed views, nothing copied. Invariant: an [`Options`]
-//! exists only for octets that were walked to their end once; iterating it cannot fail and no length is trusted
-//! unchecked. dhcproto 0.15 ends such a walk silently with `Ok` at the first bad length and sorts what it read; here
-//! a bad length is an error and order is kept. Source: RFC 9915 §21.1.
+//! Invariant: an [`Options`] wraps only bytes whose lengths have all been validated, so iteration cannot fail. A bad
+//! length is an error, and wire order is preserved. dhcproto 0.15 instead returns `Ok` at the first bad length and
+//! sorts the options.
 
 use super::discard::Discard;
 use super::wire::{CODES_MAX, OPTIONS_MAX};
 
-/// How many more options may be read from one datagram; shared by all nested runs of it (SEC-06).
+/// How many more options may be read from a datagram, across all nesting levels (SEC-06).
 #[derive(Debug)]
 pub struct OptionBudget {
-    left: u16,
+    remaining: u16,
 }
 
 impl OptionBudget {
     /// A full budget of [`OPTIONS_MAX`], for one datagram.
     pub const fn new() -> Self {
-        Self { left: OPTIONS_MAX }
+        Self { remaining: OPTIONS_MAX }
     }
 
-    /// Takes one option from the budget.
     pub(super) fn spend(&mut self) -> Result<(), Discard> {
-        self.left = self.left.checked_sub(1).ok_or(Discard::TooManyOptions)?;
+        self.remaining = self.remaining.checked_sub(1).ok_or(Discard::TooManyOptions)?;
         Ok(())
     }
 }
@@ -34,12 +31,11 @@ impl Default for OptionBudget {
     }
 }
 
-/// One option: its code and its data, at most 65,535 octets.
+/// An unparsed option.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RawOption<'a> {
-    /// Option code.
     pub code: u16,
-    /// Option data without the four octets of code and length.
+    /// At most 65,535 bytes, excluding the code and length.
     pub data: &'a [u8],
 }
 
@@ -66,24 +62,22 @@ pub(super) fn take_option<'a>(
     Ok(Some(option))
 }
 
-/// A run of options that is known to be well formed, in the order of the wire.
+/// A well-formed sequence of options, in wire order.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Options<'a> {
     bytes: &'a [u8],
 }
 
 impl<'a> Options<'a> {
-    /// Walks `bytes` once and keeps them if every option fits exactly.
-    ///
-    /// Errors: a length past the end, or the budget used up.
+    /// Validates that `bytes` consists of complete options. Fails if one is truncated or the budget is exhausted.
     pub fn parse(bytes: &'a [u8], budget: &mut OptionBudget) -> Result<Self, Discard> {
         let mut rest = bytes;
         while take_option(&mut rest, budget)?.is_some() {}
         Ok(Self { bytes })
     }
 
-    /// For octets that the caller has read to their end with [`take_option`].
-    pub(super) const fn walked(bytes: &'a [u8]) -> Self {
+    /// Wraps `bytes` without validation. The caller must read them to the end with [`take_option`].
+    pub(super) const fn new_unchecked(bytes: &'a [u8]) -> Self {
         Self { bytes }
     }
 
@@ -92,7 +86,7 @@ impl<'a> Options<'a> {
         OptionsIter { rest: self.bytes }
     }
 
-    /// Data of the first option with this code: the one that counts if a singleton is repeated (SV-109).
+    /// The data of the first option with this code, which wins if a singleton is duplicated (SV-109).
     pub fn first(&self, code: u16) -> Option<&'a [u8]> {
         self.all(code).next()
     }
@@ -102,12 +96,10 @@ impl<'a> Options<'a> {
         self.iter().filter(move |option| option.code == code).map(|option| option.data)
     }
 
-    /// The octets as received.
     pub const fn as_bytes(&self) -> &'a [u8] {
         self.bytes
     }
 
-    /// Whether there is no option at all.
     pub const fn is_empty(&self) -> bool {
         self.bytes.is_empty()
     }
@@ -147,7 +139,7 @@ pub struct Oro<'a> {
 }
 
 impl<'a> Oro<'a> {
-    /// Reads option data. Errors: its length is odd, or it lists too many codes.
+    /// Parses option data. Fails if its length is odd or it has too many codes.
     pub(crate) fn read(data: &'a [u8]) -> Result<Self, Discard> {
         match data.as_chunks::<2>() {
             (codes, []) if codes.len() <= CODES_MAX => Ok(Self { codes }),
@@ -156,7 +148,6 @@ impl<'a> Oro<'a> {
         }
     }
 
-    /// Whether `code` is asked for.
     pub fn contains(&self, code: u16) -> bool {
         self.codes.contains(&code.to_be_bytes())
     }
@@ -166,12 +157,11 @@ impl<'a> Oro<'a> {
         self.codes.iter().map(|code| u16::from_be_bytes(*code))
     }
 
-    /// Number of codes listed, repeats included.
+    /// The number of codes, including duplicates.
     pub const fn len(&self) -> usize {
         self.codes.len()
     }
 
-    /// Whether nothing is asked for.
     pub const fn is_empty(&self) -> bool {
         self.codes.is_empty()
     }

@@ -1,10 +1,10 @@
-//! Relay-forward levels around a client message, and what they say about where the client sits.
+//! Relay-forward decoding (RFC 9915 §9, §19; RFC 4994; RFC 6939; RFC 8357).
 //!
-//! Owns the unwrapping, outermost level first, in a loop with a limit (SV-175), and the options that identify a relay
-//! and are needed to answer it. Does not choose a link: it only returns link-addresses and identifiers. The hop-count
-//! is copied and not checked, since relays enforce its limit. dhcproto 0.15 always reads the content of a Relay Message
-//! as one more relay level, so a relayed Solicit becomes garbage; and it leaves options 37, 38, 53, 79 and 135 raw.
-//! Source: RFC 9915 §9, §19; RFC 4994; RFC 6939; RFC 8357.
+//! Levels are unwrapped iteratively, outermost first, up to a limit (SV-175). This yields the addresses and options
+//! needed to select a link and to answer. The hop-count is copied unchecked, because relays enforce its limit.
+//!
+//! dhcproto 0.15 parses every Relay Message as another relay level, which garbles a relayed Solicit. It also leaves
+//! options 37, 38, 53, 79 and 135 unparsed.
 
 use std::net::Ipv6Addr;
 
@@ -14,15 +14,15 @@ use super::discard::Discard;
 use super::options::{OptionBudget, Options, Oro, take_option};
 use super::wire::{RELAY_HEADER_LEN, RELAY_LEVELS_MAX, SERVER_PORT, msg, opt};
 
-/// Octets of the hardware type that opens a Client Link-Layer Address option.
+/// The hardware type at the start of a Client Link-Layer Address option, in bytes.
 const HARDWARE_TYPE_LEN: usize = 2;
-/// Octets of the enterprise number that opens a Remote-Id.
+/// The enterprise number at the start of a Remote-Id, in bytes.
 const REMOTE_ID_LEN_MIN: usize = 4;
 
 /// The fixed part of a relay message without its type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RelayHeader {
-    /// Relays passed before this one; copied into the answer.
+    /// The number of relays before this one. Copied into the answer.
     pub hop_count: u8,
     /// An address on the client's link; `::` means "look at another level" (SV-152).
     pub link_address: Ipv6Addr,
@@ -31,12 +31,13 @@ pub struct RelayHeader {
 }
 
 impl RelayHeader {
-    /// Like [`Self::split`], but returns only the header; `None` if it is cut short.
+    /// Like [`Self::split`], but returns only the header.
     pub(crate) fn read(bytes: &[u8]) -> Option<Self> {
         Self::split(bytes).map(|(header, _)| header)
     }
 
-    /// Reads the header of a relay message without checking its type octet; returns it with the options that follow.
+    /// Splits a relay message into its header and options, without checking the type. Returns `None` if the header is
+    /// truncated.
     pub(super) fn split(bytes: &[u8]) -> Option<(Self, &[u8])> {
         let (header, body) = bytes.split_at_checked(RELAY_HEADER_LEN)?;
         let (&hop_count, addresses) = header.get(1..)?.split_first()?;
@@ -54,15 +55,14 @@ impl RelayHeader {
 /// One Relay-forward level.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RelayLevel<'a> {
-    /// Hop-count, link-address and peer-address.
     pub header: RelayHeader,
     /// Interface-Id, opaque; copied into the answer (SV-172).
     pub interface_id: Option<&'a [u8]>,
-    /// Relay Source Port: 0, or the port of the relay below; copied into the answer (SV-173).
+    /// Relay Source Port: 0, or the downstream relay's port. Copied into the answer (SV-173).
     pub relay_source_port: Option<u16>,
-    /// Codes of options that the relay wants back (SV-174); empty if it wants none.
+    /// The options to echo to the relay (SV-174). Empty if absent.
     pub echo_request: Oro<'a>,
-    /// Remote-Id with its enterprise number, at least 4 octets.
+    /// Remote-Id, including its enterprise number. At least 4 bytes.
     pub remote_id: Option<&'a [u8]>,
     /// Subscriber-Id, opaque.
     pub subscriber_id: Option<&'a [u8]>,
@@ -86,32 +86,29 @@ pub struct RelayChain<'a> {
 impl<'a> RelayChain<'a> {
     /// Unwraps all levels of a datagram that begins with a Relay-forward.
     pub(crate) fn decode(bytes: &'a [u8], budget: &mut OptionBudget) -> Result<Self, Discard> {
-        let mut chain = Self::around(bytes);
+        let mut chain = Self::new(bytes);
         while chain.has_level()? {
-            chain.payload = chain.take_level(budget)?.ok_or(Discard::RelayWithoutMessage)?;
+            chain.payload = chain.unwrap_level(budget)?.ok_or(Discard::RelayWithoutMessage)?;
         }
         Ok(chain)
     }
 
-    /// Unwraps all levels of a chain as it is stored in a lease record. There the innermost level carries no message
-    /// (RFC 5007 §4.1.2.4).
-    ///
-    /// Errors: the octets are not such a chain.
+    /// Decodes a chain stored in a lease record, whose innermost level has no Relay Message (RFC 5007 §4.1.2.4).
     pub fn decode_stored(bytes: &'a [u8]) -> Result<Self, Discard> {
         let mut budget = OptionBudget::new();
-        let mut chain = Self::around(bytes);
+        let mut chain = Self::new(bytes);
         while chain.has_level()? {
-            chain.payload = chain.take_level(&mut budget)?.unwrap_or_default();
+            chain.payload = chain.unwrap_level(&mut budget)?.unwrap_or_default();
         }
         if chain.levels.is_empty() { Err(Discard::RelayWithoutMessage) } else { Ok(chain) }
     }
 
-    /// A chain around these octets, from which no level has been unwrapped yet.
-    fn around(payload: &'a [u8]) -> Self {
+    /// A chain with no levels unwrapped yet.
+    fn new(payload: &'a [u8]) -> Self {
         Self { levels: SmallVec::new(), client_link_layer: None, payload, repeated_options: 0 }
     }
 
-    /// Whether the octets begin with another relay level.
+    /// Whether the payload is another relay level.
     fn has_level(&self) -> Result<bool, Discard> {
         let is_level = self.payload.first() == Some(&msg::RELAY_FORWARD);
         if is_level && self.levels.len() == RELAY_LEVELS_MAX {
@@ -120,8 +117,8 @@ impl<'a> RelayChain<'a> {
         Ok(is_level)
     }
 
-    /// Reads the level at the beginning of `payload`; returns the message that it carries.
-    fn take_level(&mut self, budget: &mut OptionBudget) -> Result<Option<&'a [u8]>, Discard> {
+    /// Parses the level at the start of `payload` and returns its Relay Message.
+    fn unwrap_level(&mut self, budget: &mut OptionBudget) -> Result<Option<&'a [u8]>, Discard> {
         let (header, body) = RelayHeader::split(self.payload).ok_or(Discard::TruncatedHeader)?;
         let mut level = RelayLevel {
             header,
@@ -132,9 +129,9 @@ impl<'a> RelayChain<'a> {
             subscriber_id: None,
             relay_id: None,
             supplied: Options::default(),
-            options: Options::walked(body),
+            options: Options::new_unchecked(body),
         };
-        // Option 79 counts only at the innermost level (SV-156). So each level drops what an outer one said.
+        // Option 79 is valid only at the innermost level (SV-156), so each level overwrites the outer value.
         let mut client_link_layer = None;
         let mut payload = None;
         let mut echo_request = None;
@@ -176,25 +173,20 @@ impl<'a> RelayChain<'a> {
 
     /// The level nearest the client; its peer-address is the client's.
     pub fn innermost(&self) -> &RelayLevel<'a> {
-        self.levels
-            .last()
-            .expect("decode is entered only for a Relay-forward, so it pushed one level at least")
+        self.levels.last().expect("a decoded chain has at least one level")
     }
 
-    /// Where the client's message came from, as the innermost level says.
+    /// The innermost peer-address.
     pub fn client_address(&self) -> Ipv6Addr {
         self.innermost().header.peer_address
     }
 
     /// The level nearest the server, whose relay the answer is sent to.
     pub fn outermost(&self) -> &RelayLevel<'a> {
-        self.levels
-            .first()
-            .expect("decode is entered only for a Relay-forward, so it pushed one level at least")
+        self.levels.first().expect("a decoded chain has at least one level")
     }
 
-    /// The innermost level whose link-address is not `::` (SV-152). That address names the client's link. `None` if
-    /// all are `::`.
+    /// The innermost level whose link-address is not `::`. That address identifies the client's link (SV-152).
     pub fn link_level(&self) -> Option<&RelayLevel<'a>> {
         self.levels.iter().rev().find(|level| !level.header.link_address.is_unspecified())
     }
@@ -209,19 +201,19 @@ impl<'a> RelayChain<'a> {
         self.payload
     }
 
-    /// Singleton options that were ignored as repeats, all levels together (SV-109).
+    /// The number of duplicate singleton options ignored across all levels (SV-109).
     pub const fn repeated_options(&self) -> u16 {
         self.repeated_options
     }
 
-    /// UDP port to which the Relay-reply goes: the source port of the packet if the outermost level has a Relay
-    /// Source Port option, else 547 (SV-103). Source: RFC 8357 §5.2.
+    /// The Relay-reply's destination port: the packet's source port if the outermost level has a Relay Source Port
+    /// option, otherwise 547 (SV-103, RFC 8357 §5.2).
     pub fn reply_port(&self, packet_source_port: u16) -> u16 {
         if self.outermost().relay_source_port.is_some() { packet_source_port } else { SERVER_PORT }
     }
 }
 
-/// Fills an empty slot. Returns whether the slot was full, so that the value is a repeat.
+/// Sets `slot` if it is empty. Returns whether `value` was a duplicate.
 fn keep_first<T>(slot: &mut Option<T>, value: T) -> bool {
     if slot.is_some() {
         return true;

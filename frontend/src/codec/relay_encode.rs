@@ -1,21 +1,19 @@
-//! Puts a Relay-reply around an answer, with the same levels as the Relay-forward. Also writes Relay-forwards for
-//! programs that act as a relay (load generator, simulation, tests).
+//! Relay message encoding (RFC 9915 §9.2, §19.3; RFC 4994 §5; RFC 8357 §5.2). The server writes Relay-replies; the
+//! load generator, simulation and tests write Relay-forwards.
 //!
-//! Owns which options go back to a relay: Interface-Id, Relay Source Port, and those that its Echo Request names. Does
-//! not know what is inside. Nothing recurses: all headers are written outermost first, then the inner message, then all
-//! lengths are filled in. The work is bounded: options per datagram times codes per Echo Request. Source: RFC 9915
-//! §9.2, §19.3; RFC 4994 §5; RFC 8357 §5.2.
+//! Encoding is iterative: headers outermost first, then the inner message, then the lengths. The cost is bounded by
+//! options per datagram times codes per Echo Request.
 
 use super::encode::{EncodeError, Writer};
 use super::options::RawOption;
 use super::relay::{RelayChain, RelayHeader, RelayLevel};
 use super::wire::{msg, opt};
 
-/// Writes a Relay-reply with one level per level of `chain`, around what `inner` writes.
+/// Wraps the message written by `inner` in one Relay-reply per level of `chain`.
 ///
-/// Each level copies hop-count, link-address and peer-address (SV-171), Interface-Id (SV-172), Relay Source Port
-/// (SV-173) and what its Echo Request names (SV-174). `inner` writes one whole message and leaves no option open.
-/// Errors: those of `inner`, or the limit of `out`.
+/// Each level copies the hop-count, link-address and peer-address (SV-171), Interface-Id (SV-172), Relay Source Port
+/// (SV-173) and the options in its Echo Request (SV-174). `inner` must write one complete message and close all its
+/// options. Fails if `inner` fails or `out` is full.
 pub fn encode_relay_reply<'b>(
     chain: &RelayChain<'_>,
     out: &mut Writer<'b>,
@@ -39,9 +37,8 @@ pub fn encode_relay_reply<'b>(
     Ok(())
 }
 
-/// Copies verbatim the options that the level's Echo Request names and that are not in the answer already (SV-174).
-///
-/// The Relay Message is never echoed: the answer has one of its own.
+/// Copies the options listed in the level's Echo Request, except those already in the answer, such as Relay Message
+/// (SV-174).
 fn echo(level: &RelayLevel<'_>, out: &mut Writer<'_>) -> Result<(), EncodeError> {
     if level.echo_request.is_empty() {
         return Ok(());
@@ -58,16 +55,15 @@ fn echo(level: &RelayLevel<'_>, out: &mut Writer<'_>) -> Result<(), EncodeError>
 /// One level of a Relay-forward to be written.
 #[derive(Clone, Copy, Debug)]
 pub struct ForwardLevel<'a> {
-    /// Hop-count, link-address and peer-address.
     pub header: RelayHeader,
-    /// Options of the level but for its Relay Message, in wire order.
+    /// All options except Relay Message, in wire order.
     pub options: &'a [RawOption<'a>],
 }
 
-/// Writes Relay-forward levels, outermost first, around what `inner` writes.
+/// Wraps the message written by `inner` in Relay-forward `levels`, outermost first.
 ///
-/// `inner` writes one whole message and leaves no option open. Errors: those of `inner`, the limit of `out`, or more
-/// levels than a writer can hold open.
+/// `inner` must write one complete message and close all its options. Fails if `inner` fails, `out` is full or the
+/// nesting is too deep.
 pub fn encode_relay_forward<'b>(
     levels: &[ForwardLevel<'_>],
     out: &mut Writer<'b>,

@@ -1,9 +1,8 @@
-//! Reads what a server sent: Advertise and Reply, and the levels of a Relay-reply.
+//! Decoding of server messages and Relay-replies (RFC 9915 §18.2.10, §21).
 //!
-//! The simulation, the tests and the load generator check servers with it; the server itself never uses it to answer.
-//! Owns the view of leases and lifetimes exactly as sent, with host bits, and of every IA, repeats included. Does not
-//! decide whether a promise is right. Like the rest of the codec it borrows its input and is bounded, since it too
-//! reads from the network. Source: RFC 9915 §18.2.10, §21.
+//! The simulation, tests and load generator use this to check servers; it plays no part in answering clients. Leases
+//! and IAs are returned exactly as sent, including host bits and duplicates. Because the input comes from the
+//! network, the codec's usual limits apply.
 
 use smallvec::SmallVec;
 
@@ -14,23 +13,20 @@ use super::options::{OptionBudget, Options, take_option};
 use super::relay::RelayHeader;
 use super::wire::{IAS_MAX, RELAY_LEVELS_MAX, msg, opt};
 
-/// The two answers that carry leases, and the one to a registration.
+/// The server message types that can be decoded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum ServerMessageKind {
-    /// An offer: promises nothing.
     Advertise,
-    /// A promise.
     Reply,
-    /// An address was registered.
     AddrRegReply,
 }
 
 /// A Status Code option.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Status<'a> {
-    /// One of [`super::wire::status`], or any other.
+    /// Usually one of [`super::wire::status`].
     pub code: u16,
-    /// Text for people, as sent; UTF-8 if the server is correct.
+    /// Human-readable message. Should be UTF-8, but is not validated.
     pub text: &'a [u8],
 }
 
@@ -43,11 +39,8 @@ fn status_of<'a>(options: &Options<'a>) -> Option<Status<'a>> {
 /// One IA of a server's message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ServerIa<'a> {
-    /// Addresses or prefixes.
     pub kind: IaKind,
-    /// The client's number for the IA.
     pub iaid: u32,
-    /// T1 and T2 as sent.
     pub timers: Timers,
     /// Status of the IA; `None` means Success.
     pub status: Option<Status<'a>>,
@@ -72,13 +65,9 @@ impl<'a> IaLease<'a> {
 /// An Advertise, a Reply or an Addr-reg-reply.
 #[derive(Clone, Debug)]
 pub struct ServerMessage<'a> {
-    /// Offer or promise.
     pub kind: ServerMessageKind,
-    /// Copied from the client's message.
     pub transaction_id: TransactionId,
-    /// The client's DUID, as sent.
     pub client_id: Option<&'a [u8]>,
-    /// The server's DUID, as sent.
     pub server_id: Option<&'a [u8]>,
     /// Preference; absent means 0.
     pub preference: Option<u8>,
@@ -86,16 +75,16 @@ pub struct ServerMessage<'a> {
     pub rapid_commit: bool,
     /// Status of the whole message; `None` means Success.
     pub status: Option<Status<'a>>,
-    /// The IAs in wire order, at most [`IAS_MAX`]. Repeats are included, so that tests can see them.
+    /// The IAs in wire order, at most [`IAS_MAX`]. Duplicates are kept so that tests can detect them.
     pub ias: SmallVec<[ServerIa<'a>; 4]>,
     /// All options as received.
     pub options: Options<'a>,
 }
 
 impl<'a> ServerMessage<'a> {
-    /// Reads an Advertise, a Reply or an Addr-reg-reply that fills `bytes`; a Relay-reply is to be unwrapped first.
+    /// Decodes a server message. Unwrap any Relay-reply first.
     ///
-    /// Errors: malformed, another type, or beyond a bound of [`super::wire`].
+    /// Fails if the message is malformed, has another type or exceeds a limit in [`super::wire`].
     pub fn decode(bytes: &'a [u8]) -> Result<Self, Discard> {
         let (&[kind, x0, x1, x2], body) = bytes.split_first_chunk::<4>().ok_or(Discard::TruncatedHeader)?;
         let kind = match kind {
@@ -127,7 +116,7 @@ impl<'a> ServerMessage<'a> {
                 options: parts.options,
             });
         }
-        let options = Options::walked(body);
+        let options = Options::new_unchecked(body);
         Ok(ServerMessage {
             kind,
             transaction_id: TransactionId([x0, x1, x2]),
@@ -145,7 +134,6 @@ impl<'a> ServerMessage<'a> {
 /// One Relay-reply level.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ReplyLevel<'a> {
-    /// Hop-count, link-address and peer-address.
     pub header: RelayHeader,
     /// All options of the level, its Relay Message included.
     pub options: Options<'a>,
@@ -156,13 +144,13 @@ pub struct ReplyLevel<'a> {
 pub struct RelayReply<'a> {
     /// The levels, outermost first: at least one, at most [`RELAY_LEVELS_MAX`].
     pub levels: SmallVec<[ReplyLevel<'a>; 2]>,
-    /// The message for the client; read it by [`ServerMessage::decode`].
+    /// The message for the client; see [`ServerMessage::decode`].
     pub payload: &'a [u8],
 }
 
-/// Unwraps all levels of a Relay-reply that fills `bytes`.
+/// Unwraps all levels of a Relay-reply.
 ///
-/// Errors: not a Relay-reply, malformed, or beyond a bound of [`super::wire`].
+/// Fails if the message is malformed, has another type or exceeds a limit in [`super::wire`].
 pub fn unwrap_relay_reply(bytes: &[u8]) -> Result<RelayReply<'_>, Discard> {
     let &first = bytes.first().ok_or(Discard::TruncatedHeader)?;
     if first != msg::RELAY_REPLY {

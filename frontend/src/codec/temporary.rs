@@ -1,7 +1,6 @@
-//! IA_TA, which RFC 9915 has made obsolete. It is read only for a server that is to obey RFC 8415 (SV-135).
+//! IA_TA (option 4, RFC 8415 §21.5), which RFC 9915 obsoletes.
 //!
-//! Owns the layout of option 4: IAID and options. The addresses stand in the same IA Address options as in an IA_NA.
-//! Decoding a message does not read IA_TAs. Bounded as the decoder is, in options and IAs. Source: RFC 8415 §21.5.
+//! It is parsed on demand, only for RFC 8415 compatibility (SV-135), under the decoder's limits on options and IAs.
 
 use smallvec::SmallVec;
 
@@ -14,14 +13,13 @@ use super::wire::{IAS_MAX, opt};
 /// One IA_TA of a client's message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TemporaryIa<'a> {
-    /// The client's number for this IA.
     pub iaid: u32,
     /// All options inside the IA.
     pub options: Options<'a>,
 }
 
 impl<'a> TemporaryIa<'a> {
-    /// The addresses named in it, in wire order. May repeat.
+    /// The listed addresses in wire order. May contain duplicates.
     pub fn addresses(&self) -> impl Iterator<Item = u128> + use<'a> {
         Leases::as_sent(IaKind::Na, self.options).map(|lease| lease.bits)
     }
@@ -34,9 +32,9 @@ impl<'a> TemporaryIa<'a> {
 }
 
 impl<'a> ClientMessage<'a> {
-    /// The IA_TAs, each IAID once, in wire order. Nothing is allocated for up to two.
+    /// The IA_TAs in wire order, unique by IAID. Does not allocate for up to two.
     ///
-    /// Errors: one is malformed, or the message has more than [`IAS_MAX`] IAs including these.
+    /// Fails if one is malformed or the message has more than [`IAS_MAX`] IAs in total.
     pub fn temporary_ias(&self) -> Result<SmallVec<[TemporaryIa<'a>; 2]>, Discard> {
         let mut budget = OptionBudget::new();
         let mut ias: SmallVec<[TemporaryIa<'a>; 2]> = SmallVec::new();

@@ -1,18 +1,18 @@
-//! Which client messages are dropped for their content: option by option while they are read, then as a whole.
+//! Validation of client messages (RFC 9915 §16, §21; RFC 9686 §4.2.1).
 //!
-//! Options are checked for their length alone (SV-111). One without a rule here always passes:
+//! During decoding, options are checked only for their length (SV-111). These always pass:
 //!
-//! - unknown options, which are ignored and never a reason to drop a message (SV-108);
-//! - vendors' options, since their enterprise may be unknown;
-//! - options that are used only if the configuration asks for them ([`super::told`]), or not at all (Client FQDN,
-//!   network interface);
-//! - obsolete options (IA_TA, Server Unicast) and those of relays, which are ignored in a client message, whatever
-//!   they hold (V-01, SV-156).
+//! - unknown options, which are ignored (SV-108);
+//! - vendor options, because their enterprise may be unknown;
+//! - options used only if configured ([`super::client_info`], Client FQDN) or not at all (network interface);
+//! - obsolete options (IA_TA, Server Unicast) and relay options, which are ignored in a client message (V-01,
+//!   SV-156).
 //!
-//! The whole message must have what its kind needs (tests/requirements.md#messages-that-are-discarded). Whether a Server
-//! Identifier names this server, and how the message came (SV-134), is judged by the engine. dhcproto 0.15 ignores the
-//! length of fixed-size options, and panics on a short Status Code where overflow checks are on. Source: RFC 9915
-//! §16, §21; RFC 9686 §4.2.1.
+//! The message must then have the options that its type requires (tests/requirements.md#messages-that-are-discarded).
+//! The engine checks the Server Identifier's value and the destination address (SV-134).
+//!
+//! dhcproto 0.15 ignores the length of fixed-size options and, with overflow checks enabled, panics on a short Status
+//! Code.
 
 use super::discard::Discard;
 use super::message::{ClientMessage, MessageKind};
@@ -20,7 +20,7 @@ use super::options::{Oro, RawOption};
 use super::wire::{DUID_LEN_MAX, DUID_LEN_MIN, opt};
 use std::net::Ipv6Addr;
 
-/// Octets of protocol, algorithm, RDM and replay detection that open an Authentication option.
+/// The fixed part of an Authentication option (protocol, algorithm, RDM, replay detection), in bytes.
 const AUTH_LEN_MIN: usize = 11;
 
 /// Checks one top-level option of a client message. IAs are checked while they are read.
@@ -52,9 +52,7 @@ fn at_least(data: &[u8], len: usize) -> Result<(), Discard> {
     if data.len() >= len { Ok(()) } else { Err(Discard::BadOptionLength) }
 }
 
-/// Checks whether a server may answer a message, by the options that its kind must have and may not have.
-///
-/// Errors: why the message is dropped in silence.
+/// Checks the options that the message type requires or forbids.
 pub fn validate(message: &ClientMessage<'_>) -> Result<(), Discard> {
     match message.kind {
         MessageKind::Solicit | MessageKind::Confirm | MessageKind::Rebind => {
@@ -91,13 +89,12 @@ fn forbid_server_id(message: &ClientMessage<'_>) -> Result<(), Discard> {
     if message.server_id.is_none() { Ok(()) } else { Err(Discard::UnexpectedServerId) }
 }
 
-/// Checks that a message which registers an address was sent from that address. `sender`: the packet's source, or for
-/// a relayed message the innermost peer-address. All other messages pass.
+/// Checks that a registration was sent from the address being registered. Other messages always pass.
 ///
-/// Errors: why the message is dropped in silence.
+/// `sender` is the packet's source or, if relayed, the innermost peer-address.
 pub fn validate_sender(message: &ClientMessage<'_>, sender: Ipv6Addr) -> Result<(), Discard> {
     match message.registration {
-        Some(told) if told.address != sender.to_bits() => Err(Discard::RegistrationSource),
+        Some(registration) if registration.address != sender.to_bits() => Err(Discard::RegistrationSource),
         _ => Ok(()),
     }
 }

@@ -1,36 +1,35 @@
-//! What the engine counts. Every message ends in exactly one of three ways: answered, discarded for a reason, or
-//! parked.
+//! The engine's counters, which the shell logs and exports.
 //!
-//! Owns the counters and their order. Does not log or export them: the shell reads them. A parked message is counted
-//! again when it ends, as an answer or as a discard.
+//! Every message is counted as exactly one of answered, discarded or held. A held message is counted again when it is
+//! finally answered or discarded.
 
 use crate::codec::wire::msg;
 use crate::codec::{Decoded, Discard, MessageKind};
 
-/// Why this frontend answers.
+/// Why this frontend, rather than its partner, answered a message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Cause {
-    /// The client's bucket is its own.
+    /// This frontend owns the client's bucket.
     Bucket,
-    /// The Request asks for an address out of its own range.
+    /// The Request is for an address in this frontend's range.
     RangeOwner,
-    /// `answering = "any"`: a frontend answers each message that it gets.
+    /// `answering = "any"`: a frontend answers every message that it receives.
     Any,
     /// The relationship has no partner.
     Standalone,
-    /// The store says that the partner is not live, or that another frontend has become the partner.
+    /// The partner is down or has been replaced.
     PartnerDown,
-    /// The partner joined the relationship a moment ago, and gives no sign that it answers.
+    /// The partner has just joined the relationship and sent no binding update.
     NewPartner,
-    /// The store says that the partner does not serve this link (RFC 7031 §4.7).
+    /// The store reports that the partner is not serving this link (RFC 7031 §4.7).
     PartnerLinkDown,
-    /// The partner does not hear the relay that forwarded the message.
-    RelayUnheard,
+    /// The partner is not receiving messages from this relay.
+    RelayUnseen,
     /// The client has waited longer than `takeover_after`.
     Elapsed,
-    /// The message was left to the partner before, and came again.
-    SeenAgain,
-    /// A Release or Decline was left to the partner, and the partner did nothing with it.
+    /// The client retransmitted a deferred message.
+    Retransmitted,
+    /// The partner did not act on a deferred Release or Decline.
     Unhandled,
 }
 
@@ -43,14 +42,14 @@ impl Cause {
         Self::Standalone,
         Self::PartnerDown,
         Self::PartnerLinkDown,
-        Self::RelayUnheard,
+        Self::RelayUnseen,
         Self::Elapsed,
-        Self::SeenAgain,
+        Self::Retransmitted,
         Self::Unhandled,
         Self::NewPartner,
     ];
 
-    /// The name used in metrics: snake_case, stable.
+    /// The stable snake_case metric label.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -61,9 +60,9 @@ impl Cause {
             Self::PartnerDown => "partner_down",
             Self::NewPartner => "new_partner",
             Self::PartnerLinkDown => "partner_link_down",
-            Self::RelayUnheard => "relay_unheard",
+            Self::RelayUnseen => "relay_unheard",
             Self::Elapsed => "elapsed",
-            Self::SeenAgain => "seen_again",
+            Self::Retransmitted => "seen_again",
             Self::Unhandled => "unhandled",
         }
     }
@@ -84,45 +83,43 @@ pub struct Counters {
     pub relayed: u64,
     /// Valid messages by kind, in the order of [`MessageKind::ALL`].
     pub received: [u64; MessageKind::ALL.len()],
-    /// Messages without an answer by reason, in the order of [`Discard::ALL`].
+    /// Discarded messages by reason, in the order of [`Discard::ALL`].
     pub discards: [u64; Discard::COUNT],
     /// Advertises sent.
     pub advertises: u64,
     /// Replies sent, Addr-reg-replies included.
     pub replies: u64,
-    /// Answers by the reason why this frontend gave them, in the order of [`Cause::ALL`]. Answers that waited for a
-    /// look-up are not included.
+    /// Answers by cause, in the order of [`Cause::ALL`]. Excludes answers that waited for a lookup.
     pub answered: [u64; Cause::ALL.len()],
-    /// Messages that were parked: for the case that the partner turns out not to be live, or until a look-up is
-    /// answered.
-    pub parked: u64,
-    /// Parked messages that were dropped for newer ones.
-    pub parked_dropped: u64,
-    /// Parked messages that were answered later.
-    pub parked_answered: u64,
-    /// Replies that were held until the store has committed their leases (FO-903).
+    /// Messages held for a possible takeover or a pending lookup.
     pub held: u64,
-    /// Held Replies that were sent because their leases were committed.
-    pub held_committed: u64,
-    /// Held Replies that were sent because they had waited long enough.
-    pub held_waited_out: u64,
-    /// Replies that were sent at once although they should have been held, because too many were held already.
-    pub held_no_room: u64,
-    /// Reconfigures sent; a repeated one counts again.
+    /// Held messages evicted by newer ones.
+    pub held_dropped: u64,
+    /// Held messages that were later answered.
+    pub held_answered: u64,
+    /// Replies that waited for the store to commit their leases (FO-903).
+    pub commit_waits: u64,
+    /// Pending replies sent after their commit.
+    pub commit_waits_completed: u64,
+    /// Pending replies sent on timeout.
+    pub commit_waits_timed_out: u64,
+    /// Replies sent without waiting because too many were already pending.
+    pub commit_waits_skipped: u64,
+    /// Reconfigures sent, including retransmissions.
     pub reconfigures_sent: u64,
     /// Clients that answered a Reconfigure.
     pub reconfigures_answered: u64,
-    /// Clients that did not answer any of the Reconfigures that may be sent.
+    /// Clients that did not answer before the retransmission limit.
     pub reconfigures_unanswered: u64,
-    /// Clients that got no further Reconfigure, because their lease had ended or there was no way to reach them.
+    /// Reconfigures abandoned because the lease ended or the client was unreachable.
     pub reconfigures_ended: u64,
-    /// Orders to reconfigure clients that were dropped because too many were waiting.
-    pub reconfigure_orders_dropped: u64,
-    /// Options that were left out because the answer would have become too long (SV-113).
-    pub options_left_out: u64,
-    /// Options that were ignored as repeats of singletons (SV-109).
+    /// Reconfigure requests dropped because the queue was full.
+    pub reconfigure_requests_dropped: u64,
+    /// Options omitted to keep an answer within its size limit (SV-113).
+    pub options_omitted: u64,
+    /// Duplicate singleton options ignored (SV-109).
     pub repeated_options: u64,
-    /// IAs that were ignored as repeats of an IAID (SV-110).
+    /// IAs ignored because of a duplicate IAID (SV-110).
     pub repeated_iaids: u64,
 }
 
@@ -136,19 +133,19 @@ impl Default for Counters {
             advertises: 0,
             replies: 0,
             answered: [0; Cause::ALL.len()],
-            parked: 0,
-            parked_dropped: 0,
-            parked_answered: 0,
             held: 0,
-            held_committed: 0,
-            held_waited_out: 0,
-            held_no_room: 0,
+            held_dropped: 0,
+            held_answered: 0,
+            commit_waits: 0,
+            commit_waits_completed: 0,
+            commit_waits_timed_out: 0,
+            commit_waits_skipped: 0,
             reconfigures_sent: 0,
             reconfigures_answered: 0,
             reconfigures_unanswered: 0,
             reconfigures_ended: 0,
-            reconfigure_orders_dropped: 0,
-            options_left_out: 0,
+            reconfigure_requests_dropped: 0,
+            options_omitted: 0,
             repeated_options: 0,
             repeated_iaids: 0,
         }
@@ -156,29 +153,27 @@ impl Default for Counters {
 }
 
 impl Counters {
-    /// How many messages were discarded for a reason.
     #[must_use]
     pub fn discarded(&self, reason: Discard) -> u64 {
         self.discards[reason.index()]
     }
 
-    /// Messages discarded for the place they came from: their relay is not accepted, or no link matches.
-    pub(super) fn out_of_place(&self) -> u64 {
+    /// Messages discarded because their relay is not accepted or no link matches.
+    pub(super) fn origin_discards(&self) -> u64 {
         let reasons = [Discard::RelayNotAllowed, Discard::NoLink, Discard::UnknownLinkConfirm];
         reasons.iter().map(|reason| self.discards[reason.index()]).sum()
     }
 
-    /// How many answers were given for a reason.
     #[must_use]
     pub fn answered_because(&self, cause: Cause) -> u64 {
         self.answered[cause.index()]
     }
 
-    pub(super) fn discard(&mut self, reason: Discard) {
+    pub(super) fn record_discard(&mut self, reason: Discard) {
         self.discards[reason.index()] += 1;
     }
 
-    pub(super) fn receive(&mut self, decoded: &Decoded<'_>) {
+    pub(super) fn record_received(&mut self, decoded: &Decoded<'_>) {
         let message = &decoded.message;
         self.received[message.kind.index()] += 1;
         self.repeated_options += u64::from(message.repeated_options);
@@ -188,7 +183,7 @@ impl Counters {
         }
     }
 
-    pub(super) fn answer(&mut self, message_type: u8, cause: Option<Cause>) {
+    pub(super) fn record_answer(&mut self, message_type: u8, cause: Option<Cause>) {
         if message_type == msg::ADVERTISE {
             self.advertises += 1;
         } else {

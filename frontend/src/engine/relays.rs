@@ -1,59 +1,56 @@
-//! Which relays this frontend accepts, and reports about those that it does not (SEC-04, SEC-05, SV-155).
+//! Relay access control, and log reports about ignored relays (SEC-04, SEC-05, SV-155).
 //!
-//! Owns the rule by interface and source address, and the list of relays that got no answer, each reported once. Does
-//! not look at leases, with one exception: a relay through which leases on record were given stays accepted. In: the
-//! configuration, the interfaces of the frontend's file, and discarded datagrams. Out: [`RelayRefusal`], and
-//! [`UnheardRelay`]s for the log. Invariants: an accepted relay costs nothing here. The list of others is bounded, and
-//! each of them is decoded at most once.
+//! Relays are accepted by interface and source address. A relay used by a recorded lease also stays accepted on an
+//! unlisted interface. Reporting costs nothing for accepted relays. The list of ignored relays is bounded, and each
+//! causes at most one extra decode.
 
 use super::leases::Leases;
 use super::{Interface, Packet};
 use crate::codec::wire::msg;
 use crate::codec::{RelayChain, RelayHeader, decode};
 use leasehold_proto::network::Network;
-use leasehold_proto::words::Prefix;
+use leasehold_proto::types::Prefix;
 use std::collections::BTreeSet;
 use std::net::Ipv6Addr;
 
-/// At most this many relays are reported for one configuration. Why a limit: anybody may send from any address.
-const TOLD_MAX: usize = 64;
+/// Maximum relays reported per configuration, because source addresses can be spoofed.
+const REPORTED_MAX: usize = 64;
 
 /// Why a relayed message is not accepted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum RelayRefusal {
-    /// The network file names the accepted relays, and this is not one of them.
-    NotNamed,
+    /// The relay is not in the network file's list of relays.
+    UnlistedRelay,
     /// The interface is for clients only. A relayed message there could be forged by a client.
-    ClientsAlone,
-    /// The frontend's file lists interfaces, and this one is not among them.
-    NotListed,
+    ClientsOnly,
+    /// The interface is not in the node file's list of interfaces.
+    UnlistedInterface,
 }
 
-/// Whether a Relay-forward may come from this source and interface; if not, why.
-pub(super) fn judge(
+/// Checks whether a Relay-forward is accepted from this source and interface.
+pub(super) fn check(
     network: &Network,
     interfaces: &[Interface],
     leases: &Leases,
     packet: &Packet<'_>,
 ) -> Result<(), RelayRefusal> {
     let source = packet.source.to_bits();
-    let is_named = network.relays.iter().any(|relays| relays.contains(Prefix::address(source)));
-    if !is_named && !network.relays.is_empty() {
-        return Err(RelayRefusal::NotNamed);
+    let is_listed = network.relays.iter().any(|relays| relays.contains(Prefix::address(source)));
+    if !is_listed && !network.relays.is_empty() {
+        return Err(RelayRefusal::UnlistedRelay);
     }
     match interfaces.iter().find(|i| i.index == packet.interface_index) {
         Some(interface) if interface.relays || interface.link.is_none() => Ok(()),
-        Some(_) => Err(RelayRefusal::ClientsAlone),
+        Some(_) => Err(RelayRefusal::ClientsOnly),
         // Without a list of interfaces the frontend serves only relays, on any interface.
-        None if interfaces.is_empty() || is_named || leases.has_served_through(source) => Ok(()),
-        None => Err(RelayRefusal::NotListed),
+        None if interfaces.is_empty() || is_listed || leases.has_served_through(source) => Ok(()),
+        None => Err(RelayRefusal::UnlistedInterface),
     }
 }
 
 /// Why a relay gets no answer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Unheard {
-    /// Relayed messages are not accepted from there.
+pub enum IgnoreReason {
     Refused(RelayRefusal),
     /// No configured link matches the relay's data.
     NoLink {
@@ -64,55 +61,57 @@ pub enum Unheard {
 
 /// A relay that gets no answer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct UnheardRelay {
-    /// Kernel index of the interface that received its message.
+pub struct IgnoredRelay {
+    /// The receiving interface.
     pub interface_index: u32,
-    /// Its address.
     pub relay: Ipv6Addr,
-    /// Why it gets no answer.
-    pub why: Unheard,
+    pub reason: IgnoreReason,
 }
 
-/// Relays that got no answer. Each is reported once for one configuration.
+/// Tracks ignored relays, so that each is reported once per configuration.
 #[derive(Debug, Default)]
-pub(super) struct UnheardRelays {
-    /// Interface, relay and outermost link-address of relays that were reported. These are known before a datagram is
-    /// decoded.
+pub(super) struct IgnoredRelays {
+    /// (interface, relay, outermost link-address) of the relays seen so far. The key is available without decoding
+    /// the datagram.
     known: BTreeSet<(u32, u128, u128)>,
-    untold: Vec<UnheardRelay>,
+    unreported: Vec<IgnoredRelay>,
 }
 
-impl UnheardRelays {
-    /// A datagram was discarded because of its relay or its link. `judged`: whether its relay is accepted.
+impl IgnoredRelays {
+    /// Records a datagram discarded because of its relay or link. `verdict` is the result of [`check`].
     #[cold]
-    pub(super) fn note(&mut self, packet: &Packet<'_>, judged: Result<(), RelayRefusal>) {
+    pub(super) fn record(&mut self, packet: &Packet<'_>, verdict: Result<(), RelayRefusal>) {
         let is_relayed = packet.bytes.first() == Some(&msg::RELAY_FORWARD);
         let Some(header) = RelayHeader::read(packet.bytes).filter(|_| is_relayed) else { return };
         // If the relay is not accepted, its link-address does not matter.
-        let spoken_for = if judged.is_ok() { header.link_address.to_bits() } else { 0 };
-        let key = (packet.interface_index, packet.source.to_bits(), spoken_for);
-        if self.known.len() >= TOLD_MAX || !self.known.insert(key) {
+        let link_bits = if verdict.is_ok() { header.link_address.to_bits() } else { 0 };
+        let key = (packet.interface_index, packet.source.to_bits(), link_bits);
+        if self.known.len() >= REPORTED_MAX || !self.known.insert(key) {
             return;
         }
-        let why = match judged {
-            Err(refusal) => Unheard::Refused(refusal),
-            Ok(()) => Unheard::NoLink { link_address: innermost(packet.bytes) },
+        let reason = match verdict {
+            Err(refusal) => IgnoreReason::Refused(refusal),
+            Ok(()) => IgnoreReason::NoLink { link_address: innermost_link_address(packet.bytes) },
         };
-        self.untold.push(UnheardRelay { interface_index: packet.interface_index, relay: packet.source, why });
+        self.unreported.push(IgnoredRelay {
+            interface_index: packet.interface_index,
+            relay: packet.source,
+            reason,
+        });
     }
 
-    /// Forgets which relays were reported, for a new configuration. Those that still get no answer are reported again.
-    pub(super) fn forget(&mut self) {
+    /// Resets deduplication after a configuration change, so that relays that are still ignored are reported again.
+    pub(super) fn reset(&mut self) {
         self.known.clear();
     }
 
-    pub(super) fn take(&mut self) -> Vec<UnheardRelay> {
-        std::mem::take(&mut self.untold)
+    pub(super) fn take(&mut self) -> Vec<IgnoredRelay> {
+        std::mem::take(&mut self.unreported)
     }
 }
 
 /// The innermost link-address that is not `::`; `::` if there is none.
-fn innermost(bytes: &[u8]) -> Ipv6Addr {
+fn innermost_link_address(bytes: &[u8]) -> Ipv6Addr {
     let decoded = decode(bytes).ok();
     let chain = decoded.as_ref().and_then(|decoded| decoded.relay.as_ref());
     let levels = chain.map(RelayChain::levels).unwrap_or_default();

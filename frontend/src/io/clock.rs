@@ -1,9 +1,9 @@
-//! The clocks of the frontend. Nothing else in the crate reads a clock, except tokio's timers.
+//! The frontend's clocks. Apart from tokio's timers and the packet age computed in `receive`, nothing else in the
+//! crate reads a clock.
 //!
-//! Owns the reading of CLOCK_BOOTTIME, which also counts while the machine is suspended, and of the wall clock. The
-//! wall clock has only the uses that docs/design/safety.md#time allows: times in logs, and noticing that the two clocks have
-//! moved apart. Does not judge what that means. Out: [`LocalTime`], which is monotonic within this process and cannot
-//! be compared with anything outside it.
+//! [`LocalTime`] comes from CLOCK_BOOTTIME, which keeps counting during suspend. It is monotonic and meaningful only
+//! within this process. The wall clock is used only for logs and to detect jumps between the two clocks
+//! (docs/design/safety.md#time).
 
 use std::time::Duration;
 
@@ -11,21 +11,19 @@ use leasehold_proto::time::LocalTime;
 use nix::sys::time::TimeSpec;
 use nix::time::{ClockId, clock_gettime};
 
-/// How far monotonic and wall clock may move apart before a process must suspect that it was paused.
-///
-/// Source: docs/design/safety.md#paused-machines. Handlers compare it with [`ClockPair::drift_since`].
+/// The [`ClockPair::drift_since`] above which a pause is suspected (docs/design/safety.md#paused-machines).
 pub const PAUSE_SUSPECTED_AFTER: Duration = Duration::from_secs(1);
 
-/// The monotonic time now.
+/// The current monotonic time.
 #[must_use]
 pub fn now() -> LocalTime {
-    let span = read(ClockId::CLOCK_BOOTTIME);
-    LocalTime::from_nanos(u64::try_from(span.as_nanos()).unwrap_or(u64::MAX))
+    let elapsed = read(ClockId::CLOCK_BOOTTIME);
+    LocalTime::from_nanos(u64::try_from(elapsed.as_nanos()).unwrap_or(u64::MAX))
 }
 
-/// The wall clock, since 1970. It is for people, who compare it with other logs; no decision depends on it.
+/// Wall-clock time since the Unix epoch. For display only; no decision may depend on it.
 #[must_use]
-pub fn wall_for_people() -> Duration {
+pub fn wall_time() -> Duration {
     read(ClockId::CLOCK_REALTIME)
 }
 
@@ -34,31 +32,31 @@ pub fn wall_for_people() -> Duration {
 pub struct ClockPair {
     /// The monotonic clock.
     pub local: LocalTime,
-    /// The wall clock, since 1970; for comparison with another `ClockPair` only.
+    /// Wall-clock time since the Unix epoch. Only for comparison with another `ClockPair`.
     pub wall: Duration,
 }
 
 impl ClockPair {
     /// Reads both clocks.
     ///
-    /// A pause between the two readings would look like drift. So the wall clock is read between two readings of the
-    /// monotonic clock. If these are more than 10 ms apart, all is read again, a few times at most.
+    /// Preemption between the readings would look like drift, so the wall clock is bracketed by two monotonic
+    /// readings. If those are more than 10 ms apart, the sample is retried a few times.
     #[must_use]
     pub fn sample() -> Self {
-        const APART_MAX: Duration = Duration::from_millis(10);
+        const GAP_MAX: Duration = Duration::from_millis(10);
         const TRIES: usize = 4;
         let mut pair = Self { local: LocalTime::ZERO, wall: Duration::ZERO };
         for _ in 0..TRIES {
             pair.local = now();
             pair.wall = read(ClockId::CLOCK_REALTIME);
-            if now().saturating_since(pair.local) <= APART_MAX {
+            if now().saturating_since(pair.local) <= GAP_MAX {
                 break;
             }
         }
         pair
     }
 
-    /// How far the two clocks have moved apart since an earlier sample, whichever of them ran ahead.
+    /// The absolute drift between the two clocks since `earlier`.
     #[must_use]
     pub fn drift_since(&self, earlier: &Self) -> Duration {
         let local = self.local.saturating_since(earlier.local);
@@ -70,14 +68,14 @@ impl ClockPair {
     }
 }
 
-/// Reads a clock. A clock that is set before its origin reads zero.
+/// Reads a clock, clamping negative seconds to zero.
 fn read(clock: ClockId) -> Duration {
     let time =
         clock_gettime(clock).expect("Linux has had both clocks since 2.6.39, and the pointer is nix's own");
-    to_span(time)
+    to_duration(time)
 }
 
-fn to_span(time: TimeSpec) -> Duration {
+fn to_duration(time: TimeSpec) -> Duration {
     let secs = u64::try_from(time.tv_sec()).unwrap_or(0);
     Duration::new(secs, u32::try_from(time.tv_nsec()).unwrap_or(0))
 }

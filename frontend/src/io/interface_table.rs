@@ -1,9 +1,9 @@
-//! What is known of the configured interfaces. The watch writes it; the packet thread and the heartbeats read it.
+//! Shared state of the configured interfaces, written by the interface monitor and read by the packet thread and
+//! heartbeats.
 //!
-//! Owns one slot for each configured interface, fixed at start; an interface that does not exist yet has a slot too.
-//! Does not ask the kernel (`interfaces` does). Invariants: reading an index or counting a datagram takes no lock. The
-//! generation grows after every change of index, state or membership, so a reader need not look further while it stays
-//! the same.
+//! Every configured interface has a fixed slot, even if it does not exist yet. Reading an index or counting a
+//! datagram takes no lock. The generation is incremented after every change of index, state or membership, so readers
+//! can cache those.
 
 use std::net::Ipv6Addr;
 use std::num::NonZeroU32;
@@ -15,19 +15,18 @@ use super::socket::{ALL_RELAYS_AND_SERVERS, ALL_SERVERS, SocketError};
 /// One interface of the node's configuration.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct InterfaceConfig {
-    /// Its name, as in `ip link`; it need not exist yet.
+    /// The name shown by `ip link`. The interface need not exist yet.
     pub name: String,
     /// Clients are on its link: join ff02::1:2 there (SV-101).
     pub clients: bool,
-    /// Relays may send multicast through it, to all servers of the site or of the link: join ff05::1:3 and ff02::1:2
-    /// there (SV-101).
+    /// Relays may use site- or link-scoped multicast: join ff05::1:3 and ff02::1:2 (SV-101).
     pub site: bool,
 }
 
 impl InterfaceConfig {
     /// Whether multicast to this group is accepted from this interface.
     #[must_use]
-    pub fn hears(&self, group: &Ipv6Addr) -> bool {
+    pub fn accepts_group(&self, group: &Ipv6Addr) -> bool {
         ((self.clients || self.site) && *group == ALL_RELAYS_AND_SERVERS)
             || (self.site && *group == ALL_SERVERS)
     }
@@ -37,38 +36,34 @@ impl InterfaceConfig {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
 pub enum InterfaceState {
-    /// There is none of this name.
+    /// No interface has this name.
     Absent = 0,
-    /// It is administratively down.
+    /// Administratively down.
     Down = 1,
-    /// It is up without an operational link: no carrier, or the layer below is down.
+    /// Up, but with no carrier or with its lower layer down.
     NoCarrier = 2,
-    /// It is up and running, and clients are on it, but it has no usable link-local address: it has none, or the
-    /// address is still being checked for duplicates, or is a duplicate. So no answer can be sent through it.
+    /// A running client interface that cannot send answers, because its link-local address is missing, tentative or a
+    /// duplicate.
     NoLinkLocal = 3,
-    /// It is up and running.
     Up = 4,
 }
 
-/// What a heartbeat says about an interface. Datagrams are counted since the process started, errors since the
-/// interface exists.
+/// An interface's status for heartbeats. Datagrams are counted since process start, and errors since the interface
+/// was created.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct InterfaceHealth {
-    /// The interface as configured.
     pub config: InterfaceConfig,
-    /// Its index now, if it exists.
+    /// `None` if the interface does not exist.
     pub index: Option<NonZeroU32>,
-    /// Whether it can serve.
     pub state: InterfaceState,
-    /// Whether all groups that its configuration asks for are joined.
+    /// Whether all required multicast groups are joined.
     pub joined: bool,
-    /// What is wrong with it, in words, if something is.
+    /// A human-readable description of any problem.
     pub problem: Option<String>,
-    /// DHCPv6 datagrams received through it.
     pub datagrams_received: u64,
-    /// Frames that were lost or damaged on the way in.
+    /// Receive errors and drops.
     pub errors_received: u64,
-    /// Frames that were lost or damaged on the way out.
+    /// Transmit errors and drops.
     pub errors_sent: u64,
 }
 
@@ -80,7 +75,6 @@ impl InterfaceHealth {
     }
 }
 
-/// The shared table.
 #[derive(Debug)]
 pub struct InterfaceTable {
     slots: Box<[Slot]>,
@@ -100,9 +94,9 @@ pub(super) struct Slot {
     errors_sent: AtomicU64,
 }
 
-/// What a scan found out about one interface.
+/// The result of scanning one interface.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Finding {
+pub(super) struct ScanResult {
     pub(super) index: Option<NonZeroU32>,
     pub(super) state: InterfaceState,
     pub(super) joined: bool,
@@ -112,27 +106,24 @@ pub(super) struct Finding {
 }
 
 impl InterfaceTable {
-    /// A table in which all interfaces are absent.
-    ///
-    /// # Errors
-    /// A name is not valid for an interface, or is listed twice.
+    /// Creates a table with all interfaces absent. Fails if a name is invalid or duplicated.
     pub fn new(interfaces: Vec<InterfaceConfig>) -> Result<Self, SocketError> {
         for (position, interface) in interfaces.iter().enumerate() {
             let name = &interface.name;
-            let shaped =
+            let well_formed =
                 (1..=15).contains(&name.len()) && !name.contains(|c: char| c == '/' || c.is_whitespace());
-            if !shaped || name == "." || name == ".." {
+            if !well_formed || name == "." || name == ".." {
                 return Err(SocketError::BadInterfaceName { name: name.clone() });
             }
             if interfaces[..position].iter().any(|earlier| earlier.name == *name) {
-                return Err(SocketError::InterfaceTwice { name: name.clone() });
+                return Err(SocketError::DuplicateInterface { name: name.clone() });
             }
         }
         let slots = interfaces.into_iter().map(Slot::new).collect();
         Ok(Self { slots, generation: AtomicU64::new(0) })
     }
 
-    /// Grows whenever an index, a state or a membership has changed.
+    /// Incremented whenever an index, state or membership changes.
     #[must_use]
     pub fn generation(&self) -> u64 {
         self.generation.load(Ordering::Acquire)
@@ -154,23 +145,23 @@ impl InterfaceTable {
     }
 
     /// Records what a scan found. Returns whether index, state, membership or problem have changed.
-    pub(super) fn record(&self, slot: &Slot, finding: Finding) -> bool {
-        let index = finding.index.map_or(0, NonZeroU32::get);
-        let moved = [
+    pub(super) fn record(&self, slot: &Slot, result: ScanResult) -> bool {
+        let index = result.index.map_or(0, NonZeroU32::get);
+        let changed = [
             slot.index.swap(index, Ordering::AcqRel) != index,
-            slot.state.swap(finding.state as u8, Ordering::AcqRel) != finding.state as u8,
-            slot.joined.swap(finding.joined, Ordering::AcqRel) != finding.joined,
+            slot.state.swap(result.state as u8, Ordering::AcqRel) != result.state as u8,
+            slot.joined.swap(result.joined, Ordering::AcqRel) != result.joined,
         ];
-        slot.errors_received.store(finding.errors_received, Ordering::Relaxed);
-        slot.errors_sent.store(finding.errors_sent, Ordering::Relaxed);
+        slot.errors_received.store(result.errors_received, Ordering::Relaxed);
+        slot.errors_sent.store(result.errors_sent, Ordering::Relaxed);
         let mut problem = slot.problem.lock().unwrap_or_else(PoisonError::into_inner);
-        let news = *problem != finding.problem;
-        *problem = finding.problem;
+        let problem_changed = *problem != result.problem;
+        *problem = result.problem;
         drop(problem);
-        if moved.contains(&true) {
+        if changed.contains(&true) {
             self.generation.fetch_add(1, Ordering::AcqRel);
         }
-        news || moved.contains(&true)
+        problem_changed || changed.contains(&true)
     }
 }
 
@@ -212,7 +203,7 @@ impl Slot {
     }
 }
 
-/// The packet thread's own copy of the indexes: finds the slot of a datagram without touching shared memory.
+/// A thread-local cache that maps interface indexes to slots without touching shared memory.
 pub(super) struct SlotFinder {
     generation: Option<u64>,
     /// Sorted by index.
@@ -224,7 +215,7 @@ impl SlotFinder {
         Self { generation: None, slots: Vec::new() }
     }
 
-    /// Copies the indexes again if the table has changed.
+    /// Rebuilds the cache if the table has changed.
     pub(super) fn refresh(&mut self, table: &InterfaceTable) {
         let generation = table.generation();
         if self.generation == Some(generation) {

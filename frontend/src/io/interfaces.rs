@@ -1,13 +1,11 @@
-//! The watch over interfaces: finds those that appear, vanish or come back, and keeps their groups joined.
+//! Monitors interfaces as they appear and disappear, and keeps their multicast groups joined.
 //!
-//! Owns the memberships of the server's socket and the writing of [`InterfaceTable`]. Does not decide what an interface
-//! without carrier means for service. In: the kernel's view, asked about five times a second. Out: the table, a wake-up
-//! for the packet thread when it has changed, and a log line for each change.
+//! The monitor polls the kernel about five times per second and updates the [`InterfaceTable`]. Each change is logged
+//! and wakes the packet thread. It uses socket calls and `/proc/thread-self/net`, which reflect the process's network
+//! namespace; `/sys/class/net` reflects the namespace that mounted it.
 //!
-//! The kernel is asked by socket calls and `/proc/thread-self/net`, which show the process's own network namespace.
-//! `/sys/class/net` shows the namespace of whoever mounted it. Invariant: a membership counts as joined only if this
-//! socket asked for it on the present index and the kernel lists it. Why: an interface that loses IPv6 and gets it
-//! back keeps its index but loses its groups.
+//! A group counts as joined only if this socket joined it on the current index and the kernel still lists it. An
+//! interface on which IPv6 is disabled and re-enabled keeps its index but loses its groups.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv6Addr;
@@ -19,17 +17,17 @@ use std::time::Duration;
 
 use nix::net::if_::{InterfaceFlags, if_nametoindex};
 
-use super::interface_table::{Finding, InterfaceConfig, InterfaceState, InterfaceTable};
+use super::interface_table::{InterfaceConfig, InterfaceState, InterfaceTable, ScanResult};
 use super::socket::{ALL_RELAYS_AND_SERVERS, ALL_SERVERS, ServerSocket, SocketError};
 use super::waker::Waker;
 
-/// Time between scans. Why: when a carrier is lost, the partner must take over the clients as quickly as when a
-/// frontend is lost (FO-206). A scan costs well under a millisecond.
+/// Short enough that carrier loss causes failover as quickly as a frontend failure does (FO-206). A scan takes well
+/// under a millisecond.
 pub const SCAN_PERIOD: Duration = Duration::from_millis(200);
 
-/// The watch. Call [`InterfaceWatch::scan`], or let it run in a thread of its own.
+/// The interface monitor. Call [`InterfaceMonitor::scan`] periodically, or spawn it as a thread.
 #[derive(Debug)]
-pub struct InterfaceWatch {
+pub struct InterfaceMonitor {
     socket: Arc<ServerSocket>,
     table: Arc<InterfaceTable>,
     waker: Waker,
@@ -37,30 +35,29 @@ pub struct InterfaceWatch {
     joined_on: Vec<Option<NonZeroU32>>,
 }
 
-impl InterfaceWatch {
-    /// Starts the watch and scans once, so that existing interfaces are joined on return. An interface that does not
-    /// exist or cannot be joined is no error: the table says so, and it is tried again.
+impl InterfaceMonitor {
+    /// Creates the monitor and scans once, so that existing interfaces are joined on return. Missing interfaces and
+    /// failed joins are recorded in the table and retried.
     ///
-    /// # Errors
-    /// A name is not valid or is repeated, or groups are wanted on a socket that is bound to one address.
+    /// Fails if a name is invalid or duplicated, or if multicast is required but the socket is bound to one address.
     pub fn start(
         socket: Arc<ServerSocket>,
         interfaces: Vec<InterfaceConfig>,
         waker: Waker,
     ) -> Result<Self, SocketError> {
         let local = socket.local_addr();
-        if let Some(deaf) = interfaces.iter().find(|i| (i.clients || i.site) && !local.ip().is_unspecified())
+        if let Some(multicast) =
+            interfaces.iter().find(|i| (i.clients || i.site) && !local.ip().is_unspecified())
         {
-            return Err(SocketError::MulticastNeedsAnyAddress { interface: deaf.name.clone(), local });
+            return Err(SocketError::MulticastNeedsAnyAddress { interface: multicast.name.clone(), local });
         }
         let joined_on = vec![None; interfaces.len()];
         let table = Arc::new(InterfaceTable::new(interfaces)?);
-        let mut watch = Self { socket, table, waker, joined_on };
-        watch.scan();
-        Ok(watch)
+        let mut monitor = Self { socket, table, waker, joined_on };
+        monitor.scan();
+        Ok(monitor)
     }
 
-    /// The table that the watch writes.
     #[must_use]
     pub fn table(&self) -> Arc<InterfaceTable> {
         Arc::clone(&self.table)
@@ -77,8 +74,7 @@ impl InterfaceWatch {
             if *joined_on != index
                 && let Some(old) = joined_on.take()
             {
-                // The kernel keeps the memberships of a vanished interface in the socket and counts them against its
-                // limit.
+                // Memberships on a removed interface stay attached to the socket and count towards its limit.
                 groups(config).for_each(|group| self.socket.leave(&group, old.get()));
             }
             let membership = match index {
@@ -108,7 +104,7 @@ impl InterfaceWatch {
             let joined = index.is_some() && membership.is_ok();
             if self.table.record(
                 slot,
-                Finding { index, state, joined, problem: problem.clone(), errors_received, errors_sent },
+                ScanResult { index, state, joined, problem: problem.clone(), errors_received, errors_sent },
             ) {
                 changed = true;
                 match problem {
@@ -131,11 +127,10 @@ impl InterfaceWatch {
         changed
     }
 
-    /// Runs the watch in a thread of its own, with one scan each `period`, until the handle is dropped.
+    /// Spawns a thread that scans every `period` until the handle is dropped.
     ///
-    /// # Errors
-    /// [`SocketError::System`] when no thread can be started.
-    pub fn spawn(mut self, period: Duration) -> Result<InterfaceWatchThread, SocketError> {
+    /// Fails with [`SocketError::System`] if the thread cannot be started.
+    pub fn spawn(mut self, period: Duration) -> Result<InterfaceMonitorThread, SocketError> {
         let (stop, stopped) = mpsc::channel::<()>();
         let thread = std::thread::Builder::new().name("interfaces".to_owned()).spawn(move || {
             while let Err(RecvTimeoutError::Timeout) = stopped.recv_timeout(period) {
@@ -143,34 +138,34 @@ impl InterfaceWatch {
             }
         });
         let thread = thread.map_err(|e| SocketError::System {
-            doing: "starting the interface monitor thread",
+            operation: "starting the interface monitor thread",
             errno: nix::errno::Errno::from_raw(e.raw_os_error().unwrap_or(0)),
         })?;
-        Ok(InterfaceWatchThread { stop: Some(stop), thread: Some(thread) })
+        Ok(InterfaceMonitorThread { stop: Some(stop), thread: Some(thread) })
     }
 }
 
-/// The watch in its thread. Dropping this ends the thread, after the present scan.
+/// A handle to the monitor thread. Dropping it stops the thread after the current scan.
 #[derive(Debug)]
-pub struct InterfaceWatchThread {
+pub struct InterfaceMonitorThread {
     stop: Option<Sender<()>>,
     thread: Option<JoinHandle<()>>,
 }
 
-impl Drop for InterfaceWatchThread {
+impl Drop for InterfaceMonitorThread {
     fn drop(&mut self) {
         drop(self.stop.take());
         if let Some(thread) = self.thread.take() {
-            // The panic hook has already reported a panic in the thread, and nobody else needs it.
+            // The panic hook has already reported any panic.
             let _ = thread.join();
         }
     }
 }
 
-/// What the kernel says of an interface, for a process other than the frontend: its state, and the groups that it needs
-/// and that nobody has joined there. `None` if the memberships cannot be read.
+/// Inspects an interface from outside the frontend process. Returns its state and the required groups that no process
+/// has joined (`None` if memberships cannot be read).
 #[must_use]
-pub fn look_at(config: &InterfaceConfig) -> (InterfaceState, Option<Vec<Ipv6Addr>>) {
+pub fn inspect(config: &InterfaceConfig) -> (InterfaceState, Option<Vec<Ipv6Addr>>) {
     let view = KernelView::read();
     let index = if_nametoindex(config.name.as_str()).ok().and_then(NonZeroU32::new);
     let missing = view.memberships.as_ref().map(|joined| {
@@ -181,7 +176,8 @@ pub fn look_at(config: &InterfaceConfig) -> (InterfaceState, Option<Vec<Ipv6Addr
 }
 
 fn groups(config: &InterfaceConfig) -> impl Iterator<Item = Ipv6Addr> + use<> {
-    let wanted = [ALL_RELAYS_AND_SERVERS, ALL_SERVERS].map(|group| config.hears(&group).then_some(group));
+    let wanted =
+        [ALL_RELAYS_AND_SERVERS, ALL_SERVERS].map(|group| config.accepts_group(&group).then_some(group));
     wanted.into_iter().flatten()
 }
 
@@ -193,8 +189,8 @@ fn join_all(
     listed: Option<&BTreeSet<(u32, Ipv6Addr)>>,
 ) -> Result<(), SocketError> {
     for group in groups(config) {
-        let in_force = listed.is_none_or(|listed| listed.contains(&(index.get(), group)));
-        if *joined_on == Some(index) && in_force {
+        let is_member = listed.is_none_or(|listed| listed.contains(&(index.get(), group)));
+        if *joined_on == Some(index) && is_member {
             continue;
         }
         // If the kernel has dropped a membership, the socket must leave the group first. Otherwise joining fails with
@@ -209,14 +205,14 @@ fn join_all(
     Ok(())
 }
 
-/// What the kernel says at one moment. A part that cannot be read is empty.
+/// A snapshot of the kernel's interface state. Unreadable parts are empty.
 struct KernelView {
     flags: BTreeMap<String, InterfaceFlags>,
     /// Errors and drops, received and sent, by interface.
     errors: BTreeMap<String, (u64, u64)>,
-    /// Interfaces with a link-local address that packets can leave from.
+    /// Interfaces with a usable link-local address.
     link_local: BTreeSet<u32>,
-    /// Groups in force, by interface index; `None` when the list cannot be read.
+    /// Joined groups by interface index, or `None` if unreadable.
     memberships: Option<BTreeSet<(u32, Ipv6Addr)>>,
 }
 
@@ -237,7 +233,7 @@ impl KernelView {
     fn state(&self, config: &InterfaceConfig, index: Option<NonZeroU32>) -> InterfaceState {
         let Some(index) = index else { return InterfaceState::Absent };
         match self.flags.get(&config.name) {
-            // The interface appeared between the two questions. The next scan will see it fully.
+            // The interface appeared between the two queries. The next scan will pick it up.
             None => InterfaceState::Down,
             Some(flags) if !flags.contains(InterfaceFlags::IFF_UP) => InterfaceState::Down,
             Some(flags) if !flags.contains(InterfaceFlags::IFF_RUNNING) => InterfaceState::NoCarrier,

@@ -1,12 +1,11 @@
-//! Packet I/O: everything between the kernel's sockets and the engine.
+//! Packet I/O: the UDP socket, batched receive and send, the packet thread, interface monitoring and the crate's only
+//! clock (addresses and ports: RFC 9915 §7.1, §7.2).
 //!
-//! Owns the UDP socket, the batched receive and send calls, the packet thread, the watch over interfaces, and the
-//! crate's only clock. Does not know what a DHCPv6 message says: a datagram goes in as bytes with its packet
-//! information, and replies come out as bytes with the path they take. Decides nothing about leases. The engine's
-//! `admission` decides who goes first in an overload. In: datagrams, wake-ups, and the deadlines of the
-//! [`packet_loop::PacketHandler`]. Out: datagrams and counters. Invariants: in steady state no packet allocates memory;
-//! every queue is bounded and every overflow counted; one thread calls the handler, so no lock stands between a packet
-//! and its answer. Source: RFC 9915 §7.1 and §7.2 (addresses and ports).
+//! Datagrams are opaque here. A [`packet_loop::PacketHandler`] interprets them, and the engine's `admission` orders
+//! them under overload.
+//!
+//! Invariants: packets cause no allocation in steady state. Every queue is bounded and every overflow is counted. A
+//! single thread calls the handler, so answering a packet needs no lock.
 
 pub mod clock;
 pub mod interface_table;
@@ -28,7 +27,7 @@ pub mod waker;
 mod tests;
 
 pub use interface_table::{InterfaceConfig, InterfaceHealth, InterfaceState, InterfaceTable};
-pub use interfaces::{InterfaceWatch, InterfaceWatchThread};
+pub use interfaces::{InterfaceMonitor, InterfaceMonitorThread};
 pub use outbox::{Outbox, ReplyPath};
 pub use packet_loop::{PacketHandler, PacketLoop, PacketLoopError, PacketThread};
 pub use receive::Received;

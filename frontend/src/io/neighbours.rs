@@ -1,57 +1,52 @@
-//! How many neighbours the kernel can store: the link-layer addresses of hosts that are answered without a relay.
+//! Warns if the kernel's IPv6 neighbour table may be too small.
 //!
-//! Owns the reading of this limit, and the text about it. Does not change it: it belongs to the machine and is shared
-//! by all its namespaces. Why it matters: each host takes an entry as soon as it is answered, and when all entries are
-//! taken, the kernel refuses replies to new hosts.
+//! Every directly attached client takes an entry when it is answered, and the kernel refuses replies to new hosts
+//! once the table is full. The limit is shared by all namespaces on the machine, so the frontend never changes it.
 
 use std::io::ErrorKind;
 
-/// The file with the largest number of entries. Only the machine's first network namespace has it.
-const BOUND: &str = "/proc/sys/net/ipv6/neigh/default/gc_thresh3";
+/// The table's hard limit. Exists only in the initial network namespace.
+const LIMIT_PATH: &str = "/proc/sys/net/ipv6/neigh/default/gc_thresh3";
 
-/// The limit on most systems. If more clients than this on one link are answered within seconds, replies are lost.
+/// The default on most systems. Replies are lost if more clients than this on a link are answered within seconds.
 const DEFAULT: u64 = 1024;
 
-/// What the operator can do.
+/// Advice for the operator.
 pub const REMEDY: &str = "raise the sysctls net.ipv6.neigh.default.gc_thresh2 and gc_thresh3 above the \
                           number of directly attached hosts (for example, to 8192 and 16384)";
 
-/// The limit, if it can be read.
+/// The maximum number of neighbour table entries.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum NeighboursMax {
-    /// This many entries.
     Known(u64),
     /// The limit cannot be read in this network namespace.
-    Elsewhere,
+    Unavailable,
 }
 
 impl NeighboursMax {
-    /// Reads the limit.
-    ///
-    /// # Errors
-    /// The file cannot be read for another reason than that it is missing.
+    /// Reads the limit. A missing file is not an error.
     pub fn read() -> std::io::Result<Self> {
-        match std::fs::read_to_string(BOUND) {
+        match std::fs::read_to_string(LIMIT_PATH) {
             Ok(text) => {
-                let bound = text.trim().parse().map_err(|_| std::io::Error::other("expected an integer"))?;
-                Ok(Self::Known(bound))
+                let limit = text.trim().parse().map_err(|_| std::io::Error::other("expected an integer"))?;
+                Ok(Self::Known(limit))
             }
-            Err(error) if error.kind() == ErrorKind::NotFound => Ok(Self::Elsewhere),
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(Self::Unavailable),
             Err(error) => Err(error),
         }
     }
 
-    /// A warning for frontends that serve clients on links of this machine; `None` if the limit is high enough for
-    /// most.
+    /// A warning for frontends with directly attached clients, or `None` if the limit has been raised above the
+    /// default.
     #[must_use]
-    pub fn words(self) -> Option<String> {
+    pub fn warning(self) -> Option<String> {
         match self {
-            Self::Known(bound) if bound > DEFAULT => None,
-            Self::Known(bound) => Some(format!(
-                "the kernel's IPv6 neighbour table is limited to {bound} entries. If more clients are \
+            Self::Known(limit) if limit > DEFAULT => None,
+            Self::Known(limit) => Some(format!(
+                "the kernel's IPv6 neighbour table is limited to {limit} entries. If more clients are \
                  directly attached, responses can be lost during bursts; {REMEDY}"
             )),
-            Self::Elsewhere => Some(format!(
+            Self::Unavailable => Some(format!(
                 "cannot read the IPv6 neighbour table limit in this network namespace. If more than \
                  {DEFAULT} clients are directly attached, {REMEDY} outside the namespace"
             )),
@@ -64,10 +59,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_bound_that_a_large_link_can_reach_is_told() {
-        assert_eq!(NeighboursMax::Known(16_384).words(), None);
-        for told in [NeighboursMax::Known(1024), NeighboursMax::Elsewhere] {
-            assert!(told.words().is_some_and(|words| words.contains("gc_thresh3")), "{told:?}");
+    fn warns_only_if_limit_is_low_or_unknown() {
+        assert_eq!(NeighboursMax::Known(16_384).warning(), None);
+        for limit in [NeighboursMax::Known(1024), NeighboursMax::Unavailable] {
+            assert!(limit.warning().is_some_and(|warning| warning.contains("gc_thresh3")), "{limit:?}");
         }
         assert!(NeighboursMax::read().is_ok());
     }

@@ -1,12 +1,11 @@
-//! The packet thread: it waits, receives a batch, lets the handler work, and sends a batch, again and again.
+//! The packet thread's event loop, which drives a [`PacketHandler`].
 //!
-//! Owns the order of these steps, and the thread. Does not know what a packet means: the [`PacketHandler`] decides
-//! everything. In: datagrams, wake-ups, deadlines. Out: the handler's replies, counters.
+//! One round: wait (socket, wake-up or deadline) -> receive -> `handle` each datagram -> `tick` -> send. The wait is
+//! skipped while the socket or admission queue has a backlog. `receiver` selects and orders the datagrams, and
+//! `senders` chooses the sending thread.
 //!
-//! One round: wait (socket, wake-up, deadline) -> receive -> `handle` each -> `turn` -> send. While datagrams wait, in
-//! the socket or in the admission queue, the next round starts without waiting. `receiver` decides what a round
-//! receives, and in which order it is handled; `senders` decides which thread sends. Invariants: a full socket cannot
-//! delay a wake-up or a deadline for longer than one bounded round; in steady state nothing here allocates.
+//! Invariants: a full socket delays a wake-up or deadline by at most one bounded round. Nothing is allocated in
+//! steady state.
 
 use std::sync::Arc;
 use std::thread::JoinHandle;
@@ -29,43 +28,39 @@ use super::stats::{PacketStats, add};
 use super::waker::Waker;
 use crate::engine::admission::Bounds;
 
-/// The longest wait. Why: the kernel's timeouts do not count while the machine is suspended, but deadlines do. Without
-/// this limit, a deadline would come late by the time of the suspend.
+/// Maximum poll timeout. Kernel timeouts stop during suspend but deadlines do not, so an unbounded wait could
+/// overshoot by the length of the suspend.
 const WAIT_MAX: Duration = Duration::from_secs(1);
 
-/// What the packet thread calls. The owner of the engine implements it.
+/// Callbacks from the packet thread, implemented by the engine's owner.
 pub trait PacketHandler: Send {
-    /// Whether its thread takes a core from others when a packet comes. A load generator must not: it would disturb the
-    /// servers that it measures.
+    /// Whether the thread should preempt others when a packet arrives. A load generator must not, because it would
+    /// disturb the servers under test.
     const HAS_SHORT_SLICE: bool = false;
 
-    /// Handles one datagram, whole and with packet information; replies go into `out`.
+    /// Handles an untruncated datagram, writing any replies to `out`.
     fn handle(&mut self, now: LocalTime, packet: &Received<'_>, out: &mut Outbox);
 
-    /// Called after each batch of packets, on each wake-up, at each deadline, and sometimes without a cause, always
-    /// before replies are sent. Here the handler applies messages of the session and passes waiting updates on.
-    fn turn(&mut self, now: LocalTime, out: &mut Outbox);
+    /// Called before sending: after each batch, on each wake-up and deadline, and sometimes spuriously. The handler
+    /// applies session messages and forwards pending updates here.
+    fn tick(&mut self, now: LocalTime, out: &mut Outbox);
 
-    /// Until when the replies of this round may be sent; asked after `turn`. Later ones are dropped and counted.
+    /// The send deadline for this round's replies, queried after `tick`. Late replies are dropped and counted.
     fn send_limit(&self) -> SendLimit;
 
-    /// When `turn` must be called next even if no packet comes. A time in the past means at once.
+    /// When `tick` must next be called if no packet arrives. A time in the past means immediately.
     fn next_deadline(&self) -> Option<LocalTime>;
 }
 
-/// Why the packet thread ended without being told to.
+/// Why the packet thread failed.
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
 pub enum PacketLoopError {
-    /// Waiting failed.
     #[error("the packet thread cannot poll its socket: {0}; restart the frontend")]
     Wait(Errno),
-    /// Receiving failed again and again.
     #[error("the packet thread repeatedly failed to receive: {0}; restart the frontend")]
     Receive(Errno),
-    /// The thread could not be started.
     #[error("cannot start the packet thread: {0}; check the process and memory limits")]
     Start(Errno),
-    /// The handler panicked: a bug.
     #[error("the packet thread panicked: {0}")]
     Panicked(String),
 }
@@ -79,26 +74,21 @@ impl PacketLoopError {
 /// Everything that the loop needs except its handler.
 #[derive(Clone, Debug)]
 pub struct PacketLoop {
-    /// The socket to serve.
     pub socket: Arc<ServerSocket>,
     /// The table whose datagram counters the loop updates.
     pub interfaces: Arc<InterfaceTable>,
     /// Wakes and stops the loop.
     pub waker: Waker,
-    /// Counts what happens.
     pub stats: Arc<PacketStats>,
-    /// The limits on waiting datagrams, and the key of the queue's hashes. If more come in than can be handled, they
-    /// are handled by rank. `None` handles datagrams in the order of their arrival, whatever waits in the socket.
+    /// The admission queue's hash key and capacity. With `None`, datagrams are handled in arrival order even under
+    /// overload.
     pub admission: Option<([u8; 16], Bounds)>,
-    /// How many further threads send replies while datagrams wait.
+    /// The number of extra threads that send replies during a backlog.
     pub send_threads: u8,
 }
 
 impl PacketLoop {
-    /// Runs the loop in a thread of its own, named `packets`.
-    ///
-    /// # Errors
-    /// [`PacketLoopError::Start`].
+    /// Runs the loop in a new thread named `packets`. Fails with [`PacketLoopError::Start`].
     pub fn spawn<H: PacketHandler + 'static>(
         self,
         mut handler: H,
@@ -111,27 +101,26 @@ impl PacketLoop {
         Ok(PacketThread { thread, waker })
     }
 
-    /// Runs the loop in the calling thread until [`Waker::stop`]. The replies of the present round are still sent, and
-    /// nothing is sent after the return (R6).
+    /// Runs the loop on the calling thread until [`Waker::stop`]. The current round's replies are still sent, but
+    /// nothing is sent after this returns (R6).
     ///
-    /// # Errors
-    /// The socket is broken, or a thread cannot be started. A panic of the handler is passed on.
+    /// Fails if the socket breaks or a thread cannot be started. Handler panics propagate.
     pub fn run<H: PacketHandler>(&self, handler: &mut H) -> Result<(), PacketLoopError> {
         std::thread::scope(|scope| {
             let mut receiver = Receiver::new(self);
             let mut senders = Senders::start(self, scope)?;
             if H::HAS_SHORT_SLICE {
-                // Without it, replies are only later on a busy machine.
+                // Best effort: failure only adds latency on a busy machine.
                 scheduler::shorten_slice().ok();
             }
             let mut round = Round::new();
-            let mut more_waits = false;
+            let mut has_backlog = false;
             while !self.waker.is_stopping() {
-                if more_waits || self.wait(handler.next_deadline())? {
-                    more_waits = receiver.round(handler, &mut round)? || receiver.is_behind();
+                if has_backlog || self.wait(handler.next_deadline())? {
+                    has_backlog = receiver.round(handler, &mut round)? || receiver.has_backlog();
                 }
-                handler.turn(clock::now(), &mut round.out);
-                senders.send(&mut round, handler.send_limit(), more_waits);
+                handler.tick(clock::now(), &mut round.out);
+                senders.send(&mut round, handler.send_limit(), has_backlog);
             }
             Ok(())
         })
@@ -164,26 +153,26 @@ pub struct PacketThread<H> {
 }
 
 impl<H> PacketThread<H> {
-    /// Whether the thread has ended by itself, without [`Waker::stop`]. [`PacketThread::stop`] then returns the error.
+    /// Whether the thread has exited. If it failed, [`PacketThread::stop`] returns the error.
     #[must_use]
     pub fn is_finished(&self) -> bool {
         self.thread.is_finished()
     }
 
-    /// Stops the thread after the present round, waits for it, and returns the handler.
-    ///
-    /// # Errors
-    /// Why the thread had ended before, if it had.
+    /// Stops the thread after the current round and joins it. Returns the handler, or the error that ended the thread
+    /// earlier.
     pub fn stop(self) -> Result<H, PacketLoopError> {
         self.waker.stop();
         match self.thread.join() {
             Ok(result) => result,
-            Err(panic) => Err(PacketLoopError::Panicked(panic_words(&*panic))),
+            Err(panic) => Err(PacketLoopError::Panicked(panic_message(&*panic))),
         }
     }
 }
 
-fn panic_words(panic: &(dyn std::any::Any + Send)) -> String {
-    let words = panic.downcast_ref::<&str>().map(|words| (*words).to_owned());
-    words.or_else(|| panic.downcast_ref::<String>().cloned()).unwrap_or_else(|| "no panic message".to_owned())
+fn panic_message(panic: &(dyn std::any::Any + Send)) -> String {
+    let message = panic.downcast_ref::<&str>().map(|message| (*message).to_owned());
+    message
+        .or_else(|| panic.downcast_ref::<String>().cloned())
+        .unwrap_or_else(|| "no panic message".to_owned())
 }

@@ -1,10 +1,9 @@
-//! Batched receive: up to [`BATCH_LEN`] datagrams in one system call, each with its packet information.
+//! Receives up to [`BATCH_LEN`] datagrams per system call, with their packet information.
 //!
-//! Owns the buffers. Does not look into a datagram. In: the socket. Out: [`Received`], borrowed from the buffers.
-//! Datagrams longer than [`DATAGRAM_LEN_MAX`] arrive cut short and marked; the loop drops and counts them (SEC-06: up
-//! to 65,535 bytes are tolerated, none is needed). Why 4,096: a relayed message is far shorter than that, even with the
-//! largest number of relays and every option they add, and 64 buffers fit the second-level cache of a core. Invariant:
-//! raw pointers into the buffers live for one call at most.
+//! Datagrams longer than [`DATAGRAM_LEN_MAX`] are marked as truncated, and the loop drops and counts them (SEC-06
+//! requires tolerating 65,535 bytes, not serving them).
+//!
+//! Invariant: raw pointers into the buffers live for at most one call.
 
 use std::net::{Ipv6Addr, SocketAddrV6};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -14,31 +13,32 @@ use nix::errno::Errno;
 use super::socket::ServerSocket;
 use super::sys;
 
-/// At most this many datagrams are received by one call. Why 64: larger batches save nothing more per datagram, and
-/// the answers of a batch wait for the whole batch.
+/// Maximum datagrams per call. Larger batches are no cheaper per datagram, and every answer waits for its whole
+/// batch.
 pub const BATCH_LEN: usize = 64;
 
-/// The longest datagram taken, in bytes.
+/// Maximum datagram size in bytes. This is ample for a message with the most relays and all their options, and 64
+/// buffers fit in a core's L2 cache.
 pub const DATAGRAM_LEN_MAX: usize = 4_096;
 
 /// Room for the packet information (20 bytes), the time of arrival (16 bytes) and the kernel's drop counter (4 bytes),
 /// each with header and padding.
 const CONTROL_LEN: usize = 128;
 
-/// One datagram and what the kernel says about it.
+/// A datagram with its kernel metadata.
 #[derive(Clone, Copy, Debug)]
 pub struct Received<'a> {
     /// The payload; cut at [`DATAGRAM_LEN_MAX`] when `truncated`. May be empty.
     pub bytes: &'a [u8],
-    /// Who sent it: address, port, and for a link-local address the scope id.
+    /// Includes the scope ID for a link-local address.
     pub source: SocketAddrV6,
-    /// The address it was sent to: one of ours, or a multicast group.
+    /// A local address or a multicast group.
     pub destination: Ipv6Addr,
     /// The interface that received it.
     pub interface_index: u32,
-    /// How long it has waited in the socket. Longer than a moment only if this process did not run.
+    /// Time spent in the socket buffer. Negligible unless the process stalled.
     pub age: Duration,
-    /// Whether the rest of the datagram was lost. The packet loop gives no such datagram to its handler.
+    /// The packet loop never passes truncated datagrams to its handler.
     pub truncated: bool,
 }
 
@@ -54,17 +54,17 @@ impl Received<'_> {
 #[repr(C, align(8))]
 struct Control([u8; CONTROL_LEN]);
 
-/// What is kept of a message header after the call.
+/// The metadata extracted from a message header.
 #[derive(Clone, Copy)]
 struct ReceivedHeader {
     len: usize,
     truncated: bool,
     age: Duration,
-    /// Source, destination and interface index; `None` when the kernel did not say.
+    /// Source, destination and interface index, if the kernel provided them.
     addresses: Option<(SocketAddrV6, Ipv6Addr, u32)>,
 }
 
-/// Buffers for one batch, and what the last call put there.
+/// Reusable buffers that hold the most recent batch.
 pub(super) struct RecvBatch {
     buffers: Box<[u8]>,
     names: Box<[libc::sockaddr_in6]>,
@@ -72,7 +72,7 @@ pub(super) struct RecvBatch {
     iovecs: Box<[libc::iovec]>,
     headers: Box<[libc::mmsghdr]>,
     envelopes: Vec<ReceivedHeader>,
-    /// The kernel's own count of dropped datagrams, as last reported; it wraps around.
+    /// The kernel's wrapping drop counter, as last reported.
     kernel_drops: u32,
 }
 
@@ -97,16 +97,13 @@ impl RecvBatch {
         }
     }
 
-    /// Fills the batch with datagrams that wait in the socket. Returns how many came; 0 if none waits.
-    ///
-    /// # Errors
-    /// What the kernel said, except `EAGAIN` and `EINTR`.
+    /// Receives a batch without blocking and returns its size. `EAGAIN` and `EINTR` yield an empty batch.
     #[expect(unsafe_code, reason = "recvmmsg takes raw pointers to the buffers")]
     pub(super) fn receive(&mut self, socket: &ServerSocket) -> Result<usize, Errno> {
         self.envelopes.clear();
-        self.point_headers();
-        // SAFETY: `point_headers` has just aimed every header at its own slot of the buffers, with their true
-        // lengths; `self` is borrowed mutably, so nobody else refers to them.
+        self.init_headers();
+        // SAFETY: `init_headers` has just pointed every header at its own buffers, with their true lengths. `self` is
+        // borrowed mutably, so nothing else references them.
         let received = match unsafe { sys::recvmmsg(socket.fd(), &mut self.headers) } {
             Ok(received) => received,
             Err(Errno::EAGAIN | Errno::EINTR) => return Ok(0),
@@ -143,12 +140,12 @@ impl RecvBatch {
         })
     }
 
-    /// How many datagrams the kernel has dropped for lack of room since the socket was made, modulo 2^32.
+    /// Datagrams dropped by the kernel for lack of buffer space since the socket was opened, modulo 2^32.
     pub(super) fn kernel_drops(&self) -> u32 {
         self.kernel_drops
     }
 
-    fn point_headers(&mut self) {
+    fn init_headers(&mut self) {
         let buffers = self.buffers.chunks_exact_mut(DATAGRAM_LEN_MAX);
         let slots = self.headers.iter_mut().zip(self.iovecs.iter_mut()).zip(self.names.iter_mut());
         for (((header, iovec), name), (control, buffer)) in slots.zip(self.controls.iter_mut().zip(buffers)) {
@@ -165,7 +162,6 @@ impl RecvBatch {
     }
 }
 
-/// The length of an IPv6 socket address, as the kernel wants it.
 #[expect(clippy::cast_possible_truncation, reason = "28 bytes")]
 pub(super) const SOCKADDR_LEN: libc::socklen_t = size_of::<libc::sockaddr_in6>() as libc::socklen_t;
 
@@ -174,9 +170,9 @@ fn socket_address(name: &libc::sockaddr_in6) -> SocketAddrV6 {
     SocketAddrV6::new(address, u16::from_be(name.sin6_port), name.sin6_flowinfo, name.sin6_scope_id)
 }
 
-/// What the control messages of one datagram said.
+/// A datagram's parsed control messages.
 #[derive(Default)]
-struct ControlRead {
+struct ControlData {
     packet_info: Option<(Ipv6Addr, u32)>,
     drops: Option<u32>,
     /// When the kernel received the datagram, by the wall clock.
@@ -184,12 +180,12 @@ struct ControlRead {
 }
 
 #[expect(unsafe_code, reason = "control messages are walked by the C library's macros")]
-fn read_control(header: &libc::msghdr) -> ControlRead {
-    let mut read = ControlRead::default();
+fn read_control(header: &libc::msghdr) -> ControlData {
+    let mut parsed = ControlData::default();
     // SAFETY: the header was filled by a successful receive and its control buffer lives, is aligned and holds
     // `msg_controllen` bytes of well-formed control messages; CMSG_FIRSTHDR yields null when there is none.
     let mut control = unsafe { libc::CMSG_FIRSTHDR(header) };
-    // The loop ends: a control buffer holds no more messages than it has room for.
+    // Terminates because the control buffer is finite.
     while !control.is_null() {
         // SAFETY: not null, so it points to a whole control header inside the buffer.
         let (level, kind) = unsafe { ((*control).cmsg_level, (*control).cmsg_type) };
@@ -197,19 +193,19 @@ fn read_control(header: &libc::msghdr) -> ControlRead {
         let data = unsafe { libc::CMSG_DATA(control) };
         match (level, kind) {
             (libc::IPPROTO_IPV6, libc::IPV6_PKTINFO) => {
-                // SAFETY: the kernel gives this kind a whole in6_pktinfo; read without assuming alignment.
+                // SAFETY: the kernel writes a complete in6_pktinfo for this type, and the read is unaligned.
                 let info = unsafe { data.cast::<libc::in6_pktinfo>().read_unaligned() };
-                read.packet_info = Some((Ipv6Addr::from(info.ipi6_addr.s6_addr), info.ipi6_ifindex));
+                parsed.packet_info = Some((Ipv6Addr::from(info.ipi6_addr.s6_addr), info.ipi6_ifindex));
             }
             (libc::SOL_SOCKET, libc::SCM_TIMESTAMPNS) => {
-                // SAFETY: the kernel gives this kind a whole timespec; read without assuming alignment.
+                // SAFETY: the kernel writes a complete timespec for this type, and the read is unaligned.
                 let at = unsafe { data.cast::<libc::timespec>().read_unaligned() };
                 let (secs, nanos) = (u64::try_from(at.tv_sec).ok(), u32::try_from(at.tv_nsec).ok());
-                read.arrived = secs.zip(nanos).map(|(secs, nanos)| Duration::new(secs, nanos));
+                parsed.arrived = secs.zip(nanos).map(|(secs, nanos)| Duration::new(secs, nanos));
             }
             (libc::SOL_SOCKET, libc::SO_RXQ_OVFL) => {
-                // SAFETY: the kernel gives this kind four bytes.
-                read.drops = Some(unsafe { data.cast::<u32>().read_unaligned() });
+                // SAFETY: the kernel writes four bytes for this type.
+                parsed.drops = Some(unsafe { data.cast::<u32>().read_unaligned() });
             }
             _ => {}
         }
@@ -217,5 +213,5 @@ fn read_control(header: &libc::msghdr) -> ControlRead {
         control = unsafe { libc::CMSG_NXTHDR(header, control) };
     }
     // If the control buffer was too small, it may hold half a message and cannot be used.
-    if header.msg_flags & libc::MSG_CTRUNC != 0 { ControlRead::default() } else { read }
+    if header.msg_flags & libc::MSG_CTRUNC != 0 { ControlData::default() } else { parsed }
 }

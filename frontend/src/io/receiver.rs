@@ -1,14 +1,12 @@
-//! The receiving half of a round: takes datagrams out of the socket and gives them to the handler in the right order.
+//! The receiving half of a round: reads and filters datagrams, and passes them to [`PacketHandler::handle`].
 //!
-//! Owns the receive buffers, the removal of datagrams that no handler should see, and the use of the admission queue.
-//! Does not know what a datagram says: [`Admission`] reads its type, and the handler reads the rest. In: the socket.
-//! Out: calls of [`PacketHandler::handle`], counters.
+//! A partial batch means that the socket is empty, so it goes straight to the handler. A full batch indicates a
+//! backlog, so the socket is first drained, up to a limit, into the [`Admission`] queue. A Renew is then neither
+//! delayed nor dropped by the kernel because of ten thousand Solicits ahead of it. Without a queue, datagrams are
+//! handled in arrival order.
 //!
-//! A batch that is not full has emptied the socket, and goes straight to the handler. After a full batch more
-//! datagrams wait. Then the socket is emptied into the queue, up to a limit, before anything is handled. So a Renew at
-//! the end need not wait behind ten thousand Solicits, and the kernel does not drop it because of them. Invariants: a
-//! round receives and handles a bounded number of datagrams, so wake-ups, deadlines and the time limit for sending
-//! (R4) are kept however much comes in. Without an admission queue, datagrams are handled in the order of arrival.
+//! Invariant: each round receives and handles a bounded number of datagrams, so wake-ups, timers and the send
+//! deadline (R4) are honoured under any load.
 
 use std::net::{Ipv6Addr, SocketAddrV6};
 use std::sync::atomic::Ordering;
@@ -25,26 +23,25 @@ use super::senders::Round;
 use super::stats::{PacketStats, add, store};
 use crate::engine::admission::{Admission, Arrival, is_too_old};
 
-/// After this many receive errors in a row the socket counts as broken. Passing errors (memory, an ICMP error) end
+/// Consecutive receive errors after which the socket is considered broken. Transient errors (memory, ICMP) clear
 /// sooner.
 const RECEIVE_ERRORS_MAX: u32 = 1_000;
 
-/// At most this many batches are received in one round of an overload. Why 32: receiving a datagram costs a fifth of
-/// an answer. So with [`HANDLED_PER_ROUND`], answers keep two fifths of the time whatever comes in, and the socket is
-/// emptied at some 400,000 datagrams a second. What overflows there is lost without regard to rank.
+/// Maximum batches received per round under overload. Receiving a datagram costs a fifth as much as answering it, so
+/// with [`HANDLED_PER_ROUND`], answering keeps 40% of the time under any load, and the socket drains at about 400,000
+/// datagrams/s. Beyond that, the kernel drops datagrams regardless of priority.
 const BATCHES_PER_ROUND_MAX: usize = 32;
 
-/// At most this many datagrams are handled in one round of an overload. Their answers wait for each other, about two
-/// milliseconds.
+/// Maximum datagrams handled per round under overload. Their answers are sent together, after about 2 ms.
 const HANDLED_PER_ROUND: usize = 4 * BATCH_LEN;
 
-/// What the queue returns together with a datagram.
+/// Metadata stored with a queued datagram.
 #[derive(Clone, Copy, Debug)]
 struct Envelope {
     source: SocketAddrV6,
     destination: Ipv6Addr,
     interface_index: u32,
-    came: LocalTime,
+    arrival_time: LocalTime,
 }
 
 /// The receiving half of the loop.
@@ -53,7 +50,7 @@ pub(super) struct Receiver<'a> {
     batch: RecvBatch,
     finder: SlotFinder,
     queue: Option<Admission<Envelope>>,
-    errors_in_a_row: u32,
+    consecutive_errors: u32,
     kernel_drops: u32,
 }
 
@@ -64,17 +61,17 @@ impl<'a> Receiver<'a> {
             batch: RecvBatch::new(),
             finder: SlotFinder::new(),
             queue: parts.admission.map(|(key, bounds)| Admission::new(key, bounds)),
-            errors_in_a_row: 0,
+            consecutive_errors: 0,
             kernel_drops: 0,
         }
     }
 
-    /// Whether datagrams wait in the queue, whatever the socket holds.
-    pub(super) fn is_behind(&self) -> bool {
+    /// Whether the admission queue is non-empty.
+    pub(super) fn has_backlog(&self) -> bool {
         self.queue.as_ref().is_some_and(|queue| !queue.is_empty())
     }
 
-    /// Receives and handles as many datagrams as one round may. Returns whether the socket may hold more.
+    /// Receives and handles one round of datagrams. Returns whether the socket may have more.
     pub(super) fn round<H: PacketHandler>(
         &mut self,
         handler: &mut H,
@@ -86,11 +83,11 @@ impl<'a> Receiver<'a> {
         let Some(queue) = self.queue.as_mut().filter(|queue| received == BATCH_LEN || !queue.is_empty())
         else {
             let mut handled = 0;
-            sift(self.parts, &self.finder, &self.batch, |packet| {
+            filter_batch(self.parts, &self.finder, &self.batch, |packet| {
                 handled += 1;
                 let replies = round.out.len();
                 handler.handle(now, packet, &mut round.out);
-                round.came.extend((round.out.len() > replies).then(|| came(now, packet)));
+                round.arrival_times.extend((round.out.len() > replies).then(|| arrival_time(now, packet)));
             });
             add(&stats.datagrams_handled, handled);
             return Ok(received == BATCH_LEN);
@@ -105,28 +102,27 @@ impl<'a> Receiver<'a> {
                 enqueue(self.parts, &self.finder, &self.batch, queue);
             }
         }
-        self.hand_over(handler, round);
+        self.handle_queued(handler, round);
         Ok(received == BATCH_LEN)
     }
 
-    /// Gives as many datagrams from the queue to the handler as one round may.
-    fn hand_over<H: PacketHandler>(&mut self, handler: &mut H, round: &mut Round) {
+    /// Passes up to [`HANDLED_PER_ROUND`] queued datagrams to the handler.
+    fn handle_queued<H: PacketHandler>(&mut self, handler: &mut H, round: &mut Round) {
         let Some(queue) = &mut self.queue else { return };
         let stats = &self.parts.stats;
-        // Read the clock again: the time for sending the answers starts here, not before so many datagrams were
-        // received.
+        // Re-read the clock, so that the time spent receiving does not count against the send deadline.
         let now = clock::now();
         let mut handled = 0;
         while handled < HANDLED_PER_ROUND
             && let Some((bytes, envelope)) = queue.take(now)
         {
             handled += 1;
-            let Envelope { source, destination, interface_index, came } = *envelope;
+            let Envelope { source, destination, interface_index, arrival_time } = *envelope;
             let age = Duration::ZERO;
             let packet = Received { bytes, source, destination, interface_index, age, truncated: false };
             let replies = round.out.len();
             handler.handle(now, &packet, &mut round.out);
-            round.came.extend((round.out.len() > replies).then_some(came));
+            round.arrival_times.extend((round.out.len() > replies).then_some(arrival_time));
         }
         add(&stats.datagrams_handled, handled);
         let shed = queue.shed();
@@ -135,18 +131,18 @@ impl<'a> Receiver<'a> {
         store(&stats.datagrams_superseded, shed.superseded);
     }
 
-    /// Receives one batch; returns how many datagrams came.
+    /// Receives one batch and returns its size.
     fn receive(&mut self) -> Result<usize, PacketLoopError> {
         let stats = &self.parts.stats;
         let received = match self.batch.receive(&self.parts.socket) {
             Ok(received) => received,
             Err(errno) => {
                 add(&stats.receive_errors, 1);
-                self.errors_in_a_row += 1;
-                return self.judge_error(errno);
+                self.consecutive_errors += 1;
+                return self.check_error_limit(errno);
             }
         };
-        self.errors_in_a_row = 0;
+        self.consecutive_errors = 0;
         if received > 0 {
             add(&stats.batches_received, 1);
             let kernel_drops = self.batch.kernel_drops();
@@ -157,35 +153,43 @@ impl<'a> Receiver<'a> {
         Ok(received)
     }
 
-    fn judge_error(&self, errno: Errno) -> Result<usize, PacketLoopError> {
-        if self.errors_in_a_row >= RECEIVE_ERRORS_MAX { Err(PacketLoopError::Receive(errno)) } else { Ok(0) }
+    fn check_error_limit(&self, errno: Errno) -> Result<usize, PacketLoopError> {
+        if self.consecutive_errors >= RECEIVE_ERRORS_MAX {
+            Err(PacketLoopError::Receive(errno))
+        } else {
+            Ok(0)
+        }
     }
 }
 
 /// When the kernel received a datagram.
-fn came(now: LocalTime, packet: &Received<'_>) -> LocalTime {
+fn arrival_time(now: LocalTime, packet: &Received<'_>) -> LocalTime {
     LocalTime::ZERO + now.saturating_since(LocalTime::ZERO).saturating_sub(packet.age)
 }
 
-/// Puts a batch into the queue.
 fn enqueue(parts: &PacketLoop, finder: &SlotFinder, batch: &RecvBatch, queue: &mut Admission<Envelope>) {
     let now = clock::now();
     let mut queued = 0;
-    sift(parts, finder, batch, |packet| {
+    filter_batch(parts, finder, batch, |packet| {
         queued += 1;
         let Received { bytes, source, destination, interface_index, .. } = *packet;
         let arrival = Arrival { bytes, sender: *source.ip(), interface_index };
         queue.offer(
             now,
             &arrival,
-            Envelope { source, destination, interface_index, came: came(now, packet) },
+            Envelope { source, destination, interface_index, arrival_time: arrival_time(now, packet) },
         );
     });
     add(&parts.stats.datagrams_queued, queued);
 }
 
-/// Passes on the datagrams of a batch that a handler should see, and counts the others by reason.
-fn sift(parts: &PacketLoop, finder: &SlotFinder, batch: &RecvBatch, mut pass_on: impl FnMut(&Received<'_>)) {
+/// Calls `deliver` for each acceptable datagram in the batch, and counts the others by reason.
+fn filter_batch(
+    parts: &PacketLoop,
+    finder: &SlotFinder,
+    batch: &RecvBatch,
+    mut deliver: impl FnMut(&Received<'_>),
+) {
     let stats: &PacketStats = &parts.stats;
     let (mut truncated, mut without_info, mut unlisted, mut not_joined, mut too_old) = (0, 0, 0, 0, 0);
     for packet in batch.iter() {
@@ -195,7 +199,7 @@ fn sift(parts: &PacketLoop, finder: &SlotFinder, batch: &RecvBatch, mut pass_on:
         };
         let slot = finder.find(&parts.interfaces, packet.interface_index);
         let multicast = packet.destination.is_multicast();
-        if multicast && !slot.is_some_and(|slot| slot.config.hears(&packet.destination)) {
+        if multicast && !slot.is_some_and(|slot| slot.config.accepts_group(&packet.destination)) {
             not_joined += 1;
             continue;
         }
@@ -215,7 +219,7 @@ fn sift(parts: &PacketLoop, finder: &SlotFinder, batch: &RecvBatch, mut pass_on:
             too_old += 1;
             continue;
         }
-        pass_on(&packet);
+        deliver(&packet);
     }
     add(&stats.datagrams_too_old, too_old);
     add(&stats.datagrams_truncated, truncated);

@@ -1,9 +1,7 @@
-//! Batched send: the replies of an [`Outbox`], up to [`BATCH_LEN`] in one system call, each with its own packet
-//! information.
+//! Sends up to [`BATCH_LEN`] replies from an [`Outbox`] per system call, each with its own source address and
+//! interface (RFC 3542 §6.2). Failed replies are not retried.
 //!
-//! Owns the headers that the call needs. Does not choose addresses, and tries no reply twice. In: the outbox and a
-//! position in it. Out: how many replies were sent. Invariant: raw pointers into the outbox live no longer than one
-//! call. Source: RFC 3542 §6.2 (source address and interface of a datagram).
+//! Invariant: raw pointers into the outbox live for at most one call.
 //!
 //! UDP segmentation offload is not used, because captures and raw-socket relays on the same machine would see one
 //! large packet.
@@ -31,7 +29,7 @@ const _: () = assert!(
     "the data of a control message follows its header at the kernel's alignment"
 );
 
-/// Header and data without the padding behind them.
+/// Header and data, excluding trailing padding.
 const CONTROL_LEN: usize = size_of::<libc::cmsghdr>() + size_of::<libc::in6_pktinfo>();
 
 /// The headers of one call.
@@ -58,10 +56,9 @@ impl SendBatch {
         }
     }
 
-    /// Sends replies from position `start` on, at most one batch, without waiting. Returns how many were sent.
+    /// Sends up to one batch, starting at index `start`, without blocking. Returns the number sent.
     ///
-    /// # Errors
-    /// What the kernel said about the reply at `start`. In this case none was sent.
+    /// An error refers to the reply at `start` and means that nothing was sent.
     #[expect(unsafe_code, reason = "sendmmsg takes raw pointers to the replies")]
     pub(super) fn send(
         &mut self,
@@ -74,7 +71,7 @@ impl SendBatch {
         let slots = slots.zip(self.names.iter_mut().zip(self.controls.iter_mut()));
         for ((reply, path), ((header, iovec), (name, control))) in outbox.iter_from(start).zip(slots) {
             *name = destination_name(path);
-            // The call only reads through this pointer, although its type says otherwise.
+            // The pointer type is mutable, but the kernel only reads through it.
             *iovec = libc::iovec { iov_base: reply.as_ptr().cast_mut().cast(), iov_len: reply.len() };
             let header = &mut header.msg_hdr;
             header.msg_name = std::ptr::from_mut(name).cast();
@@ -95,15 +92,15 @@ impl SendBatch {
         if count == 0 {
             return Ok(0);
         }
-        // SAFETY: the first `count` headers were aimed just now at the outbox's replies and at slots of `self`, with
-        // their true lengths; both are borrowed until the call returns.
+        // SAFETY: the first `count` headers have just been pointed at the outbox's replies and at slots of `self`,
+        // with their true lengths. Both are borrowed until the call returns.
         unsafe { sys::sendmmsg(socket.fd(), &mut self.headers[..count]) }
     }
 }
 
 fn destination_name(path: &ReplyPath) -> libc::sockaddr_in6 {
     let address = path.destination.ip();
-    // The kernel wants a scope only for link-local addresses, and there it must agree with the packet information.
+    // Only link-local addresses take a scope ID, which must match the packet information.
     let scoped = address.is_unicast_link_local() || is_link_local_multicast(address);
     let scope_id = match (scoped, path.interface_index) {
         (false, _) => 0,
@@ -123,8 +120,8 @@ fn destination_name(path: &ReplyPath) -> libc::sockaddr_in6 {
 const ADDRESS_FAMILY: libc::sa_family_t = libc::AF_INET6 as libc::sa_family_t;
 
 fn is_link_local_multicast(address: &Ipv6Addr) -> bool {
-    let octets = address.octets();
-    octets[0] == 0xff && octets[1] & 0x0f == 0x02
+    let bytes = address.octets();
+    bytes[0] == 0xff && bytes[1] & 0x0f == 0x02
 }
 
 fn packet_info(path: &ReplyPath) -> PacketInfoControl {

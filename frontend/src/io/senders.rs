@@ -1,11 +1,12 @@
-//! The sending half of a round, and the threads that take it over in an overload.
+//! The sending half of a round, with worker threads for overload.
 //!
-//! Sending costs as much as receiving and deciding together, and needs nothing of the engine. So while more datagrams
-//! wait, the packet thread gives the replies of a round to another thread, and goes on with the next round.
+//! Sending costs as much as receiving and handling combined, and does not need the engine. During a backlog, the
+//! packet thread therefore offloads each round's replies and starts the next round.
 //!
-//! Invariants: the packet thread never waits for a sender, and sends by itself if all are busy. Whoever sends checks the
-//! round's [`SendLimit`] with fresh clocks before each system call (R4). Each reply is tried once. Rounds may overtake
-//! each other, as datagrams may on any network. Buffers go round, so in steady state nothing is allocated.
+//! Invariants: the packet thread never waits for a worker, and sends inline if all are busy. The sending thread
+//! checks the round's [`SendLimit`] against fresh clock readings before each system call (R4). Each reply is
+//! attempted once. Rounds may be reordered, as on any network. Buffers are recycled, so nothing is allocated in
+//! steady state.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -23,21 +24,21 @@ use super::packet_loop::{PacketLoop, PacketLoopError};
 use super::send::SendBatch;
 use super::stats::{PacketStats, add};
 
-/// How long a full send buffer may delay a round. Why: this is far below the guard's part for sending (R4), and far
-/// above what a working interface needs to empty the buffer.
+/// How long to wait if the send buffer is full. Far below the `send` part of the safety margin (R4), and far above
+/// what a working interface needs to drain the buffer.
 const SEND_WAIT_MAX: Duration = Duration::from_millis(20);
 
-/// How many rounds may be away for each sender: one that is being sent, and the next.
+/// Rounds in flight per worker: one being sent and one queued.
 const ROUNDS_PER_SENDER: usize = 2;
 
-/// Until when the replies of a round may be given to the kernel (R4).
+/// The deadline for passing a round's replies to the kernel (R4).
 #[derive(Clone, Copy, Debug)]
 pub struct SendLimit {
-    /// From this moment on they are dropped. [`LocalTime::ZERO`] also withdraws the earlier rounds that still wait: the
-    /// handler has learned that it cannot trust its clock.
+    /// Replies are dropped from this time on. [`LocalTime::ZERO`] means that the handler cannot trust its clock, and
+    /// also cancels earlier rounds that are still queued.
     pub before: LocalTime,
-    /// They are dropped, too, if the clocks have moved apart since this reading. Then the machine may have paused, which
-    /// the monotonic clock need not show.
+    /// Replies are also dropped if the clocks have drifted since this sample, because the monotonic clock may not
+    /// reflect a machine pause.
     pub clocks: Option<ClockPair>,
 }
 
@@ -45,7 +46,7 @@ impl SendLimit {
     /// For datagrams that promise nothing.
     pub const NONE: Self = Self { before: LocalTime::NEVER, clocks: None };
 
-    fn is_kept(&self) -> bool {
+    fn allows_send(&self) -> bool {
         let now = ClockPair::sample();
         now.local < self.before
             && self.clocks.is_none_or(|earlier| now.drift_since(&earlier) <= PAUSE_SUSPECTED_AFTER)
@@ -56,11 +57,11 @@ impl SendLimit {
 #[derive(Debug)]
 pub(super) struct Round {
     pub(super) out: Outbox,
-    /// When each datagram came that got a reply.
-    pub(super) came: Vec<LocalTime>,
+    /// The arrival time of each answered datagram.
+    pub(super) arrival_times: Vec<LocalTime>,
     limit: SendLimit,
-    /// How many withdrawals there were before this round.
-    withdrawals: u64,
+    /// The cancellation count when this round was submitted.
+    cancellations: u64,
     sent_at: LocalTime,
 }
 
@@ -68,29 +69,28 @@ impl Round {
     pub(super) fn new() -> Self {
         Self {
             out: Outbox::new(),
-            came: Vec::new(),
+            arrival_times: Vec::new(),
             limit: SendLimit::NONE,
-            withdrawals: 0,
+            cancellations: 0,
             sent_at: LocalTime::ZERO,
         }
     }
 
-    /// Each reply is sent, or counted by the reason why not.
-    fn send(&mut self, parts: &PacketLoop, batch: &mut SendBatch, withdrawals: &AtomicU64) {
+    /// Sends the replies, counting failures by reason.
+    fn send(&mut self, parts: &PacketLoop, batch: &mut SendBatch, cancellations: &AtomicU64) {
         let (stats, out) = (&parts.stats, &self.out);
         let mut position = 0;
         let mut may_wait = true;
-        // The loop ends: each pass moves on by at least one reply or uses up the one wait, except after interrupting
-        // signals.
+        // Terminates because, except on EINTR, each iteration advances or uses up the single wait.
         while position < out.len() {
-            if withdrawals.load(Ordering::Acquire) != self.withdrawals || !self.limit.is_kept() {
+            if cancellations.load(Ordering::Acquire) != self.cancellations || !self.limit.allows_send() {
                 add(&stats.replies_withheld, out.len() - position);
                 break;
             }
             match batch.send(&parts.socket, out, position) {
                 Ok(sent) => {
-                    // The kernel sends at least one reply or reports an error. If it ever did neither, this must not
-                    // loop for ever.
+                    // The kernel should send at least one reply or fail. Advance regardless, to rule out an infinite
+                    // loop.
                     add(&stats.replies_sent, sent);
                     position += sent.max(1);
                 }
@@ -98,7 +98,7 @@ impl Round {
                 Err(Errno::EAGAIN) if may_wait => {
                     may_wait = false;
                     let mut socket = [PollFd::new(parts.socket.fd(), PollFlags::POLLOUT)];
-                    // The result does not matter, since the next attempt to send shows whether there is room.
+                    // Ignore the result: the next send shows whether there is space.
                     let _ = ppoll(&mut socket, Some(SEND_WAIT_MAX.into()), None);
                 }
                 Err(Errno::EAGAIN) => {
@@ -116,42 +116,44 @@ impl Round {
         self.sent_at = clock::now();
     }
 
-    /// Counts and empties a round that was sent. The packet thread does this, so no sender holds the histogram's lock.
+    /// Records a sent round's metrics and clears it. Runs on the packet thread, so that workers never hold the
+    /// histogram lock.
     fn finish(&mut self, stats: &PacketStats) {
-        if !self.came.is_empty() {
-            stats.answered(self.sent_at, &self.came);
-            self.came.clear();
+        if !self.arrival_times.is_empty() {
+            stats.record_latencies(self.sent_at, &self.arrival_times);
+            self.arrival_times.clear();
         }
         add(&stats.replies_refused, usize::try_from(self.out.take_refused()).unwrap_or(usize::MAX));
         self.out.clear();
     }
 }
 
-/// The packet thread's ways to send. When it is dropped, the threads send what they have, and end.
+/// Sends rounds inline or through worker threads. On drop, the workers finish their rounds and exit.
 pub(super) struct Senders<'a> {
     parts: &'a PacketLoop,
     own_batch: SendBatch,
-    /// They take turns: the list is rotated.
+    /// Rotated for round-robin dispatch.
     threads: Vec<SyncSender<Round>>,
     sent: Receiver<Round>,
     spare: Vec<Round>,
-    withdrawals: Arc<AtomicU64>,
+    cancellations: Arc<AtomicU64>,
 }
 
 impl<'a> Senders<'a> {
     pub(super) fn start(parts: &'a PacketLoop, scope: &'a Scope<'a, '_>) -> Result<Self, PacketLoopError> {
         let rounds = ROUNDS_PER_SENDER * usize::from(parts.send_threads);
-        let (give_back, sent) = sync_channel(rounds);
-        let withdrawals = Arc::new(AtomicU64::new(0));
+        let (sent_tx, sent) = sync_channel(rounds);
+        let cancellations = Arc::new(AtomicU64::new(0));
         let start = |_| {
-            let (thread, given) = sync_channel::<Round>(ROUNDS_PER_SENDER);
-            let (give_back, withdrawals) = (give_back.clone(), Arc::clone(&withdrawals));
+            let (thread, rounds_rx) = sync_channel::<Round>(ROUNDS_PER_SENDER);
+            let (sent_tx, cancellations) = (sent_tx.clone(), Arc::clone(&cancellations));
             let work = move || {
                 let mut batch = SendBatch::new();
-                for mut round in given {
-                    round.send(parts, &mut batch, &withdrawals);
-                    // There is room for all rounds. After the packet thread's end nobody needs them.
-                    let _ = give_back.send(round);
+                for mut round in rounds_rx {
+                    round.send(parts, &mut batch, &cancellations);
+                    // Never blocks, because the channel fits all rounds. Fails only after the packet thread has
+                    // exited.
+                    let _ = sent_tx.send(round);
                 }
             };
             Builder::new().name("sender".to_owned()).spawn_scoped(scope, work).map(|_| thread)
@@ -159,36 +161,36 @@ impl<'a> Senders<'a> {
         let threads = (0..parts.send_threads).map(start).collect::<Result<_, _>>();
         let threads = threads.map_err(|error| PacketLoopError::start(&error))?;
         let spare = std::iter::repeat_with(Round::new).take(rounds).collect();
-        Ok(Self { parts, own_batch: SendBatch::new(), threads, sent, spare, withdrawals })
+        Ok(Self { parts, own_batch: SendBatch::new(), threads, sent, spare, cancellations })
     }
 
-    /// Has the replies of a round sent, and leaves an empty round. Another thread is woken only if `more_waits`:
-    /// otherwise the packet thread has time, and the replies would be later.
-    pub(super) fn send(&mut self, round: &mut Round, limit: SendLimit, more_waits: bool) {
+    /// Sends the replies and leaves `round` empty. Uses a worker only if `has_backlog`; otherwise sending inline has
+    /// lower latency.
+    pub(super) fn send(&mut self, round: &mut Round, limit: SendLimit, has_backlog: bool) {
         for mut sent in self.sent.try_iter() {
             sent.finish(&self.parts.stats);
             self.spare.push(sent);
         }
         if limit.before == LocalTime::ZERO {
-            self.withdrawals.fetch_add(1, Ordering::Release);
+            self.cancellations.fetch_add(1, Ordering::Release);
         }
-        (round.limit, round.withdrawals) = (limit, self.withdrawals.load(Ordering::Relaxed));
-        if more_waits && !round.out.is_empty() && self.give_away(round) {
+        (round.limit, round.cancellations) = (limit, self.cancellations.load(Ordering::Relaxed));
+        if has_backlog && !round.out.is_empty() && self.try_offload(round) {
             return add(&self.parts.stats.rounds_given_to_senders, 1);
         }
-        round.send(self.parts, &mut self.own_batch, &self.withdrawals);
+        round.send(self.parts, &mut self.own_batch, &self.cancellations);
         round.finish(&self.parts.stats);
     }
 
-    /// Returns whether a thread has taken the round.
-    fn give_away(&mut self, round: &mut Round) -> bool {
+    /// Returns whether a worker accepted the round.
+    fn try_offload(&mut self, round: &mut Round) -> bool {
         let Some(spare) = self.spare.pop() else { return false };
         let mut full = std::mem::replace(round, spare);
         for _ in 0..self.threads.len() {
             self.threads.rotate_left(1);
             match self.threads[0].try_send(full) {
                 Ok(()) => return true,
-                Err(TrySendError::Full(back) | TrySendError::Disconnected(back)) => full = back,
+                Err(TrySendError::Full(rejected) | TrySendError::Disconnected(rejected)) => full = rejected,
             }
         }
         self.spare.push(std::mem::replace(round, full));
@@ -202,7 +204,7 @@ mod tests {
     use crate::io::{InterfaceTable, ReplyPath, ServerSocket, SocketConfig, Waker};
 
     #[test]
-    fn r4_a_round_that_waits_for_a_sender_is_dropped_once_the_clock_is_in_doubt() {
+    fn r4_queued_round_is_dropped_when_clock_is_suspect() {
         let config = SocketConfig { local: "[::1]:0".parse().unwrap(), ..SocketConfig::default() };
         let parts = PacketLoop {
             socket: Arc::new(ServerSocket::open(&config).unwrap()),
@@ -214,18 +216,18 @@ mod tests {
         };
         let path = ReplyPath { destination: parts.socket.local_addr(), interface_index: 0, source: None };
         std::thread::scope(|scope| {
-            // The test is the sender, so it decides how long the rounds wait.
+            // The test acts as the worker, to control how long rounds stay queued.
             let (thread, waiting) = sync_channel(2);
             let (threads, spare) = (vec![thread], vec![Round::new(), Round::new()]);
             let mut senders = Senders { threads, spare, ..Senders::start(&parts, scope).unwrap() };
             let mut round = Round::new();
-            let in_doubt = SendLimit { before: LocalTime::ZERO, clocks: None };
-            for (replies, limit) in [(1, SendLimit::NONE), (0, in_doubt), (2, SendLimit::NONE)] {
+            let cancel = SendLimit { before: LocalTime::ZERO, clocks: None };
+            for (replies, limit) in [(1, SendLimit::NONE), (0, cancel), (2, SendLimit::NONE)] {
                 (0..replies).for_each(|_| assert!(round.out.push(b"reply", path)));
                 senders.send(&mut round, limit, true);
             }
             for mut round in waiting.try_iter() {
-                round.send(&parts, &mut SendBatch::new(), &senders.withdrawals);
+                round.send(&parts, &mut SendBatch::new(), &senders.cancellations);
             }
         });
         let counts = parts.stats.counts();

@@ -1,8 +1,6 @@
-//! Counters of the packet thread. Only that thread and its senders write them; anybody may read them, without a guaranteed order
-//! between them.
+//! Datagram counters since process start. The engine counts its own discards.
 //!
-//! Owns the counts of datagrams. The engine counts why messages were dropped. All counters start at zero with the
-//! process.
+//! Only the packet thread and its senders write them. Any thread may read them, with no ordering between counters.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -13,7 +11,7 @@ use leasehold_proto::time::LocalTime;
 use nix::errno::Errno;
 
 macro_rules! counters {
-    ($($(#[doc = $doc:literal])+ $name:ident,)+) => {
+    ($($(#[doc = $doc:literal])* $name:ident,)+) => {
         /// The live counters, shared with the packet thread.
         #[derive(Debug, Default)]
         pub struct PacketStats {
@@ -24,14 +22,14 @@ macro_rules! counters {
             answer_times: Mutex<Histogram>,
         }
 
-        /// The counters as read at one moment.
+        /// A snapshot of the counters.
         #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
         pub struct PacketCounts {
-            $($(#[doc = $doc])+ pub $name: u64,)+
+            $($(#[doc = $doc])* pub $name: u64,)+
         }
 
         impl PacketStats {
-            /// Reads all counters. Each value is right, but they are not from the same moment.
+            /// Reads all counters. The snapshot is not atomic.
             #[must_use]
             pub fn counts(&self) -> PacketCounts {
                 PacketCounts { $($name: self.$name.load(Ordering::Relaxed),)+ }
@@ -41,47 +39,45 @@ macro_rules! counters {
 }
 
 counters! {
-    /// Calls of receive that brought datagrams.
+    /// Receive calls that returned datagrams.
     batches_received,
     /// Datagrams handed to the handler.
     datagrams_handled,
-    /// Datagrams that waited in the admission queue, because more came in than could be handled at once.
+    /// Datagrams that went through the admission queue.
     datagrams_queued,
-    /// Datagrams dropped because the admission queue was full: the lowest rank and the longest queue first.
+    /// Datagrams dropped from the full admission queue, lowest class and longest queue first.
     datagrams_shed_full,
     /// Datagrams dropped because they had waited too long in the admission queue.
     datagrams_shed_stale,
-    /// Datagrams dropped because they had waited in the socket while this process did not run.
+    /// Datagrams dropped because they aged in the socket while the process was stalled.
     datagrams_too_old,
-    /// Datagrams in the admission queue that were replaced by a newer copy of the same message.
+    /// Queued datagrams replaced by a retransmission.
     datagrams_superseded,
     /// Datagrams dropped because they were longer than a receive buffer.
     datagrams_truncated,
     /// Datagrams dropped because they had no packet information or no IPv6 source.
     datagrams_without_packet_info,
-    /// Multicast datagrams dropped because this socket did not join their group on the interface that received them.
-    /// Another process did, and Linux does not tell the two apart.
+    /// Multicast datagrams dropped because only another process had joined their group on the receiving interface.
+    /// Linux delivers these to both.
     datagrams_not_joined,
-    /// Unicast datagrams from an interface that is not in the configuration. They are handled all the same, since they
-    /// may come from relays.
+    /// Unicast datagrams from unconfigured interfaces. They are still handled, because they may come from relays.
     datagrams_on_unlisted_interfaces,
     /// Datagrams that the kernel dropped because the receive buffer was full.
     datagrams_dropped_by_kernel,
-    /// Failed calls of receive.
     receive_errors,
     /// Replies handed to the kernel.
     replies_sent,
     /// Replies that did not fit into the outbox.
     replies_refused,
-    /// Replies dropped because the limit for sending them was over (R4).
+    /// Replies dropped for missing their send deadline (R4).
     replies_withheld,
     /// Replies that the kernel refused: the neighbour table is full, there is no route, the source address is gone, or
     /// the reply is too long. [`PacketStats::send_failures`] has them by reason.
     replies_failed,
-    /// Replies dropped because the send buffer stayed full. It also holds replies that wait until the kernel has found
-    /// a neighbour.
+    /// Replies dropped because the send buffer stayed full. Replies awaiting neighbour discovery also occupy that
+    /// buffer.
     replies_blocked,
-    /// Rounds whose replies were given to another thread.
+    /// Rounds sent by a worker thread.
     rounds_given_to_senders,
     /// Wake-ups by other threads.
     wakeups,
@@ -90,11 +86,9 @@ counters! {
 /// Replies that the kernel refused for one reason.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SendFailures {
-    /// What the kernel said.
     pub errno: Errno,
-    /// Whether the source address was set, because the messages had been sent to that unicast address.
-    pub from_chosen_address: bool,
-    /// How many there were.
+    /// Whether the replies had an explicit source address, because the requests were unicast.
+    pub explicit_source: bool,
     pub count: u64,
 }
 
@@ -103,33 +97,33 @@ impl PacketStats {
     #[must_use]
     pub fn send_failures(&self) -> Vec<SendFailures> {
         let failures = self.failures.lock().unwrap_or_else(PoisonError::into_inner);
-        let each = failures.iter().map(|((errno, from_chosen_address), count)| SendFailures {
+        let each = failures.iter().map(|((errno, explicit_source), count)| SendFailures {
             errno: Errno::from_raw(*errno),
-            from_chosen_address: *from_chosen_address,
+            explicit_source: *explicit_source,
             count: *count,
         });
         each.collect()
     }
 
-    /// The times from the kernel's receipt of a datagram until its reply was handed to the kernel. Replies that were kept
-    /// for a later round are left out.
+    /// Latency from the kernel receiving a datagram to its reply being passed to the kernel. Excludes replies sent in
+    /// a later round.
     #[must_use]
     pub fn answer_times(&self) -> Histogram {
         self.answer_times.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Counts the times of datagrams that were answered at `now`, by when each of them came.
-    pub(super) fn answered(&self, now: LocalTime, came: &[LocalTime]) {
+    /// Records the latency of datagrams answered at `now`.
+    pub(super) fn record_latencies(&self, now: LocalTime, arrived: &[LocalTime]) {
         let mut times = self.answer_times.lock().unwrap_or_else(PoisonError::into_inner);
-        came.iter().for_each(|came| times.add(now.saturating_since(*came)));
+        arrived.iter().for_each(|arrived| times.add(now.saturating_since(*arrived)));
     }
 
     /// Counts a reply that the kernel refused.
     #[cold]
-    pub(super) fn send_failed(&self, errno: Errno, from_chosen_address: bool) {
+    pub(super) fn send_failed(&self, errno: Errno, explicit_source: bool) {
         add(&self.replies_failed, 1);
         let mut failures = self.failures.lock().unwrap_or_else(PoisonError::into_inner);
-        *failures.entry((errno as i32, from_chosen_address)).or_default() += 1;
+        *failures.entry((errno as i32, explicit_source)).or_default() += 1;
     }
 }
 
@@ -140,7 +134,7 @@ pub(super) fn add(counter: &AtomicU64, count: usize) {
     }
 }
 
-/// Sets a counter that is kept elsewhere.
+/// Publishes a counter that is maintained elsewhere.
 pub(super) fn store(counter: &AtomicU64, value: u64) {
     counter.store(value, Ordering::Relaxed);
 }

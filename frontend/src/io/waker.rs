@@ -1,8 +1,7 @@
-//! Wakes the packet thread from another thread, by an event counter beside the socket in its `poll`.
+//! Wakes or stops the packet thread through an eventfd that it polls alongside the socket.
 //!
-//! Owns the wake-up and the order to stop. Carries no data: callers store their data elsewhere before they wake the
-//! thread. Invariant: whatever a thread did before [`Waker::wake`] is visible to the handler's next `turn`, and that
-//! turn comes without another wake-up. Many calls between two turns cost one system call.
+//! Invariant: [`Waker::wake`] is always followed by a `tick` that sees everything the caller did beforehand. Any
+//! number of calls between two ticks cost one system call.
 
 use std::os::fd::{AsFd, BorrowedFd};
 use std::sync::Arc;
@@ -21,25 +20,24 @@ pub struct Waker {
 #[derive(Debug)]
 struct Shared {
     counter: EventFd,
-    /// A wake-up was written and not taken yet, so no other need be written.
+    /// Set while a wake-up is unconsumed, to skip redundant writes.
     pending: AtomicBool,
     stopping: AtomicBool,
 }
 
 impl Waker {
-    /// Makes a waker for one packet thread.
-    ///
-    /// # Errors
-    /// [`SocketError::System`] when the process has no descriptor left.
+    /// Creates a waker for one packet thread. Fails with [`SocketError::System`] if no file descriptor is available.
     pub fn new() -> Result<Self, SocketError> {
         let flags = EfdFlags::EFD_NONBLOCK | EfdFlags::EFD_CLOEXEC;
-        let counter = EventFd::from_flags(flags)
-            .map_err(|errno| SocketError::System { doing: "creating the packet thread's eventfd", errno })?;
+        let counter = EventFd::from_flags(flags).map_err(|errno| SocketError::System {
+            operation: "creating the packet thread's eventfd",
+            errno,
+        })?;
         let shared = Shared { counter, pending: AtomicBool::new(false), stopping: AtomicBool::new(false) };
         Ok(Self { shared: Arc::new(shared) })
     }
 
-    /// Makes the packet thread call its handler's `turn` soon. Never blocks.
+    /// Schedules a call to the handler's `tick`. Never blocks.
     pub fn wake(&self) {
         if !self.shared.pending.swap(true, Ordering::AcqRel) {
             // The only possible error is "counter full", and then the thread wakes anyway.
@@ -47,7 +45,7 @@ impl Waker {
         }
     }
 
-    /// Tells the packet thread to end after the present batch. This cannot be undone.
+    /// Stops the packet thread after the current batch. This cannot be undone.
     pub fn stop(&self) {
         self.shared.stopping.store(true, Ordering::Release);
         self.wake();
@@ -59,11 +57,10 @@ impl Waker {
         self.shared.stopping.load(Ordering::Acquire)
     }
 
-    /// Takes the wake-up. To be called before the turn that it asked for.
+    /// Consumes the wake-up. Call it before the resulting tick.
     ///
-    /// Why this order: first the counter is emptied, then the flag is lowered. A wake in between finds the flag up and
-    /// writes nothing, but its turn is still to come. In the other order, its write would be lost and the flag would
-    /// stay up.
+    /// The eventfd must be drained before the flag is cleared. A concurrent wake then skips its write, but is covered
+    /// by the upcoming tick. In the opposite order, its write would be lost and the flag would stay set.
     pub(super) fn take(&self) {
         let _ = self.shared.counter.read();
         self.shared.pending.swap(false, Ordering::AcqRel);

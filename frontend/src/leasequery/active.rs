@@ -1,8 +1,8 @@
-//! An active leasequery: every change of the selected leases (LQ-13, LQ-14). Source: RFC 7653 §8.4, §9.3.
+//! Active Leasequery: streams every change to the selected leases (LQ-13, LQ-14; RFC 7653 §8.4, §9.3).
 //!
-//! A requestor resumes by a time in whole seconds. So the changes of a second are sent together once it is over, by the
-//! times in the log, and the last of them has the next second as its base time. From there any frontend goes on without a
-//! gap or a double.
+//! A requestor resumes from a time in whole seconds. Changes are therefore buffered until their second has ended,
+//! according to the log's timestamps, and the last one carries the next second as its base time. Any frontend can
+//! resume from there without gaps or duplicates.
 //!
 //! Limitation: on shutdown the connection closes without the LEASEQUERY-DONE that RFC 7653 recommends.
 
@@ -15,52 +15,52 @@ use leasehold_proto::v1::{HeldLease, LeasePiece, LeaseSelection};
 use tokio::io::AsyncReadExt;
 use tokio::time::{Instant, sleep};
 
-use super::answer::{Answers, Content, EPOCH_SECS, clients};
+use super::answer::{Content, EPOCH_SECS, ResponseEncoder, clients};
 use super::tcp::{Connection, NO_LINK, NO_STORE};
-use super::{Desk, Fate};
+use super::{Handler, QueryOutcome};
 use crate::codec::wire::{msg, status};
 
-/// Source of both: RFC 7653 §6.4.
+/// This and [`SEND_TIMEOUT`] are from RFC 7653 §6.4.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 const SEND_TIMEOUT: Duration = Duration::from_secs(120);
-/// How long the store may be out of reach before the requestor is sent to another server. An election takes less.
+/// How long the store may be unreachable before the requestor is referred to another server. Longer than an election.
 const STORE_TIMEOUT: Duration = Duration::from_secs(10);
-const RETRY_PAUSE: Duration = Duration::from_millis(100);
-/// If a second has more changes, they are sent before it is over.
+const RETRY_DELAY: Duration = Duration::from_millis(100);
+/// A second with more changes than this is flushed early.
 const UNSENT_MAX: usize = 1 << 16;
 
-async fn next_piece(watch: &mut Watch) -> Result<LeasePiece, FeedError> {
-    let began = Instant::now();
+async fn next_chunk(watch: &mut Watch) -> Result<LeasePiece, FeedError> {
+    let started = Instant::now();
     loop {
         match watch.next().await {
-            Err(FeedError::Unavailable(_)) if began.elapsed() < STORE_TIMEOUT => sleep(RETRY_PAUSE).await,
-            // A node that was started a moment ago does not know the time of day of its state.
-            Ok(piece) if piece.unix_ms == 0 && piece.leases.is_empty() && began.elapsed() < STORE_TIMEOUT => {
-            }
+            Err(FeedError::Unavailable(_)) if started.elapsed() < STORE_TIMEOUT => sleep(RETRY_DELAY).await,
+            // A node that has just started has no wall-clock time for its state.
+            Ok(chunk)
+                if chunk.unix_ms == 0 && chunk.leases.is_empty() && started.elapsed() < STORE_TIMEOUT => {}
             other => return other,
         }
     }
 }
 
-/// The changes of the second that is not over yet.
+/// The buffered changes of one second.
 #[derive(Debug)]
-pub(super) struct Second {
+pub(super) struct SecondBuffer {
     pub(super) unix_secs: u64,
     pub(super) unsent: Vec<HeldLease>,
 }
 
-impl Second {
-    /// Takes a piece. Returns the changes that are to be sent now, and their second.
-    pub(super) fn take(&mut self, piece: LeasePiece) -> Option<Self> {
-        let unix_secs = piece.unix_ms / 1000;
-        let is_over = unix_secs != self.unix_secs || self.unsent.len() >= UNSENT_MAX;
-        let over = is_over.then(|| std::mem::replace(self, Self { unix_secs, unsent: Vec::new() }));
-        self.unsent.extend(piece.leases);
-        over.filter(|over| !over.unsent.is_empty())
+impl SecondBuffer {
+    /// Adds a chunk. Returns the previous changes if they are ready to send.
+    pub(super) fn push(&mut self, chunk: LeasePiece) -> Option<Self> {
+        let unix_secs = chunk.unix_ms / 1000;
+        let should_flush = unix_secs != self.unix_secs || self.unsent.len() >= UNSENT_MAX;
+        let flushed = should_flush.then(|| std::mem::replace(self, Self { unix_secs, unsent: Vec::new() }));
+        self.unsent.extend(chunk.leases);
+        flushed.filter(|flushed| !flushed.unsent.is_empty())
     }
 }
 
-/// The changes of each message. One message must not say two things of one lease, so the second one begins another.
+/// Splits changes into messages. A lease may appear only once per message, so a repeat starts a new one.
 pub(super) fn messages(changes: &[HeldLease]) -> impl Iterator<Item = &[HeldLease]> {
     clients(changes).flat_map(|mut rest| {
         std::iter::from_fn(move || {
@@ -72,56 +72,61 @@ pub(super) fn messages(changes: &[HeldLease]) -> impl Iterator<Item = &[HeldLeas
     })
 }
 
-/// Returns when the stream has ended, and the connection is to be closed.
+/// Streams changes until the connection should be closed.
 pub(super) async fn stream(
     connection: &mut Connection,
-    answers: &Answers<'_>,
+    encoder: &ResponseEncoder<'_>,
     selection: &LeaseSelection,
-    desk: &Desk,
+    handler: &Handler,
 ) -> io::Result<()> {
-    let start_secs = answers.query.times[0].map(|secs| u64::from(secs) + EPOCH_SECS);
-    let mut watch = desk.feed.watch(selection, start_secs.map(|secs| From::SinceUnixMs(secs * 1000)));
-    let (mut next, mut missing) = (next_piece(&mut watch).await, None);
+    let start_secs = encoder.query.times[0].map(|secs| u64::from(secs) + EPOCH_SECS);
+    let mut watch = handler.feed.watch(selection, start_secs.map(|secs| From::SinceUnixMs(secs * 1000)));
+    let (mut next, mut missing) = (next_chunk(&mut watch).await, None);
     if next == Err(FeedError::TooOld) {
-        watch = desk.feed.watch(selection, None);
+        watch = handler.feed.watch(selection, None);
         (next, missing) = (
-            next_piece(&mut watch).await,
+            next_chunk(&mut watch).await,
             Some((status::DATA_MISSING, "use bulk leasequery for earlier changes")),
         );
     }
-    let mut piece = match next {
-        Ok(piece) => piece,
+    let mut chunk = match next {
+        Ok(chunk) => chunk,
         Err(FeedError::NotConfigured(_)) => {
-            return connection.tell(answers, msg::LEASEQUERY_REPLY, NO_LINK, super::unix_secs()).await;
+            return connection.send_status(encoder, msg::LEASEQUERY_REPLY, NO_LINK, super::unix_secs()).await;
         }
         Err(error) => {
-            desk.count(Fate::NoStore, connection.from, error);
+            handler.count(QueryOutcome::NoStore, connection.from, error);
             return connection
-                .tell(answers, msg::LEASEQUERY_REPLY, NO_STORE, start_secs.unwrap_or_else(super::unix_secs))
+                .send_status(
+                    encoder,
+                    msg::LEASEQUERY_REPLY,
+                    NO_STORE,
+                    start_secs.unwrap_or_else(super::unix_secs),
+                )
                 .await;
         }
     };
-    desk.count(Fate::Answered, connection.from, "");
-    let mut second = Second { unix_secs: piece.unix_ms / 1000, unsent: Vec::new() };
-    connection.put(
-        answers,
+    handler.count(QueryOutcome::Answered, connection.from, "");
+    let mut second = SecondBuffer { unix_secs: chunk.unix_ms / 1000, unsent: Vec::new() };
+    connection.enqueue(
+        encoder,
         msg::LEASEQUERY_REPLY,
         Content { status: missing, unix_secs: second.unix_secs, ..Content::default() },
     )?;
     let (mut is_catching_up, mut sent_at) = (start_secs.is_some() && missing.is_none(), Instant::now());
     let mut present_secs = None;
     loop {
-        present_secs = present_secs.or(piece.is_latest.then_some(piece.unix_ms / 1000));
-        if let Some(over) = second.take(piece) {
-            let mut all = messages(&over.unsent).peekable();
+        present_secs = present_secs.or(chunk.is_latest.then_some(chunk.unix_ms / 1000));
+        if let Some(flushed) = second.push(chunk) {
+            let mut all = messages(&flushed.unsent).peekable();
             while let Some(client) = all.next() {
                 let unix_secs = if all.peek().is_some() {
-                    over.unix_secs
+                    flushed.unix_secs
                 } else {
-                    second.unix_secs.min(over.unix_secs + 1)
+                    second.unix_secs.min(flushed.unix_secs + 1)
                 };
-                connection.put(
-                    answers,
+                connection.enqueue(
+                    encoder,
                     msg::LEASEQUERY_DATA,
                     Content { unix_secs, client, ..Content::default() },
                 )?;
@@ -132,24 +137,24 @@ pub(super) async fn stream(
             && present_secs.is_some_and(|present| second.unsent.is_empty() || present < second.unix_secs);
         if is_caught_up || sent_at.elapsed() >= IDLE_TIMEOUT {
             let status = is_caught_up.then_some((status::CATCH_UP_COMPLETE, ""));
-            connection.put(
-                answers,
+            connection.enqueue(
+                encoder,
                 msg::LEASEQUERY_DATA,
                 Content { status, unix_secs: second.unix_secs, ..Content::default() },
             )?;
             (is_catching_up, sent_at) = (is_catching_up && !is_caught_up, Instant::now());
         }
         connection.flush(SEND_TIMEOUT).await?;
-        piece = tokio::select! {
-            // The requestor has closed its end, or sends what it must not.
+        chunk = tokio::select! {
+            // The requestor closed the connection or sent unexpected data.
             _ = connection.stream.read_u8() => return Ok(()),
-            next = next_piece(&mut watch) => match next {
-                Ok(piece) => piece,
+            next = next_chunk(&mut watch) => match next {
+                Ok(chunk) => chunk,
                 Err(error) => {
                     let is_slow = error == FeedError::TooOld;
-                    let why = if is_slow { (status::QUERY_TERMINATED, "changes were missed") } else { NO_STORE };
-                    desk.count(Fate::NoStore, connection.from, error);
-                    return connection.tell(answers, msg::LEASEQUERY_DONE, why, second.unix_secs).await;
+                    let failure = if is_slow { (status::QUERY_TERMINATED, "changes were missed") } else { NO_STORE };
+                    handler.count(QueryOutcome::NoStore, connection.from, error);
+                    return connection.send_status(encoder, msg::LEASEQUERY_DONE, failure, second.unix_secs).await;
                 }
             },
         };

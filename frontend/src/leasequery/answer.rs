@@ -1,23 +1,23 @@
-//! Writes the answers to a leasequery (LQ-04, LQ-05, LQ-07). Source: RFC 5007 §4.4, RFC 5460 §5.2.
+//! Encodes leasequery responses (LQ-04, LQ-05, LQ-07; RFC 5007 §4.4, RFC 5460 §5.2).
 
 use leasehold_proto::convert;
 use leasehold_proto::options::encode_name;
+use leasehold_proto::types::{Duid, Prefix};
 use leasehold_proto::v1::{self, HeldLease};
-use leasehold_proto::words::{Duid, Prefix};
 
 use super::query::{Query, Status};
 use crate::codec::wire::{msg, opt};
 use crate::codec::{EncodeError, LeaseTimes, RelayChain, Writer};
 
-/// From 1970 to 2000, in seconds.
+/// The DHCPv6 epoch, 2000-01-01, in Unix seconds.
 pub(super) const EPOCH_SECS: u64 = 946_684_800;
-/// The most leases in one Client Data option. With relay data and a name it then fits into any message.
+/// Maximum leases per Client Data option, so that it fits any message even with relay data and a name.
 pub(super) const LEASES_MAX: usize = 1024;
-/// Options of relays that a requestor can ask for. The relay nearest to the client counts.
-const OF_RELAYS: [u16; 5] =
+/// Relay options that a requestor can request. The innermost relay's value wins.
+const RELAY_OPTIONS: [u16; 5] =
     [opt::INTERFACE_ID, opt::REMOTE_ID, opt::SUBSCRIBER_ID, opt::RELAY_ID, opt::CLIENT_LINKLAYER_ADDR];
 
-/// What a message has beside its header.
+/// A response's body.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Content<'c> {
     pub(super) status: Option<Status>,
@@ -31,30 +31,30 @@ pub(super) struct Content<'c> {
 
 /// Writes the messages that answer one query.
 #[derive(Debug)]
-pub(super) struct Answers<'a> {
+pub(super) struct ResponseEncoder<'a> {
     pub(super) query: &'a Query<'a>,
     pub(super) server: Duid,
     pub(super) withheld: &'a [u16],
 }
 
-/// The leases of each client on each link. Those that belong together are next to each other.
+/// Groups adjacent leases by link and client.
 pub(super) fn clients(leases: &[HeldLease]) -> impl Iterator<Item = &[HeldLease]> {
     leases
         .chunk_by(|one, other| (&one.link, &one.duid) == (&other.link, &other.duid))
         .flat_map(|all| all.chunks(LEASES_MAX))
 }
 
-/// Drops the leases that have run out. If that of the address asked for has, nobody has that address.
-pub(super) fn keep_valid(leases: &mut Vec<HeldLease>, selection: &v1::LeaseSelection) {
+/// Drops expired leases. In a query by address, drops them all unless a valid lease covers that address.
+pub(super) fn retain_valid(leases: &mut Vec<HeldLease>, selection: &v1::LeaseSelection) {
     leases.retain(|lease| lease.valid_left_secs > 0);
-    if let Some(v1::lease_selection::By::Address(octets)) = &selection.by {
-        let address = convert::address(octets, "address").map(Prefix::address);
-        let has_it = |lease: &HeldLease| {
+    if let Some(v1::lease_selection::By::Address(bytes)) = &selection.by {
+        let address = convert::address(bytes, "address").map(Prefix::address);
+        let covers_address = |lease: &HeldLease| {
             prefix_of(lease)
                 .zip(address.as_ref().ok())
                 .is_some_and(|(prefix, address)| prefix.contains(*address))
         };
-        if !leases.iter().any(has_it) {
+        if !leases.iter().any(covers_address) {
             leases.clear();
         }
     }
@@ -64,7 +64,7 @@ fn prefix_of(lease: &HeldLease) -> Option<Prefix> {
     convert::prefix(lease.prefix.as_ref()?).ok()
 }
 
-impl Answers<'_> {
+impl ResponseEncoder<'_> {
     pub(super) fn write(
         &self,
         kind: u8,
@@ -79,7 +79,7 @@ impl Answers<'_> {
         if let Some((code, text)) = content.status {
             out.status_code(code, text)?;
         }
-        if self.query.asks_for(opt::LQ_BASE_TIME) {
+        if self.query.requests_option(opt::LQ_BASE_TIME) {
             let secs = u32::try_from(content.unix_secs.saturating_sub(EPOCH_SECS)).unwrap_or(u32::MAX);
             out.option(opt::LQ_BASE_TIME, &secs.to_be_bytes())?;
         }
@@ -103,7 +103,7 @@ impl Answers<'_> {
             .client
             .iter()
             .find_map(|lease| lease.name.as_ref())
-            .filter(|_| self.sends(opt::CLIENT_FQDN));
+            .filter(|_| self.includes_option(opt::CLIENT_FQDN));
         if let Some((name, encoded)) = name.and_then(|name| Some((name, encode_name(&name.fqdn).ok()?))) {
             out.option(opt::CLIENT_FQDN, &[&name.flags.to_be_bytes()[3..], &encoded].concat())?;
         }
@@ -111,14 +111,14 @@ impl Answers<'_> {
         out.end_option()
     }
 
-    fn sends(&self, code: u16) -> bool {
-        self.query.asks_for(code) && !self.withheld.contains(&code)
+    fn includes_option(&self, code: u16) -> bool {
+        self.query.requests_option(code) && !self.withheld.contains(&code)
     }
 
     fn write_relays(&self, relay: &v1::RelayData, out: &mut Writer<'_>) -> Result<(), EncodeError> {
         let Ok(chain) = RelayChain::decode_stored(&relay.relay_chain) else { return Ok(()) };
         let levels = chain.levels();
-        for code in OF_RELAYS.into_iter().filter(|code| self.sends(*code)) {
+        for code in RELAY_OPTIONS.into_iter().filter(|code| self.includes_option(*code)) {
             levels
                 .iter()
                 .rev()
@@ -126,9 +126,9 @@ impl Answers<'_> {
                 .iter()
                 .try_for_each(|data| out.option(code, data))?;
         }
-        // Leases of the first release do not have the relay's address.
+        // Leases written by the first release lack the relay's address.
         let source = <[u8; 16]>::try_from(&relay.source_address[..]).unwrap_or_default();
-        if !self.sends(opt::LQ_RELAY_DATA) {
+        if !self.includes_option(opt::LQ_RELAY_DATA) {
             return Ok(());
         }
         out.begin_option(opt::LQ_RELAY_DATA)?;

@@ -1,8 +1,8 @@
-//! Leasequery: by UDP (RFC 5007), in bulk (RFC 5460) and active (RFC 7653).
+//! Leasequery over UDP (RFC 5007), Bulk Leasequery (RFC 5460) and Active Leasequery (RFC 7653).
 //!
-//! Answers come from the store's committed leases, so every frontend gives the same, also of its partner's clients
-//! (LQ-15). It runs on a thread of its own, and changes no lease. `query` reads and `answer` writes the messages; `udp`,
-//! `tcp` and `active` ask the store.
+//! Answers come from the store's committed leases, so they are the same on every frontend and include the partner's
+//! clients (LQ-15). The service is read-only and runs on its own thread. `query` and `answer` implement the wire
+//! format; `udp`, `tcp` and `active` query the store.
 
 mod active;
 mod answer;
@@ -20,50 +20,50 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use leasehold_proto::feed::Feed;
 use leasehold_proto::network::Network;
 use leasehold_proto::tls::{Security, TlsFiles};
-use leasehold_proto::words::{Duid, FrontendId, Prefix};
+use leasehold_proto::types::{Duid, FrontendId, Prefix};
 use tokio::runtime::Runtime;
 use tokio::sync::watch;
 
 use crate::io::Waker;
-pub(crate) use udp::Datagrams;
+pub(crate) use udp::UdpQueries;
 
-/// Who may ask, and how.
+/// Leasequery settings.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LeasequeryConfig {
-    /// The addresses of requestors, and of the relays through which they ask.
+    /// The allowed addresses of requestors and their relays.
     pub allow: Vec<Prefix>,
     /// Whether queries are answered on TCP.
     pub bulk: bool,
-    /// Whether changes are streamed. It needs `bulk`, and `tls` or `insecure`.
+    /// Whether changes are streamed. Requires `bulk`, and either `tls` or `insecure`.
     pub active: bool,
     /// Whether an active leasequery is answered without TLS.
     pub insecure: bool,
-    /// The most TCP connections.
+    /// Maximum concurrent TCP connections.
     pub connections: usize,
-    /// Codes of options that no requestor gets.
+    /// Option codes never sent to requestors.
     pub withheld: Vec<u16>,
-    /// The frontend's certificate for requestors, and their authority.
+    /// The certificate presented to requestors, and the CA that verifies theirs.
     pub tls: Option<TlsFiles>,
 }
 
-/// What became of a query.
+/// The outcome of a query.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Fate {
-    /// It got its answer, or a status.
+pub enum QueryOutcome {
+    /// Answered with data or a status code.
     Answered,
-    /// Its sender is not in `allow`, or has no acceptable certificate.
+    /// The sender is not in `allow`, or has no valid certificate.
     NotAllowed,
-    /// It cannot be read, or is meant for another server.
+    /// Malformed, or addressed to another server.
     Discarded,
-    /// Too many queries or connections were there.
+    /// Too many pending queries or connections.
     Overload,
-    /// No store node answered.
+    /// The store was unreachable.
     NoStore,
 }
 
-impl Fate {
-    /// All of them, each with its name in metrics.
-    pub const NAMED: [(Self, &'static str); 5] = [
+impl QueryOutcome {
+    /// All outcomes with their metric labels.
+    pub const LABELS: [(Self, &'static str); 5] = [
         (Self::Answered, "answered"),
         (Self::NotAllowed, "not_allowed"),
         (Self::Discarded, "discarded"),
@@ -72,21 +72,20 @@ impl Fate {
     ];
 }
 
-/// How many queries have met each fate.
+/// Query counts by outcome.
 #[derive(Debug, Default)]
-pub struct LeasequeryCounts([AtomicU64; Fate::NAMED.len()]);
+pub struct LeasequeryCounts([AtomicU64; QueryOutcome::LABELS.len()]);
 
 impl LeasequeryCounts {
-    /// The count of one fate.
     #[must_use]
-    pub fn of(&self, fate: Fate) -> u64 {
-        self.0[fate as usize].load(Ordering::Relaxed)
+    pub fn get(&self, outcome: QueryOutcome) -> u64 {
+        self.0[outcome as usize].load(Ordering::Relaxed)
     }
 }
 
-/// What all queries share.
+/// State shared by all queries.
 #[derive(Debug)]
-struct Desk {
+struct Handler {
     config: LeasequeryConfig,
     frontend: FrontendId,
     feed: Feed,
@@ -94,23 +93,27 @@ struct Desk {
     counts: Arc<LeasequeryCounts>,
 }
 
-impl Desk {
+impl Handler {
     fn allows(&self, address: Ipv6Addr) -> bool {
         self.config.allow.iter().any(|allowed| allowed.contains(Prefix::address(address.to_bits())))
     }
 
-    /// Counts a query. The first of each kind that is not answered is logged, and then ever fewer.
-    fn count(&self, fate: Fate, from: Ipv6Addr, why: impl std::fmt::Display) {
-        let count = self.counts.0[fate as usize].fetch_add(1, Ordering::Relaxed) + 1;
-        if fate != Fate::Answered && count.is_power_of_two() {
+    /// Counts a query. Failures are logged whenever their count reaches a power of two.
+    fn count(&self, outcome: QueryOutcome, from: Ipv6Addr, reason: impl std::fmt::Display) {
+        let count = self.counts.0[outcome as usize].fetch_add(1, Ordering::Relaxed) + 1;
+        if outcome != QueryOutcome::Answered && count.is_power_of_two() {
             // Log reference: A leasequery was dropped. If the requestor is yours, fix the reported cause.
             // Repeats are logged at a decreasing rate.
-            tracing::warn!(event = "leasequery_unanswered", count, "dropped a leasequery from {from}: {why}");
+            tracing::warn!(
+                event = "leasequery_unanswered",
+                count,
+                "dropped a leasequery from {from}: {reason}"
+            );
         }
     }
 
-    /// The DUID with which this frontend answers. `None` if the query names a server that this frontend is no part of.
-    fn server_duid(&self, named: Option<&[u8]>) -> Option<Duid> {
+    /// The server DUID to answer with, or `None` if none of this frontend's relationships matches.
+    fn server_duid(&self, requested: Option<&[u8]>) -> Option<Duid> {
         let network = self.network.borrow();
         let ours = network
             .as_ref()?
@@ -118,12 +121,12 @@ impl Desk {
             .iter()
             .filter(|relationship| relationship.has_partner(&self.frontend));
         ours.map(|relationship| &relationship.server_duid)
-            .find(|duid| named.is_none_or(|named| duid.as_bytes() == named))
+            .find(|duid| requested.is_none_or(|requested| duid.as_bytes() == requested))
             .cloned()
     }
 }
 
-/// The running service. It ends when this is dropped.
+/// The running service. Stops on drop.
 #[derive(Debug)]
 pub(crate) struct Leasequery {
     runtime: Option<Runtime>,
@@ -131,13 +134,13 @@ pub(crate) struct Leasequery {
 }
 
 impl Leasequery {
-    /// Starts the service at a frontend's address. The packet thread gets the [`Datagrams`].
+    /// Starts the service on the frontend's address. The returned [`UdpQueries`] belongs on the packet thread.
     pub(crate) fn start(
         config: LeasequeryConfig,
         (frontend, address): (FrontendId, SocketAddrV6),
         (stores, security): (&[String], &Security),
         waker: Waker,
-    ) -> Result<(Self, Datagrams), String> {
+    ) -> Result<(Self, UdpQueries), String> {
         config.tls.as_ref().map(tls::acceptor).transpose()?;
         let runtime = tokio::runtime::Builder::new_multi_thread()
             .worker_threads(1)
@@ -147,16 +150,17 @@ impl Leasequery {
         let runtime = runtime.map_err(|error| format!("cannot start the leasequery thread: {error}"))?;
         let handle = runtime.handle().clone();
         let service = Self { runtime: Some(runtime), counts: Arc::default() };
-        let _inside = handle.enter();
+        let _guard = handle.enter();
         let feed = Feed::new(stores, security).map_err(|error| error.to_string())?;
-        let (networks, network) = watch::channel(None);
-        let desk = Arc::new(Desk { config, frontend, feed, network, counts: Arc::clone(&service.counts) });
-        if desk.config.bulk {
+        let (network_tx, network) = watch::channel(None);
+        let handler =
+            Arc::new(Handler { config, frontend, feed, network, counts: Arc::clone(&service.counts) });
+        if handler.config.bulk {
             let listener =
                 tcp::listen(address).map_err(|error| format!("cannot listen on TCP {address}: {error}"))?;
-            handle.spawn(tcp::serve(listener, Arc::clone(&desk)));
+            handle.spawn(tcp::serve(listener, Arc::clone(&handler)));
         }
-        Ok((service, Datagrams::new(desk, handle.clone(), networks, waker)))
+        Ok((service, UdpQueries::new(handler, handle.clone(), network_tx, waker)))
     }
 }
 
@@ -167,7 +171,7 @@ impl Drop for Leasequery {
     }
 }
 
-/// The base time of a message for which the store has told none.
+/// The fallback base time, used when the store provides none.
 fn unix_secs() -> u64 {
-    crate::io::clock::wall_for_people().as_secs()
+    crate::io::clock::wall_time().as_secs()
 }

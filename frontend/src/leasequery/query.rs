@@ -1,4 +1,4 @@
-//! Reads a Leasequery or an ActiveLeasequery (LQ-01, LQ-03). Source: RFC 5007 §4.1, §4.2.1; RFC 5460 §5.3; RFC 7653 §6.
+//! Parses Leasequery and ActiveLeasequery messages (LQ-01, LQ-03; RFC 5007 §4.1, §4.2.1; RFC 5460 §5.3; RFC 7653 §6).
 
 use leasehold_proto::v1::LeaseSelection;
 use leasehold_proto::v1::lease_selection::By;
@@ -21,17 +21,17 @@ pub(super) struct Query<'m> {
     pub(super) transaction_id: TransactionId,
     pub(super) requestor: &'m [u8],
     pub(super) server_id: Option<&'m [u8]>,
-    /// The leases that it asks for, or why it gets none.
+    /// The requested leases, or the status with which to refuse the query.
     pub(super) selection: Result<LeaseSelection, Status>,
     /// Start time and end time, in seconds since 2000.
     pub(super) times: [Option<u32>; 2],
-    /// The Option Requests of the message and of its query.
+    /// The Option Requests at the top level and inside the query option.
     requests: [&'m [u8]; 2],
 }
 
 impl<'m> Query<'m> {
-    /// `None` for a message that is to be discarded.
-    pub(super) fn read(bytes: &'m [u8], is_on_tcp: bool) -> Option<Self> {
+    /// Returns `None` if the message must be discarded.
+    pub(super) fn parse(bytes: &'m [u8], is_on_tcp: bool) -> Option<Self> {
         let (&[kind, ref id @ ..], rest) = bytes.split_first_chunk::<4>()?;
         let mut budget = OptionBudget::new();
         let options = Options::parse(rest, &mut budget).ok()?;
@@ -45,8 +45,8 @@ impl<'m> Query<'m> {
             let ([query_type, link @ ..], rest) = query.split_first_chunk::<17>()?;
             Some((*query_type, link, Options::parse(rest, &mut budget).ok()?))
         });
-        // RFC 7653 does not say in which of the two places the times and the Option Request stand.
-        let both = [options, parts.map(|(.., inside)| inside).unwrap_or_default()];
+        // RFC 7653 does not specify whether the times and Option Request go at the top level or inside the query.
+        let both = [options, parts.map(|(.., query_options)| query_options).unwrap_or_default()];
         let times = [opt::LQ_START_TIME, opt::LQ_END_TIME]
             .map(|code| both.iter().find_map(|options| options.first(code)));
         let selection = match parts {
@@ -56,7 +56,7 @@ impl<'m> Query<'m> {
             _ if is_active && times[1].is_some() => {
                 Err(malformed("an active leasequery must not have an end time"))
             }
-            Some((query_type, link, inside)) => selection(query_type, link, inside, is_on_tcp),
+            Some((query_type, link, query_options)) => selection(query_type, link, query_options, is_on_tcp),
             None if query.is_some() => Err(malformed("malformed query option")),
             None => Ok(LeaseSelection::default()),
         };
@@ -70,45 +70,45 @@ impl<'m> Query<'m> {
         })
     }
 
-    pub(super) fn asks_for(&self, code: u16) -> bool {
+    pub(super) fn requests_option(&self, code: u16) -> bool {
         self.requests.iter().any(|codes| codes.as_chunks::<2>().0.contains(&code.to_be_bytes()))
     }
 }
 
-fn is_duid(octets: &[u8]) -> bool {
-    (DUID_LEN_MIN..=DUID_LEN_MAX).contains(&octets.len())
+fn is_duid(bytes: &[u8]) -> bool {
+    (DUID_LEN_MIN..=DUID_LEN_MAX).contains(&bytes.len())
 }
 
-fn malformed(why: &'static str) -> Status {
-    (status::MALFORMED_QUERY, why)
+fn malformed(reason: &'static str) -> Status {
+    (status::MALFORMED_QUERY, reason)
 }
 
 fn selection(
     query_type: u8,
     link: &[u8; 16],
-    inside: Options<'_>,
+    query_options: Options<'_>,
     is_on_tcp: bool,
 ) -> Result<LeaseSelection, Status> {
     let link_address = if *link == [0; 16] { Vec::new() } else { link.to_vec() };
-    let needed = |code, fits: fn(&[u8]) -> bool, why| {
-        inside.first(code).filter(|data| fits(data)).map(<[u8]>::to_vec).ok_or(malformed(why))
+    let required = |code, is_valid: fn(&[u8]) -> bool, reason| {
+        query_options.first(code).filter(|data| is_valid(data)).map(<[u8]>::to_vec).ok_or(malformed(reason))
     };
     let by = match query_type {
         BY_ADDRESS => Some(By::Address(
-            needed(opt::IA_ADDR, |data| data.len() >= 24, "missing or invalid IA Address")?[..16].to_vec(),
+            required(opt::IA_ADDR, |data| data.len() >= 24, "missing or invalid IA Address")?[..16].to_vec(),
         )),
         BY_CLIENT_ID => {
-            Some(By::Duid(needed(opt::CLIENT_ID, is_duid, "missing or invalid Client ID in the query")?))
+            Some(By::Duid(required(opt::CLIENT_ID, is_duid, "missing or invalid Client ID in the query")?))
         }
         BY_RELAY_ID..=BY_REMOTE_ID if !is_on_tcp => {
             return Err((status::NOT_ALLOWED, "this query type requires TCP"));
         }
         BY_RELAY_ID => {
-            Some(By::RelayId(needed(opt::RELAY_ID, |data| !data.is_empty(), "missing or empty Relay-Id")?))
+            Some(By::RelayId(required(opt::RELAY_ID, |data| !data.is_empty(), "missing or empty Relay-Id")?))
         }
         BY_LINK_ADDRESS if link_address.is_empty() => return Err(malformed("missing link-address")),
         BY_LINK_ADDRESS => None,
-        BY_REMOTE_ID => Some(By::RemoteId(needed(
+        BY_REMOTE_ID => Some(By::RemoteId(required(
             opt::REMOTE_ID,
             |data| data.len() >= 4,
             "missing or invalid Remote-Id",

@@ -1,5 +1,5 @@
-//! Connections of requestors, and bulk leasequeries (LQ-08 to LQ-10). The queries of a connection are answered one after
-//! the other. Source: RFC 5460 §7, RFC 7653 §9.
+//! Requestor connections and Bulk Leasequery (LQ-08 to LQ-10; RFC 5460 §7, RFC 7653 §9). Queries on a connection are
+//! answered sequentially.
 
 use std::io;
 use std::net::{Ipv6Addr, SocketAddr, SocketAddrV6};
@@ -14,17 +14,17 @@ use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout};
 
-use super::answer::{Answers, Content, EPOCH_SECS, clients, keep_valid};
+use super::answer::{Content, EPOCH_SECS, ResponseEncoder, clients, retain_valid};
 use super::query::{Query, Status};
-use super::{Desk, Fate, active, tls};
+use super::{Handler, QueryOutcome, active, tls};
 use crate::codec::wire::{msg, status};
 use crate::codec::{EncodeError, TransactionId, Writer};
 
-/// How long a requestor may be silent, or leave an answer unread. Source: RFC 5460 §5.6.
+/// Read and write timeout (RFC 5460 §5.6).
 const DATA_TIMEOUT: Duration = Duration::from_secs(300);
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
-/// The pause after a connection could not be accepted, as when no file can be opened.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+/// The delay after a failed accept, for example when out of file descriptors.
+const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
 pub(super) const NO_STORE: Status =
     (status::QUERY_TERMINATED, "the lease store is unreachable; try another server");
 pub(super) const NO_LINK: Status = (status::NOT_CONFIGURED, "no such link");
@@ -32,7 +32,7 @@ pub(super) const NO_LINK: Status = (status::NOT_CONFIGURED, "no such link");
 pub(super) trait Stream: AsyncRead + AsyncWrite + Unpin + Send {}
 impl<S: AsyncRead + AsyncWrite + Unpin + Send> Stream for S {}
 
-/// A connection, on which each message follows its length.
+/// A connection with length-prefixed messages.
 pub(super) struct Connection {
     pub(super) stream: Box<dyn Stream>,
     pub(super) from: Ipv6Addr,
@@ -56,33 +56,38 @@ impl Connection {
         Ok(())
     }
 
-    /// Adds a message to those that the next [`Connection::flush`] sends.
-    pub(super) fn put(&mut self, answers: &Answers<'_>, kind: u8, content: Content<'_>) -> io::Result<()> {
-        self.frame(|out| answers.write(kind, content, out))
+    /// Queues a message for the next [`Connection::flush`].
+    pub(super) fn enqueue(
+        &mut self,
+        encoder: &ResponseEncoder<'_>,
+        kind: u8,
+        content: Content<'_>,
+    ) -> io::Result<()> {
+        self.frame(|out| encoder.write(kind, content, out))
     }
 
-    /// Errors: the requestor is gone, or has read nothing for the time `blocked`.
-    pub(super) async fn flush(&mut self, blocked: Duration) -> io::Result<()> {
+    /// Sends the queued messages. Fails if the requestor disconnects or reads nothing for `write_timeout`.
+    pub(super) async fn flush(&mut self, write_timeout: Duration) -> io::Result<()> {
         let unsent = std::mem::take(&mut self.unsent);
         let mut rest = &unsent[..];
         while !rest.is_empty() {
-            match timeout(blocked, self.stream.write(rest)).await?? {
+            match timeout(write_timeout, self.stream.write(rest)).await?? {
                 0 => return Err(io::ErrorKind::WriteZero.into()),
                 len => rest = &rest[len..],
             }
         }
-        timeout(blocked, self.stream.flush()).await?
+        timeout(write_timeout, self.stream.flush()).await?
     }
 
-    /// Sends a message with nothing but a status.
-    pub(super) async fn tell(
+    /// Sends a message that contains only a status.
+    pub(super) async fn send_status(
         &mut self,
-        answers: &Answers<'_>,
+        encoder: &ResponseEncoder<'_>,
         kind: u8,
         status: Status,
         unix_secs: u64,
     ) -> io::Result<()> {
-        self.put(answers, kind, Content { status: Some(status), unix_secs, ..Content::default() })?;
+        self.enqueue(encoder, kind, Content { status: Some(status), unix_secs, ..Content::default() })?;
         self.flush(DATA_TIMEOUT).await
     }
 }
@@ -95,82 +100,79 @@ pub(super) fn listen(address: SocketAddrV6) -> io::Result<TcpListener> {
     socket.listen(128)
 }
 
-pub(super) async fn serve(listener: TcpListener, desk: Arc<Desk>) {
-    let places = Arc::new(Semaphore::new(desk.config.connections));
+pub(super) async fn serve(listener: TcpListener, handler: Arc<Handler>) {
+    let permits = Arc::new(Semaphore::new(handler.config.connections));
     loop {
         let Ok((stream, SocketAddr::V6(from))) = listener.accept().await else {
-            sleep(ACCEPT_PAUSE).await;
+            sleep(ACCEPT_RETRY_DELAY).await;
             continue;
         };
-        let (desk, from) = (Arc::clone(&desk), *from.ip());
-        if !desk.allows(from) {
-            desk.count(Fate::NotAllowed, from, "the address is not in `allow`");
-        } else if let Ok(place) = Arc::clone(&places).try_acquire_owned() {
+        let (handler, from) = (Arc::clone(&handler), *from.ip());
+        if !handler.allows(from) {
+            handler.count(QueryOutcome::NotAllowed, from, "the address is not in `allow`");
+        } else if let Ok(permit) = Arc::clone(&permits).try_acquire_owned() {
             tokio::spawn(async move {
-                if let Err(error) = talk(stream, from, &desk).await {
+                if let Err(error) = handle_connection(stream, from, &handler).await {
                     tracing::debug!(%error, %from, "requestor connection closed");
                 }
-                drop(place);
+                drop(permit);
             });
         } else {
-            desk.count(Fate::Overload, from, "all `connections` are in use");
+            handler.count(QueryOutcome::Overload, from, "all `connections` are in use");
         }
     }
 }
 
-async fn talk(stream: TcpStream, from: Ipv6Addr, desk: &Desk) -> io::Result<()> {
+async fn handle_connection(stream: TcpStream, from: Ipv6Addr, handler: &Handler) -> io::Result<()> {
     stream.set_nodelay(true)?;
-    // A router that lost its power closes nothing, and must not keep its place.
+    // A router that loses power never closes its connection, and must not keep its permit.
     socket2::SockRef::from(&stream).set_tcp_user_timeout(Some(DATA_TIMEOUT))?;
     let mut connection = Connection { stream: Box::new(stream), from, unsent: Vec::new() };
     let (mut first, mut chain) = (Some(connection.read().await?), None);
     if let Some(&[msg::START_TLS, a, b, c, ..]) = first.as_deref() {
-        (connection, chain) = start_tls(connection, TransactionId([a, b, c]), desk).await?;
+        (connection, chain) = start_tls(connection, TransactionId([a, b, c]), handler).await?;
         first = None;
     }
-    match (&desk.config.tls, chain) {
+    match (&handler.config.tls, chain) {
         (Some(files), Some(chain)) => tokio::select! {
             biased;
-            error = tls::rejected(files, &chain) => {
+            error = tls::wait_for_rejection(files, &chain) => {
                 // Log reference: A leasequery connection was closed because the requestor's certificate
                 // failed revalidation. No action is needed if you revoked the certificate.
                 tracing::warn!(event = "requestor_sent_away", "closed the connection from {from}: {error}");
                 Ok(())
             }
-            ended = answer_all(connection, first, desk) => ended,
+            result = answer_all(connection, first, handler) => result,
         },
-        (Some(_), None) if !desk.config.insecure => {
-            desk.count(Fate::NotAllowed, from, "the first message must be StartTLS");
+        (Some(_), None) if !handler.config.insecure => {
+            handler.count(QueryOutcome::NotAllowed, from, "the first message must be StartTLS");
             Ok(())
         }
-        _ => answer_all(connection, first, desk).await,
+        _ => answer_all(connection, first, handler).await,
     }
 }
 
-/// `first`: the first query, if it was read already.
-async fn answer_all(mut connection: Connection, first: Option<Vec<u8>>, desk: &Desk) -> io::Result<()> {
+/// Answers queries until the connection ends, starting with `first` if that has already been read.
+async fn answer_all(mut connection: Connection, first: Option<Vec<u8>>, handler: &Handler) -> io::Result<()> {
     let mut message = match first {
         Some(message) => message,
         None => connection.read().await?,
     };
-    while answer(&mut connection, &message, desk).await? {
+    while answer(&mut connection, &message, handler).await? {
         message = connection.read().await?;
     }
     timeout(HANDSHAKE_TIMEOUT, connection.stream.shutdown()).await?
 }
 
-/// Returns the connection, and the requestor's certificates if it has TLS now.
+/// Handles StartTLS. Returns the connection and, if TLS was established, the requestor's certificates.
 async fn start_tls(
     mut connection: Connection,
     id: TransactionId,
-    desk: &Desk,
+    handler: &Handler,
 ) -> io::Result<(Connection, Option<Vec<CertificateDer<'static>>>)> {
-    let acceptor = desk
-        .config
-        .tls
-        .as_ref()
-        .map(tls::acceptor)
-        .and_then(|read| read.inspect_err(|why| desk.count(Fate::NotAllowed, connection.from, why)).ok());
+    let acceptor = handler.config.tls.as_ref().map(tls::acceptor).and_then(|read| {
+        read.inspect_err(|reason| handler.count(QueryOutcome::NotAllowed, connection.from, reason)).ok()
+    });
     connection.frame(|out| {
         out.message(msg::REPLY, id)?;
         if acceptor.is_none() {
@@ -183,71 +185,71 @@ async fn start_tls(
     let Some(acceptor) = acceptor else { return Ok((connection, None)) };
     let Connection { stream, from, unsent } = connection;
     let stream = timeout(HANDSHAKE_TIMEOUT, acceptor.accept(stream)).await?;
-    let stream =
-        stream.inspect_err(|error| desk.count(Fate::NotAllowed, from, format_args!("TLS: {error}")))?;
+    let stream = stream
+        .inspect_err(|error| handler.count(QueryOutcome::NotAllowed, from, format_args!("TLS: {error}")))?;
     let chain = stream.get_ref().1.peer_certificates().map(<[_]>::to_vec);
     Ok((Connection { stream: Box::new(stream), from, unsent }, chain))
 }
 
 /// Answers one message. Returns whether the connection stays open.
-async fn answer(connection: &mut Connection, message: &[u8], desk: &Desk) -> io::Result<bool> {
-    let query = Query::read(message, true);
+async fn answer(connection: &mut Connection, message: &[u8], handler: &Handler) -> io::Result<bool> {
+    let query = Query::parse(message, true);
     let Some((query, server)) =
-        query.as_ref().and_then(|query| Some((query, desk.server_duid(query.server_id)?)))
+        query.as_ref().and_then(|query| Some((query, handler.server_duid(query.server_id)?)))
     else {
-        desk.count(
-            Fate::Discarded,
+        handler.count(
+            QueryOutcome::Discarded,
             connection.from,
             "the query is malformed or addressed to another server, or no network configuration is loaded \
              yet",
         );
         return Ok(false);
     };
-    let answers = Answers { query, server, withheld: &desk.config.withheld };
+    let encoder = ResponseEncoder { query, server, withheld: &handler.config.withheld };
     let is_active = message.first() == Some(&msg::ACTIVE_LEASEQUERY);
     let refusal = match &query.selection {
-        _ if is_active && !desk.config.active => {
+        _ if is_active && !handler.config.active => {
             (status::NOT_SUPPORTED, "active leasequery is disabled on this server")
         }
         Err(status) => *status,
         Ok(selection) if is_active => {
-            return active::stream(connection, &answers, selection, desk).await.map(|()| false);
+            return active::stream(connection, &encoder, selection, handler).await.map(|()| false);
         }
-        Ok(selection) => return bulk(connection, &answers, selection, desk).await,
+        Ok(selection) => return bulk(connection, &encoder, selection, handler).await,
     };
-    desk.count(Fate::Answered, connection.from, "");
-    connection.tell(&answers, msg::LEASEQUERY_REPLY, refusal, super::unix_secs()).await?;
+    handler.count(QueryOutcome::Answered, connection.from, "");
+    connection.send_status(&encoder, msg::LEASEQUERY_REPLY, refusal, super::unix_secs()).await?;
     Ok(!is_active)
 }
 
 async fn bulk(
     connection: &mut Connection,
-    answers: &Answers<'_>,
+    encoder: &ResponseEncoder<'_>,
     selection: &LeaseSelection,
-    desk: &Desk,
+    handler: &Handler,
 ) -> io::Result<bool> {
     let (mut kind, mut unix_secs) = (msg::LEASEQUERY_REPLY, super::unix_secs());
-    let [start, end] = answers.query.times.map(|time| time.map(|secs| u64::from(secs) + EPOCH_SECS));
-    let mut pieces = desk.feed.query(selection).await;
+    let [start, end] = encoder.query.times.map(|time| time.map(|secs| u64::from(secs) + EPOCH_SECS));
+    let mut chunks = handler.feed.query(selection).await;
     let error = loop {
-        let next = match &mut pieces {
-            Ok(pieces) => pieces.next().await,
+        let next = match &mut chunks {
+            Ok(chunks) => chunks.next().await,
             Err(error) => Err(error.clone()),
         };
-        let mut piece = match next {
-            Ok(Some(piece)) => piece,
+        let mut chunk = match next {
+            Ok(Some(chunk)) => chunk,
             Ok(None) => break None,
             Err(error) => break Some(error),
         };
-        unix_secs = piece.unix_ms / 1000;
-        keep_valid(&mut piece.leases, selection);
-        piece.leases.retain(|lease| {
-            // Both numbers are rounded down, so the client may have been heard a second earlier.
-            let heard = unix_secs.saturating_sub(lease.silent_secs.into());
-            start.is_none_or(|start| start <= heard) && end.is_none_or(|end| heard <= end + 1)
+        unix_secs = chunk.unix_ms / 1000;
+        retain_valid(&mut chunk.leases, selection);
+        chunk.leases.retain(|lease| {
+            // Both values are rounded down, so the true time may be one second earlier.
+            let last_seen = unix_secs.saturating_sub(lease.silent_secs.into());
+            start.is_none_or(|start| start <= last_seen) && end.is_none_or(|end| last_seen <= end + 1)
         });
-        for client in clients(&piece.leases) {
-            connection.put(answers, kind, Content { unix_secs, client, ..Content::default() })?;
+        for client in clients(&chunk.leases) {
+            connection.enqueue(encoder, kind, Content { unix_secs, client, ..Content::default() })?;
             kind = msg::LEASEQUERY_DATA;
         }
         connection.flush(DATA_TIMEOUT).await?;
@@ -256,11 +258,11 @@ async fn bulk(
         .as_ref()
         .map(|error| if matches!(error, FeedError::NotConfigured(_)) { NO_LINK } else { NO_STORE });
     match error.filter(|_| status == Some(NO_STORE)) {
-        Some(error) => desk.count(Fate::NoStore, connection.from, error),
-        None => desk.count(Fate::Answered, connection.from, ""),
+        Some(error) => handler.count(QueryOutcome::NoStore, connection.from, error),
+        None => handler.count(QueryOutcome::Answered, connection.from, ""),
     }
     let last = if kind == msg::LEASEQUERY_REPLY { kind } else { msg::LEASEQUERY_DONE };
-    connection.put(answers, last, Content { status, unix_secs, ..Content::default() })?;
+    connection.enqueue(encoder, last, Content { status, unix_secs, ..Content::default() })?;
     connection.flush(DATA_TIMEOUT).await?;
     Ok(status != Some(NO_STORE))
 }

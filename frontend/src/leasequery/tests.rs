@@ -1,9 +1,9 @@
-//! Queries that cannot be answered, and the seconds of an active one. `tests/tests/integration/system/neighbours` asks real frontends.
+//! Query validation and per-second buffering. `tests/tests/integration/system/neighbours` tests real frontends.
 
 use leasehold_proto::v1::{HeldLease, LeasePiece, Prefix};
 use proptest::prelude::*;
 
-use super::active::{Second, messages};
+use super::active::{SecondBuffer, messages};
 use super::query::Query;
 
 fn option(code: u16, data: &[u8]) -> Vec<u8> {
@@ -18,7 +18,7 @@ fn query(query_type: u8, inside: &[u8]) -> Vec<u8> {
 #[test]
 fn lq_01_lq_03_each_type_needs_its_option_and_three_need_tcp() {
     let status = |message: &[u8], is_on_tcp| {
-        Query::read(message, is_on_tcp).unwrap().selection.err().map_or(0, |(code, _)| code)
+        Query::parse(message, is_on_tcp).unwrap().selection.err().map_or(0, |(code, _)| code)
     };
     for (query_type, inside, on_udp, on_tcp) in [
         (1, option(5, &[1; 24]), 0, 0),
@@ -40,26 +40,26 @@ fn lq_01_lq_03_each_type_needs_its_option_and_three_need_tcp() {
         );
     }
     let whole = query(2, &[]);
-    assert!(Query::read(&whole[..11], true).is_none(), "it has no query");
-    assert!(Query::read(&[&whole[..4], &whole[11..]].concat(), true).is_none(), "it has no Client ID");
+    assert!(Query::parse(&whole[..11], true).is_none(), "it has no query");
+    assert!(Query::parse(&[&whole[..4], &whole[11..]].concat(), true).is_none(), "it has no Client ID");
     assert_eq!(status(&[&[22], &whole[1..11], &option(102, &[0; 4])].concat(), true), 8);
 }
 
 #[test]
-fn lq_14_the_changes_of_a_second_are_sent_once_the_log_has_left_it() {
-    let mut second = Second { unix_secs: 5, unsent: Vec::new() };
-    let mut take = |unix_ms, count| {
-        let piece =
+fn lq_14_changes_are_flushed_when_their_second_ends() {
+    let mut second = SecondBuffer { unix_secs: 5, unsent: Vec::new() };
+    let mut push = |unix_ms, count| {
+        let chunk =
             LeasePiece { unix_ms, leases: vec![HeldLease::default(); count], ..LeasePiece::default() };
-        second.take(piece).map(|over| (over.unix_secs, over.unsent.len()))
+        second.push(chunk).map(|flushed| (flushed.unix_secs, flushed.unsent.len()))
     };
     let sent = [(5100, 2), (5999, 1), (6000, 4), (9000, 0), (10_000, 0)]
-        .map(|(unix_ms, count)| take(unix_ms, count));
+        .map(|(unix_ms, count)| push(unix_ms, count));
     assert_eq!(sent, [None, None, Some((5, 3)), Some((6, 4)), None]);
 }
 
 #[test]
-fn lq_13_a_lease_that_is_given_and_ended_within_a_second_is_told_twice() {
+fn lq_13_repeated_lease_starts_new_message() {
     let change = |(client, length_bits): (u8, u32)| HeldLease {
         duid: vec![client],
         prefix: Some(Prefix { address: vec![client; 16], length_bits }),
@@ -75,7 +75,7 @@ proptest! {
     #[test]
     fn no_query_causes_a_panic(query_type in 0..7u8, code in prop::sample::select(vec![1u16, 5, 6, 37, 53, 101]), data: Vec<u8>, cut in 0..80usize) {
         let message = query(query_type, &option(code, &data));
-        prop_assert!(Query::read(&message, true).is_some());
-        Query::read(&message[..cut.min(message.len())], true).inspect(|query| assert_eq!(query.requestor, [0, 3, 9]));
+        prop_assert!(Query::parse(&message, true).is_some());
+        Query::parse(&message[..cut.min(message.len())], true).inspect(|query| assert_eq!(query.requestor, [0, 3, 9]));
     }
 }

@@ -1,4 +1,4 @@
-//! Mutual TLS with requestors (LQ-12). Their certificates come from any authority, and need no role.
+//! Mutual TLS with requestors (LQ-12). Any CA can be configured, and certificates need no role.
 
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
@@ -15,56 +15,57 @@ use rustls::server::danger::ClientCertVerifier;
 use rustls::{RootCertStore, ServerConfig};
 use tokio_rustls::TlsAcceptor;
 
-/// How often an open connection looks whether the authority or its revocation list has changed.
-const JUDGE_EACH: Duration = Duration::from_secs(1);
+/// How often an open connection checks the CA and CRL files for changes.
+const RECHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// All items of one kind in a file, at least one.
-fn read<T: PemObject>(file: &Path, wanted: &str) -> Result<Vec<T>, String> {
+/// Reads all PEM items of type `T`. Fails if there are none.
+fn read_pem<T: PemObject>(file: &Path, expected: &str) -> Result<Vec<T>, String> {
     let text =
         pem_text(std::fs::read(file).map_err(|error| format!("cannot read {}: {error}", file.display()))?);
     let items = T::pem_slice_iter(&text).collect::<Result<Vec<T>, Error>>();
     let items = items.and_then(|items| if items.is_empty() { Err(Error::NoItemsFound) } else { Ok(items) });
-    items.map_err(|error| format!("{}: {}", file.display(), explain_pem(&error, &text, wanted)))
+    items.map_err(|error| format!("{}: {}", file.display(), explain_pem(&error, &text, expected)))
 }
 
 fn verifier(files: &TlsFiles, provider: &Arc<CryptoProvider>) -> Result<Arc<dyn ClientCertVerifier>, String> {
     let mut roots = RootCertStore::empty();
-    roots.add_parsable_certificates(read(&files.ca, "certificate")?);
+    roots.add_parsable_certificates(read_pem(&files.ca, "certificate")?);
     let revoked =
-        files.crl.as_ref().map(|file| read(file, "revocation list")).transpose()?.unwrap_or_default();
+        files.crl.as_ref().map(|file| read_pem(file, "revocation list")).transpose()?.unwrap_or_default();
     let verifier = WebPkiClientVerifier::builder_with_provider(roots.into(), Arc::clone(provider))
         .with_crls(revoked)
         .only_check_end_entity_revocation();
     verifier.build().map_err(|error| format!("{}: {error}", files.ca.display()))
 }
 
-/// Waits until the files reject the certificates of an open connection, and returns why. Expiry ends no connection, and
-/// neither do files that cannot be read.
-pub(super) async fn rejected(files: &TlsFiles, chain: &[CertificateDer<'_>]) -> rustls::Error {
+/// Resolves with the error once a changed CA or CRL rejects `chain`. Certificate expiry and unreadable files do not
+/// close a connection.
+pub(super) async fn wait_for_rejection(files: &TlsFiles, chain: &[CertificateDer<'_>]) -> rustls::Error {
     let (provider, accepted_at) = (Arc::new(default_provider()), UnixTime::now());
-    let mut judged = None;
+    let mut checked = None;
     loop {
         let changed = |file: &PathBuf| file.metadata().ok().map(|data| (data.ctime(), data.ctime_nsec()));
         let stamps = Some((changed(&files.ca), files.crl.as_ref().map(changed)));
-        if stamps != judged
-            && let (Ok(verifier), Some((own, others))) = (verifier(files, &provider), chain.split_first())
+        if stamps != checked
+            && let (Ok(verifier), Some((leaf, intermediates))) =
+                (verifier(files, &provider), chain.split_first())
         {
-            if let Err(error) = verifier.verify_client_cert(own, others, accepted_at) {
+            if let Err(error) = verifier.verify_client_cert(leaf, intermediates, accepted_at) {
                 return error;
             }
-            judged = stamps;
+            checked = stamps;
         }
-        tokio::time::sleep(JUDGE_EACH).await;
+        tokio::time::sleep(RECHECK_INTERVAL).await;
     }
 }
 
-/// Reads the files. It is called for each connection, so they can change without a restart.
+/// Loads the TLS files. Called for each connection, so they can change without a restart.
 pub(super) fn acceptor(files: &TlsFiles) -> Result<TlsAcceptor, String> {
     let provider = Arc::new(default_provider());
     let verifier = verifier(files, &provider)?;
     let (chain, key) = (
-        read(&files.cert, "certificate")?,
-        read::<PrivateKeyDer<'static>>(&files.key, "private key")?.remove(0),
+        read_pem(&files.cert, "certificate")?,
+        read_pem::<PrivateKeyDer<'static>>(&files.key, "private key")?.remove(0),
     );
     let config = ServerConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
     let config =

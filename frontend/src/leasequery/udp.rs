@@ -1,4 +1,4 @@
-//! Leasequeries in datagrams. The packet thread hands them over and sends their answers, and waits for neither.
+//! Leasequery over UDP. The packet thread dispatches queries and sends their answers without blocking.
 
 use std::net::SocketAddrV6;
 use std::sync::Arc;
@@ -10,9 +10,9 @@ use leasehold_proto::v1::{HeldLease, LeaseSelection};
 use tokio::runtime::Handle;
 use tokio::sync::{mpsc, watch};
 
-use super::answer::{Answers, Content, clients, keep_valid};
+use super::answer::{Content, ResponseEncoder, clients, retain_valid};
 use super::query::Query;
-use super::{Desk, Fate};
+use super::{Handler, QueryOutcome};
 use crate::codec::options::OptionBudget;
 use crate::codec::wire::{msg, status};
 use crate::codec::{RelayChain, Writer, encode_relay_reply};
@@ -20,45 +20,45 @@ use crate::engine::admission::type_of;
 use crate::io::outbox::REPLY_LEN_MAX;
 use crate::io::{Outbox, Received, ReplyPath, Waker};
 
-/// The most queries that wait for the store, or whose answers wait to be sent.
-const WAITING_MAX: usize = 128;
-/// A requestor has sent its query again by then, or given up. Source: RFC 5007 §4.1.4.
-const ANSWER_WITHIN: Duration = Duration::from_secs(10);
+/// Maximum queries in progress, including answers not yet sent.
+const PENDING_MAX: usize = 128;
+/// By this time the requestor has retransmitted or given up (RFC 5007 §4.1.4).
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The packet thread's end.
+/// The packet thread's handle to the service.
 #[derive(Debug)]
-pub(crate) struct Datagrams {
-    desk: Arc<Desk>,
+pub(crate) struct UdpQueries {
+    handler: Arc<Handler>,
     runtime: Handle,
-    networks: watch::Sender<Option<Arc<Network>>>,
+    network_tx: watch::Sender<Option<Arc<Network>>>,
     waker: Waker,
-    places: mpsc::Sender<(Vec<u8>, ReplyPath)>,
+    answers_tx: mpsc::Sender<(Vec<u8>, ReplyPath)>,
     answers: mpsc::Receiver<(Vec<u8>, ReplyPath)>,
 }
 
-impl Datagrams {
+impl UdpQueries {
     pub(super) fn new(
-        desk: Arc<Desk>,
+        handler: Arc<Handler>,
         runtime: Handle,
-        networks: watch::Sender<Option<Arc<Network>>>,
+        network_tx: watch::Sender<Option<Arc<Network>>>,
         waker: Waker,
     ) -> Self {
-        let (places, answers) = mpsc::channel(WAITING_MAX);
-        Self { desk, runtime, networks, waker, places, answers }
+        let (answers_tx, answers) = mpsc::channel(PENDING_MAX);
+        Self { handler, runtime, network_tx, waker, answers_tx, answers }
     }
 
-    /// Takes a datagram if it has a Leasequery, and returns whether it did.
-    pub(crate) fn takes(&self, packet: &Received<'_>) -> bool {
+    /// Consumes the datagram if it is a Leasequery. Returns whether it was.
+    pub(crate) fn try_handle(&self, packet: &Received<'_>) -> bool {
         if type_of(packet.bytes) != Some(msg::LEASEQUERY) {
             return false;
         }
-        let (desk, from) = (&self.desk, *packet.source.ip());
-        if !desk.allows(from) {
-            desk.count(Fate::NotAllowed, from, "the address is not in `allow`");
+        let (handler, from) = (&self.handler, *packet.source.ip());
+        if !handler.allows(from) {
+            handler.count(QueryOutcome::NotAllowed, from, "the address is not in `allow`");
             return true;
         }
-        let Ok(place) = self.places.clone().try_reserve_owned() else {
-            desk.count(Fate::Overload, from, "too many queries are pending");
+        let Ok(permit) = self.answers_tx.clone().try_reserve_owned() else {
+            handler.count(QueryOutcome::Overload, from, "too many queries are pending");
             return true;
         };
         let path = ReplyPath {
@@ -66,28 +66,30 @@ impl Datagrams {
             interface_index: if from.is_unicast_link_local() { packet.interface_index } else { 0 },
             source: (!packet.destination.is_multicast()).then_some(packet.destination),
         };
-        let (desk, bytes, waker) = (Arc::clone(desk), packet.bytes.to_vec(), self.waker.clone());
+        let (handler, bytes, waker) = (Arc::clone(handler), packet.bytes.to_vec(), self.waker.clone());
         self.runtime.spawn(async move {
-            let late = |_| Err((Fate::NoStore, "timed out waiting for the store".to_owned()));
-            match tokio::time::timeout(ANSWER_WITHIN, answer(&desk, &bytes, path)).await.unwrap_or_else(late)
+            let timed_out = |_| Err((QueryOutcome::NoStore, "timed out waiting for the store".to_owned()));
+            match tokio::time::timeout(ANSWER_TIMEOUT, answer(&handler, &bytes, path))
+                .await
+                .unwrap_or_else(timed_out)
             {
                 Ok(answer) => {
-                    desk.count(Fate::Answered, from, "");
-                    place.send(answer);
+                    handler.count(QueryOutcome::Answered, from, "");
+                    permit.send(answer);
                     waker.wake();
                 }
-                Err((fate, why)) => desk.count(fate, from, why),
+                Err((outcome, reason)) => handler.count(outcome, from, reason),
             }
         });
         true
     }
 
-    /// Puts the answers that are ready into the outbox, and passes the network on.
-    pub(crate) fn turn(&mut self, network: Option<&Arc<Network>>, out: &mut Outbox) {
-        if self.networks.borrow().as_ref().map(Arc::as_ptr) != network.map(Arc::as_ptr) {
-            self.networks.send_replace(network.cloned());
+    /// Publishes the network configuration and moves completed answers to the outbox.
+    pub(crate) fn tick(&mut self, network: Option<&Arc<Network>>, out: &mut Outbox) {
+        if self.network_tx.borrow().as_ref().map(Arc::as_ptr) != network.map(Arc::as_ptr) {
+            self.network_tx.send_replace(network.cloned());
         }
-        while out.room() > 0
+        while out.remaining() > 0
             && let Ok((answer, path)) = self.answers.try_recv()
         {
             out.push(&answer, path);
@@ -95,48 +97,48 @@ impl Datagrams {
     }
 }
 
-/// The selected leases that have time left, and the time of day.
-async fn leases(desk: &Desk, selection: &LeaseSelection) -> Result<(Vec<HeldLease>, u64), FeedError> {
-    let (mut pieces, mut leases, mut unix_secs) = (desk.feed.query(selection).await?, Vec::new(), 0);
-    while let Some(mut piece) = pieces.next().await? {
-        keep_valid(&mut piece.leases, selection);
-        unix_secs = piece.unix_ms / 1000;
-        leases.append(&mut piece.leases);
+/// Fetches the selected unexpired leases and the store's Unix time.
+async fn leases(handler: &Handler, selection: &LeaseSelection) -> Result<(Vec<HeldLease>, u64), FeedError> {
+    let (mut chunks, mut leases, mut unix_secs) = (handler.feed.query(selection).await?, Vec::new(), 0);
+    while let Some(mut chunk) = chunks.next().await? {
+        retain_valid(&mut chunk.leases, selection);
+        unix_secs = chunk.unix_ms / 1000;
+        leases.append(&mut chunk.leases);
     }
     Ok((leases, unix_secs))
 }
 
 async fn answer(
-    desk: &Desk,
+    handler: &Handler,
     bytes: &[u8],
     mut path: ReplyPath,
-) -> Result<(Vec<u8>, ReplyPath), (Fate, String)> {
-    let discarded = |why: &str| (Fate::Discarded, why.to_owned());
+) -> Result<(Vec<u8>, ReplyPath), (QueryOutcome, String)> {
+    let discarded = |reason: &str| (QueryOutcome::Discarded, reason.to_owned());
     let is_relayed = bytes.first() == Some(&msg::RELAY_FORWARD);
     let chain = is_relayed.then(|| RelayChain::decode(bytes, &mut OptionBudget::new()));
     let chain = chain.transpose().map_err(|_| discarded("malformed relay message"))?;
     if let Some(chain) = &chain {
-        if !desk.allows(chain.client_address()) {
+        if !handler.allows(chain.client_address()) {
             return Err((
-                Fate::NotAllowed,
+                QueryOutcome::NotAllowed,
                 format!("the query was relayed for {}, which is not in `allow`", chain.client_address()),
             ));
         }
         path.destination.set_port(chain.reply_port(path.destination.port()));
     }
-    let query = Query::read(chain.as_ref().map_or(bytes, RelayChain::payload), false);
+    let query = Query::parse(chain.as_ref().map_or(bytes, RelayChain::payload), false);
     let query = query
         .ok_or_else(|| discarded("the message is malformed, or its Client ID or query option is missing"))?;
-    let server = desk.server_duid(query.server_id).ok_or_else(|| {
+    let server = handler.server_duid(query.server_id).ok_or_else(|| {
         discarded("the query is addressed to another server, or no network configuration is loaded yet")
     })?;
     let found = match &query.selection {
         Err(status) => Err(*status),
-        Ok(selection) => match leases(desk, selection).await {
+        Ok(selection) => match leases(handler, selection).await {
             Ok(found) => Ok(found),
             Err(FeedError::NotConfigured(_)) => Err((status::NOT_CONFIGURED, "no such link")),
-            // Silence makes the requestor ask another server.
-            Err(error) => return Err((Fate::NoStore, error.to_string())),
+            // Do not answer, so that the requestor tries another server.
+            Err(error) => return Err((QueryOutcome::NoStore, error.to_string())),
         },
     };
     let (leases, unix_secs) = found.as_ref().map_or((&[][..], 0), |(leases, unix_secs)| (leases, *unix_secs));
@@ -150,9 +152,10 @@ async fn answer(
         0 | 1 => Content { client: clients(leases).next().unwrap_or_default(), ..content },
         _ => Content { links: &links, ..content },
     };
-    let (answers, mut out) = (Answers { query: &query, server, withheld: &desk.config.withheld }, Vec::new());
+    let (encoder, mut out) =
+        (ResponseEncoder { query: &query, server, withheld: &handler.config.withheld }, Vec::new());
     let mut writer = Writer::new(&mut out, REPLY_LEN_MAX);
-    let write = |writer: &mut Writer<'_>| answers.write(msg::LEASEQUERY_REPLY, content, writer);
+    let write = |writer: &mut Writer<'_>| encoder.write(msg::LEASEQUERY_REPLY, content, writer);
     match &chain {
         Some(chain) => encode_relay_reply(chain, &mut writer, write),
         None => write(&mut writer),

@@ -1,4 +1,4 @@
-//! Why a frontend process did not start, as text for the operator.
+//! Startup errors, worded for the operator.
 
 use leasehold_proto::tls::TlsError;
 
@@ -8,7 +8,6 @@ use crate::io::{SocketError, packet_loop::PacketLoopError};
 /// Why a frontend did not start.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
-    /// No store node is configured.
     #[error("no store node is configured; list at least one address in `store` under [frontend]")]
     NoStore,
     /// A store node's address, or the certificates, cannot be used.
@@ -20,27 +19,23 @@ pub enum StartError {
          as {wanted}; issue a matching certificate with `leasehold certs issue`, or correct those keys"
     )]
     WrongCertificate {
-        /// The identity by the configuration.
+        /// The configured identity.
         wanted: String,
-        /// The identity by the certificate.
+        /// The certificate's identity.
         found: String,
     },
     /// The UDP socket or an interface cannot be used.
     #[error(transparent)]
     Socket(#[from] SocketError),
-    /// The status socket cannot be had.
     #[error(transparent)]
     StatusSocket(#[from] StatusSocketError),
-    /// Leasequeries cannot be answered.
     #[error("[leasequery]: {0}")]
     Leasequery(String),
     /// The packet thread cannot be started.
     #[error(transparent)]
     Packets(#[from] PacketLoopError),
-    /// The runtime of the session cannot be started.
     #[error("cannot start the store session threads: {0}; check the process and memory limits")]
     Runtime(std::io::Error),
-    /// The kernel gives no random numbers.
     #[error("cannot get random numbers from the kernel: {0}")]
     Entropy(getrandom::Error),
 }

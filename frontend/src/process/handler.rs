@@ -1,13 +1,12 @@
-//! The handler of the packet thread: connects the engine with the packets, the session with the store, and the clock.
+//! Drives the engine from the packet thread.
 //!
-//! Owns the order of steps within one round: read the clocks, answer packets, take messages from the session, let the
-//! engine do what is due, and pass its messages to the session. Does not decide about leases or who answers: the engine
-//! does. In: datagrams, [`FromSession`]s, [`HandlerRequest`]s, the interface table. Out: replies, [`ToStore`]s.
+//! Each round reads the clocks, handles packets, applies messages from the session, ticks the engine and forwards its
+//! output to the session.
 //!
-//! Invariants: the replies of a round belong to one batch. It begins before the first of them is computed, and every
-//! update behind them is queued before they are sent (R4). A turn takes a bounded number of the session's messages, so
-//! a load of millions of leases delays no packet for long. If the store does not keep up, the connection is dropped
-//! but no batch is lost: the engine keeps each batch and sends it again.
+//! Invariants: a round's replies form one batch, which starts before the first is computed, and their updates are
+//! queued before they are sent (R4). A tick applies a bounded number of store records, so loading millions of leases
+//! barely delays packets. If the store falls behind, the connection is dropped, and the engine resends its
+//! unacknowledged batches later.
 
 use std::num::NonZeroU32;
 use std::sync::Arc;
@@ -20,84 +19,82 @@ use leasehold_proto::v1::ProcessInfo;
 use tokio::sync::{mpsc, watch};
 
 use super::config::FrontendInterface;
-use super::figures::{FrontendFigures, UntoldSince};
-use super::health::{RelaysHeard, missed, told};
+use super::health::{RecentRelays, interface_reports, unserved_link_reports};
 use super::host_lock::HostLock;
 use super::link_log::LinkLog;
+use super::metrics::{BacklogAge, FrontendMetrics};
 use super::relay_log::RelayLog;
 use super::reporter::Reporter;
 use super::send_log::SendLog;
-use super::shed::ShedTeller;
-use super::status_socket::Published;
+use super::shed::ShedReporter;
+use super::status_socket::LatestBudget;
 use super::survival_log::SurvivalLog;
-use crate::engine::budget::{StoreReach, SurvivalBudget};
-use crate::engine::leases::News;
+use crate::engine::budget::{StoreReachability, SurvivalBudget};
+use crate::engine::leases::Notification;
 use crate::engine::{Counters, Engine, EngineStatus, Interface, Packet, ReplySink, ReplyTo};
-use crate::io::clock::{ClockPair, PAUSE_SUSPECTED_AFTER, wall_for_people};
+use crate::io::clock::{ClockPair, PAUSE_SUSPECTED_AFTER, wall_time};
 use crate::io::{
     InterfaceTable, Outbox, PacketCounts, PacketHandler, PacketStats, Received, ReplyPath, SendLimit,
 };
-use crate::leasequery::Datagrams;
-use crate::session::{FromSession, Line, LineError, SessionState};
+use crate::leasequery::UdpQueries;
+use crate::session::{FromSession, SendError, SessionState, StoreSender};
 
-/// At most this many of the store's records are taken in one turn. Why: a record takes about a microsecond, so packets
-/// wait for some milliseconds.
-const RECORDS_PER_TURN: usize = 4_096;
+/// Maximum store records applied per tick. At about 1 µs each, this delays packets by a few milliseconds.
+const RECORDS_PER_TICK: usize = 4_096;
 
-/// Time between reports: the heartbeat's health data, and log lines about slow changes.
-const REPORT_EACH: Duration = Duration::from_secs(1);
+/// How often heartbeat health data is refreshed and state changes are logged.
+const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Time between two steps of counting the known leases, while a pass over them is under way.
-const SURVEY_EACH: Duration = Duration::from_millis(50);
+/// The interval between the steps of a lease scan.
+const SCAN_INTERVAL: Duration = Duration::from_millis(50);
 
-/// The least time between two turns that only a deadline asks for. Why: a turn has just done everything that was due.
-/// If a deadline is still in the past, this thread must not run without a pause.
-const TURN_APART: Duration = Duration::from_millis(1);
+/// The minimum interval between deadline-driven ticks. Prevents a busy loop if a deadline is still in the past after
+/// a tick.
+const TICK_INTERVAL_MIN: Duration = Duration::from_millis(1);
 
-/// How long the clocks are compared with the same first reading. Why: allowed drift (rho) must never add up to a
-/// suspected pause.
-const CLOCKS_COMPARED_FOR: Duration = Duration::from_secs(60);
+/// How often the clock baseline is reset, so that permitted drift never accumulates into a suspected pause.
+const CLOCK_BASELINE_INTERVAL: Duration = Duration::from_secs(60);
 
-/// Requests of other threads to the packet thread, handled in order.
+/// A request from another thread. Requests are handled in order.
 #[derive(Debug)]
 pub(super) enum HandlerRequest {
-    /// Send the present status.
+    /// Returns the current status.
     Status(std_mpsc::SyncSender<(EngineStatus, Counters)>),
-    /// Stop cleanly. Answer once the store has acknowledged it, and say whether there ever was a store. If it never
-    /// acknowledges, the channel is dropped without an answer.
-    Stop(std_mpsc::SyncSender<StoreKnows>),
+    /// Shuts down gracefully and responds once that is complete. If the store never acknowledges, the channel is
+    /// dropped instead.
+    Stop(std_mpsc::SyncSender<StopOutcome>),
 }
 
-/// What the store knows when a clean stop is complete.
+/// How a graceful shutdown completed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum StoreKnows {
-    /// It has acknowledged everything.
-    Everything,
-    /// The store was never reached, so there are no promises that it could know.
-    NothingEverBegan,
+pub(super) enum StopOutcome {
+    /// The store has acknowledged everything.
+    Acknowledged,
+    /// The store was never reached, so nothing was promised.
+    NeverConnected,
 }
 
-/// Everything that a handler needs.
+/// The handler's dependencies.
 pub(super) struct Parts {
     pub(super) engine: Engine,
     pub(super) interfaces: Vec<FrontendInterface>,
     pub(super) table: Arc<InterfaceTable>,
     pub(super) stats: Arc<PacketStats>,
     pub(super) from_session: mpsc::Receiver<FromSession>,
-    /// Takes leasequeries, if they are answered.
-    pub(super) queries: Option<Datagrams>,
+    /// `None` if leasequery is disabled.
+    pub(super) queries: Option<UdpQueries>,
     pub(super) requests: std_mpsc::Receiver<HandlerRequest>,
-    /// The state of the session; it says what is wrong while there is none.
+    /// The session's state, including any connection error.
     pub(super) session: watch::Receiver<SessionState>,
-    /// Receives the survival budget once a second.
-    pub(super) budget: watch::Sender<Published>,
-    /// Receives the figures once a second.
-    pub(super) figures: watch::Sender<Option<Arc<FrontendFigures>>>,
-    /// Receives a few of them, for heartbeats.
+    /// Publishes the survival budget every second.
+    pub(super) budget: watch::Sender<LatestBudget>,
+    /// Publishes the metrics every second.
+    pub(super) metrics: watch::Sender<Option<Arc<FrontendMetrics>>>,
+    /// Publishes the subset of metrics sent in heartbeats.
     pub(super) report: watch::Sender<ProcessInfo>,
     /// Held as long as anything may be sent (R6).
     pub(super) _host_lock: Option<HostLock>,
-    /// Dropped with the handler. The receiver then knows that the packet thread has ended.
+    /// Dropped with the handler, to signal that the packet thread has exited.
     pub(super) _alive: watch::Sender<()>,
 }
 
@@ -105,38 +102,38 @@ pub(super) struct Parts {
 pub struct EngineHandler {
     parts: Parts,
     /// The connection to the store, while there is one.
-    line: Option<Line>,
-    /// The inbox holds more than the last turn was allowed to take.
+    connection: Option<StoreSender>,
+    /// Whether the last tick hit its limit before emptying the inbox.
     more_from_session: bool,
-    /// Buffer that is reused in each turn.
+    /// Reused across ticks.
     to_store: Vec<ToStore>,
-    /// The engine knows that a batch has begun in this round.
-    batch_begun: bool,
-    /// The generation of the interface table that the engine knows.
+    /// Whether this round's reply batch has been started.
+    batch_started: bool,
+    /// The interface table generation last passed to the engine.
     generation: Option<u64>,
     clocks: ClockPair,
-    relays: RelaysHeard,
-    /// The engine's count of relayed messages before the present packet.
+    relays: RecentRelays,
+    /// The engine's relayed message count before the current packet.
     relayed: u64,
-    /// How many withheld replies the engine was told of.
-    withheld_told: u64,
+    /// The withheld reply count last reported to the engine.
+    withheld_reported: u64,
     report_due: LocalTime,
-    survey_due: LocalTime,
-    last_turn: LocalTime,
-    stopping: Option<std_mpsc::SyncSender<StoreKnows>>,
+    scan_due: LocalTime,
+    last_tick: LocalTime,
+    stopping: Option<std_mpsc::SyncSender<StopOutcome>>,
     reporter: Reporter,
     survival_log: SurvivalLog,
     link_log: LinkLog,
-    shed: ShedTeller,
+    shed: ShedReporter,
     relay_log: RelayLog,
     send_log: SendLog,
-    untold_since: UntoldSince,
+    backlog_age: BacklogAge,
     clock_jumps: u64,
 }
 
 impl std::fmt::Debug for EngineHandler {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("EngineHandler").field("line", &self.line).finish_non_exhaustive()
+        f.debug_struct("EngineHandler").field("connection", &self.connection).finish_non_exhaustive()
     }
 }
 
@@ -144,34 +141,34 @@ impl EngineHandler {
     pub(super) fn new(parts: Parts) -> Self {
         Self {
             parts,
-            line: None,
+            connection: None,
             more_from_session: false,
             to_store: Vec::new(),
-            batch_begun: false,
+            batch_started: false,
             generation: None,
             clocks: ClockPair::sample(),
-            relays: RelaysHeard::default(),
+            relays: RecentRelays::default(),
             relayed: 0,
-            withheld_told: 0,
+            withheld_reported: 0,
             report_due: LocalTime::ZERO,
-            survey_due: LocalTime::ZERO,
-            last_turn: LocalTime::ZERO,
+            scan_due: LocalTime::ZERO,
+            last_tick: LocalTime::ZERO,
             stopping: None,
             reporter: Reporter::default(),
             survival_log: SurvivalLog::default(),
             link_log: LinkLog::default(),
-            shed: ShedTeller::default(),
+            shed: ShedReporter::default(),
             relay_log: RelayLog::default(),
             send_log: SendLog::default(),
-            untold_since: UntoldSince::default(),
+            backlog_age: BacklogAge::default(),
             clock_jumps: 0,
         }
     }
 
-    /// Begins a round, once, before anything is computed.
+    /// Checks the clocks and starts the round's batch, if not already started. Call before any engine input.
     fn begin_round(&mut self, now: LocalTime) {
-        self.parts.engine.woke(now);
-        if std::mem::replace(&mut self.batch_begun, true) {
+        self.parts.engine.on_wake(now);
+        if std::mem::replace(&mut self.batch_started, true) {
             return;
         }
         let clocks = ClockPair::sample();
@@ -189,10 +186,10 @@ impl EngineHandler {
             self.parts.engine.clock_jumped(now);
             self.clock_jumps += 1;
             self.clocks = clocks;
-        } else if clocks.local.saturating_since(self.clocks.local) >= CLOCKS_COMPARED_FOR {
+        } else if clocks.local.saturating_since(self.clocks.local) >= CLOCK_BASELINE_INTERVAL {
             self.clocks = clocks;
         }
-        self.parts.engine.batch_begin(now);
+        self.parts.engine.begin_batch(now);
     }
 
     fn refresh_interfaces(&mut self) {
@@ -216,7 +213,7 @@ impl EngineHandler {
         self.report_due = LocalTime::ZERO;
     }
 
-    fn take_requests(&mut self, now: LocalTime) {
+    fn handle_requests(&mut self, now: LocalTime) {
         while let Ok(request) = self.parts.requests.try_recv() {
             match request {
                 HandlerRequest::Status(answer) => {
@@ -238,31 +235,32 @@ impl EngineHandler {
         }
     }
 
-    /// Takes a bounded number of messages from the session.
-    fn listen(&mut self, now: LocalTime, out: &mut Outbox) {
-        let mut budget = RECORDS_PER_TURN;
+    /// Applies a bounded number of messages from the session.
+    fn receive_from_store(&mut self, now: LocalTime, out: &mut Outbox) {
+        let mut budget = RECORDS_PER_TICK;
         while budget > 0 {
-            let Ok(what) = self.parts.from_session.try_recv() else {
+            let Ok(event) = self.parts.from_session.try_recv() else {
                 self.more_from_session = false;
                 return;
             };
-            match what {
-                FromSession::Connected(line) => {
-                    if self.line.replace(line).is_some() {
+            match event {
+                FromSession::Connected(connection) => {
+                    if self.connection.replace(connection).is_some() {
                         self.parts.engine.disconnected(now);
                     }
                     self.parts.engine.connected(now);
                 }
-                FromSession::Disconnected => self.hang_up(now),
-                // The connection was dropped here, so its late messages are ignored.
-                FromSession::Message(_) if self.line.is_none() => {}
+                FromSession::Disconnected => self.disconnect(now),
+                // Ignore late messages from a connection that the handler has dropped.
+                FromSession::Message(_) if self.connection.is_none() => {}
                 FromSession::Message(message) => {
-                    budget = budget.saturating_sub(records(&message));
+                    budget = budget.saturating_sub(record_count(&message));
                     self.parts.engine.apply(now, message, &mut Sink(out));
-                    self.reporter.tell_news(&self.parts.engine, now);
-                    self.clock_jumps += u64::from(self.parts.engine.news().contains(&News::ClocksStoodStill));
-                    if self.parts.engine.news().contains(&News::SessionOver) {
-                        self.hang_up(now);
+                    self.reporter.log_notifications(&self.parts.engine, now);
+                    self.clock_jumps +=
+                        u64::from(self.parts.engine.notifications().contains(&Notification::ClocksStalled));
+                    if self.parts.engine.notifications().contains(&Notification::SessionOver) {
+                        self.disconnect(now);
                     }
                 }
             }
@@ -270,29 +268,29 @@ impl EngineHandler {
         self.more_from_session = true;
     }
 
-    /// Drops the connection, if there is one. The session makes another.
-    fn hang_up(&mut self, now: LocalTime) {
-        if self.line.take().is_some() {
+    /// Drops any connection. The session task then reconnects.
+    fn disconnect(&mut self, now: LocalTime) {
+        if self.connection.take().is_some() {
             self.parts.engine.disconnected(now);
         }
     }
 
     /// Passes the engine's messages to the session.
-    fn speak(&mut self, now: LocalTime) {
+    fn send_to_store(&mut self, now: LocalTime) {
         let mut to_store = std::mem::take(&mut self.to_store);
         to_store.clear();
         self.parts.engine.drain(now, &mut to_store);
         for mut message in to_store.drain(..) {
-            let Some(line) = &self.line else { break };
+            let Some(connection) = &self.connection else { break };
             if let ToStore::Trace(report) = &mut message {
-                let wall_ms = u64::try_from(wall_for_people().as_millis()).unwrap_or(u64::MAX);
+                let wall_ms = u64::try_from(wall_time().as_millis()).unwrap_or(u64::MAX);
                 report.events.iter_mut().for_each(|event| event.wall_ms = wall_ms);
             }
-            match line.send(message) {
+            match connection.send(message) {
                 Ok(()) => {}
                 // `Disconnected` will follow in the inbox, after any message that explains it.
-                Err(LineError::Broken) => break,
-                Err(error @ LineError::Full) => {
+                Err(SendError::Broken) => break,
+                Err(error @ SendError::Full) => {
                     // Log reference: The store is not reading updates fast enough, so the frontend is
                     // reconnecting. If this recurs, check the store nodes' load, disks and network
                     // connectivity.
@@ -301,7 +299,7 @@ impl EngineHandler {
                         %error,
                         "the store is not keeping up; reconnecting"
                     );
-                    self.hang_up(now);
+                    self.disconnect(now);
                 }
             }
         }
@@ -312,33 +310,33 @@ impl EngineHandler {
         if now < self.report_due {
             return;
         }
-        self.report_due = now + REPORT_EACH;
+        self.report_due = now + REPORT_INTERVAL;
         let found = self.parts.table.health();
         let relays = self.relays.list(now, &found);
         let open = self.parts.engine.interfaces_open_to_clients();
-        let mut health = told(found, &self.parts.interfaces, &open);
-        health.extend(missed(&self.parts.engine.interfaces_without_link()));
+        let mut health = interface_reports(found, &self.parts.interfaces, &open);
+        health.extend(unserved_link_reports(&self.parts.engine.interfaces_without_link()));
         self.parts.engine.report_health(health, relays);
         let counts = self.parts.stats.counts();
         let withheld = counts.replies_withheld;
-        self.parts.engine.dropped_unsent(withheld.saturating_sub(self.withheld_told));
-        self.withheld_told = withheld;
-        self.shed.tell(&mut self.parts.engine, &counts);
-        self.send_log.tell(now, &self.parts.stats.send_failures(), &counts);
-        RelayLog::tell(&self.parts.engine.take_unheard_relays());
+        self.parts.engine.record_late_replies(withheld.saturating_sub(self.withheld_reported));
+        self.withheld_reported = withheld;
+        self.shed.report(&mut self.parts.engine, &counts);
+        self.send_log.log(now, &self.parts.stats.send_failures(), &counts);
+        RelayLog::log_ignored(&self.parts.engine.take_ignored_relays());
         let engine = &self.parts.engine;
         let mut budget = engine.survival_budget(now);
         if let SessionState::Searching { problem } = &*self.parts.session.borrow()
-            && budget.store != StoreReach::InReach
+            && budget.store != StoreReachability::Reachable
         {
             budget.store_problem.clone_from(problem);
         }
-        self.reporter.tell_changes(engine, &budget);
-        self.reporter.tell_left_out(engine);
-        self.reporter.tell_dropped_orders(engine);
-        self.reporter.tell_unserved(engine, &budget);
-        self.survival_log.tell(&budget);
-        self.link_log.tell(&mut self.parts.engine, now, &budget.crowded);
+        self.reporter.log_changes(engine, &budget);
+        self.reporter.log_omitted_options(engine);
+        self.reporter.log_dropped_reconfigures(engine);
+        self.reporter.log_unserved(engine, &budget);
+        self.survival_log.log(&budget);
+        self.link_log.log(&mut self.parts.engine, now, &budget.crowded);
         self.publish(Arc::new(budget), counts);
     }
 
@@ -346,8 +344,8 @@ impl EngineHandler {
         self.parts.budget.send_replace(Some(Arc::clone(&budget)));
         let (engine, now) = (&self.parts.engine, budget.as_of);
         let status = engine.status(now);
-        let figures = FrontendFigures {
-            untold_for: self.untold_since.look(now, &status.leases),
+        let metrics = FrontendMetrics {
+            unreported_for: self.backlog_age.update(now, &status.leases),
             engine: status,
             counters: engine.counters().clone(),
             packets,
@@ -357,15 +355,15 @@ impl EngineHandler {
             takeovers: self.reporter.takeovers,
             clock_jumps: self.clock_jumps,
         };
-        self.parts.report.send_replace(figures.report());
-        self.parts.figures.send_replace(Some(Arc::new(figures)));
+        self.parts.report.send_replace(metrics.report());
+        self.parts.metrics.send_replace(Some(Arc::new(metrics)));
     }
 
-    /// Counts known leases for the survival budget, some at a time.
-    fn survey(&mut self, now: LocalTime) {
-        if now >= self.survey_due {
-            let pause = if self.parts.engine.survey(now) { SURVEY_EACH } else { REPORT_EACH };
-            self.survey_due = now + pause;
+    /// Advances the lease scan for the survival budget, if due.
+    fn scan(&mut self, now: LocalTime) {
+        if now >= self.scan_due {
+            let delay = if self.parts.engine.scan(now) { SCAN_INTERVAL } else { REPORT_INTERVAL };
+            self.scan_due = now + delay;
         }
     }
 }
@@ -374,7 +372,7 @@ impl PacketHandler for EngineHandler {
     const HAS_SHORT_SLICE: bool = true;
 
     fn handle(&mut self, now: LocalTime, packet: &Received<'_>, out: &mut Outbox) {
-        if self.parts.queries.as_ref().is_some_and(|queries| queries.takes(packet)) {
+        if self.parts.queries.as_ref().is_some_and(|queries| queries.try_handle(packet)) {
             return;
         }
         self.begin_round(now);
@@ -389,38 +387,38 @@ impl PacketHandler for EngineHandler {
         let relayed = self.parts.engine.counters().relayed;
         if relayed != self.relayed {
             self.relayed = relayed;
-            if self.relays.hear(now, datagram.source, packet.interface_index) {
-                // The partner must be told soon who hears this relay.
+            if self.relays.record(now, datagram.source, packet.interface_index) {
+                // Report promptly, so that the partner learns which frontends this relay reaches.
                 self.report_due = LocalTime::ZERO;
                 let network = self.parts.engine.network().map(AsRef::as_ref);
-                let (source, by) = (datagram.source, packet.interface_index);
-                self.relay_log.heard(source, by, &self.parts.interfaces, network);
+                let (source, index) = (datagram.source, packet.interface_index);
+                self.relay_log.log_if_unlisted(source, index, &self.parts.interfaces, network);
             }
         }
     }
 
-    fn turn(&mut self, now: LocalTime, out: &mut Outbox) {
+    fn tick(&mut self, now: LocalTime, out: &mut Outbox) {
         self.begin_round(now);
         self.refresh_interfaces();
-        self.take_requests(now);
-        self.listen(now, out);
-        self.parts.engine.turn(now, &mut Sink(out));
+        self.handle_requests(now);
+        self.receive_from_store(now, out);
+        self.parts.engine.tick(now, &mut Sink(out));
         if let Some(queries) = &mut self.parts.queries {
-            queries.turn(self.parts.engine.network(), out);
+            queries.tick(self.parts.engine.network(), out);
         }
-        self.survey(now);
+        self.scan(now);
         self.report(now);
-        self.speak(now);
+        self.send_to_store(now);
         if self.parts.engine.is_stopped()
             && let Some(done) = self.stopping.take()
         {
             let reached = self.parts.engine.has_reached_store();
             // The receiver may have stopped waiting.
             let _ =
-                done.try_send(if reached { StoreKnows::Everything } else { StoreKnows::NothingEverBegan });
+                done.try_send(if reached { StopOutcome::Acknowledged } else { StopOutcome::NeverConnected });
         }
-        self.batch_begun = false;
-        self.last_turn = now;
+        self.batch_started = false;
+        self.last_tick = now;
     }
 
     fn send_limit(&self) -> SendLimit {
@@ -431,14 +429,14 @@ impl PacketHandler for EngineHandler {
         if self.more_from_session {
             return Some(LocalTime::ZERO);
         }
-        let engine = self.parts.engine.next_deadline().map(|due| due.max(self.last_turn + TURN_APART));
-        let own = self.report_due.min(self.survey_due);
+        let engine = self.parts.engine.next_deadline().map(|due| due.max(self.last_tick + TICK_INTERVAL_MIN));
+        let own = self.report_due.min(self.scan_due);
         Some(engine.map_or(own, |due| due.min(own)))
     }
 }
 
-/// How many records a message has, as a measure of the work.
-fn records(message: &FromStore) -> usize {
+/// Estimates the cost of applying a message, in records.
+fn record_count(message: &FromStore) -> usize {
     1 + match message {
         FromStore::Load(chunk) => chunk.leases.len() + chunk.ranges.len(),
         FromStore::Entry(entry) => entry.events.len(),

@@ -1,8 +1,5 @@
-//! Log lines about links: leases that come near their limit, clients that reach theirs, and addresses that hosts
-//! registered.
-//!
-//! Owns what was logged last. In: once a second, the crowded links and the engine's notes. Out: log lines, whose number
-//! is bounded whatever hosts do.
+//! Logs links near their lease limit, clients at theirs, and address registrations. The output is rate-limited,
+//! whatever clients do.
 
 use std::collections::BTreeMap;
 use std::net::Ipv6Addr;
@@ -10,26 +7,25 @@ use std::time::Duration;
 
 use leasehold_proto::network::Network;
 use leasehold_proto::time::LocalTime;
-use leasehold_proto::words::LinkId;
+use leasehold_proto::types::LinkId;
 
 use crate::engine::Engine;
-use crate::engine::leases::{ClientAtLimit, CrowdedLink, RegistrationNote, RegistrationOutcome};
+use crate::engine::leases::{ClientAtLimit, CrowdedLink, RegistrationLogEntry, RegistrationOutcome};
 
-/// After a line about a link, the same line is not logged again for this time.
-const TOLD_EACH: Duration = Duration::from_secs(600);
+/// The minimum interval between identical lines about a link.
+const LOG_INTERVAL: Duration = Duration::from_secs(600);
 
-/// What was logged last.
 #[derive(Debug, Default)]
 pub(super) struct LinkLog {
-    /// By the link's name: whether the last line called it full, and when that was.
+    /// By link name: whether the link was last logged as full, and when.
     crowded: BTreeMap<String, (bool, LocalTime)>,
     /// When a client at its limit was last logged, by link.
     at_limit: BTreeMap<LinkId, LocalTime>,
 }
 
 impl LinkLog {
-    /// Logs what is due.
-    pub(super) fn tell(&mut self, engine: &mut Engine, now: LocalTime, crowded: &[CrowdedLink]) {
+    /// Writes any lines that are due. Call once per second.
+    pub(super) fn log(&mut self, engine: &mut Engine, now: LocalTime, crowded: &[CrowdedLink]) {
         for link in self.due(now, crowded) {
             // Log reference: A link is at or near its lease limit. Raise `leases_per_link` if the site has
             // grown. Otherwise, run `leasehold admin leases --link NAME` to check for a host that is forging
@@ -38,12 +34,12 @@ impl LinkLog {
                 event = "link_crowded",
                 "{} Raise leases_per_link if the site has grown. Otherwise, run `leasehold admin leases \
                  --link {}` to check for a host that is forging DUIDs",
-                link.sentence(),
+                link.summary(),
                 link.link
             );
         }
         let refused = self.refused_due(now, engine.take_clients_at_limit());
-        let (notes, left_out) = engine.take_registration_notes();
+        let (entries, left_out) = engine.take_registration_log();
         let network = engine.network().map(AsRef::as_ref);
         for ClientAtLimit { link, duid, max } in refused {
             // Log reference: A client was refused a lease because it has reached `leases_per_client`. Make
@@ -57,7 +53,7 @@ impl LinkLog {
                  otherwise raise the limit"
             );
         }
-        notes.iter().for_each(|note| tell_registration(note, network));
+        entries.iter().for_each(|entry| log_registration(entry, network));
         if left_out > 0 {
             tracing::info!(
                 event = "registrations_left_out",
@@ -67,20 +63,20 @@ impl LinkLog {
         }
     }
 
-    /// Refused clients for which a line is due.
+    /// Filters refused clients by the per-link rate limit.
     fn refused_due(&mut self, now: LocalTime, mut refused: Vec<ClientAtLimit>) -> Vec<ClientAtLimit> {
-        self.at_limit.retain(|_, told| now < *told + TOLD_EACH);
+        self.at_limit.retain(|_, last_logged| now < *last_logged + LOG_INTERVAL);
         refused.retain(|client| !self.at_limit.contains_key(&client.link));
         self.at_limit.extend(refused.iter().map(|client| (client.link, now)));
         refused
     }
 
-    /// Links for which a line is due: they became crowded or full, or have been so for a long time.
+    /// The links to log: newly crowded, newly full, or last logged at least [`LOG_INTERVAL`] ago.
     fn due<'l>(&mut self, now: LocalTime, crowded: &'l [CrowdedLink]) -> Vec<&'l CrowdedLink> {
-        self.crowded.retain(|_, (_, told)| now < *told + TOLD_EACH);
+        self.crowded.retain(|_, (_, last_logged)| now < *last_logged + LOG_INTERVAL);
         let due = crowded.iter().filter(|link| {
-            let told = self.crowded.get(&link.link);
-            told.is_none_or(|(said_full, _)| link.is_full() && !said_full)
+            let last_logged = self.crowded.get(&link.link);
+            last_logged.is_none_or(|(was_full, _)| link.is_full() && !was_full)
         });
         let due: Vec<_> = due.collect();
         for link in &due {
@@ -94,12 +90,12 @@ fn link_name(network: Option<&Network>, link: LinkId) -> &str {
     network.and_then(|network| network.link(link)).map_or("", |link| link.name.as_str())
 }
 
-/// Logs one registration. The line names no client; `leasehold admin registrations` does, as long as the registration
-/// lasts.
-fn tell_registration(note: &RegistrationNote, network: Option<&Network>) {
-    let address = Ipv6Addr::from_bits(note.address);
-    let link = link_name(network, note.link);
-    match note.outcome {
+/// Logs a registration without identifying the client. `leasehold admin registrations` shows the client while the
+/// registration lasts.
+fn log_registration(entry: &RegistrationLogEntry, network: Option<&Network>) {
+    let address = Ipv6Addr::from_bits(entry.address);
+    let link = link_name(network, entry.link);
+    match entry.outcome {
         RegistrationOutcome::Registered => {
             tracing::info!(event = "address_registered", %address, link, "a host registered an address")
         }
@@ -149,10 +145,10 @@ mod tests {
     }
 
     #[test]
-    fn sec_02_a_crowded_link_is_told_once_and_again_when_it_is_full() {
+    fn sec_02_crowded_link_is_logged_once_and_again_when_full() {
         let mut log = LinkLog::default();
         let mut lines = 0;
-        // A host that fills a link and empties it again and again for an hour.
+        // A host repeatedly fills and empties the link for an hour.
         for second in 0..3600 {
             let link = match second % 10 {
                 0..3 => Vec::new(),
@@ -169,10 +165,10 @@ mod tests {
     }
 
     #[test]
-    fn sec_02_a_client_at_its_limit_is_told_once_for_each_link() {
+    fn sec_02_client_at_limit_is_logged_once_per_link() {
         let mut log = LinkLog::default();
         let at_limit = |link| {
-            let duid = leasehold_proto::words::Duid::new(&[0, 3, 0, 1, 7]).expect("a DUID");
+            let duid = leasehold_proto::types::Duid::new(&[0, 3, 0, 1, 7]).expect("a DUID");
             ClientAtLimit { link: LinkId(link), duid, max: 8 }
         };
         assert_eq!(log.refused_due(at(0), vec![at_limit(1), at_limit(2)]).len(), 2);

@@ -1,28 +1,24 @@
-//! Puts a frontend process together: engine, packet thread, watch over interfaces, session with the store, status
-//! socket.
+//! Assembles a frontend process from the engine, packet thread, interface monitor, store session and status socket.
+//! The `leasehold` binary reads files, installs signal handlers and sets up logging.
 //!
-//! Owns which work runs in which thread, the start, the clean stop, and the messages about both. The engine decides
-//! about leases. The `leasehold` command reads files, installs signal handlers and sets up logging. In: a
-//! [`FrontendConfig`]. Out: [`Running`].
+//! Threads: `packets` runs the engine, and `sender` threads send for it under overload. `interfaces` polls the
+//! interfaces five times per second. One tokio worker runs the session and the status socket. They communicate
+//! through queues on which the packet thread never blocks.
 //!
-//! Threads: `packets` runs the engine between receiving and sending, and each `sender` helps it in an overload;
-//! `interfaces` checks the interfaces five times a second; one tokio worker keeps the session and answers on the status
-//! socket. They exchange data through queues for which the packet thread never waits. Invariants: a frontend starts even
-//! if it finds no store, and goes on serving if it loses the store. A clean stop tells the store everything or says that
-//! it could not, within [`STOP_WITHIN`].
-//! Source: FO-904 (service without the store), docs/design/safety.md#r4-autonomy.
+//! A frontend starts without the store and keeps serving if it loses it (FO-904, docs/design/safety.md#r4-autonomy).
+//! Within [`STOP_TIMEOUT`], a graceful shutdown either reports all updates to the store or logs that it could not.
 
 mod config;
 mod error;
-mod figures;
+mod handle;
 mod handler;
 mod health;
 pub mod host_lock;
 mod link_log;
-mod lock_place;
+mod lock_path;
+mod metrics;
 mod relay_log;
 mod reporter;
-mod running;
 mod send_log;
 mod shed;
 pub mod status_socket;
@@ -33,9 +29,9 @@ mod tests;
 
 pub use config::{FrontendConfig, FrontendInterface, LockFile, Overload};
 pub use error::StartError;
-pub use figures::FrontendFigures;
+pub use handle::{FrontendHandle, FrontendStatus, STOP_TIMEOUT, ShutdownOutcome};
 pub use handler::EngineHandler;
-pub use running::{FrontendStatus, Running, STOP_WITHIN, Stopped};
+pub use metrics::FrontendMetrics;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -49,27 +45,26 @@ use crate::engine::{Engine, Limits, Settings};
 use crate::io::interfaces::SCAN_PERIOD;
 use crate::io::neighbours::NeighboursMax;
 use crate::io::{
-    InterfaceConfig, InterfaceWatch, PacketLoop, PacketStats, ServerSocket, SocketConfig, Waker,
+    InterfaceConfig, InterfaceMonitor, PacketLoop, PacketStats, ServerSocket, SocketConfig, Waker,
 };
 use crate::leasequery::Leasequery;
-use crate::session::{SessionConfig, SessionState, inbox, keep};
+use crate::session::{SessionConfig, SessionState, inbox, maintain};
 use host_lock::{HostLock, HostLockError};
 
-/// Pause before the session task is started again after a panic, which is a bug.
-const AFTER_PANIC: Duration = Duration::from_secs(1);
+/// The delay before restarting a panicked session task.
+const RESTART_DELAY: Duration = Duration::from_secs(1);
 
 /// Starts frontends.
 #[derive(Debug)]
 pub struct FrontendProcess;
 
 impl FrontendProcess {
-    /// Starts a frontend. On return its socket is open and its interfaces were checked once. It needs no store to
-    /// start. May be called inside or outside a tokio runtime: it has its own.
+    /// Starts a frontend, without waiting for the store. On return its socket is open and its interfaces have been
+    /// scanned once. It has its own tokio runtime, and may be called from inside another.
     ///
-    /// # Errors
-    /// [`StartError`], as text for the operator; nothing is left running.
-    pub fn start(config: FrontendConfig) -> Result<Running, StartError> {
-        check(&config)?;
+    /// On error, nothing is left running.
+    pub fn start(config: FrontendConfig) -> Result<FrontendHandle, StartError> {
+        validate_config(&config)?;
         let mut hash_key = [0; 16];
         match config.hash_key {
             Some(key) => hash_key = key,
@@ -79,19 +74,19 @@ impl FrontendProcess {
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
         let socket =
             Arc::new(ServerSocket::open(&SocketConfig { local: config.listen, receive_buffer_len })?);
-        tell_receive_buffer(&socket, receive_buffer_len);
-        tell_of_start(&config);
+        check_receive_buffer(&socket, receive_buffer_len);
+        log_startup_warnings(&config);
         let waker = Waker::new()?;
-        // A socket that is bound to one address receives no multicast. So its interfaces are watched, but no groups
-        // are joined.
-        let hears_multicast = config.listen.ip().is_unspecified();
+        // A socket bound to one address receives no multicast, so its interfaces are monitored without joining
+        // groups.
+        let receives_multicast = config.listen.ip().is_unspecified();
         let interfaces = config.interfaces.iter().map(|interface| InterfaceConfig {
             name: interface.name.clone(),
-            clients: interface.link.is_some() && hears_multicast,
-            site: interface.relays && hears_multicast,
+            clients: interface.link.is_some() && receives_multicast,
+            site: interface.relays && receives_multicast,
         });
-        let watch_over = InterfaceWatch::start(Arc::clone(&socket), interfaces.collect(), waker.clone())?;
-        let table = watch_over.table();
+        let monitor = InterfaceMonitor::start(Arc::clone(&socket), interfaces.collect(), waker.clone())?;
+        let table = monitor.table();
         let (status_listener, status_file) = match &config.status_socket {
             None => (None, None),
             Some(path) => status_socket::open(path).map(|(listener, file)| (Some(listener), Some(file)))?,
@@ -109,18 +104,18 @@ impl FrontendProcess {
             config.leasequery.clone().map(start).transpose().map_err(StartError::Leasequery)?.unzip();
         let stats = Arc::new(PacketStats::default());
         let (session_inbox, from_session) = inbox(waker.clone());
-        let (requests, requests_taken) = std::sync::mpsc::channel();
+        let (requests, requests_rx) = std::sync::mpsc::channel();
         let (alive, ended) = watch::channel(());
         let (budget, published) = watch::channel(None);
-        let (figures, figures_read) = watch::channel(None);
-        let (report, report_read) = watch::channel(Default::default());
+        let (metrics, metrics_rx) = watch::channel(None);
+        let (report, report_rx) = watch::channel(Default::default());
         let (state, session) = watch::channel(SessionState::Searching { problem: None });
         let mut engine = Engine::new(Settings {
             frontend: config.frontend.clone(),
             hash_key,
-            limits: Limits::in_service(),
+            limits: Limits::production(),
         });
-        let host_lock = take_lock(&config);
+        let host_lock = acquire_lock(&config);
         engine.set_host_proof(host_lock.as_ref().map(HostLock::proof));
         let handler = EngineHandler::new(handler::Parts {
             engine,
@@ -129,15 +124,15 @@ impl FrontendProcess {
             stats: Arc::clone(&stats),
             from_session,
             queries,
-            requests: requests_taken,
+            requests: requests_rx,
             session: session.clone(),
             budget,
-            figures,
+            metrics,
             report,
             _host_lock: host_lock,
             _alive: alive,
         });
-        let watch_thread = watch_over.spawn(SCAN_PERIOD)?;
+        let monitor_thread = monitor.spawn(SCAN_PERIOD)?;
         let runtime = tokio::runtime::Builder::new_multi_thread()
             .worker_threads(1)
             .thread_name("session")
@@ -164,9 +159,9 @@ impl FrontendProcess {
             cluster: config.cluster,
             stores: config.stores,
             security: config.security,
-            report: report_read,
+            report: report_rx,
         };
-        runtime.spawn(keep_session_running(session_config, session_inbox, state));
+        runtime.spawn(supervise_session(session_config, session_inbox, state));
         if let Some(listener) = status_listener {
             runtime.spawn(serve_status(listener, published));
         }
@@ -175,30 +170,30 @@ impl FrontendProcess {
             "{} is up at {address}; connecting to the store",
             config.frontend
         );
-        Ok(Running {
+        Ok(FrontendHandle {
             address,
             requests,
             waker,
             packets: Some(packets),
-            watch: Some(watch_thread),
+            monitor: Some(monitor_thread),
             runtime: Some(runtime),
             leasequery,
             _status_file: status_file,
             session,
-            figures: figures_read,
+            metrics: metrics_rx,
             ended,
         })
     }
 }
 
-/// Runs the session task again and again. If it panics, which is a bug, only the connection is lost, not the session.
-async fn keep_session_running(
+/// Restarts the session task if it panics, so that such a bug costs only the connection and not the session.
+async fn supervise_session(
     config: SessionConfig,
     inbox: crate::session::Inbox,
     state: watch::Sender<SessionState>,
 ) {
     loop {
-        let task = tokio::spawn(keep(config.clone(), inbox.clone(), state.clone()));
+        let task = tokio::spawn(maintain(config.clone(), inbox.clone(), state.clone()));
         match task.await {
             Err(error) if error.is_panic() => {
                 // Log reference: The frontend's store session task panicked and is being restarted. Report a
@@ -208,17 +203,17 @@ async fn keep_session_running(
                     %error,
                     "the session task panicked and is being restarted; this is a bug"
                 );
-                tokio::time::sleep(AFTER_PANIC).await;
+                tokio::time::sleep(RESTART_DELAY).await;
             }
             _ => return,
         }
     }
 }
 
-/// Answers on the status socket. If that fails, the frontend still serves its clients.
+/// Serves the status socket. A failure does not affect DHCP service.
 async fn serve_status(
     listener: std::os::unix::net::UnixListener,
-    published: watch::Receiver<status_socket::Published>,
+    published: watch::Receiver<status_socket::LatestBudget>,
 ) {
     match tokio::net::UnixListener::from_std(listener) {
         Ok(listener) => status_socket::serve(listener, published).await,
@@ -230,36 +225,36 @@ async fn serve_status(
     }
 }
 
-/// Takes the lock that proves a predecessor gone (R6), and logs where it is. Without the lock the frontend still
-/// serves.
-fn take_lock(config: &FrontendConfig) -> Option<HostLock> {
+/// Acquires the host lock, which proves that a predecessor has terminated (R6), and logs the result. The frontend
+/// still serves without it.
+fn acquire_lock(config: &FrontendConfig) -> Option<HostLock> {
     let environment = |variable: &str| std::env::var(variable).ok();
-    type Take = fn(&std::path::Path) -> Result<HostLock, HostLockError>;
-    let (places, take): (_, Take) = match &config.lock_file {
+    type Acquire = fn(&std::path::Path) -> Result<HostLock, HostLockError>;
+    let (paths, acquire): (_, Acquire) = match &config.lock_file {
         LockFile::None => return None,
-        LockFile::At(path) => (vec![path.clone()], HostLock::take),
-        LockFile::Usual => {
-            let places = lock_place::usual_places(&config.cluster, &config.frontend, &environment);
-            (places, HostLock::take_among_others)
+        LockFile::At(path) => (vec![path.clone()], HostLock::acquire),
+        LockFile::Default => {
+            let paths = lock_path::default_paths(&config.cluster, &config.frontend, &environment);
+            (paths, HostLock::acquire_in_shared_dir)
         }
     };
     let mut problems = Vec::new();
-    for place in places {
-        match take(&place) {
+    for lock_path in paths {
+        match acquire(&lock_path) {
             Ok(lock) => {
-                let is_new = lock.proof().holding == 1;
-                match lock_place::why_lost(&place, &environment).filter(|_| is_new) {
+                let is_new = lock.proof().generation == 1;
+                match lock_path::why_ephemeral(&lock_path, &environment).filter(|_| is_new) {
                     // Log reference: The lock file was just created, in a directory that systemd may remove.
                     // This is expected on the first start. If it recurs, set `lock_file` to a path that
                     // survives restarts.
-                    Some(why) => tracing::warn!(
+                    Some(reason) => tracing::warn!(
                         event = "lock_file_new",
                         "lock file {} is new and cannot prove that a previous process has terminated, so \
-                         ranges stay closed longer after a crash. The file may not survive restarts: {why}",
-                        place.display()
+                         ranges stay closed longer after a crash. The file may not survive restarts: {reason}",
+                        lock_path.display()
                     ),
                     None => {
-                        tracing::info!(event = "lock_file_held", "acquired lock file {}", place.display())
+                        tracing::info!(event = "lock_file_held", "acquired lock file {}", lock_path.display())
                     }
                 }
                 return Some(lock);
@@ -267,7 +262,7 @@ fn take_lock(config: &FrontendConfig) -> Option<HostLock> {
             Err(error) => {
                 let is_held = matches!(error, HostLockError::Held { .. });
                 problems.push(error.to_string());
-                // Do not try another place: that would hide that two processes run.
+                // Trying another path would hide that two processes are running.
                 if is_held {
                     break;
                 }
@@ -284,17 +279,16 @@ fn take_lock(config: &FrontendConfig) -> Option<HostLock> {
     None
 }
 
-/// Logs what the security settings leave open (no TLS, or no revocation list), and warns if the kernel has room for
-/// few neighbours.
-fn tell_of_start(config: &FrontendConfig) {
-    if let Some(words) = config.security.what_is_open() {
-        tracing::warn!(event = "security_open", "{words}");
+/// Logs weak security settings (no TLS or no revocation list) and a small neighbour table.
+fn log_startup_warnings(config: &FrontendConfig) {
+    if let Some(warning) = config.security.insecurity_warning() {
+        tracing::warn!(event = "security_open", "{warning}");
     }
     if config.interfaces.iter().any(|interface| interface.link.is_some()) {
         match NeighboursMax::read() {
-            Ok(bound) => {
-                if let Some(words) = bound.words() {
-                    tracing::info!(event = "neighbour_table_small", "{words}");
+            Ok(limit) => {
+                if let Some(warning) = limit.warning() {
+                    tracing::info!(event = "neighbour_table_small", "{warning}");
                 }
             }
             Err(error) => tracing::debug!(%error, "cannot read the neighbour table limit"),
@@ -302,18 +296,17 @@ fn tell_of_start(config: &FrontendConfig) {
     }
 }
 
-/// Warns if the kernel gave a smaller receive buffer than was asked for. What the kernel drops is dropped without
-/// regard to rank.
-fn tell_receive_buffer(socket: &ServerSocket, asked_len: usize) {
-    // The kernel reports double the size that it was asked for, because it counts its own overhead.
+/// Warns if the receive buffer is smaller than requested, because the kernel drops datagrams regardless of priority.
+fn check_receive_buffer(socket: &ServerSocket, requested_len: usize) {
+    // The kernel reports twice the requested size, to cover its overhead.
     match socket.receive_buffer_len() {
         // Log reference: The receive buffer is smaller than requested. Raise `net.core.rmem_max` and restart
         // the frontend. On a small site, you can lower `receive_buffer_bytes` instead.
-        Ok(given) if given / 2 < asked_len => tracing::warn!(
+        Ok(actual) if actual / 2 < requested_len => tracing::warn!(
             event = "receive_buffer_small",
-            "the kernel limited the receive buffer to {} bytes (requested {asked_len}), so messages can be \
+            "the kernel limited the receive buffer to {} bytes (requested {requested_len}), so messages can be \
              lost during bursts. Raise the sysctl net.core.rmem_max, or grant CAP_NET_ADMIN",
-            given / 2
+            actual / 2
         ),
         Ok(_) => {}
         Err(error) => {
@@ -323,7 +316,7 @@ fn tell_receive_buffer(socket: &ServerSocket, asked_len: usize) {
     }
 }
 
-fn check(config: &FrontendConfig) -> Result<(), StartError> {
+fn validate_config(config: &FrontendConfig) -> Result<(), StartError> {
     if config.stores.is_empty() {
         return Err(StartError::NoStore);
     }
@@ -333,10 +326,10 @@ fn check(config: &FrontendConfig) -> Result<(), StartError> {
     let Security::Mutual(tls) = &config.security else { return Ok(()) };
     let material = tls.current();
     let found = material.identity();
-    let fits = found.cluster() == config.cluster
+    let is_match = found.cluster() == config.cluster
         && found.role() == Role::Frontend
         && found.name() == config.frontend.as_str();
-    if fits {
+    if is_match {
         Ok(())
     } else {
         let wanted = format!("leasehold://{}/{}/{}", config.cluster, Role::Frontend, config.frontend);

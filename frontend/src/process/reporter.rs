@@ -1,56 +1,53 @@
-//! Log lines about what changes in the engine: one line for each change, none in steady state.
-//!
-//! Owns what was logged last. Judges only whether something has changed. In: the engine's news and figures. Out: log
-//! lines.
+//! Logs engine state changes: one line per change, and none in steady state.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use leasehold_proto::network::Network;
-use leasehold_proto::time::{LocalTime, span_words};
-use leasehold_proto::words::{FrontendId, LinkId, PoolId};
+use leasehold_proto::time::{LocalTime, format_millis};
+use leasehold_proto::types::{FrontendId, LinkId, PoolId};
 
 use crate::codec::Discard;
 use crate::codec::wire::msg;
 use crate::engine::Engine;
-use crate::engine::budget::{StoreReach, SurvivalBudget};
-use crate::engine::leases::{Fullness, LeasesStatus, News, PoolStatus};
+use crate::engine::budget::{StoreReachability, SurvivalBudget};
+use crate::engine::leases::{LeasesStatus, Notification, PoolStatus, PoolUsage};
 
-/// At most this many used-up pools are logged in one call. Why: each one is counted address by address, and packets
-/// wait meanwhile. The others are logged next time.
-const DRY_TOLD_AT_ONCE: usize = 8;
-/// Time between lines that say that new clients get no answer.
-const UNSERVED_TOLD_EACH: Duration = Duration::from_secs(600);
+/// Maximum exhausted pools logged per call, because counting their addresses blocks the packet thread. The rest are
+/// logged on the next call.
+const EXHAUSTED_LOGGED_MAX: usize = 8;
+/// The minimum interval between warnings about unserved new clients.
+const UNSERVED_LOG_INTERVAL: Duration = Duration::from_secs(600);
 
-/// What was logged last.
+/// The last logged state, used to detect changes.
 #[derive(Debug, Default)]
 pub(super) struct Reporter {
     /// Pools for which this session has autonomy.
     autonomous: BTreeSet<PoolId>,
-    /// Pools of which the store has no range left.
-    dry: BTreeSet<PoolId>,
+    /// Pools in which the store has no range to grant.
+    exhausted: BTreeSet<PoolId>,
     /// Warnings about this frontend's interfaces.
     warnings: Vec<String>,
-    /// How many options were left out of answers, and under which version of the configuration that was last logged.
-    left_out: u64,
-    left_out_told: Option<u64>,
-    /// How many orders to reconfigure clients were dropped.
-    orders_dropped: u64,
-    /// How many new clients got no answer, and when that was last logged.
+    /// The count of omitted options, and the configuration version under which that was last logged.
+    options_omitted: u64,
+    omitted_logged_version: Option<u64>,
+    /// The count of dropped Reconfigure requests.
+    reconfigures_dropped: u64,
+    /// The count of unanswered new clients, and when that was last logged.
     unserved: u64,
-    unserved_told: Option<LocalTime>,
-    /// The partners that serve, and how often one of them was lost.
+    unserved_logged_at: Option<LocalTime>,
+    /// The serving partners, and how often one of them went down.
     serving: BTreeSet<FrontendId>,
     pub(super) takeovers: u64,
 }
 
 impl Reporter {
-    /// Logs the news of the last message from the store.
-    pub(super) fn tell_news(&mut self, engine: &Engine, now: LocalTime) {
+    /// Logs the notifications caused by the last store message.
+    pub(super) fn log_notifications(&mut self, engine: &Engine, now: LocalTime) {
         let me = engine.frontend();
-        for news in engine.news() {
-            match news {
-                News::Network => {
+        for notification in engine.notifications() {
+            match notification {
+                Notification::Network => {
                     let Some(network) = engine.network() else { continue };
                     let (version, pools) = (network.version, network.pools.len());
                     tracing::info!(
@@ -70,10 +67,10 @@ impl Reporter {
                         );
                     }
                 }
-                News::Liveness { frontend, live: true } if frontend == me => {
+                Notification::Liveness { frontend, live: true } if frontend == me => {
                     tracing::info!(event = "serving", "{me} is serving clients");
                 }
-                News::Liveness { frontend, live: false } if frontend == me => {
+                Notification::Liveness { frontend, live: false } if frontend == me => {
                     let status = engine.status(now).leases;
                     tracing::info!(
                         event = "not_serving",
@@ -81,11 +78,11 @@ impl Reporter {
                         why_not_serving(engine, &status)
                     );
                 }
-                News::Links { frontend, down, up } => {
+                Notification::Links { frontend, down, up } => {
                     let network = engine.network().map(AsRef::as_ref);
                     let who = if frontend == me { "this frontend" } else { "the partner" };
                     let relationships = network.map_or(&[][..], |network| &network.relationships);
-                    let then = if frontend != me {
+                    let consequence = if frontend != me {
                         "this frontend is taking over those clients"
                     } else if relationships.iter().any(|r| r.partner_of(me).is_some()) {
                         "those clients are deferred to the partner"
@@ -98,7 +95,7 @@ impl Reporter {
                         // relays.
                         tracing::warn!(
                             event = "link_down",
-                            "{frontend} ({who}) is not serving on {}; {then}. Run `leasehold admin \
+                            "{frontend} ({who}) is not serving on {}; {consequence}. Run `leasehold admin \
                              frontends` for the reason",
                             link_names(network, down)
                         );
@@ -111,14 +108,14 @@ impl Reporter {
                         );
                     }
                 }
-                News::Liveness { frontend, live: true } => {
+                Notification::Liveness { frontend, live: true } => {
                     self.serving.insert(frontend.clone());
                     tracing::info!(event = "partner_serving", "{me}'s partner {frontend} is serving clients");
                 }
-                News::Liveness { frontend, live: false } => {
+                Notification::Liveness { frontend, live: false } => {
                     self.takeovers += u64::from(self.serving.remove(frontend));
                     let status = engine.status(now).leases;
-                    let then = if status.is_draining {
+                    let consequence = if status.is_draining {
                         "this frontend is drained and is not taking over"
                     } else {
                         "this frontend is taking over"
@@ -127,16 +124,16 @@ impl Reporter {
                     // it is drained. Restart the partner if the stop was unplanned.
                     tracing::warn!(
                         event = "partner_lost",
-                        "{me}'s partner {frontend} is not serving clients; {then}"
+                        "{me}'s partner {frontend} is not serving clients; {consequence}"
                     );
                 }
-                News::Loaded => {
+                Notification::Loaded => {
                     let leases = engine.status(now).leases.known_leases;
                     tracing::info!(event = "leases_loaded", leases, "all leases are loaded");
                 }
                 // Log reference: Another process is using this frontend's name, so this process only renews
                 // existing leases. Stop one of them, or use a different name and certificate for each.
-                News::Superseded => tracing::warn!(
+                Notification::Superseded => tracing::warn!(
                     event = "name_taken",
                     "another process has taken the name {me}. This process will only renew existing leases \
                      until the other exits. Stop one of them, or use a different name and certificate for \
@@ -144,13 +141,13 @@ impl Reporter {
                 ),
                 // Log reference: The other process with this frontend's name has stopped, and this process is
                 // resuming service. No action is needed.
-                News::SessionOver if engine.status(now).leases.is_superseded => tracing::warn!(
+                Notification::SessionOver if engine.status(now).leases.is_superseded => tracing::warn!(
                     event = "name_back",
                     "the other process named {me} has stopped serving; this process is resuming service"
                 ),
                 // Log reference: This frontend was removed from the network configuration. Stop it if that
                 // was intended. Otherwise, roll back the configuration.
-                News::SessionOver if !engine.is_named() => tracing::warn!(
+                Notification::SessionOver if !engine.is_configured() => tracing::warn!(
                     event = "not_named_any_more",
                     "{me} was removed from the network configuration and cannot serve clients until it is \
                      added back"
@@ -158,7 +155,7 @@ impl Reporter {
                 // Log reference: The store was unreachable for longer than the autonomy period, or the
                 // frontend was declared down. The frontend loses its ranges and starts a new session
                 // automatically. Raise the pools' `autonomy` to tolerate longer outages.
-                News::SessionOver => tracing::warn!(
+                Notification::SessionOver => tracing::warn!(
                     event = "session_over",
                     "the session has ended: the store was unreachable for longer than `autonomy`, or this \
                      frontend was declared down. It has lost its ranges and is starting a new session"
@@ -166,47 +163,47 @@ impl Reporter {
                 // Log reference: The machine's clocks did not advance while it was suspended, so no leases
                 // are assigned until the store responds. Check `leasehold admin conflicts`, and do not
                 // suspend frontend machines.
-                News::ClocksStoodStill => tracing::warn!(
+                Notification::ClocksStalled => tracing::warn!(
                     event = "machine_suspended",
                     "this machine was suspended and its clocks did not advance; not assigning leases until \
                      the store responds again"
                 ),
-                News::ConnectionRefused(refused) => {
+                Notification::ConnectionRefused(refused) => {
                     tracing::debug!(
                         reason = ?refused.reason,
                         detail = %refused.detail,
                         "the store refused the session"
                     );
                 }
-                News::Draining { on: true } => tracing::info!(
+                Notification::Draining { on: true } => tracing::info!(
                     event = "drained",
                     "{me} is drained: it assigns no new leases and defers its clients to its partners. Run \
                      `leasehold admin frontend undrain {me}` to resume"
                 ),
-                News::Draining { on: false } => {
+                Notification::Draining { on: false } => {
                     tracing::info!(event = "undrained", "{me} was undrained and is serving again")
                 }
-                News::Reconfigure(order) => tracing::info!(
+                Notification::Reconfigure(order) => tracing::info!(
                     event = "reconfigure_ordered",
                     order = order.number,
                     "requesting {} from clients that accept Reconfigure",
-                    asked_for(order.message.msg_type())
+                    requested_message(order.message.msg_type())
                 ),
-                News::ReconfigureSecret { .. } => {
+                Notification::ReconfigureSecret { .. } => {
                     tracing::debug!("received the secret for Reconfigure keys");
                 }
-                News::RangeGranted(pool) => tracing::debug!(%pool, "a range was granted"),
-                News::Relays { .. }
-                | News::LookedUp { .. }
-                | News::ReadWhatWasMissed
-                | News::CaughtUp
-                | News::Decided { .. }
-                | News::PoolWord(_)
-                | News::Welcomed { after_crash: false } => {}
+                Notification::RangeGranted(pool) => tracing::debug!(%pool, "a range was granted"),
+                Notification::Relays { .. }
+                | Notification::LookedUp { .. }
+                | Notification::ReplayComplete
+                | Notification::CaughtUp
+                | Notification::Decided { .. }
+                | Notification::PoolStatus(_)
+                | Notification::Welcomed { after_crash: false } => {}
                 // Log reference: This frontend's previous process crashed or is still running, and its ranges
                 // stay closed until its session has fully expired. Find out why it exited, and make sure that
                 // it is not running elsewhere.
-                News::Welcomed { after_crash: true } => tracing::warn!(
+                Notification::Welcomed { after_crash: true } => tracing::warn!(
                     event = "predecessor_crashed",
                     "a previous process of this frontend did not stop cleanly: it crashed or is still \
                      running elsewhere. Its ranges stay closed until its session has fully expired; \
@@ -216,11 +213,11 @@ impl Reporter {
         }
     }
 
-    /// Logs, once for each configuration, that answers had no room for all options (SV-113).
-    pub(super) fn tell_left_out(&mut self, engine: &Engine) {
-        let left_out = engine.counters().options_left_out;
+    /// Warns, once per configuration, that options were omitted from oversized answers (SV-113).
+    pub(super) fn log_omitted_options(&mut self, engine: &Engine) {
+        let options_omitted = engine.counters().options_omitted;
         let version = engine.network().map(|network| network.version);
-        if left_out > self.left_out && self.left_out_told != version {
+        if options_omitted > self.options_omitted && self.omitted_logged_version != version {
             // Log reference: The lowest-priority options were omitted to keep responses within the size
             // limit. Shorten the option values, or raise `answer_octets` under `[server]`.
             tracing::warn!(
@@ -228,15 +225,15 @@ impl Reporter {
                 "omitted the lowest-priority options from responses that exceeded the size limit. Shorten \
                  the option values, or raise `answer_octets` under [server] in the network file"
             );
-            self.left_out_told = version;
+            self.omitted_logged_version = version;
         }
-        self.left_out = left_out;
+        self.options_omitted = options_omitted;
     }
 
-    /// Logs that orders to reconfigure clients were dropped.
-    pub(super) fn tell_dropped_orders(&mut self, engine: &Engine) {
-        let dropped = engine.counters().reconfigure_orders_dropped;
-        if std::mem::replace(&mut self.orders_dropped, dropped) < dropped {
+    /// Warns if Reconfigure requests were dropped.
+    pub(super) fn log_dropped_reconfigures(&mut self, engine: &Engine) {
+        let dropped = engine.counters().reconfigure_requests_dropped;
+        if std::mem::replace(&mut self.reconfigures_dropped, dropped) < dropped {
             // Log reference: An `admin reconfigure` request was dropped because too many are pending. Retry
             // later.
             tracing::warn!(
@@ -246,55 +243,56 @@ impl Reporter {
         }
     }
 
-    /// Logs that new clients come but the store has granted no range from which to serve them.
-    pub(super) fn tell_unserved(&mut self, engine: &Engine, budget: &SurvivalBudget) {
+    /// Warns if new clients go unanswered because the store has granted no ranges.
+    pub(super) fn log_unserved(&mut self, engine: &Engine, budget: &SurvivalBudget) {
         let unserved = engine.counters().discarded(Discard::RangesDry);
-        let is_due = self.unserved_told.is_none_or(|at| budget.as_of >= at + UNSERVED_TOLD_EACH);
+        let is_due = self.unserved_logged_at.is_none_or(|at| budget.as_of >= at + UNSERVED_LOG_INTERVAL);
         if unserved > self.unserved
             && is_due
-            && budget.store == StoreReach::InReach
-            && budget.has_nothing_granted()
+            && budget.store == StoreReachability::Reachable
+            && budget.has_no_ranges()
         {
             // Log reference: New clients cannot be served because the store has granted this frontend no
             // ranges. Check `leasehold admin pools`. Ranges can be closed temporarily after a crash or a
             // restore.
             tracing::warn!(event = "nothing_granted", "{}", budget.why_no_new_clients());
-            self.unserved_told = Some(budget.as_of);
+            self.unserved_logged_at = Some(budget.as_of);
         }
         self.unserved = unserved;
     }
 
-    /// Logs what has changed since the last call.
-    pub(super) fn tell_changes(&mut self, engine: &Engine, budget: &SurvivalBudget) {
+    /// Logs pool and interface changes since the last call.
+    pub(super) fn log_changes(&mut self, engine: &Engine, budget: &SurvivalBudget) {
         let now = budget.as_of;
         let status = engine.status(now).leases;
         let network: Option<&Network> = engine.network().map(AsRef::as_ref);
         let name =
             |id: PoolId| network.and_then(|n| n.pool(id)).map_or_else(|| id.to_string(), |p| p.name.clone());
-        let having = |what: fn(&PoolStatus) -> bool| -> BTreeSet<PoolId> {
-            status.pools.iter().filter(|pool| what(pool)).map(|pool| pool.pool).collect()
+        let pools_where = |predicate: fn(&PoolStatus) -> bool| -> BTreeSet<PoolId> {
+            status.pools.iter().filter(|pool| predicate(pool)).map(|pool| pool.pool).collect()
         };
-        let dry = having(|pool| pool.is_dry);
-        // A pool that was taken out has no name, and no room.
-        for pool in self.dry.difference(&dry).filter_map(|id| network?.pool(*id)) {
+        let exhausted = pools_where(|pool| pool.is_exhausted);
+        // Skip pools that were removed from the configuration.
+        for pool in self.exhausted.difference(&exhausted).filter_map(|id| network?.pool(*id)) {
             tracing::info!(event = "pool_has_room", "pool {} has free capacity again", pool.name);
         }
-        self.dry.retain(|pool| dry.contains(pool));
-        let news: Vec<PoolId> = dry.difference(&self.dry).copied().take(DRY_TOLD_AT_ONCE).collect();
-        for pool in news {
-            if let Some(fullness) = engine.fullness(now, pool) {
+        self.exhausted.retain(|pool| exhausted.contains(pool));
+        let newly_exhausted: Vec<PoolId> =
+            exhausted.difference(&self.exhausted).copied().take(EXHAUSTED_LOGGED_MAX).collect();
+        for pool in newly_exhausted {
+            if let Some(usage) = engine.pool_usage(now, pool) {
                 // Log reference: This frontend cannot serve new clients from a pool. The pool is full, or its
                 // free addresses are granted to the partner or closed until earlier leases expire. Check
                 // `leasehold admin pools`, and enlarge the pool or add another if it is full.
-                tracing::warn!(event = "pool_dry", "{}", nothing_left(&name(pool), fullness));
+                tracing::warn!(event = "pool_dry", "{}", exhaustion_message(&name(pool), usage));
             }
-            self.dry.insert(pool);
+            self.exhausted.insert(pool);
         }
-        let autonomous = having(|pool| !pool.autonomy_left.is_zero());
+        let autonomous = pools_where(|pool| !pool.autonomy_left.is_zero());
         let ended = autonomy_ended(&self.autonomous, &autonomous, network);
-        // While the store is in reach, autonomy ends only if this frontend is drained or leaves the relationship,
-        // which has its own log line.
-        for pool in ended.into_iter().filter(|_| !status.is_connected && engine.is_named()) {
+        // While the store is reachable, autonomy ends only if this frontend is drained or leaves the relationship,
+        // which is logged separately.
+        for pool in ended.into_iter().filter(|_| !status.is_connected && engine.is_configured()) {
             // Log reference: A pool's autonomy has expired. No new leases are assigned, and renewals are
             // limited to the lifetime acknowledged by the store. Bring the store back as described in
             // docs/guides/recovery.md.
@@ -323,7 +321,7 @@ fn is_in_relationship(network: &Network, frontend: &FrontendId) -> bool {
     network.relationships.iter().any(|relationship| relationship.has_partner(frontend))
 }
 
-/// Why the store leaves this frontend's clients to the partner.
+/// Why the store has marked this frontend as not serving.
 fn why_not_serving(engine: &Engine, status: &LeasesStatus) -> &'static str {
     match engine.network() {
         Some(network) if !is_in_relationship(network, engine.frontend()) => "it is not in any relationship",
@@ -343,8 +341,8 @@ fn link_names(network: Option<&Network>, links: &[LinkId]) -> String {
     links.iter().map(name).collect::<Vec<_>>().join(", ")
 }
 
-/// The message that a Reconfigure asks for.
-fn asked_for(message_type: u8) -> &'static str {
+/// Describes the message type that a Reconfigure requests.
+fn requested_message(message_type: u8) -> &'static str {
     match message_type {
         msg::RENEW => "a Renew",
         msg::REBIND => "a Rebind",
@@ -352,31 +350,30 @@ fn asked_for(message_type: u8) -> &'static str {
     }
 }
 
-/// Why the store has nothing of a pool for this frontend: the pool is full, or it has nothing for the moment.
-fn nothing_left(pool: &str, fullness: Fullness) -> String {
-    let Fullness { taken, ended, size, ask_in } = fullness;
-    if fullness.is_full() && ended > 0 {
+/// Explains why no range is available: the pool is full, or its free ranges are temporarily unavailable.
+fn exhaustion_message(pool: &str, usage: PoolUsage) -> String {
+    let PoolUsage { taken, ended, size, retry_in } = usage;
+    if usage.is_full() && ended > 0 {
         return format!(
             "pool {pool} is exhausted ({taken} of {size}) and cannot serve new clients: {ended} leases \
              have ended, but cannot be reassigned until every lifetime promised for them has expired"
         );
     }
-    if fullness.is_full() {
+    if usage.is_full() {
         return format!(
             "pool {pool} is full ({taken} of {size}) and cannot serve new clients until a lease ends. Make \
              the pool larger or shorten its lifetimes"
         );
     }
-    let ask_in = span_words(u64::try_from(ask_in.as_millis()).unwrap_or(u64::MAX).max(1000));
+    let retry_in = format_millis(u64::try_from(retry_in.as_millis()).unwrap_or(u64::MAX).max(1000));
     format!(
         "pool {pool} has no range available for this frontend yet ({taken} of {size} in use): the rest is \
-         granted to the partner or closed until earlier leases expire. Retrying in {ask_in} if a client \
+         granted to the partner or closed until earlier leases expire. Retrying in {retry_in} if a client \
          needs a lease; see `leasehold admin pools`"
     )
 }
 
-/// The pools whose autonomy has ended. A pool that was removed from the configuration is left out, since this is no
-/// problem.
+/// The pools whose autonomy has ended, excluding those removed from the configuration.
 fn autonomy_ended(
     before: &BTreeSet<PoolId>,
     now: &BTreeSet<PoolId>,
@@ -391,17 +388,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_full_pool_is_told_from_one_that_has_nothing_yet() {
-        let of = |taken| Fullness { taken, ended: 0, size: 6, ask_in: Duration::from_secs(5) };
-        assert!(nothing_left("homes", of(6)).starts_with("pool homes is full (6 of 6)"));
-        let closed = nothing_left("homes", Fullness { ended: 4, ..of(6) });
+    fn distinguishes_full_pool_from_unavailable_ranges() {
+        let usage = |taken| PoolUsage { taken, ended: 0, size: 6, retry_in: Duration::from_secs(5) };
+        assert!(exhaustion_message("homes", usage(6)).starts_with("pool homes is full (6 of 6)"));
+        let closed = exhaustion_message("homes", PoolUsage { ended: 4, ..usage(6) });
         assert!(closed.contains("4 leases have ended") && !closed.contains("larger"), "{closed}");
-        let waiting = nothing_left("homes", of(2));
+        let waiting = exhaustion_message("homes", usage(2));
         assert!(waiting.contains("Retrying in 5s") && !waiting.contains("full"), "{waiting}");
     }
 
     #[test]
-    fn the_end_of_autonomy_is_told_of_pools_that_are_configured() {
+    fn autonomy_end_is_logged_only_for_configured_pools() {
         let mut network = (*crate::process::tests::store::network()).clone();
         let pool = network.pools[0].id;
         let (before, now) = (BTreeSet::from([pool, PoolId(77)]), BTreeSet::new());

@@ -1,7 +1,5 @@
-//! Log lines about replies that were not sent: why, how many, and what to do.
-//!
-//! Owns what was logged last. Sends nothing again: clients do. In: the packet thread's counters, once a second. Out:
-//! one line for each reason, at most once a minute while it lasts.
+//! Logs send failures with their count and a suggested fix, at most once per minute for each cause. Failed replies
+//! are not resent, because clients retransmit.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,21 +9,21 @@ use nix::errno::Errno;
 
 use crate::io::{PacketCounts, SendFailures, neighbours};
 
-/// Time between two lines about one reason.
-const TELL_EVERY: Duration = Duration::from_secs(60);
+/// The minimum interval between lines about the same cause.
+const LOG_INTERVAL: Duration = Duration::from_secs(60);
 
-/// What was logged for one reason.
+/// The count and time at which one cause was last logged.
 #[derive(Debug, Default, Clone, Copy)]
-struct Told {
+struct Throttle {
     count: u64,
     at: Option<LocalTime>,
 }
 
-impl Told {
-    /// How many there were since the last line; `None` if no new line is due.
-    fn news(&mut self, now: LocalTime, count: u64) -> Option<u64> {
+impl Throttle {
+    /// Returns the failures since the last line, if a new line is due.
+    fn poll(&mut self, now: LocalTime, count: u64) -> Option<u64> {
         let since = count.saturating_sub(self.count);
-        let is_due = self.at.is_none_or(|at| now.saturating_since(at) >= TELL_EVERY);
+        let is_due = self.at.is_none_or(|at| now.saturating_since(at) >= LOG_INTERVAL);
         if since == 0 || !is_due {
             return None;
         }
@@ -34,19 +32,18 @@ impl Told {
     }
 }
 
-/// What was logged last.
 #[derive(Debug, Default)]
 pub(super) struct SendLog {
-    failed: BTreeMap<(i32, bool), Told>,
-    blocked: Told,
+    failed: BTreeMap<(i32, bool), Throttle>,
+    blocked: Throttle,
 }
 
 impl SendLog {
-    /// Logs what is new since the last call, or since the last line about the same reason.
-    pub(super) fn tell(&mut self, now: LocalTime, failures: &[SendFailures], counts: &PacketCounts) {
+    /// Logs new failures, subject to the rate limit.
+    pub(super) fn log(&mut self, now: LocalTime, failures: &[SendFailures], counts: &PacketCounts) {
         for failure in failures {
-            let told = self.failed.entry((failure.errno as i32, failure.from_chosen_address)).or_default();
-            if let Some(lost) = told.news(now, failure.count) {
+            let throttle = self.failed.entry((failure.errno as i32, failure.explicit_source)).or_default();
+            if let Some(lost) = throttle.poll(now, failure.count) {
                 let error = std::io::Error::from(failure.errno);
                 // Log reference: The kernel could not send responses, usually because of a missing route, a
                 // firewall rule, a full neighbour table or a removed address. The message includes the cause
@@ -60,7 +57,7 @@ impl SendLog {
                 );
             }
         }
-        if let Some(lost) = self.blocked.news(now, counts.replies_blocked) {
+        if let Some(lost) = self.blocked.poll(now, counts.replies_blocked) {
             // Log reference: The send buffer is full of responses to unreachable neighbours. Raise
             // `net.core.wmem_max`, and check for a host that is spoofing addresses.
             tracing::warn!(
@@ -78,8 +75,8 @@ fn remedy(failure: &SendFailures) -> String {
     match failure.errno {
         // The kernel returns EINVAL in two cases: no room for another neighbour, or a source address that the machine
         // does not have.
-        Errno::EINVAL | Errno::ENOBUFS if !failure.from_chosen_address => {
-            format!("the kernel's neighbour table is full. {}", sentence(neighbours::REMEDY))
+        Errno::EINVAL | Errno::ENOBUFS if !failure.explicit_source => {
+            format!("the kernel's neighbour table is full. {}", capitalise(neighbours::REMEDY))
         }
         Errno::EINVAL | Errno::EADDRNOTAVAIL => {
             "the address that the relay sends to was removed from this machine. Restore it, or reconfigure \
@@ -105,8 +102,8 @@ fn remedy(failure: &SendFailures) -> String {
     }
 }
 
-fn sentence(words: &str) -> String {
-    let mut letters = words.chars();
+fn capitalise(text: &str) -> String {
+    let mut letters = text.chars();
     letters.next().map(|first| first.to_uppercase().chain(letters).collect()).unwrap_or_default()
 }
 
@@ -115,22 +112,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_reason_is_told_once_a_minute_with_how_many_were_lost_meanwhile() {
-        let mut told = Told::default();
+    fn failures_are_logged_once_per_minute_with_count() {
+        let mut throttle = Throttle::default();
         let at = |secs: u64| LocalTime::from_millis(secs * 1000);
-        assert_eq!(told.news(at(1), 0), None);
-        assert_eq!(told.news(at(2), 5), Some(5));
-        assert_eq!(told.news(at(3), 9), None);
-        assert_eq!(told.news(at(62), 12), Some(7));
-        assert_eq!(told.news(at(200), 12), None);
+        assert_eq!(throttle.poll(at(1), 0), None);
+        assert_eq!(throttle.poll(at(2), 5), Some(5));
+        assert_eq!(throttle.poll(at(3), 9), None);
+        assert_eq!(throttle.poll(at(62), 12), Some(7));
+        assert_eq!(throttle.poll(at(200), 12), None);
     }
 
     #[test]
-    fn a_full_table_of_neighbours_is_told_from_a_source_address_that_is_gone() {
-        let failure = |errno, from_chosen_address| SendFailures { errno, from_chosen_address, count: 1 };
+    fn distinguishes_full_neighbour_table_from_removed_address() {
+        let failure = |errno, explicit_source| SendFailures { errno, explicit_source, count: 1 };
         for errno in [Errno::EINVAL, Errno::ENOBUFS] {
-            let words = remedy(&failure(errno, false));
-            assert!(words.contains("gc_thresh3") && words.contains(". Raise"), "{words}");
+            let text = remedy(&failure(errno, false));
+            assert!(text.contains("gc_thresh3") && text.contains(". Raise"), "{text}");
         }
         assert!(remedy(&failure(Errno::EINVAL, true)).contains("was removed from this machine"));
     }

@@ -1,23 +1,19 @@
-//! Reports datagrams that were dropped before the engine saw them: by the admission queue in an overload, and by the
-//! kernel before that.
-//!
-//! Owns what was reported last. In: the packet thread's counters, once a second. Out: the engine's discards by reason,
-//! and a log line for each second in which something was lost.
+//! Accounts for datagrams that never reached the engine. Admission drops are added to the engine's discard counters,
+//! and each second with queue or kernel drops is logged.
 
 use crate::codec::Discard;
 use crate::engine::Engine;
 use crate::io::PacketCounts;
 
-/// What was reported last.
 #[derive(Debug, Default)]
-pub(super) struct ShedTeller {
-    told: PacketCounts,
+pub(super) struct ShedReporter {
+    reported: PacketCounts,
 }
 
-impl ShedTeller {
-    /// Reports what is new since the last call.
-    pub(super) fn tell(&mut self, engine: &mut Engine, counts: &PacketCounts) {
-        let since = |count: fn(&PacketCounts) -> u64| count(counts).saturating_sub(count(&self.told));
+impl ShedReporter {
+    /// Reports the drops since the last call.
+    pub(super) fn report(&mut self, engine: &mut Engine, counts: &PacketCounts) {
+        let since = |count: fn(&PacketCounts) -> u64| count(counts).saturating_sub(count(&self.reported));
         let overload = since(|counts| counts.datagrams_shed_full);
         let stale = since(|counts| counts.datagrams_shed_stale);
         let by_kernel = since(|counts| counts.datagrams_dropped_by_kernel);
@@ -37,6 +33,6 @@ impl ShedTeller {
                  retransmit"
             );
         }
-        self.told = *counts;
+        self.reported = *counts;
     }
 }

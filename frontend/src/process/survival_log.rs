@@ -1,36 +1,34 @@
-//! Writes the survival budget to the log: turns what [`Notices`] reports into lines for people.
-//!
-//! Does not decide what is logged and when. In: budgets, about one a second. Out: log lines.
+//! Formats and logs the survival budget's [`Notices`].
 
-use leasehold_proto::time::span_words;
+use leasehold_proto::time::format_millis;
 
 use crate::engine::budget::SurvivalBudget;
 use crate::engine::budget::notices::{Notice, Notices};
 
-/// Logs that the store is out of reach.
+/// Logs store outages.
 #[derive(Debug, Default)]
 pub(super) struct SurvivalLog {
     notices: Notices,
 }
 
 impl SurvivalLog {
-    /// Logs what is due.
-    pub(super) fn tell(&mut self, budget: &SurvivalBudget) {
-        for notice in self.notices.look(budget) {
+    /// Writes any lines that are due. Call about once per second.
+    pub(super) fn log(&mut self, budget: &SurvivalBudget) {
+        for notice in self.notices.poll(budget) {
             match notice {
-                Notice::Lost | Notice::StillLost => {
+                Notice::Unreachable | Notice::StillUnreachable => {
                     // Log reference: The store is unreachable; the message repeats every minute and shows how
                     // long the frontend can keep serving. **Do not restart the frontend.** Bring the store
                     // back as described in docs/guides/recovery.md.
                     tracing::warn!(
                         event = "store_out_of_reach",
-                        pools = budget.pool_words(),
+                        pools = budget.pool_summary(),
                         "{}",
-                        budget.sentence()
+                        budget.summary()
                     );
                 }
                 Notice::AutonomyBelow { pool, percent, left } => {
-                    let left = words(left);
+                    let left = duration_text(left);
                     // Log reference: The store is unreachable and a pool has less than 50, 20 or 5 % of its
                     // autonomy left. Bring the store back within the time shown.
                     tracing::warn!(
@@ -55,8 +53,8 @@ impl SurvivalLog {
                     "store unreachable: this frontend's reserve in pool {pool} is down to {free} (less \
                      than {percent} % of its ranges)"
                 ),
-                Notice::Back { lasted } => {
-                    let lasted = words(lasted);
+                Notice::Recovered { lasted } => {
+                    let lasted = duration_text(lasted);
                     tracing::info!(event = "store_in_reach", lasted, "the store is reachable again");
                 }
             }
@@ -64,8 +62,7 @@ impl SurvivalLog {
     }
 }
 
-/// A limited time as text: the length of an outage, or the rest of autonomy. Unlimited autonomy never falls below a
-/// threshold, so it never comes here.
-fn words(span: std::time::Duration) -> String {
-    span_words(u64::try_from(span.as_millis()).unwrap_or(u64::MAX))
+/// Formats a finite duration. Unlimited autonomy never crosses a threshold, so it needs no special case.
+fn duration_text(duration: std::time::Duration) -> String {
+    format_millis(u64::try_from(duration.as_millis()).unwrap_or(u64::MAX))
 }

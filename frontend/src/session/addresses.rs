@@ -1,44 +1,43 @@
-//! Checks that all store addresses in the frontend's file work, even though one of them is enough for the session.
+//! Probes every configured store address once, shortly after the first session opens.
 //!
-//! Owns one check of each address, soon after the first session began, and a log line about those that do not answer.
-//! So a mistyped name is reported before the day on which it is needed. Does not take part in the search. A node that
-//! is down at that moment is reported as well.
+//! The session needs only one address, so a typo in another would otherwise go unnoticed until a failover. A node
+//! that happens to be down is also logged. The result does not affect the leader search.
 
 use std::time::Duration;
 
 use tokio::sync::watch;
 
-use super::talk::{open, reason_words};
+use super::connection::{describe_close, open};
 use super::{SessionConfig, SessionState};
 
-/// Time from the first session to the check. Why: nodes that are started together may not be ready at the same time.
-const LOOK_AFTER: Duration = Duration::from_secs(3);
+/// Delay after the first session opens, because nodes started together may not all be ready yet.
+const PROBE_DELAY: Duration = Duration::from_secs(3);
 
 /// Waits for the first session, then checks the other addresses. Returns what was logged, for tests.
-pub(super) async fn look(config: &SessionConfig, mut state: watch::Receiver<SessionState>) -> Vec<String> {
-    let mut told = Vec::new();
+pub(super) async fn probe(config: &SessionConfig, mut state: watch::Receiver<SessionState>) -> Vec<String> {
+    let mut warnings = Vec::new();
     let is_connected = |state: &SessionState| matches!(state, SessionState::Connected { .. });
     if config.stores.len() < 2 || state.wait_for(is_connected).await.is_err() {
-        return told;
+        return warnings;
     }
-    tokio::time::sleep(LOOK_AFTER).await;
+    tokio::time::sleep(PROBE_DELAY).await;
     for store in &config.stores {
         let has_session =
             matches!(&*state.borrow(), SessionState::Connected { address, .. } if address == store);
         if has_session {
             continue;
         }
-        if let Err(end) = open(config, store).await {
-            let words = format!(
+        if let Err(reason) = open(config, store).await {
+            let warning = format!(
                 "store address {store} in the node file is unreachable, although others respond: {}. Check \
                  that the address is correct and the node is running",
-                reason_words(&end)
+                describe_close(&reason)
             );
             // Log reference: One address in the `store` list is unreachable, although others respond. Correct
             // the address or start that node.
-            tracing::warn!(event = "store_address_silent", "{words}");
-            told.push(words);
+            tracing::warn!(event = "store_address_silent", "{warning}");
+            warnings.push(warning);
         }
     }
-    told
+    warnings
 }

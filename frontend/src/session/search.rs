@@ -1,16 +1,11 @@
-//! Which store node to try next, and how long to wait before. The task calls it.
+//! Leader search: the order of connection attempts and the backoff between them. Performs no I/O.
 //!
-//! Owns the order of attempts and the pauses. Does not connect, sleep or make random numbers: the caller supplies one
-//! for the jitter. Rules:
+//! - Each round tries every configured node and every member last advertised by the store, then backs off.
+//! - A redirect to the leader is followed immediately, a few times per round, unless that node has just refused this
+//!   frontend.
+//! - When an established connection breaks, a new round starts immediately, with that node last.
 //!
-//! - The configured nodes are tried in turn, each once a round, with a pause between rounds. So are the members that
-//!   the store named last.
-//! - If a node says where the leader is, that one is tried at once, a few times a round, unless it has just refused
-//!   this frontend.
-//! - If a connection breaks after it had served, a new round starts at once, with that node last.
-//!
-//! Invariant: without a working connection, the pauses between rounds grow to their limit. So nodes that wrongly name
-//! each other as leader cannot make this loop run without a pause.
+//! Without a working connection the backoff grows to its limit, so a redirect cycle cannot cause a busy loop.
 
 use std::time::Duration;
 
@@ -20,83 +15,83 @@ pub(super) const PAUSE_MIN: Duration = Duration::from_millis(50);
 /// The longest pause between rounds.
 pub(super) const PAUSE_MAX: Duration = Duration::from_secs(2);
 
-/// The longest pause while store nodes answer but none leads, since an election is soon over.
+/// The longest pause while nodes respond but there is no leader, since elections are brief.
 const PAUSE_MAX_ELECTING: Duration = Duration::from_millis(200);
 
-/// At most this many attempts out of turn in one round: at a named leader, or once more at the same node.
-const JUMPS_MAX: u32 = 4;
+/// Maximum number of redirects and immediate retries per round.
+const REDIRECTS_MAX: u32 = 4;
 
 /// What to do next.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Step {
     /// Connect to this node.
     Try(String),
-    /// Wait this long, then ask again.
+    /// Wait, then call `step` again.
     Pause(Duration),
 }
 
-/// The state of the search.
 #[derive(Debug)]
-pub(super) struct Search {
+pub(super) struct LeaderSearch {
     /// The configured nodes, and then other members.
     stores: Vec<String>,
     configured: usize,
-    /// Whether to try a leader's address that is not configured. Only an authenticated node may name one.
-    trusting: bool,
-    /// The next node in turn, as a position in `stores`.
-    turn: usize,
+    /// Whether to try unconfigured addresses advertised by nodes. Requires authenticated connections.
+    trust_peers: bool,
+    /// Index in `stores` of the next node to try.
+    cursor: usize,
     tried_this_round: usize,
-    jumps_this_round: u32,
-    jump: Option<String>,
+    redirects_this_round: u32,
+    redirect: Option<String>,
     /// Some node answered in this round, even if it refused.
     answered: bool,
-    /// A node did not know the session and was tried once more. No connection has served since.
-    asked_again: bool,
-    /// Leaders that refused this frontend in this round. Only an operator, or time, can change that.
-    turned_away: Vec<String>,
+    /// An unknown-session refusal has been retried since the last working connection.
+    retried: bool,
+    /// Leaders that refused this frontend in this round. Retrying immediately would not help.
+    refused_by: Vec<String>,
     pause: Duration,
 }
 
-impl Search {
-    /// Begins a search among these nodes. Without nodes, it only returns pauses.
-    pub(super) fn new(stores: Vec<String>, trusting: bool) -> Self {
+impl LeaderSearch {
+    /// With no nodes, the search only returns pauses.
+    pub(super) fn new(stores: Vec<String>, trust_peers: bool) -> Self {
         Self {
             configured: stores.len(),
             stores,
-            trusting,
-            turn: 0,
+            trust_peers,
+            cursor: 0,
             tried_this_round: 0,
-            jumps_this_round: 0,
-            jump: None,
+            redirects_this_round: 0,
+            redirect: None,
             answered: false,
-            asked_again: false,
-            turned_away: Vec::new(),
+            retried: false,
+            refused_by: Vec::new(),
             pause: PAUSE_MIN,
         }
     }
 
-    /// What to do next. `random` is any number; it chooses between half and all of the pause.
+    /// Returns the next step. `random` scales a pause to between 50% and 100%.
     pub(super) fn step(&mut self, random: u32) -> Step {
-        if let Some(jump) = self.jump.take() {
-            return Step::Try(jump);
+        if let Some(redirect) = self.redirect.take() {
+            return Step::Try(redirect);
         }
-        if let Some(store) = self.stores.get(self.turn).filter(|_| self.tried_this_round < self.stores.len())
+        if let Some(store) =
+            self.stores.get(self.cursor).filter(|_| self.tried_this_round < self.stores.len())
         {
             self.tried_this_round += 1;
-            self.turn = (self.turn + 1) % self.stores.len();
+            self.cursor = (self.cursor + 1) % self.stores.len();
             return Step::Try(store.clone());
         }
-        let is_electing = self.answered && self.turned_away.is_empty();
+        let is_electing = self.answered && self.refused_by.is_empty();
         let bound = if is_electing { PAUSE_MAX_ELECTING } else { PAUSE_MAX };
         let pause = self.pause.min(bound);
         self.pause = (self.pause * 2).min(PAUSE_MAX);
-        self.begin_round();
+        self.start_round();
         Step::Pause(pause / 2 + (pause / 2).mul_f64(f64::from(random) / f64::from(u32::MAX)))
     }
 
-    /// An authenticated node has named the store's members. They may have changed since the configuration was read.
-    pub(super) fn learn(&mut self, members: &[String]) {
-        if !self.trusting || members.is_empty() {
+    /// Records the current members, as advertised by an authenticated node.
+    pub(super) fn set_members(&mut self, members: &[String]) {
+        if !self.trust_peers || members.is_empty() {
             return;
         }
         self.stores.truncate(self.configured);
@@ -105,60 +100,60 @@ impl Search {
                 self.stores.push(member.clone());
             }
         }
-        self.turn %= self.stores.len();
+        self.cursor %= self.stores.len();
     }
 
-    /// The node tried last is not the leader, and may have named the leader.
+    /// Records that the last node tried is not the leader, and follows its redirect, if any.
     pub(super) fn not_leader(&mut self, leader_address: Option<&str>) {
         self.answered = true;
         let Some(address) = leader_address else { return };
-        if self.trusting || self.stores.iter().any(|store| store == address) {
-            self.jump_to(address.to_owned());
+        if self.trust_peers || self.stores.iter().any(|store| store == address) {
+            self.redirect_to(address.to_owned());
         }
     }
 
-    /// The node tried last is the right one, but a new connection is needed.
-    pub(super) fn again(&mut self, store: &str) {
+    /// Reconnects to the same node immediately.
+    pub(super) fn retry(&mut self, store: &str) {
         self.answered = true;
-        self.jump_to(store.to_owned());
+        self.redirect_to(store.to_owned());
     }
 
-    /// As [`Search::again`], but only once. If the node still refuses, it is not tried again for a while.
-    pub(super) fn once_more(&mut self, store: &str) {
-        if std::mem::replace(&mut self.asked_again, true) {
-            self.turned_away(store);
+    /// Like [`LeaderSearch::retry`] the first time. After that, treats the node as having refused.
+    pub(super) fn retry_once(&mut self, store: &str) {
+        if std::mem::replace(&mut self.retried, true) {
+            self.refused_by(store);
         } else {
-            self.again(store);
+            self.retry(store);
         }
     }
 
-    /// The node leads, but refuses this frontend.
-    pub(super) fn turned_away(&mut self, store: &str) {
-        self.turned_away.push(store.to_owned());
+    /// Records that the leader refused this frontend.
+    pub(super) fn refused_by(&mut self, store: &str) {
+        self.refused_by.push(store.to_owned());
     }
 
-    /// A connection to this node served for a while and then broke.
-    pub(super) fn broke_after_service(&mut self, store: &str) {
+    /// Restarts the search after an established connection to `store` broke.
+    pub(super) fn connection_lost(&mut self, store: &str) {
         if let Some(at) = self.stores.iter().position(|other| other == store) {
-            self.turn = (at + 1) % self.stores.len();
+            self.cursor = (at + 1) % self.stores.len();
         }
-        self.begin_round();
-        self.asked_again = false;
+        self.start_round();
+        self.retried = false;
         self.pause = PAUSE_MIN;
     }
 
-    fn begin_round(&mut self) {
+    fn start_round(&mut self) {
         self.tried_this_round = 0;
-        self.jumps_this_round = 0;
+        self.redirects_this_round = 0;
         self.answered = false;
-        self.turned_away.clear();
-        self.jump = None;
+        self.refused_by.clear();
+        self.redirect = None;
     }
 
-    fn jump_to(&mut self, store: String) {
-        if self.jumps_this_round < JUMPS_MAX && !self.turned_away.contains(&store) {
-            self.jumps_this_round += 1;
-            self.jump = Some(store);
+    fn redirect_to(&mut self, store: String) {
+        if self.redirects_this_round < REDIRECTS_MAX && !self.refused_by.contains(&store) {
+            self.redirects_this_round += 1;
+            self.redirect = Some(store);
         }
     }
 }
@@ -167,11 +162,11 @@ impl Search {
 mod tests {
     use super::*;
 
-    fn search(trusting: bool) -> Search {
-        Search::new(["a:1", "b:1", "c:1"].map(String::from).into(), trusting)
+    fn search(trust_peers: bool) -> LeaderSearch {
+        LeaderSearch::new(["a:1", "b:1", "c:1"].map(String::from).into(), trust_peers)
     }
 
-    fn tried(search: &mut Search) -> Option<String> {
+    fn next_node(search: &mut LeaderSearch) -> Option<String> {
         match search.step(u32::MAX) {
             Step::Try(store) => Some(store),
             Step::Pause(_) => None,
@@ -183,7 +178,7 @@ mod tests {
         let mut search = search(true);
         let mut pauses = Vec::new();
         for _ in 0..10 {
-            let round: Vec<_> = (0..3).map(|_| tried(&mut search).unwrap()).collect();
+            let round: Vec<_> = (0..3).map(|_| next_node(&mut search).unwrap()).collect();
             assert_eq!(round, ["a:1", "b:1", "c:1"]);
             let Step::Pause(pause) = search.step(u32::MAX) else { panic!("a round of four") };
             pauses.push(pause);
@@ -195,77 +190,77 @@ mod tests {
     #[test]
     fn jitter_shortens_a_pause_by_half_at_most() {
         let mut search = search(true);
-        (0..3).for_each(|_| assert!(tried(&mut search).is_some()));
+        (0..3).for_each(|_| assert!(next_node(&mut search).is_some()));
         assert_eq!(search.step(0), Step::Pause(PAUSE_MIN / 2));
     }
 
     #[test]
-    fn a_leader_that_is_named_comes_next_and_two_that_name_each_other_end_the_round() {
+    fn redirects_are_followed_up_to_a_limit() {
         let mut search = search(true);
-        assert_eq!(tried(&mut search).unwrap(), "a:1");
+        assert_eq!(next_node(&mut search).unwrap(), "a:1");
         let mut tries = 1;
         for _ in 0..100 {
             search.not_leader(Some("elsewhere:1"));
-            if tried(&mut search).is_none() {
+            if next_node(&mut search).is_none() {
                 break;
             }
             tries += 1;
         }
-        assert_eq!(tries, 3 + JUMPS_MAX, "the nodes of a round and the jumps of a round");
+        assert_eq!(tries, 3 + REDIRECTS_MAX, "every node plus the redirect limit");
     }
 
     #[test]
-    fn fo_304_a_stranger_is_followed_only_on_an_authenticated_word() {
+    fn fo_304_redirect_to_unknown_node_requires_authentication() {
         let mut plain = search(false);
-        assert_eq!(tried(&mut plain).unwrap(), "a:1");
+        assert_eq!(next_node(&mut plain).unwrap(), "a:1");
         plain.not_leader(Some("evil:1"));
-        assert_eq!(tried(&mut plain).unwrap(), "b:1");
+        assert_eq!(next_node(&mut plain).unwrap(), "b:1");
         plain.not_leader(Some("a:1"));
-        assert_eq!(tried(&mut plain).unwrap(), "a:1", "a configured node may be named by anybody");
+        assert_eq!(next_node(&mut plain).unwrap(), "a:1", "a configured node may be named by anybody");
     }
 
     #[test]
-    fn a_lost_leader_is_tried_last_and_at_once() {
+    fn lost_leader_is_tried_last_without_backoff() {
         let mut search = search(true);
-        assert_eq!(tried(&mut search).unwrap(), "a:1");
-        search.broke_after_service("a:1");
-        let round: Vec<_> = (0..3).map(|_| tried(&mut search).unwrap()).collect();
+        assert_eq!(next_node(&mut search).unwrap(), "a:1");
+        search.connection_lost("a:1");
+        let round: Vec<_> = (0..3).map(|_| next_node(&mut search).unwrap()).collect();
         assert_eq!(round, ["b:1", "c:1", "a:1"]);
     }
 
     #[test]
-    fn a_leader_that_turns_us_away_is_asked_once_a_round_and_pauses_grow() {
+    fn refusing_leader_is_tried_once_per_round_with_backoff() {
         let mut search = search(true);
         let mut longest = Duration::ZERO;
         for _ in 0..10 {
-            let mut asked = Vec::new();
-            while let Some(node) = tried(&mut search) {
+            let mut attempts = Vec::new();
+            while let Some(node) = next_node(&mut search) {
                 match node.as_str() {
-                    "a:1" => search.turned_away("a:1"),
+                    "a:1" => search.refused_by("a:1"),
                     _ => search.not_leader(Some("a:1")),
                 }
-                asked.push(node);
+                attempts.push(node);
             }
-            assert_eq!(asked, ["a:1", "b:1", "c:1"]);
+            assert_eq!(attempts, ["a:1", "b:1", "c:1"]);
             longest = longest.max(search.pause);
         }
         assert_eq!(longest, PAUSE_MAX);
     }
 
     #[test]
-    fn a_session_that_stays_unknown_is_asked_for_once_more_and_then_seldom() {
+    fn unknown_session_is_retried_once_then_backs_off() {
         let mut search = search(true);
         let mut rounds = Vec::new();
         for _ in 0..8 {
-            let mut asked = 0;
-            while let Some(node) = tried(&mut search) {
-                asked += 1;
+            let mut attempts = 0;
+            while let Some(node) = next_node(&mut search) {
+                attempts += 1;
                 match node.as_str() {
-                    "a:1" => search.once_more("a:1"),
+                    "a:1" => search.retry_once("a:1"),
                     _ => search.not_leader(Some("a:1")),
                 }
             }
-            rounds.push(asked);
+            rounds.push(attempts);
         }
         assert_eq!((rounds[0], rounds[7], search.pause), (4, 3, PAUSE_MAX));
     }
@@ -275,7 +270,7 @@ mod tests {
         let mut search = search(true);
         for _ in 0..10 {
             (0..3).for_each(|_| {
-                assert!(tried(&mut search).is_some());
+                assert!(next_node(&mut search).is_some());
                 search.not_leader(None);
             });
             let Step::Pause(pause) = search.step(u32::MAX) else { panic!("a round of four") };

@@ -1,103 +1,98 @@
-//! The task that keeps the session up: it searches for a node, runs the connection, and begins again.
+//! The session task's reconnect loop.
 //!
-//! Owns the loop and its log lines. One line says that the session is lost. While no store node accepts it, there is
-//! one line at once and one each ten seconds, with what went wrong at each node. Never gives up: the frontend serves
-//! with what it has, and a store that comes back is found within two seconds.
+//! It never gives up, and finds a recovered store within two seconds. A lost connection is logged once. While no node
+//! accepts the session, each node's error is logged immediately and then every ten seconds.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use leasehold_proto::session::RefusalReason;
-use leasehold_proto::time::span_words;
+use leasehold_proto::time::format_millis;
 use leasehold_proto::tls::Security;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use super::line::Inbox;
-use super::search::{Search, Step};
-use super::talk::{ConnectionResult, End, reason_words, talk};
+use super::connection::{CloseReason, ConnectionResult, describe_close, run_connection};
+use super::queues::Inbox;
+use super::search::{LeaderSearch, Step};
 use super::{SessionConfig, SessionState, addresses};
 
-/// If a connection served at least this long, the search starts afresh when it breaks. After a shorter one the pauses
-/// go on growing.
-const SERVICE_MIN: Duration = Duration::from_secs(1);
+/// A connection must last this long to reset the backoff.
+const STABLE_UPTIME: Duration = Duration::from_secs(1);
 
-/// Time between log lines about a search without success.
-const COMPLAIN_EACH: Duration = Duration::from_secs(10);
+/// Interval between warnings while no node is available.
+const WARN_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Keeps the session up, and returns when the packet thread's end of the inbox is dropped. Cancel-safe: aborting the
 /// task ends the connection.
-pub async fn keep(config: SessionConfig, inbox: Inbox, state: watch::Sender<SessionState>) {
-    let seen = state.subscribe();
+pub async fn maintain(config: SessionConfig, inbox: Inbox, state: watch::Sender<SessionState>) {
+    let state_rx = state.subscribe();
     tokio::select! {
-        () = keep_up(&config, inbox, state) => {}
-        () = async { addresses::look(&config, seen).await; std::future::pending().await } => {}
+        () = reconnect_loop(&config, inbox, state) => {}
+        () = async { addresses::probe(&config, state_rx).await; std::future::pending().await } => {}
     }
 }
 
-async fn keep_up(config: &SessionConfig, inbox: Inbox, state: watch::Sender<SessionState>) {
-    let trusting = matches!(config.security, Security::Mutual(_));
-    let mut search = Search::new(config.stores.clone(), trusting);
-    let mut complaints = Complaints::default();
+async fn reconnect_loop(config: &SessionConfig, inbox: Inbox, state: watch::Sender<SessionState>) {
+    let trust_peers = matches!(config.security, Security::Mutual(_));
+    let mut search = LeaderSearch::new(config.stores.clone(), trust_peers);
+    let mut failures = FailureLog::default();
     loop {
         let store = match search.step(random()) {
             Step::Try(store) => store,
             Step::Pause(pause) => {
-                complaints.tell_if_due();
+                failures.log_if_due();
                 tokio::time::sleep(pause).await;
                 continue;
             }
         };
-        let talked = talk(config, &store, &inbox, &state).await;
-        if let End::PacketThreadGone(_) = talked.end {
+        let result = run_connection(config, &store, &inbox, &state).await;
+        if let CloseReason::PacketThreadGone(_) = result.reason {
             return;
         }
-        complaints.note(&store, &talked);
-        // The problems of all nodes, since the leader's refusal says more than a follower's answer that it does not
-        // lead.
-        state.send_replace(SessionState::Searching { problem: Some(complaints.words()) });
-        judge(&mut search, &store, &talked);
+        failures.record(&store, &result);
+        // Include every node's error: the leader's refusal is more useful than a follower's "not the leader".
+        state.send_replace(SessionState::Searching { problem: Some(failures.summary()) });
+        update_search(&mut search, &store, &result);
     }
 }
 
-/// Tells the search how a connection ended.
-fn judge(search: &mut Search, store: &str, talked: &ConnectionResult) {
-    search.learn(&talked.stores);
-    if talked.served.is_some_and(|served| served >= SERVICE_MIN) {
-        search.broke_after_service(store);
+fn update_search(search: &mut LeaderSearch, store: &str, result: &ConnectionResult) {
+    search.set_members(&result.stores);
+    if result.uptime.is_some_and(|uptime| uptime >= STABLE_UPTIME) {
+        search.connection_lost(store);
     }
-    match &talked.end {
-        End::Refused(refused) => match refused.reason {
+    match &result.reason {
+        CloseReason::Refused(refused) => match refused.reason {
             RefusalReason::NotLeader => search.not_leader(refused.leader_address.as_deref()),
-            // The engine now asks for a new session, unless its own was superseded.
-            RefusalReason::UnknownSession => search.once_more(store),
+            // The engine will request a new session, unless it was superseded.
+            RefusalReason::UnknownSession => search.retry_once(store),
             RefusalReason::Protocol | RefusalReason::Forbidden | RefusalReason::Superseded => {
-                search.turned_away(store)
+                search.refused_by(store)
             }
         },
-        End::HungUp => search.again(store),
+        CloseReason::ClosedLocally => search.retry(store),
         _ => {}
     }
 }
 
-/// What is logged about a search.
+/// Rate-limited logging of connection failures.
 #[derive(Debug, Default)]
-struct Complaints {
-    /// Since when no store node has had the session. `None` if one has it, or if nothing was tried yet.
+struct FailureLog {
+    /// When the outage started. `None` while connected and before the first attempt.
     since: Option<Instant>,
-    told_at: Option<Instant>,
-    /// The last problem at each address. The number of addresses is bounded by the configuration and by what
-    /// authenticated nodes name.
+    logged_at: Option<Instant>,
+    /// The latest error for each configured or advertised address.
     problems: BTreeMap<String, String>,
 }
 
-/// At most this many addresses are kept with their problems.
+/// Maximum number of addresses whose errors are kept.
 const PROBLEMS_MAX: usize = 16;
 
-impl Complaints {
-    fn note(&mut self, store: &str, talked: &ConnectionResult) {
-        let reason = reason_words(&talked.end);
-        if talked.served.is_some() {
+impl FailureLog {
+    fn record(&mut self, store: &str, result: &ConnectionResult) {
+        let reason = describe_close(&result.reason);
+        if result.uptime.is_some() {
             // Log reference: The connection to a store node was lost. The frontend continues to serve clients
             // while it reconnects. This is expected after a store node restart or a leader change.
             tracing::warn!(
@@ -107,7 +102,7 @@ impl Complaints {
             );
             *self = Self {
                 since: Some(Instant::now()),
-                told_at: Some(Instant::now()),
+                logged_at: Some(Instant::now()),
                 problems: BTreeMap::new(),
             };
         } else {
@@ -120,12 +115,12 @@ impl Complaints {
     }
 
     /// Logs the problems if a line is due. Called between rounds, when every node was tried.
-    fn tell_if_due(&mut self) {
+    fn log_if_due(&mut self) {
         let Some(since) = self.since else { return };
-        if self.told_at.is_some_and(|told| told.elapsed() < COMPLAIN_EACH) {
+        if self.logged_at.is_some_and(|at| at.elapsed() < WARN_INTERVAL) {
             return;
         }
-        self.told_at = Some(Instant::now());
+        self.logged_at = Some(Instant::now());
         let searching_ms = u64::try_from(since.elapsed().as_millis()).unwrap_or(u64::MAX);
         // Log reference: The frontend cannot open a session with any store node; the message lists the error
         // for each. Check addresses, firewalls and certificates, and that the store has quorum.
@@ -133,20 +128,19 @@ impl Complaints {
             event = "no_store_node",
             "no store node has been available for {}: {}. Retrying; run `leasehold frontend-status` to \
              see whether clients can be served",
-            span_words(searching_ms),
-            self.words()
+            format_millis(searching_ms),
+            self.summary()
         );
     }
 
-    /// What went wrong recently at each address.
-    fn words(&self) -> String {
+    /// Lists the latest error for each address.
+    fn summary(&self) -> String {
         let problems = self.problems.iter().map(|(address, problem)| format!("{address}: {problem}"));
         problems.collect::<Vec<_>>().join("; ")
     }
 }
 
-/// A number for the jitter. If the kernel gives no random number, which does not happen on a running system, pauses
-/// are short.
+/// Randomness for jitter. If `getrandom` fails, which it does not on a running system, pauses are just shorter.
 fn random() -> u32 {
     let mut bytes = [0; 4];
     let _ = getrandom::fill(&mut bytes);

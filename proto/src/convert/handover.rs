@@ -1,10 +1,10 @@
-//! Conversions of what frontends hand over after a restore.
+//! Conversions for the state that frontends hand over after a restore.
 
 use super::ConvertError;
 use crate::lease::LeaseUpdate;
 use crate::session::{Handover, RangeRecord};
+use crate::types::Epoch;
 use crate::v1;
-use crate::words::Epoch;
 
 impl From<&Handover> for v1::Handover {
     fn from(part: &Handover) -> Self {

@@ -1,10 +1,10 @@
 //! Lease records and updates.
 
-use super::{ConvertError, address, need, prefix};
+use super::{ConvertError, address, prefix, required};
 use crate::lease::{Lease, LeaseExtra, LeaseUpdate, RelayData};
 use crate::time::{ClusterTime, Lifetime};
+use crate::types::{BindingKey, Epoch, LogIndex, PoolId};
 use crate::v1;
-use crate::words::{BindingKey, Epoch, LogIndex, PoolId};
 use std::net::Ipv6Addr;
 
 pub(super) fn extra_from_wire(
@@ -66,7 +66,7 @@ impl From<&Lease> for v1::Lease {
             epoch: lease.epoch.0,
             version: lease.version.0,
             others_version: lease.others_version.0,
-            born: lease.born.0,
+            born: lease.created.0,
             relay,
             reconfigure,
             name,
@@ -79,9 +79,9 @@ impl TryFrom<&v1::Lease> for Lease {
 
     fn try_from(raw: &v1::Lease) -> Result<Self, ConvertError> {
         Ok(Self {
-            prefix: prefix(need(raw.prefix.as_ref(), "lease.prefix")?)?,
+            prefix: prefix(required(raw.prefix.as_ref(), "lease.prefix")?)?,
             pool: PoolId(raw.pool),
-            binding: BindingKey::try_from(need(raw.binding.as_ref(), "lease.binding")?)?,
+            binding: BindingKey::try_from(required(raw.binding.as_ref(), "lease.binding")?)?,
             state: raw.state.try_into()?,
             state_since: ClusterTime::from_millis(raw.state_since_ms),
             valid_until: ClusterTime::from_millis(raw.valid_until_ms),
@@ -92,7 +92,7 @@ impl TryFrom<&v1::Lease> for Lease {
             epoch: Epoch(raw.epoch),
             version: LogIndex(raw.version),
             others_version: LogIndex(raw.others_version),
-            born: LogIndex(raw.born),
+            created: LogIndex(raw.born),
             extra: extra_from_wire(raw.relay.as_ref(), raw.reconfigure, raw.name.as_ref())?,
         })
     }
@@ -125,9 +125,9 @@ impl TryFrom<&v1::LeaseUpdate> for LeaseUpdate {
     fn try_from(raw: &v1::LeaseUpdate) -> Result<Self, ConvertError> {
         Ok(Self {
             kind: raw.kind.try_into()?,
-            prefix: prefix(need(raw.prefix.as_ref(), "update.prefix")?)?,
+            prefix: prefix(required(raw.prefix.as_ref(), "update.prefix")?)?,
             pool: PoolId(raw.pool),
-            binding: BindingKey::try_from(need(raw.binding.as_ref(), "update.binding")?)?,
+            binding: BindingKey::try_from(required(raw.binding.as_ref(), "update.binding")?)?,
             valid_until: ClusterTime::from_millis(raw.valid_until_ms),
             preferred: Lifetime::from_wire(raw.preferred_lifetime_secs),
             valid: Lifetime::from_wire(raw.valid_lifetime_secs),

@@ -1,5 +1,5 @@
-//! Conversions between Protobuf messages and checked types, with one checked conversion for each message. All data from
-//! the network or from a disk is converted here before anything uses it.
+//! Conversions between Protobuf messages and validated types. All data from the network or disk passes through here
+//! before use.
 
 mod direct;
 mod handover;
@@ -9,82 +9,67 @@ mod registration;
 mod session;
 mod trace;
 
-pub use direct::USUAL_LEASE_LEN;
+pub use direct::TYPICAL_LEASE_LEN;
 
 use crate::lease::{LeaseState, UpdateKind};
 use crate::reconfigure::ReconfigureMessage;
 use crate::session::{RefusalReason, UpdateRefusal};
-use crate::v1;
-use crate::words::{
+use crate::types::{
     BindingKey, Duid, DuidError, IaKind, Iaid, InvalidName, LinkId, PoolId, Prefix, PrefixError, RangeId,
 };
+use crate::v1;
 
-/// A message that breaks the rules of its type.
+/// A message failed validation.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ConvertError {
-    /// A required part is missing.
     #[error("`{0}` is missing")]
     Missing(&'static str),
-    /// A part is not Protobuf, or another kind of message.
     #[error("`{0}`: {1}")]
     Undecodable(&'static str, prost::DecodeError),
-    /// An enumeration value this version does not know.
+    /// An enum value that this release does not support.
     #[error("unknown value {1} for `{0}`")]
     Unknown(&'static str, i64),
-    /// An address that is not 16 octets.
     #[error("`{0}` must be 16 bytes, not {1}")]
     AddressLength(&'static str, usize),
-    /// A secret of the wrong length. The error does not show its octets.
+    /// Contains only the length, never the secret.
     #[error("`{0}` must be 32 bytes, not {1}")]
     SecretLength(&'static str, usize),
-    /// A link-layer address of an impossible length.
     #[error("a link-layer address must be 1 to {max} bytes long, not {0}", max = crate::trace::LINK_LAYER_LEN_MAX)]
     LinkLayerLength(usize),
-    /// A DUID of an impossible length.
     #[error(transparent)]
     Duid(#[from] DuidError),
-    /// A prefix that is not valid.
     #[error(transparent)]
     Prefix(#[from] PrefixError),
-    /// A name that is not valid.
     #[error(transparent)]
     Name(#[from] InvalidName),
-    /// A configuration that is not consistent.
     #[error("network configuration: {0}")]
     Network(String),
 }
 
-pub(crate) fn need<T>(field: Option<T>, name: &'static str) -> Result<T, ConvertError> {
+pub(crate) fn required<T>(field: Option<T>, name: &'static str) -> Result<T, ConvertError> {
     field.ok_or(ConvertError::Missing(name))
 }
 
-/// Sixteen octets as a big-endian number.
-///
-/// # Errors
-/// When there are not sixteen.
-pub fn address(octets: &[u8], name: &'static str) -> Result<u128, ConvertError> {
-    let octets: [u8; 16] = octets.try_into().map_err(|_| ConvertError::AddressLength(name, octets.len()))?;
-    Ok(u128::from_be_bytes(octets))
+/// Parses exactly 16 bytes as a big-endian address.
+pub fn address(bytes: &[u8], name: &'static str) -> Result<u128, ConvertError> {
+    let bytes: [u8; 16] = bytes.try_into().map_err(|_| ConvertError::AddressLength(name, bytes.len()))?;
+    Ok(u128::from_be_bytes(bytes))
 }
 
-/// The first and the last address that a pool gives as its ends.
-///
-/// # Errors
-/// When either has not 16 octets.
-pub fn ends(pool: &v1::Pool) -> Result<(u128, u128), ConvertError> {
+/// Parses a pool's first and last address.
+pub fn pool_bounds(pool: &v1::Pool) -> Result<(u128, u128), ConvertError> {
     Ok((address(&pool.first, "pool.first")?, address(&pool.last, "pool.last")?))
 }
 
-/// An address or prefix.
+/// Parses an address or prefix.
 ///
 /// # Errors
-/// When the address is not 16 octets, the length over 128 or host bits are set.
+/// Fails if the address is not 16 bytes, the length exceeds 128 or host bits are set.
 pub fn prefix(raw: &v1::Prefix) -> Result<Prefix, ConvertError> {
     Ok(Prefix::new(address(&raw.address, "address")?, raw.length_bits)?)
 }
 
-/// Both conversions of an enumeration whose values have the same names in Protobuf. The Protobuf enumeration has one
-/// more value, for messages that leave the field unset.
+/// Converts an enum to and from the Protobuf enum with the same variant names. The extra "unset" value is an error.
 macro_rules! convert_enum {
     ($name:ident: $($value:ident),+) => {
         impl From<$name> for v1::$name {
@@ -125,13 +110,13 @@ impl From<Prefix> for v1::Prefix {
 
 impl From<RangeId> for v1::RangeId {
     fn from(range: RangeId) -> Self {
-        Self { pool: range.pool.0, slice: range.slice }
+        Self { pool: range.pool.0, slice: range.index }
     }
 }
 
 impl From<&v1::RangeId> for RangeId {
     fn from(raw: &v1::RangeId) -> Self {
-        Self { pool: PoolId(raw.pool), slice: raw.slice }
+        Self { pool: PoolId(raw.pool), index: raw.slice }
     }
 }
 

@@ -4,8 +4,8 @@ use super::lease::{extra_from_wire, extra_to_wire};
 use super::{ConvertError, address};
 use crate::registration::{Registration, RegistrationUpdate};
 use crate::time::ClusterTime;
+use crate::types::{Duid, Epoch, LinkId, LogIndex};
 use crate::v1;
-use crate::words::{Duid, Epoch, LinkId, LogIndex};
 
 impl From<&RegistrationUpdate> for v1::Registration {
     fn from(update: &RegistrationUpdate) -> Self {

@@ -1,7 +1,7 @@
 //! Conversions of the session's messages, in both directions.
 
 use super::direct::{decode_each, encode_each};
-use super::{ConvertError, address, need, prefix};
+use super::{ConvertError, address, prefix, required};
 use crate::lease::{Lease, LeaseUpdate};
 use crate::network::Network;
 use crate::registration::{Registration, RegistrationUpdate};
@@ -12,9 +12,9 @@ use crate::session::{
 };
 use crate::time::ClusterTime;
 use crate::trace::TraceFilter;
+use crate::types::{Duid, Epoch, FrontendId, LinkId, LogIndex, PoolId, RangeId, UpdateSeq};
 use crate::v1;
 use crate::v1::{frontend_message, store_event, store_message};
-use crate::words::{Duid, Epoch, FrontendId, LinkId, LogIndex, PoolId, RangeId, UpdateSeq};
 use std::sync::Arc;
 
 impl From<&SessionBatch> for v1::SessionBatch {
@@ -29,7 +29,7 @@ impl From<&SessionBatch> for v1::SessionBatch {
                 .map(|r| v1::RangeRequest {
                     pool: r.pool.0,
                     ranges: r.ranges,
-                    slice: r.slice,
+                    slice: r.index,
                     spare: r.is_spare,
                 })
                 .collect(),
@@ -50,7 +50,7 @@ impl TryFrom<&v1::SessionBatch> for SessionBatch {
         let requests = raw.requests.iter().map(|r| RangeRequest {
             pool: PoolId(r.pool),
             ranges: r.ranges,
-            slice: r.slice,
+            index: r.slice,
             is_spare: r.spare,
         });
         Ok(Self {
@@ -81,7 +81,7 @@ impl From<&ToStore> for v1::FrontendMessage {
                 resume_epoch: h.resume_epoch.0,
                 resume_index: h.resume_index.0,
                 loaded: h.loaded,
-                knows_hosts: h.knows_hosts,
+                knows_hosts: h.supports_hosts,
                 host: h.host.as_ref().map(Into::into),
             }),
             ToStore::Batch(b) => frontend_message::Body::Batch(b.as_ref().into()),
@@ -90,12 +90,12 @@ impl From<&ToStore> for v1::FrontendMessage {
                 network_version: h.network_version,
                 dirty_leases: h.dirty_leases,
                 interfaces: h.interfaces.clone(),
-                relays_heard: h.relays_heard.iter().map(|r| r.to_be_bytes().to_vec()).collect(),
+                relays_heard: h.relays_seen.iter().map(|r| r.to_be_bytes().to_vec()).collect(),
                 serving: h.serving,
                 links: h
                     .links
                     .iter()
-                    .map(|l| v1::LinkReport { link: l.link.0, heard: l.heard, unanswered: l.unanswered })
+                    .map(|l| v1::LinkReport { link: l.link.0, heard: l.received, unanswered: l.unanswered })
                     .collect(),
                 process: None,
             }),
@@ -104,19 +104,19 @@ impl From<&ToStore> for v1::FrontendMessage {
                 frontend_message::Body::Lookup(v1::Lookup { link, duid, inquiry: None })
             }
             ToStore::Trace(report) => frontend_message::Body::Trace(report.clone()),
-            ToStore::Inquire(inquiry) => frontend_message::Body::Lookup(asking(inquiry, false)),
-            ToStore::Denied(inquiry) => frontend_message::Body::Lookup(asking(inquiry, true)),
+            ToStore::Inquire(inquiry) => frontend_message::Body::Lookup(inquiry_as_lookup(inquiry, false)),
+            ToStore::Denied(inquiry) => frontend_message::Body::Lookup(inquiry_as_lookup(inquiry, true)),
         };
         Self { body: Some(body) }
     }
 }
 
-fn asking(inquiry: &Inquiry, denied: bool) -> v1::Lookup {
+fn inquiry_as_lookup(inquiry: &Inquiry, denied: bool) -> v1::Lookup {
     let (link, duid) = (inquiry.binding.link.0, inquiry.binding.duid.as_bytes().to_vec());
     v1::Lookup { link, duid, inquiry: Some(inquiry_to_wire(inquiry, denied)) }
 }
 
-fn answering(inquiry: &Inquiry, denied: bool) -> v1::LookupAnswer {
+fn inquiry_as_lookup_answer(inquiry: &Inquiry, denied: bool) -> v1::LookupAnswer {
     let (link, duid) = (inquiry.binding.link.0, inquiry.binding.duid.as_bytes().to_vec());
     let inquiry = Some(inquiry_to_wire(inquiry, denied));
     v1::LookupAnswer { link, duid, leases: Vec::new(), index: 0, inquiry }
@@ -127,8 +127,8 @@ fn inquiry_to_wire(inquiry: &Inquiry, denied: bool) -> v1::Inquiry {
         binding: Some((&inquiry.binding).into()),
         prefix: Some(inquiry.prefix.into()),
         pool: inquiry.pool.0,
-        may_give: inquiry.may_give,
-        asker: inquiry.asker.0,
+        may_give: inquiry.may_assign,
+        asker: inquiry.requester.0,
         denied,
     }
 }
@@ -138,18 +138,18 @@ impl TryFrom<&v1::Inquiry> for Inquiry {
 
     fn try_from(raw: &v1::Inquiry) -> Result<Self, ConvertError> {
         Ok(Self {
-            binding: need(raw.binding.as_ref(), "inquiry.binding")?.try_into()?,
-            prefix: prefix(need(raw.prefix.as_ref(), "inquiry.prefix")?)?,
+            binding: required(raw.binding.as_ref(), "inquiry.binding")?.try_into()?,
+            prefix: prefix(required(raw.prefix.as_ref(), "inquiry.prefix")?)?,
             pool: PoolId(raw.pool),
-            may_give: raw.may_give,
-            asker: Epoch(raw.asker),
+            may_assign: raw.may_give,
+            requester: Epoch(raw.asker),
         })
     }
 }
 
 impl From<&HostProof> for v1::HostProof {
     fn from(proof: &HostProof) -> Self {
-        Self { boot_id: proof.boot_id.to_vec(), lock_id: proof.lock_id.to_vec(), holding: proof.holding }
+        Self { boot_id: proof.boot_id.to_vec(), lock_id: proof.lock_id.to_vec(), holding: proof.generation }
     }
 }
 
@@ -160,7 +160,7 @@ impl TryFrom<&v1::HostProof> for HostProof {
         Ok(Self {
             boot_id: address(&raw.boot_id, "boot_id")?.to_be_bytes(),
             lock_id: address(&raw.lock_id, "lock_id")?.to_be_bytes(),
-            holding: raw.holding,
+            generation: raw.holding,
         })
     }
 }
@@ -169,7 +169,7 @@ impl TryFrom<&v1::FrontendMessage> for ToStore {
     type Error = ConvertError;
 
     fn try_from(raw: &v1::FrontendMessage) -> Result<Self, ConvertError> {
-        Ok(match need(raw.body.as_ref(), "frontend message")? {
+        Ok(match required(raw.body.as_ref(), "frontend message")? {
             frontend_message::Body::Hello(h) => {
                 if h.protocol_version != PROTOCOL_VERSION {
                     return Err(ConvertError::Unknown("protocol_version", i64::from(h.protocol_version)));
@@ -179,7 +179,7 @@ impl TryFrom<&v1::FrontendMessage> for ToStore {
                     resume_epoch: Epoch(h.resume_epoch),
                     resume_index: LogIndex(h.resume_index),
                     loaded: h.loaded,
-                    knows_hosts: h.knows_hosts,
+                    supports_hosts: h.knows_hosts,
                     host: h.host.as_ref().map(HostProof::try_from).transpose()?,
                 })
             }
@@ -189,12 +189,12 @@ impl TryFrom<&v1::FrontendMessage> for ToStore {
                 network_version: h.network_version,
                 dirty_leases: h.dirty_leases,
                 interfaces: h.interfaces.clone(),
-                relays_heard: h.relays_heard.iter().map(|r| address(r, "relay")).collect::<Result<_, _>>()?,
+                relays_seen: h.relays_heard.iter().map(|r| address(r, "relay")).collect::<Result<_, _>>()?,
                 serving: h.serving,
                 links: h
                     .links
                     .iter()
-                    .map(|l| LinkReport { link: LinkId(l.link), heard: l.heard, unanswered: l.unanswered })
+                    .map(|l| LinkReport { link: LinkId(l.link), received: l.heard, unanswered: l.unanswered })
                     .collect(),
             }),
             frontend_message::Body::Lookup(l) => match &l.inquiry {
@@ -225,7 +225,7 @@ impl TryFrom<&v1::RangeRecord> for RangeRecord {
 
     fn try_from(raw: &v1::RangeRecord) -> Result<Self, ConvertError> {
         Ok(Self {
-            range: need(raw.range.as_ref(), "range")?.into(),
+            range: required(raw.range.as_ref(), "range")?.into(),
             owner: Epoch(raw.owner),
             frontend: if raw.frontend.is_empty() { None } else { Some(FrontendId::new(&raw.frontend)?) },
             closed: raw.closed,
@@ -255,19 +255,19 @@ impl From<&StoreEvent> for v1::StoreEvent {
                 store_event::Body::Lease(l.encode_to_vec().into())
             }
             StoreEvent::Range(r) => store_event::Body::Range(r.into()),
-            StoreEvent::PoolDry { pool, dry } => {
-                store_event::Body::PoolDry(v1::PoolDry { pool: pool.0, dry: *dry })
+            StoreEvent::PoolExhausted { pool, exhausted } => {
+                store_event::Body::PoolDry(v1::PoolDry { pool: pool.0, dry: *exhausted })
             }
             StoreEvent::Network(n) => store_event::Body::Network(Box::new(n.to_wire().clone())),
             StoreEvent::Superseded { by, at } => {
                 store_event::Body::Superseded(v1::Superseded { by: by.0, at: at.0 })
             }
-            StoreEvent::GiveBack { pool, ranges } => {
+            StoreEvent::ReturnRanges { pool, ranges } => {
                 store_event::Body::GiveBack(v1::GiveBack { pool: pool.0, ranges: *ranges })
             }
             StoreEvent::Draining { on } => store_event::Body::Draining(v1::Draining { on: *on }),
             StoreEvent::ReconfigureSecret(s) => store_event::Body::ReconfigureSecret(s.into()),
-            StoreEvent::Reconfigure(order) => store_event::Body::Reconfigure(order.as_ref().into()),
+            StoreEvent::Reconfigure(command) => store_event::Body::Reconfigure(command.as_ref().into()),
             StoreEvent::Host(event) => store_event::Body::Host(Box::new(event.into())),
             StoreEvent::Registration(r) => store_event::Body::Registration(Box::new(r.as_ref().into())),
         };
@@ -275,7 +275,7 @@ impl From<&StoreEvent> for v1::StoreEvent {
     }
 }
 
-/// Converts a configuration from the store. It must be consistent, since the store has checked it.
+/// Converts a configuration that the store has already validated.
 fn network(raw: &v1::Network) -> Result<Arc<Network>, ConvertError> {
     Network::from_wire(raw).map(Arc::new).map_err(|errors| {
         ConvertError::Network(errors.iter().map(ToString::to_string).collect::<Vec<_>>().join("; "))
@@ -286,11 +286,11 @@ impl TryFrom<&v1::StoreEvent> for StoreEvent {
     type Error = ConvertError;
 
     fn try_from(raw: &v1::StoreEvent) -> Result<Self, ConvertError> {
-        Ok(match need(raw.body.as_ref(), "store event")? {
+        Ok(match required(raw.body.as_ref(), "store event")? {
             store_event::Body::Batch(b) => {
                 let refused = b.refused.iter().map(|o| {
                     Ok::<_, ConvertError>(UpdateOutcome {
-                        prefix: prefix(need(o.prefix.as_ref(), "refused.prefix")?)?,
+                        prefix: prefix(required(o.prefix.as_ref(), "refused.prefix")?)?,
                         refusal: o.refusal.try_into()?,
                     })
                 });
@@ -304,13 +304,13 @@ impl TryFrom<&v1::StoreEvent> for StoreEvent {
             store_event::Body::Lease(l) if raw.forgotten => Self::Forgotten(Arc::new(Lease::decode(l)?)),
             store_event::Body::Lease(l) => Self::Lease(Arc::new(Lease::decode(l)?)),
             store_event::Body::Range(r) => Self::Range(r.try_into()?),
-            store_event::Body::PoolDry(p) => Self::PoolDry { pool: PoolId(p.pool), dry: p.dry },
+            store_event::Body::PoolDry(p) => Self::PoolExhausted { pool: PoolId(p.pool), exhausted: p.dry },
             store_event::Body::Network(n) => Self::Network(network(n)?),
             store_event::Body::Superseded(s) => Self::Superseded { by: Epoch(s.by), at: LogIndex(s.at) },
-            store_event::Body::GiveBack(g) => Self::GiveBack { pool: PoolId(g.pool), ranges: g.ranges },
+            store_event::Body::GiveBack(g) => Self::ReturnRanges { pool: PoolId(g.pool), ranges: g.ranges },
             store_event::Body::Draining(d) => Self::Draining { on: d.on },
             store_event::Body::ReconfigureSecret(s) => Self::ReconfigureSecret(s.try_into()?),
-            store_event::Body::Reconfigure(order) => Self::Reconfigure(Arc::new(order.try_into()?)),
+            store_event::Body::Reconfigure(command) => Self::Reconfigure(Arc::new(command.try_into()?)),
             store_event::Body::Host(event) => Self::Host(event.as_ref().try_into()?),
             store_event::Body::Registration(r) => Self::Registration(Arc::new(r.as_ref().try_into()?)),
         })
@@ -334,7 +334,7 @@ impl From<&FromStore> for v1::StoreMessage {
                 draining: w.draining,
                 hosts_follow: w.hosts_follow,
                 reconfigure_secret: w.reconfigure_secret.as_ref().map(Into::into),
-                reconfigure_orders: w.reconfigure_orders,
+                reconfigure_orders: w.reconfigure_commands,
             }),
             FromStore::Refused(r) => store_message::Body::Refused(v1::Refused {
                 reason: v1::RefusalReason::from(r.reason).into(),
@@ -342,7 +342,7 @@ impl From<&FromStore> for v1::StoreMessage {
                 leader_address: r.leader_address.clone().unwrap_or_default(),
             }),
             FromStore::Load(c) => store_message::Body::Load(v1::LoadChunk {
-                leases: encode_each(&c.leases, |lease, octets| lease.encode(octets)),
+                leases: encode_each(&c.leases, |lease, bytes| lease.encode(bytes)),
                 ranges: c.ranges.iter().map(Into::into).collect(),
                 registrations: c.registrations.iter().map(|r| r.as_ref().into()).collect(),
                 hosts: c.hosts.iter().map(Into::into).collect(),
@@ -354,7 +354,7 @@ impl From<&FromStore> for v1::StoreMessage {
                 index: e.index.0,
                 events: e.events.iter().map(Into::into).collect(),
             }),
-            FromStore::HeartbeatAnswer { log_index, successor_ended } => {
+            FromStore::HeartbeatAck { log_index, successor_ended } => {
                 store_message::Body::Heartbeat(v1::HeartbeatAnswer {
                     log_index: log_index.0,
                     successor_ended: *successor_ended,
@@ -365,12 +365,12 @@ impl From<&FromStore> for v1::StoreMessage {
                 live: l.live,
                 links_down: l.links_down.iter().map(|link| link.0).collect(),
                 relays_heard: l
-                    .relays_heard
+                    .relays_seen
                     .iter()
                     .flatten()
                     .map(|relay| relay.to_be_bytes().to_vec())
                     .collect(),
-                relays_known: l.relays_heard.is_some(),
+                relays_known: l.relays_seen.is_some(),
             }),
             FromStore::Lookup { link, duid, leases, index } => {
                 store_message::Body::Lookup(v1::LookupAnswer {
@@ -381,8 +381,12 @@ impl From<&FromStore> for v1::StoreMessage {
                     inquiry: None,
                 })
             }
-            FromStore::Inquire(inquiry) => store_message::Body::Lookup(answering(inquiry, false)),
-            FromStore::Denied(inquiry) => store_message::Body::Lookup(answering(inquiry, true)),
+            FromStore::Inquire(inquiry) => {
+                store_message::Body::Lookup(inquiry_as_lookup_answer(inquiry, false))
+            }
+            FromStore::Denied(inquiry) => {
+                store_message::Body::Lookup(inquiry_as_lookup_answer(inquiry, true))
+            }
             FromStore::Traces(traces) => {
                 store_message::Body::Traces(v1::Traces { traces: traces.iter().map(Into::into).collect() })
             }
@@ -395,7 +399,7 @@ impl TryFrom<&v1::StoreMessage> for FromStore {
     type Error = ConvertError;
 
     fn try_from(raw: &v1::StoreMessage) -> Result<Self, ConvertError> {
-        Ok(match need(raw.body.as_ref(), "store message")? {
+        Ok(match required(raw.body.as_ref(), "store message")? {
             store_message::Body::Welcome(w) => Self::Welcome(Welcome {
                 epoch: Epoch(w.epoch),
                 index: LogIndex(w.index),
@@ -406,7 +410,7 @@ impl TryFrom<&v1::StoreMessage> for FromStore {
                 draining: w.draining,
                 hosts_follow: w.hosts_follow,
                 reconfigure_secret: w.reconfigure_secret.as_ref().map(TryInto::try_into).transpose()?,
-                reconfigure_orders: w.reconfigure_orders,
+                reconfigure_commands: w.reconfigure_orders,
             }),
             store_message::Body::Refused(r) => Self::Refused(Refused {
                 reason: r.reason.try_into()?,
@@ -414,7 +418,7 @@ impl TryFrom<&v1::StoreMessage> for FromStore {
                 leader_address: (!r.leader_address.is_empty()).then(|| r.leader_address.clone()),
             }),
             store_message::Body::Load(c) => Self::Load(LoadChunk {
-                leases: decode_each(&c.leases, |octets| Lease::decode(octets).map(Arc::new))?,
+                leases: decode_each(&c.leases, |bytes| Lease::decode(bytes).map(Arc::new))?,
                 ranges: c.ranges.iter().map(RangeRecord::try_from).collect::<Result<_, _>>()?,
                 registrations: c
                     .registrations
@@ -430,7 +434,7 @@ impl TryFrom<&v1::StoreMessage> for FromStore {
                 events: e.events.iter().map(StoreEvent::try_from).collect::<Result<_, _>>()?,
             }),
             store_message::Body::Heartbeat(h) => {
-                Self::HeartbeatAnswer { log_index: LogIndex(h.log_index), successor_ended: h.successor_ended }
+                Self::HeartbeatAck { log_index: LogIndex(h.log_index), successor_ended: h.successor_ended }
             }
             store_message::Body::Liveness(l) => {
                 let relays = l.relays_heard.iter().map(|r| address(r, "relay")).collect::<Result<_, _>>()?;
@@ -438,7 +442,7 @@ impl TryFrom<&v1::StoreMessage> for FromStore {
                     frontend: FrontendId::new(&l.frontend)?,
                     live: l.live,
                     links_down: l.links_down.iter().map(|link| LinkId(*link)).collect(),
-                    relays_heard: l.relays_known.then_some(relays),
+                    relays_seen: l.relays_known.then_some(relays),
                 })
             }
             store_message::Body::Lookup(l) => match &l.inquiry {
@@ -461,7 +465,7 @@ impl TryFrom<&v1::StoreMessage> for FromStore {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::words::BindingKey;
+    use crate::types::BindingKey;
     use prost::Message;
 
     fn hello(protocol_version: u32) -> v1::FrontendMessage {
@@ -469,45 +473,45 @@ mod tests {
         v1::FrontendMessage { body: Some(frontend_message::Body::Hello(hello)) }
     }
 
-    /// Fields that a newer partner adds are ignored. Values whose meaning is unknown here are refused, never misread.
+    /// A newer peer's extra fields are ignored, but unknown values are refused rather than misinterpreted.
     #[test]
-    fn fo_110_unknown_fields_are_passed_over_and_unknown_kinds_and_versions_refused() {
+    fn fo_110_unknown_fields_are_skipped_and_unknown_kinds_and_versions_refused() {
         let mut bytes = hello(PROTOCOL_VERSION).encode_to_vec();
         // Field 1000, a varint.
         bytes.extend([0xc0, 0x3e, 0x07]);
-        let read = v1::FrontendMessage::decode(&bytes[..]).unwrap();
-        assert!(matches!(ToStore::try_from(&read), Ok(ToStore::Hello(_))));
-        // A kind of message that only a newer program knows.
+        let decoded = v1::FrontendMessage::decode(&bytes[..]).unwrap();
+        assert!(matches!(ToStore::try_from(&decoded), Ok(ToStore::Hello(_))));
+        // A message type from a newer release.
         let unknown = v1::FrontendMessage::decode(&[0xc2, 0x3e, 0x00][..]).unwrap();
         assert!(matches!(ToStore::try_from(&unknown), Err(ConvertError::Missing(_))));
         let newer = ToStore::try_from(&hello(PROTOCOL_VERSION + 1)).unwrap_err();
         assert_eq!(newer, ConvertError::Unknown("protocol_version", i64::from(PROTOCOL_VERSION + 1)));
-        // The same for unknown numbers: an update of a new kind must not be read as a promise.
+        // An unknown update kind must not be read as a promise.
         let update = v1::LeaseUpdate { kind: 99, ..Default::default() };
         assert!(LeaseUpdate::try_from(&update).is_err());
     }
 
-    /// An older program reads such a message as a look-up of a client, or as the answer to one, with nothing in it.
+    /// Older releases decode an inquiry as a client lookup or an empty lookup response.
     #[test]
-    fn fo_110_an_inquiry_travels_in_a_message_that_older_programs_know() {
+    fn fo_110_inquiry_encoding_is_backward_compatible() {
         let binding = BindingKey {
             link: LinkId(3),
             duid: Duid::new(&[0, 3, 0, 1, 9]).unwrap(),
-            kind: crate::words::IaKind::Pd,
-            iaid: crate::words::Iaid(7),
+            kind: crate::types::IaKind::Pd,
+            iaid: crate::types::Iaid(7),
         };
         let prefix = "2001:db8:8000::/56".parse().unwrap();
-        let inquiry = Inquiry { binding, prefix, pool: PoolId(2), may_give: true, asker: Epoch(9) };
+        let inquiry = Inquiry { binding, prefix, pool: PoolId(2), may_assign: true, requester: Epoch(9) };
         for message in [ToStore::Inquire(inquiry.clone()), ToStore::Denied(inquiry.clone())] {
             let raw = v1::FrontendMessage::from(&message);
             assert_eq!(ToStore::try_from(&raw), Ok(message));
-            let Some(frontend_message::Body::Lookup(l)) = raw.body else { panic!("a look-up") };
+            let Some(frontend_message::Body::Lookup(l)) = raw.body else { panic!("expected a lookup") };
             assert_eq!((l.link, &l.duid[..]), (3, &[0, 3, 0, 1, 9][..]));
         }
         for message in [FromStore::Inquire(inquiry.clone()), FromStore::Denied(inquiry)] {
             let raw = v1::StoreMessage::from(&message);
             assert_eq!(FromStore::try_from(&raw), Ok(message));
-            let Some(store_message::Body::Lookup(l)) = raw.body else { panic!("an answer") };
+            let Some(store_message::Body::Lookup(l)) = raw.body else { panic!("expected a lookup response") };
             assert_eq!((l.link, l.leases.len()), (3, 0));
         }
     }

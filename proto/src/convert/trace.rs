@@ -1,16 +1,16 @@
-//! Conversions of traces, in both directions. What frontends report is passed on unchanged.
+//! Conversions for trace filters. Trace reports are forwarded unchanged.
 
-use super::{ConvertError, address, need};
+use super::{ConvertError, address, required};
 use crate::trace::{LINK_LAYER_LEN_MAX, TraceFilter, TracedClient};
+use crate::types::Duid;
 use crate::v1;
 use crate::v1::traced_client::Client;
-use crate::words::Duid;
 
 impl From<&TracedClient> for v1::TracedClient {
     fn from(client: &TracedClient) -> Self {
         let client = match client {
             TracedClient::Duid(duid) => Client::Duid(duid.as_bytes().to_vec()),
-            TracedClient::LinkLayer(octets) => Client::LinkLayer(octets.clone()),
+            TracedClient::LinkLayer(bytes) => Client::LinkLayer(bytes.clone()),
             TracedClient::Peer(bits) => Client::Peer(bits.to_be_bytes().to_vec()),
         };
         Self { client: Some(client) }
@@ -21,13 +21,13 @@ impl TryFrom<&v1::TracedClient> for TracedClient {
     type Error = ConvertError;
 
     fn try_from(raw: &v1::TracedClient) -> Result<Self, ConvertError> {
-        Ok(match need(raw.client.as_ref(), "client")? {
-            Client::Duid(octets) => Self::Duid(Duid::new(octets)?),
-            Client::LinkLayer(octets) if (1..=LINK_LAYER_LEN_MAX).contains(&octets.len()) => {
-                Self::LinkLayer(octets.clone())
+        Ok(match required(raw.client.as_ref(), "client")? {
+            Client::Duid(bytes) => Self::Duid(Duid::new(bytes)?),
+            Client::LinkLayer(bytes) if (1..=LINK_LAYER_LEN_MAX).contains(&bytes.len()) => {
+                Self::LinkLayer(bytes.clone())
             }
-            Client::LinkLayer(octets) => return Err(ConvertError::LinkLayerLength(octets.len())),
-            Client::Peer(octets) => Self::Peer(address(octets, "peer")?),
+            Client::LinkLayer(bytes) => return Err(ConvertError::LinkLayerLength(bytes.len())),
+            Client::Peer(bytes) => Self::Peer(address(bytes, "peer")?),
         })
     }
 }
@@ -42,7 +42,7 @@ impl TryFrom<&v1::TraceFilter> for TraceFilter {
     type Error = ConvertError;
 
     fn try_from(raw: &v1::TraceFilter) -> Result<Self, ConvertError> {
-        Ok(Self { id: raw.id, client: need(raw.client.as_ref(), "client")?.try_into()? })
+        Ok(Self { id: raw.id, client: required(raw.client.as_ref(), "client")?.try_into()? })
     }
 }
 
@@ -51,7 +51,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_traced_client_survives_the_wire_and_an_impossible_one_is_refused() {
+    fn traced_clients_round_trip_and_invalid_ones_are_refused() {
         for client in [
             TracedClient::Duid(Duid::new(&[0, 1, 2]).unwrap()),
             TracedClient::LinkLayer(vec![2, 0, 0, 0, 0, 7]),

@@ -1,45 +1,44 @@
-//! The expressions by which classes test clients (docs/reference/options.md#expressions). The language contains Kea's for DHCPv6.
+//! Client class expressions (docs/reference/options.md#expressions), a superset of Kea's DHCPv6 language.
 //!
-//! `parse` makes a `tree` of the text, `judge` applies it to the [`Facts`] of one message, and `never` finds out whether
-//! any message can pass it. Does not know what follows from a class.
+//! `parse` builds an `ast`, `eval` evaluates it against a message's [`Facts`], and `satisfiability` detects
+//! expressions that can never match.
 
+mod ast;
+mod eval;
 mod facts;
 mod functions;
-mod judge;
 mod names;
-mod never;
 mod parse;
 mod pattern;
-mod tree;
+mod satisfiability;
 
 #[cfg(test)]
 mod tests;
 
+pub use eval::{Evaluator, TooCostly};
 pub use facts::{Facts, RelayFacts};
-pub use judge::{Judge, TooCostly};
 pub use names::kea_names;
 pub use parse::ParseError;
 
-use tree::{Test, Value};
+use ast::{Test, Value};
 
-/// The most parts that the expressions of all classes may have together.
+/// Maximum total number of terms across all class expressions.
 pub const SIZE_MAX: usize = 20_000;
 
-/// A test that was read.
+/// A parsed boolean expression.
 #[derive(Debug, Clone)]
 pub struct Expression {
     text: String,
     test: Test,
-    /// What it refers to.
     pub uses: Uses,
 }
 
-/// What an expression needs beside the message.
+/// An expression's size and the configuration items that it references.
 #[derive(Debug, Clone, Default)]
 pub struct Uses {
-    /// The number of its parts.
+    /// Number of terms.
     pub size: usize,
-    /// Positions of the classes that `member()` names.
+    /// Indexes of the classes referenced by `member()`.
     pub classes: Vec<usize>,
     /// The names in `link()`.
     pub links: Vec<String>,
@@ -48,20 +47,17 @@ pub struct Uses {
 }
 
 impl Expression {
-    /// Reads a test. `earlier` has the names of the classes that stand before its own.
-    ///
-    /// # Errors
-    /// The first place that cannot be read.
+    /// Parses a boolean expression. `earlier` lists the classes defined before this one.
     pub fn parse(text: &str, earlier: &[&str]) -> Result<Self, ParseError> {
         let (test, uses) = parse::parse(text, earlier)?;
         Ok(Self { text: text.to_owned(), test, uses })
     }
 
-    /// Why no message can pass it, if that is certain. `earlier` has the expressions of the classes before its own, where
-    /// nothing else makes a client a member.
+    /// Explains why no message can match, if that is provable. `earlier` has the expression of each preceding class
+    /// whose membership depends on nothing else.
     #[must_use]
-    pub fn never_holds(&self, earlier: &[Option<&Self>]) -> Option<String> {
-        never::why(self, earlier)
+    pub fn unsatisfiable_reason(&self, earlier: &[Option<&Self>]) -> Option<String> {
+        satisfiability::unsatisfiable_reason(self, earlier)
     }
 }
 
@@ -73,17 +69,14 @@ impl PartialEq for Expression {
 
 impl Eq for Expression {}
 
-/// An expression that has a value, such as the name of a client.
+/// An expression that yields a value, such as a client's name.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Formula(Value);
+pub struct ValueExpression(Value);
 
-impl Eq for Formula {}
+impl Eq for ValueExpression {}
 
-impl Formula {
-    /// Reads a value. `member()` may name these classes.
-    ///
-    /// # Errors
-    /// The first place that cannot be read.
+impl ValueExpression {
+    /// Parses a value expression, in which `member()` may reference `classes`.
     pub fn parse(text: &str, classes: &[&str]) -> Result<(Self, Uses), ParseError> {
         parse::parse_value(text, classes).map(|(value, uses)| (Self(value), uses))
     }

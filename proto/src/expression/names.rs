@@ -1,4 +1,4 @@
-//! What expressions know of options: their names, which ones have options inside, and which ones are text.
+//! Option metadata for expressions: names, sub-option offsets and which options are strings.
 
 use crate::options::catalogue;
 
@@ -8,8 +8,8 @@ pub(super) const VENDOR_CLASS: u16 = 16;
 pub(super) const VENDOR_OPTS: u16 = 17;
 pub(super) const CLIENT_FQDN: u16 = 39;
 
-/// The names that Kea has for options of DHCPv6, after their codes.
-const OF_KEA: &str = "1 clientid 2 serverid 3 ia-na 4 ia-ta 5 iaaddr 6 oro 7 preference 8 elapsed-time 9 relay-msg \
+/// Kea's DHCPv6 option names, as `code name` pairs.
+const KEA_NAMES: &str = "1 clientid 2 serverid 3 ia-na 4 ia-ta 5 iaaddr 6 oro 7 preference 8 elapsed-time 9 relay-msg \
     11 auth 12 unicast 13 status-code 14 rapid-commit 15 user-class 16 vendor-class 17 vendor-opts 18 interface-id \
     19 reconf-msg 20 reconf-accept 21 sip-server-dns 22 sip-server-addr 23 dns-servers 24 domain-search 25 ia-pd \
     26 iaprefix 27 nis-servers 28 nisp-servers 29 nis-domain-name 30 nisp-domain-name 31 sntp-servers \
@@ -21,23 +21,23 @@ const OF_KEA: &str = "1 clientid 2 serverid 3 ia-na 4 ia-ta 5 iaaddr 6 oro 7 pre
     82 solmax-rt 83 inf-max-rt 87 dhcpv4-message 88 dhcp4o6-server-addr 94 s46-cont-mape 95 s46-cont-mapt 96 s46-cont-lw \
     103 v6-captive-portal 135 relay-source-port 136 v6-sztp-redirect 143 ipv6-address-andsf 144 v6-dnr 148 addr-reg-enable";
 
-/// Each name that Kea has for an option, with its code.
+/// Kea's option names with their codes.
 pub fn kea_names() -> impl Iterator<Item = (&'static str, u16)> {
-    let mut words = OF_KEA.split_whitespace();
+    let mut tokens = KEA_NAMES.split_whitespace();
     std::iter::from_fn(move || {
-        let code = words.next()?.parse().ok()?;
-        Some((words.next()?, code))
+        let code = tokens.next()?.parse().ok()?;
+        Some((tokens.next()?, code))
     })
 }
 
-/// The code of an option, by Kea's name or by that in a network file.
+/// Looks up an option code by its Kea or network file name.
 pub(super) fn code(name: &str) -> Option<u16> {
     let known = kea_names().find(|(known, _)| *known == name).map(|(_, code)| code);
     known.or_else(|| Some(catalogue::by_name(name)?.code))
 }
 
-/// How many octets come before the options inside an option. `None` if it has none. Source: RFC 9915 §21.
-pub(super) fn before_options(code: u16) -> Option<usize> {
+/// Byte offset of an option's sub-options, or `None` if it has none (RFC 9915 §21).
+pub(super) fn suboption_offset(code: u16) -> Option<usize> {
     match code {
         3 | 25 => Some(12),
         4 | VENDOR_OPTS => Some(4),
@@ -49,7 +49,7 @@ pub(super) fn before_options(code: u16) -> Option<usize> {
     }
 }
 
-/// Whether Kea's `.text` of an option is a description for its log, and not the option's data.
-pub(super) fn is_no_text(code: u16) -> bool {
+/// Whether Kea's `.text` returns a log description of this option rather than its data.
+pub(super) fn is_non_text(code: u16) -> bool {
     !matches!(code, 41 | 42 | 59 | 103) && kea_names().any(|(_, known)| known == code)
 }

@@ -1,4 +1,4 @@
-//! What expressions mean, what is refused, and what can never hold.
+//! Tests for expression parsing, evaluation and satisfiability.
 
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
@@ -17,8 +17,8 @@ fn ip(text: &str) -> [u8; 16] {
     text.parse::<std::net::Ipv6Addr>().unwrap().octets()
 }
 
-/// A Solicit of a cable modem, through two relays.
-fn with_modem<T>(ask: impl FnOnce(&Facts<'_>) -> T) -> T {
+/// A cable modem's Solicit, received through two relays.
+fn with_modem<T>(f: impl FnOnce(&Facts<'_>) -> T) -> T {
     let hint = |bits: u8| [&[0; 12][..], &option(26, &[&[0; 8][..], &[bits], &[0; 16]].concat())].concat();
     let options = [
         option(1, &[0, 1, 0, 1, 0, 0, 0, 9, 0x52, 0x54, 0, 0x12, 0x34, 0x56]),
@@ -37,7 +37,7 @@ fn with_modem<T>(ask: impl FnOnce(&Facts<'_>) -> T) -> T {
         RelayFacts { link_address: [0; 16], peer_address: ip("2001:db8:7::1"), options: &outer },
         RelayFacts { link_address: ip("2001:db8:1::1"), peer_address: ip("fe80::9"), options: &inner },
     ];
-    ask(&Facts {
+    f(&Facts {
         message_type: 1,
         transaction_id: [0, 1, 2],
         options: &options,
@@ -52,16 +52,16 @@ fn with_modem<T>(ask: impl FnOnce(&Facts<'_>) -> T) -> T {
     })
 }
 
-fn read(text: &str) -> Expression {
+fn compile(text: &str) -> Expression {
     Expression::parse(text, &["in", "out"]).unwrap_or_else(|error| panic!("{text}: {error}"))
 }
 
-fn holds(text: &str) -> bool {
-    let expression = read(text);
+fn matches(text: &str) -> bool {
+    let expression = compile(text);
     with_modem(|facts| {
-        let mut judge = Judge::new(facts);
-        judge.classes.push(0);
-        judge.holds(&expression).unwrap()
+        let mut evaluator = Evaluator::new(facts);
+        evaluator.classes.push(0);
+        evaluator.matches(&expression).unwrap()
     })
 }
 
@@ -99,17 +99,17 @@ const TRUE: &str = r"
     addrtotext(192.0.2.1) == '192.0.2.1' and 0x0100 > 255 and not option[20].hex < 1";
 
 #[test]
-fn sv_157_expressions_mean_what_they_mean_in_kea() {
+fn sv_157_semantics_match_kea() {
     for text in TRUE.trim().lines() {
-        assert!(holds(text) && !holds(&format!("not ({text})")), "{text}");
-        assert_eq!(read(text).never_holds(&[]), None, "{text}");
+        assert!(matches(text) && !matches(&format!("not ({text})")), "{text}");
+        assert_eq!(compile(text).unsatisfiable_reason(&[]), None, "{text}");
     }
-    assert!(!holds("addrtotext('abc') == ''") && !holds("not addrtotext('abc') == ''"));
+    assert!(!matches("addrtotext('abc') == ''") && !matches("not addrtotext('abc') == ''"));
 }
 
 #[test]
-fn a_mistake_is_told_with_its_place_and_its_remedy() {
-    for (text, words) in [
+fn parse_errors_include_position_and_hint() {
+    for (text, expected) in [
         ("", "at the end of the expression: expected a test or a value"),
         ("option[1].hex", "at the end of the expression: expected `==` or another"),
         ("option[1].hex = 'a'", "at character 15, `= 'a'`: expected `==`"),
@@ -137,14 +137,14 @@ fn a_mistake_is_told_with_its_place_and_its_remedy() {
         (&"known or ".repeat(25_000), "more than 20000 terms"),
     ] {
         let error = Expression::parse(text, &[]).unwrap_err().to_string();
-        assert!(error.contains(words), "{error}");
+        assert!(error.contains(expected), "{error}");
     }
 }
 
 #[test]
-fn a_test_that_can_never_hold_is_found() {
-    let solicits = read("pkt6.msgtype == 1");
-    for (text, words) in [
+fn unsatisfiable_expressions_are_detected() {
+    let solicits = compile("pkt6.msgtype == 1");
+    for (text, expected) in [
         ("pkt6.msgtype == 0x01", "different lengths (4 and 1 bytes); write numbers"),
         ("pkt6.msgtype == 7", "does not match any message type"),
         ("relay6[*].linkaddr == '2001:db8::1'", "addresses without quotes"),
@@ -156,37 +156,37 @@ fn a_test_that_can_never_hold_is_found() {
         ("option[1].exists and not option[clientid].exists", "mutually exclusive"),
         ("member('in') and pkt6.msgtype == 3", "`pkt6.msgtype == 3` and `pkt6.msgtype == 1`"),
     ] {
-        let why = read(text).never_holds(&[Some(&solicits)]).unwrap_or_default();
-        assert!(why.contains(words), "{text}: {why}");
+        let reason = compile(text).unsatisfiable_reason(&[Some(&solicits)]).unwrap_or_default();
+        assert!(reason.contains(expected), "{text}: {reason}");
     }
     for text in
         ["user-class.data[*] == 'a' and user-class.data[*] == 'b'", "not member('in') and pkt6.msgtype == 3"]
     {
-        assert_eq!(read(text).never_holds(&[Some(&solicits)]), None, "{text}");
+        assert_eq!(compile(text).unsatisfiable_reason(&[Some(&solicits)]), None, "{text}");
     }
 }
 
 #[test]
-fn sec_06_a_message_cannot_make_the_tests_cost_more_than_the_bound() {
+fn sec_06_evaluation_cost_is_bounded() {
     let options = option(15, &item(b"").repeat(30_000));
     let facts = Facts { options: &options, ..Facts::default() };
-    let swelling = format!("{}option[15].hex{} == ''", "hexstring(".repeat(20), ", '::::')".repeat(20));
+    let expanding = format!("{}option[15].hex{} == ''", "hexstring(".repeat(20), ", '::::')".repeat(20));
     for text in
-        [&swelling, &["user-class.data[*] == 'a'"; 9].join(" or "), "match('(.*a){40}', option[15].hex)"]
+        [&expanding, &["user-class.data[*] == 'a'"; 9].join(" or "), "match('(.*a){40}', option[15].hex)"]
     {
-        assert_eq!(Judge::new(&facts).holds(&read(text)), Err(TooCostly), "{text}");
+        assert_eq!(Evaluator::new(&facts).matches(&compile(text)), Err(TooCostly), "{text}");
     }
     assert!(
-        !holds(&["option[14].hex == 'a'"; SIZE_MAX / 2].join(" or ")),
-        "the largest one is not too costly"
+        !matches(&["option[14].hex == 'a'"; SIZE_MAX / 2].join(" or ")),
+        "the largest expression must fit the budget"
     );
 }
 
 #[test]
-fn an_explanation_has_each_test_that_was_looked_at_and_its_value() {
-    let expression = read("(known or duid.type ==\n 3 or 'x' == fqdn) and option[1].exists");
+fn explain_lists_evaluated_atoms_and_values() {
+    let expression = compile("(known or duid.type ==\n 3 or 'x' == fqdn) and option[1].exists");
     assert_eq!(
-        with_modem(|facts| Judge::new(facts).explain(&expression)),
+        with_modem(|facts| Evaluator::new(facts).explain(&expression)),
         [
             "`known` is false",
             "`duid.type == 3` is false for 0x00000001",
@@ -199,7 +199,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 2000, failure_persistence: None, rng_seed: RngSeed::Fixed(15), ..ProptestConfig::default() })]
 
     #[test]
-    fn no_text_and_no_message_causes_a_panic_and_what_holds_is_not_accused(
+    fn mutated_input_causes_no_panic_or_false_positive(
         line in any::<prop::sample::Index>(),
         cut in any::<prop::sample::Index>(),
         len in 0..6usize,
@@ -210,10 +210,10 @@ proptest! {
         let (head, tail) = line.split_at(cut.index(line.len()));
         let text = format!("{head}{put}{}", tail.get(len..).unwrap_or_default());
         let options: Vec<u8> = options.iter().flat_map(|(code, data)| option(*code, data)).collect();
-        for expression in [Expression::parse(&text, &["in", "out"]), Ok(read(line))].iter().flatten() {
-            Judge::new(&Facts { options: &options, ..Facts::default() }).explain(expression);
-            if with_modem(|facts| Judge::new(facts).holds(expression)) == Ok(true) {
-                prop_assert_eq!(expression.never_holds(&[]), None);
+        for expression in [Expression::parse(&text, &["in", "out"]), Ok(compile(line))].iter().flatten() {
+            Evaluator::new(&Facts { options: &options, ..Facts::default() }).explain(expression);
+            if with_modem(|facts| Evaluator::new(facts).matches(expression)) == Ok(true) {
+                prop_assert_eq!(expression.unsatisfiable_reason(&[]), None);
             }
         }
     }

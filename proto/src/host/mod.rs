@@ -1,4 +1,4 @@
-//! Hosts: single clients that an operator has written down, and the addresses and prefixes that are reserved for them
+//! Host reservations: individually configured clients and their reserved addresses and prefixes
 //! (docs/design/safety.md).
 
 mod key;
@@ -6,70 +6,67 @@ mod overlap;
 mod reservation;
 
 pub use key::{HostKey, KeyField, KeyFields};
-pub use overlap::Lengths;
+pub use overlap::PrefixLengths;
 pub use reservation::{Access, FixedBounds, HostEvent, Reservation};
 
 use crate::convert::{self, ConvertError};
-use crate::lifetimes::LifetimeWish;
+use crate::lifetimes::LifetimeHint;
 use crate::network::{Options, option_values};
 use crate::time::Lifetime;
+use crate::types::Prefix;
 use crate::v1;
-use crate::words::Prefix;
 use std::sync::Arc;
 
-/// One host, of the network file or of the store.
+/// A host, defined in the network file or in the store.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Host {
-    /// The name by which operators know it.
     pub name: Arc<str>,
-    /// The key by which frontends recognise it.
+    /// Matched against client messages.
     pub key: HostKey,
     /// Its addresses and delegated prefixes.
     pub fixed: Box<[Prefix]>,
-    /// `None` if it has no settings. This saves memory: there may be millions of hosts.
+    /// `None` if empty, to save memory with millions of hosts.
     settings: Option<Box<HostSettings>>,
 }
 
-/// What a host is given besides its leases.
+/// A host's configuration other than its reserved addresses.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct HostSettings {
-    /// Its options (OP-05).
+    /// Host-specific options (OP-05).
     pub options: Options,
-    /// The name that it is told (RFC 4704); empty if it has none.
+    /// The name sent to the client (RFC 4704), or empty.
     pub hostname: String,
-    /// Its lifetimes.
-    pub lifetimes: LifetimeWish,
-    /// The names of classes of which it is a member, whatever their tests say.
+    pub lifetimes: LifetimeHint,
+    /// Classes that the host belongs to regardless of their tests.
     pub classes: Vec<String>,
 }
 
 static NO_SETTINGS: HostSettings = HostSettings {
     options: Vec::new(),
     hostname: String::new(),
-    lifetimes: LifetimeWish { preferred: None, valid: None },
+    lifetimes: LifetimeHint { preferred: None, valid: None },
     classes: Vec::new(),
 };
 
 impl Host {
-    /// What it is given besides its leases.
     #[must_use]
     pub fn settings(&self) -> &HostSettings {
         self.settings.as_deref().unwrap_or(&NO_SETTINGS)
     }
 }
 
-/// Takes a host as it was stored. [`Network::check_hosts`](crate::network::Network::check_hosts) judges a new one.
+/// Converts a stored host. Validate new ones with [`Network::check_hosts`](crate::network::Network::check_hosts).
 impl TryFrom<&v1::Host> for Host {
     type Error = ConvertError;
 
     fn try_from(raw: &v1::Host) -> Result<Self, ConvertError> {
-        let wish = |secs: u32| (secs != 0).then(|| Lifetime::from_wire(secs));
+        let lifetime = |secs: u32| (secs != 0).then(|| Lifetime::from_wire(secs));
         let settings = HostSettings {
             options: option_values(raw.options.as_ref()),
             hostname: raw.hostname.clone(),
-            lifetimes: LifetimeWish {
-                preferred: wish(raw.preferred_lifetime_secs),
-                valid: wish(raw.valid_lifetime_secs),
+            lifetimes: LifetimeHint {
+                preferred: lifetime(raw.preferred_lifetime_secs),
+                valid: lifetime(raw.valid_lifetime_secs),
             },
             classes: raw.classes.clone(),
         };

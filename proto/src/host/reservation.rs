@@ -1,43 +1,39 @@
-//! A reservation as frontends are told of it, and the other events about hosts.
+//! Reservations and host events, as sent to frontends.
 
 use super::{Host, HostKey};
-use crate::convert::{self, ConvertError, need};
+use crate::convert::{self, ConvertError, required};
 use crate::lease::Lease;
 use crate::time::Lifetime;
+use crate::types::{Duid, LogIndex, Prefix};
 use crate::v1::{self, host_event, reservation};
-use crate::words::{Duid, LogIndex, Prefix};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// An address or prefix that no pool leases (R10).
+/// An address or prefix withheld from all pools (R10).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Reservation {
-    /// What is reserved.
     pub prefix: Prefix,
-    /// The host for which it is meant. `None`: the reservation ends.
+    /// `None` while the reservation is being removed.
     pub host: Option<HostKey>,
-    /// Who may be given it now.
     pub access: Access,
-    /// The log index at which frontends were last told to stop giving it to some client. Promises carry this index as
-    /// their `base_version`.
+    /// The log index at which a client's access was last revoked. Promises carry it as their `base_version`.
     pub since: LogIndex,
-    /// How far promises may reach.
     pub bounds: FixedBounds,
-    /// The fixed lease that was promised last. Its pool is 0, and `born` is the latest `since` under which it was
-    /// promised. Frontends are not told of plain renewals.
+    /// The most recently promised fixed lease. Its pool is 0, and `created` is the latest `since` under which it was
+    /// promised. Plain renewals are not sent to frontends.
     pub lease: Option<Arc<Lease>>,
 }
 
-/// Who may be given a reserved address or prefix. The client must also fit the key of the host.
+/// Which clients may be assigned a reserved address or prefix. They must also match the host's key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Access {
-    /// Nobody yet, or nobody any more.
+    /// Not yet available, or no longer available.
     Nobody,
-    /// Every client. If the host is a port, a client has to claim it at the store first.
+    /// Any client. For a port, the client must first claim it through the store.
     Open,
     /// The client with this DUID.
     Only(Duid),
-    /// Nobody, since another client on the port has claimed it. The client with this DUID may claim it back.
+    /// Unavailable, because another client on the port has claimed it. The client with this DUID may reclaim it.
     Paused(Duid),
 }
 
@@ -54,7 +50,7 @@ impl FixedBounds {
     /// Nothing may be promised.
     pub const ZERO: Self = Self { autonomy: Duration::ZERO, valid: Lifetime::ZERO };
 
-    /// The larger value of each.
+    /// The field-wise maximum.
     #[must_use]
     pub fn at_least(self, other: Self) -> Self {
         Self { autonomy: self.autonomy.max(other.autonomy), valid: self.valid.max(other.valid) }
@@ -65,7 +61,7 @@ impl FixedBounds {
     pub fn valid_after(self, elapsed: Duration) -> Lifetime {
         match elapsed.checked_sub(self.autonomy) {
             Some(past) if self.valid != Lifetime::INFINITE => {
-                Lifetime::from_span_floor(self.valid.span().saturating_sub(past))
+                Lifetime::from_duration_floor(self.valid.as_duration().saturating_sub(past))
             }
             _ => self.valid,
         }
@@ -86,12 +82,11 @@ impl FixedBounds {
     }
 }
 
-/// What the store tells every session about hosts.
+/// A host change, sent to every session.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum HostEvent {
-    /// A host of the store is new or has changed. Hosts of the network file come with the network.
+    /// A host in the store was added or changed. Hosts in the network file are sent with the network.
     Host(Arc<Host>),
-    /// The store has no host with this key any more.
     HostRemoved(HostKey),
     /// A reservation is new or has changed.
     Reservation(Arc<Reservation>),
@@ -104,7 +99,7 @@ impl From<&Reservation> for v1::Reservation {
         let (autonomy_ms, valid_secs_max) = reservation.bounds.to_wire();
         Self {
             prefix: Some(reservation.prefix.into()),
-            host_key: reservation.host.as_ref().map(|key| key.octets().to_vec()).unwrap_or_default(),
+            host_key: reservation.host.as_ref().map(|key| key.as_bytes().to_vec()).unwrap_or_default(),
             access: match &reservation.access {
                 Access::Nobody => None,
                 Access::Open => Some(reservation::Access::Open(true)),
@@ -124,8 +119,8 @@ impl TryFrom<&v1::Reservation> for Reservation {
 
     fn try_from(raw: &v1::Reservation) -> Result<Self, ConvertError> {
         Ok(Self {
-            prefix: convert::prefix(need(raw.prefix.as_ref(), "reservation.prefix")?)?,
-            host: HostKey::from_octets(&raw.host_key),
+            prefix: convert::prefix(required(raw.prefix.as_ref(), "reservation.prefix")?)?,
+            host: HostKey::from_bytes(&raw.host_key),
             access: match &raw.access {
                 None => Access::Nobody,
                 Some(reservation::Access::Open(_)) => Access::Open,
@@ -143,7 +138,7 @@ impl From<&HostEvent> for v1::HostEvent {
     fn from(event: &HostEvent) -> Self {
         let body = match event {
             HostEvent::Host(host) => host_event::Body::Host(host.as_ref().into()),
-            HostEvent::HostRemoved(key) => host_event::Body::HostRemoved(key.octets().to_vec()),
+            HostEvent::HostRemoved(key) => host_event::Body::HostRemoved(key.as_bytes().to_vec()),
             HostEvent::Reservation(reservation) => host_event::Body::Reservation(reservation.as_ref().into()),
             HostEvent::ReservationEnded(prefix) => host_event::Body::ReservationEnded((*prefix).into()),
         };
@@ -155,10 +150,10 @@ impl TryFrom<&v1::HostEvent> for HostEvent {
     type Error = ConvertError;
 
     fn try_from(raw: &v1::HostEvent) -> Result<Self, ConvertError> {
-        Ok(match need(raw.body.as_ref(), "host_event.body")? {
+        Ok(match required(raw.body.as_ref(), "host_event.body")? {
             host_event::Body::Host(host) => Self::Host(Arc::new(host.try_into()?)),
             host_event::Body::HostRemoved(key) => {
-                Self::HostRemoved(need(HostKey::from_octets(key), "host_removed")?)
+                Self::HostRemoved(required(HostKey::from_bytes(key), "host_removed")?)
             }
             host_event::Body::Reservation(reservation) => {
                 Self::Reservation(Arc::new(reservation.try_into()?))

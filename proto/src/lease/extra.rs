@@ -1,7 +1,7 @@
-//! The rare fields of a lease, packed into one allocation. Behind relays every lease has them.
+//! A lease's optional fields, packed into one allocation. Every relayed lease has them.
 //!
-//! The octets are: flags, then each part that the flags name, then the relay chain. They never leave the process. Equal
-//! fields give equal octets.
+//! The layout is a flags byte, each flagged part, then the relay chain. It never leaves the process. Equal fields
+//! produce equal bytes.
 
 use crate::v1::NameState;
 use prost::Message;
@@ -15,36 +15,34 @@ const RECONFIGURE: u8 = 1;
 const HAS_NAME: u8 = 2;
 const HAS_RELAY: u8 = 4;
 const HAS_SOURCE: u8 = 8;
-/// Otherwise the peer-address stands only in the chain, at [`PEER_IN_CHAIN`].
+/// If unset, the peer-address is stored only in the chain, at [`PEER_IN_CHAIN`].
 const HAS_PEER: u8 = 16;
-/// Where the first Relay-forward has its peer-address (RFC 9915 §9).
+/// Position of the first Relay-forward's peer-address (RFC 9915 §9).
 const PEER_IN_CHAIN: Range<usize> = 18..34;
 
 /// How a client can be reached.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RelayData<'a> {
-    /// The peer-address of the innermost Relay-forward. If the client was heard directly, its own address.
+    /// The innermost peer-address, or the source address of a direct message.
     pub peer_address: Ipv6Addr,
-    /// The chain of Relay-forwards without the client's message. Empty if the client was heard directly on its link.
+    /// The Relay-forward chain without the client's message. Empty for a direct message.
     pub relay_chain: &'a [u8],
-    /// The address and UDP port to which answers for the outermost relay go. None without relays, or if they were not
-    /// recorded.
+    /// Reply address and UDP port of the outermost relay. `None` for a direct message, or if not recorded.
     pub relay_source: Option<(Ipv6Addr, u16)>,
 }
 
-/// Rare fields of a lease. They are separate so that a plain lease stays small. Clones share them.
+/// Optional lease fields, stored separately to keep plain leases small. Clones share the allocation.
 #[derive(Clone)]
 pub struct LeaseExtra(ThinArc<(), u8>);
 
 impl LeaseExtra {
-    /// Packs the fields.
     #[must_use]
     pub fn new(relay: Option<RelayData<'_>>, reconfigure: bool, name: Option<&NameState>) -> Self {
-        let mut octets = SmallVec::<[u8; 256]>::new();
-        octets.push(if reconfigure { RECONFIGURE } else { 0 });
+        let mut bytes = SmallVec::<[u8; 256]>::new();
+        bytes.push(if reconfigure { RECONFIGURE } else { 0 });
         let mut add = |flag: u8, part: &[u8]| {
-            octets[0] |= flag;
-            octets.extend_from_slice(part);
+            bytes[0] |= flag;
+            bytes.extend_from_slice(part);
         };
         if let Some(name) = name {
             add(HAS_NAME, &name.encode_length_delimited_to_vec());
@@ -60,7 +58,7 @@ impl LeaseExtra {
             }
             add(HAS_RELAY, relay.relay_chain);
         }
-        Self(ThinArc::from_header_and_slice((), &octets))
+        Self(ThinArc::from_header_and_slice((), &bytes))
     }
 
     #[inline]
@@ -68,7 +66,7 @@ impl LeaseExtra {
         self.0.slice.first().is_some_and(|flags| flags & flag != 0)
     }
 
-    /// The encoded name, and the octets after it.
+    /// Returns the encoded name and the bytes after it.
     #[inline]
     fn split_at_name(&self) -> Option<(&[u8], &[u8])> {
         let mut rest = self.0.slice.get(1..)?;
@@ -76,12 +74,12 @@ impl LeaseExtra {
         rest.split_at_checked(len)
     }
 
-    /// How the client can be reached: recorded if it was heard through relays (LQ-07) or accepts Reconfigure (SV-406).
+    /// The route to the client. Recorded if the client is behind relays (LQ-07) or accepts Reconfigure (SV-406).
     #[must_use]
     #[inline]
     pub fn relay(&self) -> Option<RelayData<'_>> {
         let (_, mut rest) = self.split_at_name().filter(|_| self.has(HAS_RELAY))?;
-        let address = |octets: &[u8]| <[u8; 16]>::try_from(octets).ok().map(Ipv6Addr::from);
+        let address = |bytes: &[u8]| <[u8; 16]>::try_from(bytes).ok().map(Ipv6Addr::from);
         let mut relay_source = None;
         if self.has(HAS_SOURCE) {
             let (source, port) = rest.split_off(..18)?.split_last_chunk()?;
@@ -112,20 +110,20 @@ impl LeaseExtra {
         self.split_at_name().filter(|_| self.has(HAS_NAME)).map(|(name, _)| name)
     }
 
-    /// These fields, or empty ones, with another name.
+    /// A copy of `extra`, or an empty value, with the name replaced.
     #[must_use]
     pub fn with_name(extra: Option<&Self>, name: &NameState) -> Self {
         Self::new(extra.and_then(Self::relay), extra.is_some_and(Self::reconfigure), Some(name))
     }
 
-    /// A copy without the reconfigure key, for a lease that moves to another logical server. The client has no key of
-    /// the new server.
+    /// A copy without the reconfigure flag, for a lease moving to another logical server, whose key the client does
+    /// not have.
     #[must_use]
     pub fn without_key(&self) -> Self {
         Self::new(self.relay(), false, self.name().as_ref())
     }
 
-    /// The octets that the fields take.
+    /// Packed size in bytes.
     #[must_use]
     pub fn size(&self) -> usize {
         self.0.slice.len()
@@ -156,10 +154,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn all_combinations_of_fields_come_back_and_differ() {
-        let (octets, peer_address) = ([7; 3000], Ipv6Addr::from([7; 16]));
+    fn all_field_combinations_round_trip_and_are_distinct() {
+        let (bytes, peer_address) = ([7; 3000], Ipv6Addr::from([7; 16]));
         let mut relays = vec![None];
-        for relay_chain in [&octets[..0], &octets[..33], &octets[..34], &octets, &[8; 40]] {
+        for relay_chain in [&bytes[..0], &bytes[..33], &bytes[..34], &bytes, &[8; 40]] {
             for relay_source in [None, Some((Ipv6Addr::UNSPECIFIED, 0)), Some((Ipv6Addr::LOCALHOST, 547))] {
                 relays.push(Some(RelayData { peer_address, relay_chain, relay_source }));
             }

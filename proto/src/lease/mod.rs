@@ -7,7 +7,7 @@ mod extra;
 pub use extra::{LeaseExtra, RelayData};
 
 use crate::time::{ClusterTime, Lifetime};
-use crate::words::{BindingKey, Duid, Epoch, IaKind, LinkId, LogIndex, PoolId, Prefix};
+use crate::types::{BindingKey, Duid, Epoch, IaKind, LinkId, LogIndex, PoolId, Prefix};
 use std::time::Duration;
 
 /// The state of a lease. Numbers and names are those of RFC 8156 §5.5.1 (FO-802).
@@ -23,18 +23,17 @@ use std::time::Duration;
 pub enum LeaseState {
     /// Promised to its client and not known to have ended.
     Active = 1,
-    /// Its time is over; not yet free for another client.
+    /// Expired, but not yet free for another client.
     Expired = 2,
-    /// The client gave it back; not yet free for another client.
+    /// Released by the client, but not yet free for another.
     Released = 3,
     /// An operator has ended it (`admin lease free`); not yet free for another client.
     PendingFree = 4,
-    /// Free for any client. The owner of its range may give it away. The binding tells which client had it last.
+    /// The range's owner may assign it to any client. The binding identifies the previous client.
     Free = 5,
-    /// RFC 8156's state of a secondary's free prefix. It does not occur here, since ranges replace it. Its number is
-    /// kept.
+    /// A secondary's free prefix in RFC 8156. Unused, because ranges replace it; the number is reserved.
     FreeBackup = 6,
-    /// Declined: nobody may have it until the quarantine is over.
+    /// Declined and in quarantine.
     Abandoned = 7,
     /// Quarantine over; not yet free.
     Reset = 8,
@@ -59,7 +58,7 @@ impl LeaseState {
         matches!(self, Self::Expired | Self::Released | Self::PendingFree | Self::Reset)
     }
 
-    /// Whether the lease ended in such a way that its own client may have it again, as long as it is not free.
+    /// Whether the lease has ended but its client may still get it back.
     #[must_use]
     pub fn is_revivable(self) -> bool {
         matches!(self, Self::Expired | Self::Released)
@@ -89,61 +88,57 @@ impl LeaseState {
 pub struct Lease {
     /// The leased address or prefix.
     pub prefix: Prefix,
-    /// The pool generation to which it belongs.
     pub pool: PoolId,
-    /// The binding that has it, or had it last.
+    /// The current or most recent binding.
     pub binding: BindingKey,
-    /// The state of the lease.
     pub state: LeaseState,
-    /// When it came into this state.
     pub state_since: ClusterTime,
-    /// The end of the lifetime that the client was promised (CE of FO-402). It is an upper bound that the promising
-    /// frontend computed.
+    /// Upper bound on the end of the promised lifetime (CE in FO-402), computed by the frontend that promised it.
     pub valid_until: ClusterTime,
-    /// Preferred lifetime last given.
+    /// Preferred lifetime last sent to the client.
     pub preferred: Lifetime,
-    /// Valid lifetime last given.
+    /// Valid lifetime last sent to the client.
     pub valid: Lifetime,
-    /// The latest moment up to which the store has acknowledged the lease (APL of FO-402). Never lowered within one
-    /// holding (R2).
+    /// The time up to which the store has acknowledged the lease (APL in FO-402). Never decreases within an
+    /// assignment (R2).
     pub acked_until: ClusterTime,
-    /// When the client was last heard about this lease (CLT).
+    /// Client last transaction time (CLT).
     pub client_last_contact: ClusterTime,
-    /// The session that changed the record last. `Epoch::NONE`: the store itself.
+    /// The session that made the last change, or `Epoch::NONE` for the store.
     pub epoch: Epoch,
     /// Log index of the last change: the record's version.
     pub version: LogIndex,
-    /// The version of the last change by another session than `epoch`, or by the store. 0 if there was none in this
-    /// holding. R2 needs it: a late promise of one session must not hide what another one changed before.
+    /// Version of the last change by the store or a session other than `epoch`, or 0 if there was none in this
+    /// assignment. Prevents one session's late promise from hiding another's change (R2).
     pub others_version: LogIndex,
-    /// The log index since which sessions may know of this holding. Usually this is when the holding was created. If a
-    /// superseded session created it, this is when that session was superseded. A session that was superseded earlier
-    /// cannot have extended the lease (R2). 0: any session may know of it, as with adopted leases (R7).
-    pub born: LogIndex,
-    /// Rare fields.
+    /// The log index from which sessions may know of this assignment. A session superseded before then cannot have
+    /// extended it (R2).
+    ///
+    /// This is the index of its creation or, if a superseded session created it, the index at which that session was
+    /// superseded. 0 means that any session may know of it, as with adopted leases (R7).
+    pub created: LogIndex,
     pub extra: Option<LeaseExtra>,
 }
 
-/// If a client is heard this long after it got the lease, it has come back for it. Why a minute: a Request that is
-/// repeated because the Reply was lost comes earlier, and the first Renew comes later.
+/// Contact this long after assignment counts as a renewal. Retransmitted Requests arrive earlier, and the first Renew
+/// later.
 const RENEWED_AFTER: Duration = Duration::from_secs(60);
 
 impl Lease {
-    /// Whether the client was heard about the lease again, well after it got it. If the lease was promised while the
-    /// store was out of reach, it may count as new until its next renewal.
+    /// Whether the client has renewed the lease. A lease assigned during a store outage may count as new until its
+    /// next renewal.
     #[must_use]
     pub fn is_renewed(&self) -> bool {
         self.state == LeaseState::Active && self.client_last_contact >= self.state_since + RENEWED_AFTER
     }
 
-    /// Whether this is a delegated prefix that this client has, or had last.
+    /// Whether this is a prefix currently or last delegated to this client.
     #[must_use]
     pub fn is_prefix_of(&self, link: LinkId, duid: &Duid) -> bool {
         self.binding.kind == IaKind::Pd && self.binding.link == link && self.binding.duid == *duid
     }
 }
 
-/// The kind of a lease update.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum UpdateKind {
     /// A Reply promised or extended it.
@@ -157,33 +152,25 @@ pub enum UpdateKind {
     Adopt,
 }
 
-/// What a session tells the store about one lease. It has only the latest state.
+/// A session's report of a lease's latest state.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LeaseUpdate {
-    /// What happened to the lease.
     pub kind: UpdateKind,
-    /// The address or prefix.
     pub prefix: Prefix,
-    /// The pool generation to which it belongs.
     pub pool: PoolId,
-    /// The binding that the update is for.
     pub binding: BindingKey,
     /// The end of the lifetime that the client was promised.
     pub valid_until: ClusterTime,
-    /// Preferred lifetime given.
     pub preferred: Lifetime,
-    /// Valid lifetime given.
     pub valid: Lifetime,
-    /// The moment up to which the store is asked to acknowledge the lease (R3): now + T1 + desired.
+    /// The `acked_until` to request (R3): now + T1 + desired lifetime.
     pub ack_until: ClusterTime,
-    /// When the client was heard.
     pub client_last_contact: ClusterTime,
     /// The version of the record on which a Release or Decline is based (R2). 0 if the session knew only its own
     /// changes.
     pub base_version: LogIndex,
-    /// Rare fields.
     pub extra: Option<LeaseExtra>,
 }
 
-// Millions of these are in memory, so a new field has a price: docs/guides/planning.md.
+// Millions of leases are kept in memory, so size matters. See docs/guides/planning.md.
 const _: () = assert!(size_of::<Lease>() <= 144);

@@ -1,15 +1,15 @@
-//! What a network says about hosts: which ones it has, where a reserved address lies, and on which terms it is leased.
+//! Network queries for host reservations: lookup, placement of reserved addresses, and lease terms.
 
 use super::{Link, Network, NetworkError, check, defaults};
 use crate::host::{FixedBounds, Host, HostKey};
-use crate::lifetimes::LifetimeWish;
+use crate::lifetimes::LifetimeHint;
 use crate::pool::{Pool, Timers};
 use crate::time::Lifetime;
+use crate::types::{FrontendId, LinkId, Prefix};
 use crate::v1;
-use crate::words::{FrontendId, LinkId, Prefix};
 use std::sync::Arc;
 
-/// The times of a fixed lease.
+/// Lifetimes and timers of a fixed lease.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct FixedTerms {
     /// The desired preferred lifetime.
@@ -23,34 +23,34 @@ pub struct FixedTerms {
 }
 
 impl Network {
-    /// Checks hosts of the store against this network, each by itself, and fills in their links.
+    /// Validates store-managed hosts individually against this network, and fills in their links.
     #[must_use]
     pub fn check_hosts(&self, hosts: &[v1::Host]) -> Vec<Result<Host, Vec<NetworkError>>> {
         check::hosts::check_each(self, hosts)
     }
 
-    /// Why a host of this link cannot have an address or prefix.
+    /// Explains why `prefix` cannot be reserved on `link`, if it cannot.
     #[must_use]
-    pub fn misfit(&self, link: &Link, prefix: Prefix) -> Option<String> {
-        check::hosts::misfit(self, link, prefix)
+    pub fn reservation_error(&self, link: &Link, prefix: Prefix) -> Option<String> {
+        check::hosts::reservation_error(self, link, prefix)
     }
 
-    /// A host of the network file.
+    /// Looks up a host in the network file by name.
     #[must_use]
     pub fn host_named(&self, name: &str) -> Option<&Arc<Host>> {
-        self.hosts.get(*self.positions.host_names.get(name)?)
+        self.hosts.get(*self.indexes.host_names.get(name)?)
     }
 
-    /// The host of the network file that has this key.
+    /// Looks up a host in the network file by key.
     #[must_use]
-    pub fn host_with(&self, key: &HostKey) -> Option<&Arc<Host>> {
-        self.hosts.get(*self.positions.host_keys.get(key)?)
+    pub fn host_by_key(&self, key: &HostKey) -> Option<&Arc<Host>> {
+        self.hosts.get(*self.indexes.host_keys.get(key)?)
     }
 
-    /// Whether frontends of the first release would misread this network. They know only hosts with a DUID and options,
-    /// and only classes that test fields, without a preference or limits.
+    /// Whether frontends of the first release would misinterpret this network. They support only hosts with a DUID
+    /// and options, and only classes with field tests and no preference or limits.
     #[must_use]
-    pub fn needs_hosts(&self) -> bool {
+    pub fn needs_host_support(&self) -> bool {
         let plain = |host: &v1::Host| {
             let v1::Host { name, duid, options, .. } = host.clone();
             v1::Host { name, duid, options, ..Default::default() }
@@ -64,65 +64,63 @@ impl Network {
             })
     }
 
-    /// A link by its name.
     #[must_use]
     pub fn link_named(&self, name: &str) -> Option<&Link> {
-        self.links.get(*self.positions.link_names.get(name)?)
+        self.links.get(*self.indexes.link_names.get(name)?)
     }
 
     /// A link whose on-link prefixes overlap with an address or prefix.
     #[must_use]
     pub fn link_at(&self, prefix: Prefix) -> Option<&Link> {
-        let (on_link, at) =
-            self.positions.on_link.range(..=Prefix::address(prefix.last_bits())).next_back()?;
+        let (on_link, at) = self.indexes.on_link.range(..=Prefix::address(prefix.last_bits())).next_back()?;
         self.links.get(*at).filter(|_| on_link.overlaps(prefix))
     }
 
     /// The on-link prefixes that lie in a prefix, each with its link.
     pub(super) fn on_link_in(&self, prefix: Prefix) -> impl Iterator<Item = (Prefix, &Link)> {
-        let inside = self.positions.on_link.range(prefix..=Prefix::address(prefix.last_bits()));
+        let inside = self.indexes.on_link.range(prefix..=Prefix::address(prefix.last_bits()));
         inside.filter_map(|(on_link, at)| Some((*on_link, self.links.get(*at)?)))
     }
 
     /// The pools that overlap with an address or prefix.
     pub fn pools_at(&self, prefix: Prefix) -> impl Iterator<Item = &Pool> {
-        let before_end = self.positions.pool_starts.range(..=prefix.last_bits()).rev();
+        let before_end = self.indexes.pool_starts.range(..=prefix.last_bits()).rev();
         before_end
             .filter_map(|(_, at)| self.pools.get(*at))
             .take_while(move |pool| pool.geometry.last_bits() >= prefix.bits())
     }
 
     fn pools_on(&self, link: LinkId) -> impl Iterator<Item = &Pool> {
-        self.positions.pools_of_links.get(&link).into_iter().flatten().filter_map(|at| self.pools.get(*at))
+        self.indexes.pools_by_link.get(&link).into_iter().flatten().filter_map(|at| self.pools.get(*at))
     }
 
     /// Whether a frontend answers clients of a link. All relationships serve a link without pools.
     #[must_use]
     pub fn serves(&self, frontend: &FrontendId, link: LinkId) -> bool {
-        let is_its =
+        let is_served =
             |pool: &Pool| self.relationship(pool.relationship).is_some_and(|r| r.has_partner(frontend));
-        self.pools_on(link).next().is_none() || self.pools_on(link).any(is_its)
+        self.pools_on(link).next().is_none() || self.pools_on(link).any(is_served)
     }
 
-    /// The times of one of a host's fixed leases. Values that the host does not set come from the pool in which the
-    /// lease lies, else from the link's first pool of that kind, else from the link's inherited and default values.
+    /// The terms of a fixed lease. Values that the host does not set come from the enclosing pool, then the link's
+    /// first pool of that kind, then the link's inherited and default values.
     #[must_use]
     pub fn fixed_terms(
         &self,
         host: &Host,
         link: LinkId,
         prefix: Prefix,
-        of_classes: LifetimeWish,
+        class_hint: LifetimeHint,
     ) -> FixedTerms {
         let mut pools = self.pools_at(prefix).chain(self.pools_on(link));
         let mut terms = match pools.find(|pool| pool.link == link && pool.kind == prefix.kind()) {
             Some(pool) => {
-                let (preferred, valid) = pool.desired(of_classes);
+                let (preferred, valid) = pool.desired(class_hint);
                 let bounds =
                     FixedBounds { autonomy: pool.autonomy, valid: pool.valid.max(pool.valid_bounds.1) };
                 FixedTerms { preferred, valid, timers: pool.timers, bounds }
             }
-            None => self.terms_without_pool(link, prefix, of_classes),
+            None => self.terms_without_pool(link, prefix, class_hint),
         };
         let own = host.settings().lifetimes;
         terms.valid = own.valid.unwrap_or(terms.valid.max(own.preferred.unwrap_or(Lifetime::ZERO)));
@@ -131,26 +129,31 @@ impl Network {
         terms
     }
 
-    fn terms_without_pool(&self, link: LinkId, prefix: Prefix, wish: LifetimeWish) -> FixedTerms {
-        let of_link = self.positions.links.get(&link).and_then(|at| self.wire.links.get(*at)?.lifetimes);
-        let pool = defaults::silent_pool(prefix.kind(), [of_link, self.wire.lifetimes]);
-        let said = pool.lifetimes.unwrap_or_default();
-        let within = |wish: Option<Lifetime>, secs, min, max| {
+    fn terms_without_pool(&self, link: LinkId, prefix: Prefix, hint: LifetimeHint) -> FixedTerms {
+        let link_lifetimes = self.indexes.links.get(&link).and_then(|at| self.wire.links.get(*at)?.lifetimes);
+        let pool = defaults::default_pool(prefix.kind(), [link_lifetimes, self.wire.lifetimes]);
+        let lifetimes = pool.lifetimes.unwrap_or_default();
+        let clamp = |hint: Option<Lifetime>, secs, min, max| {
             let (min, max) = check::pools::bounds(secs, min, max);
-            wish.map_or(Lifetime::from_wire(secs), |wish| wish.max(min).min(max))
+            hint.map_or(Lifetime::from_wire(secs), |hint| hint.max(min).min(max))
         };
         FixedTerms {
-            preferred: within(
-                wish.preferred,
+            preferred: clamp(
+                hint.preferred,
                 pool.preferred_lifetime_secs,
-                said.preferred_min_secs,
-                said.preferred_max_secs,
+                lifetimes.preferred_min_secs,
+                lifetimes.preferred_max_secs,
             ),
-            valid: within(wish.valid, pool.valid_lifetime_secs, said.valid_min_secs, said.valid_max_secs),
-            timers: Timers::from_permille(said.t1_permille, said.t2_permille),
+            valid: clamp(
+                hint.valid,
+                pool.valid_lifetime_secs,
+                lifetimes.valid_min_secs,
+                lifetimes.valid_max_secs,
+            ),
+            timers: Timers::from_permille(lifetimes.t1_permille, lifetimes.t2_permille),
             bounds: FixedBounds::from_wire(
                 pool.autonomy_ms,
-                pool.valid_lifetime_secs.max(said.valid_max_secs),
+                pool.valid_lifetime_secs.max(lifetimes.valid_max_secs),
             ),
         }
     }

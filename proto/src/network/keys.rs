@@ -1,36 +1,31 @@
-//! The keys of the network file that stand for one value each: how a value is written, where the stored form has it,
-//! and what counts without it.
+//! Tables of the network file's single-value keys: notation, Protobuf field and default.
 //!
-//! From these tables follow reading a file and writing it back (`cluster`), the defaults and the check that no value is
-//! missing ([`super::fill_defaults`], [`super::check_complete`]), and the defaults in `docs/reference/network-file.md`, which a
-//! test compares. Keys that fill several fields, or hold names and lists, are read and written one by one. A table has
-//! the order in which a file is read.
+//! The tables drive file parsing and formatting (in `cluster`), [`super::fill_defaults`] and
+//! [`super::check_complete`]. A test compares their defaults with `docs/reference/network-file.md`. Keys are parsed
+//! in table order. Keys that set several fields, or contain names or lists, are handled separately.
 
 use super::limits::{DECLINES_PER_CLIENT, LEASES_PER_CLIENT, LEASES_PER_LINK, MESSAGES_PER_CLIENT};
 use crate::lifetimes::Timing;
 use crate::pool::Timers;
 use crate::v1;
-use Absent::{Derived, Filled, Nothing, Open};
-use Stored::{Choice, Flag, Long, Maybe, Number};
+use Accessor::{Choice, Flag, Long, Number, Optional};
+use KeyDefault::{Derived, Filled, Implicit, Nothing};
 
 /// Quarantine of a declined address: 24 h (SV-371).
 const DECLINE_QUARANTINE_SECS: u32 = 86_400;
-/// How long a freed lease is kept for the client that had it: one day, as the default preferred lifetime.
+/// How long a freed lease is kept for its previous client. Matches the default preferred lifetime.
 const AFFINITY_SECS: u32 = 86_400;
-/// The longest answer with options. Every link carries a packet of this size without fragments (SV-113).
-const ANSWER_OCTETS: u32 = 1280;
-/// A partner answers for the other once a client waited this long (docs/design/failover.md).
+/// Default response size limit. Every IPv6 link carries this size without fragmentation (SV-113).
+const ANSWER_BYTES: u32 = 1280;
+/// How long a client must have waited before the other partner answers (docs/design/failover.md).
 const TAKEOVER_AFTER_MS: u32 = 500;
 
-/// A key of items of one kind.
+/// A configuration key for items of type `T`.
 pub struct Key<T> {
-    /// Its name in the file.
     pub name: &'static str,
-    /// How its value is written.
     pub notation: Notation,
-    /// What counts where the file does not have it.
-    pub absent: Absent,
-    stored: Stored<T>,
+    pub default: KeyDefault,
+    accessor: Accessor<T>,
 }
 
 /// How a value is written.
@@ -38,53 +33,58 @@ pub struct Key<T> {
 pub enum Notation {
     /// `true` or `false`.
     Flag,
-    /// One of two words. The first one is stored as 1, the second one as 2.
-    Word([&'static str; 2]),
-    /// A whole number, from the first to the second.
+    /// One of two keywords, stored as 1 and 2.
+    Keyword([&'static str; 2]),
+    /// An integer within these inclusive bounds.
     Number(u64, u64),
-    /// A whole number, stored as its exponent.
+    /// A power of two, stored as its exponent.
     PowerOfTwo,
     /// A number, stored as 0 if it is `unlimited`.
     Limit,
-    /// A part of the preferred lifetime, in thousandths.
-    Part,
-    /// A part of what the text names, in thousandths. May be 0.
+    /// A fraction of the preferred lifetime, in thousandths.
+    Fraction,
+    /// A fraction of the described quantity, in thousandths. May be 0.
     Share(&'static str),
     /// A lifetime above 0, in seconds.
     Lifetime,
-    /// A span of whole seconds, at least this many.
+    /// A duration in whole seconds, with this minimum.
     Seconds(u32),
-    /// A span in milliseconds, at least this many.
+    /// A duration in milliseconds, with this minimum.
     Millis(u32),
-    /// A span above 0 in milliseconds, or `unlimited`.
+    /// A positive duration in milliseconds, or `unlimited`.
     Autonomy,
 }
 
-/// What counts where a file does not have a key.
+/// The default for a key that the file omits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Absent {
-    /// Nothing is filled in. The stored form has 0 or no value, and both are valid.
+pub enum KeyDefault {
+    /// No default. Zero or absent is a valid stored value.
     Nothing,
-    /// This value. The stored form always has it.
+    /// A constant that is always stored explicitly.
     Filled(u32),
-    /// A value that other keys decide (`super::defaults`). The stored form always has it.
+    /// Derived from other keys (`super::defaults`), and always stored explicitly.
     Derived,
-    /// This value. The stored form may leave it open.
-    Open(u32),
+    /// A constant that the stored form may omit.
+    Implicit(u32),
 }
 
-/// The field of the stored form that has the value.
-enum Stored<T> {
+/// Accessor for a key's Protobuf field.
+enum Accessor<T> {
     Flag(fn(&mut T) -> &mut bool),
     Choice(fn(&mut T) -> &mut i32),
     Number(fn(&mut T) -> &mut u32),
     Long(fn(&mut T) -> &mut u64),
-    /// 0 is a value here.
-    Maybe(fn(&mut T) -> &mut Option<u32>),
+    /// Distinguishes 0 from unset.
+    Optional(fn(&mut T) -> &mut Option<u32>),
 }
 
-const fn key<T>(name: &'static str, notation: Notation, stored: Stored<T>, absent: Absent) -> Key<T> {
-    Key { name, notation, absent, stored }
+const fn key<T>(
+    name: &'static str,
+    notation: Notation,
+    accessor: Accessor<T>,
+    default: KeyDefault,
+) -> Key<T> {
+    Key { name, notation, default, accessor }
 }
 
 const fn flag<T>(name: &'static str, field: fn(&mut T) -> &mut bool) -> Key<T> {
@@ -98,17 +98,17 @@ const fn lifetime<T>(name: &'static str, field: fn(&mut T) -> &mut u32) -> Key<T
 const fn limit(
     name: &'static str,
     field: fn(&mut v1::Limits) -> &mut Option<u32>,
-    absent: u32,
+    default: u32,
 ) -> Key<v1::Limits> {
-    key(name, Notation::Limit, Maybe(field), Open(absent))
+    key(name, Notation::Limit, Optional(field), Implicit(default))
 }
 
 const fn buckets<T>(field: fn(&mut T) -> &mut i32) -> Key<T> {
-    key("buckets", Notation::Word(["hot-standby", "load-balancing"]), Choice(field), Filled(1))
+    key("buckets", Notation::Keyword(["hot-standby", "load-balancing"]), Choice(field), Filled(1))
 }
 
 const fn answering<T>(field: fn(&mut T) -> &mut i32) -> Key<T> {
-    key("answering", Notation::Word(["buckets", "any"]), Choice(field), Filled(1))
+    key("answering", Notation::Keyword(["buckets", "any"]), Choice(field), Filled(1))
 }
 
 const fn takeover_after<T>(field: fn(&mut T) -> &mut u32) -> Key<T> {
@@ -126,9 +126,14 @@ pub const TIMING: &[Key<v1::Timing>] = &[
         "rho_ppm",
         Notation::Number(1, 100_000),
         Number(|t| &mut t.rho_ppm),
-        Filled(Timing::STANDARD.rho_ppm),
+        Filled(Timing::STANDARD.drift_ppm),
     ),
-    key("flight", Notation::Millis(1), Number(|t| &mut t.flight_ms), Filled(Timing::STANDARD.flight_ms)),
+    key(
+        "flight",
+        Notation::Millis(1),
+        Number(|t| &mut t.flight_ms),
+        Filled(Timing::STANDARD.packet_delay_ms),
+    ),
     key("send", Notation::Millis(1), Number(|t| &mut t.send_ms), Filled(Timing::STANDARD.send_ms)),
 ];
 
@@ -139,7 +144,7 @@ pub const SERVER: &[Key<v1::Network>] = &[
         "answer_octets",
         Notation::Number(1280, 1500),
         Number(|n| &mut n.answer_octets),
-        Filled(ANSWER_OCTETS),
+        Filled(ANSWER_BYTES),
     ),
 ];
 
@@ -163,8 +168,8 @@ pub const LIFETIMES: &[Key<v1::Lifetimes>] = &[
     lifetime("valid", |l| &mut l.valid_secs),
     lifetime("valid_min", |l| &mut l.valid_min_secs),
     lifetime("valid_max", |l| &mut l.valid_max_secs),
-    key("t1", Notation::Part, Number(|l| &mut l.t1_permille), Nothing),
-    key("t2", Notation::Part, Number(|l| &mut l.t2_permille), Nothing),
+    key("t1", Notation::Fraction, Number(|l| &mut l.t1_permille), Nothing),
+    key("t2", Notation::Fraction, Number(|l| &mut l.t2_permille), Nothing),
 ];
 
 /// `[[class]]`
@@ -197,15 +202,15 @@ pub const POOL: &[Key<v1::Pool>] = &[
     lifetime("valid_lifetime_max", |p| &mut bounds(p).valid_max_secs),
     key(
         "t1",
-        Notation::Part,
+        Notation::Fraction,
         Number(|p| &mut bounds(p).t1_permille),
-        Open(Timers::STANDARD.t1_permille as u32),
+        Implicit(Timers::STANDARD.t1_permille as u32),
     ),
     key(
         "t2",
-        Notation::Part,
+        Notation::Fraction,
         Number(|p| &mut bounds(p).t2_permille),
-        Open(Timers::STANDARD.t2_permille as u32),
+        Implicit(Timers::STANDARD.t2_permille as u32),
     ),
     key("mclt", Notation::Lifetime, Number(|p| &mut p.mclt_secs), Derived),
     key("autonomy", Notation::Autonomy, Long(|p| &mut p.autonomy_ms), Derived),
@@ -216,20 +221,20 @@ pub const POOL: &[Key<v1::Pool>] = &[
         Number(|p| &mut p.decline_quarantine_secs),
         Filled(DECLINE_QUARANTINE_SECS),
     ),
-    key("affinity", Notation::Seconds(0), Maybe(|p| &mut p.affinity_secs), Filled(AFFINITY_SECS)),
+    key("affinity", Notation::Seconds(0), Optional(|p| &mut p.affinity_secs), Filled(AFFINITY_SECS)),
     key(
         "free_leases_kept",
         Notation::Number(1000, u32::MAX as u64),
-        Maybe(|p| &mut p.free_leases_kept),
+        Optional(|p| &mut p.free_leases_kept),
         Nothing,
     ),
-    key("range_size", Notation::PowerOfTwo, Maybe(|p| &mut p.range_bits), Derived),
-    key("allocator", Notation::Word(["hashed", "in-order"]), Choice(|p| &mut p.allocator), Filled(1)),
-    key("reserve", Notation::Share("the pool, such as 0.3"), Maybe(|p| &mut p.reserve_permille), Nothing),
+    key("range_size", Notation::PowerOfTwo, Optional(|p| &mut p.range_bits), Derived),
+    key("allocator", Notation::Keyword(["hashed", "in-order"]), Choice(|p| &mut p.allocator), Filled(1)),
+    key("reserve", Notation::Share("the pool, such as 0.3"), Optional(|p| &mut p.reserve_permille), Nothing),
     key(
         "cache_threshold",
         Notation::Share("the valid lifetime, such as 0.25"),
-        Maybe(|p| &mut p.cache_permille),
+        Optional(|p| &mut p.cache_permille),
         Nothing,
     ),
     flag("renew_only", |p| &mut p.renew_only),
@@ -253,44 +258,43 @@ pub const AUTO: &[Key<v1::Auto>] = &[
 ];
 
 impl<T> Key<T> {
-    /// The value of an item, as it is stored. None: it has none.
+    /// The stored value, or `None` if unset.
     pub fn get(&self, item: &mut T) -> Option<u64> {
-        let value = match self.stored {
+        let value = match self.accessor {
             Flag(field) => u64::from(*field(item)),
             Choice(field) => u64::try_from(*field(item)).unwrap_or(u64::MAX),
             Number(field) => u64::from(*field(item)),
             Long(field) => *field(item),
-            Maybe(field) => return field(item).map(u64::from),
+            Optional(field) => return field(item).map(u64::from),
         };
         (value != 0).then_some(value)
     }
 
-    /// Gives an item a value.
     pub fn set(&self, item: &mut T, value: u64) {
         let number = u32::try_from(value).unwrap_or(u32::MAX);
-        match self.stored {
+        match self.accessor {
             Flag(field) => *field(item) = value != 0,
             Choice(field) => *field(item) = i32::try_from(value).unwrap_or(0),
             Number(field) => *field(item) = number,
             Long(field) => *field(item) = value,
-            Maybe(field) => *field(item) = Some(number),
+            Optional(field) => *field(item) = Some(number),
         }
     }
 }
 
-/// Writes the defaults that the stored form always has. What other keys decide is left.
+/// Fills in the constant defaults that must be stored. Skips derived ones.
 pub(super) fn fill<T>(keys: &[Key<T>], item: &mut T) {
     write_where_absent(keys, item, |absent| if let Filled(value) = absent { Some(value) } else { None });
 }
 
-/// Writes the defaults that the stored form may leave open.
-pub(super) fn spell_out<T>(keys: &[Key<T>], item: &mut T) {
-    write_where_absent(keys, item, |absent| if let Open(value) = absent { Some(value) } else { None });
+/// Fills in the defaults that the stored form may omit.
+pub(super) fn fill_implicit<T>(keys: &[Key<T>], item: &mut T) {
+    write_where_absent(keys, item, |absent| if let Implicit(value) = absent { Some(value) } else { None });
 }
 
-fn write_where_absent<T>(keys: &[Key<T>], item: &mut T, default: fn(Absent) -> Option<u32>) {
+fn write_where_absent<T>(keys: &[Key<T>], item: &mut T, default: fn(KeyDefault) -> Option<u32>) {
     for key in keys {
-        if let Some(value) = default(key.absent)
+        if let Some(value) = default(key.default)
             && key.get(item).is_none()
         {
             key.set(item, value.into());
@@ -298,8 +302,8 @@ fn write_where_absent<T>(keys: &[Key<T>], item: &mut T, default: fn(Absent) -> O
     }
 }
 
-/// The names of the keys that the stored form must have, and that have no value.
+/// The required keys that have no value.
 pub(super) fn missing<T>(keys: &[Key<T>], item: &mut T) -> Vec<&'static str> {
-    let is_missing = |key: &&Key<T>| matches!(key.absent, Filled(_) | Derived) && key.get(item).is_none();
+    let is_missing = |key: &&Key<T>| matches!(key.default, Filled(_) | Derived) && key.get(item).is_none();
     keys.iter().filter(is_missing).map(|key| key.name).collect()
 }

@@ -1,25 +1,24 @@
-//! Bounds on what one client, relay or port may cost (SEC-01, SEC-02).
+//! Resource limits per client, relay and port (SEC-01, SEC-02).
 
 use crate::v1;
 
-/// The most leases that a client may have on one link (PD-03).
+/// Default maximum leases per client on a link (PD-03).
 pub(super) const LEASES_PER_CLIENT: u32 = 8;
-/// The most addresses that a client may have in quarantine on one link. Why 8: a host that finds so many addresses in
-/// use is broken or lies.
+/// Default maximum quarantined addresses per client on a link. A client that declines this many is broken or
+/// malicious.
 pub(super) const DECLINES_PER_CLIENT: u32 = 8;
-/// The most leases on one link. No site needs as many, and a host that uses ever new DUIDs cannot fill the memory. All
-/// nodes drop free records by this number (`machine/leases/table`), so another value needs another format of the log.
+/// Default maximum leases per link: more than any site needs, but prevents memory exhaustion by rotating DUIDs. Store
+/// nodes use it to discard free records (`machine/leases/table`), so changing it requires a new log format.
 pub(super) const LEASES_PER_LINK: u32 = 1 << 21;
-/// The most messages from a client in 20 s. This is twice the limit for clients themselves (RFC 9915 §14.1), since two
-/// relays on one link each forward a copy.
+/// Default maximum messages per client in 20 s. Twice the client-side limit of RFC 9915 §14.1, because two relays on
+/// a link each forward a copy.
 pub(super) const MESSAGES_PER_CLIENT: u32 = 40;
 
-/// The bounds of one link. `u32::MAX`: none.
+/// A link's limits. `u32::MAX` means unlimited.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Limits {
-    /// Leases of one client.
     pub leases_per_client: u32,
-    /// Leases of all clients with one link-layer address, as a relay tells it.
+    /// Leases per link-layer address, as reported by a relay.
     pub leases_per_link_layer: u32,
     /// Leases of all clients behind one Interface-Id of one relay.
     pub leases_per_interface_id: u32,
@@ -27,7 +26,6 @@ pub struct Limits {
     pub leases_per_remote_id: u32,
     /// Addresses in quarantine that one client declined.
     pub declines_per_client: u32,
-    /// Leases of all clients together.
     pub leases_per_link: u32,
     /// Messages of one client in 20 s.
     pub messages_per_client: u32,
@@ -51,31 +49,31 @@ impl Default for Limits {
 }
 
 impl Limits {
-    /// Whether any limit on leases depends on what relays say of a client.
+    /// Whether any lease limit depends on relay data.
     #[must_use]
-    pub fn bounds_ports(&self) -> bool {
+    pub fn has_port_limits(&self) -> bool {
         let bounds = [self.leases_per_link_layer, self.leases_per_interface_id, self.leases_per_remote_id];
         bounds.iter().any(|bound| *bound < u32::MAX)
     }
 
-    /// These limits, where each value in `said` replaces the one here. 0 in `said` means no limit.
+    /// Applies `overrides`, in which 0 means unlimited.
     #[must_use]
-    pub fn with(self, said: Option<&v1::Limits>) -> Self {
-        let Some(said) = said else { return self };
+    pub fn with(self, overrides: Option<&v1::Limits>) -> Self {
+        let Some(overrides) = overrides else { return self };
         let or = |value: Option<u32>, before: u32| match value {
             None => before,
             Some(0) => u32::MAX,
             Some(bound) => bound,
         };
         Self {
-            leases_per_client: or(said.leases_per_client, self.leases_per_client),
-            leases_per_link_layer: or(said.leases_per_link_layer, self.leases_per_link_layer),
-            leases_per_interface_id: or(said.leases_per_interface_id, self.leases_per_interface_id),
-            leases_per_remote_id: or(said.leases_per_remote_id, self.leases_per_remote_id),
-            declines_per_client: or(said.declines_per_client, self.declines_per_client),
-            leases_per_link: or(said.leases_per_link, self.leases_per_link),
-            messages_per_client: or(said.messages_per_client, self.messages_per_client),
-            messages_per_port: or(said.messages_per_port, self.messages_per_port),
+            leases_per_client: or(overrides.leases_per_client, self.leases_per_client),
+            leases_per_link_layer: or(overrides.leases_per_link_layer, self.leases_per_link_layer),
+            leases_per_interface_id: or(overrides.leases_per_interface_id, self.leases_per_interface_id),
+            leases_per_remote_id: or(overrides.leases_per_remote_id, self.leases_per_remote_id),
+            declines_per_client: or(overrides.declines_per_client, self.declines_per_client),
+            leases_per_link: or(overrides.leases_per_link, self.leases_per_link),
+            messages_per_client: or(overrides.messages_per_client, self.messages_per_client),
+            messages_per_port: or(overrides.messages_per_port, self.messages_per_port),
         }
     }
 }

@@ -1,28 +1,28 @@
-//! The one network configuration (FO-113), checked: links, pools, relationships, options.
+//! The validated cluster-wide network configuration (FO-113): links, pools, relationships and options.
 //!
-//! [`Network::from_wire`] checks a network and refuses an inconsistent one. Its errors name the item and the field. So
-//! the command line can show the line of the file, and the store can refuse by itself. [`Network::accept`] is stricter,
-//! and is for newly written networks. [`fill_defaults`] writes all defaults out, so that a stored network has every
-//! value. [`check_complete`] refuses a network without some value. A network as written may leave relationships to the
-//! store, and [`auto::expand`] makes it concrete. [`keys`] lists the keys of the network file. Nothing here reads
-//! files.
+//! [`Network::from_wire`] validates any configuration, and [`Network::accept`] adds stricter rules for new ones.
+//! Errors identify the item and field, so that the CLI can point to the line in the file.
+//!
+//! A stored network has explicit values throughout: [`fill_defaults`] supplies them and [`check_complete`] verifies
+//! them. [`auto::expand`] turns an `[auto]` section into concrete relationships. [`keys`] describes the network
+//! file's keys.
 
 pub mod auto;
 mod check;
 mod clients;
 mod defaults;
 mod hosts;
+mod indexes;
 pub mod keys;
 mod limits;
 pub mod names;
 mod options;
-mod positions;
 
 pub use crate::v1::{Answering, BucketMode, ClientField};
 pub(crate) use check::option_values;
 pub use check::{Item, NetworkError, stored_pool};
 pub use clients::{Class, ClientTest, LinkSelector};
-pub use defaults::{check_complete, complete, fill_defaults, spell_out};
+pub use defaults::{check_complete, complete, fill_defaults, fill_implicit_defaults};
 pub use hosts::FixedTerms;
 pub use limits::Limits;
 pub use options::{OptionValue, Options};
@@ -30,27 +30,25 @@ pub use options::{OptionValue, Options};
 use crate::host::Host;
 use crate::lifetimes::Timing;
 use crate::pool::Pool;
+use crate::types::{Duid, FrontendId, LinkId, PoolId, Prefix, RelationshipId};
 use crate::v1;
-use crate::words::{Duid, FrontendId, LinkId, PoolId, Prefix, RelationshipId};
-use positions::Positions;
+use indexes::Indexes;
 use std::sync::Arc;
 
-/// A checked configuration. Links, pools and relationships stand in the order of the file.
+/// A validated configuration. Links, pools and relationships are in file order.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Network {
-    /// The version, which grows by one with each configuration that is applied. 0: never applied.
+    /// Incremented for each applied configuration. 0 if never applied.
     pub version: u64,
     /// All links, at least one.
     pub links: Vec<Link>,
-    /// All pools.
     pub pools: Vec<Pool>,
-    /// All relationships.
     pub relationships: Vec<Relationship>,
     /// Options for every link.
     pub options: Options,
-    /// Classes of clients. If several classes set an option or a lifetime, the order decides.
+    /// Client classes. Their order decides precedence for options and lifetimes.
     pub classes: Vec<Class>,
-    /// Single clients. The store has more, which are not part of the network.
+    /// Host reservations from the network file. The store may have others.
     pub hosts: Vec<Arc<Host>>,
     /// Sources from which Relay-forwards are accepted; empty: all (SEC-04).
     pub relays: Vec<Prefix>,
@@ -58,14 +56,14 @@ pub struct Network {
     pub relay_supplied: Vec<u16>,
     /// Whether IA_TA and unicast are answered as in RFC 8415 (SV-135).
     pub legacy: bool,
-    /// The longest IPv6 packet that options may fill, in octets. Identifiers, status and leases may need more (SV-113).
-    pub answer_octets: u16,
-    /// R4's allowances.
+    /// Maximum IPv6 packet size that options may fill. Identifiers, status codes and leases may exceed it (SV-113).
+    pub answer_bytes: u16,
+    /// Inputs to the R4 safety margin.
     pub timing: Timing,
-    /// Set in a network as written that leaves relationships to the store. Its pools without a relationship have
-    /// relationship number 0. A concrete network, as frontends get it, has no `auto`.
+    /// Set if the store creates the relationships, in which case unassigned pools have relationship id 0. Always
+    /// `None` in the expanded network that frontends receive.
     pub auto: Option<Auto>,
-    positions: Positions,
+    indexes: Indexes,
     wire: v1::Network,
 }
 
@@ -76,16 +74,14 @@ impl Eq for Network {}
 pub struct Auto {
     /// The listed frontends, drained ones included.
     pub frontends: Vec<FrontendId>,
-    /// The number of parts into which each pool is cut. Each part belongs to one logical server.
+    /// Number of shards per pool. Each shard belongs to one logical server.
     pub shards: u32,
 }
 
-/// The network a client sits on.
+/// A network segment with clients.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Link {
-    /// Its number.
     pub id: LinkId,
-    /// Its name.
     pub name: String,
     /// On-link prefixes. They decide which link a client is on (SV-152, SV-154), and whether an address is right for
     /// that link (SV-321).
@@ -94,28 +90,27 @@ pub struct Link {
     pub rapid_commit: bool,
     /// Options of this link. They take precedence over the global ones (OP-05).
     pub options: Options,
-    /// Selectors for this link, which are compared with what relays say. They are used if no link-address decides
-    /// (SV-153).
+    /// Matched against relay data when no link-address identifies the link (SV-153).
     pub selectors: Vec<LinkSelector>,
     /// Names of the classes whose members are served here; empty: all clients are.
     pub classes: Vec<String>,
-    /// Limits on the cost of this link's clients.
+    /// Resource limits for this link's clients.
     pub limits: Limits,
     /// Whether clients that accept Reconfigure are given a key (SV-307, SV-401).
     pub reconfigure: bool,
     /// Whether a Solicit without Reconfigure Accept gets no answer (SV-301).
     pub require_reconfigure_accept: bool,
-    /// Whether clients may register addresses of their own (RFC 9686).
+    /// Whether clients may register self-generated addresses (RFC 9686).
     pub register_addresses: bool,
     /// Whether other DHCPv6 servers serve this link too. Then a lease that is unknown here may be theirs (SV-343).
     pub other_servers: bool,
-    /// Which names its clients are told. `None`: only hosts are told one.
+    /// Client naming policy. If `None`, only host reservations receive names.
     pub names: Option<Arc<names::Names>>,
 }
 
 impl Link {
-    /// Whether an address lies outside all on-link prefixes. Delegated prefixes are never wrong in this sense, and
-    /// nothing is on a link without configured prefixes.
+    /// Whether an address is outside all on-link prefixes. Always false for delegated prefixes, and on a link without
+    /// configured prefixes.
     #[must_use]
     #[inline]
     pub fn is_off_link(&self, prefix: Prefix) -> bool {
@@ -128,17 +123,13 @@ impl Link {
 /// One logical DHCP server.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Relationship {
-    /// Its number.
     pub id: RelationshipId,
-    /// Its name.
     pub name: String,
     /// The server DUID that both partners use (FO-908).
     pub server_duid: Duid,
-    /// The primary.
     pub primary: FrontendId,
-    /// The secondary. None: the primary stands alone (FO-204, FO-213).
+    /// `None` for a standalone primary (FO-204, FO-213).
     pub secondary: Option<FrontendId>,
-    /// Its pools.
     pub pools: Vec<PoolId>,
     /// How buckets are divided.
     pub buckets: BucketMode,
@@ -157,7 +148,7 @@ impl Relationship {
         self.primary == *frontend || self.secondary.as_ref() == Some(frontend)
     }
 
-    /// The other partner of a partner, if there is one.
+    /// The partner of `frontend`, if any.
     #[must_use]
     pub fn partner_of(&self, frontend: &FrontendId) -> Option<&FrontendId> {
         if self.primary == *frontend {
@@ -171,51 +162,47 @@ impl Relationship {
 }
 
 impl Network {
-    /// Checks a configuration that came from a file, a command or a disk. An item without a number (0) gets its place
-    /// as its number. This makes it possible to check a file that was never applied.
+    /// Validates a configuration. Items with id 0 are numbered by position, so a file can be checked before it is
+    /// applied.
     ///
     /// # Errors
-    /// Every inconsistency found, in the order of the items.
+    /// Returns every inconsistency, in item order.
     pub fn from_wire(wire: &v1::Network) -> Result<Self, Vec<NetworkError>> {
         check::check(wire)
     }
 
-    /// Checks a configuration that somebody wants to put in force. It has to keep more rules than one that is in force
-    /// already: later releases may refuse what earlier ones accepted, but must go on with it where it is in force.
+    /// Validates a proposed configuration and returns every error.
     ///
-    /// # Errors
-    /// Every inconsistency found.
+    /// This is stricter than [`Self::from_wire`]: a release may reject new input that earlier releases accepted, but
+    /// must keep running a configuration that is already active.
     pub fn accept(wire: &v1::Network) -> Result<Self, Vec<NetworkError>> {
         check::check_new(wire)
     }
 
-    /// Warnings for the author of the configuration: options that clients ignore, and tests that never hold.
+    /// Warns about options that clients ignore and expressions that can never match.
     #[must_use]
     pub fn warnings(&self) -> Vec<NetworkError> {
         check::warnings(self)
     }
 
-    /// The Protobuf form, for the network and the disk.
+    /// The Protobuf form, as sent and stored.
     #[must_use]
     pub fn to_wire(&self) -> &v1::Network {
         &self.wire
     }
 
-    /// A link by number.
     #[must_use]
     pub fn link(&self, id: LinkId) -> Option<&Link> {
-        self.links.get(*self.positions.links.get(&id)?)
+        self.links.get(*self.indexes.links.get(&id)?)
     }
 
-    /// A pool generation by number.
     #[must_use]
     pub fn pool(&self, id: PoolId) -> Option<&Pool> {
-        self.pools.get(*self.positions.pools.get(&id)?)
+        self.pools.get(*self.indexes.pools.get(&id)?)
     }
 
-    /// A relationship by number.
     #[must_use]
     pub fn relationship(&self, id: RelationshipId) -> Option<&Relationship> {
-        self.relationships.get(*self.positions.relationships.get(&id)?)
+        self.relationships.get(*self.indexes.relationships.get(&id)?)
     }
 }

@@ -1,11 +1,9 @@
-//! Option values as they are sent. They may be set for the network, a link, a pool, a class or a host (OP-05).
-//!
-//! Knows only octets. Their meaning is in the catalogue of [`crate::options`].
+//! Encoded option values, set on the network, a link, a pool, a class or a host (OP-05). [`crate::options`] defines
+//! their formats.
 
 /// One instance of an option.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct OptionValue {
-    /// Option code.
     pub code: u16,
     /// Its data, without code and length.
     pub data: Vec<u8>,
@@ -14,13 +12,13 @@ pub struct OptionValue {
 }
 
 impl OptionValue {
-    /// Identifies which values replace each other: one of higher precedence replaces those with the same key. The key
-    /// is the code, and for Vendor Class and Vendor Opts also the enterprise number (OP-02).
+    /// The code and, for Vendor Class and Vendor Opts, the enterprise number (OP-02). A value overrides those of
+    /// lower precedence with the same key.
     #[must_use]
     pub fn key(&self) -> (u16, u32) {
         (self.code, crate::options::enterprise_of(self.code, &self.data).unwrap_or(0))
     }
 }
 
-/// The options that are set in one place, in the order of the file.
+/// The options of one scope, in file order.
 pub type Options = Vec<OptionValue>;

@@ -1,63 +1,57 @@
-//! The table of options: their codes, their names in files, the types of their data, whether clients may ask for them,
-//! and how often they may occur in a message.
+//! The table of standard options: code, name, data type, requestability and multiplicity.
 //!
-//! Knows only names and types. [`super::grammar`] reads the types. Sources: the IANA registry of DHCPv6 option codes
-//! for the columns ("Client ORO", "Singleton Option"), and the document in each row for its type. `docs/reference/options.md` has
-//! the same table, and a test compares the two.
+//! The last two come from the IANA registry ("Client ORO", "Singleton Option"), and each type from the RFC in its
+//! row. A test compares the table with `docs/reference/options.md`.
 
-/// How many instances of an option one place may have, and how they are written.
+/// How many instances of an option a scope may have, and how they are written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Form {
-    /// One: its value.
+pub enum Multiplicity {
+    /// A single value.
     Once,
-    /// Any number: an array of values.
+    /// An array of values.
     Repeated,
-    /// One instance for each enterprise. The data begins with the enterprise number. Written as a table of values by
-    /// enterprise number (OP-02).
+    /// One instance per enterprise, whose number starts the data. Written as a table keyed by enterprise number
+    /// (OP-02).
     ByEnterprise,
 }
 
 /// An option that may be configured.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Entry {
-    /// Option code.
     pub code: u16,
-    /// Its name in files.
+    /// The key in the network file.
     pub name: &'static str,
     /// The type of its data, in the grammar of [`super::grammar`].
     pub ty: &'static str,
-    /// Whether clients may ask for it by their Option Request option (SV-203).
+    /// Whether it may appear in an Option Request option (SV-203).
     pub requestable: bool,
-    /// How often it may occur.
-    pub form: Form,
-    /// The document that defines it.
+    pub multiplicity: Multiplicity,
+    /// The defining RFC.
     pub source: &'static str,
 }
 
 /// Codes that cannot be configured as options: the protocol itself uses them, or only clients and relays send them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Reserved {
-    /// The first code.
     pub first: u16,
-    /// The last code.
     pub last: u16,
-    /// Whether clients may ask for them.
+    /// Whether they may appear in an Option Request option.
     pub requestable: bool,
-    /// What these codes are for, and what to configure instead, if there is something.
-    pub what: &'static str,
+    /// The purpose of these codes, and any setting to use instead.
+    pub description: &'static str,
 }
 
 const fn once(code: u16, name: &'static str, ty: &'static str, source: &'static str) -> Entry {
-    Entry { code, name, ty, requestable: true, form: Form::Once, source }
+    Entry { code, name, ty, requestable: true, multiplicity: Multiplicity::Once, source }
 }
 
 const fn repeated(code: u16, name: &'static str, ty: &'static str, source: &'static str) -> Entry {
-    Entry { code, name, ty, requestable: true, form: Form::Repeated, source }
+    Entry { code, name, ty, requestable: true, multiplicity: Multiplicity::Repeated, source }
 }
 
-/// RFC 7598 allows this option only inside the options for softwires. RFC 8539 allows it by itself, too.
+/// RFC 7598 allows this option only inside softwire containers. RFC 8539 also allows it at the top level.
 const SOFTWIRE_BORDER_RELAYS: u16 = 90;
-/// The types of the three options for softwires. Source: RFC 7598 §4 and §5.
+/// Types of the three softwire container options (RFC 7598 §4 and §5).
 const MAP_E: &str = "{89 rules+: (flags: u8, ea_length: u8(0..48), prefix4: prefix4, prefix: prefix, options: \
                      {93 ports: (offset: u8(0..15), psid_length: u8(0..16), psid: u16)}), 90 border_relays+: address}";
 const MAP_T: &str = "{89 rules+: (flags: u8, ea_length: u8(0..48), prefix4: prefix4, prefix: prefix, options: \
@@ -74,7 +68,7 @@ pub const CATALOGUE: &[Entry] = &[
         name: "vendor_class",
         ty: "len16(opaque)+",
         requestable: false,
-        form: Form::ByEnterprise,
+        multiplicity: Multiplicity::ByEnterprise,
         source: "RFC 9915 §21.16",
     },
     Entry {
@@ -82,7 +76,7 @@ pub const CATALOGUE: &[Entry] = &[
         name: "vendor_options",
         ty: "{}",
         requestable: true,
-        form: Form::ByEnterprise,
+        multiplicity: Multiplicity::ByEnterprise,
         source: "RFC 9915 §21.17",
     },
     once(21, "sip_server_names", "name+", "RFC 3319 §3.1"),
@@ -113,7 +107,7 @@ pub const CATALOGUE: &[Entry] = &[
         name: "architectures",
         ty: "u16+",
         requestable: false,
-        form: Form::Once,
+        multiplicity: Multiplicity::Once,
         source: "RFC 5970 §3.3",
     },
     once(62, "network_interface", "type: u8, major: u8, minor: u8", "RFC 5970 §3.4"),
@@ -148,96 +142,93 @@ pub const CATALOGUE: &[Entry] = &[
     once(147, "reverse_distribution_manager", "transport: u16, name: name", "RFC 9527 §4.3"),
 ];
 
-const fn no(first: u16, last: u16, what: &'static str) -> Reserved {
-    Reserved { first, last, requestable: false, what }
+const fn unrequestable(first: u16, last: u16, description: &'static str) -> Reserved {
+    Reserved { first, last, requestable: false, description }
 }
 
-const fn asked(code: u16, what: &'static str) -> Reserved {
-    asked_for(code, code, what)
+const fn requestable(code: u16, description: &'static str) -> Reserved {
+    requestable_range(code, code, description)
 }
 
-const fn asked_for(first: u16, last: u16, what: &'static str) -> Reserved {
-    Reserved { first, last, requestable: true, what }
+const fn requestable_range(first: u16, last: u16, description: &'static str) -> Reserved {
+    Reserved { first, last, requestable: true, description }
 }
 
 /// All codes that cannot be configured, in order.
 pub const RESERVED: &[Reserved] = &[
-    no(0, 0, "not a valid option code"),
-    no(1, 2, "identifiers: see `server_duid`"),
-    no(3, 6, "leases and Option Request"),
-    no(7, 7, "Preference: see `preference`"),
-    no(8, 9, "Elapsed Time and Relay Message"),
-    no(11, 11, "Authentication: see `reconfigure`"),
-    no(12, 12, "Server Unicast, which is obsolete"),
-    no(13, 13, "Status Code"),
-    no(14, 14, "Rapid Commit: see `rapid_commit`"),
-    no(15, 15, "User Class, which clients send"),
-    no(18, 18, "Interface-Id, which relays send"),
-    no(19, 20, "Reconfigure: see `reconfigure`"),
-    no(25, 26, "leases"),
-    no(37, 38, "Remote-Id and Subscriber-Id, which relays send"),
-    asked(39, "Client FQDN, which is derived from the client's request"),
-    no(43, 43, "Echo Request, which relays send"),
-    no(44, 48, "leasequery"),
-    no(53, 53, "Relay-Id, which relays send"),
-    no(66, 66, "options that relays supply: see `relay_supplied`"),
-    asked(67, "PD Exclude: see `exclude_length`"),
-    no(68, 68, "virtual subnets, which relays choose"),
-    no(79, 81, "relay and leasequery data"),
-    asked(85, "a row of `address_selection`"),
-    no(87, 87, "DHCPv4 over DHCPv6"),
-    no(89, 89, "a part of `map_e` and `map_t`"),
-    no(91, 93, "parts of `map_e`, `map_t` and `lightweight_4over6`"),
-    no(100, 102, "leasequery"),
-    no(105, 110, "access network identifiers, which relays send"),
-    no(112, 112, "MUD URL, which clients send"),
-    no(114, 134, "failover between servers"),
-    no(135, 135, "Relay Source Port"),
-    no(138, 140, "link-layer address assignment"),
-    asked(148, "Address Registration: see `register_addresses`"),
+    unrequestable(0, 0, "not a valid option code"),
+    unrequestable(1, 2, "identifiers: see `server_duid`"),
+    unrequestable(3, 6, "leases and Option Request"),
+    unrequestable(7, 7, "Preference: see `preference`"),
+    unrequestable(8, 9, "Elapsed Time and Relay Message"),
+    unrequestable(11, 11, "Authentication: see `reconfigure`"),
+    unrequestable(12, 12, "Server Unicast, which is obsolete"),
+    unrequestable(13, 13, "Status Code"),
+    unrequestable(14, 14, "Rapid Commit: see `rapid_commit`"),
+    unrequestable(15, 15, "User Class, which clients send"),
+    unrequestable(18, 18, "Interface-Id, which relays send"),
+    unrequestable(19, 20, "Reconfigure: see `reconfigure`"),
+    unrequestable(25, 26, "leases"),
+    unrequestable(37, 38, "Remote-Id and Subscriber-Id, which relays send"),
+    requestable(39, "Client FQDN, which is derived from the client's request"),
+    unrequestable(43, 43, "Echo Request, which relays send"),
+    unrequestable(44, 48, "leasequery"),
+    unrequestable(53, 53, "Relay-Id, which relays send"),
+    unrequestable(66, 66, "options that relays supply: see `relay_supplied`"),
+    requestable(67, "PD Exclude: see `exclude_length`"),
+    unrequestable(68, 68, "virtual subnets, which relays choose"),
+    unrequestable(79, 81, "relay and leasequery data"),
+    requestable(85, "a row of `address_selection`"),
+    unrequestable(87, 87, "DHCPv4 over DHCPv6"),
+    unrequestable(89, 89, "a part of `map_e` and `map_t`"),
+    unrequestable(91, 93, "parts of `map_e`, `map_t` and `lightweight_4over6`"),
+    unrequestable(100, 102, "leasequery"),
+    unrequestable(105, 110, "access network identifiers, which relays send"),
+    unrequestable(112, 112, "MUD URL, which clients send"),
+    unrequestable(114, 134, "failover between servers"),
+    unrequestable(135, 135, "Relay Source Port"),
+    unrequestable(138, 140, "link-layer address assignment"),
+    requestable(148, "Address Registration: see `register_addresses`"),
 ];
 
-/// Codes that the registry reserved after operators had been able to configure them. They are refused in a newly
-/// written configuration, and still sent where they are in force.
-pub const RESERVED_SINCE: &[Reserved] = &[asked_for(149, 150, "reserved in the registry")];
+/// Reserved codes that earlier releases allowed. They are refused in new configurations, but still sent if already
+/// configured.
+pub const NEWLY_RESERVED: &[Reserved] = &[requestable_range(149, 150, "reserved in the registry")];
 
-/// The entry of a code.
 #[must_use]
 pub fn by_code(code: u16) -> Option<&'static Entry> {
     CATALOGUE.iter().find(|entry| entry.code == code)
 }
 
-/// The entry of a name.
 #[must_use]
 pub fn by_name(name: &str) -> Option<&'static Entry> {
     CATALOGUE.iter().find(|entry| entry.name == name)
 }
 
-/// Why a code cannot be configured. None if it can be.
+/// Looks up a code in [`RESERVED`].
 #[must_use]
 pub fn reserved(code: u16) -> Option<&'static Reserved> {
     row_of(RESERVED, code)
 }
 
-/// Why a code cannot be newly configured, though it may be in force. None if it can be.
+/// Looks up a code in [`NEWLY_RESERVED`].
 #[must_use]
-pub fn reserved_since(code: u16) -> Option<&'static Reserved> {
-    row_of(RESERVED_SINCE, code)
+pub fn newly_reserved(code: u16) -> Option<&'static Reserved> {
+    row_of(NEWLY_RESERVED, code)
 }
 
 fn row_of(rows: &'static [Reserved], code: u16) -> Option<&'static Reserved> {
     rows.iter().find(|row| (row.first..=row.last).contains(&code))
 }
 
-/// Whether the operator may define an option of this name. This includes a name that came into the catalogue later,
-/// when operators could already define options.
+/// Whether a custom option may use this name. For compatibility, this includes names added to the catalogue after
+/// custom options were introduced.
 #[must_use]
 pub fn may_be_defined(name: &str) -> bool {
     by_name(name).is_none_or(|entry| entry.code == SOFTWIRE_BORDER_RELAYS)
 }
 
-/// Whether clients may ask for a code in their Option Request option (SV-203). They may, unless the tables say
-/// otherwise.
+/// Whether a code may appear in an Option Request option (SV-203). Unlisted codes may.
 #[must_use]
 pub fn is_requestable(code: u16) -> bool {
     let configured = by_code(code).map(|entry| entry.requestable);

@@ -1,19 +1,16 @@
-//! Decoding: from octets to the values that describe them.
+//! Decodes option data into values.
 //!
-//! Accepts exactly the form that [`super::encode`] writes. So decoded data can be written to a file, read and sent
-//! again without a change. The work is bounded by the data and the depth of the type.
+//! Accepts exactly what [`super::encode`] produces, so decoded data round-trips through a file unchanged. Work is
+//! bounded by the data's length and the type's depth.
 
 use std::net::{Ipv4Addr, Ipv6Addr};
 
 use super::encode::{check_counts, encode_name, has_host_bits4};
 use super::grammar::{Count, Field, SubOption, Type};
-use super::value::{Value, octets_text};
-use crate::words::Prefix;
+use super::value::{Value, format_bytes};
+use crate::types::Prefix;
 
-/// The value that data of a type stands for.
-///
-/// # Errors
-/// The place in the data, and what is wrong there.
+/// Decodes `data` as `ty`. Errors include the location of the problem.
 pub fn decode(ty: &Type, data: &[u8]) -> Result<Value, String> {
     let mut rest = data;
     let value = read(ty, &mut rest)?;
@@ -25,8 +22,8 @@ pub fn decode(ty: &Type, data: &[u8]) -> Result<Value, String> {
 
 fn read(ty: &Type, data: &mut &[u8]) -> Result<Value, String> {
     Ok(match ty {
-        Type::Unsigned { octets, min, max } => {
-            let number = take(data, *octets)?.iter().fold(0, |n, octet| (n << 8) | u32::from(*octet));
+        Type::Unsigned { width, min, max } => {
+            let number = take(data, *width)?.iter().fold(0, |n, byte| (n << 8) | u32::from(*byte));
             if !(*min..=*max).contains(&number) {
                 return Err(format!("must be from {min} to {max}, but is {number}"));
             }
@@ -51,24 +48,24 @@ fn read(ty: &Type, data: &mut &[u8]) -> Result<Value, String> {
             }
             Value::Text(text.to_owned())
         }
-        Type::Opaque => Value::Text(octets_text(std::mem::take(data))),
-        Type::List { item, some } => {
+        Type::Opaque => Value::Text(format_bytes(std::mem::take(data))),
+        Type::List { item, non_empty } => {
             let mut values = Vec::new();
             while !data.is_empty() {
-                let place = format!("item {}", values.len() + 1);
-                values.push(read(item, data).map_err(|error| format!("{place}: {error}"))?);
+                let location = format!("item {}", values.len() + 1);
+                values.push(read(item, data).map_err(|error| format!("{location}: {error}"))?);
             }
-            if *some && values.is_empty() {
+            if *non_empty && values.is_empty() {
                 return Err("must not be empty".to_owned());
             }
             Value::List(values)
         }
-        Type::Sized { octets, inner } => {
-            let len = take(data, *octets)?.iter().fold(0, |n, octet| (n << 8) | usize::from(*octet));
+        Type::Sized { width, inner } => {
+            let len = take(data, *width)?.iter().fold(0, |n, byte| (n << 8) | usize::from(*byte));
             decode(inner, take(data, len)?)?
         }
         Type::Record { fields, required } => read_record(fields, *required, data)?,
-        Type::SubOptions { known, one } => read_sub_options(known, *one, data)?,
+        Type::SubOptions { known, exactly_one } => read_sub_options(known, *exactly_one, data)?,
     })
 }
 
@@ -89,10 +86,10 @@ fn read_prefix(data: &mut &[u8]) -> Result<Value, String> {
     if len > 128 {
         return Err(format!("invalid prefix length {len}"));
     }
-    let mut octets = [0; 16];
-    let given = take(data, usize::from(len).div_ceil(8))?;
-    octets[..given.len()].copy_from_slice(given);
-    let bits = u128::from_be_bytes(octets);
+    let mut bytes = [0; 16];
+    let significant = take(data, usize::from(len).div_ceil(8))?;
+    bytes[..significant.len()].copy_from_slice(significant);
+    let bits = u128::from_be_bytes(bytes);
     match Prefix::containing(bits, len.into()) {
         Ok(prefix) if prefix.bits() == bits => Ok(Value::Text(prefix.to_string())),
         _ => Err(format!("{}/{len} has host bits set", Ipv6Addr::from_bits(bits))),
@@ -120,11 +117,11 @@ fn read_name(data: &mut &[u8]) -> Result<String, String> {
         labels.push(label);
     }
     let name = labels.join(".");
-    // `encode_name` checks the characters. If a label contains a dot, encoding gives more labels than there were.
+    // `encode_name` validates the characters. A label containing a dot would re-encode as several labels.
     let encoded = encode_name(&name)?;
-    let octets: usize = labels.iter().map(|label| label.len() + 1).sum();
-    let whole = encoded.len() == octets + 1 && labels.iter().all(|label| !label.contains('.'));
-    if whole { Ok(name) } else { Err("is not a valid domain name".to_owned()) }
+    let wire_len: usize = labels.iter().map(|label| label.len() + 1).sum();
+    let round_trips = encoded.len() == wire_len + 1 && labels.iter().all(|label| !label.contains('.'));
+    if round_trips { Ok(name) } else { Err("is not a valid domain name".to_owned()) }
 }
 
 fn read_record(fields: &[Field], required: usize, data: &mut &[u8]) -> Result<Value, String> {
@@ -133,27 +130,27 @@ fn read_record(fields: &[Field], required: usize, data: &mut &[u8]) -> Result<Va
         if i == required && data.is_empty() {
             break;
         }
-        let place = field.name.clone().unwrap_or_else(|| format!("field {}", i + 1));
-        let value = read(&field.ty, data).map_err(|error| format!("{place}: {error}"))?;
+        let location = field.name.clone().unwrap_or_else(|| format!("field {}", i + 1));
+        let value = read(&field.ty, data).map_err(|error| format!("{location}: {error}"))?;
         values.push((field.name.clone(), value));
     }
     if fields.iter().all(|field| field.name.is_none()) {
         return Ok(Value::List(values.into_iter().map(|(_, value)| value).collect()));
     }
-    let shown = fields.iter().zip(values).filter(|(field, (_, value))| !is_left_out(&field.ty, value));
+    let shown = fields.iter().zip(values).filter(|(field, (_, value))| !can_omit(&field.ty, value));
     Ok(Value::Table(shown.filter_map(|(_, (name, value))| Some((name?, value))).collect()))
 }
 
-/// Whether a field can be left out of the written form, because [`super::encode`] then writes the same octets.
-fn is_left_out(ty: &Type, value: &Value) -> bool {
+/// Whether omitting the field would make [`super::encode`] produce the same bytes.
+fn can_omit(ty: &Type, value: &Value) -> bool {
     match (ty, value) {
-        (Type::List { some: false, .. }, Value::List(values)) => values.is_empty(),
+        (Type::List { non_empty: false, .. }, Value::List(values)) => values.is_empty(),
         (Type::SubOptions { .. }, Value::Table(entries)) => entries.is_empty(),
         _ => false,
     }
 }
 
-fn read_sub_options(known: &[SubOption], one: bool, data: &mut &[u8]) -> Result<Value, String> {
+fn read_sub_options(known: &[SubOption], exactly_one: bool, data: &mut &[u8]) -> Result<Value, String> {
     let mut instances: Vec<(u16, &[u8])> = Vec::new();
     while !data.is_empty() {
         let code = u16::from_be_bytes(fixed(data)?);
@@ -162,12 +159,12 @@ fn read_sub_options(known: &[SubOption], one: bool, data: &mut &[u8]) -> Result<
         if instances.last().is_some_and(|(before, _)| *before > code) {
             return Err(format!("sub-option {code} is out of order; codes must be in ascending order"));
         }
-        if one && SubOption::by_code(known, code).is_none() {
+        if exactly_one && SubOption::by_code(known, code).is_none() {
             return Err(format!("unknown sub-option {code}"));
         }
         instances.push((code, content));
     }
-    check_counts(known, one, &instances.iter().map(|(code, _)| *code).collect::<Vec<_>>())?;
+    check_counts(known, exactly_one, &instances.iter().map(|(code, _)| *code).collect::<Vec<_>>())?;
     let mut entries = Vec::new();
     for same in instances.chunk_by(|a, b| a.0 == b.0) {
         let code = same[0].0;
@@ -176,10 +173,10 @@ fn read_sub_options(known: &[SubOption], one: bool, data: &mut &[u8]) -> Result<
         for (_, content) in same {
             values.push(match sub {
                 Some(sub) => decode(&sub.ty, content).map_err(|error| format!("{}: {error}", sub.name))?,
-                None => Value::Text(octets_text(content)),
+                None => Value::Text(format_bytes(content)),
             });
         }
-        let is_list = sub.map_or(values.len() > 1, |sub| matches!(sub.count, Count::Any | Count::Some));
+        let is_list = sub.map_or(values.len() > 1, |sub| matches!(sub.count, Count::Any | Count::AtLeastOne));
         let value = if is_list { Value::List(values) } else { values.swap_remove(0) };
         entries.push((sub.map_or_else(|| code.to_string(), |sub| sub.name.clone()), value));
     }

@@ -1,22 +1,16 @@
-//! Encoding: from values as they are written to octets as they are sent.
-//!
-//! Knows types and values. Refuses every value that does not fit. The error names the place inside the value, and says
-//! what to write.
+//! Encodes configured option values. Errors include the path to the offending part of the value.
 
 use std::net::{Ipv4Addr, Ipv6Addr};
 
 use super::error::{Step, ValueError};
 use super::grammar::{Count, Field, SubOption, Type};
-use super::value::{Value, octets_of};
-use crate::words::Prefix;
+use super::value::{Value, parse_bytes};
+use crate::types::Prefix;
 
-/// The error for an empty array, table or text. It would be stored as nothing, and nobody would notice.
+/// Error for an empty array, table or string, which would otherwise be silently dropped.
 pub(super) const EMPTY: &str = "is empty; set a value or omit it";
 
-/// The octets of a value of a type.
-///
-/// # Errors
-/// Where in the value, what is wrong, and what to write.
+/// Encodes `value` as `ty`.
 pub fn encode(ty: &Type, value: &Value) -> Result<Vec<u8>, ValueError> {
     let mut out = Vec::new();
     write(ty, value, &mut out)?;
@@ -25,15 +19,15 @@ pub fn encode(ty: &Type, value: &Value) -> Result<Vec<u8>, ValueError> {
 
 fn write(ty: &Type, value: &Value, out: &mut Vec<u8>) -> Result<(), ValueError> {
     match ty {
-        Type::Unsigned { octets, min, max } => {
-            let Value::Integer(number) = value else { return Err(wrong("an integer", value).into()) };
+        Type::Unsigned { width, min, max } => {
+            let Value::Integer(number) = value else { return Err(type_error("an integer", value).into()) };
             let number = u32::try_from(*number).ok().filter(|n| (min..=max).contains(&n));
             let number = number.ok_or_else(|| format!("must be from {min} to {max}"))?;
-            out.extend(&number.to_be_bytes()[4 - octets..]);
+            out.extend(&number.to_be_bytes()[4 - width..]);
         }
         Type::Bool => match value {
             Value::Bool(flag) => out.push(u8::from(*flag)),
-            _ => return Err(wrong("`true` or `false`", value).into()),
+            _ => return Err(type_error("`true` or `false`", value).into()),
         },
         Type::Empty => match value {
             Value::Bool(true) => {}
@@ -45,45 +39,45 @@ fn write(ty: &Type, value: &Value, out: &mut Vec<u8>) -> Result<(), ValueError> 
         Type::Prefix4 => write_prefix4(text(value, "an IPv4 prefix (such as 192.0.2.0/24)")?, out)?,
         Type::Name => out.extend(encode_name(text(value, "a domain name")?)?),
         Type::String => out.extend(checked_text(text(value, "a string")?)?.bytes()),
-        Type::Opaque => out.extend(octets_of(text(value, "bytes (\"0x0102\" or plain text)")?)?),
-        Type::List { item, some } => {
-            let Value::List(values) = value else { return Err(wrong("an array", value).into()) };
-            if *some && values.is_empty() {
+        Type::Opaque => out.extend(parse_bytes(text(value, "bytes (\"0x0102\" or plain text)")?)?),
+        Type::List { item, non_empty } => {
+            let Value::List(values) = value else { return Err(type_error("an array", value).into()) };
+            if *non_empty && values.is_empty() {
                 return Err(EMPTY.to_owned().into());
             }
             for (i, value) in values.iter().enumerate() {
                 write(item, value, out).map_err(|error| error.inside(Step::Item(i)))?;
             }
         }
-        Type::Sized { octets, inner } => {
+        Type::Sized { width, inner } => {
             let data = encode(inner, value)?;
-            let max = if *octets == 1 { usize::from(u8::MAX) } else { usize::from(u16::MAX) };
+            let max = if *width == 1 { usize::from(u8::MAX) } else { usize::from(u16::MAX) };
             if data.len() > max {
                 return Err(format!("is {} bytes long; the limit is {max}", data.len()).into());
             }
-            out.extend(&data.len().to_be_bytes()[size_of::<usize>() - octets..]);
+            out.extend(&data.len().to_be_bytes()[size_of::<usize>() - width..]);
             out.extend(data);
         }
         Type::Record { fields, required } => write_record(fields, *required, value, out)?,
-        Type::SubOptions { known, one } => write_sub_options(known, *one, value, out)?,
+        Type::SubOptions { known, exactly_one } => write_sub_options(known, *exactly_one, value, out)?,
     }
     Ok(())
 }
 
-fn wrong(wanted: &str, found: &Value) -> String {
-    format!("must be {wanted}, not {}", found.kind())
+fn type_error(expected: &str, found: &Value) -> String {
+    format!("must be {expected}, not {}", found.kind())
 }
 
-fn text<'v>(value: &'v Value, wanted: &str) -> Result<&'v str, String> {
+fn text<'v>(value: &'v Value, expected: &str) -> Result<&'v str, String> {
     match value {
         Value::Text(text) => Ok(text),
-        _ => Err(wrong(&format!("{wanted} in quotes"), value)),
+        _ => Err(type_error(&format!("{expected} in quotes"), value)),
     }
 }
 
-fn parsed<T: std::str::FromStr>(value: &Value, wanted: &str) -> Result<T, String> {
-    let text = text(value, wanted)?;
-    text.parse().map_err(|_| format!("`{text}` is not {wanted}"))
+fn parsed<T: std::str::FromStr>(value: &Value, expected: &str) -> Result<T, String> {
+    let text = text(value, expected)?;
+    text.parse().map_err(|_| format!("`{text}` is not {expected}"))
 }
 
 fn checked_text(text: &str) -> Result<&str, String> {
@@ -123,10 +117,7 @@ pub(super) fn has_host_bits4(address: Ipv4Addr, len: u8) -> bool {
     address.to_bits() & u32::MAX.checked_shr(len.into()).unwrap_or(0) != 0
 }
 
-/// A name in uncompressed DNS wire form (RFC 9915 §10).
-///
-/// # Errors
-/// When it is not a domain name. The error says why.
+/// Validates a domain name and encodes it in uncompressed DNS wire format (RFC 9915 §10).
 pub fn encode_name(name: &str) -> Result<Vec<u8>, String> {
     let mut out = Vec::new();
     for label in name.strip_suffix('.').unwrap_or(name).split('.') {
@@ -147,15 +138,15 @@ pub fn encode_name(name: &str) -> Result<Vec<u8>, String> {
     if out.len() > 255 { Err(format!("`{name}` is longer than 255 bytes")) } else { Ok(out) }
 }
 
-/// The values of the fields, in their order. They come from a table if the fields have names, otherwise from an array.
-/// A field that is not written has None.
+/// Field values in declaration order, with `None` for omitted fields. Expects a table for named fields and an array
+/// otherwise.
 fn field_values<'v>(
     fields: &[Field],
     required: usize,
     value: &'v Value,
 ) -> Result<Vec<Option<&'v Value>>, String> {
     if fields.iter().all(|field| field.name.is_none()) {
-        let Value::List(values) = value else { return Err(wrong("an array of fields", value)) };
+        let Value::List(values) = value else { return Err(type_error("an array of fields", value)) };
         if values.len() != required && values.len() != fields.len() {
             let or_all = if required == fields.len() { String::new() } else { format!(" or {required}") };
             return Err(format!("has {} fields; expected {}{or_all}", values.len(), fields.len()));
@@ -165,7 +156,7 @@ fn field_values<'v>(
     let names = || fields.iter().filter_map(|field| field.name.as_deref());
     let Value::Table(entries) = value else {
         let list = names().collect::<Vec<_>>().join(", ");
-        return Err(wrong(&format!("a table with the keys {list}"), value));
+        return Err(type_error(&format!("a table with the keys {list}"), value));
     };
     for (key, _) in entries {
         if !names().any(|name| name == key) {
@@ -184,16 +175,16 @@ fn write_record(
     out: &mut Vec<u8>,
 ) -> Result<(), ValueError> {
     let values = field_values(fields, required, value)?;
-    let is_whole = values[required..].iter().any(Option::is_some);
-    let written = if is_whole { fields.len() } else { required };
+    let has_optional = values[required..].iter().any(Option::is_some);
+    let written = if has_optional { fields.len() } else { required };
     for (i, (field, value)) in fields.iter().zip(values).take(written).enumerate() {
         let step = field.name.clone().map_or(Step::Field(i), Step::Key);
         match (value, &field.ty) {
             (Some(value), ty) => write(ty, value, out).map_err(|error| error.inside(step))?,
             // A list that may be empty can be left out.
-            (None, Type::List { some: false, .. }) => {}
-            (None, Type::SubOptions { known, one }) => {
-                write_sub_options(known, *one, &Value::Table(Vec::new()), out)
+            (None, Type::List { non_empty: false, .. }) => {}
+            (None, Type::SubOptions { known, exactly_one }) => {
+                write_sub_options(known, *exactly_one, &Value::Table(Vec::new()), out)
                     .map_err(|error| error.inside(step))?;
             }
             (None, _) => return Err(format!("{step} is missing").into()),
@@ -204,30 +195,30 @@ fn write_record(
 
 fn write_sub_options(
     known: &[SubOption],
-    one: bool,
+    exactly_one: bool,
     value: &Value,
     out: &mut Vec<u8>,
 ) -> Result<(), ValueError> {
     let Value::Table(entries) = value else {
-        return Err(wrong("a table of sub-options by name or code", value).into());
+        return Err(type_error("a table of sub-options by name or code", value).into());
     };
     let mut instances: Vec<(u16, Vec<u8>)> = Vec::new();
     let mut from = 0;
     for (key, value) in entries {
-        // The search begins after the last match. Keys are mostly in the order of codes, and there may be many.
-        let mut places = (from..known.len()).chain(0..from);
-        let at = if is_code(key) { None } else { places.find(|at| known[*at].name == *key) };
+        // Resume after the last match, because there may be many keys and they are usually in code order.
+        let mut indexes = (from..known.len()).chain(0..from);
+        let at = if is_code(key) { None } else { indexes.find(|at| known[*at].name == *key) };
         from = at.map_or(from, |at| at + 1);
         let by_name = at.map(|at| &known[at]);
         let (code, data) = match by_name {
             Some(sub) => (sub.code, known_instances(sub, value)),
-            None => (unknown_code(known, one, key)?, untyped(value)),
+            None => (unknown_code(known, exactly_one, key)?, encode_untyped(value)),
         };
         let data = data.map_err(|error| error.inside(Step::Key(key.clone())))?;
         instances.extend(data.into_iter().map(|data| (code, data)));
     }
     instances.sort_by_key(|(code, _)| *code);
-    check_counts(known, one, &instances.iter().map(|(code, _)| *code).collect::<Vec<_>>())?;
+    check_counts(known, exactly_one, &instances.iter().map(|(code, _)| *code).collect::<Vec<_>>())?;
     for (code, data) in instances {
         let len = u16::try_from(data.len()).map_err(|_| format!("sub-option {code} is too long"))?;
         out.extend(code.to_be_bytes());
@@ -242,24 +233,24 @@ fn is_code(key: &str) -> bool {
     key.starts_with(|c: char| c.is_ascii_digit())
 }
 
-fn unknown_code(known: &[SubOption], one: bool, key: &str) -> Result<u16, String> {
+fn unknown_code(known: &[SubOption], exactly_one: bool, key: &str) -> Result<u16, String> {
     let list = || known.iter().map(|sub| format!("`{}`", sub.name)).collect::<Vec<_>>().join(", ");
-    // Only one way of writing the code is accepted, so that no key can occur twice.
-    let code = key.parse::<u16>().ok().filter(|code| !one && code.to_string() == key);
+    // Accept only the canonical spelling, so that a code cannot appear twice.
+    let code = key.parse::<u16>().ok().filter(|code| !exactly_one && code.to_string() == key);
     match code {
         Some(code) => match SubOption::by_code(known, code) {
             Some(sub) => Err(format!("sub-option `{key}` must be set by its name, `{}`", sub.name)),
             None => Ok(code),
         },
         None if known.is_empty() => Err(format!("`{key}` is not a sub-option code")),
-        None if one => Err(format!("unknown sub-option `{key}`; expected one of {}", list())),
+        None if exactly_one => Err(format!("unknown sub-option `{key}`; expected one of {}", list())),
         None => Err(format!("unknown sub-option `{key}`; expected {} or a numeric code", list())),
     }
 }
 
 /// Checks how often each known sub-option occurs. `codes` must be sorted.
-pub(super) fn check_counts(known: &[SubOption], one: bool, codes: &[u16]) -> Result<(), String> {
-    if one && codes.len() != 1 {
+pub(super) fn check_counts(known: &[SubOption], exactly_one: bool, codes: &[u16]) -> Result<(), String> {
+    if exactly_one && codes.len() != 1 {
         let list = known.iter().map(|sub| format!("`{}`", sub.name)).collect::<Vec<_>>().join(", ");
         return Err(format!("must have exactly one of {list}"));
     }
@@ -280,37 +271,33 @@ pub(super) fn check_counts(known: &[SubOption], one: bool, codes: &[u16]) -> Res
 fn known_instances(sub: &SubOption, value: &Value) -> Result<Vec<Vec<u8>>, ValueError> {
     match (sub.count, value) {
         (Count::AtMostOne | Count::One, value) => Ok(vec![encode(&sub.ty, value)?]),
-        (_, Value::List(values)) => each(values, |value| encode(&sub.ty, value)),
-        (_, value) => Err(wrong("an array", value).into()),
+        (_, Value::List(values)) => map_items(values, |value| encode(&sub.ty, value)),
+        (_, value) => Err(type_error("an array", value).into()),
     }
 }
 
-/// Applies a function to each item of an array, and returns one result for each.
-pub(super) fn each<T>(
+/// Maps an array's items, adding the item index to any error.
+pub(super) fn map_items<T>(
     values: &[Value],
-    one: impl Fn(&Value) -> Result<T, ValueError>,
+    f: impl Fn(&Value) -> Result<T, ValueError>,
 ) -> Result<Vec<T>, ValueError> {
-    let one = |(i, value)| one(value).map_err(|error| error.inside(Step::Item(i)));
-    values.iter().enumerate().map(one).collect()
+    let f = |(i, value)| f(value).map_err(|error| error.inside(Step::Item(i)));
+    values.iter().enumerate().map(f).collect()
 }
 
-/// The data of an option without a definition. It is written as octets, as a table of `type` and `value`, or as an
-/// array of these.
-///
-/// # Errors
-/// What to write.
-pub(super) fn untyped(value: &Value) -> Result<Vec<Vec<u8>>, ValueError> {
+/// Encodes an option without a definition, given as bytes, a table with `type` and `value`, or an array of these.
+pub(super) fn encode_untyped(value: &Value) -> Result<Vec<Vec<u8>>, ValueError> {
     match value {
         Value::List(values) if values.is_empty() => Err(EMPTY.to_owned().into()),
-        Value::List(values) => each(values, untyped_one),
-        value => Ok(vec![untyped_one(value)?]),
+        Value::List(values) => map_items(values, encode_untyped_one),
+        value => Ok(vec![encode_untyped_one(value)?]),
     }
 }
 
-fn untyped_one(value: &Value) -> Result<Vec<u8>, ValueError> {
+fn encode_untyped_one(value: &Value) -> Result<Vec<u8>, ValueError> {
     let Value::Table(entries) = value else {
-        let wanted = "a table with `type` and `value`, or bytes (\"0x0102\" or plain text)";
-        return Ok(octets_of(text(value, wanted)?)?);
+        let expected = "a table with `type` and `value`, or bytes (\"0x0102\" or plain text)";
+        return Ok(parse_bytes(text(value, expected)?)?);
     };
     match &entries[..] {
         [(a, ty), (b, value)] | [(b, value), (a, ty)] if a == "type" && b == "value" => {

@@ -1,11 +1,8 @@
-//! Errors in a value, with their place inside the value.
-//!
-//! Keeps the path to the place apart from the text. So a caller that has the text of the value can find the line. Knows
-//! neither types nor files.
+//! Option value errors. The path is separate from the message, so that callers can find the source line.
 
 use std::fmt;
 
-/// One step into a value.
+/// One segment of a path into a value.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Step {
     /// An item of an array, from 0.
@@ -26,17 +23,16 @@ impl fmt::Display for Step {
     }
 }
 
-/// A value that does not fit. It is shown as the steps of its path, then what is wrong, with colons between them.
+/// An invalid value, displayed as its path and message separated by colons.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ValueError {
-    /// The way to the place, from the outside in.
+    /// Path to the error, outermost first.
     pub steps: Vec<Step>,
-    /// What is wrong there, and what to write.
     pub message: String,
 }
 
 impl ValueError {
-    /// The same error for the value that contains this one. `step` leads from there to this one.
+    /// Prepends `step` to the path.
     #[must_use]
     pub fn inside(mut self, step: Step) -> Self {
         self.steps.insert(0, step);

@@ -12,26 +12,24 @@
 //! sub  = code name ["!" / "*" / "+"] ":" item              ! exactly one, * any, + at least one, else at most one
 //! ```
 
-mod reader;
+mod parser;
 
-/// How deep types may be nested in brackets. This protects the stack.
+/// Maximum bracket nesting, to bound stack use.
 const DEPTH_MAX: usize = 8;
-/// The longest text of a type, in octets.
+/// Maximum length of a type expression, in bytes.
 const TEXT_LEN_MAX: usize = 1000;
 
-/// The form of a piece of data.
+/// The wire format of option data.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Type {
     /// A number in network order.
     Unsigned {
-        /// 1, 2 or 4 octets.
-        octets: usize,
-        /// The smallest allowed value.
+        /// 1, 2 or 4 bytes.
+        width: usize,
         min: u32,
-        /// The largest allowed value.
         max: u32,
     },
-    /// One octet, 0 or 1.
+    /// One byte, 0 or 1.
     Bool,
     /// No data at all.
     Empty,
@@ -39,83 +37,67 @@ pub enum Type {
     Address,
     /// An IPv4 address.
     Ipv4,
-    /// An IPv6 prefix: its length in one octet, then as many octets as are needed for that many bits (RFC 7598 §4.1).
+    /// An IPv6 prefix: a length byte, then only the bytes needed for that many bits (RFC 7598 §4.1).
     Prefix,
-    /// An IPv4 prefix: its length in one octet, then four octets (RFC 7598 §4.1).
+    /// An IPv4 prefix: a length byte, then four bytes (RFC 7598 §4.1).
     Prefix4,
     /// A domain name, uncompressed (RFC 9915 §10).
     Name,
-    /// Text in UTF-8, at least one octet and no NUL (SV-114).
+    /// Non-empty UTF-8 without NUL (SV-114).
     String,
-    /// Octets.
+    /// Arbitrary bytes.
     Opaque,
-    /// Several values of one type, one after the other.
-    List {
-        /// The type of each.
-        item: Box<Type>,
-        /// Whether there must be at least one.
-        some: bool,
-    },
-    /// A length in 1 or 2 octets, then as many octets of data.
+    /// Concatenated values of one type.
+    List { item: Box<Type>, non_empty: bool },
+    /// Length-prefixed data.
     Sized {
-        /// The number of octets of the length.
-        octets: usize,
-        /// The type of the data that follows.
+        /// Size of the length prefix: 1 or 2 bytes.
+        width: usize,
         inner: Box<Type>,
     },
-    /// Fields one after the other.
+    /// Concatenated fields.
     Record {
-        /// The fields; all have names, or none has.
+        /// Either all named or all unnamed.
         fields: Vec<Field>,
-        /// How many fields must be there. The others can only be left out together.
+        /// Number of leading required fields. The rest may be omitted only as a group.
         required: usize,
     },
-    /// Options inside this one, in the order of their codes. Each has a code and a length of two octets.
+    /// Nested options in code order, each with a two-byte code and length.
     SubOptions {
         /// The known sub-options, in the order of their codes. Others may occur as well.
         known: Vec<SubOption>,
-        /// Whether exactly one known sub-option must be there, and no other.
-        one: bool,
+        /// Require exactly one known sub-option and allow no others.
+        exactly_one: bool,
     },
 }
 
 /// A field of a record.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Field {
-    /// Its name.
     pub name: Option<String>,
-    /// Its type.
     pub ty: Type,
 }
 
-/// An option inside another one.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SubOption {
     /// Its code inside the enclosing option.
     pub code: u16,
-    /// Its name.
     pub name: String,
-    /// How often it may occur.
     pub count: Count,
-    /// The type of its data.
     pub ty: Type,
 }
 
 /// How often a sub-option may occur.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Count {
-    /// Once or not at all.
     AtMostOne,
-    /// Exactly once.
     One,
-    /// Any number of times.
     Any,
-    /// At least once.
-    Some,
+    AtLeastOne,
 }
 
 impl SubOption {
-    /// The sub-option of a code. Uses a binary search, since an operator may have defined many.
+    /// Finds a sub-option by binary search, because there may be many custom ones.
     pub(super) fn by_code(known: &[Self], code: u16) -> Option<&Self> {
         known.binary_search_by_key(&code, |sub| sub.code).ok().map(|at| &known[at])
     }
@@ -125,46 +107,42 @@ impl Count {
     /// Whether the values are written as an array.
     #[must_use]
     pub fn is_list(self) -> bool {
-        matches!(self, Self::Any | Self::Some)
+        matches!(self, Self::Any | Self::AtLeastOne)
     }
 
     /// Whether there must be at least one.
     #[must_use]
     pub fn is_required(self) -> bool {
-        matches!(self, Self::One | Self::Some)
+        matches!(self, Self::One | Self::AtLeastOne)
     }
 }
 
 impl Type {
-    /// Reads a type.
-    ///
-    /// # Errors
-    /// What is wrong with it.
+    /// Parses and validates a type expression.
     pub fn parse(text: &str) -> Result<Self, String> {
         if text.len() > TEXT_LEN_MAX {
             return Err(format!("is longer than {TEXT_LEN_MAX} bytes"));
         }
-        let ty = reader::read(text)?;
+        let ty = parser::parse(text)?;
         ty.check()?;
         Ok(ty)
     }
 
-    /// Whether its data does not show where it ends, so that it takes everything that is left.
-    fn is_open(&self) -> bool {
+    /// Whether the data has no delimited end, and so consumes all remaining input.
+    fn is_open_ended(&self) -> bool {
         match self {
             Self::String | Self::Opaque | Self::List { .. } | Self::SubOptions { .. } => true,
             Self::Record { fields, required } => {
-                *required < fields.len() || fields.iter().any(|field| field.ty.is_open())
+                *required < fields.len() || fields.iter().any(|field| field.ty.is_open_ended())
             }
             _ => false,
         }
     }
 
-    /// Whether its data may have no octets.
     fn may_be_empty(&self) -> bool {
         match self {
-            Self::Empty | Self::Opaque | Self::SubOptions { one: false, .. } => true,
-            Self::List { some, .. } => !some,
+            Self::Empty | Self::Opaque | Self::SubOptions { exactly_one: false, .. } => true,
+            Self::List { non_empty, .. } => !non_empty,
             Self::Record { fields, required } => {
                 fields[..*required].iter().all(|field| field.ty.may_be_empty())
             }
@@ -176,7 +154,7 @@ impl Type {
     fn check(&self) -> Result<(), String> {
         match self {
             Self::List { item, .. } => {
-                if item.is_open() {
+                if item.is_open_ended() {
                     let remedy = "add a length prefix, as in len16(string)*";
                     return Err(format!("variable-length list items cannot be separated; {remedy}"));
                 }
@@ -187,8 +165,8 @@ impl Type {
             }
             Self::Sized { inner, .. } => inner.check(),
             Self::Record { fields, required } => check_record(fields, *required),
-            Self::SubOptions { known, one } => {
-                if *one && known.is_empty() {
+            Self::SubOptions { known, exactly_one } => {
+                if *exactly_one && known.is_empty() {
                     return Err("`one{}` needs at least one sub-option".to_owned());
                 }
                 for (i, sub) in known.iter().enumerate() {
@@ -215,7 +193,7 @@ fn check_record(fields: &[Field], required: usize) -> Result<(), String> {
         return Err("a record cannot mix named and unnamed fields".to_owned());
     }
     for (i, field) in fields.iter().enumerate() {
-        if field.ty.is_open() && (i + 1 < fields.len()) {
+        if field.ty.is_open_ended() && (i + 1 < fields.len()) {
             return Err(
                 "a variable-length field must come last or be wrapped in len8() or len16()".to_owned()
             );

@@ -1,18 +1,14 @@
-//! Rules from an option's document that its type cannot express.
-//!
-//! Knows options of the catalogue by their codes, and their values as [`super::decode`] reads them: known parts have
-//! names, and the rest is octets. Does not know how values are written or sent.
+//! RFC constraints on standard options that the type grammar cannot express. Rules operate on the output of
+//! [`super::decode`].
 
-use super::encode::each;
+use super::encode::map_items;
 use super::error::{Step, ValueError};
 use super::value::Value;
 use std::net::Ipv6Addr;
 
-/// A rule that a value must keep in addition to its type.
 type Rule = fn(&Value) -> Result<(), ValueError>;
 
-/// The rule of an option, if it has one.
-pub(super) fn rule_of(code: u16) -> Option<Rule> {
+pub(super) fn rule_for(code: u16) -> Option<Rule> {
     match code {
         94..=96 => Some(softwire),
         144 => Some(service_parameters),
@@ -20,27 +16,27 @@ pub(super) fn rule_of(code: u16) -> Option<Rule> {
     }
 }
 
-/// The additional rule for newly written values of an option, if it has one.
-pub(super) fn rule_since(code: u16) -> Option<Rule> {
+/// An additional rule that applies only to proposed configurations.
+pub(super) fn strict_rule_for(code: u16) -> Option<Rule> {
     match code {
         95 => Some(|value| {
             let len = prefix_len(value, "default_mapping").filter(|len| *len > 96);
             let refused =
                 |len| format!("is /{len}, but must be /96 or shorter to leave room for an IPv4 address");
-            len.map_or(Ok(()), |len| wrong("default_mapping", refused(len)))
+            len.map_or(Ok(()), |len| key_error("default_mapping", refused(len)))
         }),
         113 => Some(embedding),
         _ => None,
     }
 }
 
-/// Why clients ignore data that is accepted all the same. Files of earlier releases have such data, and it does no
-/// harm.
+/// Explains why clients would ignore this data. It is not an error, because it is harmless and earlier releases
+/// accepted it.
 pub(super) fn warning(code: u16, data: &[u8]) -> Option<String> {
-    let (least, what) = match code {
+    let (min_len, what) = match code {
         // Addresses of servers: SIP, DNS, NIS, NIS+, SNTP, BCMCS.
         22 | 23 | 27 | 28 | 31 | 34 => {
-            let mut addresses = data.as_chunks().0.iter().map(|octets| Ipv6Addr::from(*octets));
+            let mut addresses = data.as_chunks().0.iter().map(|bytes| Ipv6Addr::from(*bytes));
             let unusable = |a: &Ipv6Addr| a.is_loopback() || a.is_unspecified() || a.is_multicast();
             return addresses
                 .find(unusable)
@@ -51,21 +47,24 @@ pub(super) fn warning(code: u16, data: &[u8]) -> Option<String> {
         _ => return None,
     };
     let len = data.len();
-    (len < least).then(|| {
-        format!("is {len} bytes long, but needs at least {least} for {what}; clients will ignore it")
+    (len < min_len).then(|| {
+        format!("is {len} bytes long, but needs at least {min_len} for {what}; clients will ignore it")
     })
 }
 
-/// Prefixes into which IPv4 addresses are embedded. Each is `::/0` if it is not used. Source: RFC 8115 §3.
+/// Checks the prefixes used to embed IPv4 addresses, where `::/0` means unused (RFC 8115 §3).
 fn embedding(value: &Value) -> Result<(), ValueError> {
     let lens: [(&str, &[u8], &str); 3] = [
         ("asm", &[0, 96], "/96"),
         ("ssm", &[0, 96], "/96"),
         ("unicast", &[0, 32, 40, 48, 56, 64, 96], "/32, /40, /48, /56, /64 or /96"),
     ];
-    for (name, allowed, said) in lens {
+    for (name, allowed, expected) in lens {
         if let Some(len) = prefix_len(value, name).filter(|len| !allowed.contains(len)) {
-            return wrong(name, format!("is /{len}, but must be {said}, or ::/0 if unused (RFC 8115 §3)"));
+            return key_error(
+                name,
+                format!("is /{len}, but must be {expected}, or ::/0 if unused (RFC 8115 §3)"),
+            );
         }
     }
     Ok(())
@@ -78,24 +77,23 @@ fn prefix_len(table: &Value, name: &str) -> Option<u8> {
     }
 }
 
-fn wrong(key: &str, message: String) -> Result<(), ValueError> {
+fn key_error(key: &str, message: String) -> Result<(), ValueError> {
     Err(ValueError::from(message).inside(Step::Key(key.to_owned())))
 }
 
 /// Checks port parameters wherever they occur in MAP-E, MAP-T and lightweight 4over6.
 fn softwire(value: &Value) -> Result<(), ValueError> {
     match value {
-        Value::List(values) => each(values, softwire).map(drop),
+        Value::List(values) => map_items(values, softwire).map(drop),
         Value::Table(entries) => entries.iter().try_for_each(|(key, value)| {
-            let said = if key == "ports" { port_parameters(value) } else { softwire(value) };
-            said.map_err(|error| error.inside(Step::Key(key.clone())))
+            let result = if key == "ports" { port_parameters(value) } else { softwire(value) };
+            result.map_err(|error| error.inside(Step::Key(key.clone())))
         }),
         _ => Ok(()),
     }
 }
 
-/// The PSID must be at the left of its field, with zeros after it. It must also fit into a port after the offset.
-/// Source: RFC 7598 §4.5.
+/// The PSID must be left-aligned, zero-padded, and fit in a port number after the offset (RFC 7598 §4.5).
 fn port_parameters(value: &Value) -> Result<(), ValueError> {
     const PORT_BITS: u64 = 16;
     let (offset, len, psid) = (number(value, "offset"), number(value, "psid_length"), number(value, "psid"));
@@ -103,27 +101,27 @@ fn port_parameters(value: &Value) -> Result<(), ValueError> {
         let message = format!(
             "{len} bits at offset {offset} do not fit in a {PORT_BITS}-bit port number (RFC 7598 §4.5)"
         );
-        return wrong("psid_length", message);
+        return key_error("psid_length", message);
     }
-    let behind = PORT_BITS - len;
-    let zeros = psid >> behind << behind;
-    if psid == zeros {
+    let padding = PORT_BITS - len;
+    let masked = psid >> padding << padding;
+    if psid == masked {
         return Ok(());
     }
     let message = if len == 0 {
         "must be 0 when `psid_length` is 0 (RFC 7598 §4.5)".to_owned()
     } else {
         let remedy = match psid >> len {
-            0 => format!("write 0x{:04x} for PSID {psid}", psid << behind),
-            _ => format!("clear them to get 0x{zeros:04x}"),
+            0 => format!("write 0x{:04x} for PSID {psid}", psid << padding),
+            _ => format!("clear them to get 0x{masked:04x}"),
         };
         format!("has bits set after the first {len} (RFC 7598 §4.5); {remedy}")
     };
-    wrong("psid", message)
+    key_error("psid", message)
 }
 
-/// Refuses two kinds of keys. Address hints are of no use in encrypted DNS, since the option itself has the addresses
-/// (RFC 9463). If a key occurs twice, a client takes all keys as invalid (RFC 9460 §2.2).
+/// Rejects address hints, because the option carries its own addresses (RFC 9463), and duplicate keys, which make
+/// clients discard all keys (RFC 9460 §2.2).
 fn service_parameters(value: &Value) -> Result<(), ValueError> {
     for (key, value) in entries(field(value, "parameters")) {
         let is_known = !key.starts_with(|c: char| c.is_ascii_digit());
@@ -156,7 +154,7 @@ fn field<'v>(table: &'v Value, name: &str) -> Option<&'v Value> {
     entries(Some(table)).iter().find(|(key, _)| key == name).map(|(_, value)| value)
 }
 
-/// The number under a name. The type makes sure that it is there.
+/// Reads an integer field whose presence the type guarantees.
 fn number(table: &Value, name: &str) -> u64 {
     match field(table, name) {
         Some(Value::Integer(number)) => *number,

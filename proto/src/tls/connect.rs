@@ -1,12 +1,8 @@
-//! The connecting side: a tonic channel to a server that is identified by its certificate.
+//! The client side: tonic channels to a server identified by its certificate.
 //!
-//! Owns: resolving, connecting, the client's half of the handshake, and the text that says why a connection failed.
-//! Does not know: services, retries and where servers are. Output: a [`Connector`] for tonic's endpoints, or a lazy
-//! [`channel`] that connects by itself, again and again.
-//!
-//! Invariants: a TLS connection counts as made only once the server has accepted our certificate. In TLS 1.3 a client's
-//! handshake ends before the server has checked the certificate. So we wait for the server's first bytes, the HTTP/2
-//! SETTINGS that every server sends at once (RFC 9113 §3.4). All of this must happen within the connect timeout.
+//! A connection is established only once the server has accepted the client's certificate. In TLS 1.3 the client's
+//! handshake finishes before that, so the connector also waits for the server's initial HTTP/2 SETTINGS frame (RFC
+//! 9113 §3.4). The connect timeout includes this wait.
 
 use std::future::Future;
 use std::io;
@@ -26,35 +22,34 @@ use tonic::transport::{Channel, Endpoint, Uri};
 use tower::Service;
 
 use super::error::{ConnectError, TlsError};
+use super::established::Chain;
 use super::listen::is_loopback;
-use super::live::Chain;
 use super::stream::{PeerStream, StreamHandle};
 use super::verify::ExpectedServer;
-use super::{KEEPALIVE_INTERVAL, KEEPALIVE_TIMEOUT, Material, MutualTls, REVIEW_INTERVAL, Security};
+use super::{KEEPALIVE_INTERVAL, KEEPALIVE_TIMEOUT, Material, MutualTls, RECHECK_INTERVAL, Security};
 
-/// Time for resolving, connecting and the handshake together.
+/// Total timeout for name resolution, connecting and the handshake.
 pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// A lazy channel to `address` (`HOST:PORT` or `[IPV6]:PORT`): it connects at the first call, and again whenever the
-/// connection is lost. A call on a channel that cannot connect fails as `Unavailable` with the text of
-/// [`ConnectError`].
+/// Creates a channel to `address` (`HOST:PORT` or `[IPV6]:PORT`) that connects lazily and reconnects automatically.
+/// If it cannot connect, calls fail with `Unavailable` and the [`ConnectError`] message.
 ///
 /// # Errors
-/// [`TlsError::Address`] if the address cannot be read.
+/// [`TlsError::Address`] if the address is invalid.
 pub fn channel(address: &str, security: &Security, expected: ExpectedServer) -> Result<Channel, TlsError> {
     Ok(endpoint(address)?.connect_with_connector_lazy(connector(security, expected)))
 }
 
-/// The endpoint that [`channel`] uses, with keepalive: for `connect_with_connector`, or to add a call timeout.
+/// The endpoint behind [`channel`], with keepalive enabled. Use it to connect eagerly or set a call timeout.
 ///
 /// # Errors
-/// [`TlsError::Address`] if the address cannot be read.
+/// [`TlsError::Address`] if the address is invalid.
 pub fn endpoint(address: &str) -> Result<Endpoint, TlsError> {
-    let unreadable = || TlsError::Address { address: address.to_owned() };
-    // The scheme stays http: with https, tonic would want to do TLS itself.
-    let uri: Uri = format!("http://{address}").parse().map_err(|_| unreadable())?;
+    let invalid = || TlsError::Address { address: address.to_owned() };
+    // Use the http scheme, or tonic would try to do TLS itself.
+    let uri: Uri = format!("http://{address}").parse().map_err(|_| invalid())?;
     if uri.port_u16().is_none() || uri.host().is_none_or(str::is_empty) || uri.path() != "/" {
-        return Err(unreadable());
+        return Err(invalid());
     }
     Ok(Endpoint::from(uri)
         .http2_keep_alive_interval(KEEPALIVE_INTERVAL)
@@ -62,14 +57,14 @@ pub fn endpoint(address: &str) -> Result<Endpoint, TlsError> {
         .keep_alive_while_idle(true))
 }
 
-/// A connector for tonic's `connect_with_connector` and `connect_with_connector_lazy`. In plain text `expected` is not
-/// checked, because no server proves its identity there.
+/// A connector for tonic's `connect_with_connector` and `connect_with_connector_lazy`. Plaintext mode ignores
+/// `expected`, because servers are not authenticated.
 #[must_use]
 pub fn connector(security: &Security, expected: ExpectedServer) -> Connector {
     Connector { security: security.clone(), expected: Arc::new(expected), timeout: CONNECT_TIMEOUT }
 }
 
-/// Makes connections to one server. Each uses the certificates that the files have at that moment.
+/// Connects to one server, using the current certificate files each time.
 #[derive(Clone, Debug)]
 pub struct Connector {
     security: Security,
@@ -78,7 +73,7 @@ pub struct Connector {
 }
 
 impl Connector {
-    /// Sets another limit than [`CONNECT_TIMEOUT`].
+    /// Overrides [`CONNECT_TIMEOUT`].
     #[must_use]
     pub fn with_timeout(mut self, timeout: Duration) -> Self {
         self.timeout = timeout;
@@ -98,7 +93,7 @@ impl Connector {
                     let chain = Chain::from(stream.get_ref().1.peer_certificates().unwrap_or_default());
                     let wire = PeerStream::tls(stream);
                     let handle = Arc::downgrade(&wire.handle());
-                    tokio::spawn(review(Arc::clone(tls), material, chain, handle, peer));
+                    tokio::spawn(recheck_loop(Arc::clone(tls), material, chain, handle, peer));
                     Ok(wire)
                 }
             }
@@ -109,7 +104,7 @@ impl Connector {
         }
     }
 
-    /// Tries the addresses of a name one after the other. If all fail, returns the error of the last.
+    /// Tries each resolved address in turn, and returns the last error if all fail.
     async fn open_tcp(&self, address: &str) -> Result<(TcpStream, SocketAddr), ConnectError> {
         let unresolved = |detail: String| ConnectError::Resolve { address: address.to_owned(), detail };
         let found = lookup_host(address).await.map_err(|error| unresolved(error.to_string()))?;
@@ -129,7 +124,7 @@ impl Connector {
     }
 }
 
-/// Allows plain text only to addresses of this host.
+/// Restricts plaintext connections to loopback addresses.
 pub(super) fn may_dial(security: &Security, peer: SocketAddr) -> Result<(), ConnectError> {
     match security {
         Security::InsecureLoopback if !is_loopback(peer) => Err(ConnectError::NotLoopback { address: peer }),
@@ -137,29 +132,29 @@ pub(super) fn may_dial(security: &Security, peer: SocketAddr) -> Result<(), Conn
     }
 }
 
-/// Ends a connection when its server's certificate is no longer trusted. Runs as long as the connection lives.
-async fn review(
+/// Closes the connection if the server's certificate stops being trusted. Runs until the connection is dropped.
+async fn recheck_loop(
     tls: Arc<MutualTls>,
-    mut judged: Arc<Material>,
+    mut verified_with: Arc<Material>,
     chain: Chain,
     handle: Weak<StreamHandle>,
     peer: SocketAddr,
 ) {
     loop {
-        tokio::time::sleep(REVIEW_INTERVAL).await;
+        tokio::time::sleep(RECHECK_INTERVAL).await;
         let Some(handle) = handle.upgrade() else { return };
-        let now = tls.current();
-        if Arc::ptr_eq(&now, &judged) {
+        let current = tls.current();
+        if Arc::ptr_eq(&current, &verified_with) {
             continue;
         }
-        if let Some(reason) = now.distrusts(&chain) {
+        if let Some(reason) = current.distrust_reason(&chain) {
             // Log reference: This process closed its connection to a store node whose certificate is no longer
             // trusted. This is expected after a revocation. Otherwise, check this process's `ca` and `crl` files.
             tracing::warn!(event = "server_distrusted", %peer, reason, "closing the connection to a server that is no longer trusted");
-            handle.end();
+            handle.close();
             return;
         }
-        judged = now;
+        verified_with = current;
     }
 }
 
@@ -169,7 +164,7 @@ pub(super) async fn handshake(
     peer: SocketAddr,
 ) -> Result<TlsStream<TcpStream>, ConnectError> {
     let failed = |error: &io::Error| ConnectError::handshake(peer, error);
-    // The name is not used to verify the server (see `verify`), and TLS never sends an address as a name.
+    // The name is a placeholder: verification ignores it (see `verify`), and IP addresses are never sent in SNI.
     let mut stream =
         connector.connect(ServerName::IpAddress(peer.ip().into()), stream).await.map_err(|e| failed(&e))?;
     match stream.fill_buf().await {

@@ -1,8 +1,6 @@
-//! The errors of certificates, listeners and connections, as texts for the operator.
+//! TLS error types, and operator-friendly descriptions of rustls errors.
 //!
-//! Owns: the error types of module `tls`, and the translation of the TLS library's errors into sentences. Does not know
-//! how anything is loaded or sent. Every message names the file or address and says what to do. None contains key
-//! material (SEC-07).
+//! Messages identify the file or address and suggest a fix. They never contain key material (SEC-07).
 
 use std::io;
 use std::net::SocketAddr;
@@ -12,69 +10,39 @@ use rustls::{AlertDescription, CertificateError};
 
 use crate::identity::IdentityError;
 
-/// Why TLS files cannot be used, or why a listener cannot be opened.
+/// An error loading TLS files or opening a listener.
 #[derive(Debug, thiserror::Error)]
 pub enum TlsError {
-    /// A file cannot be read.
     #[error("cannot read {what} {}: {source}", path.display())]
     Read {
         /// `CA file`, `certificate file`, `key file` or `revocation list`.
         what: &'static str,
-        /// The file.
         path: PathBuf,
-        /// The system's answer.
         source: io::Error,
     },
-    /// The content of a file is not the expected PEM.
+    /// The file does not contain the expected PEM item.
     #[error("{what} {} is not usable: {detail}", path.display())]
     Content {
         /// As in [`TlsError::Read`].
         what: &'static str,
-        /// The file.
         path: PathBuf,
         /// What is wrong with it, and what to do.
         detail: String,
     },
-    /// The private key can be read by everybody.
     #[error("key file {} is world-readable (mode {mode:03o}); run `chmod 600` on it", path.display())]
-    KeyExposed {
-        /// The file.
-        path: PathBuf,
-        /// Its permission bits.
-        mode: u32,
-    },
-    /// The key does not belong to the certificate.
+    KeyExposed { path: PathBuf, mode: u32 },
     #[error("key file {} does not match certificate {}; use a pair created together by `leasehold certs issue`", key.display(), cert.display())]
-    KeyMismatch {
-        /// The key file.
-        key: PathBuf,
-        /// The certificate file.
-        cert: PathBuf,
-    },
-    /// The certificate was not signed by the CA given with it.
+    KeyMismatch { key: PathBuf, cert: PathBuf },
     #[error("certificate {} was not signed by the CA in {}: {detail}; reissue it with that CA or \
      configure the correct CA file", cert.display(), ca.display())]
-    Chain {
-        /// The certificate file.
-        cert: PathBuf,
-        /// The CA file.
-        ca: PathBuf,
-        /// What the verifier said.
-        detail: String,
-    },
-    /// The certificate has no valid identity of a node.
+    Chain { cert: PathBuf, ca: PathBuf, detail: String },
+    /// The certificate has no valid Leasehold identity.
     #[error("certificate {}: {source}", path.display())]
-    Identity {
-        /// The certificate file.
-        path: PathBuf,
-        /// What is wrong.
-        source: IdentityError,
-    },
-    /// A certificate that was replaced while the process runs has another identity.
+    Identity { path: PathBuf, source: IdentityError },
+    /// A reloaded certificate has a different identity.
     #[error("certificate {} is now for {found}, but this process is running as {wanted}; restore the \
      original certificate or restart", path.display())]
     IdentityChanged {
-        /// The certificate file.
         path: PathBuf,
         /// The identity that the process started with.
         wanted: String,
@@ -83,80 +51,42 @@ pub enum TlsError {
     },
     /// The TLS library refused a configuration built from the files.
     #[error("cannot set up TLS: {detail}")]
-    Setup {
-        /// What the library said.
-        detail: String,
-    },
+    Setup { detail: String },
     /// Plain text was configured for an address that other hosts can reach.
     #[error(
         "cannot listen on {address} without TLS: plain text is allowed on loopback addresses only; \
      configure [tls]"
     )]
-    NotLoopback {
-        /// The address.
-        address: SocketAddr,
-    },
-    /// The listening socket cannot be used.
+    NotLoopback { address: SocketAddr },
     #[error("cannot use the listening socket: {source}")]
-    Listener {
-        /// The system's answer.
-        source: io::Error,
-    },
-    /// An address text is no `HOST:PORT`.
+    Listener { source: io::Error },
     #[error("invalid address `{address}`: expected HOST:PORT or [IPV6]:PORT")]
-    Address {
-        /// The text.
-        address: String,
-    },
+    Address { address: String },
 }
 
-/// Why a connection to a server failed. A tonic `Status` made from it has this text as its message.
+/// A failed connection attempt. Its text becomes the message of the resulting tonic `Status`.
 #[derive(Debug, thiserror::Error)]
 pub enum ConnectError {
-    /// The name has no address.
     #[error("cannot resolve {address}: {detail}")]
-    Resolve {
-        /// The address that was to be resolved.
-        address: String,
-        /// The resolver's answer.
-        detail: String,
-    },
-    /// Plain text was wanted to an address on another host.
+    Resolve { address: String, detail: String },
     #[error(
         "cannot connect to {address} without TLS: plain text is allowed to loopback addresses only; \
      configure [tls]"
     )]
-    NotLoopback {
-        /// The address.
-        address: SocketAddr,
-    },
-    /// TCP failed.
+    NotLoopback { address: SocketAddr },
     #[error("cannot connect to {address}: {source}")]
-    Tcp {
-        /// The address.
-        address: SocketAddr,
-        /// The system's answer.
-        source: io::Error,
-    },
-    /// The connection was not ready within the connect timeout.
+    Tcp { address: SocketAddr, source: io::Error },
     #[error("connection to {address} timed out after {timeout_ms} ms")]
-    Timeout {
-        /// The address of the server.
-        address: String,
-        /// The limit.
-        timeout_ms: u128,
-    },
-    /// The TLS handshake failed on our side or was refused by the server.
+    Timeout { address: String, timeout_ms: u128 },
+    /// The handshake failed locally or was rejected by the server.
     #[error("TLS handshake with {address} failed: {reason}")]
     Handshake {
-        /// The address.
         address: SocketAddr,
-        /// The reason, as text.
         reason: String,
         /// The peer does not use TLS, or is not the expected node.
         is_wrong_server: bool,
     },
-    /// Our own TLS set-up failed.
+    /// Local TLS setup failed.
     #[error(transparent)]
     Setup(#[from] TlsError),
 }
@@ -174,7 +104,7 @@ impl ConnectError {
     }
 }
 
-/// An I/O error of a TLS stream in words.
+/// Describes an I/O error on a TLS stream.
 pub(super) fn explain_io(error: &io::Error) -> String {
     match error.get_ref().and_then(|inner| inner.downcast_ref::<rustls::Error>()) {
         Some(tls) => explain(tls),
@@ -183,7 +113,7 @@ pub(super) fn explain_io(error: &io::Error) -> String {
     }
 }
 
-/// The text for a TLS error: which side refused, why, and what to do if that is known.
+/// Describes a TLS error: which side refused, why, and any known fix.
 pub(super) fn explain(error: &rustls::Error) -> String {
     match error {
         rustls::Error::NoCertificatesPresented => {

@@ -1,18 +1,14 @@
-//! A bounded table of connections that have not proved their identity yet.
+//! A bounded table of handshakes in progress (FO-304).
 //!
-//! Owns: the table of handshakes in progress, and the choice of the one to drop when the table is full. Does not know:
-//! sockets and TLS. A handshake is whatever value of type `T` stands for it.
-//!
-//! Invariant (FO-304): the table never has more entries than its capacity, and a new handshake is always admitted. The
-//! oldest entry is dropped for it. If one source has more than half of the table, it is the oldest entry of that
-//! source. So a flood from one source drops its own handshakes, never those of others. In a flood from many sources
-//! with one entry each, several honest peers are not dropped just because they share a network. Each of them only has
-//! to finish before `capacity` newer handshakes arrive.
+//! A new handshake is always admitted. A full table evicts its oldest entry or, if one source occupies more than half
+//! of it, that source's oldest. A single-source flood therefore evicts only itself. In a distributed flood,
+//! legitimate peers are not penalised for sharing a network: each only has to finish before `capacity` newer
+//! handshakes arrive.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv6Addr};
 
-/// The source of a connection, as far as it can be taken for one party: an IPv4 address or an IPv6 /64.
+/// An IPv4 address or IPv6 /64, treated as a single origin.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Source(IpAddr);
 
@@ -34,7 +30,7 @@ pub(super) struct HalfOpen<T> {
 }
 
 impl<T> HalfOpen<T> {
-    /// A table of at least one place.
+    /// `capacity` is raised to at least 1.
     pub(super) fn new(capacity: usize) -> Self {
         Self { capacity: capacity.max(1), entries: BTreeMap::new(), next: 0 }
     }
@@ -44,7 +40,7 @@ impl<T> HalfOpen<T> {
         self.next
     }
 
-    /// Adds a handshake. Returns the one that was dropped for it, if any.
+    /// Adds a handshake and returns the one evicted to make room, if any.
     pub(super) fn insert(&mut self, source: Source, handshake: T) -> Option<T> {
         let evicted = if self.entries.len() >= self.capacity { self.evict() } else { None };
         self.entries.insert(self.next, (source, handshake));
@@ -52,18 +48,18 @@ impl<T> HalfOpen<T> {
         evicted
     }
 
-    /// Removes a handshake that has ended, if it was not dropped before.
+    /// Removes a finished handshake, unless it was already evicted.
     pub(super) fn remove(&mut self, key: u64) {
         self.entries.remove(&key);
     }
 
     fn evict(&mut self) -> Option<T> {
-        let mut held: BTreeMap<Source, usize> = BTreeMap::new();
+        let mut counts: BTreeMap<Source, usize> = BTreeMap::new();
         for (source, _) in self.entries.values() {
-            *held.entry(*source).or_default() += 1;
+            *counts.entry(*source).or_default() += 1;
         }
         let flooding =
-            held.into_iter().find(|(_, count)| *count > self.capacity / 2).map(|(source, _)| source);
+            counts.into_iter().find(|(_, count)| *count > self.capacity / 2).map(|(source, _)| source);
         let is_candidate = |source: &Source| flooding.is_none_or(|flooding| *source == flooding);
         let key = self.entries.iter().find(|(_, (source, _))| is_candidate(source)).map(|(key, _)| *key)?;
         self.entries.remove(&key).map(|(_, handshake)| handshake)
@@ -93,19 +89,19 @@ mod tests {
     }
 
     #[test]
-    fn fo_304_sec_11_peers_of_one_network_are_not_driven_out_by_a_flood_from_many() {
+    fn fo_304_sec_11_distributed_flood_does_not_penalise_peers_sharing_a_network() {
         let mut table = HalfOpen::new(8);
         let mut flood = (0u32..).map(|n| source(&format!("2001:db8:{n:x}::1")));
         for n in 0..6 {
             assert_eq!(table.insert(flood.next().unwrap(), n), None);
         }
-        // Two frontends and a store node come from one /64 while the flood goes on.
+        // Two frontends and a store node connect from one /64 during the flood.
         let honest = ["fd00::1", "fd00::2", "fd00::3"].map(source);
         let evicted: Vec<_> = (10..13).map(|n| table.insert(honest[0], n)).collect();
         assert_eq!(evicted, [None, None, Some(0)]);
         for n in 20..25 {
             let evicted = table.insert(flood.next().unwrap(), n);
-            assert_eq!(evicted, Some(n - 19), "the oldest goes, though the three share a network");
+            assert_eq!(evicted, Some(n - 19), "the oldest entry must be evicted");
         }
         assert_eq!(honest[0], honest[2]);
     }

@@ -1,12 +1,10 @@
-//! The listening side: accepted, authenticated connections for tonic's `serve_with_incoming`.
+//! The server side: an endless stream of authenticated [`Connection`]s for tonic's `serve_with_incoming`.
 //!
-//! Owns: accepting; TCP_NODELAY, which tonic does not set on such connections; concurrent handshakes, with a timeout
-//! and a bound on their number; the bound on established connections (`live`); ending those whose certificate is
-//! revoked; and attaching [`PeerInfo`] to each request. Does not know: services and roles. Input: a bound listener;
-//! output: a stream of [`Connection`]s that never ends.
+//! Sets TCP_NODELAY, which tonic omits for such connections, attaches [`PeerInfo`] to requests, and closes
+//! connections whose certificates are revoked.
 //!
-//! Invariants (FO-304): a connection that has not proved its identity takes one place in a bounded table, for no longer
-//! than the handshake timeout. Accepting never waits for a handshake. One identity cannot take all places.
+//! To resist floods (FO-304), handshakes never block accepting and are limited in number and duration. Established
+//! connections are limited too (see `established`), so one identity cannot use them all.
 
 use std::io;
 use std::net::SocketAddr;
@@ -26,30 +24,27 @@ use tokio_stream::Stream;
 use tonic::transport::server::Connected;
 
 use super::error::{TlsError, explain_io};
+use super::established::{AcceptedPeer, Chain, ConnectionPermit, OpenConnections, Proof};
 use super::half_open::{HalfOpen, Source};
-use super::live::{Chain, ConnectionPlace, Newcomer, OpenConnections, Proof};
 use super::stream::PeerStream;
-use super::verify::certificate_facts;
-use super::{MutualTls, REVIEW_INTERVAL, Security};
+use super::verify::certificate_info;
+use super::{MutualTls, RECHECK_INTERVAL, Security};
 use crate::identity::{Caller, PeerInfo};
 
-/// How many connections may be ready before tonic takes them.
+/// Capacity of the queue of connections waiting for tonic.
 const READY_QUEUE: usize = 64;
 
-/// How long to pause after the system refused to accept a connection (for lack of descriptors, say), so that the loop
-/// does not use the whole processor.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
+/// Delay after a failed accept (for example, out of descriptors), to avoid a busy loop.
+const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
 
-/// Bounds of a listener.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ConnectionLimits {
-    /// Time for a TLS handshake.
     pub handshake_timeout: Duration,
-    /// The most handshakes in progress. For one more, the oldest is dropped.
+    /// Maximum concurrent handshakes. Exceeding it evicts the oldest.
     pub half_open: usize,
-    /// The most established connections. For one more, a connection of the identity that has the most is ended.
+    /// Maximum established connections. Exceeding it closes one from the identity that has the most.
     pub connections: usize,
-    /// The most established connections of one identity. For one more, one of them is ended.
+    /// Maximum established connections per identity. Exceeding it closes one of them.
     pub connections_per_identity: usize,
 }
 
@@ -64,7 +59,7 @@ impl Default for ConnectionLimits {
     }
 }
 
-/// Counts of a listener.
+/// Listener counters.
 #[derive(Debug, Default)]
 pub struct IncomingStats {
     accepted: AtomicU64,
@@ -94,8 +89,7 @@ impl IncomingStats {
 
     fn refuse(&self, peer: SocketAddr, reason: &str) {
         let count = self.refused.fetch_add(1, Ordering::Relaxed);
-        // A flood must not fill the log. After the first refusals, only each one whose number is a power of two is
-        // logged as a warning.
+        // After the first 64 refusals, warn only at powers of two, so that a flood cannot fill the log.
         if count.is_power_of_two() || count < 64 {
             // Log reference: A store node refused a connection; after the first 64, refusals are logged less and less
             // often. If `peer` is one of your hosts, fix the problem given in `reason`. Otherwise, block it in the
@@ -109,7 +103,7 @@ impl IncomingStats {
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    // No panic leaves the value half changed, so a poisoned lock is safe to use.
+    // Poisoning is harmless, because no panic can leave the value inconsistent.
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
@@ -130,7 +124,7 @@ impl Incoming {
         Arc::clone(&self.stats)
     }
 
-    /// The address on which it listens. If port 0 was configured, it has the port that the system chose.
+    /// The bound address, including any system-assigned port.
     #[must_use]
     pub const fn local_address(&self) -> SocketAddr {
         self.address
@@ -165,16 +159,17 @@ pub fn listen(
     if matches!(security, Security::InsecureLoopback) && !is_loopback(address) {
         return Err(TlsError::NotLoopback { address });
     }
-    if let Some(words) = security.what_is_open() {
+    if let Some(warning) = security.insecurity_warning() {
         // Log reference: The process is running without TLS or without a revocation list. Configure `[tls]`,
         // including `crl`, in its node file.
-        tracing::warn!(event = "security_open", "{words}");
+        tracing::warn!(event = "security_open", "{warning}");
     }
     let (sender, ready) = mpsc::channel(READY_QUEUE);
     let stats = Arc::new(IncomingStats::default());
-    let live = Arc::new(OpenConnections::default());
-    tokio::spawn(review(Arc::downgrade(&live), security.clone()));
-    let gate = Gate { security: security.clone(), limits, stats: Arc::clone(&stats), live, sender };
+    let connections = Arc::new(OpenConnections::default());
+    tokio::spawn(recheck_loop(Arc::downgrade(&connections), security.clone()));
+    let gate =
+        Acceptor { security: security.clone(), limits, stats: Arc::clone(&stats), connections, sender };
     let acceptor = tokio::spawn(accept_loop(listener, Arc::new(gate))).abort_handle();
     Ok(Incoming { ready, stats, address, acceptor })
 }
@@ -184,29 +179,28 @@ pub(super) fn is_loopback(address: SocketAddr) -> bool {
     address.ip().to_canonical().is_loopback()
 }
 
-/// The data that all handshakes of a listener share.
-struct Gate {
+/// State shared by a listener's handshakes.
+struct Acceptor {
     security: Security,
     limits: ConnectionLimits,
     stats: Arc<IncomingStats>,
-    live: Arc<OpenConnections>,
+    connections: Arc<OpenConnections>,
     sender: mpsc::Sender<Connection>,
 }
 
-/// Ends connections whose certificates are no longer trusted, soon after the files change, and those that never send
-/// anything. Runs as long as the listener or one of its connections lives.
-async fn review(live: Weak<OpenConnections>, security: Security) {
+/// Periodically closes connections that are no longer trusted or never sent the HTTP/2 preface. Runs until the
+/// listener and all its connections are dropped.
+async fn recheck_loop(connections: Weak<OpenConnections>, security: Security) {
     loop {
-        tokio::time::sleep(REVIEW_INTERVAL).await;
-        let Some(live) = live.upgrade() else { return };
-        live.end_mute(Instant::now());
+        tokio::time::sleep(RECHECK_INTERVAL).await;
+        let Some(connections) = connections.upgrade() else { return };
+        connections.close_silent(Instant::now());
         if let Some(material) = security.material()
-            && live.has_unjudged(&material)
+            && connections.needs_reverify(&material)
         {
-            // There may be some thousand signatures to check. That is too much work for the thread on which other tasks
-            // run.
-            let judging = tokio::task::spawn_blocking(move || live.judge(&material));
-            if let Err(error) = judging.await {
+            // Verifying thousands of signatures would block the async runtime.
+            let task = tokio::task::spawn_blocking(move || connections.reverify(&material));
+            if let Err(error) = task.await {
                 // Log reference: Open connections were not checked against the changed certificate files. Restart the
                 // node so that revocations take effect, and report a bug.
                 tracing::error!(event = "connections_not_judged", %error, "failed to check open connections against the changed certificate files");
@@ -215,7 +209,7 @@ async fn review(live: Weak<OpenConnections>, security: Security) {
     }
 }
 
-async fn accept_loop(listener: TcpListener, gate: Arc<Gate>) {
+async fn accept_loop(listener: TcpListener, gate: Arc<Acceptor>) {
     let mut table: HalfOpen<AbortHandle> = HalfOpen::new(gate.limits.half_open);
     let mut handshakes: JoinSet<u64> = JoinSet::new();
     loop {
@@ -237,10 +231,10 @@ async fn accept_loop(listener: TcpListener, gate: Arc<Gate>) {
                     // Log reference: A store node cannot accept a connection, usually because it has run out of file
                     // descriptors or memory. Raise the limit indicated by `error`.
                     tracing::warn!(event = "accept_failed", %error, "cannot accept a connection");
-                    tokio::time::sleep(ACCEPT_PAUSE).await;
+                    tokio::time::sleep(ACCEPT_BACKOFF).await;
                 }
             },
-            // A handshake that was dropped from the table ends here with an error, and is no longer in the table.
+            // An evicted handshake yields an error here, and has already been removed from the table.
             Some(ended) = handshakes.join_next(), if !handshakes.is_empty() => {
                 if let Ok(key) = ended {
                     table.remove(key);
@@ -250,8 +244,8 @@ async fn accept_loop(listener: TcpListener, gate: Arc<Gate>) {
     }
 }
 
-impl Gate {
-    /// Takes one accepted connection through its handshake and makes it ready, or refuses it.
+impl Acceptor {
+    /// Performs the handshake, then queues or refuses the connection.
     async fn admit(&self, stream: TcpStream, peer: SocketAddr) {
         let admitted = async {
             stream.set_nodelay(true).map_err(|e| e.to_string())?;
@@ -261,7 +255,7 @@ impl Gate {
                         .await
                         .map_err(|_| "TLS handshake timed out".to_owned())??
                 }
-                // A listener on a loopback address only gets connections from this host. This is checked all the same.
+                // Defence in depth: a loopback listener should only ever see local peers.
                 Security::InsecureLoopback if !is_loopback(peer) => {
                     return Err("plain text connection from a non-loopback address".to_owned());
                 }
@@ -270,14 +264,18 @@ impl Gate {
                     (PeerStream::plain(stream), info, None)
                 }
             };
-            let newcomer =
-                Newcomer { peer, identity: info.caller.identity().cloned(), proof, handle: wire.handle() };
-            let place = self.live.admit(newcomer, &self.limits, Instant::now());
-            Ok(Connection { wire, peer: info, _place: place })
+            let accepted = AcceptedPeer {
+                peer,
+                identity: info.caller.identity().cloned(),
+                proof,
+                handle: wire.handle(),
+            };
+            let permit = self.connections.admit(accepted, &self.limits, Instant::now());
+            Ok(Connection { wire, peer: info, _permit: permit })
         };
         match admitted.await {
             Ok(connection) => {
-                // This fails only if the server is gone. Then nobody needs the connection.
+                // Fails only if the server has shut down.
                 if self.sender.send(connection).await.is_ok() {
                     self.stats.accepted.fetch_add(1, Ordering::Relaxed);
                 }
@@ -292,17 +290,17 @@ async fn handshake(
     address: SocketAddr,
     tls: &MutualTls,
 ) -> Result<(PeerStream, PeerInfo, Option<Proof>), String> {
-    let judge = tls.current();
-    let acceptor = TlsAcceptor::from(judge.server_config());
+    let verified_with = tls.current();
+    let acceptor = TlsAcceptor::from(verified_with.server_config());
     let stream = acceptor.accept(stream).await.map_err(|error| explain_io(&error))?;
     let (_, session) = stream.get_ref();
     // The verifier has already read the same certificate during the handshake.
     let chain = Chain::from(session.peer_certificates().unwrap_or_default());
     let end_entity = chain.first().ok_or_else(|| "the peer presented no certificate".to_owned())?;
-    let facts = certificate_facts(end_entity).map_err(|error| error.to_string())?;
+    let facts = certificate_info(end_entity).map_err(|error| error.to_string())?;
     let caller = Caller::Authenticated(Arc::new(facts.identity));
     let info = PeerInfo { address, caller, serial: Some(facts.serial.into()) };
-    Ok((PeerStream::tls(stream), info, Some(Proof { chain, judge })))
+    Ok((PeerStream::tls(stream), info, Some(Proof { chain, verified_with })))
 }
 
 /// One accepted connection. tonic puts its [`PeerInfo`] into the extensions of each request.
@@ -310,7 +308,7 @@ async fn handshake(
 pub struct Connection {
     wire: PeerStream,
     peer: PeerInfo,
-    _place: ConnectionPlace,
+    _permit: ConnectionPermit,
 }
 
 impl Connected for Connection {

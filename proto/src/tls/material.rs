@@ -1,12 +1,8 @@
-//! Certificates and keys, loaded from files, checked, and ready for handshakes.
+//! Loads certificates and keys into an immutable [`Material`], checking permissions, key match, chain and identity.
 //!
-//! Owns: reading the files; every check that is possible before the first handshake (permissions, matching key and
-//! certificate, chain, identity); and the TLS configurations built from them. Does not know: sockets, and when to
-//! reload (`watch`). Output: [`Material`], which never changes.
-//!
-//! Invariants: TLS 1.2 or 1.3, ring, ALPN `h2`. There is no session resumption, so each connection verifies the peer's
-//! certificate against the lists of its own time. An outdated revocation list still counts (RFC 7031 §8: the authority
-//! may be out of reach). An expired certificate of our own is loaded: the peers refuse it.
+//! Uses TLS 1.2 or 1.3, ring and ALPN `h2`. Session resumption is disabled, so every connection is checked against
+//! the current revocation lists. An outdated list still applies, because the CA may be unreachable (RFC 7031 §8). An
+//! expired local certificate is loaded, and left for peers to reject.
 
 use std::fs::File;
 use std::io::Read;
@@ -30,7 +26,7 @@ use super::error::{TlsError, explain};
 use super::pem::{explain_pem, pem_text};
 use super::revocation;
 use super::verify::{
-    CertificateFacts, ClientIdentityVerifier, ExpectedServer, ServerIdentityVerifier, certificate_facts,
+    CertificateInfo, ClientIdentityVerifier, ExpectedServer, ServerIdentityVerifier, certificate_info,
 };
 use crate::identity::Identity;
 
@@ -43,14 +39,13 @@ pub(super) const CRL: &str = "revocation list";
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct TlsFiles {
-    /// Trusted authorities, PEM, one or more.
+    /// One or more trusted CA certificates, in PEM.
     pub ca: PathBuf,
-    /// Own certificate, then its intermediates if any, PEM.
+    /// This node's certificate followed by any intermediates, in PEM.
     pub cert: PathBuf,
-    /// The node's own private key, PEM (PKCS #8, SEC 1 or PKCS #1). The file must not be readable for everybody.
+    /// This node's private key, in PEM (PKCS #8, SEC 1 or PKCS #1). Must not be world-readable.
     pub key: PathBuf,
-    /// Revocation lists of the authorities, PEM. If this is set, the lists must cover every authority whose
-    /// certificates peers present.
+    /// Revocation lists, in PEM. If set, they must cover every CA that issues peer certificates.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub crl: Option<PathBuf>,
 }
@@ -58,9 +53,9 @@ pub struct TlsFiles {
 /// Loaded and checked certificates.
 #[derive(Debug)]
 pub struct Material {
-    facts: CertificateFacts,
+    facts: CertificateInfo,
     certificates: Vec<CertificateDer<'static>>,
-    authority: Option<String>,
+    ca: Option<String>,
     trusted: Vec<String>,
     own: Arc<SingleCertAndKey>,
     roots: Arc<RootCertStore>,
@@ -70,85 +65,68 @@ pub struct Material {
 }
 
 impl Material {
-    /// Reads and checks the files. Blocks on the disk.
-    ///
-    /// # Errors
-    /// [`TlsError`], naming the file and the remedy.
+    /// Reads and validates the files. Performs blocking I/O.
     pub fn load(files: &TlsFiles) -> Result<Self, TlsError> {
         let provider = Arc::new(ring::default_provider());
-        let authorities = certificates(CA, &files.ca)?;
-        let roots = Arc::new(load_roots(&files.ca, &authorities)?);
+        let cas = certificates(CA, &files.ca)?;
+        let roots = Arc::new(load_roots(&files.ca, &cas)?);
         let certificates = certificates(CERT, &files.cert)?;
-        let facts = certificate_facts(&certificates[0])
+        let facts = certificate_info(&certificates[0])
             .map_err(|source| TlsError::Identity { path: files.cert.clone(), source })?;
         check_chain(files, &roots, &provider, &certificates, &facts)?;
-        let known: Vec<_> = authorities.iter().chain(&certificates[1..]).collect();
+        let known: Vec<_> = cas.iter().chain(&certificates[1..]).collect();
         let (chain, covered) =
             revocation::verifier(&files.ca, files.crl.as_deref(), &known, &roots, &provider)?;
         let trusted = covered.iter().filter_map(|known| Some(parsed(known)?.subject().to_string())).collect();
-        let authority = match &certificates[..] {
+        let ca = match &certificates[..] {
             [own] => parsed(own).map(|own| own.issuer().to_string()),
             _ => None,
         };
         let own = Arc::new(SingleCertAndKey::from(load_key(files, certificates.clone(), &provider)?));
         let server = server_config(&facts.identity, &own, &chain, &provider)?;
-        Ok(Self {
-            facts,
-            certificates,
-            authority,
-            trusted,
-            own,
-            roots,
-            chain,
-            provider,
-            server: Arc::new(server),
-        })
+        Ok(Self { facts, certificates, ca, trusted, own, roots, chain, provider, server: Arc::new(server) })
     }
 
-    /// The identity in our certificate.
+    /// The identity in this node's certificate.
     #[must_use]
     pub const fn identity(&self) -> &Identity {
         &self.facts.identity
     }
 
-    /// The subject of the authority that signed our certificate. `None` if an intermediate did.
+    /// Subject of the CA that signed this node's certificate, or `None` if an intermediate did.
     #[must_use]
-    pub fn authority(&self) -> Option<&str> {
-        self.authority.as_deref()
+    pub fn ca(&self) -> Option<&str> {
+        self.ca.as_deref()
     }
 
-    /// The subjects of the authorities whose certificates we accept. If there are revocation lists, an authority counts
-    /// only with its list.
+    /// Subjects of the trusted CAs. If revocation lists are configured, CAs without one are excluded.
     #[must_use]
     pub fn trusted(&self) -> &[String] {
         &self.trusted
     }
 
-    /// First second of our certificate's validity, Unix time.
     #[must_use]
     pub const fn not_before_unix_secs(&self) -> i64 {
         self.facts.not_before_unix_secs
     }
 
-    /// Last second of our certificate's validity, Unix time. The warning before it expires needs this.
     #[must_use]
     pub const fn not_after_unix_secs(&self) -> i64 {
         self.facts.not_after_unix_secs
     }
 
-    /// Why other nodes with the same authority and revocation list refuse our certificate, if they do. Dates are not
-    /// checked.
+    /// Why peers with the same CA and revocation list would reject this node's certificate, if they would. Ignores
+    /// dates.
     #[must_use]
-    pub fn is_refused(&self) -> Option<String> {
-        self.distrusts(&self.certificates)
+    pub fn rejection_reason(&self) -> Option<String> {
+        self.distrust_reason(&self.certificates)
     }
 
-    /// Why a connection whose peer has these certificates must end: they have been revoked, or their authority is no
-    /// longer trusted. Dates do not count, since expiry ends no established connection. None if the connection may go
-    /// on, and for an empty chain, as in plain text.
-    pub(super) fn distrusts(&self, chain: &[CertificateDer<'static>]) -> Option<String> {
+    /// Why an established connection with this peer chain must close: it is revoked, or its CA is no longer trusted.
+    /// Ignores dates, because expiry does not close connections. Returns `None` for an empty (plaintext) chain.
+    pub(super) fn distrust_reason(&self, chain: &[CertificateDer<'static>]) -> Option<String> {
         let (end_entity, intermediates) = chain.split_first()?;
-        let facts = certificate_facts(end_entity).ok()?;
+        let facts = certificate_info(end_entity).ok()?;
         match self.chain.verify_client_cert(end_entity, intermediates, within_validity(&facts)) {
             Err(
                 error @ rustls::Error::InvalidCertificate(
@@ -178,7 +156,7 @@ impl Material {
         let own = Arc::clone(&self.own);
         let mut config = ClientConfig::builder_with_provider(Arc::clone(&self.provider))
             .with_safe_default_protocol_versions()
-            .map_err(|e| setup(&e))?
+            .map_err(|e| setup_error(&e))?
             .dangerous()
             .with_custom_certificate_verifier(Arc::new(verifier))
             .with_client_cert_resolver(own);
@@ -193,7 +171,7 @@ fn parsed(certificate: &[u8]) -> Option<X509Certificate<'_>> {
     X509Certificate::from_der(certificate).ok().map(|(_, parsed)| parsed)
 }
 
-fn setup(error: &rustls::Error) -> TlsError {
+fn setup_error(error: &rustls::Error) -> TlsError {
     TlsError::Setup { detail: error.to_string() }
 }
 
@@ -208,7 +186,7 @@ fn server_config(
     let own = Arc::clone(own);
     let mut config = ServerConfig::builder_with_provider(Arc::clone(provider))
         .with_safe_default_protocol_versions()
-        .map_err(|e| setup(&e))?
+        .map_err(|e| setup_error(&e))?
         .with_client_cert_verifier(Arc::new(verifier))
         .with_cert_resolver(own);
     config.alpn_protocols = vec![b"h2".to_vec()];
@@ -217,48 +195,50 @@ fn server_config(
     Ok(config)
 }
 
-/// The present time, or the nearest moment at which a certificate is valid. It is used where dates are not to be
-/// checked.
-fn within_validity(facts: &CertificateFacts) -> UnixTime {
+/// The current time clamped to the certificate's validity period, which neutralises date checks.
+fn within_validity(facts: &CertificateInfo) -> UnixTime {
     let latest = facts.not_after_unix_secs.max(facts.not_before_unix_secs);
     let now = i64::try_from(UnixTime::now().as_secs()).unwrap_or(i64::MAX);
-    let judged = now.clamp(facts.not_before_unix_secs, latest);
-    UnixTime::since_unix_epoch(Duration::from_secs(u64::try_from(judged).unwrap_or(0)))
+    let clamped = now.clamp(facts.not_before_unix_secs, latest);
+    UnixTime::since_unix_epoch(Duration::from_secs(u64::try_from(clamped).unwrap_or(0)))
 }
 
-/// Checks that our own certificate was signed by the given CA. The check uses a time at which the certificate is valid,
-/// because peers check its dates.
+/// Checks that this node's certificate chains to the configured CA. Dates are left for peers to check.
 fn check_chain(
     files: &TlsFiles,
     roots: &Arc<RootCertStore>,
     provider: &Arc<CryptoProvider>,
     certificates: &[CertificateDer<'static>],
-    facts: &CertificateFacts,
+    facts: &CertificateInfo,
 ) -> Result<(), TlsError> {
     let verifier = WebPkiClientVerifier::builder_with_provider(Arc::clone(roots), Arc::clone(provider))
         .build()
-        .map_err(|e| content(CA, &files.ca, &e))?;
+        .map_err(|e| content_error(CA, &files.ca, &e))?;
     verifier
         .verify_client_cert(&certificates[0], &certificates[1..], within_validity(facts))
         .map(|_| ())
         .map_err(|e| TlsError::Chain { cert: files.cert.clone(), ca: files.ca.clone(), detail: explain(&e) })
 }
 
-fn load_roots(path: &Path, authorities: &[CertificateDer<'static>]) -> Result<RootCertStore, TlsError> {
+fn load_roots(path: &Path, cas: &[CertificateDer<'static>]) -> Result<RootCertStore, TlsError> {
     let mut roots = RootCertStore::empty();
-    for certificate in authorities {
-        roots.add(certificate.clone()).map_err(|e| content(CA, path, &e))?;
+    for certificate in cas {
+        roots.add(certificate.clone()).map_err(|e| content_error(CA, path, &e))?;
     }
     Ok(roots)
 }
 
-/// The certificates in a file. An error if there is none.
+/// Reads one or more certificates from a file.
 fn certificates(what: &'static str, path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
-    items(what, path, "CERTIFICATE")
+    read_pem_items(what, path, "CERTIFICATE")
 }
 
-/// All items of one kind in a PEM file. An error if there is none.
-pub(super) fn items<T: PemObject>(what: &'static str, path: &Path, kind: &str) -> Result<Vec<T>, TlsError> {
+/// Reads one or more items of a kind from a PEM file.
+pub(super) fn read_pem_items<T: PemObject>(
+    what: &'static str,
+    path: &Path,
+    kind: &str,
+) -> Result<Vec<T>, TlsError> {
     let read = std::fs::read(path);
     let text = pem_text(read.map_err(|source| TlsError::Read { what, path: path.to_owned(), source })?);
     let found = T::pem_slice_iter(&text).collect::<Result<Vec<_>, _>>();
@@ -278,14 +258,14 @@ fn load_key(
     let mode = file.metadata().map_err(failed)?.permissions().mode() & 0o777;
     let mut bytes = Vec::new();
     file.read_to_end(&mut bytes).map_err(failed)?;
-    let unusable = || content(KEY, path, &"the file contains no usable private key");
+    let unusable = || content_error(KEY, path, &"the file contains no usable private key");
     let text = pem_text(bytes);
     let key = PrivateKeyDer::from_pem_slice(&text).map_err(|error| TlsError::Content {
         what: KEY,
         path: path.clone(),
         detail: explain_pem(&error, &text, "private key"),
     })?;
-    // Only now: a file that is no key need not be secret.
+    // Check permissions after parsing, because they matter only if the file is a key.
     if mode & 0o007 != 0 {
         return Err(TlsError::KeyExposed { path: path.clone(), mode });
     }
@@ -297,7 +277,7 @@ fn load_key(
     })
 }
 
-pub(super) fn content(what: &'static str, path: &Path, detail: &dyn std::fmt::Display) -> TlsError {
+pub(super) fn content_error(what: &'static str, path: &Path, detail: &dyn std::fmt::Display) -> TlsError {
     let detail = format!("{detail}; regenerate it with `leasehold certs`");
     TlsError::Content { what, path: path.to_owned(), detail }
 }

@@ -1,19 +1,15 @@
-//! Mutual TLS between all parts of Leasehold.
+//! Mutual TLS for tonic servers ([`listen()`]) and clients ([`channel`]). Handlers perform authorisation with
+//! `identity::require_role`.
 //!
-//! Owns: certificates from files to handshakes, the listener that gives tonic authenticated connections ([`listen()`])
-//! and the channel to a server that is identified by its certificate ([`channel`]). Does not know: what is sent over
-//! the connections, and who may do what (`identity::require_role` in each handler).
-//!
-//! Invariants: both sides present certificates of one cluster. Only local files are used to verify them (RFC 7031 §8).
-//! Certificates are read again when their files change. If a peer's certificate was revoked, its connections end within
-//! seconds. Expiry ends no connection. Plain text is possible on loopback only, and only if it is configured. TLS 1.3,
-//! or 1.2 (RFC 8156 §10); ring.
+//! Both peers must present certificates for the same cluster, which are verified using only local files (RFC 7031
+//! §8). Changed files are reloaded. Revocation closes a peer's connections within seconds, but expiry closes none.
+//! Plaintext is opt-in and restricted to loopback. Uses ring, with TLS 1.3 or 1.2 (RFC 8156 §10).
 
 mod connect;
 mod error;
+mod established;
 mod half_open;
 mod listen;
-mod live;
 mod material;
 mod pem;
 mod revocation;
@@ -33,38 +29,36 @@ pub use listen::{Connection, ConnectionLimits, Incoming, IncomingStats, listen};
 pub use material::{Material, TlsFiles};
 pub use pem::{explain_pem, pem_text};
 pub use stream::PeerStream;
-pub use verify::{CertificateFacts, ExpectedServer, certificate_facts};
+pub use verify::{CertificateInfo, ExpectedServer, certificate_info};
 pub use watch::MutualTls;
 
 use crate::identity::Identity;
 
-/// An HTTP/2 ping is sent when nothing was received for this long, also on a connection without calls.
+/// Idle time before an HTTP/2 ping is sent, even if no calls are in flight.
 pub const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(2);
 
-/// How long a ping may go unanswered before the connection is given up.
+/// How long to wait for a ping response before closing the connection.
 pub const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// How often the files are checked while connections are open. After a revocation, connections end within this time.
-const REVIEW_INTERVAL: Duration = Duration::from_secs(1);
+/// How often the files are checked while connections are open, which bounds the delay before a revocation takes
+/// effect.
+const RECHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The most calls that may be under way on one connection. A client waits before it makes more. Why 100: a smaller
-/// number is not advised (RFC 9113 §5.1.2), and none of our clients has more than a few.
+/// Maximum concurrent calls per connection; further calls wait. This is the minimum that RFC 9113 §5.1.2 recommends,
+/// and Leasehold's clients need only a few.
 const CALLS_PER_CONNECTION: u32 = 100;
 
-/// How a node's configuration wants its connections protected.
+/// A node's transport security settings.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SecurityConfig {
     /// Mutual TLS with these files.
     Tls(TlsFiles),
-    /// Plain text between processes of one host; refused on any address that is not a loopback one.
+    /// Plaintext, allowed only on loopback addresses.
     InsecureLoopback,
 }
 
 impl SecurityConfig {
-    /// Reads the certificates.
-    ///
-    /// # Errors
-    /// [`TlsError`], naming the file and the remedy.
+    /// Loads the certificates, if any.
     pub fn open(&self) -> Result<Security, TlsError> {
         match self {
             Self::Tls(files) => Security::open(files.clone()),
@@ -73,21 +67,17 @@ impl SecurityConfig {
     }
 }
 
-/// How a node's connections are protected, for listening and for connecting alike. Cheap to clone.
+/// Transport security for both incoming and outgoing connections. Cheap to clone.
 #[derive(Clone, Debug)]
 pub enum Security {
     /// Mutual TLS.
     Mutual(Arc<MutualTls>),
-    /// Plain text, on loopback addresses only: `insecure_loopback = true`. Nobody has an identity, and every role check
-    /// passes.
+    /// Plaintext on loopback (`insecure_loopback = true`). Peers have no identity and pass every role check.
     InsecureLoopback,
 }
 
 impl Security {
-    /// Mutual TLS with the certificates in these files.
-    ///
-    /// # Errors
-    /// [`TlsError`], naming the file and the remedy.
+    /// Loads the certificates for mutual TLS.
     pub fn open(files: TlsFiles) -> Result<Self, TlsError> {
         Ok(Self::Mutual(Arc::new(MutualTls::open(files)?)))
     }
@@ -101,10 +91,9 @@ impl Security {
         }
     }
 
-    /// A warning about what this setting leaves unprotected. It is logged when a node starts, since nobody would notice
-    /// otherwise.
+    /// A warning to log at startup if this configuration is insecure.
     #[must_use]
-    pub fn what_is_open(&self) -> Option<&'static str> {
+    pub fn insecurity_warning(&self) -> Option<&'static str> {
         match self {
             Self::InsecureLoopback => Some(
                 "`insecure_loopback` is on: any local user can impersonate a store node, frontend or \
@@ -118,21 +107,20 @@ impl Security {
         }
     }
 
-    /// The warning that our certificate expires soon, or has expired.
+    /// A warning if this node's certificate has expired or will soon.
     #[must_use]
     pub fn expiry_warning(&self) -> Option<String> {
         watch::expiry_warning(&*self.material()?, watch::unix_now())
     }
 
-    /// The identity in our certificate. `None` in plain text.
+    /// This node's identity, or `None` in plaintext mode.
     #[must_use]
     pub fn identity(&self) -> Option<Identity> {
         self.material().map(|material| material.identity().clone())
     }
 }
 
-/// A tonic server with the keepalive that all our servers use, so that the connection of a vanished peer ends. It also
-/// limits the calls under way on one connection.
+/// A tonic server with keepalives to detect dead peers and a limit on concurrent calls.
 #[must_use]
 pub fn server() -> tonic::transport::Server {
     tonic::transport::Server::builder()

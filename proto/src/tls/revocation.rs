@@ -1,13 +1,11 @@
-//! Revocation lists. Every list in a file is checked for each certificate.
+//! A verifier that checks each certificate against every revocation list.
 //!
-//! Owns: reading the lists, and the verifier that uses them all. Does not know: identities, connections, and when files
-//! are read. Why we have our own verifier: the library checks only the first list that has the authority's name. If
-//! there are two lists of one authority, it might not read the newer one. If two authorities have the same name,
-//! because one was made anew, it would judge the second by the list of the first.
+//! rustls consults only the first list with a matching issuer name. It could therefore miss a newer list from the
+//! same CA, or use the wrong list when a recreated CA has the same name.
 //!
-//! Invariants: a certificate is revoked if any list of its authority revokes it. A certificate that no list covers is
-//! refused. An outdated list still counts (RFC 7031 §8: the authority may be out of reach). If all lists are of unknown
-//! authorities, they are not accepted, since every peer would be refused.
+//! A certificate is refused if any list from its CA revokes it, or if no list covers it. An outdated list still
+//! applies, because the CA may be unreachable (RFC 7031 §8). A file with lists only from unknown CAs is rejected,
+//! since it would lock out every peer.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -21,28 +19,31 @@ use rustls::{CertificateError, DistinguishedName, Error, RootCertStore};
 use x509_parser::prelude::{CertificateRevocationList, FromDer, X509Certificate};
 
 use super::error::TlsError;
-use super::material::{CRL, content, items};
+use super::material::{CRL, content_error, read_pem_items};
 use super::verify::signatures_by;
 
-/// A verifier, and the authorities whose certificates it can accept.
-type Covering<'k> = (Arc<dyn ClientCertVerifier>, Vec<&'k CertificateDer<'k>>);
+/// A verifier and the CAs that it covers.
+type VerifierAndCas<'k> = (Arc<dyn ClientCertVerifier>, Vec<&'k CertificateDer<'k>>);
 
-/// Makes the verifier for the chain, dates, use and, if there is a file of lists, revocation. `known` has certificates
-/// of authorities whose lists the file may have.
+/// Builds a verifier for chain, dates, key usage and, if `crl` is set, revocation. `known` contains the CAs that may
+/// have issued the lists.
 pub(super) fn verifier<'k>(
     ca: &Path,
     crl: Option<&Path>,
     known: &[&'k CertificateDer<'k>],
     roots: &Arc<RootCertStore>,
     provider: &Arc<CryptoProvider>,
-) -> Result<Covering<'k>, TlsError> {
+) -> Result<VerifierAndCas<'k>, TlsError> {
     let builder = || WebPkiClientVerifier::builder_with_provider(Arc::clone(roots), Arc::clone(provider));
     let Some(path) = crl else {
-        return Ok((builder().build().map_err(|e| content(super::material::CA, ca, &e))?, known.to_vec()));
+        return Ok((
+            builder().build().map_err(|e| content_error(super::material::CA, ca, &e))?,
+            known.to_vec(),
+        ));
     };
-    let lists: Vec<CertificateRevocationListDer<'_>> = items(CRL, path, "X509 CRL")?;
+    let lists: Vec<CertificateRevocationListDer<'_>> = read_pem_items(CRL, path, "X509 CRL")?;
     let mut covered = known.to_vec();
-    covered.retain(|authority| lists.iter().any(|list| is_signed_by(list, authority, provider)));
+    covered.retain(|ca_cert| lists.iter().any(|list| is_signed_by(list, ca_cert, provider)));
     if covered.is_empty() {
         let detail = format!(
             "it was issued by a CA that is not in {}; copy crl.pem from this cluster's CA directory",
@@ -50,43 +51,42 @@ pub(super) fn verifier<'k>(
         );
         return Err(TlsError::Content { what: CRL, path: path.to_owned(), detail });
     }
-    let each = lists.into_iter().map(|list| {
-        let asked = builder().with_crls([list]).only_check_end_entity_revocation().build();
-        asked.map_err(|e| content(CRL, path, &e))
+    let verifiers = lists.into_iter().map(|list| {
+        let built = builder().with_crls([list]).only_check_end_entity_revocation().build();
+        built.map_err(|e| content_error(CRL, path, &e))
     });
-    let mut each = each.collect::<Result<Vec<_>, _>>()?.into_iter();
-    let first = each.next().ok_or_else(|| content(CRL, path, &"the file contains no X509 CRL"))?;
-    let others: Vec<_> = each.collect();
+    let mut verifiers = verifiers.collect::<Result<Vec<_>, _>>()?.into_iter();
+    let first = verifiers.next().ok_or_else(|| content_error(CRL, path, &"the file contains no X509 CRL"))?;
+    let others: Vec<_> = verifiers.collect();
     if others.is_empty() {
         return Ok((first, covered));
     }
-    Ok((Arc::new(EachList { first, others }), covered))
+    Ok((Arc::new(MultiCrlVerifier { first, others }), covered))
 }
 
-/// Whether the authority with this certificate signed a list. Another authority may have the same name.
-fn is_signed_by(list: &[u8], authority: &CertificateDer<'_>, provider: &CryptoProvider) -> bool {
-    let (Ok((_, list)), Ok((_, authority))) =
-        (CertificateRevocationList::from_der(list), X509Certificate::from_der(authority))
+/// Whether `ca` signed the list. Matching names are not enough, because CAs can share a name.
+fn is_signed_by(list: &[u8], ca: &CertificateDer<'_>, provider: &CryptoProvider) -> bool {
+    let (Ok((_, list)), Ok((_, ca))) =
+        (CertificateRevocationList::from_der(list), X509Certificate::from_der(ca))
     else {
         return false;
     };
-    let key = &authority.public_key().subject_public_key.data;
+    let key = &ca.public_key().subject_public_key.data;
     let signature = &list.signature_value.data;
-    list.issuer().as_raw() == authority.subject().as_raw()
+    list.issuer().as_raw() == ca.subject().as_raw()
         && (provider.signature_verification_algorithms.all.iter())
             .any(|algorithm| algorithm.verify_signature(key, list.tbs_cert_list.as_ref(), signature).is_ok())
 }
 
 /// One verifier for each list.
 #[derive(Debug)]
-struct EachList {
+struct MultiCrlVerifier {
     first: Arc<dyn ClientCertVerifier>,
     others: Vec<Arc<dyn ClientCertVerifier>>,
 }
 
-/// Whether the error only means that a list does not cover the certificate. Then the list is of another authority,
-/// which may have the same name.
-fn is_of_another(error: &Error) -> bool {
+/// Whether the error only means that the list is from a different CA, possibly with the same name.
+fn is_unrelated_crl(error: &Error) -> bool {
     matches!(
         error,
         Error::InvalidCertificate(CertificateError::UnknownRevocationStatus)
@@ -94,7 +94,7 @@ fn is_of_another(error: &Error) -> bool {
     )
 }
 
-impl ClientCertVerifier for EachList {
+impl ClientCertVerifier for MultiCrlVerifier {
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
         self.first.root_hint_subjects()
     }
@@ -109,11 +109,11 @@ impl ClientCertVerifier for EachList {
         for list in std::iter::once(&self.first).chain(&self.others) {
             match list.verify_client_cert(end_entity, intermediates, now) {
                 Ok(good) => verified = Ok(good),
-                // If two trusted authorities have one name, the library says this of the other one's list too.
+                // If two trusted CAs share a name, rustls also reports this for the other CA's list.
                 Err(error @ Error::InvalidCertificate(CertificateError::BadSignature)) => {
                     verified = verified.or(Err(error))
                 }
-                Err(error) if is_of_another(&error) => {}
+                Err(error) if is_unrelated_crl(&error) => {}
                 Err(error) => return Err(error),
             }
         }

@@ -1,10 +1,6 @@
-//! The stream of one connection, in plain text or TLS. It can be ended from outside.
+//! A plaintext or TLS stream that another task can close, or measure, through a [`StreamHandle`].
 //!
-//! Owns: reading and writing for both sides, and the [`StreamHandle`]. Its holder can end the connection, whatever the
-//! connection's task is waiting for, and sees how much the peer has sent. Does not know: who ends a connection, and
-//! why.
-//!
-//! Invariant: one task polls both reading and writing, as HTTP/2 does. So one waker is enough.
+//! One task must poll both reads and writes, as HTTP/2 does, because only one waker is stored.
 
 use std::io;
 use std::pin::Pin;
@@ -16,46 +12,45 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsStream;
 
-/// Ends a connection from outside.
+/// Closes a connection from another task.
 #[derive(Debug, Default)]
 pub(super) struct StreamHandle {
-    ended: AtomicBool,
-    /// Octets read from the peer.
+    closed: AtomicBool,
+    /// Bytes read from the peer.
     received: AtomicU64,
     waker: Mutex<Option<Waker>>,
 }
 
 impl StreamHandle {
-    /// Ends the connection. Its task is woken at once, and its next read or write fails.
-    pub(super) fn end(&self) {
-        self.ended.store(true, Ordering::SeqCst);
+    /// Wakes the connection's task and makes its next read or write fail.
+    pub(super) fn close(&self) {
+        self.closed.store(true, Ordering::SeqCst);
         if let Some(waker) = self.waker().take() {
             waker.wake();
         }
     }
 
-    /// The number of octets that the peer has sent so far.
+    /// Total bytes received.
     pub(super) fn received(&self) -> u64 {
         self.received.load(Ordering::Relaxed)
     }
 
-    /// Adds to the number of octets that the peer has sent.
-    pub(super) fn count_received(&self, octets: usize) {
-        self.received.fetch_add(u64::try_from(octets).unwrap_or(u64::MAX), Ordering::Relaxed);
+    pub(super) fn add_received(&self, bytes: usize) {
+        self.received.fetch_add(u64::try_from(bytes).unwrap_or(u64::MAX), Ordering::Relaxed);
     }
 
     fn waker(&self) -> std::sync::MutexGuard<'_, Option<Waker>> {
         self.waker.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Fails if the connection was ended. Otherwise its task is woken when that happens.
+    /// Registers the task's waker, and fails if the connection has been closed.
     fn check(&self, cx: &Context<'_>) -> io::Result<()> {
         let mut waker = self.waker();
         if !waker.as_ref().is_some_and(|known| known.will_wake(cx.waker())) {
             *waker = Some(cx.waker().clone());
         }
         drop(waker);
-        if self.ended.load(Ordering::SeqCst) {
+        if self.closed.load(Ordering::SeqCst) {
             return Err(io::Error::new(
                 io::ErrorKind::ConnectionAborted,
                 "the connection was closed locally",
@@ -84,12 +79,10 @@ impl PeerStream {
         Self { io: Io::Plain(stream), handle: Arc::default() }
     }
 
-    /// Mutual TLS.
     pub(super) fn tls(stream: impl Into<TlsStream<TcpStream>>) -> Self {
         Self { io: Io::Tls(Box::new(stream.into())), handle: Arc::default() }
     }
 
-    /// The handle that ends this connection.
     pub(super) fn handle(&self) -> Arc<StreamHandle> {
         Arc::clone(&self.handle)
     }
@@ -108,7 +101,7 @@ impl AsyncRead for PeerStream {
             Io::Plain(io) => Pin::new(io).poll_read(cx, buffer),
             Io::Tls(io) => Pin::new(io).poll_read(cx, buffer),
         };
-        stream.handle.count_received(buffer.filled().len().saturating_sub(before));
+        stream.handle.add_received(buffer.filled().len().saturating_sub(before));
         read
     }
 }

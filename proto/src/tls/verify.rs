@@ -1,11 +1,8 @@
-//! Verification of the peer's certificate, on both sides.
+//! Peer certificate verifiers for clients and servers.
 //!
-//! Owns: reading the identity out of a certificate, and the verifiers for both sides. They use the library's checks of
-//! chain, dates, use and revocation, and add the check of the identity. Does not know: files, sockets, DNS names (a
-//! server is known by its identity, not by its host name). Inputs: local roots and local revocation lists only, so that
-//! no network service is needed to verify (RFC 7031 §8).
-//!
-//! Invariant: nothing is accepted that the library's verifier has not accepted first.
+//! They add an identity check to the rustls checks of chain, dates, key usage and revocation, and never accept what
+//! rustls rejects. Servers are matched by identity, not host name. Verification uses only local roots and revocation
+//! lists (RFC 7031 §8).
 
 use std::sync::Arc;
 
@@ -19,16 +16,14 @@ use rustls::{CertificateError, DistinguishedName, Error, OtherError, RootCertSto
 use x509_parser::extensions::GeneralName;
 use x509_parser::prelude::{FromDer, X509Certificate};
 
-use crate::identity::{Identity, IdentityError, Role, identity_among};
+use crate::identity::{Identity, IdentityError, Role, identity_from_uris};
 
-/// The server that a client wants to reach.
+/// The identity that a client requires of its server.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ExpectedServer {
-    /// Its cluster.
     pub cluster: String,
-    /// Its role.
     pub role: Role,
-    /// Its name, if it is known. `None` accepts any node of that role.
+    /// `None` accepts any node with the role.
     pub name: Option<String>,
 }
 
@@ -46,8 +41,8 @@ impl ExpectedServer {
     }
 
     fn check(&self, found: &Identity) -> Result<(), IdentityError> {
-        let named = self.name.as_ref().is_none_or(|name| name == found.name());
-        if found.cluster() == self.cluster && found.role() == self.role && named {
+        let name_matches = self.name.as_ref().is_none_or(|name| name == found.name());
+        if found.cluster() == self.cluster && found.role() == self.role && name_matches {
             return Ok(());
         }
         let name = self.name.as_deref().unwrap_or("*");
@@ -58,12 +53,11 @@ impl ExpectedServer {
     }
 }
 
-/// The contents of a certificate. They prove nothing until the chain is verified.
+/// Fields parsed from a certificate. Untrusted until the chain is verified.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct CertificateFacts {
-    /// Who the holder is.
+pub struct CertificateInfo {
     pub identity: Identity,
-    /// Its serial number, as hexadecimal octets with colons.
+    /// Colon-separated hex bytes.
     pub serial: String,
     /// First second of validity, Unix time.
     pub not_before_unix_secs: i64,
@@ -75,7 +69,7 @@ pub struct CertificateFacts {
 ///
 /// # Errors
 /// [`IdentityError`] if the certificate cannot be parsed, or has no identity or several.
-pub fn certificate_facts(der: &CertificateDer<'_>) -> Result<CertificateFacts, IdentityError> {
+pub fn certificate_info(der: &CertificateDer<'_>) -> Result<CertificateInfo, IdentityError> {
     let unreadable = |detail: String| IdentityError::Unreadable { detail };
     let (_, certificate) = X509Certificate::from_der(der).map_err(|e| unreadable(e.to_string()))?;
     let names = certificate.subject_alternative_name().map_err(|e| unreadable(e.to_string()))?;
@@ -84,15 +78,15 @@ pub fn certificate_facts(der: &CertificateDer<'_>) -> Result<CertificateFacts, I
             GeneralName::URI(uri) => Some(*uri),
             _ => None,
         });
-    Ok(CertificateFacts {
-        identity: identity_among(uris)?,
+    Ok(CertificateInfo {
+        identity: identity_from_uris(uris)?,
         serial: certificate.raw_serial_as_string(),
         not_before_unix_secs: certificate.validity().not_before.timestamp(),
         not_after_unix_secs: certificate.validity().not_after.timestamp(),
     })
 }
 
-/// Implements a verifier's signature checks by calling the library's verifier in the given field.
+/// Delegates a verifier's signature checks to the rustls verifier in the given field.
 macro_rules! signatures_by {
     ($verifier:ident) => {
         fn verify_tls12_signature(
@@ -124,7 +118,7 @@ fn refused(error: IdentityError) -> Error {
     Error::InvalidCertificate(CertificateError::Other(OtherError(Arc::new(error))))
 }
 
-/// A server's check of its clients. The library checks chain, dates, use and revocation. Then the cluster is checked.
+/// Verifies a client with rustls, then checks that it belongs to this cluster.
 #[derive(Debug)]
 pub(super) struct ClientIdentityVerifier {
     pub(super) chain: Arc<dyn ClientCertVerifier>,
@@ -143,7 +137,7 @@ impl ClientCertVerifier for ClientIdentityVerifier {
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
         let verified = self.chain.verify_client_cert(end_entity, intermediates, now)?;
-        let peer = certificate_facts(end_entity).map_err(refused)?.identity;
+        let peer = certificate_info(end_entity).map_err(refused)?.identity;
         if peer.cluster() != self.cluster {
             return Err(refused(IdentityError::WrongCluster {
                 ours: self.cluster.clone(),
@@ -157,10 +151,11 @@ impl ClientCertVerifier for ClientIdentityVerifier {
     signatures_by!(chain);
 }
 
-/// A client's check of its server. The library's server verifier requires a DNS name, so its parts are used instead.
-/// They check the chain for use by a server. Then the verifier for clients checks revocation, because it has the lists.
-/// So a server's certificate must be valid for both uses. Those that `leasehold certs issue` makes for stores and
-/// frontends are.
+/// Verifies a server by identity.
+///
+/// The rustls server verifier requires a DNS name, so this checks the chain directly and uses the client verifier,
+/// which has the lists, for revocation. Server certificates must therefore allow both server and client
+/// authentication, as those from `leasehold certs issue` for stores and frontends do.
 #[derive(Debug)]
 pub(super) struct ServerIdentityVerifier {
     pub(super) roots: Arc<RootCertStore>,
@@ -182,7 +177,7 @@ impl ServerCertVerifier for ServerIdentityVerifier {
         let algorithms = self.provider.signature_verification_algorithms.all;
         verify_server_cert_signed_by_trust_anchor(&parsed, &self.roots, intermediates, now, algorithms)?;
         self.chain.verify_client_cert(end_entity, intermediates, now)?;
-        let peer = certificate_facts(end_entity).map_err(refused)?.identity;
+        let peer = certificate_info(end_entity).map_err(refused)?.identity;
         self.expected.check(&peer).map_err(refused)?;
         Ok(ServerCertVerified::assertion())
     }

@@ -1,9 +1,9 @@
 //! The pure core of the lease store. Time and randomness are arguments, so the simulation can run it from a seed.
 //!
-//! - [`machine`]: the replicated state machine: commands in; outcomes, events and rows out. Start here.
-//! - [`row`]: the form in which its state is stored and copied.
-//! - [`hub`]: the leader's side of the frontends' sessions: what each session is sent, and which frontends are live.
+//! - [`machine`]: the replicated state machine, which turns commands into outcomes, events and rows. Start here.
+//! - [`row`]: the representation of its state on disk and in snapshots.
+//! - [`manager`]: the leader's session manager, which streams events to frontends and tracks their liveness.
 
-pub mod hub;
 pub mod machine;
+pub mod manager;
 pub mod row;

@@ -1,9 +1,9 @@
-//! A row of the state machine's copy: the form in which the machine's state is written to disk and sent as a snapshot.
+//! Key-value rows, which represent the state machine on disk and in snapshots.
 
-/// One row. Its `Debug` form leaves the value out, because one row holds the cluster's secret (SEC-07).
+/// A key and value. `Debug` omits the value, which may contain the cluster secret (SEC-07).
 #[derive(Clone, PartialEq, Eq)]
 pub struct Row {
-    /// The key: a byte for the family, then a key that preserves order.
+    /// A family byte followed by an order-preserving key.
     pub key: Vec<u8>,
     /// The encoded row; `None` deletes it.
     pub value: Option<Vec<u8>>,
@@ -15,50 +15,50 @@ impl std::fmt::Debug for Row {
     }
 }
 
-/// Many rows in one buffer, in the order in which they were added. So a row costs no allocation.
+/// Rows in insertion order, packed into one buffer to avoid an allocation per row.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct Rows {
-    octets: Vec<u8>,
-    /// Of each row's key and value.
+    bytes: Vec<u8>,
+    /// Key and value length of each row.
     lengths: Vec<(usize, Option<usize>)>,
 }
 
 impl Rows {
-    /// Makes room for `rows` more rows of about `len` octets each.
+    /// Reserves capacity for `rows` more rows of about `len` bytes each.
     pub(crate) fn reserve(&mut self, rows: usize, len: usize) {
-        self.octets.reserve(rows * len);
+        self.bytes.reserve(rows * len);
         self.lengths.reserve(rows);
     }
 
-    /// Adds a row whose key and value are appended by these functions. Without a value, the row is deleted.
+    /// Adds a row by calling `key` and `value` to append to the buffer. A `None` value is a deletion.
     pub(crate) fn write(&mut self, key: impl FnOnce(&mut Vec<u8>), value: Option<impl FnOnce(&mut Vec<u8>)>) {
-        let start = self.octets.len();
-        key(&mut self.octets);
-        let key_end = self.octets.len();
+        let start = self.bytes.len();
+        key(&mut self.bytes);
+        let key_end = self.bytes.len();
         let value_len = value.map(|value| {
-            value(&mut self.octets);
-            self.octets.len() - key_end
+            value(&mut self.bytes);
+            self.bytes.len() - key_end
         });
         self.lengths.push((key_end - start, value_len));
     }
 
-    /// The octets that the rows take in memory.
+    /// Memory use in bytes.
     #[must_use]
     pub fn size(&self) -> usize {
-        self.octets.capacity() + size_of_val(self.lengths.as_slice())
+        self.bytes.capacity() + size_of_val(self.lengths.as_slice())
     }
 
-    /// Keys and values; a key without a value is deleted.
+    /// Iterates over keys and values. A `None` value is a deletion.
     pub fn iter(&self) -> impl Iterator<Item = (&[u8], Option<&[u8]>)> {
-        let mut rest = self.octets.as_slice();
-        let mut take = move |len: usize| rest.split_off(..len).expect("the lengths are those of the octets");
+        let mut rest = self.bytes.as_slice();
+        let mut take = move |len: usize| rest.split_off(..len).expect("lengths match the buffer");
         self.lengths.iter().map(move |(key, value)| (take(*key), value.map(&mut take)))
     }
 }
 
 impl Extend<Row> for Rows {
     fn extend<I: IntoIterator<Item = Row>>(&mut self, rows: I) {
-        let append = |part: Vec<u8>| move |octets: &mut Vec<u8>| octets.extend(part);
+        let append = |part: Vec<u8>| move |bytes: &mut Vec<u8>| bytes.extend(part);
         rows.into_iter().for_each(|row| self.write(append(row.key), row.value.map(append)));
     }
 }
@@ -77,12 +77,10 @@ impl std::fmt::Debug for Rows {
     }
 }
 
-/// A row that cannot be read, so that no state machine can be made of the rows.
+/// An invalid row, which prevents the state machine from loading.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("row {key:02x?}: {detail}")]
 pub struct RowError {
-    /// The row's key.
     pub key: Vec<u8>,
-    /// What is wrong with it.
     pub detail: String,
 }

@@ -1,4 +1,4 @@
-//! `[history]` of a store node's file.
+//! The `[history]` section of a store node file.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -6,28 +6,27 @@ use std::time::Duration;
 /// Where a node keeps its history, and for how long.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct HistoryConfig {
-    /// The folder of its database.
-    pub folder: PathBuf,
-    /// Older changes are dropped.
+    /// The database directory.
+    pub dir: PathBuf,
+    /// Retention period.
     pub keep: Duration,
-    /// Whether each change is written as a line, too.
-    pub lines: Option<Lines>,
+    /// Optional output of each change as a JSON line.
+    pub lines: Option<LinesConfig>,
 }
 
-/// One line for each change.
+/// Settings for the JSON lines output.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Lines {
-    /// Where the lines go.
-    pub to: LinesTo,
-    /// A file with a secret. If there is one, the lines have keyed hashes in place of the identifiers of clients.
+pub struct LinesConfig {
+    pub to: LinesTarget,
+    /// Path to a secret. If set, client identifiers are replaced with keyed hashes.
     pub hash_key: Option<PathBuf>,
 }
 
-/// Where lines go.
+/// The destination of the JSON lines.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum LinesTo {
-    /// They are appended to this file.
+pub enum LinesTarget {
+    /// Append to this file.
     File(PathBuf),
-    /// They are sent to this socket of the machine's syslog.
+    /// Send to this local syslog socket.
     Syslog(PathBuf),
 }

@@ -11,21 +11,21 @@ use hmac::{Hmac, Mac};
 use leasehold_proto::v1::Change;
 use sha2::Sha256;
 
-use super::{HistoryError, Lines, LinesTo, ShownChange};
+use super::{ChangeView, HistoryError, LinesConfig, LinesTarget};
 
-/// Facility local0, level info, and the name by which syslog's rules find the lines.
+/// Facility local0, severity info, and the tag for syslog rules to match.
 const SYSLOG_HEAD: &[u8] = b"<134>leasehold-history: ";
-const SYSLOG_PATIENCE: Duration = Duration::from_secs(1);
+const SYSLOG_TIMEOUT: Duration = Duration::from_secs(1);
 /// A shorter secret could be guessed.
 const KEY_LEN_MIN: usize = 16;
 
 pub(super) struct LineWriter {
-    to: LinesTo,
+    to: LinesTarget,
     key: Option<Hmac<Sha256>>,
 }
 
-impl Lines {
-    /// Reads the secret, as a node does at its start.
+impl LinesConfig {
+    /// Checks that the hash key can be loaded, as at startup.
     ///
     /// # Errors
     /// [`HistoryError::Key`].
@@ -35,42 +35,42 @@ impl Lines {
 }
 
 impl LineWriter {
-    pub(super) fn new(lines: &Lines) -> Result<Self, HistoryError> {
+    pub(super) fn new(lines: &LinesConfig) -> Result<Self, HistoryError> {
         Ok(Self { to: lines.to.clone(), key: lines.hash_key.as_deref().map(read_key).transpose()? })
     }
 
     pub(super) fn path(&self) -> &Path {
-        let (LinesTo::File(path) | LinesTo::Syslog(path)) = &self.to;
+        let (LinesTarget::File(path) | LinesTarget::Syslog(path)) = &self.to;
         path
     }
 
-    /// Writes the lines from `done` on, and counts them there. File and socket are opened each time, so that a file that
-    /// was rotated, or a syslog that was restarted, needs no signal.
+    /// Writes `changes[*done..]`, advancing `done`. The file or socket is reopened on each call, so log rotation and
+    /// syslog restarts need no signal.
     pub(super) fn write(&self, changes: &[Change], done: &mut usize) -> io::Result<()> {
-        let left = changes.get(*done..).unwrap_or_default();
+        let remaining = changes.get(*done..).unwrap_or_default();
         match &self.to {
-            LinesTo::File(path) => {
+            LinesTarget::File(path) => {
                 let mut text = Vec::new();
-                for change in left {
-                    self.line(change, &mut text)?;
+                for change in remaining {
+                    self.encode_line(change, &mut text)?;
                     text.push(b'\n');
                 }
                 let mut file = OpenOptions::new().append(true).create(true).mode(0o640).open(path)?;
                 let before = file.metadata()?.len();
                 if let Err(error) = file.write_all(&text).and_then(|()| file.sync_data()) {
-                    // Half a line would spoil the next one, too.
+                    // A partial line would corrupt the next one too.
                     let _ = file.set_len(before);
                     return Err(error);
                 }
                 *done = changes.len();
             }
-            LinesTo::Syslog(path) => {
+            LinesTarget::Syslog(path) => {
                 let socket = UnixDatagram::unbound()?;
                 socket.connect(path)?;
-                socket.set_write_timeout(Some(SYSLOG_PATIENCE))?;
-                for change in left {
+                socket.set_write_timeout(Some(SYSLOG_TIMEOUT))?;
+                for change in remaining {
                     let mut text = SYSLOG_HEAD.to_vec();
-                    self.line(change, &mut text)?;
+                    self.encode_line(change, &mut text)?;
                     socket.send(&text)?;
                     *done += 1;
                 }
@@ -79,16 +79,16 @@ impl LineWriter {
         Ok(())
     }
 
-    fn line(&self, change: &Change, out: &mut Vec<u8>) -> io::Result<()> {
-        let mut shown = ShownChange::from(change);
+    fn encode_line(&self, change: &Change, out: &mut Vec<u8>) -> io::Result<()> {
+        let mut view = ChangeView::from(change);
         if let Some(key) = &self.key {
-            shown.holder.hide(key);
+            view.holder.pseudonymise(key);
         }
-        Ok(serde_json::to_writer(out, &shown)?)
+        Ok(serde_json::to_writer(out, &view)?)
     }
 }
 
-/// The secret is the text of the file without white space around it, in whichever encoding an editor saved it.
+/// Reads the secret as trimmed text, in whichever encoding an editor saved it.
 fn read_key(path: &Path) -> Result<Hmac<Sha256>, HistoryError> {
     let unusable = |detail: String| HistoryError::Key { path: path.to_owned(), detail };
     let text =

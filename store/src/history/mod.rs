@@ -1,24 +1,24 @@
-//! The history: who had which address, from when to when, and by which path (docs/guides/history.md).
+//! The lease history: which client held which address, when, and through which relays (docs/guides/history.md).
 //!
-//! Each node that is configured to keeps its own, from the entries that it applies. Nothing of it is in memory or on the
-//! way of a Reply. It is saved before the state copy, so a crash loses nothing. What a node missed all the same, because
-//! it was sent a snapshot or its disk was full, it knows as a missing span of time, and fetches from the others.
+//! Each node with history enabled records the entries that it applies, on disk and off the Reply path. The history is
+//! saved before the state database, so a crash loses nothing. Gaps caused by a snapshot install or a full disk are
+//! tracked as missing intervals and fetched from other nodes.
 //!
-//! A history that cannot be written never stops the node.
+//! A failure to write the history never stops the node.
 
+mod assignments;
 mod config;
-mod holdings;
 mod lines;
 mod record;
 mod recorder;
 pub mod relay_path;
-mod shown;
 pub(crate) mod spans;
 #[cfg(test)]
 mod tests;
+mod view;
 
-pub use config::{HistoryConfig, Lines, LinesTo};
-pub use holdings::Question;
+pub use assignments::HistoryQuery;
+pub use config::{HistoryConfig, LinesConfig, LinesTarget};
 pub use record::{Clocks, change};
-pub use recorder::{AppliedChanges, History, HistoryError, HistoryFigures};
-pub use shown::{ShownChange, ShownHolder, moment_text};
+pub use recorder::{AppliedChanges, History, HistoryError, HistoryMetrics};
+pub use view::{ChangeView, ClientView, format_timestamp};

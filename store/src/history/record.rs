@@ -1,38 +1,37 @@
-//! Turns a change of the machine into the record that the history keeps: with names, and with times of day.
+//! Converts a state machine change into a history record, with names and wall-clock times.
 
 use leasehold_proto::lease::LeaseExtra;
 use leasehold_proto::network::Network;
 use leasehold_proto::time::ClusterTime;
+use leasehold_proto::types::{LogIndex, Prefix};
 use leasehold_proto::v1::{self, ChangeKind};
-use leasehold_proto::words::{LogIndex, Prefix};
 
 use super::relay_path;
-use leasehold_store_core::machine::{Change, Held};
+use leasehold_store_core::machine::{Change, ChangedRecord};
 
-/// One moment by both clocks.
+/// One instant in both cluster time and wall-clock time.
 #[derive(Debug, Clone, Copy)]
 pub struct Clocks {
-    /// Cluster time.
     pub time: ClusterTime,
-    /// The time of day, in milliseconds since 1970.
+    /// Wall-clock time in Unix milliseconds.
     pub unix_ms: u64,
 }
 
 impl Clocks {
-    fn unix_ms_at(self, moment: ClusterTime) -> u64 {
-        match moment {
+    fn unix_ms_at(self, time: ClusterTime) -> u64 {
+        match time {
             ClusterTime::NEVER => u64::MAX,
-            moment => self.unix_ms.saturating_add(moment.as_millis()).saturating_sub(self.time.as_millis()),
+            time => self.unix_ms.saturating_add(time.as_millis()).saturating_sub(self.time.as_millis()),
         }
     }
 }
 
-/// The record of a change that was made at `now`. Its index and place are 0.
+/// The record of a change made at `now`. Its `index` and `place` are left as 0.
 #[must_use]
 pub fn change(change: &Change, network: Option<&Network>, now: Clocks) -> v1::Change {
-    let path = |extra: Option<&LeaseExtra>| relay_path::of(extra?.relay()?);
-    let (mut holder, link, since, until) = match &change.held {
-        Held::Lease(lease, pool) => {
+    let path = |extra: Option<&LeaseExtra>| relay_path::parse(extra?.relay()?);
+    let (mut holder, link, since, until) = match &change.record {
+        ChangedRecord::Lease(lease, pool) => {
             let holder = v1::Holder {
                 prefix: Some(lease.prefix.into()),
                 duid: lease.binding.duid.as_bytes().to_vec(),
@@ -42,10 +41,10 @@ pub fn change(change: &Change, network: Option<&Network>, now: Clocks) -> v1::Ch
                 pool: pool.as_ref().map(|pool| pool.name.clone()).unwrap_or_default(),
                 path: path(lease.extra.as_ref()),
             };
-            // The store learns of a lease after its client.
+            // The client receives a lease before the store records it.
             (holder, lease.binding.link, lease.state_since.min(lease.client_last_contact), lease.valid_until)
         }
-        Held::Registration(registration) => {
+        ChangedRecord::Registration(registration) => {
             let holder = v1::Holder {
                 prefix: Some(Prefix::address(registration.address).into()),
                 duid: registration.duid.as_bytes().to_vec(),
@@ -56,7 +55,7 @@ pub fn change(change: &Change, network: Option<&Network>, now: Clocks) -> v1::Ch
         }
     };
     holder.link = network.and_then(|n| n.link(link)).map(|link| link.name.clone()).unwrap_or_default();
-    let lasts = matches!(change.kind, ChangeKind::Leased | ChangeKind::Registered | ChangeKind::Renewed);
+    let is_ongoing = matches!(change.kind, ChangeKind::Leased | ChangeKind::Registered | ChangeKind::Renewed);
     v1::Change {
         at_unix_ms: now.unix_ms,
         index: 0,
@@ -64,8 +63,8 @@ pub fn change(change: &Change, network: Option<&Network>, now: Clocks) -> v1::Ch
         kind: change.kind.into(),
         holder: Some(holder),
         since_unix_ms: now.unix_ms_at(since),
-        until_unix_ms: now.unix_ms_at(if lasts { until } else { until.min(now.time) }),
+        until_unix_ms: now.unix_ms_at(if is_ongoing { until } else { until.min(now.time) }),
         frontend: change.frontend.as_ref().map(ToString::to_string).unwrap_or_default(),
-        is_inherited: matches!(&change.held, Held::Lease(lease, _) if lease.born == LogIndex(0)),
+        is_inherited: matches!(&change.record, ChangedRecord::Lease(lease, _) if lease.created == LogIndex(0)),
     }
 }

@@ -1,4 +1,4 @@
-//! Reads from the relay data of a lease what names the client's line. Source: RFC 9915 §9.1.
+//! Extracts a client's line identifiers from a lease's relay data (RFC 9915 §9.1).
 
 use leasehold_proto::lease::RelayData;
 use leasehold_proto::v1::RelayPath;
@@ -12,9 +12,9 @@ const SUBSCRIBER_ID: u16 = 38;
 pub(crate) const RELAY_ID: u16 = 53;
 const CLIENT_LINK_LAYER: u16 = 79;
 
-/// None for a client that was heard directly. Of a chain that makes no sense, it has what comes before the fault.
+/// Returns `None` for a directly connected client. A malformed chain is parsed up to the error.
 #[must_use]
-pub fn of(relay: RelayData<'_>) -> Option<RelayPath> {
+pub fn parse(relay: RelayData<'_>) -> Option<RelayPath> {
     if relay.relay_chain.is_empty() && relay.relay_source.is_none() {
         return None;
     }
@@ -23,11 +23,11 @@ pub fn of(relay: RelayData<'_>) -> Option<RelayPath> {
         peer_address: relay.peer_address.octets().to_vec(),
         ..RelayPath::default()
     };
-    // Inner levels come later, and so replace what outer ones said.
+    // Inner relays are parsed later, so their values override those of outer ones.
     let mut level = relay.relay_chain;
     while let Some((header, mut options)) = std::mem::take(&mut level).split_at_checked(HEADER_LEN) {
         let link_address = &header[2..18];
-        if link_address.iter().any(|octet| *octet != 0) {
+        if link_address.iter().any(|byte| *byte != 0) {
             path.link_address = link_address.to_vec();
         }
         // Only the relay on the client's link knows its link-layer address (RFC 6939 §6).

@@ -1,4 +1,4 @@
-//! The history on a real disk. Which changes the machine lists is tested in `machine/tests/changes`.
+//! Tests of the history on a real disk. `machine/tests/changes` covers which changes are collected.
 
 use std::os::unix::net::UnixDatagram;
 use std::path::Path;
@@ -7,26 +7,25 @@ use std::time::Duration;
 
 use leasehold_proto::lease::{Lease, LeaseExtra, LeaseState, RelayData};
 use leasehold_proto::time::{ClusterTime, Lifetime};
-use leasehold_proto::v1::{ChangeKind, TimeSpan};
-use leasehold_proto::words::{
+use leasehold_proto::types::{
     BindingKey, Duid, Epoch, FrontendId, IaKind, Iaid, LinkId, LogIndex, PoolId, Prefix,
 };
+use leasehold_proto::v1::{ChangeKind, TimeSpan};
 
 use super::spans::span;
 use super::*;
 use crate::raft::SideRecord;
 use ChangeKind::{Expired, Leased, Released, Renewed};
-use leasehold_store_core::machine::{Change, Held};
+use leasehold_store_core::machine::{Change, ChangedRecord};
 
 const HOUR: u64 = 3_600_000;
 /// 2026-03-01, 00:00 UTC: cluster time 0.
-const BEGIN: u64 = 1_772_323_200_000;
+const START: u64 = 1_772_323_200_000;
 const ALWAYS: TimeSpan = TimeSpan { from_unix_ms: 0, until_unix_ms: u64::MAX };
 const HOME: &str = "2001:db8:f000:100::/56";
 
-fn open(folder: &Path, lines: Option<Lines>) -> History {
-    let config =
-        HistoryConfig { folder: folder.join("history"), keep: Duration::from_millis(240 * HOUR), lines };
+fn open(dir: &Path, lines: Option<LinesConfig>) -> History {
+    let config = HistoryConfig { dir: dir.join("history"), keep: Duration::from_millis(240 * HOUR), lines };
     History::open(config).unwrap()
 }
 
@@ -34,8 +33,8 @@ fn duid(client: u8) -> Duid {
     Duid::new(&[0, 3, 0, 1, client]).unwrap()
 }
 
-/// Two relays, of which the inner one names the port.
-fn through(port: &[u8]) -> LeaseExtra {
+/// Relay data for two relays; the inner one identifies the port.
+fn via_relays(port: &[u8]) -> LeaseExtra {
     let option = |code: u8, data: &[u8]| [&[0, code, 0, u8::try_from(data.len()).unwrap()], data].concat();
     let level = |link: u8, options: Vec<u8>| [&[12, 0][..], &[link; 16], &[0; 16], &options].concat();
     let inner = level(
@@ -48,7 +47,7 @@ fn through(port: &[u8]) -> LeaseExtra {
     LeaseExtra::new(Some(relay), false, None)
 }
 
-/// A change in the entry of an hour, whose index is that hour, of a lease that lasts 48 hours from then.
+/// Applies a change to a 48-hour lease at `hour`, which is also its log index.
 fn apply(history: &History, hour: u64, kind: ChangeKind, client: u8, port: &[u8]) {
     history.applied(entry(hour, kind, client, port));
     history.save();
@@ -70,38 +69,38 @@ fn entry(hour: u64, kind: ChangeKind, client: u8, port: &[u8]) -> AppliedChanges
         epoch: Epoch::NONE,
         version: LogIndex(hour),
         others_version: LogIndex(0),
-        born: LogIndex(0),
-        extra: Some(through(port)),
+        created: LogIndex(0),
+        extra: Some(via_relays(port)),
     };
     let frontend = (kind != Expired).then(|| FrontendId::new("fe-a").unwrap());
-    let changes = vec![Change { kind, held: Held::Lease(Arc::new(lease), None), frontend }];
-    let clocks = Clocks { time, unix_ms: BEGIN + hour * HOUR };
+    let changes = vec![Change { kind, record: ChangedRecord::Lease(Arc::new(lease), None), frontend }];
+    let clocks = Clocks { time, unix_ms: START + hour * HOUR };
     AppliedChanges { position: (1, hour), clocks, network: None, changes }
 }
 
 fn hours(from: u64, until: u64) -> TimeSpan {
-    span(BEGIN + from * HOUR, BEGIN + until * HOUR)
+    span(START + from * HOUR, START + until * HOUR)
 }
 
-/// Client, first and last hour, and end of each holding.
-fn ask(history: &History, question: &Question, during: TimeSpan, now_hour: u64) -> Vec<String> {
-    let (holdings, _) =
-        history.holdings(question, during, Default::default(), BEGIN + now_hour * HOUR).unwrap();
-    let hour = |ms| (ms - BEGIN) / HOUR;
-    let words = |h: leasehold_proto::v1::Holding| {
+/// Formats each assignment as client, first and last hour, and end reason.
+fn find(history: &History, query: &HistoryQuery, during: TimeSpan, now_hour: u64) -> Vec<String> {
+    let (assignments, _) =
+        history.assignments(query, during, Default::default(), START + now_hour * HOUR).unwrap();
+    let hour = |ms| (ms - START) / HOUR;
+    let describe = |h: leasehold_proto::v1::Holding| {
         format!("{} {}-{} {}", h.holder.unwrap().duid[4], hour(h.from_unix_ms), hour(h.until_unix_ms), h.end)
     };
-    holdings.into_iter().map(words).collect()
+    assignments.into_iter().map(describe).collect()
 }
 
-fn inside() -> Question {
-    Question::Address("2001:db8:f000:1ff::7/128".parse::<Prefix>().unwrap().bits())
+fn inside() -> HistoryQuery {
+    HistoryQuery::Address("2001:db8:f000:1ff::7/128".parse::<Prefix>().unwrap().bits())
 }
 
 #[test]
-fn who_had_an_address_is_found_by_address_client_and_moment_across_days_and_a_restart() {
-    let folder = tempfile::tempdir().unwrap();
-    let history = open(folder.path(), None);
+fn assignments_are_found_by_address_client_and_time_after_restart() {
+    let dir = tempfile::tempdir().unwrap();
+    let history = open(dir.path(), None);
     for (hour, kind, client, port) in [
         (1, Leased, 1, "a"),
         (30, Renewed, 1, "a"),
@@ -112,13 +111,16 @@ fn who_had_an_address_is_found_by_address_client_and_moment_across_days_and_a_re
         apply(&history, hour, kind, client, port.as_bytes());
     }
     history.close();
-    let history = open(folder.path(), None);
-    assert_eq!(ask(&history, &inside(), ALWAYS, 101), ["1 1-60 moved", "1 60-70 released", "2 100-148 held"]);
-    assert_eq!(ask(&history, &inside(), hours(45, 45), 101), ["1 1-60 moved"]);
-    assert_eq!(ask(&history, &inside(), hours(71, 99), 101), [""; 0]);
-    assert_eq!(ask(&history, &Question::Client(duid(2)), ALWAYS, 200), ["2 100-148 expired"]);
-    assert_eq!(ask(&history, &Question::Address(1), ALWAYS, 101), [""; 0]);
-    let (changes, next) = history.changes(hours(30, 70), &[], BEGIN).unwrap();
+    let history = open(dir.path(), None);
+    assert_eq!(
+        find(&history, &inside(), ALWAYS, 101),
+        ["1 1-60 moved", "1 60-70 released", "2 100-148 held"]
+    );
+    assert_eq!(find(&history, &inside(), hours(45, 45), 101), ["1 1-60 moved"]);
+    assert_eq!(find(&history, &inside(), hours(71, 99), 101), [""; 0]);
+    assert_eq!(find(&history, &HistoryQuery::Client(duid(2)), ALWAYS, 200), ["2 100-148 expired"]);
+    assert_eq!(find(&history, &HistoryQuery::Address(1), ALWAYS, 101), [""; 0]);
+    let (changes, next) = history.changes(hours(30, 70), &[], START).unwrap();
     assert_eq!(
         (changes.iter().map(|change| change.index).collect::<Vec<_>>(), next),
         (vec![30, 60, 70], vec![])
@@ -126,45 +128,45 @@ fn who_had_an_address_is_found_by_address_client_and_moment_across_days_and_a_re
 }
 
 #[test]
-fn entries_applied_again_add_nothing_and_what_a_snapshot_skips_is_missing_until_it_is_fetched() {
-    let folders = [(); 2].map(|()| tempfile::tempdir().unwrap());
-    let file = folders[0].path().join("lines");
-    let lines = Some(Lines { to: LinesTo::File(file.clone()), hash_key: None });
-    let (behind, whole) = (open(folders[0].path(), lines), open(folders[1].path(), None));
-    let story = [(1, Leased, 1), (2, Renewed, 1), (3, Released, 1), (4, Leased, 2), (5, Renewed, 2)];
-    story.iter().for_each(|(hour, kind, client)| apply(&whole, *hour, *kind, *client, b"a"));
+fn replay_is_idempotent_and_snapshot_gap_is_missing_until_fetched() {
+    let dirs = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    let file = dirs[0].path().join("lines");
+    let lines = Some(LinesConfig { to: LinesTarget::File(file.clone()), hash_key: None });
+    let (behind, whole) = (open(dirs[0].path(), lines), open(dirs[1].path(), None));
+    let script = [(1, Leased, 1), (2, Renewed, 1), (3, Released, 1), (4, Leased, 2), (5, Renewed, 2)];
+    script.iter().for_each(|(hour, kind, client)| apply(&whole, *hour, *kind, *client, b"a"));
     apply(&behind, 1, Leased, 1, b"a");
     apply(&behind, 2, Renewed, 1, b"a");
     behind.loaded((1, 1));
     apply(&behind, 2, Renewed, 1, b"a");
     behind.loaded((1, 4));
     apply(&behind, 5, Renewed, 2, b"a");
-    let now = BEGIN + 6 * HOUR;
+    let now = START + 6 * HOUR;
     assert_eq!(behind.missing(None, now, true), [hours(2, 5)]);
     assert_eq!(behind.missing(None, now, false), [hours(2, 5), hours(5, 6)]);
-    assert_eq!(behind.wanted(now).last(), Some(&hours(2, 5)));
+    assert_eq!(behind.gaps_to_backfill(now).last(), Some(&hours(2, 5)));
 
-    behind.fill(whole.changes(hours(2, 5), &[], now).unwrap().0, &[hours(2, 5)]).unwrap();
+    behind.backfill(whole.changes(hours(2, 5), &[], now).unwrap().0, &[hours(2, 5)]).unwrap();
     assert_eq!(behind.missing(None, now, true), []);
     assert_eq!(behind.changes(ALWAYS, &[], now).unwrap(), whole.changes(ALWAYS, &[], now).unwrap());
     while behind.write_lines() {}
-    assert_eq!(std::fs::read_to_string(file).unwrap().lines().count(), story.len());
+    assert_eq!(std::fs::read_to_string(file).unwrap().lines().count(), script.len());
 }
 
 #[test]
 fn a_fetch_writes_each_missed_line_once_and_none_from_before_the_node() {
-    let folders = [(); 2].map(|()| tempfile::tempdir().unwrap());
-    let file = folders[0].path().join("lines");
-    let lines = Some(Lines { to: LinesTo::File(file.clone()), hash_key: None });
-    let (late, whole) = (open(folders[0].path(), lines), open(folders[1].path(), None));
+    let dirs = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    let file = dirs[0].path().join("lines");
+    let lines = Some(LinesConfig { to: LinesTarget::File(file.clone()), hash_key: None });
+    let (late, whole) = (open(dirs[0].path(), lines), open(dirs[1].path(), None));
     (1..=6).for_each(|hour| apply(&whole, hour, Renewed, 1, b"a"));
     apply(&late, 3, Renewed, 1, b"a");
     late.loaded((1, 5));
     apply(&late, 6, Renewed, 1, b"a");
-    // Pieces overlap, and one ends in the millisecond of a change that only the next one brings.
+    // Chunks overlap, and one ends in the same millisecond as a change that is only in the next.
     for (sent, complete) in [((1, 1), (0, 1)), ((2, 3), (1, 4)), ((4, 6), (4, 6)), ((4, 6), (4, 6))] {
-        let changes = whole.changes(hours(sent.0, sent.1), &[], BEGIN).unwrap().0;
-        late.fill(changes, &[hours(complete.0, complete.1)]).unwrap();
+        let changes = whole.changes(hours(sent.0, sent.1), &[], START).unwrap().0;
+        late.backfill(changes, &[hours(complete.0, complete.1)]).unwrap();
     }
     while late.write_lines() {}
     let hour = |line: &str| line.split_once("2026-03-01T").unwrap().1[..2].to_owned();
@@ -173,13 +175,13 @@ fn a_fetch_writes_each_missed_line_once_and_none_from_before_the_node() {
 }
 
 #[test]
-fn a_span_in_which_cluster_time_stood_still_is_an_outage_also_after_a_restart() {
-    let folder = tempfile::tempdir().unwrap();
-    let history = open(folder.path(), None);
+fn pause_in_cluster_time_is_an_outage_even_across_restart() {
+    let dir = tempfile::tempdir().unwrap();
+    let history = open(dir.path(), None);
     apply(&history, 1, Leased, 1, b"a");
     apply(&history, 2, Renewed, 1, b"a");
     history.close();
-    let history = open(folder.path(), None);
+    let history = open(dir.path(), None);
     history.loaded((1, 2));
     for hour in [3, 4] {
         let mut late = entry(hour, Renewed, 1, b"a");
@@ -190,7 +192,7 @@ fn a_span_in_which_cluster_time_stood_still_is_an_outage_also_after_a_restart() 
     assert_eq!(history.outages(&[ALWAYS]), [hours(2, 4)]);
     assert_eq!(history.outages(&[hours(0, 1), hours(5, 9)]), []);
 
-    // The store stood still for an hour of the days that this node missed, not for all of them.
+    // The store was down for only one hour of the days that this node missed.
     history.loaded((1, 89));
     let mut late = entry(90, Renewed, 1, b"a");
     late.clocks.unix_ms += 2 * HOUR;
@@ -201,14 +203,14 @@ fn a_span_in_which_cluster_time_stood_still_is_an_outage_also_after_a_restart() 
 
 #[test]
 fn a_clock_that_was_ahead_hides_no_later_gap() {
-    let folder = tempfile::tempdir().unwrap();
-    let history = open(folder.path(), None);
+    let dir = tempfile::tempdir().unwrap();
+    let history = open(dir.path(), None);
     for (index, hour) in [(1, 1), (2, 50), (3, 2), (9, 7)] {
         history.loaded((1, index - 1));
         history.applied(AppliedChanges { position: (1, index), ..entry(hour, Renewed, 1, b"a") });
     }
     history.save();
-    assert_eq!(history.missing(None, BEGIN + 8 * HOUR, true), [hours(2, 7)]);
+    assert_eq!(history.missing(None, START + 8 * HOUR, true), [hours(2, 7)]);
 
     let mut ahead = entry(10, Renewed, 1, b"a");
     ahead.clocks.unix_ms += 9000 * HOUR;
@@ -218,25 +220,25 @@ fn a_clock_that_was_ahead_hides_no_later_gap() {
 }
 
 #[test]
-fn a_lease_that_a_backup_brings_back_after_its_end_counts_only_from_its_clients_renewal() {
-    let folders = [(); 2].map(|()| tempfile::tempdir().unwrap());
-    let [left, back] = [0, 1].map(|which| open(folders[which].path(), None));
+fn lease_revived_by_restore_counts_only_from_renewal() {
+    let dirs = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    let [left, back] = [0, 1].map(|which| open(dirs[which].path(), None));
     for history in [&left, &back] {
         apply(history, 1, Leased, 1, b"a");
         apply(history, 2, Released, 1, b"a");
     }
     apply(&left, 9, Released, 1, b"a");
     apply(&left, 49, Expired, 1, b"a");
-    assert_eq!(ask(&left, &inside(), ALWAYS, 50), ["1 1-2 released"]);
+    assert_eq!(find(&left, &inside(), ALWAYS, 50), ["1 1-2 released"]);
     apply(&back, 9, Renewed, 1, b"a");
-    assert_eq!(ask(&back, &inside(), ALWAYS, 10), ["1 1-2 released", "1 9-57 held"]);
+    assert_eq!(find(&back, &inside(), ALWAYS, 10), ["1 1-2 released", "1 9-57 held"]);
 }
 
 #[test]
 fn a_backup_neither_revives_a_fixed_lease_nor_undoes_a_later_renewal() {
-    let folder = tempfile::tempdir().unwrap();
-    let history = open(folder.path(), None);
-    let of_backup = |client| {
+    let dir = tempfile::tempdir().unwrap();
+    let history = open(dir.path(), None);
+    let from_backup = |client| {
         let mut old = entry(1, Renewed, client, b"a");
         old.changes[0].frontend = None;
         leasehold_proto::v1::Change { is_inherited: false, ..change(&old.changes[0], None, old.clocks) }
@@ -245,30 +247,32 @@ fn a_backup_neither_revives_a_fixed_lease_nor_undoes_a_later_renewal() {
     apply(&history, 2, Released, 1, b"a");
     apply(&history, 3, Leased, 2, b"b");
     apply(&history, 9, Renewed, 2, b"b");
-    let present = ((u64::MAX, 0), vec![of_backup(1), of_backup(2)]);
-    let (holdings, _) = history.holdings(&inside(), ALWAYS, present, BEGIN + 10 * HOUR).unwrap();
-    let spans: Vec<_> = holdings.iter().map(|held| span(held.from_unix_ms, held.until_unix_ms)).collect();
+    let current = ((u64::MAX, 0), vec![from_backup(1), from_backup(2)]);
+    let (assignments, _) = history.assignments(&inside(), ALWAYS, current, START + 10 * HOUR).unwrap();
+    let spans: Vec<_> = assignments.iter().map(|held| span(held.from_unix_ms, held.until_unix_ms)).collect();
     assert_eq!(spans, [hours(1, 2), hours(3, 57)]);
 
     // A fixed lease runs out without a record, and goes to another client.
     apply(&history, 60, Leased, 3, b"c");
-    let shifted = leasehold_proto::v1::Change { until_unix_ms: BEGIN + 99 * HOUR, ..of_backup(2) };
-    let (holdings, _) =
-        history.holdings(&inside(), hours(70, 70), ((u64::MAX, 0), vec![shifted]), BEGIN).unwrap();
-    assert_eq!(holdings.len(), 1, "{holdings:?}");
+    let shifted = leasehold_proto::v1::Change { until_unix_ms: START + 99 * HOUR, ..from_backup(2) };
+    let (assignments, _) =
+        history.assignments(&inside(), hours(70, 70), ((u64::MAX, 0), vec![shifted]), START).unwrap();
+    assert_eq!(assignments.len(), 1, "{assignments:?}");
 }
 
 #[test]
-fn a_fixed_lease_that_has_run_out_counts_only_where_nothing_is_on_record() {
-    let folder = tempfile::tempdir().unwrap();
-    let history = open(folder.path(), None);
-    let over = entry(60, Expired, 1, b"a");
-    let over =
-        leasehold_proto::v1::Change { since_unix_ms: BEGIN, ..change(&over.changes[0], None, over.clocks) };
+fn expired_fixed_lease_is_used_only_without_recorded_history() {
+    let dir = tempfile::tempdir().unwrap();
+    let history = open(dir.path(), None);
+    let expired = entry(60, Expired, 1, b"a");
+    let expired = leasehold_proto::v1::Change {
+        since_unix_ms: START,
+        ..change(&expired.changes[0], None, expired.clocks)
+    };
     let ends = || {
-        let present = ((u64::MAX, 0), vec![over.clone()]);
-        let (holdings, _) = history.holdings(&inside(), ALWAYS, present, BEGIN + 70 * HOUR).unwrap();
-        holdings.iter().map(|held| (held.until_unix_ms - BEGIN) / HOUR).collect::<Vec<_>>()
+        let current = ((u64::MAX, 0), vec![expired.clone()]);
+        let (assignments, _) = history.assignments(&inside(), ALWAYS, current, START + 70 * HOUR).unwrap();
+        assignments.iter().map(|held| (held.until_unix_ms - START) / HOUR).collect::<Vec<_>>()
     };
     assert_eq!(ends(), [60]);
     apply(&history, 1, Leased, 1, b"a");
@@ -276,60 +280,60 @@ fn a_fixed_lease_that_has_run_out_counts_only_where_nothing_is_on_record() {
 }
 
 #[test]
-fn what_the_store_cuts_short_ends_then() {
-    let folder = tempfile::tempdir().unwrap();
-    let history = open(folder.path(), None);
+fn early_expiry_ends_the_assignment() {
+    let dir = tempfile::tempdir().unwrap();
+    let history = open(dir.path(), None);
     apply(&history, 1, Leased, 1, b"a");
     let mut cut = entry(5, Expired, 1, b"a");
-    if let Held::Lease(lease, _) = &mut cut.changes[0].held {
-        Arc::make_mut(lease).born = LogIndex(1);
+    if let ChangedRecord::Lease(lease, _) = &mut cut.changes[0].record {
+        Arc::make_mut(lease).created = LogIndex(1);
     }
     history.applied(cut);
     history.save();
-    assert_eq!(ask(&history, &inside(), ALWAYS, 9), ["1 1-5 expired"]);
+    assert_eq!(find(&history, &inside(), ALWAYS, 9), ["1 1-5 expired"]);
 }
 
 #[test]
-fn sec_08_what_is_older_than_keep_is_not_told_and_leaves_the_disk_but_not_by_one_wrong_clock() {
-    let folder = tempfile::tempdir().unwrap();
-    let history = open(folder.path(), None);
+fn sec_08_retention_hides_and_deletes_old_changes_but_ignores_one_wrong_clock() {
+    let dir = tempfile::tempdir().unwrap();
+    let history = open(dir.path(), None);
     apply(&history, 1, Leased, 1, b"a");
     apply(&history, 49, Expired, 1, b"a");
-    history.drop_old(BEGIN + 9000 * HOUR).unwrap();
-    assert_eq!(ask(&history, &inside(), ALWAYS, 9000), ["1 1-49 expired"]);
+    history.drop_old(START + 9000 * HOUR).unwrap();
+    assert_eq!(find(&history, &inside(), ALWAYS, 9000), ["1 1-49 expired"]);
     apply(&history, 400, Leased, 2, b"a");
-    assert_eq!(ask(&history, &inside(), hours(2, 3), 400), [""; 0]);
+    assert_eq!(find(&history, &inside(), hours(2, 3), 400), [""; 0]);
     assert_eq!(history.missing(Some(hours(2, 400)), u64::MAX, true), [hours(2, 160)]);
-    history.drop_old(BEGIN + 400 * HOUR).unwrap();
-    // As of an earlier hour all would be young enough, if it were still there.
-    assert_eq!(ask(&history, &inside(), ALWAYS, 2), ["2 400-448 held"]);
+    history.drop_old(START + 400 * HOUR).unwrap();
+    // Query as of an earlier hour, when retention would hide nothing, to show that the data was deleted.
+    assert_eq!(find(&history, &inside(), ALWAYS, 2), ["2 400-448 held"]);
 }
 
 #[test]
-fn sec_08_lines_wait_for_syslog_hide_clients_on_request_and_keep_what_relays_say_as_text() {
-    let folder = tempfile::tempdir().unwrap();
-    let (socket, key) = (folder.path().join("log"), folder.path().join("key"));
+fn sec_08_lines_queue_for_syslog_hash_clients_and_escape_relay_data() {
+    let dir = tempfile::tempdir().unwrap();
+    let (socket, key) = (dir.path().join("log"), dir.path().join("key"));
     std::fs::write(&key, "\u{feff}0123456789abcdef\r\n").unwrap();
     let history =
-        open(folder.path(), Some(Lines { to: LinesTo::Syslog(socket.clone()), hash_key: Some(key) }));
+        open(dir.path(), Some(LinesConfig { to: LinesTarget::Syslog(socket.clone()), hash_key: Some(key) }));
     apply(&history, 1, Leased, 1, b"eth\"0");
     apply(&history, 2, Renewed, 1, b"a\nb");
     assert!(!history.write_lines());
-    assert!(history.figures().problems[0].contains("they are queued on disk"));
+    assert!(history.metrics().problems[0].contains("they are queued on disk"));
     let syslog = UnixDatagram::bind(&socket).unwrap();
     while history.write_lines() {}
-    assert_eq!(history.figures().problems, [""; 0]);
+    assert_eq!(history.metrics().problems, [""; 0]);
     let next = || -> serde_json::Value {
         let mut line = [0; 2048];
         let len = syslog.recv(&mut line).unwrap();
         serde_json::from_slice(line[..len].strip_prefix(b"<134>leasehold-history: ").unwrap()).unwrap()
     };
     let first = next();
-    let told = ["at", "change", "lease", "relay", "interface_id", "duid"]
+    let fields = ["at", "change", "lease", "relay", "interface_id", "duid"]
         .map(|field| first[field].as_str().unwrap());
     // printf 0003000101 | openssl dgst -sha256 -hmac 0123456789abcdef
     assert_eq!(
-        told,
+        fields,
         ["2026-03-01T01:00:00.000Z", "leased", HOME, "::1", "eth\"0", "ec0eb48160c30e6da50cc9b5628abd1b"]
     );
     assert!(
@@ -338,7 +342,7 @@ fn sec_08_lines_wait_for_syslog_hide_clients_on_request_and_keep_what_relays_say
             .all(|field| first[field].as_str().unwrap().len() == 32)
     );
     assert_eq!(next()["interface_id"], "0x610a62");
-    let plain = ShownChange::from(&history.changes(ALWAYS, &[], BEGIN).unwrap().0[0]).holder;
+    let plain = ChangeView::from(&history.changes(ALWAYS, &[], START).unwrap().0[0]).holder;
     assert_eq!(
         (plain.remote_id.unwrap(), plain.link_layer.unwrap()),
         ("3561:line 7".into(), "020000000009".into())
@@ -346,11 +350,11 @@ fn sec_08_lines_wait_for_syslog_hide_clients_on_request_and_keep_what_relays_say
 }
 
 #[test]
-fn a_relay_chain_that_is_cut_anywhere_gives_a_path() {
-    let extra = through(b"a");
+fn truncated_relay_chain_still_yields_a_path() {
+    let extra = via_relays(b"a");
     let whole = extra.relay().unwrap();
     for len in 0..=whole.relay_chain.len() {
         let cut = RelayData { relay_chain: &whole.relay_chain[..len], ..whole };
-        assert_eq!(relay_path::of(cut).unwrap().relay.len(), 16);
+        assert_eq!(relay_path::parse(cut).unwrap().relay.len(), 16);
     }
 }

@@ -1,8 +1,4 @@
-//! One stream of appends to another node: what goes out, and how long an answer may take.
-//!
-//! Owns: the messages of a stream, the number that are not answered yet, and what an answer says. Does not know: how a
-//! stream is opened (`calls`). Inputs: openraft's requests; the node's answers. Outputs: messages; the next answer, or
-//! that none came. Invariant: the time limit for an answer counts only while a request is under way.
+//! An append stream to another node: encodes requests, decodes responses and enforces the response timeout.
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -18,110 +14,109 @@ use tonic::Status;
 
 use super::codec;
 use super::peers::Peers;
-use super::stretch::Stretch;
+use super::scaling::TimeoutScaler;
 use super::types::Types;
 
-/// If requests are under way and no answer comes within this time, the stream is given up. The time that it takes to
-/// send the requests is added.
-pub(crate) const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
-/// The slowest link that still carries every entry, in octets a second. Why 1 Mbit/s: a network configuration of 8 MiB
-/// then takes about a minute.
-const SLOWEST_LINK: u64 = 1_000_000 / 8;
+/// The stream is abandoned if requests are in flight and no response arrives within this time, plus the time needed
+/// to transmit them.
+pub(crate) const RESPONSE_TIMEOUT: Duration = Duration::from_secs(3);
+/// Minimum supported bandwidth, in bytes per second. At 1 Mbit/s, an 8 MiB network configuration takes about a
+/// minute.
+const MIN_BANDWIDTH: u64 = 1_000_000 / 8;
 
-/// The requests that one stream has sent and that are not answered yet.
+/// A stream's requests that are awaiting a response.
 #[derive(Debug, Default)]
-pub(crate) struct Unanswered {
-    /// The octets of each, in the order in which they are answered.
+pub(crate) struct InFlight {
+    /// Size of each request in bytes, oldest first.
     sizes: Mutex<VecDeque<u64>>,
     /// The term of the last request.
     term: AtomicU64,
 }
 
-impl Unanswered {
-    /// The next answer. `None` when the stream has ended. Silence counts only while a request is under way, since a
-    /// stream may be idle for long before it sends one.
-    pub(crate) async fn next_answer<A>(
+impl InFlight {
+    /// Returns the next response, or `None` at the end of the stream. The timeout runs only while a request is in
+    /// flight, since a stream may be idle for a long time.
+    pub(crate) async fn next_response<A>(
         &self,
-        answers: &mut (impl Stream<Item = Result<A, Status>> + Unpin),
+        responses: &mut (impl Stream<Item = Result<A, Status>> + Unpin),
         limit: Duration,
     ) -> Option<Result<A, Status>> {
-        let mut is_waited_for = self.is_any();
+        let mut was_pending = self.has_pending();
         loop {
-            match tokio::time::timeout(limit + self.sending(), answers.next()).await {
-                Ok(answer) => {
-                    let answer = answer?;
+            match tokio::time::timeout(limit + self.transmit_time(), responses.next()).await {
+                Ok(response) => {
+                    let response = response?;
                     self.sizes().pop_front();
-                    return Some(answer);
+                    return Some(response);
                 }
-                Err(_) if is_waited_for => {
+                Err(_) if was_pending => {
                     return Some(Err(Status::deadline_exceeded("no response to an append request")));
                 }
-                // A request may have been sent at any moment of this wait. So the time limit starts again now.
-                Err(_) => is_waited_for = self.is_any(),
+                // A request may have been sent at any point during the wait, so restart the timeout.
+                Err(_) => was_pending = self.has_pending(),
             }
         }
     }
 
-    fn sent(&self, octets: usize) {
-        self.sizes().push_back(octets as u64);
+    fn sent(&self, bytes: usize) {
+        self.sizes().push_back(bytes as u64);
     }
 
-    fn is_any(&self) -> bool {
+    fn has_pending(&self) -> bool {
         !self.sizes().is_empty()
     }
 
-    /// How long a slow link takes for the requests under way.
-    fn sending(&self) -> Duration {
-        let octets: u64 = self.sizes().iter().sum();
-        Duration::from_millis(octets.saturating_mul(1000) / SLOWEST_LINK)
+    /// Time needed to transmit the in-flight requests at the minimum bandwidth.
+    fn transmit_time(&self) -> Duration {
+        let bytes: u64 = self.sizes().iter().sum();
+        Duration::from_millis(bytes.saturating_mul(1000) / MIN_BANDWIDTH)
     }
 
     fn sizes(&self) -> MutexGuard<'_, VecDeque<u64>> {
         self.sizes.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The term in which the last request was made.
+    /// The term of the last request.
     pub(crate) fn term(&self) -> u64 {
         self.term.load(Ordering::Relaxed)
     }
 }
 
-/// Turns requests into messages. Each message has the disk's present speed, because a stream lives as long as its
-/// leader.
+/// Encodes requests. Each message carries the current disk latency, because a stream lasts as long as the leadership.
 pub(crate) fn messages(
     requests: impl Stream<Item = AppendEntriesRequest<Types>>,
     call: v1::RaftCall,
-    stretch: Arc<Stretch>,
+    scaler: Arc<TimeoutScaler>,
     heartbeat: bool,
-    under_way: Arc<Unanswered>,
+    in_flight: Arc<InFlight>,
 ) -> impl Stream<Item = v1::RaftAppendRequest> {
     requests.map(move |request| {
-        under_way.term.store(request.vote.leader_id.term, Ordering::Relaxed);
+        in_flight.term.store(request.vote.leader_id.term, Ordering::Relaxed);
         let message = v1::RaftAppendRequest {
-            call: Some(v1::RaftCall { slowest_write_ms: stretch.slowest_ms(), ..call.clone() }),
+            call: Some(v1::RaftCall { slowest_write_ms: scaler.slowest_ms(), ..call.clone() }),
             ballot: Some(codec::vote_to(&request.vote)),
             previous: request.prev_log_id.as_ref().map(codec::log_id_to),
             entries: request.entries.iter().map(codec::entry_to).collect(),
             commit: request.leader_commit.as_ref().map(codec::log_id_to),
             heartbeat,
         };
-        under_way.sent(message.encoded_len());
+        in_flight.sent(message.encoded_len());
         message
     })
 }
 
-/// Turns an answer into openraft's form. The exception is a node that lacks entries which it had acknowledged: openraft
-/// would take that for impossible, and stop this node, the leader.
+/// Converts a response for openraft. Fails if the node has lost entries that it acknowledged: openraft considers that
+/// impossible and would stop this node, the leader.
 pub(crate) fn result_of(
-    answer: v1::RaftAppendAnswer,
+    response: v1::RaftAppendAnswer,
     peers: &Peers,
     raft_id: u64,
     term: u64,
 ) -> Result<StreamAppendResult<Types>, Status> {
-    let result = read(answer)?;
+    let result = decode(response)?;
     match &result {
         Ok(matched) => peers.acknowledged(raft_id, term, matched.as_ref()),
-        Err(StreamAppendError::Conflict(lacks)) if peers.went_back(raft_id, term, lacks) => {
+        Err(StreamAppendError::Conflict(missing)) if peers.was_rolled_back(raft_id, term, missing) => {
             return Err(Status::data_loss(
                 "the node is missing entries that it had acknowledged; its data directory may have been \
                  replaced with an older copy. Restart it with --rejoin",
@@ -132,13 +127,13 @@ pub(crate) fn result_of(
     Ok(result)
 }
 
-fn read(answer: v1::RaftAppendAnswer) -> Result<StreamAppendResult<Types>, Status> {
-    let wrong = |error: codec::CodecError| Status::internal(format!("invalid response: {error}"));
-    match answer.result.ok_or_else(|| Status::internal("empty response"))? {
+fn decode(response: v1::RaftAppendAnswer) -> Result<StreamAppendResult<Types>, Status> {
+    let invalid = |error: codec::CodecError| Status::internal(format!("invalid response: {error}"));
+    match response.result.ok_or_else(|| Status::internal("empty response"))? {
         AppendResult::Matched(matched) => Ok(Ok(matched.log_id.as_ref().map(codec::log_id_from))),
         AppendResult::Conflict(id) => Ok(Err(StreamAppendError::Conflict(codec::log_id_from(&id)))),
         AppendResult::Higher(ballot) => {
-            Ok(Err(StreamAppendError::HigherVote(codec::vote_from(Some(&ballot)).map_err(wrong)?)))
+            Ok(Err(StreamAppendError::HigherVote(codec::vote_from(Some(&ballot)).map_err(invalid)?)))
         }
     }
 }
@@ -163,51 +158,53 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn fo_913_each_message_of_a_stream_tells_the_pace_of_its_own_moment() {
-        let stretch = Arc::new(Stretch::new(Timing::default()));
-        let under_way = Arc::new(Unanswered::default());
+    async fn fo_913_each_message_carries_the_current_disk_latency() {
+        let scaler = Arc::new(TimeoutScaler::new(Timing::default()));
+        let in_flight = Arc::new(InFlight::default());
         let requests = stream::iter([request(), request()]);
         let call = v1::RaftCall { from_name: "store-1".to_owned(), ..v1::RaftCall::default() };
-        let mut sent = messages(requests, call, Arc::clone(&stretch), false, Arc::clone(&under_way));
-        let told = |message: Option<v1::RaftAppendRequest>| message.unwrap().call.unwrap().slowest_write_ms;
-        assert_eq!(told(sent.next().await), 0);
-        stretch.answered("store-2", 300);
-        assert_eq!(told(sent.next().await), 300);
-        assert_eq!((under_way.sizes().len(), under_way.term()), (2, 3));
+        let mut sent = messages(requests, call, Arc::clone(&scaler), false, Arc::clone(&in_flight));
+        let latency_ms =
+            |message: Option<v1::RaftAppendRequest>| message.unwrap().call.unwrap().slowest_write_ms;
+        assert_eq!(latency_ms(sent.next().await), 0);
+        scaler.record_response("store-2", 300);
+        assert_eq!(latency_ms(sent.next().await), 300);
+        assert_eq!((in_flight.sizes().len(), in_flight.term()), (2, 3));
     }
 
     #[tokio::test]
-    async fn fo_913_a_request_after_idle_time_has_the_whole_time_for_its_answer() {
+    async fn fo_913_request_on_an_idle_stream_gets_the_full_timeout() {
         let limit = Duration::from_millis(400);
-        let under_way = Unanswered::default();
+        let in_flight = InFlight::default();
         let (sender, receiver) = mpsc::channel::<Result<(), Status>>(1);
-        let mut answers = ReceiverStream::new(receiver);
-        let talk = async {
+        let mut responses = ReceiverStream::new(receiver);
+        let exchange = async {
             // The request is sent late in one wait, and answered early in the next.
             tokio::time::sleep(limit * 3 / 4).await;
-            under_way.sent(0);
+            in_flight.sent(0);
             tokio::time::sleep(limit / 2).await;
             sender.send(Ok(())).await.unwrap();
         };
-        let (answer, ()) = tokio::join!(under_way.next_answer(&mut answers, limit), talk);
-        assert!(matches!(answer, Some(Ok(()))), "{answer:?}");
-        // The wait for an answer that never comes ends, too.
-        under_way.sent(0);
-        let answer = under_way.next_answer(&mut answers, limit).await;
-        assert!(matches!(answer, Some(Err(_))), "{answer:?}");
+        let (response, ()) = tokio::join!(in_flight.next_response(&mut responses, limit), exchange);
+        assert!(matches!(response, Some(Ok(()))), "{response:?}");
+        // A missing response still times out.
+        in_flight.sent(0);
+        let response = in_flight.next_response(&mut responses, limit).await;
+        assert!(matches!(response, Some(Err(_))), "{response:?}");
     }
 
     #[tokio::test]
-    async fn a_large_entry_has_the_time_that_a_slow_link_needs_for_it() {
-        let under_way = Unanswered::default();
+    async fn timeout_grows_with_entry_size() {
+        let in_flight = InFlight::default();
         let (sender, receiver) = mpsc::channel::<Result<(), Status>>(1);
-        let mut answers = ReceiverStream::new(receiver);
-        under_way.sent(usize::try_from(SLOWEST_LINK).unwrap());
-        let talk = async {
+        let mut responses = ReceiverStream::new(receiver);
+        in_flight.sent(usize::try_from(MIN_BANDWIDTH).unwrap());
+        let exchange = async {
             tokio::time::sleep(Duration::from_millis(300)).await;
             sender.send(Ok(())).await.unwrap();
         };
-        let (answer, ()) = tokio::join!(under_way.next_answer(&mut answers, Duration::from_millis(10)), talk);
-        assert!(matches!(answer, Some(Ok(()))), "{answer:?}");
+        let (response, ()) =
+            tokio::join!(in_flight.next_response(&mut responses, Duration::from_millis(10)), exchange);
+        assert!(matches!(response, Some(Ok(()))), "{response:?}");
     }
 }

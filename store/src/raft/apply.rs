@@ -1,10 +1,8 @@
-//! The state machine as openraft sees it.
+//! Implements openraft's state machine: applies committed entries to a [`Replicated`], and builds and installs
+//! snapshots.
 //!
-//! Owns: applying committed entries to the [`Replicated`] holder, building and installing snapshots. Does not know:
-//! what a payload means; gRPC. Inputs: committed entries in order, snapshots received. Outputs: outcomes for proposers,
-//! rows for the copier. Invariants: each entry is applied once, and not before this node's own log has it on disk; a
-//! snapshot is installed entirely or not at all, and the state machine in memory, the copy on disk and the mark always
-//! show the same state.
+//! Each entry is applied once, and only after it is durable in this node's log. Snapshots are installed atomically,
+//! so the in-memory state, the state database and its mark stay consistent.
 
 use std::io;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -16,13 +14,15 @@ use openraft::storage::{EntryResponder, RaftSnapshotBuilder, RaftStateMachine, S
 
 use super::codec::StateMark;
 use super::config::NodeAddress;
-use super::copier::Copier;
 use super::fetches::Fetches;
 use super::replicated::Replicated;
-use super::snapshot::{self, Checkpoint, Filling, LoadError, Received, SnapshotData};
+use super::snapshot::{self, Checkpoint, LoadError, Received, SnapshotData, StagingDb};
+use super::state_writer::StateWriter;
 use super::synced::Synced;
-use super::types::{Answer, CommittedLeaderId, EntryPayload, LogId, SnapshotMeta, StoredMembership, Types};
-use crate::rocks::{DataFolder, DiskError, DiskLimits};
+use super::types::{
+    ApplyResponse, CommittedLeaderId, EntryPayload, LogId, SnapshotMeta, StoredMembership, Types,
+};
+use crate::rocks::{DataDir, DiskError, DiskLimits};
 use leasehold_store_core::row::Rows;
 
 type OurSnapshot = Snapshot<CommittedLeaderId, u64, NodeAddress, SnapshotData>;
@@ -30,31 +30,31 @@ type OurSnapshot = Snapshot<CommittedLeaderId, u64, NodeAddress, SnapshotData>;
 /// The part that the state machine shares with its snapshot builders.
 #[derive(Clone)]
 struct Disk {
-    copier: Copier,
-    folder: Arc<DataFolder>,
+    writer: StateWriter,
+    dir: Arc<DataDir>,
     limits: DiskLimits,
     current: Arc<Mutex<Option<Arc<Checkpoint>>>>,
 }
 
 impl Disk {
-    /// Makes a checkpoint of the state as applied and keeps it as the current one. Blocks.
+    /// Checkpoints the applied state and makes the result the current snapshot. Blocks.
     fn make_checkpoint(&self) -> Result<Arc<Checkpoint>, DiskError> {
-        let path = self.folder.new_snapshot();
-        self.copier.checkpoint(&path)?;
-        let made = Arc::new(Checkpoint::open(path, &self.limits)?);
+        let path = self.dir.new_snapshot();
+        self.writer.checkpoint(&path)?;
+        let checkpoint = Arc::new(Checkpoint::open(path, &self.limits)?);
         let mut current = self.current.lock().unwrap_or_else(PoisonError::into_inner);
-        let newer = current.as_ref().is_none_or(|old| old.meta.last_log_id <= made.meta.last_log_id);
-        let old = newer.then(|| current.replace(Arc::clone(&made)));
+        let newer = current.as_ref().is_none_or(|old| old.meta.last_log_id <= checkpoint.meta.last_log_id);
+        let old = newer.then(|| current.replace(Arc::clone(&checkpoint)));
         drop(current);
-        // Removes the old folder, outside the lock, once nobody sends it any more.
+        // Removes the old directory outside the lock, unless a transfer is still using it.
         drop(old);
-        Ok(made)
+        Ok(checkpoint)
     }
 }
 
-/// openraft's state machine around a [`Replicated`] holder.
+/// Adapts a [`Replicated`] to openraft's state machine trait.
 pub(crate) struct ReplicatedStateMachine<R> {
-    holder: Arc<Mutex<R>>,
+    replica: Arc<Mutex<R>>,
     mark: StateMark,
     disk: Disk,
     synced: Synced,
@@ -62,23 +62,23 @@ pub(crate) struct ReplicatedStateMachine<R> {
 }
 
 impl<R: Replicated> ReplicatedStateMachine<R> {
-    /// The state machine, its holder loaded already, with the mark that belongs to it.
+    /// `replica` must already be loaded with the state at `mark`.
     pub(crate) fn new(
-        holder: Arc<Mutex<R>>,
+        replica: Arc<Mutex<R>>,
         mark: StateMark,
-        copier: Copier,
-        folder: Arc<DataFolder>,
+        writer: StateWriter,
+        dir: Arc<DataDir>,
         limits: DiskLimits,
         synced: Synced,
         fetches: Arc<Fetches>,
     ) -> Self {
-        let disk = Disk { copier, folder, limits, current: Arc::default() };
-        Self { holder, mark, disk, synced, fetches }
+        let disk = Disk { writer, dir, limits, current: Arc::default() };
+        Self { replica, mark, disk, synced, fetches }
     }
 
-    /// Puts a complete state into use. Blocks.
+    /// Replaces the whole state with a snapshot. Blocks.
     fn install(
-        holder: &Mutex<R>,
+        replica: &Mutex<R>,
         disk: &Disk,
         mark: &StateMark,
         data: SnapshotData,
@@ -86,21 +86,21 @@ impl<R: Replicated> ReplicatedStateMachine<R> {
         let received = match data {
             SnapshotData::Received(received) => received,
             SnapshotData::Checkpoint(checkpoint) => {
-                let copy = Filling::copy_of(&checkpoint.db, disk.folder.new_state(), &disk.limits)?;
+                let copy = StagingDb::copy_of(&checkpoint.db, disk.dir.new_state(), &disk.limits)?;
                 Received::prepare::<R>(copy, mark)?
             }
         };
         let Ok(state) = received.state.downcast::<R::State>() else {
             return Err(LoadError::Disk(DiskError::Other {
-                doing: "installing a snapshot",
-                path: disk.folder.root().to_owned(),
+                operation: "installing a snapshot",
+                path: disk.dir.root().to_owned(),
                 detail: "the snapshot contains a different type of state machine".into(),
             }));
         };
-        let db = received.filling.keep();
-        disk.folder.switch_to(db.path())?;
-        snapshot::put(holder, *state);
-        let old = disk.copier.replace(db, mark);
+        let db = received.staging.keep();
+        disk.dir.switch_to(db.path())?;
+        snapshot::install_state(replica, *state);
+        let old = disk.writer.replace(db, mark);
         if let Some(old) = old {
             let old_path = old.path().to_owned();
             drop(old);
@@ -126,34 +126,34 @@ impl<R: Replicated> RaftStateMachine<Types> for ReplicatedStateMachine<R> {
         while let Some((entry, responder)) = entries.try_next().await? {
             let id = entry.log_id;
             self.synced.wait_for(id.index).await?;
-            let (answer, rows) = match entry.payload {
-                EntryPayload::Blank => (Answer::default(), Rows::default()),
+            let (response, rows) = match entry.payload {
+                EntryPayload::Blank => (ApplyResponse::default(), Rows::default()),
                 EntryPayload::Membership(membership) => {
                     self.mark.membership = StoredMembership::new(Some(id), membership);
-                    (Answer::default(), Rows::default())
+                    (ApplyResponse::default(), Rows::default())
                 }
                 EntryPayload::Normal(payload) => {
-                    let mut holder = self.holder.lock().map_err(|_| {
+                    let mut replica = self.replica.lock().map_err(|_| {
                         io::Error::other(
                             "the state machine panicked while it was locked; its state cannot be trusted",
                         )
                     })?;
-                    let applied = holder.apply(id.index, id.leader_id.term, &payload.0);
-                    (Answer::of(applied.outcome), applied.rows)
+                    let applied = replica.apply(id.index, id.leader_id.term, &payload.0);
+                    (ApplyResponse::of(applied.outcome), applied.rows)
                 }
             };
             self.mark.applied = Some(id);
-            self.disk.copier.push(rows, self.mark.clone()).await?;
+            self.disk.writer.push(rows, self.mark.clone()).await?;
             if let Some(responder) = responder {
-                responder.send(answer);
+                responder.send(response);
             }
         }
         Ok(())
     }
 
     async fn try_create_snapshot_builder(&mut self, force: bool) -> Option<SnapshotBuilder> {
-        let may_make = force || self.fetches.allow_new(Instant::now());
-        if may_make { Some(self.get_snapshot_builder().await) } else { None }
+        let is_allowed = force || self.fetches.allow_new(Instant::now());
+        if is_allowed { Some(self.get_snapshot_builder().await) } else { None }
     }
 
     async fn get_snapshot_builder(&mut self) -> SnapshotBuilder {
@@ -166,8 +166,8 @@ impl<R: Replicated> RaftStateMachine<Types> for ReplicatedStateMachine<R> {
         snapshot: SnapshotData,
     ) -> Result<(), io::Error> {
         let mark = StateMark::installed(meta);
-        let (holder, disk, new) = (Arc::clone(&self.holder), self.disk.clone(), mark.clone());
-        blocking(move || Self::install(&holder, &disk, &new, snapshot)).await?;
+        let (replica, disk, new) = (Arc::clone(&self.replica), self.disk.clone(), mark.clone());
+        blocking(move || Self::install(&replica, &disk, &new, snapshot)).await?;
         self.mark = mark;
         Ok(())
     }
@@ -178,7 +178,6 @@ impl<R: Replicated> RaftStateMachine<Types> for ReplicatedStateMachine<R> {
     }
 }
 
-/// Makes a checkpoint of the state.
 pub(crate) struct SnapshotBuilder {
     disk: Disk,
 }
@@ -188,8 +187,8 @@ impl RaftSnapshotBuilder<Types> for SnapshotBuilder {
 
     async fn build_snapshot(&mut self) -> Result<OurSnapshot, io::Error> {
         let disk = self.disk.clone();
-        let made = blocking(move || disk.make_checkpoint()).await?;
-        Ok(snapshot_of(&made))
+        let checkpoint = blocking(move || disk.make_checkpoint()).await?;
+        Ok(snapshot_of(&checkpoint))
     }
 }
 

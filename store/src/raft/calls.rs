@@ -1,10 +1,7 @@
-//! The calls that openraft makes to one other store node.
+//! The RPC client through which openraft calls another store node.
 //!
-//! Owns: the calls, their time limits, and the errors that failed calls return. Does not know: how the node is reached
-//! (`channels`), what a stream of appends carries (`appends`), what openraft does with an answer. Inputs: openraft's
-//! requests. Outputs: its answers, or that the node cannot be reached. Invariants: every call names the cluster and the
-//! incarnation it is meant for; appends are pipelined on one stream and answered in order; a stream ends when nobody
-//! waits for its answers any more.
+//! Every RPC names its target cluster and incarnation. Appends are pipelined on one stream and answered in order. The
+//! stream ends when its responses are dropped.
 
 use std::future::Future;
 use std::sync::{Arc, OnceLock};
@@ -27,7 +24,7 @@ use tokio_util::sync::CancellationToken;
 use tonic::Status;
 use tonic::transport::Channel;
 
-use super::appends::{self, ANSWER_TIMEOUT, Unanswered};
+use super::appends::{self, InFlight, RESPONSE_TIMEOUT};
 use super::channels::{NodeChannels, Purpose, client_of};
 use super::config::NodeAddress;
 use super::fetches::Fetch;
@@ -36,15 +33,15 @@ use super::snapshot::SnapshotData;
 use super::types::{CommittedLeaderId, Types, Vote};
 use super::{clock, codec, transfer};
 
-/// The longest time that opening a stream may take.
+/// Timeout for opening a stream.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(1);
-/// How long to wait before the next attempt, after a stream could not be opened. openraft does not wait by itself here:
-/// it waits only before it sends an entry, and asks for the stream earlier.
-const OPEN_AGAIN_AFTER: Duration = Duration::from_millis(100);
-/// The longest time that receiving and installing a snapshot may take.
+/// Delay after a failure to open a stream. openraft backs off only before sending an entry, which is after it opens
+/// the stream.
+const OPEN_RETRY_DELAY: Duration = Duration::from_millis(100);
+/// Timeout for transferring and installing a snapshot.
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(600);
 
-/// The client of one node for one purpose.
+/// A client for one node and purpose.
 pub(crate) struct Peer {
     channels: NodeChannels,
     target: u64,
@@ -68,17 +65,17 @@ impl Peer {
             from_raft_id: self.channels.inner.raft_id,
             from_name: self.channels.inner.name.clone(),
             from_address: self.channels.inner.address.clone(),
-            slowest_write_ms: self.channels.inner.stretch.slowest_ms(),
+            slowest_write_ms: self.channels.inner.scaler.slowest_ms(),
         }
     }
 
-    async fn ask<T>(
+    async fn with_timeout<T>(
         &self,
         limit: Duration,
         call: impl Future<Output = Result<tonic::Response<T>, Status>>,
     ) -> Result<T, Status> {
         match tokio::time::timeout(limit, call).await {
-            Ok(answer) => answer.map(tonic::Response::into_inner),
+            Ok(response) => response.map(tonic::Response::into_inner),
             Err(_) => Err(Status::deadline_exceeded(format!("no response within {} ms", limit.as_millis()))),
         }
     }
@@ -86,11 +83,11 @@ impl Peer {
     fn unreachable(&self, error: &Status) -> Unreachable<Types> {
         let why = reason_of(error);
         let text = format!("{}: {:?}: {why}", self.node, error.code());
-        self.channels.inner.peers.failed(&self.node.name, why);
+        self.channels.inner.peers.record_failure(&self.node.name, why);
         Unreachable::from_string(text)
     }
 
-    async fn ask_vote(
+    async fn request_vote(
         &self,
         request: &VoteRequest<Types>,
         pre_vote: bool,
@@ -105,17 +102,17 @@ impl Peer {
         };
         let work = async {
             let mut client = self.client()?;
-            let answer = self.ask(clock::real(option.soft_ttl()), client.vote(message)).await?;
-            self.channels.inner.stretch.answered(&self.node.name, answer.write_ms);
-            let vote = codec::vote_from(answer.ballot.as_ref())
+            let response = self.with_timeout(clock::real(option.soft_ttl()), client.vote(message)).await?;
+            self.channels.inner.scaler.record_response(&self.node.name, response.write_ms);
+            let vote = codec::vote_from(response.ballot.as_ref())
                 .map_err(|error| Status::internal(format!("invalid response: {error}")))?;
-            Ok(VoteResponse::new(vote, answer.last.as_ref().map(codec::log_id_from), answer.granted))
+            Ok(VoteResponse::new(vote, response.last.as_ref().map(codec::log_id_from), response.granted))
         };
         work.await.map_err(|error: Status| self.unreachable(&error).into())
     }
 }
 
-type Answers<'s> = BoxStream<'s, Result<StreamAppendResult<Types>, RPCError<Types>>>;
+type Responses<'s> = BoxStream<'s, Result<StreamAppendResult<Types>, RPCError<Types>>>;
 
 impl RaftNetworkV2<Types> for Peer {
     type SnapshotData = SnapshotData;
@@ -125,10 +122,10 @@ impl RaftNetworkV2<Types> for Peer {
         rpc: AppendEntriesRequest<Types>,
         option: RPCOption,
     ) -> Result<AppendEntriesResponse<Types>, RPCError<Types>> {
-        // openraft 0.10 appends by streams only; one request is a stream of one.
-        let mut answers = RaftNetworkV2::stream_append(self, Box::pin(stream::iter([rpc])), option).await?;
-        match answers.next().await {
-            Some(answer) => Ok(answer?.into()),
+        // openraft 0.10 appends only through streams, so wrap the request in one.
+        let mut responses = RaftNetworkV2::stream_append(self, Box::pin(stream::iter([rpc])), option).await?;
+        match responses.next().await {
+            Some(response) => Ok(response?.into()),
             None => Err(NetworkError::from_string("the stream ended without a response").into()),
         }
     }
@@ -137,52 +134,51 @@ impl RaftNetworkV2<Types> for Peer {
         &'s mut self,
         input: S,
         _option: RPCOption,
-    ) -> BoxFuture<'s, Result<Answers<'s>, RPCError<Types>>>
+    ) -> BoxFuture<'s, Result<Responses<'s>, RPCError<Types>>>
     where
         S: Stream<Item = AppendEntriesRequest<Types>> + OptionalSend + Unpin + 'static,
     {
-        let under_way = Arc::new(Unanswered::default());
-        let stretch = Arc::clone(&self.channels.inner.stretch);
+        let in_flight = Arc::new(InFlight::default());
+        let scaler = Arc::clone(&self.channels.inner.scaler);
         let heartbeat = self.purpose == Purpose::Heartbeat;
-        let requests = appends::messages(input, self.call(), stretch, heartbeat, Arc::clone(&under_way));
-        // Ends the requests when the answers are dropped. Otherwise the connection would go on sending entries whose
-        // answers nobody reads.
-        let answered = CancellationToken::new();
-        let requests = requests.take_until(answered.clone().cancelled_owned());
-        let answered = answered.drop_guard();
+        let requests = appends::messages(input, self.call(), scaler, heartbeat, Arc::clone(&in_flight));
+        // End the request stream when the responses are dropped. Otherwise the connection would keep sending entries.
+        let cancel = CancellationToken::new();
+        let requests = requests.take_until(cancel.clone().cancelled_owned());
+        let cancel = cancel.drop_guard();
         Box::pin(async move {
             let opened = match self.client() {
-                Ok(mut client) => self.ask(OPEN_TIMEOUT, client.append(requests)).await,
+                Ok(mut client) => self.with_timeout(OPEN_TIMEOUT, client.append(requests)).await,
                 Err(error) => Err(error),
             };
-            let answers = match opened {
-                Ok(answers) => answers,
+            let responses = match opened {
+                Ok(responses) => responses,
                 Err(error) => {
-                    tokio::time::sleep(OPEN_AGAIN_AFTER).await;
+                    tokio::time::sleep(OPEN_RETRY_DELAY).await;
                     return Err(self.unreachable(&error).into());
                 }
             };
             let peer: &'s Self = self;
-            let stream = stream::unfold(Some((answers, answered)), move |state| {
-                let under_way = Arc::clone(&under_way);
+            let stream = stream::unfold(Some((responses, cancel)), move |state| {
+                let in_flight = Arc::clone(&in_flight);
                 async move {
-                    let (mut answers, answered) = state?;
-                    let answer = under_way.next_answer(&mut answers, ANSWER_TIMEOUT).await?;
-                    let result = answer.and_then(|answer| {
+                    let (mut responses, cancel) = state?;
+                    let response = in_flight.next_response(&mut responses, RESPONSE_TIMEOUT).await?;
+                    let result = response.and_then(|response| {
                         let shared = &peer.channels.inner;
-                        shared.stretch.answered(&peer.node.name, answer.write_ms);
-                        shared.peers.applies(peer.target, answer.format);
-                        shared.peers.says(&peer.node.name, answer.process.as_ref());
-                        appends::result_of(answer, &shared.peers, peer.target, under_way.term())
+                        shared.scaler.record_response(&peer.node.name, response.write_ms);
+                        shared.peers.set_format(peer.target, response.format);
+                        shared.peers.set_process(&peer.node.name, response.process.as_ref());
+                        appends::result_of(response, &shared.peers, peer.target, in_flight.term())
                     });
                     match result {
-                        Ok(Ok(matched)) => Some((Ok(Ok(matched)), Some((answers, answered)))),
+                        Ok(Ok(matched)) => Some((Ok(Ok(matched)), Some((responses, cancel)))),
                         Ok(Err(refused)) => Some((Ok(Err(refused)), None)),
                         Err(error) => Some((Err(peer.unreachable(&error).into()), None)),
                     }
                 }
             });
-            let stream: Answers<'s> = Box::pin(stream);
+            let stream: Responses<'s> = Box::pin(stream);
             Ok(stream)
         })
     }
@@ -192,7 +188,7 @@ impl RaftNetworkV2<Types> for Peer {
         rpc: VoteRequest<Types>,
         option: RPCOption,
     ) -> Result<VoteResponse<Types>, RPCError<Types>> {
-        self.ask_vote(&rpc, false, &option).await
+        self.request_vote(&rpc, false, &option).await
     }
 
     async fn pre_vote(
@@ -200,7 +196,7 @@ impl RaftNetworkV2<Types> for Peer {
         rpc: VoteRequest<Types>,
         option: RPCOption,
     ) -> Result<VoteResponse<Types>, RPCError<Types>> {
-        self.ask_vote(&rpc, true, &option).await
+        self.request_vote(&rpc, true, &option).await
     }
 
     async fn full_snapshot(
@@ -216,18 +212,18 @@ impl RaftNetworkV2<Types> for Peer {
         let fetch = Arc::new(OnceLock::new());
         let last = checkpoint.meta.last_log_id;
         let outgoing = transfer::send(checkpoint, self.call(), &vote);
-        let (begun, fetches) = (Arc::clone(&fetch), Arc::clone(&self.channels.inner.fetches));
+        let (started, fetches) = (Arc::clone(&fetch), Arc::clone(&self.channels.inner.fetches));
         let chunks = ReceiverStream::new(outgoing.chunks).inspect(move |_| {
-            begun.get_or_init(|| fetches.begin());
+            started.get_or_init(|| fetches.start());
         });
         let work = async {
             let mut client = self.client()?;
-            let answer = self.ask(SNAPSHOT_TIMEOUT, client.install_snapshot(chunks)).await?;
-            codec::vote_from(answer.ballot.as_ref())
+            let response = self.with_timeout(SNAPSHOT_TIMEOUT, client.install_snapshot(chunks)).await?;
+            codec::vote_from(response.ballot.as_ref())
                 .map_err(|error| Status::internal(format!("invalid response: {error}")))
         };
-        let answer = tokio::select! {
-            answer = work => answer,
+        let response = tokio::select! {
+            response = work => response,
             closed = cancel => return Err(closed.into()),
         };
         // An error while reading the snapshot explains why the other node refused it as incomplete.
@@ -237,13 +233,13 @@ impl RaftNetworkV2<Types> for Peer {
                 StorageError::read_snapshot(None, openraft::errors::ErrorSource::from_error(&error)).into()
             );
         }
-        match answer {
-            Ok(answered) => {
-                if answered == vote {
-                    fetch.get().inspect(|fetch: &&Fetch| fetch.taken());
+        match response {
+            Ok(peer_vote) => {
+                if peer_vote == vote {
+                    fetch.get().inspect(|fetch: &&Fetch| fetch.complete());
                     self.channels.inner.peers.acknowledged(self.target, vote.leader_id.term, last.as_ref());
                 }
-                Ok(SnapshotResponse::new(answered))
+                Ok(SnapshotResponse::new(peer_vote))
             }
             Err(error) => {
                 // Log reference: A snapshot transfer to a lagging node failed, and the leader will retry. If
@@ -272,11 +268,13 @@ impl RaftNetworkV2<Types> for Peer {
         };
         let work = async {
             let mut client = self.client()?;
-            self.ask(clock::real(option.soft_ttl()), client.transfer_leader(message)).await
+            self.with_timeout(clock::real(option.soft_ttl()), client.transfer_leader(message)).await
         };
         match work.await {
-            Ok(answer) if answer.refused.is_empty() => Ok(Ok(())),
-            Ok(answer) => Err(Unreachable::from_string(format!("{}: {}", self.node, answer.refused)).into()),
+            Ok(response) if response.refused.is_empty() => Ok(Ok(())),
+            Ok(response) => {
+                Err(Unreachable::from_string(format!("{}: {}", self.node, response.refused)).into())
+            }
             Err(error) => Err(self.unreachable(&error).into()),
         }
     }
@@ -285,18 +283,18 @@ impl RaftNetworkV2<Types> for Peer {
 #[cfg(test)]
 mod tests {
     use super::super::config::{NodeConfig, connector};
-    use super::super::stretch::Stretch;
+    use super::super::scaling::TimeoutScaler;
     use super::*;
     use leasehold_proto::tls::Security;
 
     #[tokio::test]
     async fn fo_913_a_node_that_is_down_is_not_dialled_in_a_loop() {
-        // A port where nobody listens.
+        // A closed port.
         let address = std::net::TcpListener::bind("[::1]:0").unwrap().local_addr().unwrap().to_string();
         let config = NodeConfig::new("test", "store-1", Vec::new(), "data".into());
-        let stretch = Arc::new(Stretch::new(config.timing));
+        let scaler = Arc::new(TimeoutScaler::new(config.timing));
         let channels =
-            NodeChannels::new(&config, 1, connector("test".into(), Security::InsecureLoopback), stretch);
+            NodeChannels::new(&config, 1, connector("test".into(), Security::InsecureLoopback), scaler);
         let mut peer =
             Peer::new(channels, 2, &NodeAddress { name: "store-2".to_owned(), address }, Purpose::Log);
         let mut refused = 0;
@@ -308,9 +306,9 @@ mod tests {
                 refused += 1;
             }
         };
-        // A slow machine dials less often, never more.
-        let span = OPEN_AGAIN_AFTER * 5;
-        assert!(tokio::time::timeout(span, dialling).await.is_err());
-        assert!(refused <= 5, "{refused} times in {span:?}");
+        // A slow machine can only lower the count.
+        let duration = OPEN_RETRY_DELAY * 5;
+        assert!(tokio::time::timeout(duration, dialling).await.is_err());
+        assert!(refused <= 5, "{refused} times in {duration:?}");
     }
 }

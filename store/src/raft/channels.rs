@@ -1,8 +1,6 @@
-//! The channels to other store nodes.
+//! gRPC channels to other store nodes, created on demand for each node and purpose.
 //!
-//! Owns: one channel for each node and purpose, made when it is first needed. Does not know: TLS (the connector), and
-//! which calls are made (`calls`). Inputs: nodes, by name and address. Outputs: clients for them. Invariant: heartbeats
-//! have a connection of their own, so that no snapshot or batch delays them.
+//! Heartbeats use a separate connection, so that snapshots and large batches cannot delay them.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -19,8 +17,8 @@ use super::fetches::Fetches;
 use super::metrics::NodeMetrics;
 use super::peers::Peers;
 use super::roster::Roster;
+use super::scaling::TimeoutScaler;
 use super::service::MAX_MESSAGE_BYTES;
-use super::stretch::Stretch;
 use super::types::Types;
 
 /// What a connection is for.
@@ -33,23 +31,22 @@ pub(super) enum Purpose {
 
 type Channels = BTreeMap<(String, Purpose), (NodeAddress, Channel)>;
 
-/// Makes clients; clones share their channels.
+/// Client factory. Clones share their channels.
 #[derive(Clone)]
 pub(crate) struct NodeChannels {
     pub(super) inner: Arc<Shared>,
 }
 
-/// What all clients share.
 pub(super) struct Shared {
     pub(super) cluster: String,
     pub(super) name: String,
     pub(super) raft_id: u64,
-    /// This node's address, as in its own list.
+    /// This node's address, from its node file.
     pub(super) address: String,
     roster: Roster,
     connector: Connector,
     channels: Mutex<Channels>,
-    pub(super) stretch: Arc<Stretch>,
+    pub(super) scaler: Arc<TimeoutScaler>,
     pub(super) peers: Peers,
     pub(super) fetches: Arc<Fetches>,
 }
@@ -59,7 +56,7 @@ impl NodeChannels {
         config: &NodeConfig,
         raft_id: u64,
         connector: Connector,
-        stretch: Arc<Stretch>,
+        scaler: Arc<TimeoutScaler>,
     ) -> Self {
         Self {
             inner: Arc::new(Shared {
@@ -70,7 +67,7 @@ impl NodeChannels {
                 roster: Roster::open(config),
                 connector,
                 channels: Mutex::default(),
-                stretch,
+                scaler,
                 peers: Peers::default(),
                 fetches: Arc::default(),
             }),
@@ -82,17 +79,16 @@ impl NodeChannels {
         self.channel(node, Purpose::Log).map(client_of)
     }
 
-    /// The latest errors of calls to other nodes, by the nodes' names.
+    /// Recent RPC errors, by node name.
     pub(crate) fn failures(&self) -> BTreeMap<String, String> {
         self.inner.peers.failures()
     }
 
-    /// The nodes that this one knows.
     pub(crate) fn roster(&self) -> &Roster {
         &self.inner.roster
     }
 
-    /// Writes the roster's file in the background, since the disk may hang.
+    /// Saves the roster in the background, since the disk may hang.
     pub(crate) fn save_roster(&self) {
         let shared = Arc::clone(&self.inner);
         tokio::task::spawn_blocking(move || {
@@ -109,19 +105,19 @@ impl NodeChannels {
         });
     }
 
-    /// The present address of a node.
-    pub(crate) fn place(&self, node: &NodeAddress) -> NodeAddress {
-        self.inner.roster.place(node)
+    /// Returns the node with its current address.
+    pub(crate) fn resolve(&self, node: &NodeAddress) -> NodeAddress {
+        self.inner.roster.resolve(node)
     }
 
-    /// Takes the address that a node reports for itself. The node has moved if it listens there and not at the address
-    /// that this node knows. A node behind NAT reports an address that is of no use here.
-    pub(crate) async fn is_at(&self, name: &str, address: &str) {
+    /// Checks the address that a node reports for itself. The node has moved only if it listens there and not at its
+    /// known address, because a node behind NAT reports an address that is unusable from here.
+    pub(crate) async fn detect_move(&self, name: &str, address: &str) {
         let has_moved = match self.roster().address_of(name).filter(|known| known != address) {
             Some(known) => has_moved(&known, address).await,
             None => false,
         };
-        if self.roster().found(name, has_moved.then_some(address)) && has_moved {
+        if self.roster().set_observed(name, has_moved.then_some(address)) && has_moved {
             tracing::info!(
                 event = "node_moved",
                 "{name} has moved to {address}; run `leasehold admin nodes move` to save the new address \
@@ -130,17 +126,17 @@ impl NodeChannels {
         }
     }
 
-    /// Metrics with the addresses at which the nodes are reached. The membership remembers where a node was when it
-    /// joined, and it may have moved since.
-    pub(crate) fn placed(&self, mut metrics: NodeMetrics) -> NodeMetrics {
+    /// Replaces the addresses in `metrics` with current ones. The membership has the address at which a node joined,
+    /// which may be stale.
+    pub(crate) fn resolve_all(&self, mut metrics: NodeMetrics) -> NodeMetrics {
         for node in metrics.members.iter_mut().map(|member| &mut member.node).chain(&mut metrics.leader) {
-            *node = self.place(node);
+            *node = self.resolve(node);
         }
         metrics
     }
 
     pub(super) fn channel(&self, node: &NodeAddress, purpose: Purpose) -> Result<Channel, Status> {
-        let node = &self.place(node);
+        let node = &self.resolve(node);
         let mut channels = self.inner.channels.lock().unwrap_or_else(PoisonError::into_inner);
         let key = (node.name.clone(), purpose);
         if let Some((address, channel)) = channels.get(&key)
@@ -153,24 +149,24 @@ impl NodeChannels {
         Ok(channel)
     }
 
-    /// A new channel to exactly this address.
+    /// Opens a new channel to this address, bypassing the roster.
     pub(super) fn connect(&self, node: &NodeAddress) -> Result<Channel, Status> {
         (self.inner.connector)(node).map_err(|error| Status::unavailable(error.to_string()))
     }
 }
 
-async fn has_moved(listed: &str, told: &str) -> bool {
-    // A node may call others a moment before it listens.
+async fn has_moved(listed: &str, reported: &str) -> bool {
+    // A node may call its peers shortly before it starts listening.
     for _ in 0..5 {
-        if listens(told).await {
-            return !listens(listed).await;
+        if is_listening(reported).await {
+            return !is_listening(listed).await;
         }
         tokio::time::sleep(Duration::from_millis(200)).await;
     }
     false
 }
 
-async fn listens(address: &str) -> bool {
+async fn is_listening(address: &str) -> bool {
     let connecting = tokio::net::TcpStream::connect(address);
     matches!(tokio::time::timeout(Duration::from_secs(2), connecting).await, Ok(Ok(_)))
 }
@@ -202,14 +198,14 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_node_that_is_reached_where_the_list_has_it_has_not_moved() {
+    async fn node_reachable_at_its_listed_address_has_not_moved() {
         let listeners = [(); 3].map(|()| std::net::TcpListener::bind("127.0.0.1:0").unwrap());
-        let [one, other, nobody] =
+        let [one, other, unused] =
             listeners.each_ref().map(|listener| listener.local_addr().unwrap().to_string());
         let [_one, _other, closed] = listeners;
         drop(closed);
-        assert!(!has_moved(&one, &nobody).await, "it is behind NAT");
-        assert!(!has_moved(&one, &other).await, "its private address is another machine's here");
-        assert!(has_moved(&nobody, &one).await);
+        assert!(!has_moved(&one, &unused).await, "it is behind NAT");
+        assert!(!has_moved(&one, &other).await, "its private address belongs to another machine here");
+        assert!(has_moved(&unused, &one).await);
     }
 }

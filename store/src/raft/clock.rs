@@ -1,9 +1,10 @@
-//! Raft's own clock, which can run slower than the system's.
+//! A process-wide clock for openraft that can run slower than the system clock.
 //!
-//! Owns: one rate for the process, and openraft's runtime, in which every span and instant is stretched by that rate.
-//! Does not know: why the rate changes (`stretch`). Why: openraft's time-outs are fixed when it starts. Where disks are
-//! slow, all of them have to grow together. Invariants: Raft's time never goes back by more than the time that one read
-//! of the clock takes. No safety rests on it, since reads are confirmed by a quorum and not by a lease.
+//! openraft's timeouts are fixed at startup, but all of them must grow together when disks are slow. `scaling` sets
+//! the rate.
+//!
+//! Raft time never moves backwards by more than the duration of one clock read. Safety does not depend on it, since
+//! reads are confirmed by a quorum rather than a leader lease.
 
 use std::future::Future;
 use std::ops::{Add, AddAssign, Sub, SubAssign};
@@ -14,16 +15,16 @@ use arc_swap::ArcSwap;
 use openraft::TokioRuntime;
 use openraft::rt::{AsyncRuntime, Instant, OptionalSend};
 
-/// The rate at which Raft's time equals the system's.
+/// The scale, in percent, at which Raft time runs at real speed.
 pub(crate) const NORMAL: u32 = 100;
-/// The value at which Raft's time begins. It is large, so that a span can be subtracted from an early instant.
-const BEGIN: Duration = Duration::from_secs(1 << 20);
+/// Initial Raft time. It is large so that durations can be subtracted from early instants.
+const ORIGIN: Duration = Duration::from_secs(1 << 20);
 
 struct Clock {
-    /// When this rate began, by the system's clock. `at` is the same moment in Raft's time.
+    /// System time at which this scale took effect. `at` is the same instant in Raft time.
     since: std::time::Instant,
     at: Duration,
-    /// How many real milliseconds 100 of Raft's milliseconds take.
+    /// Real milliseconds per 100 ms of Raft time.
     percent: u32,
 }
 
@@ -34,16 +35,15 @@ impl Clock {
 }
 
 static CLOCK: LazyLock<ArcSwap<Clock>> = LazyLock::new(|| {
-    ArcSwap::from_pointee(Clock { since: std::time::Instant::now(), at: BEGIN, percent: NORMAL })
+    ArcSwap::from_pointee(Clock { since: std::time::Instant::now(), at: ORIGIN, percent: NORMAL })
 });
 
-/// How many real milliseconds 100 of Raft's milliseconds take now.
+/// The current scale, in real milliseconds per 100 ms of Raft time.
 pub(crate) fn percent() -> u32 {
     CLOCK.load().percent
 }
 
-/// Sets how many real milliseconds 100 of Raft's milliseconds take from now on.
-pub(crate) fn stretch_to(percent: u32) {
+pub(crate) fn set_percent(percent: u32) {
     CLOCK.rcu(|clock| Clock {
         since: std::time::Instant::now(),
         at: clock.now(),
@@ -51,13 +51,13 @@ pub(crate) fn stretch_to(percent: u32) {
     });
 }
 
-/// How long a span of Raft's time really takes.
-pub(crate) fn real(span: Duration) -> Duration {
-    // Some spans are so long that they mean for ever.
-    span.checked_mul(percent()).map_or(span, |stretched| stretched / NORMAL)
+/// Converts a duration from Raft time to real time.
+pub(crate) fn real(duration: Duration) -> Duration {
+    // A duration large enough to overflow means "forever".
+    duration.checked_mul(percent()).map_or(duration, |scaled| scaled / NORMAL)
 }
 
-/// A moment in Raft's time.
+/// An instant in Raft time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct RaftInstant(Duration);
 
@@ -70,28 +70,28 @@ impl Instant for RaftInstant {
 impl Add<Duration> for RaftInstant {
     type Output = Self;
 
-    fn add(self, span: Duration) -> Self {
-        Self(self.0.saturating_add(span))
+    fn add(self, duration: Duration) -> Self {
+        Self(self.0.saturating_add(duration))
     }
 }
 
 impl AddAssign<Duration> for RaftInstant {
-    fn add_assign(&mut self, span: Duration) {
-        *self = *self + span;
+    fn add_assign(&mut self, duration: Duration) {
+        *self = *self + duration;
     }
 }
 
 impl Sub<Duration> for RaftInstant {
     type Output = Self;
 
-    fn sub(self, span: Duration) -> Self {
-        Self(self.0.saturating_sub(span))
+    fn sub(self, duration: Duration) -> Self {
+        Self(self.0.saturating_sub(duration))
     }
 }
 
 impl SubAssign<Duration> for RaftInstant {
-    fn sub_assign(&mut self, span: Duration) {
-        *self = *self - span;
+    fn sub_assign(&mut self, duration: Duration) {
+        *self = *self - duration;
     }
 }
 
@@ -103,7 +103,7 @@ impl Sub for RaftInstant {
     }
 }
 
-/// Tokio's runtime with Raft's time.
+/// The Tokio runtime, running on Raft time.
 #[derive(Debug)]
 pub(crate) struct RaftRuntime(TokioRuntime);
 
@@ -175,17 +175,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_stretched_clock_runs_slower_and_never_goes_back() {
+    fn scaled_clock_runs_slower_and_never_backwards() {
         let clock = |percent| Clock {
             since: std::time::Instant::now().checked_sub(Duration::from_secs(8)).unwrap(),
-            at: BEGIN,
+            at: ORIGIN,
             percent,
         };
-        let passed = |clock: &Clock| clock.now() - BEGIN;
-        assert!(passed(&clock(NORMAL)) >= Duration::from_secs(8));
-        let slow = passed(&clock(400));
+        let elapsed = |clock: &Clock| clock.now() - ORIGIN;
+        assert!(elapsed(&clock(NORMAL)) >= Duration::from_secs(8));
+        let slow = elapsed(&clock(400));
         assert!(slow >= Duration::from_secs(2) && slow < Duration::from_secs(4), "{slow:?}");
-        let instant = RaftInstant(BEGIN);
+        let instant = RaftInstant(ORIGIN);
         assert_eq!(instant - (instant + Duration::from_secs(1)), Duration::ZERO);
     }
 }

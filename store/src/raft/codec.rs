@@ -1,8 +1,7 @@
-//! openraft's types as protobuf, on the wire and on disk.
+//! Converts between openraft's types and their Protobuf form on the wire and on disk.
 //!
-//! Owns: the conversions both ways, the checksum and the format number of entries. Does not know: files, sockets.
-//! Inputs: messages from disk or from another node, never trusted. Outputs: openraft's types, or what is wrong with the
-//! message. Invariants: `entry_from(entry_to(e)) == e`; an entry with one bit changed is refused, never misread.
+//! Input is never trusted. Entries round-trip exactly, and carry a format number and a checksum that detects any
+//! single-bit error.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,27 +16,17 @@ use super::types::{
 
 const ENTRY_FORMAT: u32 = 1;
 
-/// Why a message cannot be used.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum CodecError {
-    /// It is not protobuf, or another kind of message.
     #[error("decoding failed: {0}")]
     Undecodable(String),
-    /// A required field is missing.
     #[error("{0} is missing")]
     Missing(&'static str),
     /// Written by another version.
     #[error("unsupported format {0} (this binary reads format {ENTRY_FORMAT})")]
     Format(u32),
-    /// Bits changed since it was written.
     #[error("checksum mismatch (stored {found:08x}, computed {computed:08x})")]
-    Checksum {
-        /// The checksum that was stored.
-        found: u32,
-        /// The checksum of the content.
-        computed: u32,
-    },
-    /// The membership contradicts itself.
+    Checksum { found: u32, computed: u32 },
     #[error("invalid membership: {0}")]
     Membership(String),
 }
@@ -114,7 +103,7 @@ pub(crate) fn stored_membership_from(
     Ok(StoredMembership::new(message.log_id.as_ref().map(log_id_from), membership_from(membership)?))
 }
 
-/// Turns an entry into a message, with its checksum.
+/// Encodes an entry and adds its checksum.
 pub(crate) fn entry_to(entry: &Entry) -> v1::RaftEntry {
     let kind = match &entry.payload {
         EntryPayload::Blank => Kind::Blank(v1::RaftBlank {}),
@@ -132,7 +121,7 @@ pub(crate) fn entry_to(entry: &Entry) -> v1::RaftEntry {
     message
 }
 
-/// Turns a message into an entry, after it has verified the checksum.
+/// Verifies the checksum and decodes the entry.
 pub(crate) fn entry_from(mut message: v1::RaftEntry) -> Result<Entry, CodecError> {
     let found = std::mem::take(&mut message.checksum);
     let computed = crc32fast::hash(&message.encode_to_vec());
@@ -150,19 +139,18 @@ pub(crate) fn entry_from(mut message: v1::RaftEntry) -> Result<Entry, CodecError
     Ok(Entry { log_id: LogId::new(CommittedLeaderId::new(message.term), message.index), payload })
 }
 
-/// Reads an entry from the bytes found on disk.
 pub(crate) fn entry_from_bytes(bytes: &[u8]) -> Result<Entry, CodecError> {
     entry_from(v1::RaftEntry::decode(bytes)?)
 }
 
-/// Up to which entry of the log a copy of the state has come.
+/// The log position that a state database has reached.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct StateMark {
     /// The last entry applied.
     pub applied: Option<LogId>,
     /// The membership as of that entry.
     pub membership: StoredMembership,
-    /// The last entry of the snapshot installed last.
+    /// The last entry of the most recently installed snapshot.
     pub installed: Option<LogId>,
 }
 
@@ -218,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn entries_survive_their_encoding() {
+    fn entries_round_trip() {
         for entry in entries() {
             assert_eq!(entry_from_bytes(&entry_to(&entry).encode_to_vec()).unwrap(), entry);
         }
@@ -237,7 +225,7 @@ mod tests {
     }
 
     #[test]
-    fn the_mark_survives_its_encoding() {
+    fn mark_round_trips() {
         let id = LogId::new(CommittedLeaderId::new(3), 8);
         let mark = StateMark { applied: Some(id), installed: Some(id), ..StateMark::default() };
         assert_eq!(StateMark::decode(&mark.encode()).unwrap(), mark);

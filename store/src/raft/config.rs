@@ -1,7 +1,6 @@
-//! The configuration with which a store node starts.
+//! Raft configuration of a store node.
 //!
-//! Owns: names, addresses, timings, limits, and how channels to other nodes are made. Does not know: files. The caller
-//! makes sure that names and addresses are not listed twice, and that the node itself is listed.
+//! The caller must ensure that names and addresses are unique and that the node itself is listed.
 
 use std::fmt;
 use std::path::PathBuf;
@@ -15,7 +14,6 @@ use tonic::transport::Channel;
 use super::error::StartError;
 use crate::rocks::DiskLimits;
 
-/// How long a connection to another store node may take to open.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A store node's name and where its gRPC server listens.
@@ -33,22 +31,20 @@ impl fmt::Display for NodeAddress {
     }
 }
 
-/// Why no channel to a node can be made. That a node does not answer is another error.
+/// A channel could not be created. An unresponsive node produces a different error.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("cannot connect to {node}: {detail}")]
 pub struct ConnectError {
-    /// The node.
     pub node: NodeAddress,
-    /// What is wrong.
     pub detail: String,
 }
 
-/// Makes a channel to a node. The channel must be lazy (`Endpoint::connect_lazy` or
-/// `connect_with_connector_lazy`): it connects when it is used and again when the connection broke. It should set
-/// nodelay, a connect timeout of about a second, and HTTP/2 keep-alive.
+/// Creates a channel to a node. The channel must be lazy (`Endpoint::connect_lazy` or `connect_with_connector_lazy`),
+/// so that it connects on first use and reconnects after a failure. It should set nodelay, a connect timeout of about
+/// a second, and HTTP/2 keep-alive.
 pub type Connector = Arc<dyn Fn(&NodeAddress) -> Result<Channel, ConnectError> + Send + Sync>;
 
-/// Makes channels to the other store nodes of a cluster, and checks each node's name.
+/// Returns a connector for the store nodes of `cluster` that verifies each node's name.
 #[must_use]
 pub fn connector(cluster: String, security: Security) -> Connector {
     Arc::new(move |node: &NodeAddress| {
@@ -63,31 +59,31 @@ pub fn connector(cluster: String, security: Security) -> Connector {
 /// What to do when the log is damaged.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum OnDamage {
-    /// Do not start; say what is wrong.
+    /// Fail to start and report the damage.
     #[default]
     Refuse,
-    /// Set the data aside in `damaged-N` and start blank: the node rejoins under a new Raft id. Only if the others have
-    /// a majority without it.
+    /// Move the data to `damaged-N` and rejoin empty, under a new Raft ID. Requires that the other nodes have quorum
+    /// without this one.
     Rejoin,
 }
 
-/// How fast nodes notice that another one is silent: docs/guides/maintenance.md#tune-raft-timing.
+/// Failure detection timing. See docs/guides/maintenance.md#tune-raft-timing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Timing {
-    /// The time between two heartbeats of the leader.
+    /// The leader's heartbeat interval.
     pub heartbeat: Duration,
-    /// The longest time after which a follower that hears no leader stands for election.
+    /// Maximum time without contact from a leader before a follower starts an election.
     pub silence: Duration,
 }
 
 impl Timing {
-    /// How long a vote may take to be answered.
+    /// Timeout of a vote request.
     pub(crate) fn vote(&self) -> Duration {
         self.silence / 4
     }
 
-    /// Followers obey a leader that they heard within this time. A leader that has not heard a quorum for this long
-    /// takes no more proposals.
+    /// The leader lease. Followers stay with a leader for this long after its last message, and a leader refuses
+    /// proposals after this long without contact with a quorum.
     ///
     /// This is half of `silence` because openraft starts an election after the lease plus a random timeout.
     pub(crate) fn lease(&self) -> Duration {
@@ -101,35 +97,30 @@ impl Default for Timing {
     }
 }
 
-/// The whole configuration of a store node.
 #[derive(Clone, Debug)]
 pub struct NodeConfig {
     /// The cluster's name; nodes of other clusters are refused.
     pub cluster: String,
     /// This node's name; one of `members`.
     pub name: String,
-    /// The store nodes with which the cluster is founded, or through which it is found; this one included. The first
-    /// founds the cluster. Addresses here count before those in the membership, until the node moves.
+    /// The nodes used to bootstrap or discover the cluster, including this one. The first node bootstraps it. An
+    /// address here overrides the one in the membership until that node moves.
     pub members: Vec<NodeAddress>,
-    /// The data folder. No other node may use it.
+    /// Must not be shared with another node.
     pub data_dir: PathBuf,
-    /// What to do when the log is damaged.
     pub on_damage: OnDamage,
-    /// Timings.
     pub timing: Timing,
-    /// A snapshot is made each time that this many entries were applied.
+    /// Number of applied entries between snapshots.
     pub snapshot_every_entries: u64,
-    /// How many entries before the last snapshot are kept, for followers that are behind. Under a steady load each
-    /// renewal is an entry, and they must outlast the restart of a node with millions of leases.
+    /// Number of entries kept before the last snapshot, for lagging followers. Under steady load each renewal is one
+    /// entry, and the log must cover the restart of a node with millions of leases.
     pub keep_entries: u64,
-    /// If entries are large, fewer are kept: those of this many bytes. The log is purged at twice as many.
+    /// Limits the kept entries by size. The log is purged when it reaches twice this size.
     pub keep_bytes: usize,
-    /// Limits on the memory of the databases.
     pub limits: DiskLimits,
 }
 
 impl NodeConfig {
-    /// A configuration with defaults for everything that is not a parameter.
     #[must_use]
     pub fn new(cluster: &str, name: &str, members: Vec<NodeAddress>, data_dir: PathBuf) -> Self {
         Self {
@@ -146,39 +137,37 @@ impl NodeConfig {
         }
     }
 
-    /// This node's own address.
     #[must_use]
     pub fn own_address(&self) -> Option<&NodeAddress> {
         self.members.iter().find(|member| member.name == self.name)
     }
 
-    /// Whether the list has this name.
-    pub(crate) fn lists(&self, name: &str) -> bool {
+    pub(crate) fn is_listed(&self, name: &str) -> bool {
         self.members.iter().any(|member| member.name == name)
     }
 
-    /// The configuration for openraft, in a cluster of this size.
+    /// Builds the openraft configuration for a cluster of `nodes` nodes.
     pub(crate) fn raft(&self, nodes: usize) -> Result<openraft::Config, StartError> {
-        let millis = |span: Duration| u64::try_from(span.as_millis()).unwrap_or(u64::MAX);
+        let millis = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
         openraft::Config {
             cluster_name: self.cluster.clone(),
             heartbeat_interval: millis(self.timing.heartbeat),
-            // A follower stands for election after its lease (the maximum) *and* a random time from minimum to maximum.
+            // A follower starts an election after the lease (the maximum) *plus* a random time between minimum and
+            // maximum.
             election_timeout_min: millis(self.timing.vote()),
             election_timeout_max: millis(self.timing.lease()),
-            // A leader that reaches other nodes, but no quorum, falls silent for this long at a time. Otherwise the
-            // nodes that hear it could never elect another leader together with those that do not. With up to three
-            // nodes, a leader has a quorum as soon as it reaches one other node. So there it never has to fall silent,
-            // and a short stall of its own does not cost it the leadership.
+            // A leader that reaches some nodes but no quorum pauses its heartbeats for this long. Otherwise its
+            // remaining followers would never help elect a new leader. With up to three nodes, one follower is
+            // already a quorum, so the pause is disabled and a short stall does not cost the leadership.
             quorum_loss_probe_interval: (nodes > 3).then(|| millis(self.timing.lease()).saturating_mul(2)),
             enable_pre_vote: Some(true),
-            // The state copy is written later than the log, so a leader that restarts must be elected again.
+            // The state database lags behind the log, so a restarted leader must be re-elected.
             enable_leader_restore: Some(false),
-            // Only an upper bound: the number of bytes limits requests (`log`).
+            // Only an upper bound: `log` limits requests by size.
             max_payload_entries: 4_096,
             max_append_entries: Some(4_096),
             snapshot_policy: openraft::SnapshotPolicy::LogsSinceLast(self.snapshot_every_entries),
-            // `trim` purges.
+            // Purging is done by `trim`.
             max_in_snapshot_log_to_keep: u64::MAX,
             // Has no effect in this openraft version: a follower gets a snapshot once the entries it needs are
             // purged.
@@ -200,12 +189,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_leader_that_can_reach_others_without_a_quorum_falls_silent() {
-        let silent = |nodes: usize| {
+    fn heartbeats_pause_on_quorum_loss_only_above_three_nodes() {
+        let pauses = |nodes: usize| {
             let node = |n| NodeAddress { name: format!("s{n}"), address: format!("s{n}:7547") };
             let config = NodeConfig::new("home", "s0", (0..nodes).map(node).collect(), "d".into());
             config.raft(nodes).unwrap().quorum_loss_probe_interval.is_some()
         };
-        assert_eq!([1, 2, 3, 4, 5].map(silent), [false, false, false, true, true]);
+        assert_eq!([1, 2, 3, 4, 5].map(pauses), [false, false, false, true, true]);
     }
 }

@@ -1,8 +1,7 @@
-//! The speed of the log's disk, and whether it hangs.
+//! Measures the latency of synced log writes and detects a hung disk.
 //!
-//! Owns: how long a write usually takes to be on disk for good, how long the present write has taken so far, and the
-//! signal that the disk hangs. Does not know: what follows from that (`upkeep`, `stretch`). Why: a disk that hangs
-//! gives no error, and a leader's heartbeats do not need it. Such a leader would go on leading while nothing commits.
+//! A hung disk returns no error, and heartbeats do not touch the disk. Without this check, a leader would stay in
+//! place while nothing commits.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -11,27 +10,26 @@ use std::time::{Duration, Instant};
 use leasehold_proto::histogram::Histogram;
 use tokio::sync::watch;
 
-/// How many writes are remembered.
-const REMEMBERED: usize = 16;
-/// How many of these may have taken longer than the usual time. A single stall says nothing about the disk.
+/// Number of recent writes sampled.
+const WINDOW: usize = 16;
+/// Number of slowest samples ignored, since isolated stalls are not representative.
 const OUTLIERS: usize = 2;
-/// If a write takes longer than this, the disk hangs, unless it is always slow.
-const HANGS_AFTER: Duration = Duration::from_secs(2);
-/// On a slow disk, a write may take as long as this many usual writes before the disk counts as hanging.
-const HANGS_AFTER_WRITES: u32 = 10;
+/// Minimum duration of a write before the disk counts as hung.
+const HANG_THRESHOLD: Duration = Duration::from_secs(2);
+/// On a slow disk, the threshold is this multiple of the typical latency.
+const HANG_FACTOR: u32 = 10;
 
-/// The log's disk, for metrics.
+/// Metrics of the log's disk.
 #[derive(Clone, Debug, Default)]
-pub struct DiskFigures {
-    /// How long each write took until it was on disk for good.
+pub struct DiskMetrics {
+    /// Latency of synced writes.
     pub writes: Histogram,
-    /// How long a write usually takes of late, single stalls aside.
-    pub usual: Duration,
-    /// Whether the disk hangs.
-    pub hangs: bool,
+    /// Recent write latency, excluding outliers.
+    pub typical: Duration,
+    pub is_hung: bool,
 }
 
-/// The state of a node's disk, as the log's thread sees it. Clones share it.
+/// Disk latency as observed by the log writer thread. Clones share their state.
 #[derive(Clone, Debug)]
 pub(crate) struct DiskSpeed {
     shared: Arc<Shared>,
@@ -40,32 +38,32 @@ pub(crate) struct DiskSpeed {
 #[derive(Debug)]
 struct Shared {
     origin: Instant,
-    /// When the present write began: microseconds since `origin`, plus one. 0 if there is no write.
-    begun: AtomicU64,
+    /// Start of the current write, in microseconds since `origin` plus one; 0 when idle.
+    started: AtomicU64,
     recent: Mutex<Recent>,
-    hangs: watch::Sender<bool>,
+    is_hung: watch::Sender<bool>,
 }
 
 #[derive(Debug, Default)]
 struct Recent {
-    spans: [Duration; REMEMBERED],
+    samples: [Duration; WINDOW],
     count: usize,
     all: Histogram,
 }
 
 impl Recent {
-    fn add(&mut self, span: Duration) {
-        self.spans[self.count % REMEMBERED] = span;
-        self.all.add(span);
+    fn add(&mut self, latency: Duration) {
+        self.samples[self.count % WINDOW] = latency;
+        self.all.add(latency);
         self.count = self.count.saturating_add(1);
     }
 
-    fn usual(&self) -> Duration {
-        let mut known = self.spans;
-        let known = &mut known[..self.count.min(REMEMBERED)];
-        known.sort_unstable();
-        let place = known.len().saturating_sub(1 + OUTLIERS);
-        known.get(place).copied().unwrap_or_default()
+    fn typical(&self) -> Duration {
+        let mut sorted = self.samples;
+        let sorted = &mut sorted[..self.count.min(WINDOW)];
+        sorted.sort_unstable();
+        let index = sorted.len().saturating_sub(1 + OUTLIERS);
+        sorted.get(index).copied().unwrap_or_default()
     }
 }
 
@@ -73,65 +71,65 @@ impl DiskSpeed {
     pub(crate) fn new() -> Self {
         let shared = Shared {
             origin: Instant::now(),
-            begun: AtomicU64::new(0),
+            started: AtomicU64::new(0),
             recent: Mutex::default(),
-            hangs: watch::Sender::new(false),
+            is_hung: watch::Sender::new(false),
         };
         Self { shared: Arc::new(shared) }
     }
 
-    /// Runs a write, and times it.
+    /// Runs and times a write.
     pub(crate) fn time<T>(&self, write: impl FnOnce() -> T) -> T {
-        let begun = Instant::now();
-        let since = begun.saturating_duration_since(self.shared.origin).as_micros();
-        self.shared.begun.store(u64::try_from(since).unwrap_or(u64::MAX - 1) + 1, Ordering::Relaxed);
+        let started = Instant::now();
+        let since = started.saturating_duration_since(self.shared.origin).as_micros();
+        self.shared.started.store(u64::try_from(since).unwrap_or(u64::MAX - 1) + 1, Ordering::Relaxed);
         let done = write();
-        self.shared.begun.store(0, Ordering::Relaxed);
-        self.shared.recent.lock().unwrap_or_else(PoisonError::into_inner).add(begun.elapsed());
+        self.shared.started.store(0, Ordering::Relaxed);
+        self.shared.recent.lock().unwrap_or_else(PoisonError::into_inner).add(started.elapsed());
         done
     }
 
-    /// How long a write usually takes, single stalls aside.
-    pub(crate) fn usual(&self) -> Duration {
-        self.shared.recent.lock().unwrap_or_else(PoisonError::into_inner).usual()
+    /// Recent write latency, excluding outliers.
+    pub(crate) fn typical(&self) -> Duration {
+        self.shared.recent.lock().unwrap_or_else(PoisonError::into_inner).typical()
     }
 
-    pub(crate) fn figures(&self) -> DiskFigures {
+    pub(crate) fn metrics(&self) -> DiskMetrics {
         let recent = self.shared.recent.lock().unwrap_or_else(PoisonError::into_inner);
-        DiskFigures { writes: recent.all.clone(), usual: recent.usual(), hangs: self.hangs() }
+        DiskMetrics { writes: recent.all.clone(), typical: recent.typical(), is_hung: self.is_hung() }
     }
 
-    /// How long the present write has taken so far.
+    /// Elapsed time of the current write.
     pub(crate) fn pending(&self) -> Duration {
-        match self.shared.begun.load(Ordering::Relaxed) {
+        match self.shared.started.load(Ordering::Relaxed) {
             0 => Duration::ZERO,
-            begun => self.shared.origin.elapsed().saturating_sub(Duration::from_micros(begun - 1)),
+            started => self.shared.origin.elapsed().saturating_sub(Duration::from_micros(started - 1)),
         }
     }
 
-    /// Checks whether the disk hangs, and tells all who wait for this. Returns for how long it has hung, if it does.
-    pub(crate) fn judge(&self) -> Option<Duration> {
+    /// Checks whether the disk is hung and notifies subscribers. If it is, returns for how long.
+    pub(crate) fn check(&self) -> Option<Duration> {
         let pending = self.pending();
-        let hangs = pending > HANGS_AFTER.max(self.usual() * HANGS_AFTER_WRITES);
-        self.shared.hangs.send_if_modified(|known| std::mem::replace(known, hangs) != hangs);
-        hangs.then_some(pending)
+        let is_hung = pending > HANG_THRESHOLD.max(self.typical() * HANG_FACTOR);
+        self.shared.is_hung.send_if_modified(|current| std::mem::replace(current, is_hung) != is_hung);
+        is_hung.then_some(pending)
     }
 
-    /// Whether the disk hung at the last check.
-    pub(crate) fn hangs(&self) -> bool {
-        *self.shared.hangs.borrow()
+    /// The result of the last check.
+    pub(crate) fn is_hung(&self) -> bool {
+        *self.shared.is_hung.borrow()
     }
 
-    /// Changes whenever the disk begins or ceases to hang.
+    /// Subscribes to changes of `is_hung`.
     pub(crate) fn subscribe(&self) -> watch::Receiver<bool> {
-        self.shared.hangs.subscribe()
+        self.shared.is_hung.subscribe()
     }
 
-    /// Returns once the disk hangs.
+    /// Waits until the disk is hung.
     pub(crate) async fn hung(&self) {
-        let mut hangs = self.subscribe();
+        let mut is_hung = self.subscribe();
         // The sender lives as long as `self`.
-        let _ = hangs.wait_for(|hangs| *hangs).await;
+        let _ = is_hung.wait_for(|is_hung| *is_hung).await;
     }
 }
 
@@ -140,39 +138,39 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_usual_leaves_single_stalls_out() {
+    fn typical_latency_ignores_outliers() {
         let mut recent = Recent::default();
-        assert_eq!(recent.usual(), Duration::ZERO);
+        assert_eq!(recent.typical(), Duration::ZERO);
         recent.add(Duration::from_millis(40));
-        assert_eq!(recent.usual(), Duration::from_millis(40));
+        assert_eq!(recent.typical(), Duration::from_millis(40));
         (0..10).for_each(|_| recent.add(Duration::from_millis(3)));
         recent.add(Duration::from_secs(60));
-        assert_eq!(recent.usual(), Duration::from_millis(3));
-        (0..REMEMBERED).for_each(|_| recent.add(Duration::from_millis(200)));
-        assert_eq!(recent.usual(), Duration::from_millis(200), "a disk that became slow");
+        assert_eq!(recent.typical(), Duration::from_millis(3));
+        (0..WINDOW).for_each(|_| recent.add(Duration::from_millis(200)));
+        assert_eq!(recent.typical(), Duration::from_millis(200), "a disk that became slow");
     }
 
     #[tokio::test]
-    async fn a_write_that_never_ends_is_told() {
+    async fn hung_write_is_detected() {
         let disk_speed = DiskSpeed::new();
-        assert_eq!(disk_speed.judge(), None);
+        assert_eq!(disk_speed.check(), None);
         let (end, ended) = std::sync::mpsc::channel::<()>();
         let writing = disk_speed.clone();
         let writer = std::thread::spawn(move || writing.time(|| ended.recv()));
-        let told = tokio::spawn({
+        let waiter = tokio::spawn({
             let disk_speed = disk_speed.clone();
             async move { disk_speed.hung().await }
         });
-        let began = Instant::now();
-        while disk_speed.judge().is_none() {
-            assert!(began.elapsed() < HANGS_AFTER * 10, "it is never told");
+        let started = Instant::now();
+        while disk_speed.check().is_none() {
+            assert!(started.elapsed() < HANG_THRESHOLD * 10, "the hang was not detected");
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
-        assert!(began.elapsed() > HANGS_AFTER / 2 && disk_speed.hangs());
-        told.await.unwrap();
+        assert!(started.elapsed() > HANG_THRESHOLD / 2 && disk_speed.is_hung());
+        waiter.await.unwrap();
         end.send(()).unwrap();
         writer.join().unwrap().unwrap();
-        assert_eq!(disk_speed.judge(), None);
-        assert!(!disk_speed.hangs());
+        assert_eq!(disk_speed.check(), None);
+        assert!(!disk_speed.is_hung());
     }
 }

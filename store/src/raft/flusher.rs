@@ -1,9 +1,7 @@
-//! The one thread that writes the log.
+//! The log writer thread, which combines queued writes into synced batches.
 //!
-//! Owns: a queue of writes, how these are combined into synced batches, and the order of their acknowledgements. Does
-//! not know: what the writes mean. Inputs: writes in order, each with what to call when it is on disk. Outputs: those
-//! calls, in the same order. Invariants: nothing is acknowledged before its batch is synced. After one failure every
-//! further write fails, and the node is told to stop.
+//! Writes are acknowledged in order, and only after their batch is synced. After one failure, all further writes fail
+//! and the node shuts down.
 
 use std::io;
 use std::sync::mpsc::{Receiver, Sender, channel};
@@ -18,12 +16,11 @@ use super::stop::Stop;
 use super::types::Types;
 use crate::rocks::{DiskError, LogBatch, LogDb, SyncedMark, SyncedMarkFile};
 
-/// A batch gets no further write once it has this many bytes. A single write may be larger.
+/// Size at which a batch is closed. A single write may be larger.
 const BATCH_BYTES: usize = 8 << 20;
-/// The most writes in one batch.
+/// Maximum number of writes per batch.
 const BATCH_WRITES: usize = 4_096;
 
-/// One thing to be written.
 pub(crate) enum Write {
     /// Entries, in index order.
     Entries(Vec<(u64, Vec<u8>)>),
@@ -31,42 +28,41 @@ pub(crate) enum Write {
     Vote(Vec<u8>, u64),
     /// Removes the entries from this index on.
     RemoveFrom(u64),
-    /// Removes the entries up to an index, and stores the mark that says so.
+    /// Removes the entries up to an index and stores the new purge mark.
     Purge {
         /// The last index to remove.
         upto: u64,
-        /// The new purge mark.
         mark: Vec<u8>,
     },
 }
 
-/// Who is told that a write is on disk.
-pub(crate) enum Done {
-    /// openraft, about appended entries.
+/// Whom to notify once a write is durable.
+pub(crate) enum Completion {
+    /// openraft's callback for appended entries.
     Raft(IOFlushed<Types>),
     /// A waiting task.
     Task(oneshot::Sender<Result<(), DiskError>>),
-    /// Nobody. Writes are done in order, so a later write that is waited for also confirms this one.
-    Nobody,
+    /// No notification. Writes are ordered, so the completion of a later write confirms this one.
+    Detached,
 }
 
-impl Done {
-    fn tell(self, result: Result<(), DiskError>) {
+impl Completion {
+    fn notify(self, result: Result<(), DiskError>) {
         match self {
             Self::Raft(callback) => callback.io_completed(result.map_err(io::Error::from)),
-            // A task that gave up waiting needs no answer.
+            // The task may have stopped waiting.
             Self::Task(sender) => drop(sender.send(result)),
-            Self::Nobody => {}
+            Self::Detached => {}
         }
     }
 }
 
 struct Job {
     write: Write,
-    done: Done,
+    completion: Completion,
 }
 
-/// The handle of the thread. When it is dropped, the thread writes what is queued and ends.
+/// Handle to the thread. When it is dropped, the thread drains the queue and exits.
 pub(crate) struct Flusher {
     queue: Mutex<Option<Sender<Job>>>,
     thread: Mutex<Option<JoinHandle<()>>>,
@@ -92,8 +88,8 @@ impl Flusher {
     }
 
     /// Queues a write.
-    pub(crate) fn submit(&self, write: Write, done: Done) {
-        let job = Job { write, done };
+    pub(crate) fn submit(&self, write: Write, completion: Completion) {
+        let job = Job { write, completion };
         let queue = self.queue.lock().unwrap_or_else(PoisonError::into_inner);
         let rejected = match queue.as_ref() {
             Some(sender) => sender.send(job).err().map(|error| error.0),
@@ -101,29 +97,29 @@ impl Flusher {
         };
         drop(queue);
         if let Some(job) = rejected {
-            job.done.tell(Err(self.closed()));
+            job.completion.notify(Err(self.closed()));
         }
     }
 
     /// Queues a write and waits until it is on disk.
     pub(crate) async fn write(&self, write: Write) -> Result<(), DiskError> {
         let (sender, receiver) = oneshot::channel();
-        self.submit(write, Done::Task(sender));
+        self.submit(write, Completion::Task(sender));
         receiver.await.unwrap_or_else(|_| Err(self.closed()))
     }
 
-    /// Writes what is queued and ends the thread. Blocks.
+    /// Drains the queue and stops the thread. Blocks.
     pub(crate) fn close(&self) {
         drop(self.queue.lock().unwrap_or_else(PoisonError::into_inner).take());
         if let Some(thread) = self.thread.lock().unwrap_or_else(PoisonError::into_inner).take() {
-            // If the thread panicked, those who waited for it were told already: their senders were dropped.
+            // If the thread panicked, waiters have already seen their senders dropped.
             drop(thread.join());
         }
     }
 
     fn closed(&self) -> DiskError {
         let detail = "the log is closed".to_owned();
-        DiskError::Other { doing: "writing log entries", path: self.path.clone(), detail }
+        DiskError::Other { operation: "writing log entries", path: self.path.clone(), detail }
     }
 }
 
@@ -139,7 +135,7 @@ struct Worker<F> {
 
 impl<F: Fn(u64)> Worker<F> {
     fn run(mut self, queue: &Receiver<Job>) {
-        // Ends when the handle drops the sender; what was queued before is still received.
+        // Ends once the sender is dropped and the queue is drained.
         while let Ok(first) = queue.recv() {
             let mut batch = LogBatch::default();
             let mut waiting = Vec::new();
@@ -157,16 +153,22 @@ impl<F: Fn(u64)> Worker<F> {
             if let Err(error) = &result
                 && self.failed.is_none()
             {
-                self.stop.because(error.to_string());
+                self.stop.trigger(error.to_string());
                 self.failed = Some(error.clone());
             }
-            for done in waiting {
-                done.tell(result.clone());
+            for completion in waiting {
+                completion.notify(result.clone());
             }
         }
     }
 
-    fn add(&mut self, job: Job, batch: &mut LogBatch, waiting: &mut Vec<Done>, lowest: &mut SyncedMark) {
+    fn add(
+        &mut self,
+        job: Job,
+        batch: &mut LogBatch,
+        waiting: &mut Vec<Completion>,
+        lowest: &mut SyncedMark,
+    ) {
         match job.write {
             Write::Entries(entries) => {
                 for (index, bytes) in entries {
@@ -188,7 +190,7 @@ impl<F: Fn(u64)> Worker<F> {
             }
         }
         lowest.next_index = lowest.next_index.min(self.mark.next_index);
-        waiting.push(job.done);
+        waiting.push(job.completion);
     }
 
     fn flush(&self, batch: LogBatch, before: SyncedMark, lowest: SyncedMark) -> Result<(), DiskError> {

@@ -1,10 +1,8 @@
-//! The log as openraft sees it.
+//! Implements openraft's log storage. Recent entries are cached, so replicating and applying them needs no disk
+//! reads.
 //!
-//! Owns: what is in the log (first, last, purged, vote) and the youngest entries in memory, so that replication and
-//! applying read no disk. Does not know: RocksDB's keys (`rocks`), batching (`flusher`). Inputs: openraft's appends,
-//! truncations, purges, votes. Outputs: entries, and acknowledgements after the sync. Invariants: an entry can be read
-//! as soon as `append` has returned, and is acknowledged only after it is synced. An entry leaves memory only once it
-//! is on disk. An entry is purged only once the state copy has it on disk for good.
+//! An entry is readable as soon as `append` returns, but is acknowledged or evicted from the cache only after it is
+//! synced. It is purged only once its effect is durable in the state database.
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
@@ -23,24 +21,24 @@ use prost::Message;
 
 use super::codec;
 use super::disk_speed::DiskSpeed;
-use super::flusher::{Done, Flusher, Write};
+use super::flusher::{Completion, Flusher, Write};
 use super::log_check::{self, LogDamage};
 use super::stop::Stop;
 use super::synced::Synced;
-use super::trim::Lengths;
+use super::trim::Segments;
 use super::types::{Entry, EntryPayload, LogId, Types, Vote};
-use crate::rocks::{DataFolder, DiskError, LogDb, SyncedMark, SyncedMarkFile};
+use crate::rocks::{DataDir, DiskError, LogDb, SyncedMark, SyncedMarkFile};
 
-/// How many bytes of entries are kept in memory. Entries that are not synced yet come on top.
+/// Size of the entry cache. Unsynced entries may exceed it.
 const CACHE_BYTES: usize = 16 << 20;
-/// The most bytes of one read for replication. A read has at least one entry, which may be larger.
+/// Maximum size of one read for replication. The first entry is returned even if it is larger.
 const READ_BYTES: usize = 2 << 20;
-/// The most entries of one read, which limits reads from disk.
+/// Maximum number of entries per read, which bounds disk reads.
 const READ_ENTRIES: usize = 4_096;
 /// An entry's size in memory besides its payload.
 const ENTRY_OVERHEAD: usize = 128;
 
-/// The index before which the state copy is on disk for good. Shared with the copier.
+/// The index below which the state database is durable. Shared with the state writer.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Flushed(Arc<AtomicU64>);
 
@@ -67,7 +65,7 @@ pub(crate) struct LogStore {
 }
 
 struct Inner {
-    /// None once the log is closed.
+    /// `None` once closed.
     db: Mutex<Option<Arc<LogDb>>>,
     flusher: Flusher,
     memory: Arc<Mutex<Memory>>,
@@ -83,7 +81,7 @@ struct Memory {
     last: Option<LogId>,
     entries: BTreeMap<u64, Entry>,
     bytes: usize,
-    lengths: Lengths,
+    segments: Segments,
 }
 
 impl Memory {
@@ -95,8 +93,7 @@ impl Memory {
         }
     }
 
-    /// Drops the oldest entries while there are too many in memory. Entries from `synced` on are not on disk yet, and
-    /// stay.
+    /// Evicts the oldest entries until the cache fits. Entries from `synced` on are not on disk yet and are kept.
     fn shrink(&mut self, synced: u64) {
         while self.bytes > CACHE_BYTES {
             let Some(first) = self.entries.first_entry() else { break };
@@ -120,14 +117,12 @@ fn weight(entry: &Entry) -> usize {
     payload.saturating_add(ENTRY_OVERHEAD)
 }
 
-/// The result of opening the log.
 pub(crate) struct OpenedLog {
     pub(crate) store: LogStore,
     pub(crate) purged: Option<LogId>,
     pub(crate) last: Option<LogId>,
 }
 
-/// Why the log is not usable.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum OpenLogError {
     #[error(transparent)]
@@ -137,28 +132,29 @@ pub(crate) enum OpenLogError {
 }
 
 impl LogStore {
-    /// The last index that the log's size allows to purge.
-    pub(super) fn surplus(&self) -> Option<u64> {
-        self.memory().lengths.surplus()
+    /// The last index that the size limit allows to be purged.
+    pub(super) fn purgeable(&self) -> Option<u64> {
+        self.memory().segments.purgeable()
     }
 
     /// Reads the whole log, checks it, and starts the flusher.
     pub(crate) fn open(
         db: Arc<LogDb>,
-        folder: &DataFolder,
+        dir: &DataDir,
         flushed: Flushed,
         stop: &Stop,
         disk_speed: &DiskSpeed,
         keep_bytes: usize,
     ) -> Result<OpenedLog, OpenLogError> {
-        let (mark_file, mark) = SyncedMarkFile::open(&folder.synced_mark())?;
-        let mut lengths = Lengths::default();
-        let checked = log_check::check(&db, mark, |index, bytes| lengths.appended(index, bytes, keep_bytes))?;
+        let (mark_file, mark) = SyncedMarkFile::open(&dir.synced_mark())?;
+        let mut segments = Segments::default();
+        let checked =
+            log_check::check(&db, mark, |index, bytes| segments.appended(index, bytes, keep_bytes))?;
         let memory = Arc::new(Mutex::new(Memory {
             vote: checked.vote,
             purged: checked.purged,
             last: checked.last,
-            lengths,
+            segments,
             ..Memory::default()
         }));
         let mark = SyncedMark {
@@ -167,11 +163,11 @@ impl LogStore {
         };
         let synced = Synced::new(stop.clone());
         synced.raise(mark.next_index);
-        let (remembered, told) = (Arc::clone(&memory), synced.clone());
+        let (cache, progress) = (Arc::clone(&memory), synced.clone());
         let flusher =
             Flusher::start(Arc::clone(&db), mark_file, mark, stop.clone(), disk_speed.clone(), move |last| {
-                told.raise(last.saturating_add(1));
-                lock(&remembered).shrink(told.next_index());
+                progress.raise(last.saturating_add(1));
+                lock(&cache).shrink(progress.next_index());
             })
             .map_err(|error| DiskError::system("starting the log writer thread", db.path(), &error))?;
         let inner = Inner { db: Mutex::new(Some(db)), flusher, memory, flushed, synced, keep_bytes };
@@ -179,13 +175,12 @@ impl LogStore {
         Ok(OpenedLog { store, purged: checked.purged, last: checked.last })
     }
 
-    /// Writes what is queued, stops the flusher and lets go of the database. Blocks.
+    /// Drains queued writes, stops the flusher and releases the database. Blocks.
     pub(crate) fn close(&self) {
         self.inner.flusher.close();
         drop(self.inner.db.lock().unwrap_or_else(PoisonError::into_inner).take());
     }
 
-    /// How far the log is on disk.
     pub(crate) fn synced(&self) -> Synced {
         self.inner.synced.clone()
     }
@@ -214,7 +209,7 @@ impl LogStore {
             }
             if from >= first {
                 for (_, entry) in memory.entries.range(from..end) {
-                    if !take(entry.clone(), &mut found, &mut bytes, limit) {
+                    if !try_push(entry.clone(), &mut found, &mut bytes, limit) {
                         break;
                     }
                 }
@@ -227,7 +222,7 @@ impl LogStore {
             let mut full = false;
             db.scan(from, disk_to, |index, value| {
                 let entry = log_check::decode(&db, index, value)?;
-                full = !take(entry, &mut found, &mut bytes, limit);
+                full = !try_push(entry, &mut found, &mut bytes, limit);
                 Ok(!full)
             })
             .map(|()| (found, full))
@@ -239,12 +234,12 @@ impl LogStore {
             let mut bytes = found.iter().map(weight).sum();
             if disk_to < to {
                 for (index, entry) in memory.entries.range(disk_to..to) {
-                    // More entries may have left memory since the read from disk. Whatever comes after such a gap is
-                    // read the next time.
+                    // Entries may have been evicted since the disk read. Leave anything after the gap to the next
+                    // read.
                     let gap = found
                         .last()
                         .is_some_and(|last: &Entry| last.log_id.index.saturating_add(1) != *index);
-                    if gap || !take(entry.clone(), &mut found, &mut bytes, limit) {
+                    if gap || !try_push(entry.clone(), &mut found, &mut bytes, limit) {
                         break;
                     }
                 }
@@ -255,7 +250,7 @@ impl LogStore {
 }
 
 /// Adds an entry, unless the read is full. The first entry always fits.
-fn take(entry: Entry, found: &mut Vec<Entry>, bytes: &mut usize, limit: usize) -> bool {
+fn try_push(entry: Entry, found: &mut Vec<Entry>, bytes: &mut usize, limit: usize) -> bool {
     let weight = weight(&entry);
     if !found.is_empty() && (bytes.saturating_add(weight) > limit || found.len() >= READ_ENTRIES) {
         return false;
@@ -291,12 +286,12 @@ impl RaftLogReader<Types> for LogStore {
     ) -> Result<Vec<Entry>, io::Error> {
         let (mut from, to) = bounds(&range);
         let mut all = Vec::new();
-        // Each turn reads at least one entry or ends.
+        // Each iteration reads at least one entry or returns.
         loop {
-            let mut some = self.read(from, to, READ_BYTES).await?;
-            let Some(last) = some.last() else { return Ok(all) };
+            let mut chunk = self.read(from, to, READ_BYTES).await?;
+            let Some(last) = chunk.last() else { return Ok(all) };
             from = last.log_id.index.saturating_add(1);
-            all.append(&mut some);
+            all.append(&mut chunk);
         }
     }
 
@@ -311,20 +306,20 @@ impl RaftLogReader<Types> for LogStore {
     where
         RB: RangeBounds<u64> + Clone + Debug + OptionalSend,
     {
-        // After a restart, much of the log may have to be replayed. So it is read in pieces.
+        // Read in chunks, since a restart may replay much of the log.
         let (from, to) = bounds(&range);
         let state = (self.clone(), from, to, Vec::new().into_iter());
         stream::unfold(Some(state), |state| async move {
-            let (store, from, to, mut piece): (Self, u64, u64, std::vec::IntoIter<Entry>) = state?;
-            if let Some(entry) = piece.next() {
-                return Some((Ok(entry), Some((store, from, to, piece))));
+            let (store, from, to, mut chunk): (Self, u64, u64, std::vec::IntoIter<Entry>) = state?;
+            if let Some(entry) = chunk.next() {
+                return Some((Ok(entry), Some((store, from, to, chunk))));
             }
             match store.read(from, to, READ_BYTES).await {
                 Ok(entries) => {
                     let next = entries.last()?.log_id.index.saturating_add(1);
-                    let mut piece = entries.into_iter();
-                    let first = piece.next()?;
-                    Some((Ok(first), Some((store, next, to, piece))))
+                    let mut chunk = entries.into_iter();
+                    let first = chunk.next()?;
+                    Some((Ok(first), Some((store, next, to, chunk))))
                 }
                 Err(error) => Some((Err(error), None)),
             }
@@ -366,11 +361,11 @@ impl RaftLogStorage<Types> for LogStore {
         {
             let mut memory = self.memory();
             for entry in entries {
-                memory.lengths.appended(entry.index(), weight(&entry), self.inner.keep_bytes);
+                memory.segments.appended(entry.index(), weight(&entry), self.inner.keep_bytes);
                 memory.insert(entry);
             }
         }
-        self.inner.flusher.submit(Write::Entries(records), Done::Raft(callback));
+        self.inner.flusher.submit(Write::Entries(records), Completion::Raft(callback));
         Ok(())
     }
 
@@ -412,7 +407,7 @@ impl RaftLogStorage<Types> for LogStore {
         let write = Write::Purge { upto: log_id.index, mark: mark.encode_to_vec() };
         // The purge is not waited for: on a slow disk, votes and heartbeats would have to wait too. If a crash undoes
         // it, the entries are there again, which does no harm.
-        self.inner.flusher.submit(write, Done::Nobody);
+        self.inner.flusher.submit(write, Completion::Detached);
         Ok(())
     }
 }

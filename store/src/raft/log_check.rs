@@ -1,10 +1,8 @@
-//! Checks whether the log found on disk is the log that this node has acknowledged.
+//! Verifies the whole log at startup.
 //!
-//! Owns: the check of the whole log when a node starts. Does not know: what to do about damage. Inputs: the log
-//! database, the synced mark, the mark of the state copy. Outputs: what the log holds, or [`LogDamage`]. Invariant: a
-//! node that passes still has every entry and vote that it ever acknowledged and did not purge or truncate, as far as
-//! its own disk can show. The check covers gaps, checksums, indexes, the synced mark, and that terms never fall and the
-//! state copy is not ahead of the log.
+//! As far as its disk can show, a node that passes still has every entry and vote that it acknowledged and did not
+//! purge or truncate. The check covers gaps, checksums, indexes, the synced mark, decreasing terms and a state
+//! database that is ahead of the log.
 
 use std::path::PathBuf;
 
@@ -20,27 +18,25 @@ use crate::rocks::{DiskError, LogDb, SyncedMark};
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the Raft log in {} is damaged: {what}", path.display())]
 pub struct LogDamage {
-    /// The log's folder.
+    /// The log directory.
     pub path: PathBuf,
-    /// What is wrong, with the key.
+    /// Description, including the affected key.
     pub what: String,
 }
 
-/// What a sound log holds.
-pub(crate) struct Checked {
+/// Summary of a valid log.
+pub(crate) struct LogSummary {
     pub(crate) vote: Option<Vote>,
     pub(crate) purged: Option<LogId>,
     pub(crate) last: Option<LogId>,
 }
 
-/// Reads and checks the whole log.
-///
-/// `seen` gets the index and the size of each entry.
+/// Reads and checks the whole log, calling `visit` with the index and size of each entry.
 pub(crate) fn check(
     db: &LogDb,
     mark: SyncedMark,
-    mut seen: impl FnMut(u64, usize),
-) -> Result<Checked, OpenLogError> {
+    mut visit: impl FnMut(u64, usize),
+) -> Result<LogSummary, OpenLogError> {
     let damage = |what: String| LogDamage { path: db.path().to_owned(), what };
     let vote = match db.vote()? {
         None => None,
@@ -60,10 +56,10 @@ pub(crate) fn check(
         ),
     };
     let mut last = purged;
-    let mut wrong = None;
+    let mut problem = None;
     let scanned = db.scan(0, u64::MAX, |index, value| {
         let expected = last.map_or(0, |id| id.index.saturating_add(1));
-        wrong = match codec::entry_from_bytes(value) {
+        problem = match codec::entry_from_bytes(value) {
             _ if index != expected => {
                 Some(format!("entry {expected} is missing (the next entry is {index})"))
             }
@@ -76,18 +72,18 @@ pub(crate) fn check(
             }
             Ok(entry) => {
                 last = Some(entry.log_id);
-                seen(index, value.len());
+                visit(index, value.len());
                 None
             }
         };
-        Ok(wrong.is_none())
+        Ok(problem.is_none())
     });
     match scanned {
         Ok(()) => {}
         Err(DiskError::Damaged { key, detail, .. }) => return Err(damage(format!("{key}: {detail}")).into()),
         Err(error) => return Err(error.into()),
     }
-    if let Some(what) = wrong {
+    if let Some(what) = problem {
         return Err(damage(what).into());
     }
     let next = last.map_or(0, |id| id.index.saturating_add(1));
@@ -107,11 +103,11 @@ pub(crate) fn check(
         ))
         .into());
     }
-    Ok(Checked { vote, purged, last })
+    Ok(LogSummary { vote, purged, last })
 }
 
-/// Checks that the log goes on from the state copy: it begins no later, and the copy is not ahead of it, unless that is
-/// due to a snapshot.
+/// Checks that the log continues from the state database without a gap, and that the database is not ahead of the log
+/// unless it came from a snapshot.
 pub(crate) fn check_against_state(
     db: &LogDb,
     (purged, last): (Option<LogId>, Option<LogId>),
@@ -143,7 +139,7 @@ pub(crate) fn check_against_state(
     })
 }
 
-/// Decodes an entry that was read while the node runs. An error names the key of the damaged row.
+/// Decodes an entry read at run time. An error includes the key of the damaged row.
 pub(crate) fn decode(db: &LogDb, index: u64, value: &[u8]) -> Result<Entry, DiskError> {
     let fail = |detail: String| DiskError::damaged(db.path(), format!("entries/{index}"), detail);
     let entry = codec::entry_from_bytes(value).map_err(|error| fail(error.to_string()))?;

@@ -1,7 +1,5 @@
-//! Metrics: what a node shows of itself and its cluster.
-//!
-//! Owns: the translation of openraft's metrics into ours, kept current. Does not know: who reads them. Inputs:
-//! openraft's metrics. Outputs: [`NodeMetrics`] in a watch channel; the reason to stop if Raft has stopped.
+//! Translates openraft's metrics into [`NodeMetrics`] and publishes them on a watch channel. Stops the node if Raft
+//! fails.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -21,19 +19,14 @@ use super::replicated::Replicated;
 use super::stop::Stop;
 use super::types::{Membership, Types};
 
-/// The present role of a node in Raft.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum NodeRole {
     /// Receives the log and does not vote.
     #[default]
     Learner,
-    /// Follows a leader and votes.
     Follower,
-    /// Stands for election.
     Candidate,
-    /// Leads.
     Leader,
-    /// Has stopped.
     Stopped,
 }
 
@@ -42,37 +35,35 @@ pub enum NodeRole {
 pub struct MemberMetrics {
     /// The Raft id of its incarnation.
     pub raft_id: u64,
-    /// Name and address.
     pub node: NodeAddress,
-    /// Whether it votes.
     pub voter: bool,
-    /// Only on the leader: the last log index that this member is known to have.
+    /// Leader only: the last log index that this member is known to have.
     pub matched: Option<u64>,
-    /// Only on the leader: how many entries this member lacks.
+    /// Leader only: how many entries this member is behind.
     pub lag_entries: Option<u64>,
-    /// Only on the leader: how long before these metrics this member last answered. `None` if it never did.
-    pub heard_ago: Option<Duration>,
+    /// Leader only: age of this member's last response when the metrics were taken. `None` if it never responded.
+    pub seen_ago: Option<Duration>,
 }
 
-/// A member that answered the leader within this time counts as heard. The time is longer where disks are slow, because
-/// heartbeats are rarer there.
-const THERE_WITHIN: Duration = Duration::from_secs(2);
+/// A member that responded to the leader within this time is reachable. Scaled up on slow disks, where heartbeats are
+/// less frequent.
+const REACHABLE_WITHIN: Duration = Duration::from_secs(2);
 
-/// A member that lacks at most this many entries has caught up.
+/// Maximum lag of a member that counts as caught up.
 const CAUGHT_UP_ENTRIES: u64 = 100;
 
 impl MemberMetrics {
-    /// Only on the leader: whether this member answers, and has nearly all of the log.
+    /// Leader only: whether this member is reachable and has nearly all of the log.
     pub(crate) fn is_caught_up(&self) -> bool {
-        self.is_heard()
+        self.is_reachable()
             && self.matched.is_some()
             && self.lag_entries.is_some_and(|lag| lag <= CAUGHT_UP_ENTRIES)
     }
 
-    /// Only on the leader: whether this member answers.
+    /// Leader only: whether this member responded recently.
     #[must_use]
-    pub fn is_heard(&self) -> bool {
-        self.heard_ago.is_some_and(|ago| ago <= clock::real(THERE_WITHIN))
+    pub fn is_reachable(&self) -> bool {
+        self.seen_ago.is_some_and(|ago| ago <= clock::real(REACHABLE_WITHIN))
     }
 }
 
@@ -81,13 +72,10 @@ impl MemberMetrics {
 pub struct NodeMetrics {
     /// The Raft id of this incarnation.
     pub raft_id: u64,
-    /// The node's role.
     pub role: NodeRole,
-    /// The term.
     pub term: u64,
     /// The leader's Raft id, if known.
     pub leader_id: Option<u64>,
-    /// The leader, if known.
     pub leader: Option<NodeAddress>,
     /// The last log index.
     pub last_log: Option<u64>,
@@ -101,39 +89,39 @@ pub struct NodeMetrics {
     pub purged: Option<u64>,
     /// All members, this one included, by Raft id.
     pub members: Vec<MemberMetrics>,
-    /// Only on a node that does not lead: the names of the nodes that it lately called without an answer. It calls them
-    /// when it hears no leader.
+    /// Non-leaders only: names of the nodes to which a recent RPC failed. A non-leader calls other nodes when it has
+    /// no leader.
     pub unreached: BTreeSet<String>,
 }
 
 impl NodeMetrics {
-    /// Whether this node votes.
     #[must_use]
     pub fn is_voter(&self) -> bool {
         self.members.iter().any(|member| member.raft_id == self.raft_id && member.voter)
     }
 
-    /// Only on the leader: how many voters answer, this node included, and how many voters there are. A new incarnation
-    /// that has not caught up yet does not count in place of the voter with its name.
+    /// Leader only: the number of reachable voters, including this node, and the total number of voters. A new
+    /// incarnation that is still catching up does not stand in for the voter with its name.
     #[must_use]
-    pub fn answering(&self) -> (usize, usize) {
+    pub fn reachable_voters(&self) -> (usize, usize) {
         let voters = self.members.iter().filter(|member| member.voter);
-        let heard = voters.clone().filter(|voter| voter.raft_id == self.raft_id || voter.is_heard());
-        (heard.count(), voters.count())
+        let reachable = voters.clone().filter(|voter| voter.raft_id == self.raft_id || voter.is_reachable());
+        (reachable.count(), voters.count())
     }
 
-    /// Raft lets a leader that is cut off lead on, while the others go on without it.
+    /// Whether a quorum is reachable. A partitioned leader keeps its role in Raft, even while the others continue
+    /// without it.
     #[must_use]
-    pub fn hears_majority(&self) -> bool {
-        let (heard, voters) = self.answering();
-        heard * 2 > voters
+    pub fn has_quorum(&self) -> bool {
+        let (reachable, voters) = self.reachable_voters();
+        reachable * 2 > voters
     }
 
-    /// Whether this node leads, and hears no majority without the voter of this name.
-    pub(crate) fn needs(&self, name: &str) -> bool {
-        let (heard, voters) = self.answering();
-        let is_counted = self.members.iter().any(|m| m.voter && m.node.name == name && m.is_heard());
-        self.role == NodeRole::Leader && heard.saturating_sub(usize::from(is_counted)) * 2 <= voters
+    /// Whether this node is the leader and would have no quorum without the voter `name`.
+    pub(crate) fn quorum_needs(&self, name: &str) -> bool {
+        let (reachable, voters) = self.reachable_voters();
+        let is_counted = self.members.iter().any(|m| m.voter && m.node.name == name && m.is_reachable());
+        self.role == NodeRole::Leader && reachable.saturating_sub(usize::from(is_counted)) * 2 <= voters
     }
 
     fn of(raft: &RaftMetrics<Types>) -> Self {
@@ -145,14 +133,14 @@ impl NodeMetrics {
                 let matched = raft.replication.as_ref().and_then(|all| all.get(id));
                 let matched_next = matched.map(|id| id.as_ref().map_or(0, |id| id.index.saturating_add(1)));
                 let next = raft.last_log_index.map_or(0, |index| index.saturating_add(1));
-                let heard = raft.heartbeat.as_ref().and_then(|all| all.get(id)).and_then(Option::as_ref);
+                let last_seen = raft.heartbeat.as_ref().and_then(|all| all.get(id)).and_then(Option::as_ref);
                 MemberMetrics {
                     raft_id: *id,
                     node: node.clone(),
                     voter: voters.contains(id),
                     matched: matched.and_then(|id| id.as_ref().map(|id| id.index)),
                     lag_entries: matched_next.map(|at| next.saturating_sub(at)),
-                    heard_ago: heard.map(|at| clock::real(at.elapsed())),
+                    seen_ago: last_seen.map(|at| clock::real(at.elapsed())),
                 }
             })
             .collect();
@@ -203,47 +191,45 @@ pub(crate) fn is_settled<R: Replicated>(raft: &Raft<Types, ReplicatedStateMachin
         && metrics.membership_config.membership().get_joint_config().len() == 1
 }
 
-/// The metrics as of now.
-pub(crate) fn now<R: Replicated>(raft: &Raft<Types, ReplicatedStateMachine<R>>) -> NodeMetrics {
+pub(crate) fn current<R: Replicated>(raft: &Raft<Types, ReplicatedStateMachine<R>>) -> NodeMetrics {
     NodeMetrics::of(&raft.metrics().borrow_watched())
 }
 
-/// Where the metrics are shown.
-pub(crate) struct Shown {
+pub(crate) struct Publisher {
     pub(crate) sender: watch::Sender<NodeMetrics>,
-    /// Knows the present addresses of the nodes.
+    /// Resolves the nodes' current addresses.
     pub(crate) channels: NodeChannels,
 }
 
-/// Keeps what is shown current until Raft stops. If a leader's disk hangs, it is shown as a node that does not lead.
-/// openraft may itself wait for the disk, and notice another leader only when the disk answers.
-pub(crate) async fn follow<R: Replicated>(
+/// Publishes metrics until Raft stops. A leader with a hung disk is reported as a follower, because openraft may
+/// itself be blocked on the disk and not notice a new leader.
+pub(crate) async fn publish<R: Replicated>(
     raft: Raft<Types, ReplicatedStateMachine<R>>,
-    Shown { sender, channels }: Shown,
+    Publisher { sender, channels }: Publisher,
     disk_speed: DiskSpeed,
     stop: Stop,
 ) {
-    let (mut receiver, mut hangs) = (raft.metrics(), disk_speed.subscribe());
+    let (mut receiver, mut is_hung) = (raft.metrics(), disk_speed.subscribe());
     // Ends when Raft does.
     loop {
         let failed = {
             let metrics = receiver.borrow_watched();
-            let mut shown = NodeMetrics::of(&metrics);
-            if *hangs.borrow_and_update() && shown.role == NodeRole::Leader {
-                shown = NodeMetrics { role: NodeRole::Follower, leader_id: None, leader: None, ..shown };
+            let mut status = NodeMetrics::of(&metrics);
+            if *is_hung.borrow_and_update() && status.role == NodeRole::Leader {
+                status = NodeMetrics { role: NodeRole::Follower, leader_id: None, leader: None, ..status };
             }
-            sender.send_replace(channels.placed(shown));
+            sender.send_replace(channels.resolve_all(status));
             match &metrics.running_state {
                 Ok(()) | Err(openraft::errors::Fatal::Stopped) => None,
                 Err(error) => Some(error.to_string()),
             }
         };
         if let Some(error) = failed {
-            stop.because(format!("Raft has stopped: {error}"));
+            stop.trigger(format!("Raft has stopped: {error}"));
         }
         tokio::select! {
             changed = receiver.changed() => if changed.is_err() { return },
-            Ok(()) = hangs.changed() => {}
+            Ok(()) = is_hung.changed() => {}
         }
     }
 }

@@ -1,9 +1,6 @@
-//! A store node's part in Raft, as the rest of the crate uses it.
+//! [`RaftNode`], the interface to Raft for the rest of the crate, with its startup and shutdown order.
 //!
-//! Owns: starting and stopping all the parts in the right order, and the calls of [`RaftNode`]. Does not know: what is
-//! proposed, and who serves the gRPC service. Inputs: a configuration, a connector, the holder of the state machine.
-//! Outputs: outcomes of proposals, permission to read, metrics, the reason to stop. Invariant: the disk is checked
-//! before openraft sees it. A node that cannot trust its log never starts to vote.
+//! The disk is checked before openraft starts, so a node with an untrustworthy log never votes.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -19,25 +16,25 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
 use super::apply::ReplicatedStateMachine;
-use super::changes::{self, Change, Unfinished};
+use super::changes::{self, Change, ChangeError};
 use super::channels::NodeChannels;
 use super::config::{Connector, NodeAddress, NodeConfig};
-use super::copier::Copier;
-use super::disk_speed::{DiskFigures, DiskSpeed};
+use super::disk_speed::{DiskMetrics, DiskSpeed};
 use super::error::{ProposeError, ReadError, StartError};
 use super::formation;
 use super::log::LogStore;
+use super::maintenance;
 use super::metrics::{self, NodeMetrics};
-use super::opening;
 use super::replicated::Replicated;
 use super::roster::Roster;
+use super::scaling::TimeoutScaler;
 use super::service::{MAX_MESSAGE_BYTES, RaftService};
 use super::slots::Slots;
+use super::startup;
+use super::state_writer::StateWriter;
 use super::stop::Stop;
-use super::stretch::Stretch;
 use super::types::{Payload, Types};
-use super::upkeep;
-use crate::rocks::{DataFolder, DiskError, StateDb};
+use crate::rocks::{DataDir, DiskError, StateDb};
 
 /// The largest payload of an entry, in bytes.
 const MAX_PAYLOAD_BYTES: usize = MAX_MESSAGE_BYTES / 2;
@@ -47,43 +44,43 @@ pub(crate) struct Inner<R: Replicated> {
     pub(crate) raft_id: u64,
     pub(crate) raft: Raft<Types, ReplicatedStateMachine<R>>,
     pub(crate) channels: NodeChannels,
-    pub(crate) folder: Arc<DataFolder>,
+    pub(crate) dir: Arc<DataDir>,
     pub(crate) stop: Stop,
     /// Held while the membership is changed.
-    pub(crate) joining: tokio::sync::Mutex<()>,
+    pub(crate) membership_lock: tokio::sync::Mutex<()>,
     pub(crate) disk_speed: DiskSpeed,
-    pub(crate) stretch: Arc<Stretch>,
-    /// Streams that other nodes have open here.
+    pub(crate) scaler: Arc<TimeoutScaler>,
+    /// Incoming streams from other nodes.
     pub(crate) slots: Slots,
-    /// Whether a leader was heard since the last check.
-    pub(crate) leader_heard: AtomicBool,
-    /// The leader that this node follows has not been heard for a while.
+    /// Whether a leader has made contact since the last check.
+    pub(crate) leader_seen: AtomicBool,
+    /// Whether contact with the leader has timed out.
     pub(crate) leader_lost: AtomicBool,
-    /// What this node tells the leader of itself.
+    /// Reported to the leader.
     pub(crate) process: ArcSwap<v1::ProcessInfo>,
-    /// The name of the node that last joined by itself under this leader.
+    /// Name of the last node that joined automatically under this leader.
     pub(crate) joined: watch::Sender<String>,
     pub(crate) metrics: watch::Receiver<NodeMetrics>,
-    holder: Arc<Mutex<R>>,
+    replica: Arc<Mutex<R>>,
     pub(super) log: LogStore,
-    copier: Copier,
+    writer: StateWriter,
     tasks: Mutex<Vec<JoinHandle<()>>>,
 }
 
 impl<R: Replicated> Inner<R> {
-    /// Stops the node for good, because it must not vote with this data folder.
-    pub(crate) fn condemn(&self, what: &str) {
-        self.mark(what);
-        self.stop.because(format!(
-            "the Raft log in {} is unusable: {what}. Start this node with --rejoin to set its data aside \
+    /// Marks the data directory as unsafe to vote with, and stops the node.
+    pub(crate) fn condemn(&self, reason: &str) {
+        self.mark_unusable(reason);
+        self.stop.trigger(format!(
+            "the Raft log in {} is unusable: {reason}. Start this node with --rejoin to set its data aside \
              and fetch a full copy from the other nodes",
-            self.folder.root().display()
+            self.dir.root().display()
         ));
     }
 
-    /// Marks the data folder, so that the node does not start with it again.
-    pub(crate) fn mark(&self, what: &str) {
-        if let Err(error) = self.folder.condemn(what) {
+    /// Marks the data directory so that the node refuses to start with it.
+    pub(crate) fn mark_unusable(&self, reason: &str) {
+        if let Err(error) = self.dir.condemn(reason) {
             // Log reference: The node's data is unsafe to vote with, but the data directory could not be
             // marked as damaged. **Do not start the node with this data.** Fix the disk and start the node
             // with an empty data directory.
@@ -92,7 +89,7 @@ impl<R: Replicated> Inner<R> {
     }
 }
 
-/// A running store node. Clones are the same node.
+/// A cloneable handle to a running store node.
 pub struct RaftNode<R: Replicated> {
     inner: Arc<Inner<R>>,
 }
@@ -104,28 +101,26 @@ impl<R: Replicated> Clone for RaftNode<R> {
 }
 
 impl<R: Replicated> RaftNode<R> {
-    /// Opens the data folder, loads `holder` from it, and starts. Must be called within a tokio runtime. The caller
-    /// then serves [`Self::service`] at this node's address, through a listener that attaches who is calling
-    /// (`leasehold_proto::identity`), and watches [`Self::stopped`].
+    /// Opens the data directory, loads `replica` from it and starts Raft. Must be called within a tokio runtime.
     ///
-    /// # Errors
-    /// [`StartError`]: the configuration, the disk, or a damaged log.
+    /// The caller must then serve [`Self::service`] at this node's address, through a listener that attaches the
+    /// peer's identity (`leasehold_proto::identity`), and watch [`Self::stopped`].
     pub async fn start(
         config: NodeConfig,
         connector: Connector,
-        holder: Arc<Mutex<R>>,
+        replica: Arc<Mutex<R>>,
     ) -> Result<Self, StartError> {
         let raft_config = Arc::new(config.raft(Roster::open(&config).size())?);
         let (stop, disk_speed) = (Stop::new(), DiskSpeed::new());
-        let disk = opening::open(&config, &connector, &holder, &stop, &disk_speed).await?;
-        let stretch = Arc::new(Stretch::new(config.timing));
-        stretch.begin(&disk_speed);
-        let channels = NodeChannels::new(&config, disk.raft_id, connector, Arc::clone(&stretch));
+        let disk = startup::open(&config, &connector, &replica, &stop, &disk_speed).await?;
+        let scaler = Arc::new(TimeoutScaler::new(config.timing));
+        scaler.init(&disk_speed);
+        let channels = NodeChannels::new(&config, disk.raft_id, connector, Arc::clone(&scaler));
         let machine = ReplicatedStateMachine::new(
-            Arc::clone(&holder),
+            Arc::clone(&replica),
             disk.mark,
-            disk.copier.clone(),
-            Arc::clone(&disk.folder),
+            disk.writer.clone(),
+            Arc::clone(&disk.dir),
             config.limits,
             disk.log.synced(),
             Arc::clone(&channels.inner.fetches),
@@ -133,41 +128,42 @@ impl<R: Replicated> RaftNode<R> {
         let raft = Raft::new(disk.raft_id, raft_config, channels.clone(), disk.log.clone(), machine)
             .await
             .map_err(|error| StartError::Raft(error.to_string()))?;
-        // Until Raft has answered once, its metrics are those of a blank node, and `formation` would ask to join with a
-        // folder that has voted. If Raft fails instead, the metrics tell why.
+        // Until Raft has responded once, its metrics are those of an empty node, and `formation` would request a join
+        // although this node has voted. A failure here is reported through the metrics.
         let _ = raft.is_initialized().await;
-        let (sender, metrics) = watch::channel(channels.placed(metrics::now(&raft)));
-        let shown = metrics::Shown { sender, channels: channels.clone() };
-        let following = tokio::spawn(metrics::follow(raft.clone(), shown, disk_speed.clone(), stop.clone()));
+        let (sender, metrics) = watch::channel(channels.resolve_all(metrics::current(&raft)));
+        let publisher = metrics::Publisher { sender, channels: channels.clone() };
+        let publishing =
+            tokio::spawn(metrics::publish(raft.clone(), publisher, disk_speed.clone(), stop.clone()));
         let inner = Arc::new(Inner {
             config,
             raft_id: disk.raft_id,
             raft,
             channels,
-            folder: disk.folder,
+            dir: disk.dir,
             stop,
-            joining: tokio::sync::Mutex::new(()),
+            membership_lock: tokio::sync::Mutex::new(()),
             disk_speed,
-            stretch,
+            scaler,
             slots: Slots::default(),
-            leader_heard: AtomicBool::new(false),
+            leader_seen: AtomicBool::new(false),
             leader_lost: AtomicBool::new(false),
             process: ArcSwap::default(),
             joined: watch::Sender::new(String::new()),
-            holder,
+            replica,
             log: disk.log,
-            copier: disk.copier,
+            writer: disk.writer,
             metrics,
-            tasks: Mutex::new(vec![following]),
+            tasks: Mutex::new(vec![publishing]),
         });
         let forming = tokio::spawn(formation::run(Arc::clone(&inner)));
-        let upkeep = tokio::spawn(upkeep::run(Arc::clone(&inner)));
+        let maintaining = tokio::spawn(maintenance::run(Arc::clone(&inner)));
         let trimming = tokio::spawn(super::trim::run(Arc::clone(&inner)));
-        inner.tasks.lock().unwrap_or_else(PoisonError::into_inner).extend([forming, upkeep, trimming]);
+        inner.tasks.lock().unwrap_or_else(PoisonError::into_inner).extend([forming, maintaining, trimming]);
         Ok(Self { inner })
     }
 
-    /// The gRPC service for the other store nodes. It limits the sizes of messages.
+    /// The gRPC service for other store nodes, with message size limits applied.
     #[must_use]
     pub fn service(&self) -> RaftServer<RaftService<R>> {
         RaftServer::new(RaftService::new(Arc::clone(&self.inner)))
@@ -181,17 +177,17 @@ impl<R: Replicated> RaftNode<R> {
         self.inner.raft_id
     }
 
-    /// The holder of the state machine, for reading. Call [`Self::linearizable`] first, unless stale data will do.
+    /// The state machine, for reading. Call [`Self::linearizable`] first unless stale data is acceptable.
     #[must_use]
-    pub fn holder(&self) -> &Arc<Mutex<R>> {
-        &self.inner.holder
+    pub fn replica(&self) -> &Arc<Mutex<R>> {
+        &self.inner.replica
     }
 
-    /// Proposes a payload, waits until it is applied, and returns its outcome. Payloads that many callers propose at
-    /// the same time are synced in one write.
+    /// Proposes a payload, waits until it is applied and returns its outcome. Concurrent proposals are synced in one
+    /// write.
     ///
     /// # Errors
-    /// [`ProposeError`], which says whether the payload may have been committed all the same.
+    /// [`ProposeError`] indicates whether the payload may still have been committed.
     pub async fn propose(&self, payload: Bytes) -> Result<R::Outcome, ProposeError> {
         if payload.len() > MAX_PAYLOAD_BYTES {
             return Err(ProposeError::TooLarge { bytes: payload.len(), limit: MAX_PAYLOAD_BYTES });
@@ -207,24 +203,21 @@ impl<R: Replicated> RaftNode<R> {
             Err(RaftError::APIError(ClientWriteError::ForwardToLeader(forward))) => {
                 Err(ProposeError::NotLeader { leader: self.leader_of(forward) })
             }
-            // The other errors concern changes of the membership. If a proposal gets one, nothing is certain.
+            // The remaining errors apply only to membership changes, so assume nothing about the outcome.
             Err(RaftError::APIError(_)) => Err(ProposeError::Unknown),
             Err(RaftError::Fatal(error)) => Err(ProposeError::Stopped(self.reason(&error))),
         }
     }
 
-    /// Whether proposals should wait a moment, because Raft may refuse them until the majority answers again.
+    /// Whether proposals should be delayed, because Raft may refuse them until a quorum responds again.
     #[must_use]
-    pub fn majority_is_late(&self) -> bool {
-        super::late::is_late(&self.inner.raft, &self.inner.config.timing)
+    pub fn is_quorum_late(&self) -> bool {
+        super::quorum_lag::is_late(&self.inner.raft, &self.inner.config.timing)
     }
 
-    /// Waits until this node, the leader, has applied everything that was committed before the call. (This is
-    /// ReadIndex: the leader asks a quorum and trusts no clock.) What is read from [`Self::holder`] afterwards is
-    /// current as of the call. Returns a log index that the state has reached.
-    ///
-    /// # Errors
-    /// [`ReadError`].
+    /// Waits until this node, the leader, has applied everything committed before the call, so that subsequent reads
+    /// of [`Self::replica`] are linearizable. Uses ReadIndex, which relies on a quorum rather than on clocks. Returns
+    /// a log index that the state has reached.
     pub async fn linearizable(&self) -> Result<u64, ReadError> {
         let read = tokio::select! {
             biased;
@@ -243,29 +236,28 @@ impl<R: Replicated> RaftNode<R> {
         }
     }
 
-    /// The node's metrics as of this moment. [`Self::metrics`] changes only when something happens, so it can be out of
-    /// date when the other nodes are silent. A leader that is not heard any more is not shown as leader, though Raft
-    /// follows it until there is another one.
+    /// Computes fresh metrics. [`Self::metrics`] is updated only on events, so it can be stale while the other nodes
+    /// are silent. An unreachable leader is omitted, although Raft follows it until a new one is elected.
     #[must_use]
     pub fn metrics_now(&self) -> NodeMetrics {
-        let mut now = metrics::now(&self.inner.raft);
-        if now.role != metrics::NodeRole::Leader {
-            now.unreached = self.inner.channels.failures().into_keys().collect();
+        let mut status = metrics::current(&self.inner.raft);
+        if status.role != metrics::NodeRole::Leader {
+            status.unreached = self.inner.channels.failures().into_keys().collect();
             if self.inner.leader_lost.load(Ordering::Relaxed) {
-                (now.leader_id, now.leader) = (None, None);
+                (status.leader_id, status.leader) = (None, None);
             }
         }
-        self.inner.channels.placed(now)
+        self.inner.channels.resolve_all(status)
     }
 
-    /// The node's metrics, kept current.
+    /// Subscribes to the node's metrics.
     #[must_use]
     pub fn metrics(&self) -> watch::Receiver<NodeMetrics> {
         self.inner.metrics.clone()
     }
 
-    /// The names of the members that may not be able to apply payloads of this program's newest format: they run an
-    /// older release, or have not answered this node yet.
+    /// Names of the members that may not support this binary's newest payload format, because they run an older
+    /// release or have not responded yet.
     #[must_use]
     pub fn older_members(&self) -> Vec<String> {
         let (membership, _) = metrics::membership_and_leader(&self.inner.raft);
@@ -278,38 +270,35 @@ impl<R: Replicated> RaftNode<R> {
         names
     }
 
-    /// Sets what this node tells of itself.
+    /// Sets the process information that this node reports.
     pub fn set_process(&self, process: v1::ProcessInfo) {
         self.inner.process.store(Arc::new(process));
     }
 
-    /// What this node says of itself and, on the leader, what the members that it hears say; by name.
+    /// Process information, by name, for this node and, on the leader, for all reachable members.
     #[must_use]
     pub fn processes(&self) -> BTreeMap<String, v1::ProcessInfo> {
-        let members = metrics::now(&self.inner.raft).members;
+        let members = metrics::current(&self.inner.raft).members;
         let mut processes = self.inner.channels.inner.peers.processes();
-        processes
-            .retain(|name, _| members.iter().any(|member| member.node.name == *name && member.is_heard()));
+        processes.retain(|name, _| {
+            members.iter().any(|member| member.node.name == *name && member.is_reachable())
+        });
         processes.insert(self.inner.config.name.clone(), v1::ProcessInfo::clone(&self.inner.process.load()));
         processes
     }
 
-    /// How fast the log's disk is.
     #[must_use]
-    pub fn disk(&self) -> DiskFigures {
-        self.inner.disk_speed.figures()
+    pub fn disk(&self) -> DiskMetrics {
+        self.inner.disk_speed.metrics()
     }
 
-    /// The state copy, once it has the rows of all entries that Raft's metrics show as applied. None if the node has
-    /// stopped. Blocks.
-    ///
-    /// # Errors
-    /// The disk has failed.
-    pub fn state_copy(&self) -> Result<Option<Arc<StateDb>>, DiskError> {
-        self.inner.copier.written()
+    /// Returns the state database once it contains all entries that Raft's metrics show as applied, or `None` if the
+    /// node has stopped. Blocks.
+    pub fn state_db(&self) -> Result<Option<Arc<StateDb>>, DiskError> {
+        self.inner.writer.current_db()
     }
 
-    /// Has the reason once the node must stop. Print it and exit with a failure.
+    /// Receives the reason when the node must stop. The caller should print it and exit with a failure.
     #[must_use]
     pub fn stopped(&self) -> watch::Receiver<Option<String>> {
         self.inner.stop.subscribe()
@@ -318,13 +307,13 @@ impl<R: Replicated> RaftNode<R> {
     /// Asks a voter to take over the leadership. Watch the metrics for the result.
     ///
     /// # Errors
-    /// Why it was not asked: this node does not lead, no voter has that name, or the node has stopped.
+    /// This node is not the leader or has stopped, or no voter has that name.
     pub async fn transfer_leader(&self, name: &str) -> Result<(), String> {
-        let now = metrics::now(&self.inner.raft);
-        if now.role != metrics::NodeRole::Leader {
+        let status = metrics::current(&self.inner.raft);
+        if status.role != metrics::NodeRole::Leader {
             return Err("not the leader".to_owned());
         }
-        let target = now
+        let target = status
             .members
             .iter()
             .find(|member| member.voter && member.node.name == name)
@@ -333,33 +322,31 @@ impl<R: Replicated> RaftNode<R> {
         transferred.map_err(|error| self.reason(&error))
     }
 
-    /// On the leader: takes a change of the members as far as it can go now. Returns whether that changed anything, or
-    /// would have in a dry run, and whether the change is complete.
-    pub async fn change_members(&self, change: &Change, dry_run: bool) -> (bool, Result<(), Unfinished>) {
+    /// Leader only: advances a membership change as far as possible. Returns whether anything changed (or would have,
+    /// in a dry run), and whether the change is complete.
+    pub async fn change_members(&self, change: &Change, dry_run: bool) -> (bool, Result<(), ChangeError>) {
         changes::step(&self.inner, change, dry_run).await
     }
 
-    /// On the leader: the name of the node that last joined by itself.
+    /// Leader only: the name of the last node that joined automatically.
     #[must_use]
     pub fn joined(&self) -> watch::Receiver<String> {
         self.inner.joined.subscribe()
     }
 
-    /// The other store nodes that this one knows.
+    /// All other known store nodes.
     #[must_use]
     pub fn others(&self) -> Vec<NodeAddress> {
         self.inner.channels.roster().others()
     }
 
-    /// Makes a snapshot now and lets the log be purged. This also happens by itself after a set number of entries.
-    ///
-    /// # Errors
-    /// The reason why the node has stopped.
+    /// Triggers a snapshot, which allows the log to be purged. Snapshots are also taken automatically. Fails if the
+    /// node has stopped.
     pub async fn snapshot(&self) -> Result<(), String> {
         self.inner.raft.trigger().snapshot().await.map_err(|error| self.reason(&error))
     }
 
-    /// Stops taking part, writes what is pending and closes the databases. Idempotent.
+    /// Stops Raft, flushes pending writes and closes the databases. Idempotent.
     pub async fn shutdown(&self) {
         let tasks = std::mem::take(&mut *self.inner.tasks.lock().unwrap_or_else(PoisonError::into_inner));
         for task in &tasks {
@@ -370,9 +357,9 @@ impl<R: Replicated> RaftNode<R> {
             // there are none and this recurs, report a bug.
             tracing::warn!(event = "raft_ended_badly", %error, "Raft did not shut down cleanly");
         }
-        let (log, copier) = (self.inner.log.clone(), self.inner.copier.clone());
+        let (log, writer) = (self.inner.log.clone(), self.inner.writer.clone());
         let closing = tokio::task::spawn_blocking(move || {
-            copier.close();
+            writer.close();
             log.close();
         });
         if let Err(error) = closing.await {
@@ -383,12 +370,12 @@ impl<R: Replicated> RaftNode<R> {
     }
 
     fn leader_of(&self, forward: ForwardToLeader<Types>) -> Option<NodeAddress> {
-        // A leader that lost its quorum names itself as the leader. In truth no leader is known.
+        // A leader that has lost quorum names itself, although no leader is known.
         let leader = forward.leader_node.filter(|_| forward.reason != ForwardReason::LeaseExpired)?;
-        Some(self.inner.channels.place(&leader))
+        Some(self.inner.channels.resolve(&leader))
     }
 
-    /// Why the node has stopped. The first cause, if one is known, comes before the error that openraft saw.
+    /// Why the node stopped: the root cause if known, otherwise openraft's error.
     fn reason(&self, error: &dyn std::fmt::Display) -> String {
         self.inner.stop.reason().unwrap_or_else(|| error.to_string())
     }

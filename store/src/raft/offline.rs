@@ -1,34 +1,31 @@
-//! Reads the databases of a stopped node.
+//! Reads a stopped node's state database and the log entries that follow it.
 //!
-//! Owns: what is found in a data folder: the rows of the state copy, and the log's entries after them. Does not know:
-//! what rows and entries mean. Inputs: a data folder. Outputs: rows and payloads, in order. Invariants: no other
-//! process has the databases open meanwhile, which RocksDB's lock makes sure. Their files still belong to the node's
-//! user afterwards, whichever user reads them. A torn or damaged log is read up to the damage. Entries at its end may
-//! never have been committed.
+//! RocksDB's lock excludes other processes. The files remain owned by the node's user, whoever reads them. A torn or
+//! damaged log is read up to the damage. Entries at the end of the log may be uncommitted.
 
 use std::path::Path;
 
 use bytes::Bytes;
 
 use super::codec;
-use super::copier::mark_of;
+use super::state_writer::mark_of;
 use super::types::EntryPayload;
-use crate::rocks::{DataFolder, DiskError, DiskLimits, LogDb, StateDb};
+use crate::rocks::{DataDir, DiskError, DiskLimits, LogDb, StateDb};
 
-/// What a stopped node's disk holds.
+/// The contents of a stopped node's data directory.
 pub(crate) struct StoppedNode {
-    /// The rows of its state copy, in key order.
+    /// The rows of the state database, in key order.
     pub(crate) rows: Vec<(Vec<u8>, Vec<u8>)>,
-    /// Log index and payload of the entries after the state copy.
+    /// Index and payload of the log entries that the state database does not contain.
     pub(crate) entries: Vec<(u64, Bytes)>,
-    /// Why the log was not read to its end, if it was not.
-    pub(crate) left_out: Option<String>,
+    /// The error that prevented reading the rest of the log.
+    pub(crate) log_error: Option<String>,
 }
 
-/// Reads a data folder; nothing if no node ever stored anything there.
+/// Reads a data directory. Returns `None` if no node has stored anything there.
 ///
 /// # Errors
-/// [`DiskError`]: in use by a running node, or damaged beyond the log's end.
+/// The directory is in use by a running node, or more than the tail of the log is damaged.
 pub(crate) fn read(data_dir: &Path, limits: &DiskLimits) -> Result<Option<StoppedNode>, DiskError> {
     match std::fs::metadata(data_dir) {
         Ok(found) if found.is_dir() => {}
@@ -37,10 +34,10 @@ pub(crate) fn read(data_dir: &Path, limits: &DiskLimits) -> Result<Option<Stoppe
         }
         _ => return Ok(None),
     }
-    let folder = DataFolder::open(data_dir)?;
-    let Some(state_path) = folder.current_state()? else { return Ok(None) };
-    // The log comes first: its lock proves that no node is using this folder.
-    let log = LogDb::open(&folder.log(), limits)?;
+    let dir = DataDir::open(data_dir)?;
+    let Some(state_path) = dir.current_state()? else { return Ok(None) };
+    // Open the log first: its lock proves that no node is using the directory.
+    let log = LogDb::open(&dir.log(), limits)?;
     let state = StateDb::open(&state_path, limits)?;
     let mut rows = Vec::new();
     for row in state.rows()? {
@@ -49,16 +46,16 @@ pub(crate) fn read(data_dir: &Path, limits: &DiskLimits) -> Result<Option<Stoppe
     }
     let mut next = mark_of(&state)?.applied.map_or(0, |id| id.index.saturating_add(1));
     let mut entries = Vec::new();
-    let mut left_out = None;
+    let mut log_error = None;
     let scanned = log.scan(next, u64::MAX, |index, bytes| {
         let entry = match codec::entry_from_bytes(bytes) {
             Ok(entry) if index == next => entry,
             Ok(_) => {
-                left_out = Some(format!("entry {next} is missing from the log"));
+                log_error = Some(format!("entry {next} is missing from the log"));
                 return Ok(false);
             }
             Err(error) => {
-                left_out = Some(format!("log entry {index}: {error}"));
+                log_error = Some(format!("log entry {index}: {error}"));
                 return Ok(false);
             }
         };
@@ -69,10 +66,10 @@ pub(crate) fn read(data_dir: &Path, limits: &DiskLimits) -> Result<Option<Stoppe
         Ok(true)
     });
     if let Err(error) = scanned {
-        left_out = Some(error.to_string());
+        log_error = Some(error.to_string());
     }
-    // Closed first: they write as they close.
+    // Close the databases first, since closing writes files.
     drop((log, state));
-    folder.give_back();
-    Ok(Some(StoppedNode { rows, entries, left_out }))
+    dir.restore_ownership();
+    Ok(Some(StoppedNode { rows, entries, log_error }))
 }

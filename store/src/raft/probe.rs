@@ -1,6 +1,4 @@
-//! Asks other store nodes how they stand.
-//!
-//! Owns: the question and its time limits. Does not know: what follows from the answers (`formation`, `changes`).
+//! Probes other store nodes for their status.
 
 use std::time::Duration;
 
@@ -12,39 +10,43 @@ use tonic::transport::Channel;
 use super::channels::{NodeChannels, client_of};
 use super::config::NodeAddress;
 
-/// The time limit of a question that is asked again and again.
+/// Timeout of a periodic probe.
 const TIMEOUT: Duration = Duration::from_secs(1);
-/// The time limit of a question for which an administrator waits.
+/// Timeout of a probe made for an administrator's request.
 const TIMEOUT_ONCE: Duration = Duration::from_secs(3);
 
-pub(super) type Answer = Result<v1::RaftProbeAnswer, Status>;
-pub(super) type Answers = Vec<(NodeAddress, Answer)>;
+pub(super) type ProbeResult = Result<v1::RaftProbeAnswer, Status>;
+pub(super) type ProbeResults = Vec<(NodeAddress, ProbeResult)>;
 
-/// Asks a node where it is known to be.
-pub(super) async fn ask(channels: &NodeChannels, node: &NodeAddress) -> Answer {
-    ask_within(channels, channels.client(node)?, TIMEOUT).await
+/// Probes a node at its current known address.
+pub(super) async fn query(channels: &NodeChannels, node: &NodeAddress) -> ProbeResult {
+    query_with_timeout(channels, channels.client(node)?, TIMEOUT).await
 }
 
-/// Asks at exactly this address, on a connection of its own.
-pub(super) async fn ask_at(channels: &NodeChannels, node: &NodeAddress) -> Answer {
-    ask_within(channels, client_of(channels.connect(node)?), TIMEOUT_ONCE).await
+/// Probes exactly this address, on a new connection.
+pub(super) async fn query_at(channels: &NodeChannels, node: &NodeAddress) -> ProbeResult {
+    query_with_timeout(channels, client_of(channels.connect(node)?), TIMEOUT_ONCE).await
 }
 
-/// Asks all other nodes that this one knows, and learns of more from their answers.
-pub(super) async fn ask_all(channels: &NodeChannels) -> Answers {
-    let asked = channels.roster().others().into_iter().map(|node| async move {
-        let answer = ask(channels, &node).await;
-        (node, answer)
+/// Probes all other known nodes and adds the members that they report to the roster.
+pub(super) async fn query_all(channels: &NodeChannels) -> ProbeResults {
+    let probes = channels.roster().others().into_iter().map(|node| async move {
+        let response = query(channels, &node).await;
+        (node, response)
     });
-    let answers = futures::future::join_all(asked).await;
-    let heard: Vec<_> = answers.iter().filter_map(|(_, answer)| answer.as_ref().ok()).collect();
-    if channels.roster().hear(&heard) {
+    let responses = futures::future::join_all(probes).await;
+    let received: Vec<_> = responses.iter().filter_map(|(_, response)| response.as_ref().ok()).collect();
+    if channels.roster().merge_reports(&received) {
         channels.save_roster();
     }
-    answers
+    responses
 }
 
-async fn ask_within(channels: &NodeChannels, mut client: RaftClient<Channel>, limit: Duration) -> Answer {
+async fn query_with_timeout(
+    channels: &NodeChannels,
+    mut client: RaftClient<Channel>,
+    limit: Duration,
+) -> ProbeResult {
     let own = &channels.inner;
     let request = v1::RaftProbeRequest {
         cluster: own.cluster.clone(),
@@ -53,7 +55,7 @@ async fn ask_within(channels: &NodeChannels, mut client: RaftClient<Channel>, li
         address: own.address.clone(),
     };
     match tokio::time::timeout(limit, client.probe(request)).await {
-        Ok(answer) => answer.map(tonic::Response::into_inner),
+        Ok(response) => response.map(tonic::Response::into_inner),
         Err(_) => Err(Status::deadline_exceeded("no response")),
     }
 }

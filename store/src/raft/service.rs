@@ -1,10 +1,8 @@
-//! The gRPC service that other store nodes call.
+//! The gRPC service that authorises RPCs from other store nodes and passes them to openraft.
 //!
-//! Owns: checking who calls and for which cluster, and passing the calls to openraft. Does not know: openraft's rules;
-//! who may found or join (`formation`, `join`). Inputs: messages from other nodes, never trusted. Outputs: answers, or
-//! a refusal with its reason. Invariants: [`Gate`] admits only a caller with a store node's certificate that calls in
-//! its own name. The caller takes part in Raft only if it is listed or a member. A call for another cluster or another
-//! incarnation changes nothing. A heartbeat is answered without waiting for the disk.
+//! Input is never trusted. [`Gate`] requires a store certificate that matches the sender's name, and only listed
+//! nodes or members may take part in Raft. An RPC for another cluster or incarnation changes nothing. Heartbeats are
+//! answered without waiting for the disk.
 
 use std::pin::Pin;
 use std::sync::atomic::Ordering;
@@ -34,7 +32,7 @@ use super::{formation, join, metrics, transfer};
 /// The largest message between store nodes, in bytes.
 pub const MAX_MESSAGE_BYTES: usize = 64 << 20;
 
-/// The service; made by `RaftNode::service`.
+/// Created by `RaftNode::service`.
 pub struct RaftService<R: Replicated> {
     inner: Arc<Inner<R>>,
 }
@@ -48,15 +46,14 @@ impl<R: Replicated> RaftService<R> {
         Ok(Gate { caller: require_role(request, &[Role::Store])?, inner: Arc::clone(&self.inner) })
     }
 
-    /// Takes a place for a stream of the caller. Refuses while the disk hangs, since all messages that arrive would
-    /// pile up.
+    /// Acquires a stream slot for the caller. Fails while the disk is hung, since incoming messages would pile up.
     fn slot(&self, gate: &Gate<R>, kind: StreamKind) -> Result<Slot, Status> {
-        if self.inner.disk_speed.hangs() {
+        if self.inner.disk_speed.is_hung() {
             let name = &self.inner.config.name;
             return Err(Status::unavailable(format!("the disk of `{name}` is not responding")));
         }
         let caller = gate.caller.identity().map_or("", |identity| identity.name());
-        Ok(self.inner.slots.take(caller, kind))
+        Ok(self.inner.slots.acquire(caller, kind))
     }
 }
 
@@ -67,38 +64,38 @@ struct Gate<R: Replicated> {
 }
 
 impl<R: Replicated> Gate<R> {
-    /// Checks a call of Raft itself.
-    fn call(&self, call: Option<&v1::RaftCall>) -> Result<(), Status> {
+    /// Authorises a Raft protocol RPC.
+    fn check_call(&self, call: Option<&v1::RaftCall>) -> Result<(), Status> {
         let call = call
             .ok_or_else(|| Status::invalid_argument("the RPC does not identify its sender and recipient"))?;
-        self.sender(&call.cluster, &call.from_name)?;
+        self.check_sender(&call.cluster, &call.from_name)?;
         let name = &self.inner.config.name;
         if call.to_raft_id != self.inner.raft_id {
-            formation::called_in_vain(&self.inner, call);
+            formation::handle_stale_call(&self.inner, call);
             return Err(Status::failed_precondition(format!(
                 "the data directory of `{name}` has been replaced; the RPC is addressed to its previous \
                  instance"
             )));
         }
-        if !self.takes_part(&call.from_name) {
+        if !self.is_participant(&call.from_name) {
             return Err(Status::permission_denied(format!(
                 "`{}` is not a member known to `{name}`. If it belongs to the cluster, list it in the node \
                  file of `{name}`; otherwise stop it",
                 call.from_name
             )));
         }
-        self.inner.stretch.asked(&call.from_name, call.slowest_write_ms);
+        self.inner.scaler.record_request(&call.from_name, call.slowest_write_ms);
         Ok(())
     }
 
-    /// Whether a node is listed or a member. Either is enough: this node may not have been told yet of a member that is
-    /// being added, and a node that was taken off the list votes until it is no longer a member.
-    fn takes_part(&self, name: &str) -> bool {
-        self.inner.channels.roster().vouches_for(name)
+    /// Whether a node is listed or a member. Either is enough: this node may not know about a new member yet, and an
+    /// unlisted node votes until it leaves the membership.
+    fn is_participant(&self, name: &str) -> bool {
+        self.inner.channels.roster().recognises(name)
             || metrics::membership_and_leader(&self.inner.raft).0.nodes().any(|(_, node)| node.name == name)
     }
 
-    fn sender(&self, cluster: &str, name: &str) -> Result<(), Status> {
+    fn check_sender(&self, cluster: &str, name: &str) -> Result<(), Status> {
         let own = &self.inner.config;
         if cluster != own.cluster {
             return Err(Status::failed_precondition(format!(
@@ -123,7 +120,10 @@ fn append_request(message: v1::RaftAppendRequest) -> Result<AppendEntriesRequest
     })
 }
 
-fn append_answer<R: Replicated>(inner: &Inner<R>, result: StreamAppendResult<Types>) -> v1::RaftAppendAnswer {
+fn append_response<R: Replicated>(
+    inner: &Inner<R>,
+    result: StreamAppendResult<Types>,
+) -> v1::RaftAppendAnswer {
     let result = match result {
         Ok(matched) => {
             AppendResult::Matched(v1::RaftMatched { log_id: matched.as_ref().map(codec::log_id_to) })
@@ -132,15 +132,10 @@ fn append_answer<R: Replicated>(inner: &Inner<R>, result: StreamAppendResult<Typ
         Err(StreamAppendError::HigherVote(vote)) => AppendResult::Higher(codec::vote_to(&vote)),
     };
     let process = Some(v1::ProcessInfo::clone(&inner.process.load()));
-    v1::RaftAppendAnswer {
-        result: Some(result),
-        write_ms: inner.stretch.own_ms(),
-        format: R::FORMAT,
-        process,
-    }
+    v1::RaftAppendAnswer { result: Some(result), write_ms: inner.scaler.own_ms(), format: R::FORMAT, process }
 }
 
-/// The appends of a stream, up to the first that is refused. `refused` keeps the reason.
+/// Decodes append requests until one is refused, and stores the reason in `refused`.
 fn appends<R: Replicated>(
     messages: impl Stream<Item = Result<v1::RaftAppendRequest, Status>> + Send + Unpin + 'static,
     gate: Gate<R>,
@@ -148,9 +143,9 @@ fn appends<R: Replicated>(
 ) -> impl Stream<Item = AppendEntriesRequest<Types>> + Send + 'static {
     stream::unfold((messages, gate, refused), |(mut messages, gate, refused)| async move {
         let checked = match messages.next().await? {
-            Ok(message) => {
-                gate.call(message.call.as_ref()).and_then(|()| append_request(message).map_err(malformed))
-            }
+            Ok(message) => gate
+                .check_call(message.call.as_ref())
+                .and_then(|()| append_request(message).map_err(malformed)),
             Err(error) => Err(error),
         };
         match checked {
@@ -168,69 +163,69 @@ fn entries<R: Replicated>(
     inner: &Arc<Inner<R>>,
     gate: Gate<R>,
     messages: impl Stream<Item = Result<v1::RaftAppendRequest, Status>> + Send + Unpin + 'static,
-) -> AppendAnswers {
+) -> AppendResponses {
     let refused = Arc::new(Mutex::new(None));
     let requests = appends(messages, gate, Arc::clone(&refused));
     let node = Arc::clone(inner);
-    let answers = inner.raft.stream_append(requests).map(move |answer| {
-        let result = answer.map_err(stopped)?;
+    let responses = inner.raft.stream_append(requests).map(move |response| {
+        let result = response.map_err(stopped)?;
         if result.is_ok() {
-            node.leader_heard.store(true, Ordering::Relaxed);
+            node.leader_seen.store(true, Ordering::Relaxed);
         }
-        Ok(append_answer(&node, result))
+        Ok(append_response(&node, result))
     });
-    // The answers end when the requests end. If a request was refused, the reason follows as the last answer.
+    // Responses end when the requests do. If a request was refused, its error is the last response.
     let end = stream::once(async move { refused.lock().unwrap_or_else(PoisonError::into_inner).take() })
         .filter_map(|status| async move { status.map(Err) });
-    answers.chain(end).boxed()
+    responses.chain(end).boxed()
 }
 
-/// Answers a heartbeat. openraft answers it only once everything accepted before is on disk. But a heartbeat only asks
-/// whether this node follows the caller, and that is certain as soon as openraft has processed the heartbeat.
+/// Answers a heartbeat without waiting for the disk. openraft would first sync everything accepted earlier, but a
+/// heartbeat only checks that this node follows the caller, which is known as soon as openraft has processed it.
 async fn heartbeat<R: Replicated>(
     inner: Arc<Inner<R>>,
     gate: Gate<R>,
     message: v1::RaftAppendRequest,
 ) -> Result<v1::RaftAppendAnswer, Status> {
-    gate.call(message.call.as_ref())?;
+    gate.check_call(message.call.as_ref())?;
     let request = append_request(message).map_err(malformed)?;
     let (vote, previous) = (request.vote, request.prev_log_id);
-    let mut answering = Box::pin(inner.raft.append_entries(request));
-    // Polled once, so that openraft processes the heartbeat before it is asked about the result.
-    let answer = match futures::poll!(&mut answering) {
-        Poll::Ready(answer) => answer,
+    let mut pending = Box::pin(inner.raft.append_entries(request));
+    // Poll once, so that openraft processes the heartbeat before the state query.
+    let response = match futures::poll!(&mut pending) {
+        Poll::Ready(response) => response,
         Poll::Pending => {
             let follows = inner.raft.with_raft_state(move |state| *state.vote_ref() == vote);
             tokio::select! {
                 biased;
-                answer = &mut answering => answer,
+                response = &mut pending => response,
                 follows = follows => match follows {
                     Ok(true) => Ok(AppendEntriesResponse::Success),
-                    _ => answering.await,
+                    _ => pending.await,
                 },
             }
         }
     };
-    let result = match answer.map_err(stopped)? {
+    let result = match response.map_err(stopped)? {
         AppendEntriesResponse::Success | AppendEntriesResponse::PartialSuccess(_) => {
-            inner.leader_heard.store(true, Ordering::Relaxed);
+            inner.leader_seen.store(true, Ordering::Relaxed);
             Ok(previous)
         }
         AppendEntriesResponse::HigherVote(vote) => Err(StreamAppendError::HigherVote(vote)),
-        AppendEntriesResponse::Conflict => return Err(went_back(&inner, previous)),
+        AppendEntriesResponse::Conflict => return Err(handle_rollback(&inner, previous)),
     };
-    Ok(append_answer(&inner, result))
+    Ok(append_response(&inner, result))
 }
 
-/// The leader knows that this node had an entry on disk, and the entry is gone. The node must not vote with such a log.
-fn went_back<R: Replicated>(inner: &Inner<R>, acknowledged: Option<LogId>) -> Status {
+/// Stops this node because it has lost an entry that it acknowledged to the leader. It must not vote with such a log.
+fn handle_rollback<R: Replicated>(inner: &Inner<R>, acknowledged: Option<LogId>) -> Status {
     let upto = acknowledged.map_or(0, |id| id.index);
     let what = format!("it is an older copy and is missing acknowledged entries up to {upto}");
     inner.condemn(&what);
     Status::data_loss(format!("`{}` has lost entries that it had acknowledged", inner.config.name))
 }
 
-type AppendAnswers = Pin<Box<dyn Stream<Item = Result<v1::RaftAppendAnswer, Status>> + Send>>;
+type AppendResponses = Pin<Box<dyn Stream<Item = Result<v1::RaftAppendAnswer, Status>> + Send>>;
 
 fn stopped(error: impl std::fmt::Display) -> Status {
     Status::unavailable(format!("the node has stopped: {error}"))
@@ -238,19 +233,19 @@ fn stopped(error: impl std::fmt::Display) -> Status {
 
 #[tonic::async_trait]
 impl<R: Replicated> RaftApi for RaftService<R> {
-    type AppendStream = AppendAnswers;
+    type AppendStream = AppendResponses;
 
     async fn append(
         &self,
         request: Request<Streaming<v1::RaftAppendRequest>>,
-    ) -> Result<Response<AppendAnswers>, Status> {
+    ) -> Result<Response<AppendResponses>, Status> {
         let gate = self.gate(&request)?;
         let slot = self.slot(&gate, StreamKind::Append)?;
-        let over = slot.over.clone();
+        let cancel = slot.cancel.clone();
         let inner = Arc::clone(&self.inner);
         let mut messages = request.into_inner();
         // This is not awaited here, because the caller may open a stream before it has something to send.
-        let answers = async move {
+        let responses = async move {
             match messages.next().await {
                 None => stream::empty().boxed(),
                 Some(Ok(message)) if message.heartbeat => {
@@ -259,12 +254,13 @@ impl<R: Replicated> RaftApi for RaftService<R> {
                 Some(first) => entries(&inner, gate, stream::iter([first]).chain(messages)),
             }
         };
-        // The stream keeps its place as long as its answers live.
-        let answers = answers.flatten_stream().take_until(over.cancelled_owned()).map(move |answer| {
-            let _held = &slot;
-            answer
-        });
-        Ok(Response::new(Box::pin(answers)))
+        // Hold the slot until the response stream is dropped.
+        let responses =
+            responses.flatten_stream().take_until(cancel.cancelled_owned()).map(move |response| {
+                let _held = &slot;
+                response
+            });
+        Ok(Response::new(Box::pin(responses)))
     }
 
     async fn vote(
@@ -273,22 +269,22 @@ impl<R: Replicated> RaftApi for RaftService<R> {
     ) -> Result<Response<v1::RaftVoteAnswer>, Status> {
         let gate = self.gate(&request)?;
         let message = request.into_inner();
-        gate.call(message.call.as_ref())?;
+        gate.check_call(message.call.as_ref())?;
         let mut vote = VoteRequest::new(
             codec::vote_from(message.ballot.as_ref()).map_err(malformed)?,
             message.last.as_ref().map(codec::log_id_from),
         );
         vote.leadership_transfer = message.leadership_transfer;
-        let answer = match message.pre_vote {
+        let response = match message.pre_vote {
             true => self.inner.raft.pre_vote(vote).await,
             false => self.inner.raft.vote(vote).await,
         }
         .map_err(stopped)?;
         Ok(Response::new(v1::RaftVoteAnswer {
-            ballot: Some(codec::vote_to(&answer.vote)),
-            granted: answer.vote_granted,
-            last: answer.last_log_id.as_ref().map(codec::log_id_to),
-            write_ms: self.inner.stretch.own_ms(),
+            ballot: Some(codec::vote_to(&response.vote)),
+            granted: response.vote_granted,
+            last: response.last_log_id.as_ref().map(codec::log_id_to),
+            write_ms: self.inner.scaler.own_ms(),
         }))
     }
 
@@ -300,19 +296,19 @@ impl<R: Replicated> RaftApi for RaftService<R> {
         let slot = self.slot(&gate, StreamKind::Snapshot)?;
         let inner = &self.inner;
         let incoming = transfer::receive(
-            Box::pin(request.into_inner().take_until(slot.over.clone().cancelled_owned())),
-            |call| gate.call(call),
-            &inner.folder,
+            Box::pin(request.into_inner().take_until(slot.cancel.clone().cancelled_owned())),
+            |call| gate.check_call(call),
+            &inner.dir,
             inner.config.limits,
             &inner.stop,
         )
         .await?;
-        let (filling, mark) = (incoming.filling, StateMark::installed(&incoming.meta));
+        let (staging, mark) = (incoming.staging, StateMark::installed(&incoming.meta));
         let received =
-            transfer::blocking(&inner.stop, move || Received::prepare::<R>(filling, &mark)).await?;
+            transfer::blocking(&inner.stop, move || Received::prepare::<R>(staging, &mark)).await?;
         let snapshot = Snapshot { meta: incoming.meta, snapshot: SnapshotData::Received(received) };
-        let answer = inner.raft.install_full_snapshot(incoming.vote, snapshot).await.map_err(stopped)?;
-        Ok(Response::new(v1::RaftSnapshotAnswer { ballot: Some(codec::vote_to(&answer.vote)) }))
+        let response = inner.raft.install_full_snapshot(incoming.vote, snapshot).await.map_err(stopped)?;
+        Ok(Response::new(v1::RaftSnapshotAnswer { ballot: Some(codec::vote_to(&response.vote)) }))
     }
 
     async fn transfer_leader(
@@ -321,7 +317,7 @@ impl<R: Replicated> RaftApi for RaftService<R> {
     ) -> Result<Response<v1::RaftTransferAnswer>, Status> {
         let gate = self.gate(&request)?;
         let message = request.into_inner();
-        gate.call(message.call.as_ref())?;
+        gate.check_call(message.call.as_ref())?;
         let from = codec::vote_from(message.from.as_ref()).map_err(malformed)?;
         let last = message.last.as_ref().map(codec::log_id_from);
         let request = TransferLeaderRequest::new(from, message.to_raft_id, last);
@@ -338,17 +334,17 @@ impl<R: Replicated> RaftApi for RaftService<R> {
     ) -> Result<Response<v1::RaftProbeAnswer>, Status> {
         let gate = self.gate(&request)?;
         let message = request.into_inner();
-        gate.sender(&message.cluster, &message.name)?;
+        gate.check_sender(&message.cluster, &message.name)?;
         let initialized = self.inner.raft.is_initialized().await.map_err(stopped)?;
         let (membership, leader) = metrics::membership_and_leader(&self.inner.raft);
         if !initialized {
-            self.inner.channels.roster().called_by(&message.name, &message.address);
+            self.inner.channels.roster().record_caller(&message.name, &message.address);
         }
         // Another process may have the name of a member.
         if membership.get_node(&message.raft_id).is_some_and(|member| member.name == message.name) {
             let (channels, name, address) =
                 (self.inner.channels.clone(), message.name.clone(), message.address.clone());
-            tokio::spawn(async move { channels.is_at(&name, &address).await });
+            tokio::spawn(async move { channels.detect_move(&name, &address).await });
         }
         // openraft goes on naming the last leader. It may have come back without its data, and be the node that asks.
         let leader = leader.filter(|_| !self.inner.leader_lost.load(Ordering::Relaxed));
@@ -360,7 +356,7 @@ impl<R: Replicated> RaftApi for RaftService<R> {
             leader,
             address: self.inner.channels.inner.address.clone(),
             removed: self.inner.channels.roster().removed().into_iter().collect(),
-            needs_caller: metrics::now(&self.inner.raft).needs(&message.name),
+            needs_caller: metrics::current(&self.inner.raft).quorum_needs(&message.name),
         }))
     }
 
@@ -373,7 +369,7 @@ impl<R: Replicated> RaftApi for RaftService<R> {
         let node = message
             .node
             .ok_or_else(|| Status::invalid_argument("the join request does not specify a node"))?;
-        gate.sender(&message.cluster, &node.name)?;
+        gate.check_sender(&message.cluster, &node.name)?;
         let outcome = join::step(&self.inner, &node, message.has_data).await;
         Ok(Response::new(v1::RaftJoinAnswer { outcome: Some(outcome) }))
     }

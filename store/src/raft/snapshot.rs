@@ -1,9 +1,7 @@
-//! Snapshots: state databases in folders of their own.
+//! Snapshots, each a [`StateDb`] in its own directory, and loading the state machine from them.
 //!
-//! Owns: a checkpoint, which is kept as long as it may be needed; a state database that is being filled from another
-//! node; and loading the state machine from a state database. Does not know: gRPC, and when snapshots are made. Inputs:
-//! rows. Outputs: a [`StateDb`] that is complete before it is put into use. Invariant: a folder is removed when nothing
-//! refers to it any more, unless it was put into use.
+//! A received snapshot is installed only when complete. A directory is removed when its last reference is dropped,
+//! unless it was installed.
 
 use std::any::Any;
 use std::fs;
@@ -11,35 +9,35 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use super::codec::StateMark;
-use super::copier::mark_of;
 use super::replicated::Replicated;
+use super::state_writer::mark_of;
 use super::types::SnapshotMeta;
 use crate::rocks::{DiskError, DiskLimits, StateDb};
 use leasehold_store_core::row::{Row, RowError};
 
 /// What openraft passes between the state machine and the network.
 pub(crate) enum SnapshotData {
-    /// Made here.
+    /// Created locally.
     Checkpoint(Arc<Checkpoint>),
     /// Received from the leader.
     Received(Received),
 }
 
-/// A received snapshot that is ready to be put into use. All slow work is done before openraft gets it, since openraft
-/// answers no vote while it installs a snapshot.
+/// A received snapshot that is ready to install. All slow work is done beforehand, since openraft answers no vote
+/// requests while installing a snapshot.
 pub(crate) struct Received {
-    /// The rows with their mark, on disk for good.
-    pub(crate) filling: Filling,
-    /// The state made of these rows: a [`Replicated::State`].
+    /// The rows and their mark, already synced.
+    pub(crate) staging: StagingDb,
+    /// The [`Replicated::State`] loaded from these rows.
     pub(crate) state: Box<dyn Any + Send>,
 }
 
 impl Received {
-    /// Adds the mark to the rows, and makes the state of them. Blocks.
-    pub(crate) fn prepare<R: Replicated>(filling: Filling, mark: &StateMark) -> Result<Self, LoadError> {
-        filling.finish(mark)?;
-        let state = Box::new(load::<R>(&filling.db)?);
-        Ok(Self { filling, state })
+    /// Writes the mark and loads the state. Blocks.
+    pub(crate) fn prepare<R: Replicated>(staging: StagingDb, mark: &StateMark) -> Result<Self, LoadError> {
+        staging.finish(mark)?;
+        let state = Box::new(load::<R>(&staging.db)?);
+        Ok(Self { staging, state })
     }
 }
 
@@ -47,16 +45,16 @@ impl std::fmt::Debug for SnapshotData {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
             Self::Checkpoint(checkpoint) => write!(f, "checkpoint in {}", checkpoint.db.path().display()),
-            Self::Received(received) => write!(f, "received into {}", received.filling.db.path().display()),
+            Self::Received(received) => write!(f, "received into {}", received.staging.db.path().display()),
         }
     }
 }
 
 /// A checkpoint of the state database.
 pub(crate) struct Checkpoint {
-    /// The database with its rows. It is declared before its folder, so it is closed before the folder is removed.
+    /// Declared before the directory guard, so that it is closed before the directory is removed.
     pub(crate) db: StateDb,
-    _folder: Folder,
+    _dir: DirGuard,
     /// Which part of the log the checkpoint covers.
     pub(crate) meta: SnapshotMeta,
 }
@@ -67,38 +65,38 @@ impl Checkpoint {
         let db = StateDb::open(&path, limits)?;
         let mark = mark_of(&db)?;
         let meta = SnapshotMeta { last_log_id: mark.applied, last_membership: mark.membership };
-        Ok(Self { db, _folder: Folder(path), meta })
+        Ok(Self { db, _dir: DirGuard(path), meta })
     }
 }
 
 /// A state database being filled.
-pub(crate) struct Filling {
-    /// Declared before its folder, so it is closed before the folder is removed.
+pub(crate) struct StagingDb {
+    /// Declared before the directory guard, so that it is closed before the directory is removed.
     db: StateDb,
-    folder: Folder,
+    dir: DirGuard,
 }
 
-impl Filling {
-    /// Makes an empty state database in the new folder `path`. Blocks.
+impl StagingDb {
+    /// Creates an empty state database in the new directory `path`. Blocks.
     pub(crate) fn create(path: PathBuf, limits: &DiskLimits) -> Result<Self, DiskError> {
-        Ok(Self { db: StateDb::open(&path, limits)?, folder: Folder(path) })
+        Ok(Self { db: StateDb::open(&path, limits)?, dir: DirGuard(path) })
     }
 
-    /// A copy of the rows of another. Blocks.
+    /// Creates a database with a copy of the rows of `source`. Blocks.
     pub(crate) fn copy_of(source: &StateDb, path: PathBuf, limits: &DiskLimits) -> Result<Self, DiskError> {
-        const ROWS_AT_ONCE: usize = 1_000;
-        let filling = Self::create(path, limits)?;
+        const BATCH_ROWS: usize = 1_000;
+        let staging = Self::create(path, limits)?;
         let mut rows = source.rows()?;
         loop {
-            let some: Vec<(Vec<u8>, Vec<u8>)> = rows
+            let batch: Vec<(Vec<u8>, Vec<u8>)> = rows
                 .by_ref()
-                .take(ROWS_AT_ONCE)
+                .take(BATCH_ROWS)
                 .map(|row| row.map(|(key, value)| (key.into_vec(), value.into_vec())))
                 .collect::<Result<_, _>>()?;
-            if some.is_empty() {
-                return Ok(filling);
+            if batch.is_empty() {
+                return Ok(staging);
             }
-            filling.add(some)?;
+            staging.add(batch)?;
         }
     }
 
@@ -114,18 +112,18 @@ impl Filling {
         self.db.flush()
     }
 
-    /// Returns the database, to be put into use. From now on its folder is not removed.
+    /// Returns the database for installation and disarms the directory guard.
     pub(crate) fn keep(self) -> StateDb {
-        let Self { db, mut folder } = self;
-        folder.0.clear();
+        let Self { db, mut dir } = self;
+        dir.0.clear();
         db
     }
 }
 
-/// A folder that is removed when this is dropped, unless the path was cleared.
-struct Folder(PathBuf);
+/// Removes a directory on drop, unless the path was cleared.
+struct DirGuard(PathBuf);
 
-impl Drop for Folder {
+impl Drop for DirGuard {
     fn drop(&mut self) {
         if !self.0.as_os_str().is_empty() {
             remove(&self.0);
@@ -133,7 +131,7 @@ impl Drop for Folder {
     }
 }
 
-/// Removes a folder that is not in use. If that fails, the next start removes it.
+/// Removes an unused directory. A failed removal is retried at the next start.
 pub(crate) fn remove(path: &Path) {
     if let Err(error) = fs::remove_dir_all(path) {
         // Log reference: An unused subdirectory of the data directory could not be removed. The node retries
@@ -147,7 +145,6 @@ pub(crate) fn remove(path: &Path) {
     }
 }
 
-/// Why a state machine cannot be loaded.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum LoadError {
     #[error(transparent)]
@@ -165,7 +162,7 @@ impl From<LoadError> for std::io::Error {
     }
 }
 
-/// Makes the state machine's state of the rows of `db`. Blocks.
+/// Loads the state from the rows of `db`. Blocks.
 pub(crate) fn load<R: Replicated>(db: &StateDb) -> Result<R::State, LoadError> {
     let mut failed = None;
     let mut rows = db.rows()?.map_while(|row| match row {
@@ -177,16 +174,16 @@ pub(crate) fn load<R: Replicated>(db: &StateDb) -> Result<R::State, LoadError> {
     });
     let loaded = R::load(&mut rows);
     drop(rows);
-    // If a row could not be read, that is the reason for whatever the state machine found missing.
+    // A read error takes precedence, since it explains any rows that the state machine found missing.
     match failed {
         Some(error) => Err(error.into()),
         None => Ok(loaded?),
     }
 }
 
-/// Puts a state into use. It replaces the old one completely, even if that had panicked.
-pub(crate) fn put<R: Replicated>(holder: &Mutex<R>, state: R::State) {
-    let old = holder.lock().unwrap_or_else(PoisonError::into_inner).replace(state);
-    // Dropping a large state takes a moment, and openraft would have to wait for it.
+/// Replaces the state completely, so a poisoned lock does not matter.
+pub(crate) fn install_state<R: Replicated>(replica: &Mutex<R>, state: R::State) {
+    let old = replica.lock().unwrap_or_else(PoisonError::into_inner).replace(state);
+    // Dropping a large state is slow and would block openraft.
     drop(tokio::task::spawn_blocking(move || drop(old)));
 }

@@ -1,13 +1,10 @@
-//! The signal that a node must stop, and the reason.
-//!
-//! Owns: one reason, the first. Does not know: what follows (the process prints it and exits). Invariant: once given,
-//! the reason never changes and is never taken back.
+//! The signal that a node must stop. The first reason is kept and never changed or cleared.
 
 use std::sync::Arc;
 
 use tokio::sync::watch;
 
-/// Shared by everything that can fail for good.
+/// Shared by all components that can fail fatally.
 #[derive(Clone, Debug)]
 pub(crate) struct Stop {
     sender: Arc<watch::Sender<Option<String>>>,
@@ -18,8 +15,8 @@ impl Stop {
         Self { sender: Arc::new(watch::Sender::new(None)) }
     }
 
-    /// Gives the reason, unless one was given before.
-    pub(crate) fn because(&self, reason: impl Into<String>) {
+    /// Signals the stop, unless it has already been signalled.
+    pub(crate) fn trigger(&self, reason: impl Into<String>) {
         let reason = reason.into();
         self.sender.send_if_modified(|current| {
             if current.is_some() {
@@ -34,7 +31,6 @@ impl Stop {
         });
     }
 
-    /// The reason, if one was given.
     pub(crate) fn reason(&self) -> Option<String> {
         self.sender.borrow().clone()
     }

@@ -1,4 +1,4 @@
-//! openraft's own suite for log storage and state machine, run against ours.
+//! Runs openraft's storage test suite and further tests against the adapter.
 
 use std::pin::pin;
 use std::sync::{Arc, Mutex};
@@ -20,21 +20,21 @@ use super::apply::ReplicatedStateMachine;
 use super::channels::NodeChannels;
 use super::codec::StateMark;
 use super::config::{NodeAddress, NodeConfig, connector};
-use super::copier::Copier;
 use super::disk_speed::DiskSpeed;
 use super::log::{Flushed, LogStore};
 use super::node::RaftNode;
 use super::replicated::{AppliedEntry, Replicated};
+use super::scaling::TimeoutScaler;
+use super::state_writer::StateWriter;
 use super::stop::Stop;
-use super::stretch::Stretch;
 use super::synced::Synced;
 use super::types::{CommittedLeaderId, Entry, EntryPayload, LogId, Types};
-use crate::rocks::{DataFolder, DiskLimits, LogDb, StateDb};
+use crate::rocks::{DataDir, DiskLimits, LogDb, StateDb};
 use leasehold_store_core::row::{Row, RowError};
 
-struct Nothing;
+struct NoopReplica;
 
-impl Replicated for Nothing {
+impl Replicated for NoopReplica {
     type Outcome = ();
     type State = ();
     const FORMAT: u32 = 1;
@@ -50,41 +50,41 @@ impl Replicated for Nothing {
     fn replace(&mut self, (): ()) {}
 }
 
-/// Closes the databases before the process ends: RocksDB aborts if one is closed while it ends.
+/// Closes the databases early, because RocksDB aborts if one is closed during process exit.
 struct Guard {
-    _folder: tempfile::TempDir,
-    copier: Copier,
+    _dir: tempfile::TempDir,
+    writer: StateWriter,
     log: LogStore,
 }
 
 impl Drop for Guard {
     fn drop(&mut self) {
-        self.copier.close();
+        self.writer.close();
         self.log.close();
     }
 }
 
 struct Builder;
 
-/// A log and a state machine in a folder of their own. With `synced`, the state machine does not wait for that log.
-fn open(synced: Option<u64>) -> (Guard, LogStore, ReplicatedStateMachine<Nothing>) {
+/// Opens a log and a state machine in a temporary directory. With `synced`, the state machine does not wait for that
+/// log.
+fn open(synced: Option<u64>) -> (Guard, LogStore, ReplicatedStateMachine<NoopReplica>) {
     let temporary = tempfile::tempdir().unwrap();
     let limits =
         DiskLimits { log_buffer_bytes: 1 << 20, state_buffer_bytes: 1 << 20, block_cache_bytes: 1 << 20 };
-    let folder = Arc::new(DataFolder::open(temporary.path()).unwrap());
-    let db = Arc::new(LogDb::open(&folder.log(), &limits).unwrap());
-    let path = folder.new_state();
+    let dir = Arc::new(DataDir::open(temporary.path()).unwrap());
+    let db = Arc::new(LogDb::open(&dir.log(), &limits).unwrap());
+    let path = dir.new_state();
     let state = StateDb::open(&path, &limits).unwrap();
-    folder.switch_to(&path).unwrap();
-    // The suite purges what was never applied.
+    dir.switch_to(&path).unwrap();
+    // The suite purges entries that were never applied.
     let flushed = Flushed::default();
     flushed.raise(Some(&LogId::new(CommittedLeaderId::new(0), u64::MAX - 1)));
     let stop = Stop::new();
-    let log =
-        LogStore::open(db, &folder, flushed.clone(), &stop, &DiskSpeed::new(), usize::MAX).unwrap().store;
-    let copier = Copier::start(state, flushed, stop.clone(), None).unwrap();
-    let holder = Arc::new(Mutex::new(Nothing));
-    let waited_for = synced.map_or_else(
+    let log = LogStore::open(db, &dir, flushed.clone(), &stop, &DiskSpeed::new(), usize::MAX).unwrap().store;
+    let writer = StateWriter::start(state, flushed, stop.clone(), None).unwrap();
+    let replica = Arc::new(Mutex::new(NoopReplica));
+    let progress = synced.map_or_else(
         || log.synced(),
         |next| {
             let synced = Synced::new(stop);
@@ -94,13 +94,15 @@ fn open(synced: Option<u64>) -> (Guard, LogStore, ReplicatedStateMachine<Nothing
     );
     let mark = StateMark::default();
     let machine =
-        ReplicatedStateMachine::new(holder, mark, copier.clone(), folder, limits, waited_for, Arc::default());
-    (Guard { _folder: temporary, copier, log: log.clone() }, log, machine)
+        ReplicatedStateMachine::new(replica, mark, writer.clone(), dir, limits, progress, Arc::default());
+    (Guard { _dir: temporary, writer, log: log.clone() }, log, machine)
 }
 
-impl StoreBuilder<Types, LogStore, ReplicatedStateMachine<Nothing>, Guard> for Builder {
-    async fn build(&self) -> Result<(Guard, LogStore, ReplicatedStateMachine<Nothing>), StorageError<Types>> {
-        // The suite applies what was never appended.
+impl StoreBuilder<Types, LogStore, ReplicatedStateMachine<NoopReplica>, Guard> for Builder {
+    async fn build(
+        &self,
+    ) -> Result<(Guard, LogStore, ReplicatedStateMachine<NoopReplica>), StorageError<Types>> {
+        // The suite applies entries that were never appended.
         Ok(open(Some(u64::MAX)))
     }
 }
@@ -112,15 +114,14 @@ fn openrafts_own_storage_suite_passes() {
 }
 
 #[tokio::test]
-async fn the_log_is_never_purged_beyond_what_the_state_copy_has_on_disk() {
+async fn log_is_never_purged_beyond_the_durable_state() {
     let temporary = tempfile::tempdir().unwrap();
     let limits = DiskLimits::default();
-    let folder = DataFolder::open(temporary.path()).unwrap();
-    let db = Arc::new(LogDb::open(&folder.log(), &limits).unwrap());
+    let dir = DataDir::open(temporary.path()).unwrap();
+    let db = Arc::new(LogDb::open(&dir.log(), &limits).unwrap());
     let flushed = Flushed::default();
-    let mut log = LogStore::open(db, &folder, flushed.clone(), &Stop::new(), &DiskSpeed::new(), usize::MAX)
-        .unwrap()
-        .store;
+    let mut log =
+        LogStore::open(db, &dir, flushed.clone(), &Stop::new(), &DiskSpeed::new(), usize::MAX).unwrap().store;
     let id = |index| LogId::new(CommittedLeaderId::new(1), index);
     let error = log.purge(id(5)).await.unwrap_err().to_string();
     assert!(error.contains("the state on disk only covers entries before 0"), "{error}");
@@ -131,13 +132,13 @@ async fn the_log_is_never_purged_beyond_what_the_state_copy_has_on_disk() {
 }
 
 #[tokio::test]
-async fn an_entry_is_not_applied_before_the_log_of_this_node_has_it_on_disk() {
+async fn entry_is_not_applied_before_it_is_synced_locally() {
     let (_guard, mut log, mut machine) = open(None);
     let id = |index| LogId::new(CommittedLeaderId::new(1), index);
     let entry = |index| Entry { log_id: id(index), payload: EntryPayload::Blank };
     log.append([entry(0)], IOFlushed::noop()).await.unwrap();
     machine.apply(stream::iter([Ok((entry(0), None))])).await.unwrap();
-    // The other nodes committed the entry, and it is not written here yet. The state copy must not get ahead of the
+    // The entry is committed by other nodes but not written here yet. The state database must not get ahead of the
     // log.
     {
         let mut applying = pin!(machine.apply(stream::iter([Ok((entry(1), None))])));
@@ -149,26 +150,26 @@ async fn an_entry_is_not_applied_before_the_log_of_this_node_has_it_on_disk() {
 }
 
 #[tokio::test]
-async fn a_stream_of_appends_ends_when_nobody_waits_for_its_answers() {
-    let folder = tempfile::tempdir().unwrap();
+async fn append_stream_ends_when_its_responses_are_dropped() {
+    let dir = tempfile::tempdir().unwrap();
     let listener = std::net::TcpListener::bind("[::1]:0").unwrap();
     let address = listener.local_addr().unwrap();
     drop(listener);
     let member = NodeAddress { name: "a".to_owned(), address: address.to_string() };
-    let config = NodeConfig::new("berlin", "a", vec![member.clone()], folder.path().to_owned());
-    let holder = Arc::new(Mutex::new(Nothing));
+    let config = NodeConfig::new("berlin", "a", vec![member.clone()], dir.path().to_owned());
+    let replica = Arc::new(Mutex::new(NoopReplica));
     let connector = connector("berlin".into(), Security::InsecureLoopback);
-    let node = RaftNode::start(config.clone(), connector.clone(), holder).await.unwrap();
+    let node = RaftNode::start(config.clone(), connector.clone(), replica).await.unwrap();
     let service = InterceptedService::new(node.service(), move |mut request: Request<()>| {
         request.extensions_mut().insert(PeerInfo { address, caller: Caller::InsecureLoopback, serial: None });
         Ok(request)
     });
     let server = tokio::spawn(Server::builder().add_service(service).serve(address));
 
-    let stretch = Arc::new(Stretch::new(config.timing));
-    let mut channels = NodeChannels::new(&config, 7, connector, stretch);
+    let scaler = Arc::new(TimeoutScaler::new(config.timing));
+    let mut channels = NodeChannels::new(&config, 7, connector, scaler);
     let mut peer = channels.new_client(node.raft_id(), &member).await;
-    // `held` is dropped together with the stream of requests, which never brings a request.
+    // `held` is dropped together with the request stream, which never yields.
     let (held, dropped) = oneshot::channel::<()>();
     let requests = stream::once(async move {
         std::future::pending::<()>().await;
@@ -176,10 +177,10 @@ async fn a_stream_of_appends_ends_when_nobody_waits_for_its_answers() {
         unreachable!("it waits forever")
     });
     let option = RPCOption::new(Duration::from_secs(5));
-    let answers = peer.stream_append(Box::pin(requests), option).await.unwrap();
-    drop(answers);
+    let responses = peer.stream_append(Box::pin(requests), option).await.unwrap();
+    drop(responses);
     let ended = tokio::time::timeout(Duration::from_secs(10), dropped).await;
-    assert!(ended.is_ok_and(|told| told.is_err()), "the requests are read on");
+    assert!(ended.is_ok_and(|result| result.is_err()), "the request stream was not dropped");
     server.abort();
     node.shutdown().await;
 }

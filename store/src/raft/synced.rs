@@ -1,9 +1,7 @@
-//! How far this node's own log is on disk.
+//! Tracks how much of the local log is synced, so that applying entries can wait for it.
 //!
-//! Owns: one index. The log's thread sets it, and applying entries waits for it. Does not know: what the entries are.
-//! Why: the other nodes can commit an entry that this node does not have on disk yet. If the entry were applied and
-//! copied before, and the disk then failed, the state copy would be ahead of the log. This would look as if
-//! acknowledged entries were lost.
+//! Other nodes can commit an entry before it is on this node's disk. If it reached the state database first and the
+//! disk then failed, the database would be ahead of the log, which looks like a loss of acknowledged entries.
 
 use std::io;
 use std::sync::Arc;
@@ -20,33 +18,30 @@ pub(crate) struct Synced {
 }
 
 impl Synced {
-    /// A log without entries on disk. `stop` ends all waiting.
+    /// Starts with nothing synced. `stop` aborts all waits.
     pub(crate) fn new(stop: Stop) -> Self {
         Self { next: Arc::new(watch::Sender::new(0)), stop }
     }
 
-    /// Notes that the entries before `next` are on disk.
+    /// Records that the entries before `next` are on disk.
     pub(crate) fn raise(&self, next: u64) {
-        self.next.send_if_modified(|known| {
-            let is_more = *known < next;
-            *known = (*known).max(next);
-            is_more
+        self.next.send_if_modified(|current| {
+            let advanced = *current < next;
+            *current = (*current).max(next);
+            advanced
         });
     }
 
-    /// Notes that the entries from `next` on were removed.
+    /// Records that the entries from `next` on were removed.
     pub(crate) fn lower(&self, next: u64) {
-        self.next.send_modify(|known| *known = (*known).min(next));
+        self.next.send_modify(|current| *current = (*current).min(next));
     }
 
     pub(crate) fn next_index(&self) -> u64 {
         *self.next.borrow()
     }
 
-    /// Returns when an entry is on disk.
-    ///
-    /// # Errors
-    /// The node stops, and the entry may never be on disk.
+    /// Waits until an entry is on disk. Fails if the node stops first.
     pub(crate) async fn wait_for(&self, index: u64) -> io::Result<()> {
         if index < self.next_index() {
             return Ok(());
@@ -54,7 +49,7 @@ impl Synced {
         let (mut next, mut stopping) = (self.next.subscribe(), self.stop.subscribe());
         tokio::select! {
             biased;
-            told = next.wait_for(|next| index < *next) => told.map(drop).map_err(io::Error::other),
+            result = next.wait_for(|next| index < *next) => result.map(drop).map_err(io::Error::other),
             _ = stopping.wait_for(Option::is_some) => {
                 Err(io::Error::other(format!("shutting down before entry {index} was synced to disk")))
             }
@@ -67,7 +62,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn waits_for_the_entry_or_for_the_end() {
+    async fn waits_until_synced_or_stopped() {
         let stop = Stop::new();
         let synced = Synced::new(stop.clone());
         synced.raise(5);
@@ -84,7 +79,7 @@ mod tests {
         synced.lower(6);
         synced.raise(3);
         assert_eq!(synced.next_index(), 6);
-        stop.because("the disk is full");
+        stop.trigger("the disk is full");
         assert!(synced.wait_for(6).await.is_err());
         synced.wait_for(5).await.unwrap();
     }

@@ -1,9 +1,7 @@
-//! Snapshots on the wire: a header, chunks of rows, an end.
+//! Streams snapshots as a header, chunks of rows and an end marker.
 //!
-//! Owns: cutting a checkpoint into chunks and filling a state database with the chunks received. Does not know: how a
-//! snapshot is made or installed. Inputs: a checkpoint; chunks from another node, never trusted. Outputs: chunks; a
-//! complete [`Filling`]. Invariants: at most a few chunks are in memory, since gRPC's flow control and a short queue
-//! slow the sender down; a snapshot with a missing, repeated or changed chunk, or with rows out of order, is refused.
+//! gRPC flow control and a short queue keep only a few chunks in memory. The receiver refuses a snapshot with a
+//! missing, duplicate or corrupt chunk, or with rows out of order.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,18 +14,17 @@ use tokio::sync::{mpsc, oneshot};
 use tonic::Status;
 
 use super::codec::{self, CodecError};
-use super::snapshot::{Checkpoint, Filling, LoadError};
+use super::snapshot::{Checkpoint, LoadError, StagingDb};
 use super::stop::Stop;
 use super::types::{SnapshotMeta, Vote};
-use crate::rocks::{DataFolder, DiskError, DiskLimits};
+use crate::rocks::{DataDir, DiskError, DiskLimits};
 
 const CHUNK_FORMAT: u32 = 1;
 /// A chunk is complete when it has this many bytes of rows.
 const CHUNK_BYTES: usize = 256 << 10;
-/// How many chunks may wait until the connection takes them.
+/// Capacity of the send queue, in chunks.
 const CHUNKS_AHEAD: usize = 4;
-/// A sender that was silent for longer than this is gone.
-const SILENCE: Duration = Duration::from_secs(30);
+const CHUNK_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The chunks of a checkpoint, and the result of reading it.
 pub(crate) struct Outgoing {
@@ -35,7 +32,7 @@ pub(crate) struct Outgoing {
     pub(crate) read: oneshot::Receiver<Result<(), DiskError>>,
 }
 
-/// Cuts a checkpoint into chunks, on a thread for blocking work.
+/// Splits a checkpoint into chunks on a blocking thread.
 pub(crate) fn send(checkpoint: Arc<Checkpoint>, call: v1::RaftCall, vote: &Vote) -> Outgoing {
     let (sender, chunks) = mpsc::channel(CHUNKS_AHEAD);
     let (done, read) = oneshot::channel();
@@ -47,19 +44,19 @@ pub(crate) fn send(checkpoint: Arc<Checkpoint>, call: v1::RaftCall, vote: &Vote)
         membership: Some(codec::stored_membership_to(&meta.last_membership)),
     };
     tokio::task::spawn_blocking(move || {
-        // The receiver may have stopped listening. Then nobody needs the result.
-        drop(done.send(cut(&checkpoint, header, &sender)));
+        // The receiver may have been dropped.
+        drop(done.send(send_chunks(&checkpoint, header, &sender)));
     });
     Outgoing { chunks, read }
 }
 
-fn cut(
+fn send_chunks(
     checkpoint: &Checkpoint,
     header: v1::RaftSnapshotHeader,
     sender: &mpsc::Sender<v1::RaftSnapshotChunk>,
 ) -> Result<(), DiskError> {
     let mut number = 0;
-    // Sends a chunk. False if nobody takes chunks any more.
+    // Sends a chunk. Returns false if the receiver was dropped.
     let mut put = |part: Part| {
         let body = v1::RaftSnapshotBody { part: Some(part) }.encode_to_vec();
         let checksum = crc32fast::hash(&body);
@@ -70,18 +67,18 @@ fn cut(
     if !put(Part::Header(header)) {
         return Ok(());
     }
-    let (mut rows, mut bytes, mut count, mut wanted) = (Vec::new(), 0_usize, 0_u64, true);
+    let (mut rows, mut bytes, mut count, mut is_open) = (Vec::new(), 0_usize, 0_u64, true);
     checkpoint.db.scan(|key, value| {
         bytes = bytes.saturating_add(key.len()).saturating_add(value.len());
         rows.push(v1::RaftSnapshotRow { key: key.to_vec(), value: value.to_vec() });
         count += 1;
         if bytes >= CHUNK_BYTES {
             bytes = 0;
-            wanted = put(Part::Rows(v1::RaftSnapshotRows { rows: std::mem::take(&mut rows) }));
+            is_open = put(Part::Rows(v1::RaftSnapshotRows { rows: std::mem::take(&mut rows) }));
         }
-        wanted
+        is_open
     })?;
-    if wanted && (rows.is_empty() || put(Part::Rows(v1::RaftSnapshotRows { rows }))) {
+    if is_open && (rows.is_empty() || put(Part::Rows(v1::RaftSnapshotRows { rows }))) {
         put(Part::End(v1::RaftSnapshotEnd { rows: count }));
     }
     Ok(())
@@ -91,14 +88,14 @@ fn cut(
 pub(crate) struct Incoming {
     pub(crate) vote: Vote,
     pub(crate) meta: SnapshotMeta,
-    pub(crate) filling: Filling,
+    pub(crate) staging: StagingDb,
 }
 
-/// Receives a snapshot. `check` judges the header's call.
+/// Receives a snapshot. `check` authorises the call in its header.
 pub(crate) async fn receive(
     mut chunks: impl Stream<Item = Result<v1::RaftSnapshotChunk, Status>> + Unpin,
     check: impl FnOnce(Option<&v1::RaftCall>) -> Result<(), Status>,
-    folder: &DataFolder,
+    dir: &DataDir,
     limits: DiskLimits,
     stop: &Stop,
 ) -> Result<Incoming, Status> {
@@ -110,10 +107,10 @@ pub(crate) async fn receive(
     let vote = codec::vote_from(header.ballot.as_ref()).map_err(damaged)?;
     let last_membership = codec::stored_membership_from(header.membership.as_ref()).map_err(damaged)?;
     let meta = SnapshotMeta { last_log_id: header.last.as_ref().map(codec::log_id_from), last_membership };
-    let path = folder.new_state();
-    let mut filling = blocking(stop, move || Filling::create(path, &limits)).await?;
+    let path = dir.new_state();
+    let mut staging = blocking(stop, move || StagingDb::create(path, &limits)).await?;
     let (mut count, mut last_key) = (0_u64, None::<Vec<u8>>);
-    // Each turn takes one chunk; the stream ends, fails, or falls silent.
+    // Reads one chunk per iteration until the stream ends, fails or times out.
     loop {
         match next(&mut chunks, &mut number).await? {
             Part::Header(_) => return Err(bad("duplicate header")),
@@ -126,9 +123,9 @@ pub(crate) async fn receive(
                     count += 1;
                 }
                 let rows = rows.rows.into_iter().map(|row| (row.key, row.value)).collect();
-                filling = blocking(stop, move || filling.add(rows).map(|()| filling)).await?;
+                staging = blocking(stop, move || staging.add(rows).map(|()| staging)).await?;
             }
-            Part::End(end) if end.rows == count => return Ok(Incoming { vote, meta, filling }),
+            Part::End(end) if end.rows == count => return Ok(Incoming { vote, meta, staging }),
             Part::End(end) => return Err(bad(&format!("received {count} rows, expected {}", end.rows))),
         }
     }
@@ -138,7 +135,7 @@ async fn next(
     chunks: &mut (impl Stream<Item = Result<v1::RaftSnapshotChunk, Status>> + Unpin),
     number: &mut u64,
 ) -> Result<Part, Status> {
-    let chunk = tokio::time::timeout(SILENCE, chunks.next())
+    let chunk = tokio::time::timeout(CHUNK_TIMEOUT, chunks.next())
         .await
         .map_err(|_| Status::deadline_exceeded("no snapshot data received for 30 seconds"))?
         .ok_or_else(|| bad("unexpected end of stream"))??;
@@ -165,8 +162,8 @@ fn damaged(error: CodecError) -> Status {
     Status::data_loss(format!("snapshot rejected: invalid chunk: {error}"))
 }
 
-/// Runs disk work on a thread of its own. A full disk stops the node, and so does a state that this program cannot
-/// read. Otherwise the leader would send the state again and again, to a node that seems to be well.
+/// Runs disk work on a blocking thread. A full disk or an unreadable state stops the node. Otherwise it would appear
+/// healthy while the leader resends the snapshot forever.
 pub(crate) async fn blocking<T: Send + 'static, E: Into<LoadError> + Send + 'static>(
     stop: &Stop,
     work: impl FnOnce() -> Result<T, E> + Send + 'static,
@@ -175,7 +172,7 @@ pub(crate) async fn blocking<T: Send + 'static, E: Into<LoadError> + Send + 'sta
         Ok(Ok(done)) => Ok(done),
         Ok(Err(error)) => match error.into() {
             LoadError::Disk(error) if error.is_full() => {
-                stop.because(error.to_string());
+                stop.trigger(error.to_string());
                 Err(Status::resource_exhausted(error.to_string()))
             }
             LoadError::Restore(error) => {
@@ -183,7 +180,7 @@ pub(crate) async fn blocking<T: Send + 'static, E: Into<LoadError> + Send + 'sta
                     "cannot read the leader's snapshot: {error}. Install the same release as on the other \
                      nodes"
                 );
-                stop.because(reason.clone());
+                stop.trigger(reason.clone());
                 Err(Status::internal(reason))
             }
             LoadError::Disk(error) => Err(Status::internal(error.to_string())),

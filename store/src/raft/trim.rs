@@ -1,8 +1,8 @@
-//! Purges the log. openraft would count only entries, and one entry may have a thousand updates.
+//! Purges the log by size. openraft counts only entries, and one entry may contain a thousand updates.
 //!
-//! The log is cut into lengths of [`NodeConfig::keep_bytes`](super::NodeConfig). The last whole one stays, for followers
-//! that are behind, unless it has more than `keep_entries` before the snapshot. The rest is purged, after a snapshot if
-//! need be. openraft purges nothing by itself: it expects that the end of what is to be purged never moves back.
+//! The log is divided into segments of [`NodeConfig::keep_bytes`](super::NodeConfig). The last full segment is kept
+//! for lagging followers, up to `keep_entries` before the snapshot. The rest is purged, after a snapshot if
+//! necessary. openraft's own purging is disabled, because it expects that the purge index never decreases.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,58 +11,57 @@ use super::metrics;
 use super::node::Inner;
 use super::replicated::Replicated;
 
-/// The time between two checks.
-const PAUSE: Duration = Duration::from_millis(100);
+const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Where the last two lengths end.
+/// Tracks where the last two segments end.
 #[derive(Debug, Default)]
-pub(super) struct Lengths {
+pub(super) struct Segments {
     bytes_since_end: usize,
     last_end: Option<u64>,
-    end_before: Option<u64>,
+    previous_end: Option<u64>,
 }
 
-impl Lengths {
-    pub(super) fn appended(&mut self, index: u64, bytes: usize, length: usize) {
+impl Segments {
+    pub(super) fn appended(&mut self, index: u64, bytes: usize, segment_bytes: usize) {
         self.bytes_since_end += bytes;
-        if self.bytes_since_end >= length {
+        if self.bytes_since_end >= segment_bytes {
             self.bytes_since_end = 0;
-            self.end_before = self.last_end.replace(index);
+            self.previous_end = self.last_end.replace(index);
         }
     }
 
     /// The last index that need not be kept.
-    pub(super) fn surplus(&self) -> Option<u64> {
-        self.end_before
+    pub(super) fn purgeable(&self) -> Option<u64> {
+        self.previous_end
     }
 }
 
-/// Runs until the node stops. A snapshot may be put off while another node fetches one.
+/// Runs until the node stops. A snapshot may be postponed while another node is fetching one.
 pub(super) async fn run<R: Replicated>(inner: Arc<Inner<R>>) {
     let trigger = inner.raft.trigger();
-    let mut asked = None;
-    // The calls fail only when Raft has stopped, which is told elsewhere.
+    let mut requested = None;
+    // These calls fail only when Raft has stopped, which is reported elsewhere.
     loop {
-        tokio::time::sleep(PAUSE).await;
-        let (now, by_size) = (metrics::now(&inner.raft), inner.log.surplus());
-        if now.snapshot < by_size && by_size <= now.applied {
+        tokio::time::sleep(CHECK_INTERVAL).await;
+        let (status, by_size) = (metrics::current(&inner.raft), inner.log.purgeable());
+        if status.snapshot < by_size && by_size <= status.applied {
             let _ = trigger.snapshot().await;
         }
-        let by_count = now.snapshot.and_then(|index| index.checked_sub(inner.config.keep_entries));
-        if let Some(upto) = next_purge(by_size.min(now.snapshot).max(by_count), asked, now.purged) {
-            asked = Some(upto);
+        let by_count = status.snapshot.and_then(|index| index.checked_sub(inner.config.keep_entries));
+        if let Some(upto) = next_purge(by_size.min(status.snapshot).max(by_count), requested, status.purged) {
+            requested = Some(upto);
             let _ = trigger.purge_log(upto).await;
         }
     }
 }
 
-/// A leader purges nothing until every stream to a follower has passed the index that was asked for last. So that index
-/// stays until it is purged: a slow follower would never reach one that moves on. A leader that is deposed meanwhile
-/// purges with its next snapshot.
+/// A leader purges nothing until all replication streams have passed the last requested index. That index is
+/// therefore kept until it is purged, since a slow follower would never reach a moving target. A leader deposed
+/// meanwhile purges with its next snapshot.
 ///
 /// Limitation: the log grows without bound while a follower keeps responding but falls further behind.
-fn next_purge(wanted: Option<u64>, asked: Option<u64>, purged: Option<u64>) -> Option<u64> {
-    [asked, wanted].into_iter().find(|upto| purged < *upto).flatten()
+fn next_purge(wanted: Option<u64>, requested: Option<u64>, purged: Option<u64>) -> Option<u64> {
+    [requested, wanted].into_iter().find(|upto| purged < *upto).flatten()
 }
 
 #[cfg(test)]
@@ -71,12 +70,12 @@ mod tests {
 
     #[test]
     fn a_follower_that_stays_far_behind_does_not_keep_the_whole_log() {
-        let (mut asked, mut purged) = (None, None);
+        let (mut requested, mut purged) = (None, None);
         for last in 50..1000 {
             let (wanted, follower) = (last - 10, last - 50);
-            asked = next_purge(Some(wanted), asked, purged).or(asked);
-            if asked <= Some(follower) {
-                purged = asked;
+            requested = next_purge(Some(wanted), requested, purged).or(requested);
+            if requested <= Some(follower) {
+                purged = requested;
             }
             assert!(last - purged.unwrap_or(0) <= 100, "at {last}, {purged:?} are purged");
         }

@@ -1,8 +1,4 @@
-//! openraft's types with ours filled in.
-//!
-//! Owns: the type configuration: what an entry carries, what applying it answers, what a member is. Does not know:
-//! their encoding (`codec`). Invariants: standard leader ids, so a term has at most one leader and (index, term) names
-//! one entry; an outcome is taken out at most once, on the node that proposed the entry.
+//! The openraft type configuration.
 
 use std::any::Any;
 use std::fmt;
@@ -42,21 +38,20 @@ impl fmt::Display for Payload {
     }
 }
 
-/// The outcome of an entry on its way to the proposer. openraft wants one type for all state machines, and wants it
-/// shareable and serialisable. But the outcome never leaves the process. Hence the box, the mutex and the skip.
+/// Carries an entry's outcome to its proposer, which takes it at most once. openraft requires a single shareable,
+/// serialisable type, but the outcome never leaves the process. Hence the box, the mutex and the skip.
 #[derive(Debug, Default, Serialize, Deserialize)]
-pub(crate) struct Answer {
+pub(crate) struct ApplyResponse {
     #[serde(skip)]
     outcome: Mutex<Option<Box<dyn Any + Send>>>,
 }
 
-impl Answer {
-    /// The answer of an entry that was applied.
+impl ApplyResponse {
     pub(crate) fn of<O: Send + 'static>(outcome: O) -> Self {
         Self { outcome: Mutex::new(Some(Box::new(outcome))) }
     }
 
-    /// Takes the outcome out, if it is there and of that type.
+    /// Returns the outcome, if there is one of type `O`.
     pub(crate) fn take<O: Send + 'static>(self) -> Option<O> {
         let boxed = self.outcome.into_inner().ok()??;
         boxed.downcast().ok().map(|outcome| *outcome)
@@ -64,10 +59,9 @@ impl Answer {
 }
 
 openraft::declare_raft_types!(
-    /// openraft with our types.
     pub(crate) Types:
         D = Payload,
-        R = Answer,
+        R = ApplyResponse,
         NodeId = u64,
         Node = NodeAddress,
         // The standard leader ID allows one leader per term, so term and index identify one entry.

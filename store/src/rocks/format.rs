@@ -1,8 +1,4 @@
-//! The format row that each database carries, checked whenever it is opened.
-//!
-//! Owns: the row's key and value, and opening a database with its columns. Does not know: what else is in it. Inputs: a
-//! folder, the database's kind. Outputs: the open database, or why it is not ours to open. Invariant: nothing is read
-//! from a database whose format row is not the one this program writes.
+//! Opens a database and checks its format marker. Nothing is read from a database in another format.
 
 use std::path::Path;
 
@@ -10,29 +6,29 @@ use rocksdb::{Cache, ColumnFamilyDescriptor, DB, DEFAULT_COLUMN_FAMILY_NAME, Opt
 
 use super::{DiskError, options};
 
-/// The column for single rows.
+/// The column for metadata.
 pub(crate) const META: &str = "meta";
 const FORMAT_KEY: &[u8] = b"format";
 /// The version of the keys and of the messages stored under them. A change of either needs a new number and a
 /// migration.
 const FORMAT_VERSION: u32 = 1;
 
-/// Opens (or makes) the database of `kind` in `path`, with the column `rows` beside [`META`].
+/// Opens or creates a database of `kind` with the columns `rows` and [`META`].
 pub(crate) fn open(
     path: &Path,
     kind: &str,
-    (rows, set_up_rows): (&'static str, fn(&mut Options)),
+    (rows, configure_rows): (&'static str, fn(&mut Options)),
     buffer_bytes: usize,
     cache: &Cache,
     recycled_logs: usize,
 ) -> Result<DB, DiskError> {
     let database = options::database(buffer_bytes, cache, recycled_logs);
-    // RocksDB's own column is never used. But RocksDB reserves disk space for each log file by the largest buffer of
-    // any column. With this column's default, that is so much that a small disk stays full until the space is released.
+    // The default column is unused, but must be configured too. RocksDB preallocates each log file according to the
+    // largest buffer of any column, and the default size would fill a small disk until the space is released.
     let columns = [DEFAULT_COLUMN_FAMILY_NAME, META, rows].map(|name| {
         let mut column = options::column(buffer_bytes, cache);
         if name == rows {
-            set_up_rows(&mut column);
+            configure_rows(&mut column);
         }
         ColumnFamilyDescriptor::new(name, column)
     });
@@ -67,7 +63,7 @@ pub(crate) fn open(
     Ok(db)
 }
 
-/// The handle of a column that [`open`] made.
+/// Returns the handle of a column created by [`open`].
 pub(crate) fn column<'a>(
     db: &'a DB,
     name: &str,

@@ -1,15 +1,15 @@
-//! The history database: changes by time, with an index by address and one by client.
+//! The lease history database: changes ordered by time and indexed by address and by client.
 //!
-//! Every key begins with its day. So a day that is over is never written again, and is dropped as a whole. The cost is
-//! one seek for each day in a look-up. Does not know what a change means.
+//! Every key starts with its day, so past days are never rewritten and can be dropped whole. The cost is one seek per
+//! day in a lookup.
 //!
-//! | key | value |
+//! | Key | Value |
 //! | --- | --- |
 //! | day, 0, id | the change |
 //! | day, 1, address, length, id | |
-//! | day, 2, length of the DUID, DUID, id | |
+//! | day, 2, DUID length, DUID, id | |
 //!
-//! An id is the millisecond of the day, the log index, and the place in the entry.
+//! An id consists of the millisecond of the day, the log index and the position within the entry.
 
 use std::path::{Path, PathBuf};
 
@@ -23,7 +23,6 @@ use super::format::{self, META};
 const CHANGES: &str = "changes";
 const MARK_KEY: &[u8] = b"mark";
 const OUTGOING_KEY: &[u8] = b"outgoing";
-/// The history is dropped by days of this length.
 pub const DAY_MS: u64 = 86_400_000;
 const DAY_LEN: usize = 4;
 const BY_TIME: u8 = 0;
@@ -42,14 +41,13 @@ impl Subject {
         Self([&[1], &prefix.address[..], &[u8::try_from(prefix.length_bits).unwrap_or(u8::MAX)]].concat())
     }
 
-    /// A client.
     #[must_use]
     pub fn client(duid: &[u8]) -> Self {
         Self([&[2, u8::try_from(duid.len()).unwrap_or(u8::MAX)], duid].concat())
     }
 }
 
-/// The key of the change that has this time, index and place.
+/// The key of a change. `place` is its position within the log entry.
 #[must_use]
 pub fn change_key(at_unix_ms: u64, index: u64, place: u32) -> Vec<u8> {
     let of_day = u32::try_from(at_unix_ms % DAY_MS).unwrap_or(0);
@@ -61,17 +59,13 @@ fn day_of(unix_ms: u64) -> u32 {
     u32::try_from(unix_ms / DAY_MS).unwrap_or(u32::MAX)
 }
 
-/// The open history database.
 pub struct HistoryDb {
     db: DB,
     path: PathBuf,
 }
 
 impl HistoryDb {
-    /// Opens or makes the database.
-    ///
-    /// # Errors
-    /// [`DiskError`]: full, damaged, in use, or of another format.
+    /// Opens or creates the database.
     pub fn open(path: &Path) -> Result<Self, DiskError> {
         let db = format::open(
             path,
@@ -84,20 +78,13 @@ impl HistoryDb {
         Ok(Self { db, path: path.to_owned() })
     }
 
-    /// The mark that was written last.
-    ///
-    /// # Errors
-    /// [`DiskError`].
     pub fn mark(&self) -> Result<HistoryMark, DiskError> {
-        let found = self.db.get_cf(self.column(META)?, MARK_KEY).map_err(|error| self.unread(&error))?;
+        let found = self.db.get_cf(self.column(META)?, MARK_KEY).map_err(|error| self.read_error(&error))?;
         self.decode(&found.unwrap_or_default())
     }
 
-    /// Writes changes with their mark, on disk for good if there are any. `outgoing`: a number, and those of the changes
-    /// that are to become lines. A change that is written twice is there once.
-    ///
-    /// # Errors
-    /// [`DiskError`].
+    /// Writes changes and their mark, syncing if there are any changes. Rewriting a change is idempotent. `outgoing`
+    /// is a numbered batch of changes to queue for line output.
     pub fn write(
         &self,
         changes: Vec<Change>,
@@ -125,44 +112,37 @@ impl HistoryDb {
             writes.put_cf(meta, [OUTGOING_KEY, &number.to_be_bytes()].concat(), outgoing.encode_to_vec());
         }
         writes.put_cf(meta, MARK_KEY, mark.encode_to_vec());
-        self.db.write_opt(writes, &options).map_err(|error| self.unwritten(&error))
+        self.db.write_opt(writes, &options).map_err(|error| self.write_error(&error))
     }
 
-    /// Whether a change is written.
-    ///
-    /// # Errors
-    /// [`DiskError`].
-    pub fn has(&self, change: &Change) -> Result<bool, DiskError> {
+    pub fn contains(&self, change: &Change) -> Result<bool, DiskError> {
         let key = change_key(change.at_unix_ms, change.index, change.place);
-        let found = self.db.get_pinned_cf(self.column(CHANGES)?, key).map_err(|error| self.unread(&error))?;
+        let found =
+            self.db.get_pinned_cf(self.column(CHANGES)?, key).map_err(|error| self.read_error(&error))?;
         Ok(found.is_some())
     }
 
-    /// Calls `visit` with each change from a key on, oldest first, until it says `false`.
-    ///
-    /// # Errors
-    /// [`DiskError`].
+    /// Visits the changes from key `from` on, oldest first, until `visit` returns false.
     pub fn scan(&self, from: &[u8], mut visit: impl FnMut(Change) -> bool) -> Result<(), DiskError> {
         self.each_day(from, &[BY_TIME], |key, value| Ok(visit(self.change(key, value)?)))
     }
 
-    /// Calls `visit` with each change of a subject, oldest first.
-    ///
-    /// # Errors
-    /// [`DiskError`].
-    pub fn scan_of(&self, subject: &Subject, mut visit: impl FnMut(Change)) -> Result<(), DiskError> {
+    /// Visits the changes of a subject, oldest first.
+    pub fn scan_subject(&self, subject: &Subject, mut visit: impl FnMut(Change)) -> Result<(), DiskError> {
         let column = self.column(CHANGES)?;
         self.each_day(&[], &subject.0, |key, _| {
             let key = [&key[..DAY_LEN], &[BY_TIME], &key[DAY_LEN + subject.0.len()..]].concat();
             // Its day may have been dropped meanwhile.
-            if let Some(value) = self.db.get_pinned_cf(column, &key).map_err(|error| self.unread(&error))? {
+            if let Some(value) =
+                self.db.get_pinned_cf(column, &key).map_err(|error| self.read_error(&error))?
+            {
                 visit(self.change(&key, &value)?);
             }
             Ok(true)
         })
     }
 
-    /// Visits, from a key on, all rows in whose key `part` follows the day.
+    /// Visits the rows from key `from` on whose key continues with `part` after the day.
     fn each_day(
         &self,
         from: &[u8],
@@ -184,17 +164,14 @@ impl HistoryDb {
                 rows.seek([&day.to_be_bytes(), part].concat());
             }
         }
-        rows.status().map_err(|error| self.unread(&error))
+        rows.status().map_err(|error| self.read_error(&error))
     }
 
-    /// The oldest changes that are to become lines, from a number on, with their number.
-    ///
-    /// # Errors
-    /// [`DiskError`].
+    /// Returns the oldest batch queued for line output with a number of at least `from`.
     pub fn outgoing(&self, from: u64) -> Result<Option<(u64, Vec<Change>)>, DiskError> {
         let mut rows = self.db.raw_iterator_cf(self.column(META)?);
         rows.seek([OUTGOING_KEY, &from.to_be_bytes()].concat());
-        rows.status().map_err(|error| self.unread(&error))?;
+        rows.status().map_err(|error| self.read_error(&error))?;
         let Some((key, value)) = rows.item() else { return Ok(None) };
         let Some(number) = key.strip_prefix(OUTGOING_KEY).and_then(|n| n.try_into().ok()) else {
             return Ok(None);
@@ -202,19 +179,13 @@ impl HistoryDb {
         Ok(Some((u64::from_be_bytes(number), self.decode::<OutgoingChanges>(value)?.changes)))
     }
 
-    /// Forgets outgoing changes whose lines are written.
-    ///
-    /// # Errors
-    /// [`DiskError`].
-    pub fn sent(&self, number: u64) -> Result<(), DiskError> {
+    /// Removes a batch whose lines have been written.
+    pub fn remove_outgoing(&self, number: u64) -> Result<(), DiskError> {
         let key = [OUTGOING_KEY, &number.to_be_bytes()].concat();
-        self.db.delete_cf(self.column(META)?, key).map_err(|error| self.unwritten(&error))
+        self.db.delete_cf(self.column(META)?, key).map_err(|error| self.write_error(&error))
     }
 
-    /// Removes from the disk all days that were over at this time.
-    ///
-    /// # Errors
-    /// [`DiskError`].
+    /// Deletes all days that ended by `unix_ms`.
     pub fn drop_before(&self, unix_ms: u64) -> Result<(), DiskError> {
         let (column, first, end) = (self.column(CHANGES)?, [0; DAY_LEN], day_of(unix_ms).to_be_bytes());
         let mut rows = self.db.raw_iterator_cf(column);
@@ -223,12 +194,12 @@ impl HistoryDb {
             return Ok(());
         }
         drop(rows);
-        self.db.delete_range_cf(column, first, end).map_err(|error| self.unwritten(&error))?;
+        self.db.delete_range_cf(column, first, end).map_err(|error| self.write_error(&error))?;
         self.db.compact_range_cf(column, Some(first), Some(end));
         Ok(())
     }
 
-    /// The size of the database's files, in octets.
+    /// Total size of the database's files.
     #[must_use]
     pub fn bytes(&self) -> u64 {
         let files = std::fs::read_dir(&self.path).into_iter().flatten();
@@ -259,11 +230,11 @@ impl HistoryDb {
         DiskError::damaged(&self.path, CHANGES, detail)
     }
 
-    fn unread(&self, error: &rocksdb::Error) -> DiskError {
+    fn read_error(&self, error: &rocksdb::Error) -> DiskError {
         DiskError::rocks("reading the lease history", &self.path, error)
     }
 
-    fn unwritten(&self, error: &rocksdb::Error) -> DiskError {
+    fn write_error(&self, error: &rocksdb::Error) -> DiskError {
         DiskError::rocks("writing the lease history", &self.path, error)
     }
 }

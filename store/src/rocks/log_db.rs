@@ -1,9 +1,7 @@
-//! The log database: the node's identity, its vote, and log entries by index.
+//! The log database: the node's identity, its vote and the log entries.
 //!
-//! Owns: keys and columns of that database. Does not know: what an entry means (the Raft adapter encodes it). Inputs:
-//! batches of changes, in order. Outputs: bytes by key. Invariants: entries are keyed by their index, big-endian, so
-//! key order is index order; a batch that changes the vote or the entries is synced before [`LogDb::write`] returns;
-//! the mark of the last purged entry is changed in the same batch that purges.
+//! Entries are keyed by big-endian index, so key order is log order. [`LogDb::write`] syncs before it returns. A
+//! purge updates the purge mark in the same batch.
 
 use std::path::{Path, PathBuf};
 
@@ -19,7 +17,7 @@ const IDENTITY_KEY: &[u8] = b"identity";
 const VOTE_KEY: &[u8] = b"vote";
 const PURGED_KEY: &[u8] = b"purged";
 
-/// Changes to the log, applied in order and together.
+/// Changes to the log, applied atomically and in order.
 #[derive(Default)]
 pub struct LogBatch {
     changes: Vec<Change>,
@@ -40,7 +38,6 @@ impl LogBatch {
         self.changes.push(Change::Vote(bytes));
     }
 
-    /// Puts the entry of an index.
     pub fn put(&mut self, index: u64, bytes: Vec<u8>) {
         self.bytes = self.bytes.saturating_add(bytes.len());
         self.changes.push(Change::Put(index, bytes));
@@ -62,24 +59,19 @@ impl LogBatch {
         self.bytes
     }
 
-    /// Whether there is nothing to write.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.changes.is_empty()
     }
 }
 
-/// The open log database.
 pub struct LogDb {
     db: DB,
     path: PathBuf,
 }
 
 impl LogDb {
-    /// Opens or makes the database.
-    ///
-    /// # Errors
-    /// [`DiskError`]: full, damaged, or of another format.
+    /// Opens or creates the database.
     pub fn open(path: &Path, limits: &DiskLimits) -> Result<Self, DiskError> {
         let cache = Cache::new_lru_cache(limits.block_cache_bytes / 2);
         let db = format::open(
@@ -93,16 +85,12 @@ impl LogDb {
         Ok(Self { db, path: path.to_owned() })
     }
 
-    /// The database's folder.
     #[must_use]
     pub fn path(&self) -> &Path {
         &self.path
     }
 
-    /// The node to which this folder belongs. `None` before [`Self::claim`].
-    ///
-    /// # Errors
-    /// [`DiskError`].
+    /// The node that owns this database; `None` before [`Self::claim`].
     pub fn identity(&self) -> Result<Option<RaftDiskIdentity>, DiskError> {
         let Some(bytes) = self.meta(IDENTITY_KEY)? else { return Ok(None) };
         RaftDiskIdentity::decode(bytes.as_slice())
@@ -110,10 +98,7 @@ impl LogDb {
             .map_err(|error| DiskError::damaged(&self.path, "meta/identity", error.to_string()))
     }
 
-    /// Writes and syncs the identity of the node to which this folder belongs.
-    ///
-    /// # Errors
-    /// [`DiskError`].
+    /// Writes and syncs the identity of the owning node.
     pub fn claim(&self, identity: &RaftDiskIdentity) -> Result<(), DiskError> {
         let meta = format::column(&self.db, META, &self.path)?;
         self.db
@@ -121,26 +106,17 @@ impl LogDb {
             .map_err(|error| DiskError::rocks("writing the node's identity", &self.path, &error))
     }
 
-    /// The vote's bytes.
-    ///
-    /// # Errors
-    /// [`DiskError`].
+    /// The encoded vote.
     pub fn vote(&self) -> Result<Option<Vec<u8>>, DiskError> {
         self.meta(VOTE_KEY)
     }
 
-    /// The bytes of the purge mark.
-    ///
-    /// # Errors
-    /// [`DiskError`].
+    /// The encoded purge mark.
     pub fn purged(&self) -> Result<Option<Vec<u8>>, DiskError> {
         self.meta(PURGED_KEY)
     }
 
-    /// Applies a batch and syncs it.
-    ///
-    /// # Errors
-    /// [`DiskError`]; then nothing of the batch may be relied on.
+    /// Applies a batch and syncs it. After an error, no part of the batch can be relied on.
     pub fn write(&self, batch: LogBatch) -> Result<(), DiskError> {
         let meta = format::column(&self.db, META, &self.path)?;
         let entries = format::column(&self.db, ENTRIES, &self.path)?;
@@ -164,11 +140,7 @@ impl LogDb {
             .map_err(|error| DiskError::rocks("writing log entries", &self.path, &error))
     }
 
-    /// Calls `visit` with the index and bytes of each entry from `from` up to, but not including, `to`, in order. Stops
-    /// early when `visit` returns `false`.
-    ///
-    /// # Errors
-    /// [`DiskError`], also one of `visit`.
+    /// Visits the index and bytes of each entry in `from..to`, in order, until `visit` returns false or fails.
     pub fn scan(
         &self,
         from: u64,

@@ -1,17 +1,18 @@
-//! The disk of a store node: two RocksDB databases in one data folder, and a third one if it keeps a history.
+//! A store node's storage: two RocksDB databases in the data directory, and a third for the optional lease history.
 //!
-//! Owns: the folder's layout, columns, keys, RocksDB's options, format versions, and the errors of a disk (full,
-//! damaged, of another format). Does not know: Raft's rules, gRPC, what a row means. Inputs: bytes to put under keys.
-//! Outputs: bytes, or a [`DiskError`].
+//! The data directory contains:
+//! - `log/`: database with the node's identity, vote and log entries, all synced
+//! - `tide`: the minimum that the log must contain (see [`synced_mark`])
+//! - `state.current`: name of the active state directory
+//! - `state-N/`: database with the state machine's rows
+//! - `snapshot-N/`: a checkpoint of the state database
+//! - `condemned`: if present, why the data must not be used
+//! - `damaged-N/`: data that was set aside
 //!
-//! Layout of a data folder: `log/` (database: the node's identity, its vote, log entries, all synced), `tide` (what the
-//! log must at least contain, see [`synced_mark`]), `state.current` (names the folder in use), `state-N/` (database: a
-//! copy of the state machine's rows), `snapshot-N/` (a checkpoint of it), `condemned` (why none of this may be used),
-//! `damaged-N/` (set aside). Invariants: log writes are synced before they are acknowledged; the state copy is always
-//! one prefix of the log.
+//! Log writes are synced before they are acknowledged. The state database always reflects a prefix of the log.
 
+mod dir;
 mod error;
-mod folder;
 mod format;
 mod history_db;
 mod log_db;
@@ -20,8 +21,8 @@ mod space;
 mod state_db;
 mod synced_mark;
 
+pub use dir::{DataDir, set_aside};
 pub use error::DiskError;
-pub use folder::{DataFolder, set_aside};
 pub use history_db::{DAY_MS, HistoryDb, Subject, change_key};
 pub use log_db::{LogBatch, LogDb};
 pub use options::DiskLimits;

@@ -1,9 +1,8 @@
-//! How RocksDB is set up for both databases.
+//! RocksDB options and memory limits.
 //!
-//! Owns: RocksDB's options, with the reason for each, and the operator's limits on memory. Does not know: keys.
-//! Invariants: point-in-time recovery (a torn tail of the write-ahead log is dropped and only unsynced writes can be in
-//! it; it allows recycled log files); all columns of a database are flushed together, so that what one
-//! column's files hold is never ahead of another's after a crash.
+//! Point-in-time recovery drops a torn tail of the write-ahead log, which can contain only unsynced writes, and
+//! allows log files to be recycled. All columns of a database are flushed together, so none is ahead of another after
+//! a crash.
 //!
 //! Disabling compression (of level 0 or of the Raft log) or the state database's write-ahead log does not improve
 //! throughput in `make bench`.
@@ -22,7 +21,7 @@ pub struct DiskLimits {
     pub log_buffer_bytes: usize,
     /// Memory for unflushed writes of the state database.
     pub state_buffer_bytes: usize,
-    /// Memory for blocks read, both databases together.
+    /// Total block cache of both databases.
     pub block_cache_bytes: usize,
 }
 
@@ -32,9 +31,9 @@ impl Default for DiskLimits {
     }
 }
 
-/// How many write-ahead log files are used again, for a database whose writes are synced. A recycled file is
-/// overwritten and not extended, so a sync changes no file size. This halves the time for small batches. RocksDB then
-/// refuses writes that bypass the log.
+/// Number of write-ahead log files recycled by a database with synced writes. A recycled file is overwritten rather
+/// than extended, so a sync changes no file size, which halves the latency of small batches. RocksDB then refuses
+/// writes that bypass the log.
 pub(crate) const RECYCLED_LOGS: usize = 4;
 
 /// Options of one database whose unflushed writes take at most `buffer_bytes`.
@@ -46,20 +45,19 @@ pub(crate) fn database(buffer_bytes: usize, cache: &Cache, recycled_logs: usize)
     options.set_wal_recovery_mode(DBRecoveryMode::PointInTime);
     options.set_recycle_log_file_num(recycled_logs);
     options.set_atomic_flush(true);
-    // One thread writes.
+    // There is only one writer thread.
     options.set_allow_concurrent_memtable_write(false);
     options.set_db_write_buffer_size(buffer_bytes);
     options.set_max_total_wal_size(u64::try_from(buffer_bytes).unwrap_or(u64::MAX).saturating_mul(2));
     options.set_max_background_jobs(2);
     options.set_max_open_files(512);
     options.set_bytes_per_sync(u64::try_from(MIB).unwrap_or(u64::MAX));
-    // RocksDB's own diagnostic log, which is bounded here.
+    // Bound RocksDB's diagnostic log.
     options.set_keep_log_file_num(2);
     options.set_max_log_file_size(4 * MIB);
     options
 }
 
-/// Options of one column.
 pub(crate) fn column(buffer_bytes: usize, cache: &Cache) -> Options {
     let mut blocks = BlockBasedOptions::default();
     blocks.set_block_cache(cache);
@@ -74,15 +72,15 @@ pub(crate) fn column(buffer_bytes: usize, cache: &Cache) -> Options {
     options
 }
 
-/// Sets up a column that is written all the time, in no order, and is read only as a whole.
-pub(crate) fn written_only(column: &mut Options) {
-    // A list that is sorted once, when it is flushed, costs less than a skip list that is searched for each row.
+/// Tunes a column for constant random writes and only full scans.
+pub(crate) fn write_heavy(column: &mut Options) {
+    // A vector sorted once at flush is cheaper than a skip list searched for each row.
     column.set_memtable_factory(MemtableFactory::Vector);
-    // Each compaction rewrites the next level, since every file has keys from everywhere. So there are half as many.
+    // Every file spans the whole key space, so each compaction rewrites the next level. Compact half as often.
     column.set_level_zero_file_num_compaction_trigger(8);
 }
 
-/// For a scan whose blocks nobody will read again soon.
+/// Options for a scan that should not fill the block cache.
 pub(crate) fn read_once() -> ReadOptions {
     let mut options = ReadOptions::default();
     options.fill_cache(false);

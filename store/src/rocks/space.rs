@@ -1,31 +1,30 @@
-//! How much room the file system of a folder has.
+//! Free space on a file system.
 
 use std::path::Path;
 
 use nix::sys::statvfs::statvfs;
 
-/// Below this many free octets a file system is nearly full, unless that is more than a tenth of it.
+/// A file system is nearly full when it has less free space than this or a tenth of its size, whichever is smaller.
 const NEARLY_FULL_BYTES: u64 = 1 << 30;
 
-/// The size of a file system, and what is free of it for this process.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Space {
-    /// All octets.
+    /// Total size.
     pub bytes: u64,
-    /// Those that are free.
+    /// Space available to this process.
     pub free_bytes: u64,
 }
 
 impl Space {
-    /// The file system of a folder; none if the system does not say.
+    /// Queries the file system that contains `dir`.
     #[must_use]
-    pub fn of(folder: &Path) -> Option<Self> {
-        let found = statvfs(folder).ok()?;
-        let bytes = |blocks: u64| blocks.saturating_mul(found.fragment_size());
-        Some(Self { bytes: bytes(found.blocks()), free_bytes: bytes(found.blocks_available()) })
+    pub fn of(dir: &Path) -> Option<Self> {
+        let stats = statvfs(dir).ok()?;
+        let bytes = |blocks: u64| blocks.saturating_mul(stats.fragment_size());
+        Some(Self { bytes: bytes(stats.blocks()), free_bytes: bytes(stats.blocks_available()) })
     }
 
-    /// Whether what is left should stay for the log.
+    /// Whether the remaining space should be reserved for the log.
     #[must_use]
     pub fn is_nearly_full(self) -> bool {
         self.free_bytes < NEARLY_FULL_BYTES.min(self.bytes / 10)

@@ -1,9 +1,7 @@
-//! The state database: a copy of the state machine's rows, and the mark that says which prefix of the log they contain.
+//! The state database: the state machine's rows, and a mark with the log position that they reflect.
 //!
-//! Owns: keys and columns of that database, and its checkpoints. Does not know: what a row means, and when to write.
-//! Inputs: changed rows with the mark that belongs to them. Outputs: all rows in key order, the mark. Invariants: rows
-//! and mark change in one batch, and all columns are flushed together. So after a crash, the rows are those of exactly
-//! one prefix of the log. [`StateDb::flush`] returns once that prefix is on disk for good.
+//! Rows and mark are written in one batch and all columns are flushed together, so after a crash the rows match a
+//! prefix of the log. [`StateDb::flush`] returns once that prefix is durable.
 
 use std::path::{Path, PathBuf};
 
@@ -16,37 +14,29 @@ use super::{DiskError, DiskLimits, options};
 const ROWS: &str = "rows";
 const MARK_KEY: &[u8] = b"mark";
 
-/// A row as it is read: key and value.
+/// Key and value.
 pub type StoredRow = (Box<[u8]>, Box<[u8]>);
 
-/// The open state database.
 pub struct StateDb {
     db: DB,
     path: PathBuf,
 }
 
 impl StateDb {
-    /// Opens or makes the database.
-    ///
-    /// # Errors
-    /// [`DiskError`]: full, damaged, or of another format.
+    /// Opens or creates the database.
     pub fn open(path: &Path, limits: &DiskLimits) -> Result<Self, DiskError> {
         let cache = Cache::new_lru_cache(limits.block_cache_bytes / 2);
         let db =
-            format::open(path, "state", (ROWS, options::written_only), limits.state_buffer_bytes, &cache, 0)?;
+            format::open(path, "state", (ROWS, options::write_heavy), limits.state_buffer_bytes, &cache, 0)?;
         Ok(Self { db, path: path.to_owned() })
     }
 
-    /// The database's folder.
     #[must_use]
     pub fn path(&self) -> &Path {
         &self.path
     }
 
-    /// The bytes of the mark; `None` if nothing was ever written.
-    ///
-    /// # Errors
-    /// [`DiskError`].
+    /// The encoded mark; `None` if nothing was ever written.
     pub fn mark(&self) -> Result<Option<Vec<u8>>, DiskError> {
         let meta = format::column(&self.db, META, &self.path)?;
         self.db
@@ -54,10 +44,7 @@ impl StateDb {
             .map_err(|error| DiskError::rocks("reading the last applied log position", &self.path, &error))
     }
 
-    /// Writes changed rows and their mark together, unsynced. Of rows with one key, the last one counts.
-    ///
-    /// # Errors
-    /// [`DiskError`].
+    /// Writes changed rows and their mark atomically, without syncing. For duplicate keys, the last row wins.
     pub fn write<'r>(
         &self,
         rows: impl IntoIterator<Item = (&'r [u8], Option<&'r [u8]>)>,
@@ -78,10 +65,8 @@ impl StateDb {
             .map_err(|error| DiskError::rocks("writing the state database", &self.path, &error))
     }
 
-    /// Fills a database that is not in use yet (a snapshot being received): nothing is safe before [`Self::flush`].
-    ///
-    /// # Errors
-    /// [`DiskError`].
+    /// Bulk-loads a database that is not in use yet (an incoming snapshot). Nothing is durable before
+    /// [`Self::flush`].
     pub fn fill(&self, rows: impl IntoIterator<Item = (Vec<u8>, Vec<u8>)>) -> Result<(), DiskError> {
         let column = format::column(&self.db, ROWS, &self.path)?;
         let mut writes = WriteBatch::default();
@@ -95,10 +80,7 @@ impl StateDb {
             .map_err(|error| DiskError::rocks("writing a received snapshot", &self.path, &error))
     }
 
-    /// Puts everything written so far on disk for good.
-    ///
-    /// # Errors
-    /// [`DiskError`].
+    /// Makes all previous writes durable.
     pub fn flush(&self) -> Result<(), DiskError> {
         let fail = |error| DiskError::rocks("flushing the state database", &self.path, &error);
         let columns =
@@ -109,19 +91,13 @@ impl StateDb {
         self.db.flush_wal(true).map_err(fail)
     }
 
-    /// Copies the present state of the database into the new folder `target`, by hard links where possible.
-    ///
-    /// # Errors
-    /// [`DiskError`].
+    /// Copies the database to the new directory `target`, using hard links where possible.
     pub fn checkpoint(&self, target: &Path) -> Result<(), DiskError> {
         let fail = |error| DiskError::rocks("creating a state database checkpoint", target, &error);
         Checkpoint::new(&self.db).map_err(fail)?.create_checkpoint(target).map_err(fail)
     }
 
-    /// Calls `visit` with each row in key order, until it says `false`.
-    ///
-    /// # Errors
-    /// [`DiskError`].
+    /// Visits the rows in key order until `visit` returns false.
     pub fn scan(&self, mut visit: impl FnMut(&[u8], &[u8]) -> bool) -> Result<(), DiskError> {
         for row in self.rows()? {
             let (key, value) = row?;
@@ -132,10 +108,7 @@ impl StateDb {
         Ok(())
     }
 
-    /// All rows in key order.
-    ///
-    /// # Errors
-    /// [`DiskError`]. It may also come in place of a row, and then no more rows follow.
+    /// Iterates over all rows in key order. Iteration ends after an error.
     pub fn rows(&self) -> Result<impl Iterator<Item = Result<StoredRow, DiskError>>, DiskError> {
         let column = format::column(&self.db, ROWS, &self.path)?;
         Ok(self.db.iterator_cf_opt(column, options::read_once(), IteratorMode::Start).map(|row| {

@@ -1,12 +1,11 @@
-//! The synced mark: what the log database must at least contain.
+//! A small file that records the last synced log index and vote term.
 //!
-//! Owns: one small file beside the log database. Why: RocksDB's point-in-time recovery stops at the first record that
-//! it cannot read. It cannot tell a torn end (never acknowledged) from damage in the middle (acknowledged, perhaps
-//! committed). The mark can: it holds the last synced index and the term of the last synced vote.
+//! RocksDB's point-in-time recovery stops at the first unreadable record. It cannot distinguish a torn tail (never
+//! acknowledged) from damage in the middle (acknowledged, perhaps committed). A log that ends before this mark has
+//! lost acknowledged entries or votes.
 //!
-//! The mark is written after each sync of the log, and is not synced itself. So it costs microseconds, and can only lag
-//! behind. Before anything is removed from the log, the mark is lowered and synced. Invariant: the mark is never ahead
-//! of what was synced. A log that ends before its mark has lost entries or votes that this node had acknowledged.
+//! The mark is never ahead of the synced log. It is written after each sync but not synced itself, so it costs
+//! microseconds and can only lag. It is lowered and synced before the log is truncated.
 
 use std::fs::{File, OpenOptions};
 use std::io;
@@ -17,16 +16,15 @@ use super::DiskError;
 
 const LENGTH: usize = 28;
 
-/// What the log must at least contain.
+/// The minimum that the log must contain.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct SyncedMark {
-    /// One more than the last synced log index; 0: none.
+    /// The last synced log index plus one, or 0 if there is none.
     pub next_index: u64,
-    /// The term of the last synced vote; 0: none.
+    /// The term of the last synced vote, or 0 if there is none.
     pub vote_term: u64,
 }
 
-/// The open file.
 #[derive(Debug)]
 pub struct SyncedMarkFile {
     file: File,
@@ -34,11 +32,8 @@ pub struct SyncedMarkFile {
 }
 
 impl SyncedMarkFile {
-    /// Opens or makes the file and reads the mark. A mark that cannot be read counts as none, because marks are not
-    /// always synced.
-    ///
-    /// # Errors
-    /// What the system says.
+    /// Opens or creates the file and reads the mark. An invalid mark counts as absent, because marks are not always
+    /// synced.
     pub fn open(path: &Path) -> Result<(Self, SyncedMark), DiskError> {
         let fail = |error: io::Error| DiskError::system("opening the sync marker", path, &error);
         let file = OpenOptions::new()
@@ -57,20 +52,14 @@ impl SyncedMarkFile {
         Ok((Self { file, path: path.to_owned() }, mark))
     }
 
-    /// Writes the mark without a sync. Call it only for what is synced in the log already.
-    ///
-    /// # Errors
-    /// What the system says.
+    /// Writes the mark without syncing. The log must already be synced up to it.
     pub fn raise(&self, mark: SyncedMark) -> Result<(), DiskError> {
         self.file
             .write_all_at(&encode(mark), 0)
             .map_err(|error| DiskError::system("writing the sync marker", &self.path, &error))
     }
 
-    /// Writes the mark and syncs it: call before anything is taken away from the log.
-    ///
-    /// # Errors
-    /// What the system says.
+    /// Writes and syncs the mark. Call it before truncating the log.
     pub fn lower(&self, mark: SyncedMark) -> Result<(), DiskError> {
         self.raise(mark)?;
         self.file
@@ -103,9 +92,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_mark_survives_and_a_torn_one_counts_as_none() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("tide");
+    fn mark_persists_and_a_torn_one_is_ignored() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("tide");
         let (file, none) = SyncedMarkFile::open(&path).unwrap();
         assert_eq!(none, SyncedMark::default());
         let mark = SyncedMark { next_index: 17, vote_term: 3 };

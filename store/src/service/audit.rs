@@ -1,7 +1,8 @@
-//! The way of a call into the audit.
+//! Records RPCs in the audit log.
 //!
-//! The leader puts the records of calls under way into each entry before the administrators' commands, so no change is
-//! committed without its record. The result follows in a later entry. Only the leader can write the audit: other nodes have their log alone.
+//! In each entry, the leader puts the records of in-flight calls before administrators' commands, so no change is
+//! committed without its record. The result follows in a later entry. Only the leader can write the audit log; other
+//! nodes just log the call locally.
 
 use super::clock;
 use super::replica::{Replica, SharedReplica, lock};
@@ -13,17 +14,17 @@ use std::sync::Arc;
 use tonic::codegen::http;
 use tonic::{Code, Request, Response, Status};
 
-/// The most characters of a subject or a reason.
+/// Maximum length of a subject or reason, in characters.
 const TEXT_MAX: usize = 200;
-/// The most records that wait to be proposed. They wait for long only during an upgrade.
-const WAITING_MAX: usize = 10_000;
-/// Of one caller's denied calls, one is kept in this time. Otherwise a viewer could push all else out of the audit.
-const DENIED_EACH_MS: u64 = 60_000;
+/// Maximum number of records waiting to be proposed. They accumulate only during an upgrade.
+const PENDING_MAX: usize = 10_000;
+/// At most one denied call per caller is recorded in this interval, so that a viewer cannot flood the audit log.
+const DENIED_INTERVAL_MS: u64 = 60_000;
 
-/// A call that comes later than this after the one before is no repeat of it.
-const REPEATED_WITHIN_MS: u64 = 5000;
+/// Maximum delay at which an identical call counts as a retry.
+const RETRY_WINDOW_MS: u64 = 5000;
 
-/// The path of a call, which tonic does not hand on to services.
+/// The RPC's path, which tonic does not expose to services.
 #[derive(Clone)]
 struct Path(http::Uri);
 
@@ -31,8 +32,8 @@ fn call_name(uri: &http::Uri) -> Option<&str> {
     uri.path().strip_prefix("/leasehold.v1.")
 }
 
-/// Lets a request carry the name of its call.
-pub(super) fn name_call(mut request: http::Request<tonic::body::Body>) -> http::Request<tonic::body::Body> {
+/// Stores the RPC's path in the request's extensions.
+pub(super) fn attach_path(mut request: http::Request<tonic::body::Body>) -> http::Request<tonic::body::Body> {
     let uri = request.uri().clone();
     if let Some(call) = call_name(&uri).filter(|call| !call.starts_with("Raft/")) {
         tracing::debug!(call, "request received");
@@ -43,54 +44,56 @@ pub(super) fn name_call(mut request: http::Request<tonic::body::Body>) -> http::
 
 /// The records that the leader has yet to propose.
 #[derive(Default)]
-pub(super) struct Unaudited {
-    /// By id, the calls that have not ended, and whether each was proposed since this node began to lead.
-    under_way: BTreeMap<u64, (AuditRecord, bool)>,
+pub(super) struct AuditQueue {
+    /// Unfinished calls by ID, and whether each has been proposed since this node became leader.
+    in_flight: BTreeMap<u64, (AuditRecord, bool)>,
     ended: VecDeque<AuditRecord>,
-    /// The last call that its caller is to repeat. The repeats share its record, up to this time of day.
+    /// The last call that its caller must retry. Retries share its record until the given wall-clock time.
     repeated: Option<(AuditRecord, u64)>,
-    /// When a denied call was last kept, by the role and name of the caller.
+    /// When a denied call was last recorded, by the caller's role and name.
     denied: BTreeMap<(String, String), u64>,
 }
 
-impl Unaudited {
-    /// The command for the records that wait. They wait for as long as the log has a format that knows no audit.
+impl AuditQueue {
+    /// Drains the pending records into a command. They stay queued while the log uses an older format without audit
+    /// support.
     pub(super) fn take(&mut self, format: u32) -> Option<Command> {
         if format != FORMAT_VERSION {
             return None;
         }
         let mut records: Vec<_> = self.ended.drain(..).collect();
-        for (record, is_proposed) in self.under_way.values_mut() {
+        for (record, is_proposed) in self.in_flight.values_mut() {
             records.extend((!std::mem::replace(is_proposed, true)).then(|| record.clone()));
         }
-        (!records.is_empty()).then_some(Command::NoteCalls(records))
+        (!records.is_empty()).then_some(Command::RecordCalls(records))
     }
 
-    /// What this node proposed may be lost, while the commands of these calls still wait.
-    pub(super) fn propose_anew(&mut self) {
-        self.under_way.values_mut().for_each(|(_, is_proposed)| *is_proposed = false);
+    /// Marks in-flight calls as not proposed. Earlier proposals may be lost while these calls' commands are still
+    /// queued.
+    pub(super) fn reset_proposed(&mut self) {
+        self.in_flight.values_mut().for_each(|(_, is_proposed)| *is_proposed = false);
     }
 
-    fn keeps_denied(&mut self, record: &AuditRecord) -> bool {
-        self.denied.retain(|_, at| record.unix_ms.abs_diff(*at) < DENIED_EACH_MS);
+    fn admit_denied(&mut self, record: &AuditRecord) -> bool {
+        self.denied.retain(|_, at| record.unix_ms.abs_diff(*at) < DENIED_INTERVAL_MS);
         let caller = (record.role.clone(), record.name.clone());
         !self.denied.contains_key(&caller) && self.denied.insert(caller, record.unix_ms).is_none()
     }
 }
 
 impl Replica {
-    fn note_call(&mut self, record: &AuditRecord) {
+    fn record_call(&mut self, record: &AuditRecord) {
         if self.clock.is_some() {
-            if self.unaudited.ended.len() == WAITING_MAX {
-                self.unaudited.ended.pop_front();
+            if self.audit_queue.ended.len() == PENDING_MAX {
+                self.audit_queue.ended.pop_front();
             }
-            self.unaudited.ended.push_back(record.clone());
+            self.audit_queue.ended.push_back(record.clone());
             self.wake.notify_one();
         }
     }
 }
 
-fn shortened(text: &str) -> String {
+fn truncate(text: &str) -> String {
     text.chars().take(TEXT_MAX).collect()
 }
 
@@ -103,7 +106,7 @@ fn record_of<T>(request: &Request<T>, subject: &str) -> AuditRecord {
         id: getrandom::u64().unwrap_or(unix_ms),
         unix_ms,
         call: call.unwrap_or_default().to_owned(),
-        subject: shortened(subject),
+        subject: truncate(subject),
         role: identity.map(|who| who.role().to_string()).unwrap_or_default(),
         name: identity.map(|who| who.name().to_owned()).unwrap_or_default(),
         certificate: peer.and_then(|peer| peer.serial.as_deref()).unwrap_or_default().to_owned(),
@@ -142,8 +145,8 @@ fn log(record: &AuditRecord) {
     }
 }
 
-/// Checks the role of the caller, and notes the call if it is denied.
-pub(super) fn allow<T>(
+/// Checks the caller's role and records the call if it is denied.
+pub(super) fn authorize<T>(
     replica: &SharedReplica,
     request: &Request<T>,
     roles: &[Role],
@@ -153,14 +156,14 @@ pub(super) fn allow<T>(
         let record = AuditRecord { result: "denied".into(), ..record_of(request, subject) };
         log(&record);
         let mut replica = lock(replica);
-        if replica.unaudited.keeps_denied(&record) {
-            replica.note_call(&record);
+        if replica.audit_queue.admit_denied(&record) {
+            replica.record_call(&record);
         }
     })
 }
 
-/// A call of the audit that is under way. If it is dropped, its result stays unknown.
-pub(super) struct Audited {
+/// An audited call in progress. If it is dropped, its result is left unknown.
+pub(super) struct AuditedCall {
     replica: SharedReplica,
     record: AuditRecord,
     pub(super) caller: Caller,
@@ -176,33 +179,33 @@ pub(super) fn by(caller: &Caller) -> String {
     }
 }
 
-impl Audited {
-    /// Checks the role of the caller, and notes the call.
-    pub(super) fn begin<T>(
+impl AuditedCall {
+    /// Checks the caller's role and records the call.
+    pub(super) fn start<T>(
         replica: &SharedReplica,
         request: &Request<T>,
         roles: &[Role],
         subject: &str,
     ) -> Result<Self, Status> {
-        let caller = allow(replica, request, roles, subject)?;
+        let caller = authorize(replica, request, roles, subject)?;
         let (record, mut locked) = (record_of(request, subject), lock(replica));
         let is_repeat = |(last, until_ms): &mut (AuditRecord, u64)| {
             record.unix_ms <= *until_ms
                 && (&last.certificate, &last.call, &last.subject)
                     == (&record.certificate, &record.call, &record.subject)
         };
-        let record = locked.unaudited.repeated.take_if(is_repeat).map_or(record, |(first, _)| first);
-        locked.unaudited.under_way.insert(record.id, (record.clone(), false));
+        let record = locked.audit_queue.repeated.take_if(is_repeat).map_or(record, |(first, _)| first);
+        locked.audit_queue.in_flight.insert(record.id, (record.clone(), false));
         Ok(Self { replica: Arc::clone(replica), record, by: by(&caller), caller })
     }
 
-    /// The change is not complete, and the caller is to repeat the call.
-    pub(super) fn goes_on(&self) {
-        lock(&self.replica).unaudited.repeated =
-            Some((self.record.clone(), clock::unix_ms() + REPEATED_WITHIN_MS));
+    /// Records that the change is incomplete and the caller will retry.
+    pub(super) fn expect_retry(&self) {
+        lock(&self.replica).audit_queue.repeated =
+            Some((self.record.clone(), clock::unix_ms() + RETRY_WINDOW_MS));
     }
 
-    /// Notes the result, and hands it on.
+    /// Records and returns the result.
     pub(super) fn end<A>(&self, result: Result<A, Status>) -> Result<Response<A>, Status> {
         self.finish(result, |_| ("done".to_owned(), String::new()))
     }
@@ -217,7 +220,7 @@ impl Audited {
             let Some(first) = rejected.first() else { return ("done".to_owned(), String::new()) };
             let outcome = if rejected.len() == results.len() { "refused" } else { "done" };
             let reason = format!("{} of {} rejected: {}", rejected.len(), results.len(), first.refusal);
-            (outcome.to_owned(), shortened(&reason))
+            (outcome.to_owned(), truncate(&reason))
         })
     }
 
@@ -229,27 +232,27 @@ impl Audited {
     ) -> Result<Response<A>, Status> {
         let mut record = self.record.clone();
         (record.result, record.reason) = match &result {
-            Ok(answer) => describe(answer),
-            Err(status) if status.code() == Code::Unavailable => (String::new(), shortened(status.message())),
-            Err(status) => ("refused".to_owned(), shortened(status.message())),
+            Ok(response) => describe(response),
+            Err(status) if status.code() == Code::Unavailable => (String::new(), truncate(status.message())),
+            Err(status) => ("refused".to_owned(), truncate(status.message())),
         };
-        // A caller that is sent to the leader is noted there.
+        // A redirected call is logged by the leader.
         if !result.as_ref().is_err_and(|status| status.metadata().contains_key(super::LEADER_METADATA)) {
             log(&record);
         }
         let mut replica = lock(&self.replica);
-        replica.unaudited.under_way.remove(&record.id);
-        replica.note_call(&record);
+        replica.audit_queue.in_flight.remove(&record.id);
+        replica.record_call(&record);
         result.map(Response::new)
     }
 }
 
-impl Drop for Audited {
+impl Drop for AuditedCall {
     fn drop(&mut self) {
         let mut replica = lock(&self.replica);
-        // The caller has hung up, and its command may still be proposed.
-        if let Some((record, false)) = replica.unaudited.under_way.remove(&self.record.id) {
-            replica.note_call(&record);
+        // The caller has disconnected, but its command may still be proposed.
+        if let Some((record, false)) = replica.audit_queue.in_flight.remove(&self.record.id) {
+            replica.record_call(&record);
         }
     }
 }

@@ -5,22 +5,22 @@ use leasehold_proto::time::LocalTime;
 use nix::time::{ClockId, clock_gettime};
 use std::time::Duration;
 
-/// The monotonic time now; the origin if the system has no such clock, which Linux has since 2.6.39.
+/// The current monotonic time, or zero if the clock is unsupported (before Linux 2.6.39).
 pub(super) fn now() -> LocalTime {
-    let span = clock_gettime(ClockId::CLOCK_BOOTTIME).map(Duration::from).unwrap_or_default();
-    LocalTime::ZERO + span
+    let elapsed = clock_gettime(ClockId::CLOCK_BOOTTIME).map(Duration::from).unwrap_or_default();
+    LocalTime::ZERO + elapsed
 }
 
-/// The time of day, in milliseconds since 1970.
+/// Wall-clock time, in milliseconds since the Unix epoch.
 pub(super) fn unix_ms() -> u64 {
-    let span = clock_gettime(ClockId::CLOCK_REALTIME).map(Duration::from).unwrap_or_default();
-    u64::try_from(span.as_millis()).unwrap_or(u64::MAX)
+    let elapsed = clock_gettime(ClockId::CLOCK_REALTIME).map(Duration::from).unwrap_or_default();
+    u64::try_from(elapsed.as_millis()).unwrap_or(u64::MAX)
 }
 
 #[cfg(test)]
 mod tests {
     #[test]
-    fn it_goes_forward() {
+    fn is_monotonic() {
         let before = super::now();
         assert!(before > leasehold_proto::time::LocalTime::ZERO && super::now() >= before);
     }

@@ -1,8 +1,8 @@
-//! The configuration of a store node, and the errors that keep it from starting.
+//! Store node configuration and startup errors.
 
+use super::bootstrap::{RestoreFrom, read_export};
 use super::dns::{Keys, KeysError};
 use super::export::ExportError;
-use super::founding::{RestoreFrom, read_export};
 use crate::history::{HistoryConfig, HistoryError};
 use crate::raft::{self, NodeAddress, NodeConfig, OnDamage};
 use crate::rocks::DiskLimits;
@@ -12,44 +12,35 @@ use std::io;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
-/// The whole configuration of a store node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StoreConfig {
     /// The cluster's name, as in all certificates.
     pub cluster: String,
     /// This node's name, which is in its certificate and in `nodes`.
     pub name: String,
-    /// The data folder. No other node may use it.
+    /// Must not be shared with another node.
     pub data_dir: PathBuf,
-    /// Where it listens.
     pub listen: SocketAddr,
     /// The address at which other nodes, frontends and administrators reach it: `HOST:PORT` or `[IPV6]:PORT`.
     pub advertise: String,
-    /// All store nodes, this one included. The first founds the cluster.
+    /// All store nodes, including this one. The first bootstraps the cluster.
     pub nodes: Vec<NodeAddress>,
-    /// How connections are protected.
     pub security: SecurityConfig,
-    /// How fast store nodes notice that another one is silent.
     pub timing: raft::Timing,
-    /// What to do when the log on disk is damaged.
     pub on_damage: OnDamage,
-    /// Limits on the memory of the databases.
     pub limits: DiskLimits,
-    /// Whether the node keeps a history.
+    /// `None` disables the lease history.
     pub history: Option<HistoryConfig>,
     /// The file with the keys that sign DNS updates.
     pub dns_keys: Option<PathBuf>,
-    /// Found a blank cluster from the export of an old one, whose quorum is lost for good.
+    /// Restores an empty cluster from the export of one that has permanently lost quorum.
     pub restore: Option<RestoreFrom>,
 }
 
-/// Why a store node does not start.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
-    /// The certificates cannot be used.
     #[error(transparent)]
     Tls(#[from] TlsError),
-    /// A name is not valid.
     #[error(transparent)]
     Name(#[from] IdentityError),
     /// The certificate belongs to another process.
@@ -62,24 +53,14 @@ pub enum StartError {
         /// The name in the certificate.
         found: String,
     },
-    /// The node cannot listen on its address.
     #[error("cannot listen on {address}: {detail}")]
-    Listen {
-        /// The address.
-        address: SocketAddr,
-        /// What the system says.
-        detail: String,
-    },
-    /// The export from which the cluster is to be founded cannot be used.
+    Listen { address: SocketAddr, detail: String },
     #[error("cannot restore the cluster: {0}")]
     Export(#[from] ExportError),
-    /// The keys for DNS updates cannot be read.
     #[error(transparent)]
     DnsKeys(#[from] KeysError),
-    /// The history cannot be opened.
     #[error(transparent)]
     History(#[from] HistoryError),
-    /// Configuration, disk or Raft.
     #[error(transparent)]
     Raft(#[from] raft::StartError),
     /// The gRPC service descriptors built into this program cannot be read.
@@ -88,7 +69,7 @@ pub enum StartError {
 }
 
 impl StartError {
-    /// The error for an address on which the node cannot listen, with advice on what to do.
+    /// Builds a `Listen` error that suggests a remedy.
     pub(super) fn listen(address: SocketAddr, error: &io::Error) -> Self {
         let remedy = match error.kind() {
             io::ErrorKind::AddrInUse => {
@@ -109,7 +90,7 @@ impl StartError {
 }
 
 impl StoreConfig {
-    /// For Raft: a node's own address is the one it advertises.
+    /// Builds the Raft configuration, with `advertise` as this node's address.
     pub(super) fn raft(&self) -> NodeConfig {
         let members = self.nodes.iter().map(|node| {
             let own = node.name == self.name;
@@ -123,8 +104,8 @@ impl StoreConfig {
         config
     }
 
-    /// Reads the export from which the cluster is to be founded, if there is one. So an unusable file is reported
-    /// before anything starts. A node that has a log belongs to a cluster already, and needs no export.
+    /// Validates the export to restore from, if any, before anything starts. A node that has a log already belongs to
+    /// a cluster and needs no export.
     pub(super) fn check_export(&self) -> Result<(), StartError> {
         if let Some(from) = self.restore.as_ref().filter(|_| !self.data_dir.join("log").exists()) {
             read_export(&from.file, &self.cluster)?;
@@ -132,10 +113,7 @@ impl StoreConfig {
         Ok(())
     }
 
-    /// Reads the keys for DNS updates, if there is such a file.
-    ///
-    /// # Errors
-    /// The node would not start with it.
+    /// Validates the DNS key file, if one is configured.
     pub fn check_dns_keys(&self) -> Result<(), KeysError> {
         self.dns_keys.as_deref().map_or(Ok(()), |file| Keys::read(file).map(drop))
     }

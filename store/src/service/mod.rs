@@ -1,40 +1,41 @@
-//! The shells around the pure parts of the store: everything with a clock, randomness, tasks and gRPC.
+//! The store's I/O shell: clocks, randomness, tasks and gRPC.
 //!
-//! Owns: a whole store node in one process ([`StoreProcess`]): the holder of the machine and the hub, the task that
-//! combines commands into log entries while this node leads, the services for frontends and administrators. Does not
-//! know: what commands mean (`machine`), what each session is sent (`hub`), how entries are agreed on (`raft`),
-//! configuration files (the `leasehold` command maps these to [`StoreConfig`]).
+//! [`StoreProcess`] runs one node: the machine and session manager, the leader task that batches commands into log
+//! entries, and the services for frontends and administrators. The `leasehold` binary builds its [`StoreConfig`] from
+//! the node file.
 //!
-//! Invariants: the one lock, around machine and hub, is never held across an await. Every queue is bounded, and a
-//! reader that is too slow for its queue is disconnected. A frontend is told only what is committed.
+//! Invariants:
+//! - The single lock around the machine and session manager is never held across an await.
+//! - Every queue is bounded, and a reader that falls behind is disconnected.
+//! - Frontends receive only committed state.
 
 mod admin;
 mod audit;
+mod bootstrap;
 mod clock;
 mod config;
 mod dns;
 pub mod export;
-mod figures;
-mod founding;
-mod history_upkeep;
+mod history_tasks;
+mod in_flight;
 mod journal;
 mod leader;
 mod leases;
 mod members;
-mod news;
+mod metrics;
 mod node;
 mod outbound;
 mod relationship_states;
 mod replica;
 mod session;
+mod streams;
 #[cfg(test)]
 mod tests;
 mod traces;
-mod under_way;
 
 pub use admin::LEADER_METADATA;
+pub use bootstrap::RestoreFrom;
 pub use config::{StartError, StoreConfig};
 pub use dns::KeysError;
-pub use figures::{ClusterFigures, PartnerFigures, StoreFigures, Surroundings};
-pub use founding::RestoreFrom;
-pub use node::{Running, StopReason, StoreProcess};
+pub use metrics::{ClusterMetrics, NodeHealth, PartnerMetrics, StoreMetrics};
+pub use node::{StopReason, StoreHandle, StoreProcess};

@@ -1,24 +1,22 @@
-//! A whole store node in one process.
+//! Starts and stops a store node: certificates, listener, disk and Raft, the leader task and the services, in that
+//! order.
 //!
-//! Owns: starting everything in order (certificates, listener, disk and Raft, the leader's task, the services), and
-//! stopping it. Does not know: configuration files, signals, how a process exits. Inputs: a [`StoreConfig`]. Outputs: a
-//! running node, or why it cannot start; later the reason why it stopped. Invariants: the node listens before it opens
-//! its disk, so that a second process of the same node notices the first. If an earlier process was killed, the node
-//! waits until that process has released the port and the data folder. A node that cannot go on says why, and serves
-//! nobody.
+//! The node listens before it opens its disk, so that a second process of the same node notices the first. If an
+//! earlier process was killed, the node waits for it to release the port and data directory. After a fatal error, it
+//! reports the reason and stops serving.
 //!
-//! Why the futures are boxed: a crate that awaits another crate's async fn compiles it again. Here that would be all of
-//! openraft and tonic, once for the program and once for each test.
+//! The futures are boxed because a crate that awaits another crate's async fn compiles it again. Here that would be
+//! all of openraft and tonic, once for the binary and once for each test.
 
 use super::admin::AdminService;
-use super::audit::name_call;
+use super::audit::attach_path;
 use super::config::{StartError, StoreConfig};
 use super::dns::Updater;
-use super::figures::{self, Looker, StoreFigures, Surroundings};
-use super::history_upkeep;
+use super::history_tasks;
 use super::leader::Leader;
 use super::leases::LeasesService;
 use super::members::{self, MembersService};
+use super::metrics::{self, HealthSampler, NodeHealth, StoreMetrics};
 use super::replica::{Replica, SharedReplica, lock};
 use super::session::{MESSAGE_BYTES_MAX, SessionService};
 use crate::history::{History, HistoryConfig, HistoryError};
@@ -26,14 +24,14 @@ use crate::raft::{self, MAX_MESSAGE_BYTES, NodeMetrics, RaftNode};
 use crate::rocks::DiskError;
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use leasehold_proto::feed::PIECE_LEN_MAX;
+use leasehold_proto::feed::CHUNK_LEN_MAX;
 use leasehold_proto::tls::{self, ConnectionLimits, Incoming};
 use leasehold_proto::v1::ProcessInfo;
 use leasehold_proto::v1::admin_server::AdminServer;
 use leasehold_proto::v1::frontend_session_server::FrontendSessionServer;
 use leasehold_proto::v1::leases_server::LeasesServer;
 use leasehold_proto::v1::members_server::MembersServer;
-use leasehold_store_core::hub::HubSettings;
+use leasehold_store_core::manager::ManagerSettings;
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use std::fmt;
 use std::io;
@@ -50,22 +48,22 @@ use tonic_health::ServingStatus;
 use tower::layer::util::{Identity, Stack};
 use tower::util::MapRequestLayer;
 
-type NameCall = fn(http::Request<Body>) -> http::Request<Body>;
+type AttachPath = fn(http::Request<Body>) -> http::Request<Body>;
 
 /// The number of open files that a node needs. It may have five databases (log, state, history, a snapshot sent, one received)
 /// with 512 files each, and its connections.
 const FILES_NEEDED: u64 = 4096;
-/// How many commands of administrators may wait.
+/// Capacity of the queue for administrators' commands.
 const ADMIN_QUEUE: usize = 16;
-/// How many questions to the history, and how many backups, may read the disk at once.
+/// Concurrency limit for history queries and, separately, for backups.
 const DISK_READERS: usize = 2;
-/// How many watches of events and pools a node serves at once.
+/// Maximum number of concurrent event and pool watches.
 const WATCHES_MAX: usize = 256;
-/// How long an earlier process of this node may take to end after it was killed. It may have much memory to release.
-const PREDECESSOR_GOES: Duration = Duration::from_secs(10);
+/// How long to wait for a killed predecessor to exit. It may have a lot of memory to release.
+const PREDECESSOR_TIMEOUT: Duration = Duration::from_secs(10);
 const PREDECESSOR_POLL: Duration = Duration::from_millis(100);
-/// How long connections may take to end by themselves when the node stops.
-const GOODBYE: Duration = Duration::from_secs(2);
+/// How long connections may take to close at shutdown.
+const SHUTDOWN_GRACE: Duration = Duration::from_secs(2);
 
 /// Starts store nodes.
 #[derive(Debug)]
@@ -74,20 +72,19 @@ pub struct StoreProcess;
 /// Why a node stopped.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum StopReason {
-    /// It was asked to.
-    Asked,
-    /// It cannot go on: print this and exit with a failure.
+    Requested,
+    /// A fatal error. The caller should print it and exit with a failure.
     Failed(String),
 }
 
-/// A running store node. If this is dropped, the node runs until its runtime ends. [`Self::shutdown`] stops it
-/// properly.
-pub struct Running {
+/// Handle to a running store node. Dropping it leaves the node running until its runtime ends; use [`Self::shutdown`]
+/// to stop it cleanly.
+pub struct StoreHandle {
     node: RaftNode<Replica>,
     replica: SharedReplica,
     address: SocketAddr,
     leading: watch::Receiver<bool>,
-    surroundings: watch::Receiver<Surroundings>,
+    node_health: watch::Receiver<NodeHealth>,
     stop: CancellationToken,
     stopped: watch::Receiver<Option<StopReason>>,
     tasks: Mutex<Vec<JoinHandle<()>>>,
@@ -97,14 +94,12 @@ pub struct Running {
 impl StoreProcess {
     /// Starts a node. Must be called within a tokio runtime.
     ///
-    /// # Errors
-    /// [`StartError`]: names, certificates, the address, the disk, a damaged log. If the other nodes refuse this one (a
-    /// wrong cluster, a name in use), [`Running::wait`] says so later.
-    pub fn start(config: StoreConfig) -> BoxFuture<'static, Result<Running, StartError>> {
-        Self::started(config).boxed()
+    /// Rejection by the other nodes (wrong cluster, name in use) is reported later, by [`StoreHandle::wait`].
+    pub fn start(config: StoreConfig) -> BoxFuture<'static, Result<StoreHandle, StartError>> {
+        Self::start_inner(config).boxed()
     }
 
-    async fn started(config: StoreConfig) -> Result<Running, StartError> {
+    async fn start_inner(config: StoreConfig) -> Result<StoreHandle, StartError> {
         let security = config.open_security()?;
         config.check_export()?;
         config.check_dns_keys()?;
@@ -114,8 +109,8 @@ impl StoreProcess {
         let address = incoming.local_address();
 
         let wake = Arc::new(Notify::new());
-        let replica = Arc::new(Mutex::new(Replica::new(HubSettings::default(), Arc::clone(&wake))));
-        let broken = lock(&replica).broken();
+        let replica = Arc::new(Mutex::new(Replica::new(ManagerSettings::default(), Arc::clone(&wake))));
+        let fatal_error = lock(&replica).fatal_error();
         let history = match &config.history {
             Some(history) => Some(open_history(history).await?),
             None => None,
@@ -123,7 +118,7 @@ impl StoreProcess {
         lock(&replica).history.clone_from(&history);
         let connector = raft::connector(config.cluster.clone(), security.clone());
         let node = RaftNode::start(config.raft(), Arc::clone(&connector), Arc::clone(&replica)).await?;
-        node.set_process(ProcessInfo::own(&security));
+        node.set_process(ProcessInfo::current(&security));
 
         if config.restore.is_some() && lock(&replica).machine.cluster().is_some() {
             // Log reference: `--restore` was ignored because the data directory is not empty. Remove the flag, or,
@@ -153,17 +148,18 @@ impl StoreProcess {
         let stop = CancellationToken::new();
         let (ended, stopped) = watch::channel(None);
         let (health, health_service) = tonic_health::server::health_reporter();
-        let described = || {
+        let reflection = || {
             tonic_reflection::server::Builder::configure()
                 .register_encoded_file_descriptor_set(leasehold_proto::DESCRIPTORS)
                 .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)
         };
-        let undescribed = |error: tonic_reflection::server::Error| StartError::Descriptors(error.to_string());
+        let reflection_error =
+            |error: tonic_reflection::server::Error| StartError::Descriptors(error.to_string());
         let session = FrontendSessionServer::new(SessionService::new(Arc::clone(&replica), node.metrics()))
             .max_decoding_message_size(MESSAGE_BYTES_MAX)
             .max_encoding_message_size(MAX_MESSAGE_BYTES);
         let router = tls::server()
-            .layer(MapRequestLayer::new(name_call as NameCall))
+            .layer(MapRequestLayer::new(attach_path as AttachPath))
             .add_service(session)
             .add_service(MembersServer::new(MembersService { admin: Arc::clone(&admin) }))
             .add_service(
@@ -171,42 +167,43 @@ impl StoreProcess {
                     .max_decoding_message_size(MAX_MESSAGE_BYTES)
                     .max_encoding_message_size(MAX_MESSAGE_BYTES),
             )
-            .add_service(LeasesServer::new(leases.clone()).max_encoding_message_size(PIECE_LEN_MAX))
+            .add_service(LeasesServer::new(leases.clone()).max_encoding_message_size(CHUNK_LEN_MAX))
             .add_service(node.service())
             .add_service(health_service)
-            .add_service(described().build_v1().map_err(undescribed)?)
-            // Python's library and older tools know only this one.
-            .add_service(described().build_v1alpha().map_err(undescribed)?);
+            .add_service(reflection().build_v1().map_err(reflection_error)?)
+            // Python's library and older tools support only this version.
+            .add_service(reflection().build_v1alpha().map_err(reflection_error)?);
         let server = tokio::spawn(serve(router, incoming, stop.clone(), ended.clone()));
-        let (seen, surroundings) = watch::channel(Surroundings::default());
-        let (data_dir, write_allowed) = (config.data_dir.clone(), config.timing.write_allowed());
-        let looker =
-            Looker { node: node.clone(), security, data_dir, write_allowed, history: history.clone() };
+        let (health_sender, node_health) = watch::channel(NodeHealth::default());
+        let (data_dir, max_write_latency) = (config.data_dir.clone(), config.timing.max_write_latency());
+        let sampler = HealthSampler {
+            node: node.clone(),
+            security,
+            data_dir,
+            max_write_latency,
+            history: history.clone(),
+        };
         let mut tasks = vec![
-            tokio::spawn(looker.run(seen)),
+            tokio::spawn(sampler.run(health_sender)),
             tokio::spawn(leases.follow()),
-            tokio::spawn(members::note_joins(node.clone())),
+            tokio::spawn(members::record_joins(node.clone())),
             tokio::spawn(updater.run(leading.clone())),
             tokio::spawn(lead(leader, ended.clone())),
             tokio::spawn(report_health(health, leading.clone())),
-            tokio::spawn(watch_failures(node.stopped(), broken, ended)),
+            tokio::spawn(watch_failures(node.stopped(), fatal_error, ended)),
         ];
         if let Some(history) = history {
-            tasks.push(tokio::spawn(history_upkeep::fill_gaps(
-                Arc::clone(&history),
-                node.clone(),
-                connector,
-            )));
-            tasks.push(tokio::spawn(history_upkeep::write_lines(Arc::clone(&history))));
-            tasks.push(tokio::spawn(history_upkeep::drop_old_days(history)));
+            tasks.push(tokio::spawn(history_tasks::fill_gaps(Arc::clone(&history), node.clone(), connector)));
+            tasks.push(tokio::spawn(history_tasks::write_lines(Arc::clone(&history))));
+            tasks.push(tokio::spawn(history_tasks::drop_old_days(history)));
         }
         tracing::info!(event = "store_up", name = %config.name, cluster = %config.cluster, %address, "the store node is up");
-        Ok(Running {
+        Ok(StoreHandle {
             node,
             replica,
             address,
             leading,
-            surroundings,
+            node_health,
             stop,
             stopped,
             tasks: Mutex::new(tasks),
@@ -215,21 +212,21 @@ impl StoreProcess {
     }
 }
 
-/// Opens the listener. If the port is in use, waits a while: an earlier process of this node may not have ended yet.
+/// Binds the listener, retrying while the port is in use, since an earlier process may still be exiting.
 async fn bind(address: SocketAddr) -> Result<TcpListener, StartError> {
-    let began = Instant::now();
-    let mut said = false;
+    let start = Instant::now();
+    let mut warned = false;
     loop {
         let error = match TcpListener::bind(address).await {
             Ok(listener) => return Ok(listener),
             Err(error) => error,
         };
-        if error.kind() != io::ErrorKind::AddrInUse || began.elapsed() > PREDECESSOR_GOES {
+        if error.kind() != io::ErrorKind::AddrInUse || start.elapsed() > PREDECESSOR_TIMEOUT {
             return Err(StartError::listen(address, &error));
         }
-        if !said {
-            said = true;
-            let secs = PREDECESSOR_GOES.as_secs();
+        if !warned {
+            warned = true;
+            let secs = PREDECESSOR_TIMEOUT.as_secs();
             // Log reference: Another process is using the port, and this one waits up to ten seconds for it. This
             // is normal just after `kill -9`. Otherwise stop the other process or choose another port.
             tracing::warn!(event = "port_in_use", %address, "the port is in use: waiting up to {secs} s for it to be released");
@@ -238,20 +235,19 @@ async fn bind(address: SocketAddr) -> Result<TcpListener, StartError> {
     }
 }
 
-/// Opens the history. Waits a while if an earlier process of this node still has it open.
+/// Opens the history, retrying while an earlier process still has it open.
 async fn open_history(config: &HistoryConfig) -> Result<Arc<History>, StartError> {
-    let began = Instant::now();
+    let start = Instant::now();
     loop {
         match History::open(config.clone()) {
-            Err(HistoryError::Disk(DiskError::InUse { .. })) if began.elapsed() < PREDECESSOR_GOES => {}
+            Err(HistoryError::Disk(DiskError::InUse { .. })) if start.elapsed() < PREDECESSOR_TIMEOUT => {}
             opened => return Ok(Arc::new(opened?)),
         }
         tokio::time::sleep(PREDECESSOR_POLL).await;
     }
 }
 
-/// Raises this process's limit on open files to the largest that the system allows. Databases and connections need more
-/// than the usual 1024.
+/// Raises the open file limit to the hard limit. Databases and connections need more than the usual 1024.
 fn raise_file_limit() {
     let raised = getrlimit(Resource::RLIMIT_NOFILE)
         .and_then(|(_, hard)| setrlimit(Resource::RLIMIT_NOFILE, hard, hard).map(|()| hard));
@@ -272,7 +268,7 @@ fn raise_file_limit() {
 }
 
 async fn serve(
-    router: tonic::transport::server::Router<Stack<MapRequestLayer<NameCall>, Identity>>,
+    router: tonic::transport::server::Router<Stack<MapRequestLayer<AttachPath>, Identity>>,
     incoming: Incoming,
     stop: CancellationToken,
     ended: watch::Sender<Option<StopReason>>,
@@ -284,7 +280,7 @@ async fn serve(
     }
 }
 
-/// Leads whenever this node is the leader, until this fails for good.
+/// Runs the leader task and stops the node if it fails.
 async fn lead(leader: Leader, ended: watch::Sender<Option<StopReason>>) {
     if let Err(reason) = leader.run().await {
         end(&ended, StopReason::Failed(reason));
@@ -305,8 +301,8 @@ fn end(ended: &watch::Sender<Option<StopReason>>, reason: StopReason) {
 /// them.
 async fn report_health(health: tonic_health::server::HealthReporter, mut leading: watch::Receiver<bool>) {
     loop {
-        let leads = *leading.borrow_and_update();
-        let status = if leads { ServingStatus::Serving } else { ServingStatus::NotServing };
+        let is_leader = *leading.borrow_and_update();
+        let status = if is_leader { ServingStatus::Serving } else { ServingStatus::NotServing };
         health.set_service_status("leasehold.v1.FrontendSession", status).await;
         if leading.changed().await.is_err() {
             return;
@@ -314,14 +310,14 @@ async fn report_health(health: tonic_health::server::HealthReporter, mut leading
     }
 }
 
-/// Waits until Raft, the disk or the machine has failed for good.
+/// Waits for a fatal error in Raft, the disk or the machine.
 async fn watch_failures(
     mut raft: watch::Receiver<Option<String>>,
     mut machine: watch::Receiver<Option<String>>,
     ended: watch::Sender<Option<StopReason>>,
 ) {
     tokio::select! {
-        // The machine's own reason first: Raft sees only that it has failed.
+        // Prefer the machine's reason: Raft knows only that it failed.
         biased;
         Ok(reason) = machine.wait_for(Option::is_some) => failed(&reason, &ended),
         Ok(reason) = raft.wait_for(Option::is_some) => failed(&reason, &ended),
@@ -335,69 +331,68 @@ fn failed(reason: &Option<String>, ended: &watch::Sender<Option<StopReason>>) {
     }
 }
 
-impl fmt::Debug for Running {
+impl fmt::Debug for StoreHandle {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Running").field("address", &self.address).finish_non_exhaustive()
+        f.debug_struct("StoreHandle").field("address", &self.address).finish_non_exhaustive()
     }
 }
 
-impl Running {
-    /// The address on which the node listens. If port 0 was configured, it has the port that the system chose.
+impl StoreHandle {
+    /// The bound address, with the actual port if port 0 was configured.
     #[must_use]
     pub fn address(&self) -> SocketAddr {
         self.address
     }
 
-    /// Whether this node leads and serves frontends; watch it for changes.
+    /// Watches whether this node is the leader and serving frontends.
     #[must_use]
     pub fn leading(&self) -> watch::Receiver<bool> {
         self.leading.clone()
     }
 
-    /// Raft's metrics, kept current.
+    /// Subscribes to Raft's metrics.
     #[must_use]
     pub fn metrics(&self) -> watch::Receiver<NodeMetrics> {
         self.node.metrics()
     }
 
-    /// Raft's metrics as of this moment, in which a leader that is not heard does not count.
+    /// Computes fresh Raft metrics, omitting an unreachable leader.
     #[must_use]
     pub fn metrics_now(&self) -> NodeMetrics {
         self.node.metrics_now()
     }
 
-    /// Returns once nobody holds the machine. A watchdog knows by this that the node is not stuck.
+    /// Acquires and releases the machine's lock, so that a watchdog can detect a stuck node.
     pub fn wait_for_machine(&self) {
         drop(lock(&self.replica));
     }
 
-    /// The figures of now. They take the lock of the machine for a time that grows with the number of pools.
+    /// Collects the node's metrics. Holds the machine's lock for a time that grows with the number of pools.
     #[must_use]
-    pub fn figures(&self) -> StoreFigures {
-        let surroundings = self.surroundings.borrow().clone();
-        figures::now(&self.node, surroundings)
+    pub fn store_metrics(&self) -> StoreMetrics {
+        let node_health = self.node_health.borrow().clone();
+        metrics::collect(&self.node, node_health)
     }
 
-    /// Waits until the node has stopped, and says why.
+    /// Waits until the node stops and returns the reason.
     pub async fn wait(&self) -> StopReason {
         let mut stopped = self.stopped.clone();
         tokio::select! {
             biased;
             reason = stopped.wait_for(Option::is_some) => match reason {
-                Ok(reason) => reason.clone().unwrap_or(StopReason::Asked),
-                Err(_) => StopReason::Asked,
+                Ok(reason) => reason.clone().unwrap_or(StopReason::Requested),
+                Err(_) => StopReason::Requested,
             },
-            () = self.stop.cancelled() => StopReason::Asked,
+            () = self.stop.cancelled() => StopReason::Requested,
         }
     }
 
-    /// Stops the node: frontends are told to connect elsewhere, pending data is written, databases are closed.
-    /// Idempotent.
+    /// Stops the node: redirects frontends, flushes pending data and closes the databases. Idempotent.
     pub fn shutdown(&self) -> BoxFuture<'_, ()> {
-        self.shut_down().boxed()
+        self.shutdown_inner().boxed()
     }
 
-    async fn shut_down(&self) {
+    async fn shutdown_inner(&self) {
         self.stop.cancel();
         let tasks = std::mem::take(&mut *self.tasks.lock().unwrap_or_else(PoisonError::into_inner));
         for task in &tasks {
@@ -407,7 +402,7 @@ impl Running {
         self.node.shutdown().await;
         let server = self.server.lock().unwrap_or_else(PoisonError::into_inner).take();
         if let Some(mut server) = server
-            && tokio::time::timeout(GOODBYE, &mut server).await.is_err()
+            && tokio::time::timeout(SHUTDOWN_GRACE, &mut server).await.is_err()
         {
             server.abort();
         }

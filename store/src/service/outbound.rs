@@ -1,8 +1,7 @@
-//! The outgoing side of one connection: a bounded queue between the hub and the gRPC stream.
+//! The bounded queue between the session manager and one connection's gRPC stream.
 //!
-//! Owns: the bounds, and the signals between the two ends. Does not know: what messages mean, beyond their size.
-//! Invariants: adding a message never waits, because the lock is held meanwhile. The queue is bounded by messages and
-//! by records. A reader that is too slow for these bounds is disconnected, and the caller counts it.
+//! Enqueueing never waits, because the replica's lock is held. The queue is bounded by both messages and records, and
+//! a reader that exceeds either limit is disconnected.
 
 use futures::stream::{self, Stream};
 use leasehold_proto::session::FromStore;
@@ -13,29 +12,29 @@ use tokio::sync::{Notify, mpsc};
 use tokio_util::sync::CancellationToken;
 use tonic::Status;
 
-/// The most messages queued for one connection.
+/// Maximum number of queued messages per connection.
 const MESSAGES_MAX: usize = 4096;
-/// The most records (events, leases, ranges) in these messages. A record has some hundreds of octets.
+/// Maximum number of records (events, leases, ranges) in those messages. A record is a few hundred bytes.
 const RECORDS_MAX: usize = 262_144;
-/// Loads pause when the queue is filled to one part in this many of either bound.
-const PAUSE_SHARE: usize = 8;
+/// Loading pauses when the queue reaches either limit divided by this.
+const PAUSE_DIVISOR: usize = 8;
 
-/// What both ends share.
+/// State shared by both ends.
 #[derive(Debug, Default)]
 pub(super) struct QueueState {
     /// Records queued.
     records: AtomicUsize,
-    /// Whether the hub was told to pause.
+    /// Whether the session manager has been asked to pause.
     paused: AtomicBool,
-    /// The reader was too slow: the stream ends at once.
-    cut: CancellationToken,
-    /// The hub has closed the connection: nothing more is read from it.
+    /// Ends the stream immediately because the reader was too slow.
+    abort: CancellationToken,
+    /// The session manager has closed the connection, so nothing more is read from it.
     pub(super) closed: CancellationToken,
-    /// Notified when an outcome has come. The connection may then have room for more messages.
+    /// Notified when an outcome arrives, which may allow reading more messages.
     pub(super) progress: Notify,
 }
 
-/// The hub's end.
+/// The session manager's end.
 #[derive(Debug)]
 pub(super) struct Outbound {
     sender: mpsc::Sender<FromStore>,
@@ -44,14 +43,12 @@ pub(super) struct Outbound {
 
 /// The result of adding a message.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Put {
-    /// Queued.
+pub(super) enum PushResult {
     Queued,
-    /// The message is queued, but the reader is behind. Pieces of loads should wait.
+    /// Queued, but the reader is behind, so loading should pause.
     Pause,
-    /// The reader is too slow, or gone.
+    /// The reader is too slow or has disconnected.
     Lost {
-        /// Whether the reader was too slow. If not, it is gone.
         slow: bool,
     },
 }
@@ -63,7 +60,6 @@ pub(super) struct Queue {
     pub(super) state: Arc<QueueState>,
 }
 
-/// Makes both ends.
 pub(super) fn outbound() -> (Outbound, Queue) {
     let (sender, receiver) = mpsc::channel(MESSAGES_MAX);
     let state = Arc::new(QueueState::default());
@@ -71,27 +67,27 @@ pub(super) fn outbound() -> (Outbound, Queue) {
 }
 
 impl Outbound {
-    pub(super) fn put(&self, message: FromStore) -> Put {
+    pub(super) fn push(&self, message: FromStore) -> PushResult {
         let records = records(&message);
         let queued = self.state.records.fetch_add(records, Ordering::Relaxed);
         let full = queued > 0 && queued.saturating_add(records) > RECORDS_MAX;
         match self.sender.try_send(message) {
-            Err(mpsc::error::TrySendError::Closed(_)) => return Put::Lost { slow: false },
-            Err(mpsc::error::TrySendError::Full(_)) => return self.cut(),
-            Ok(()) if full => return self.cut(),
+            Err(mpsc::error::TrySendError::Closed(_)) => return PushResult::Lost { slow: false },
+            Err(mpsc::error::TrySendError::Full(_)) => return self.abort(),
+            Ok(()) if full => return self.abort(),
             Ok(()) => {}
         }
         let waiting = MESSAGES_MAX - self.sender.capacity();
-        let behind = waiting > MESSAGES_MAX / PAUSE_SHARE || queued > RECORDS_MAX / PAUSE_SHARE;
+        let behind = waiting > MESSAGES_MAX / PAUSE_DIVISOR || queued > RECORDS_MAX / PAUSE_DIVISOR;
         if behind && !self.state.paused.swap(true, Ordering::Relaxed) {
-            return Put::Pause;
+            return PushResult::Pause;
         }
-        Put::Queued
+        PushResult::Queued
     }
 
-    fn cut(&self) -> Put {
-        self.state.cut.cancel();
-        Put::Lost { slow: true }
+    fn abort(&self) -> PushResult {
+        self.state.abort.cancel();
+        PushResult::Lost { slow: true }
     }
 }
 
@@ -103,32 +99,32 @@ impl Drop for Outbound {
 }
 
 impl Queue {
-    /// The messages as they go to the wire. `resume` is called when a reader that was behind has caught up.
+    /// Converts the queue into the response stream. `resume` is called when a lagging reader has caught up.
     pub(super) fn into_stream(
         self,
         resume: impl Fn() + Send + 'static,
     ) -> impl Stream<Item = Result<v1::StoreMessage, Status>> + Send + 'static {
         stream::unfold(Some((self, resume)), |state| async move {
             let (mut queue, resume) = state?;
-            let cut = queue.state.cut.clone();
+            let abort = queue.state.abort.clone();
             let message = tokio::select! {
                 biased;
-                () = cut.cancelled() => {
+                () = abort.cancelled() => {
                     let status = Status::resource_exhausted("the session's stream was read too slowly");
                     return Some((Err(status), None));
                 }
                 message = queue.receiver.recv() => message?,
             };
-            queue.took(&message, &resume);
+            queue.on_dequeue(&message, &resume);
             Some((Ok(v1::StoreMessage::from(&message)), Some((queue, resume))))
         })
     }
 
-    fn took(&self, message: &FromStore, resume: &impl Fn()) {
+    fn on_dequeue(&self, message: &FromStore, resume: &impl Fn()) {
         let records = records(message);
         let left = self.state.records.fetch_sub(records, Ordering::Relaxed).saturating_sub(records);
-        let caught_up =
-            self.receiver.len() <= MESSAGES_MAX / PAUSE_SHARE / 2 && left <= RECORDS_MAX / PAUSE_SHARE / 2;
+        let caught_up = self.receiver.len() <= MESSAGES_MAX / PAUSE_DIVISOR / 2
+            && left <= RECORDS_MAX / PAUSE_DIVISOR / 2;
         if caught_up && self.state.paused.swap(false, Ordering::Relaxed) {
             resume();
         }
@@ -144,7 +140,7 @@ fn records(message: &FromStore) -> usize {
         FromStore::Lookup { leases, .. } => leases.len(),
         FromStore::Welcome(_)
         | FromStore::Refused(_)
-        | FromStore::HeartbeatAnswer { .. }
+        | FromStore::HeartbeatAck { .. }
         | FromStore::Liveness(_)
         | FromStore::Traces(_)
         | FromStore::Inquire(_)
@@ -156,18 +152,18 @@ fn records(message: &FromStore) -> usize {
 mod tests {
     use super::*;
     use futures::StreamExt;
-    use leasehold_proto::words::LogIndex;
+    use leasehold_proto::types::LogIndex;
 
-    fn word() -> FromStore {
-        FromStore::HeartbeatAnswer { log_index: LogIndex(1), successor_ended: false }
+    fn heartbeat() -> FromStore {
+        FromStore::HeartbeatAck { log_index: LogIndex(1), successor_ended: false }
     }
 
     #[tokio::test]
-    async fn a_slow_reader_is_paused_then_cut_off() {
+    async fn slow_reader_is_paused_then_disconnected() {
         let (outbound, queue) = outbound();
-        let puts: Vec<Put> = (0..=MESSAGES_MAX).map(|_| outbound.put(word())).collect();
-        assert_eq!(puts.iter().filter(|p| **p == Put::Pause).count(), 1, "told once");
-        assert_eq!(puts.last(), Some(&Put::Lost { slow: true }));
+        let results: Vec<PushResult> = (0..=MESSAGES_MAX).map(|_| outbound.push(heartbeat())).collect();
+        assert_eq!(results.iter().filter(|p| **p == PushResult::Pause).count(), 1, "paused only once");
+        assert_eq!(results.last(), Some(&PushResult::Lost { slow: true }));
         let mut stream = Box::pin(queue.into_stream(|| {}));
         let ended = stream.next().await.unwrap().unwrap_err();
         assert_eq!(ended.code(), tonic::Code::ResourceExhausted);
@@ -175,11 +171,11 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_reader_that_catches_up_is_sent_more_and_a_closed_one_gets_the_rest() {
+    async fn caught_up_reader_is_resumed_and_closed_queue_is_drained() {
         let (outbound, queue) = outbound();
         let state = Arc::clone(&queue.state);
         for _ in 0..MESSAGES_MAX / 2 {
-            outbound.put(word());
+            outbound.push(heartbeat());
         }
         let resumed = Arc::new(AtomicUsize::new(0));
         let counter = Arc::clone(&resumed);
@@ -188,18 +184,18 @@ mod tests {
         }));
         drop(outbound);
         assert!(state.closed.is_cancelled());
-        let mut taken = 0;
+        let mut received = 0;
         while let Some(message) = stream.next().await {
             message.unwrap();
-            taken += 1;
+            received += 1;
         }
-        assert_eq!((taken, resumed.load(Ordering::Relaxed)), (MESSAGES_MAX / 2, 1));
+        assert_eq!((received, resumed.load(Ordering::Relaxed)), (MESSAGES_MAX / 2, 1));
     }
 
     #[test]
-    fn a_reader_that_is_gone_is_told_from_a_slow_one() {
+    fn dropped_reader_is_not_reported_as_slow() {
         let (outbound, queue) = outbound();
         drop(queue);
-        assert_eq!(outbound.put(word()), Put::Lost { slow: false });
+        assert_eq!(outbound.push(heartbeat()), PushResult::Lost { slow: false });
     }
 }

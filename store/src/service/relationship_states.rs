@@ -1,19 +1,19 @@
-//! Keeps the states of relationships and pools up to date while this node leads, and notes their changes.
+//! Keeps the states of relationships and pools current on the leader, and records changes as events.
 //!
-//! Owns how each partner stands, which it derives from machine and hub. `hub::RelationshipStates`
-//! judges the states. It is called when liveness has changed, and once a second, since a state may also follow from
-//! time and from sessions. Its cost grows with the number of relationships and pools.
+//! Partner statuses are derived here and evaluated by `RelationshipStates`. This runs on every liveness change and
+//! once a second, since states also depend on time and sessions. The cost grows with the number of relationships and
+//! pools.
 
 use super::clock;
 use super::replica::Replica;
-use leasehold_proto::words::FrontendId;
-use leasehold_store_core::hub::{PartnerStatus, RelationshipStates};
+use leasehold_proto::types::FrontendId;
+use leasehold_store_core::manager::{PartnerStatus, RelationshipStates};
 use std::collections::BTreeMap;
 
 impl Replica {
-    /// Judges the states of all relationships again, or forgets them if this node does not lead.
-    pub(super) fn look_at_states(&mut self) {
-        if !self.hub.is_leading() {
+    /// Re-evaluates all relationship states, or clears them if this node is not the leader.
+    pub(super) fn refresh_states(&mut self) {
+        if !self.manager.is_leading() {
             self.states = RelationshipStates::default();
             return;
         }
@@ -21,23 +21,23 @@ impl Replica {
         let statuses = self.partner_statuses();
         let status_of = |f: &FrontendId| statuses.get(f).copied().unwrap_or(PartnerStatus::NeverSeen);
         let at = self.time();
-        let mut news = self.states.judge(at, network.relationships.iter(), status_of);
+        let mut events = self.states.evaluate(at, network.relationships.iter(), status_of);
         let serving_partners = |f: &FrontendId, link| {
-            let mut partners = self.hub.partners_on(f, link);
+            let mut partners = self.manager.partners_on(f, link);
             partners.retain(|partner| status_of(partner) == PartnerStatus::Serving);
             partners
         };
-        news.extend(self.states.judge_links(at, &network, self.hub.links(), serving_partners));
+        events.extend(self.states.evaluate_links(at, &network, self.manager.links(), serving_partners));
         self.full_pools.count(&self.machine);
         let fills: Vec<_> = self.full_pools.fills(&self.machine).collect();
-        news.extend(self.full_pools.judge(at, fills.into_iter()));
-        news.into_iter().for_each(|event| self.note(event));
+        events.extend(self.full_pools.evaluate(at, fills.into_iter()));
+        events.into_iter().for_each(|event| self.push_event(event));
     }
 
     /// The status of each frontend that ever had a session.
     pub(super) fn partner_statuses(&self) -> BTreeMap<FrontendId, PartnerStatus> {
         let now = clock::now();
-        let live: BTreeMap<FrontendId, bool> = self.hub.liveness().collect();
+        let live: BTreeMap<FrontendId, bool> = self.manager.liveness().collect();
         let sessions = self.machine.sessions().filter(|s| s.current);
         let status = sessions.map(|s| {
             let status = if self.machine.is_draining(&s.frontend) {
@@ -48,10 +48,10 @@ impl Replica {
                 PartnerStatus::Stopped
             } else if s.declared_down.is_some() {
                 PartnerStatus::DeclaredDown
-            } else if self.hub.hears(now, s.epoch) {
+            } else if self.manager.has_recent_heartbeat(now, s.epoch) {
                 PartnerStatus::Loading
             } else {
-                PartnerStatus::Unheard
+                PartnerStatus::Unreachable
             };
             (s.frontend, status)
         });

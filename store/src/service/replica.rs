@@ -1,92 +1,86 @@
-//! The holder of the machine and the hub. Raft applies entries to it, and the services read it.
+//! [`Replica`] owns the machine and the session manager. Raft applies entries to it, and the services read it.
 //!
-//! Owns: giving committed entries to the machine, and their results to the hub; passing the hub's outputs to
-//! connections and to the leader's task. Does not know: gRPC, and when to propose. Inputs: committed entries and rows
-//! from Raft; messages of connections. Outputs: rows for Raft; messages in queues; commands that wait to be proposed.
-//! Invariants: the hub's outputs are passed on under the same lock under which they were made, so the messages of a
-//! connection keep their order. An entry that this program cannot apply is never counted as applied.
+//! The manager's outputs are dispatched under the lock that produced them, so each connection's messages stay in
+//! order. An entry that this binary cannot apply is never counted as applied.
 
-use super::audit::Unaudited;
+use super::audit::AuditQueue;
 use super::clock;
 use super::leader::size;
-use super::leases::{Moment, Recent};
-use super::outbound::{Outbound, Put};
-use super::traces::Callers;
+use super::leases::{EntryStamp, RecentChanges};
+use super::outbound::{Outbound, PushResult};
+use super::traces::Subscribers;
 use crate::history::{AppliedChanges, Clocks, History};
 use crate::raft::{self, Replicated, SideRecord};
 use leasehold_proto::session::{FromStore, ToStore};
 use leasehold_proto::time::{ClusterTime, LocalTime};
 use leasehold_proto::trace::TracedClient;
+use leasehold_proto::types::{FrontendId, LogIndex, Prefix};
 use leasehold_proto::v1;
-use leasehold_proto::words::{FrontendId, LogIndex, Prefix};
-use leasehold_store_core::hub::{
-    ConnectionId, FullPools, Hub, HubOutput, HubSettings, LeaderClock, RelationshipStates, Token, TraceId,
-    TraceRefusal, Traced,
-};
 use leasehold_store_core::machine::{Command, CommandBatch, FORMAT_VERSION, Machine, Outcome, lease_of_row};
+use leasehold_store_core::manager::{
+    ConnectionId, FullPools, LeaderClock, ManagerOutput, ManagerSettings, RelationshipStates, SessionManager,
+    Token, TraceId, TraceOutput, TraceRefusal,
+};
 use leasehold_store_core::row::{Row, RowError};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::sync::{Notify, mpsc, watch};
 
-/// The approximate limit for the octets of commands that wait to be proposed. They stay when the connections that
-/// brought them end.
+/// Approximate size limit of the commands waiting to be proposed. They outlive the connections that sent them.
 const WAITING_BYTES_MAX: usize = 256 << 20;
-/// The octets are counted again each time that this many more commands wait.
-const COUNTED_EACH: usize = 64;
+/// The queue's size is checked whenever it has grown by this many commands.
+const SIZE_CHECK_EVERY: usize = 64;
 
-/// The longest time between two judgements of the relationships' states.
-pub(super) const STATES_EVERY: Duration = Duration::from_secs(1);
+/// Maximum interval between evaluations of the relationship states.
+pub(super) const STATES_INTERVAL: Duration = Duration::from_secs(1);
 
-/// A leader whose clock is up to this far behind the last leader's does not let the log's time of day go back, so that the
-/// history keeps its order. A larger step is taken for a wrong clock that was set right.
+/// If a leader's clock is at most this far behind its predecessor's, the log's wall-clock time is clamped to keep the
+/// history in order. A larger step is treated as a clock correction.
 const CLOCK_BEHIND_MAX_MS: u64 = 60_000;
 
-/// Machine, hub and connections of one node.
+/// The machine, session manager and connections of one node.
 pub(crate) struct Replica {
     pub(super) machine: Machine,
-    pub(super) hub: Hub,
+    pub(super) manager: SessionManager,
     pub(super) states: RelationshipStates,
     pub(super) full_pools: FullPools,
     /// Events that are not proposed yet.
-    pub(super) unnoted: VecDeque<v1::EventRow>,
+    pub(super) pending_events: VecDeque<v1::EventRow>,
     /// The number that the last proposed event will get.
     pub(super) last_event_proposed: u64,
-    pub(super) unaudited: Unaudited,
-    /// What frontends last said of themselves.
+    pub(super) audit_queue: AuditQueue,
+    /// The process information last reported by each frontend.
     pub(super) frontend_processes: BTreeMap<FrontendId, v1::ProcessInfo>,
     pub(super) history: Option<Arc<History>>,
-    pub(super) recent: Recent,
-    /// While a list of leases is collected: those that have changed since it began.
+    pub(super) recent: RecentChanges,
+    /// While a lease listing is being collected, the leases that have changed since it started.
     pub(super) changed_leases: Option<BTreeSet<Prefix>>,
-    /// Is told when DNS updates wait.
-    pub(super) names_wait: Arc<Notify>,
-    /// On the leader: why the updates of a zone wait.
+    /// Notified when DNS updates are pending.
+    pub(super) dns_wake: Arc<Notify>,
+    /// Leader only: the error that is stalling each zone's updates.
     pub(super) zone_problems: BTreeMap<String, String>,
-    /// The time of day of the last entry applied; 0 if it is not known.
+    /// Wall-clock time of the last applied entry; 0 if unknown.
     last_unix_ms: u64,
-    /// The value of the hub's `judgements` when `states` was last updated, and when that was.
-    judged: u64,
-    judged_at: LocalTime,
-    /// Set while this node leads.
+    /// The session manager's count of liveness and link changes when `states` was last refreshed.
+    liveness_seen: u64,
+    refreshed_at: LocalTime,
+    /// Set while this node is the leader.
     pub(super) clock: Option<LeaderClock>,
-    /// Commands that wait to be proposed. Those of one connection are in their order.
+    /// Commands waiting to be proposed, in order for each connection.
     pub(super) proposals: VecDeque<(Token, Command)>,
     connections: BTreeMap<ConnectionId, Outbound>,
     last_connection: u64,
-    outputs: Vec<HubOutput>,
-    /// The operators who trace clients.
-    callers: Callers,
-    traced: Vec<Traced>,
+    outputs: Vec<ManagerOutput>,
+    subscribers: Subscribers,
+    traced: Vec<TraceOutput>,
     pub(super) wake: Arc<Notify>,
-    /// When the leader's task will next call the hub by itself.
-    pub(super) planned: LocalTime,
-    /// Why this node cannot go on. None while it can.
-    broken: watch::Sender<Option<String>>,
+    /// When the leader task is next scheduled to wake.
+    pub(super) next_wake: LocalTime,
+    fatal_error: watch::Sender<Option<String>>,
 }
 
-/// The replica as its services hold it. It is locked only for moments.
+/// The replica as shared by the services. It is locked only briefly.
 pub(super) type SharedReplica = Arc<Mutex<Replica>>;
 
 /// Locks the replica. A panic under the lock makes Raft stop the node. Until then the state may still be read.
@@ -96,49 +90,48 @@ pub(super) fn lock(replica: &Mutex<Replica>) -> MutexGuard<'_, Replica> {
 
 impl Replica {
     /// An empty replica. `wake` is notified when the leader's task has something to do.
-    pub(super) fn new(settings: HubSettings, wake: Arc<Notify>) -> Self {
+    pub(super) fn new(settings: ManagerSettings, wake: Arc<Notify>) -> Self {
         Self {
             machine: Machine::default(),
-            hub: Hub::new(settings),
+            manager: SessionManager::new(settings),
             states: RelationshipStates::default(),
             full_pools: FullPools::default(),
-            unnoted: VecDeque::new(),
-            unaudited: Unaudited::default(),
+            pending_events: VecDeque::new(),
+            audit_queue: AuditQueue::default(),
             frontend_processes: BTreeMap::new(),
             last_event_proposed: 0,
             history: None,
-            recent: Recent::default(),
+            recent: RecentChanges::default(),
             changed_leases: None,
-            names_wait: Arc::default(),
+            dns_wake: Arc::default(),
             zone_problems: BTreeMap::new(),
             last_unix_ms: 0,
-            judged: 0,
-            judged_at: LocalTime::ZERO,
+            liveness_seen: 0,
+            refreshed_at: LocalTime::ZERO,
             clock: None,
             proposals: VecDeque::new(),
             connections: BTreeMap::new(),
             last_connection: 0,
             outputs: Vec::new(),
-            callers: Callers::default(),
+            subscribers: Subscribers::default(),
             traced: Vec::new(),
             wake,
-            planned: LocalTime::NEVER,
-            broken: watch::Sender::new(None),
+            next_wake: LocalTime::NEVER,
+            fatal_error: watch::Sender::new(None),
         }
     }
 
-    /// Has the reason once an entry cannot be applied.
-    pub(super) fn broken(&self) -> watch::Receiver<Option<String>> {
-        self.broken.subscribe()
+    /// Receives the reason if an entry cannot be applied.
+    pub(super) fn fatal_error(&self) -> watch::Receiver<Option<String>> {
+        self.fatal_error.subscribe()
     }
 
-    /// The present cluster time by the leader's clock. On a node that does not lead: the time of the last entry
-    /// applied.
+    /// The current cluster time on the leader; elsewhere, the time of the last applied entry.
     pub(super) fn time(&self) -> ClusterTime {
         self.clock.map_or(self.machine.time(), |c| c.stamp(clock::now()).max(self.machine.time()))
     }
 
-    /// The time of day for the next entry.
+    /// The wall-clock time for the next entry.
     pub(super) fn unix_ms_for_entry(&self) -> u64 {
         let now = clock::unix_ms();
         if self.last_unix_ms.saturating_sub(now) > CLOCK_BEHIND_MAX_MS {
@@ -148,7 +141,7 @@ impl Replica {
         }
     }
 
-    /// The moment of the last entry applied, if its time of day is known.
+    /// The timestamps of the last applied entry, if its wall-clock time is known.
     pub(super) fn last_clocks(&self) -> Option<Clocks> {
         (self.last_unix_ms > 0).then(|| Clocks { time: self.machine.time(), unix_ms: self.last_unix_ms })
     }
@@ -164,56 +157,56 @@ impl Replica {
         v1::Revision { incarnation, index }
     }
 
-    fn moment(&self) -> Moment {
+    fn entry_stamp(&self) -> EntryStamp {
         let (incarnation, index) = self.position();
-        Moment { incarnation, index, time: self.machine.time(), unix_ms: self.last_unix_ms }
+        EntryStamp { incarnation, index, time: self.machine.time(), unix_ms: self.last_unix_ms }
     }
 
-    /// Begins to lead as the node of this name.
+    /// Takes over as leader. `name` is this node's name.
     pub(super) fn lead(&mut self, now: LocalTime, name: &str, term: u64) {
-        // Each leader judges anew.
+        // Each leader evaluates the states from scratch.
         (self.states, self.full_pools) = Default::default();
-        self.clock = Some(LeaderClock::lead(self.machine.time(), now));
-        self.hub.lead(now, &self.machine);
-        self.note_event(name, "leads", &format!("term {term}"), false);
-        self.hand_on();
-        self.look_at_states();
+        self.clock = Some(LeaderClock::start(self.machine.time(), now));
+        self.manager.become_leader(now, &self.machine);
+        self.record_event(name, "leads", &format!("term {term}"), false);
+        self.dispatch_outputs();
+        self.refresh_states();
     }
 
     pub(super) fn follow(&mut self, leader_address: Option<String>) {
         self.clock = None;
         self.proposals.clear();
-        self.unnoted.clear();
-        self.unaudited.propose_anew();
+        self.pending_events.clear();
+        self.audit_queue.reset_proposed();
         self.last_event_proposed = 0;
         self.frontend_processes.clear();
         self.zone_problems.clear();
-        self.hub.follow(leader_address);
-        self.callers.clear();
-        self.hand_on();
-        self.look_at_states();
+        self.manager.become_follower(leader_address);
+        self.subscribers.clear();
+        self.dispatch_outputs();
+        self.refresh_states();
     }
 
-    /// Begins a trace. Its reports come through the receiver, with the name of `node` first.
+    /// Starts a trace. The first message on the receiver names `node`.
     pub(super) fn trace(
         &mut self,
         client: TracedClient,
         node: &str,
     ) -> Result<(TraceId, mpsc::Receiver<v1::TraceAnswer>), TraceRefusal> {
-        let id = self.hub.trace(client)?;
-        let frontends = self.hub.connected().iter().map(ToString::to_string).collect();
-        let answers = self.callers.add(id, v1::TraceStarted { node: node.to_owned(), frontends });
-        self.hand_on();
-        Ok((id, answers))
+        let id = self.manager.start_trace(client)?;
+        let frontends = self.manager.connected().iter().map(ToString::to_string).collect();
+        let responses = self.subscribers.add(id, v1::TraceStarted { node: node.to_owned(), frontends });
+        self.dispatch_outputs();
+        Ok((id, responses))
     }
 
     pub(super) fn end_trace(&mut self, id: TraceId) {
-        self.callers.remove(id);
-        self.hub.end_trace(id);
-        self.hand_on();
+        self.subscribers.remove(id);
+        self.manager.end_trace(id);
+        self.dispatch_outputs();
     }
 
-    /// Takes a new connection.
+    /// Registers a new connection.
     pub(super) fn connect(&mut self, outbound: Outbound) -> ConnectionId {
         self.last_connection += 1;
         let id = ConnectionId(self.last_connection);
@@ -223,85 +216,84 @@ impl Replica {
 
     pub(super) fn receive(&mut self, id: ConnectionId, message: ToStore) {
         if self.connections.contains_key(&id) {
-            self.hub.receive(clock::now(), id, message, &self.machine);
-            self.hand_on();
+            self.manager.receive(clock::now(), id, message, &self.machine);
+            self.dispatch_outputs();
         }
     }
 
     pub(super) fn disconnected(&mut self, id: ConnectionId) {
         self.connections.remove(&id);
-        self.hub.disconnected(clock::now(), id);
-        self.hand_on();
+        self.manager.on_disconnected(clock::now(), id);
+        self.dispatch_outputs();
     }
 
-    /// Sends a last message to a connection that sent something senseless. The caller then disconnects it.
-    pub(super) fn reject(&mut self, id: ConnectionId, word: FromStore) {
+    /// Sends a final message to a connection that violated the protocol. The caller then disconnects it.
+    pub(super) fn reject(&mut self, id: ConnectionId, message: FromStore) {
         if let Some(outbound) = self.connections.get(&id) {
-            outbound.put(word);
+            outbound.push(message);
         }
     }
 
-    /// The reader of a connection has caught up.
+    /// Resumes loading after a connection's reader has caught up.
     pub(super) fn resume(&mut self, id: ConnectionId) {
-        self.hub.pause(id, false);
+        self.manager.pause(id, false);
         self.wake.notify_one();
     }
 
-    pub(super) fn turn(&mut self, now: LocalTime) {
-        self.hub.turn(now, &self.machine);
-        self.hand_on();
+    pub(super) fn tick(&mut self, now: LocalTime) {
+        self.manager.tick(now, &self.machine);
+        self.dispatch_outputs();
     }
 
-    /// Takes the outcomes of an entry that this node proposed. `Err`: the outcome is unknown.
+    /// Handles the outcomes of an entry that this node proposed. `Err` means that the outcome is unknown.
     pub(super) fn proposed(&mut self, outcomes: impl Iterator<Item = (Token, Result<Outcome, ()>)>) {
         let now = clock::now();
         for (token, outcome) in outcomes {
-            self.hub.proposed(now, token, outcome, &self.machine);
+            self.manager.on_proposal_outcome(now, token, outcome, &self.machine);
         }
-        self.hand_on();
+        self.dispatch_outputs();
         for outbound in self.connections.values() {
             outbound.state.progress.notify_waiters();
         }
     }
 
-    /// Judges the states of relationships if liveness has changed, or if it is time.
-    pub(super) fn look_in_time(&mut self) {
+    /// Refreshes the relationship states if liveness has changed or the interval has elapsed.
+    pub(super) fn refresh_states_if_due(&mut self) {
         let now = clock::now();
-        if self.hub.judgements() != self.judged || now >= self.judged_at + STATES_EVERY {
-            (self.judged, self.judged_at) = (self.hub.judgements(), now);
-            self.look_at_states();
+        if self.manager.status_changes() != self.liveness_seen || now >= self.refreshed_at + STATES_INTERVAL {
+            (self.liveness_seen, self.refreshed_at) = (self.manager.status_changes(), now);
+            self.refresh_states();
         }
     }
 
-    fn hand_on(&mut self) {
-        // If a connection is lost while messages are passed on, the hub produces more of them. The number of
-        // connections bounds this loop.
+    fn dispatch_outputs(&mut self) {
+        // Losing a connection during dispatch produces more outputs. The number of connections bounds this loop.
         loop {
             let mut outputs = std::mem::take(&mut self.outputs);
-            self.hub.drain(&mut outputs);
+            self.manager.drain(&mut outputs);
             if outputs.is_empty() {
                 self.outputs = outputs;
                 break;
             }
             for output in outputs.drain(..) {
-                self.carry_out(output);
+                self.dispatch(output);
             }
             self.outputs = outputs;
         }
-        self.hub.drain_traced(&mut self.traced);
+        self.manager.drain_trace_output(&mut self.traced);
         for traced in self.traced.drain(..) {
-            self.callers.deliver(traced);
+            self.subscribers.deliver(traced);
         }
-        self.look_in_time();
-        let sooner = self.hub.next_deadline().is_some_and(|deadline| deadline < self.planned);
+        self.refresh_states_if_due();
+        let sooner = self.manager.next_deadline().is_some_and(|deadline| deadline < self.next_wake);
         if !self.proposals.is_empty() || sooner {
             self.wake.notify_one();
         }
     }
 
-    /// Drops the waiting commands if they are too many. The frontends that sent them are disconnected and send them
-    /// again. The numbers of their batches show what the store already has.
-    fn bound_waiting(&mut self, bytes_max: usize) {
+    /// Drops all pending commands if they exceed `bytes_max`. Their frontends are disconnected and resend them;
+    /// sequence numbers identify the batches that the store already has.
+    fn limit_proposals(&mut self, bytes_max: usize) {
         let bytes: usize = self.proposals.iter().map(|(_, command)| size(command).1).sum();
         if bytes <= bytes_max {
             return;
@@ -316,27 +308,27 @@ impl Replica {
             "the commit queue is full: dropping updates, which frontends will resend"
         );
         for (token, _) in std::mem::take(&mut self.proposals) {
-            self.hub.proposed(clock::now(), token, Err(()), &self.machine);
+            self.manager.on_proposal_outcome(clock::now(), token, Err(()), &self.machine);
         }
     }
 
-    fn carry_out(&mut self, output: HubOutput) {
+    fn dispatch(&mut self, output: ManagerOutput) {
         match output {
-            HubOutput::Propose { token, command } => {
+            ManagerOutput::Propose { token, command } => {
                 self.proposals.push_back((token, command));
-                if self.proposals.len().is_multiple_of(COUNTED_EACH) {
-                    self.bound_waiting(WAITING_BYTES_MAX);
+                if self.proposals.len().is_multiple_of(SIZE_CHECK_EVERY) {
+                    self.limit_proposals(WAITING_BYTES_MAX);
                 }
             }
-            HubOutput::Close(id) => {
+            ManagerOutput::Close(id) => {
                 self.connections.remove(&id);
             }
-            HubOutput::Send(id, message) => {
+            ManagerOutput::Send(id, message) => {
                 let Some(outbound) = self.connections.get(&id) else { return };
-                match outbound.put(message) {
-                    Put::Queued => {}
-                    Put::Pause => self.hub.pause(id, true),
-                    Put::Lost { slow } => {
+                match outbound.push(message) {
+                    PushResult::Queued => {}
+                    PushResult::Pause => self.manager.pause(id, true),
+                    PushResult::Lost { slow } => {
                         if slow {
                             // Log reference: A frontend was disconnected for reading too slowly, and will
                             // reconnect. If this repeats, check its load and its network connection.
@@ -347,7 +339,7 @@ impl Replica {
                             );
                         }
                         self.connections.remove(&id);
-                        self.hub.disconnected(clock::now(), id);
+                        self.manager.on_disconnected(clock::now(), id);
                     }
                 }
             }
@@ -361,15 +353,15 @@ impl Replicated for Replica {
     const FORMAT: u32 = FORMAT_VERSION;
 
     /// # Panics
-    /// When this program cannot apply the entry, since only then is the entry not counted as applied. Raft makes the
-    /// panic a stop of the node. Before it panics, it puts the reason into `broken`.
+    /// If this binary cannot apply the entry, since only a panic keeps it from counting as applied. The reason is
+    /// first published in `fatal_error`, and Raft then stops the node.
     fn apply(&mut self, log_index: u64, _term: u64, payload: &[u8]) -> raft::AppliedEntry<Vec<Outcome>> {
         let batch = match CommandBatch::decode(payload) {
             Ok(batch) => batch,
             Err(error) => {
                 let reason = format!("log entry {log_index}: {error}");
                 tracing::error!(event = "store_stops", %reason, "the store node is shutting down");
-                self.broken.send_replace(Some(reason.clone()));
+                self.fatal_error.send_replace(Some(reason.clone()));
                 panic!("{reason}");
             }
         };
@@ -388,12 +380,12 @@ impl Replicated for Replica {
         if let Some(changed) = &mut self.changed_leases {
             changed.extend(applied.rows.iter().filter_map(|(key, _)| lease_of_row(key)));
         }
-        self.recent.applied(self.moment(), std::mem::take(&mut applied.held));
-        if self.machine.zones_waited_for().next().is_some() {
-            self.names_wait.notify_one();
+        self.recent.applied(self.entry_stamp(), std::mem::take(&mut applied.held));
+        if self.machine.pending_zones().next().is_some() {
+            self.dns_wake.notify_one();
         }
-        self.hub.applied(clock::now(), index, &applied, &self.machine);
-        self.hand_on();
+        self.manager.on_applied(clock::now(), index, &applied, &self.machine);
+        self.dispatch_outputs();
         raft::AppliedEntry { outcome: applied.outcomes, rows: applied.rows }
     }
 
@@ -405,15 +397,15 @@ impl Replicated for Replica {
         let old = std::mem::replace(&mut self.machine, machine);
         self.last_unix_ms = 0;
         self.changed_leases = None;
-        self.recent.begin_at(self.moment());
+        self.recent.reset(self.entry_stamp());
         if let Some(history) = &self.history {
             history.loaded(self.position());
         }
         self.clock = None;
         self.proposals.clear();
-        self.hub.restored(&self.machine);
-        self.callers.clear();
-        self.hand_on();
+        self.manager.on_restored(&self.machine);
+        self.subscribers.clear();
+        self.dispatch_outputs();
         old
     }
 
@@ -427,13 +419,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_waits_to_be_proposed_is_bounded() {
-        let mut replica = Replica::new(HubSettings::default(), Arc::default());
-        let waiting = || (0..100).map(|n| (Token(n), Command::Respread));
+    fn proposal_queue_is_bounded() {
+        let mut replica = Replica::new(ManagerSettings::default(), Arc::default());
+        let waiting = || (0..100).map(|n| (Token(n), Command::Rebalance));
         replica.proposals.extend(waiting());
-        replica.bound_waiting(WAITING_BYTES_MAX);
+        replica.limit_proposals(WAITING_BYTES_MAX);
         assert_eq!(replica.proposals.len(), 100);
-        replica.bound_waiting(size(&Command::Respread).1 * 99);
+        replica.limit_proposals(size(&Command::Rebalance).1 * 99);
         assert!(replica.proposals.is_empty());
     }
 }

@@ -1,24 +1,22 @@
-//! The gRPC service for the sessions of frontends.
+//! The gRPC service for frontend sessions: authorisation, protocol version, conversion and backpressure.
 //!
-//! Owns: permissions (a frontend may call only as itself), the protocol version, conversion, and reading no faster than
-//! the store commits. Does not know: sessions, which the hub knows. Inputs: messages from the network, never trusted.
-//! Outputs: the messages of the hub, in its order. Invariants: every refusal says why, as a message if the caller
-//! speaks the protocol. The number of unanswered batches is bounded for each connection, and their octets for each
-//! frontend (`under_way`).
+//! Input is never trusted, and a frontend may connect only under its own name. Every refusal includes a reason, as a
+//! protocol message where possible. Unanswered batches are limited in number per connection and in size per frontend
+//! (`in_flight`).
 
+use super::in_flight::{InFlight, StreamPermit};
 use super::outbound::{Outbound, QueueState, outbound};
 use super::replica::{SharedReplica, lock};
-use super::under_way::{StreamPlace, UnderWay};
 use crate::raft::NodeMetrics;
 use futures::{Stream, StreamExt};
 use leasehold_proto::identity::{Caller, PeerInfo, Role, require_role};
 use leasehold_proto::session::{FromStore, Hello, PROTOCOL_VERSION, RefusalReason, Refused, ToStore};
+use leasehold_proto::types::FrontendId;
 use leasehold_proto::v1;
 use leasehold_proto::v1::frontend_message::Body;
 use leasehold_proto::v1::frontend_session_server::FrontendSession;
-use leasehold_proto::words::FrontendId;
-use leasehold_store_core::hub::ConnectionId;
 use leasehold_store_core::machine::SessionView;
+use leasehold_store_core::manager::ConnectionId;
 use prost::Message;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -26,38 +24,37 @@ use std::time::{Duration, Instant};
 use tokio::sync::watch;
 use tonic::{Request, Response, Status, Streaming};
 
-/// The largest message of a frontend, in octets.
+/// Maximum size of a frontend's message.
 pub(super) const MESSAGE_BYTES_MAX: usize = 16 << 20;
 /// How long a frontend may take to send its Hello.
 const HELLO_TIMEOUT: Duration = Duration::from_secs(10);
-/// When this many batches of one connection have no outcome yet, nothing more is read from it.
+/// Reading from a connection pauses while this many of its batches await an outcome.
 const UNANSWERED_MAX: usize = 64;
 
-/// The most new sessions of one frontend within [`OPENED_WITHIN`]. Sessions that stopped cleanly do not count.
+/// Maximum number of new sessions per frontend within [`OPENED_WITHIN`], not counting those that closed cleanly.
 const OPENED_MAX: usize = 60;
 const OPENED_WITHIN: Duration = Duration::from_secs(600);
 
-/// The service.
 pub(super) struct SessionService {
     replica: SharedReplica,
-    under_way: Arc<UnderWay>,
+    in_flight: Arc<InFlight>,
     metrics: watch::Receiver<NodeMetrics>,
 }
 
 impl SessionService {
     pub(super) fn new(replica: SharedReplica, metrics: watch::Receiver<NodeMetrics>) -> Self {
-        Self { replica, under_way: Arc::default(), metrics }
+        Self { replica, in_flight: Arc::default(), metrics }
     }
 }
 
 type Messages = Streaming<v1::FrontendMessage>;
-type Answers = Pin<Box<dyn Stream<Item = Result<v1::StoreMessage, Status>> + Send>>;
+type Responses = Pin<Box<dyn Stream<Item = Result<v1::StoreMessage, Status>> + Send>>;
 
 #[tonic::async_trait]
 impl FrontendSession for SessionService {
-    type SessionStream = Answers;
+    type SessionStream = Responses;
 
-    async fn session(&self, request: Request<Messages>) -> Result<Response<Answers>, Status> {
+    async fn session(&self, request: Request<Messages>) -> Result<Response<Responses>, Status> {
         let Some(peer) = request.extensions().get::<PeerInfo>().cloned() else {
             return Err(Status::unauthenticated("the connection is not authenticated"));
         };
@@ -69,23 +66,23 @@ impl FrontendSession for SessionService {
                 // Log reference: The store rejected a frontend; see `reason`. Common causes are a wrong role or
                 // name in the certificate, and upgrading frontends before store nodes.
                 tracing::warn!(event = "session_refused", peer = %peer.address, reason = status.message(), "frontend session rejected");
-                outbound.put(refused(RefusalReason::Forbidden, status.message()));
+                outbound.push(refused(RefusalReason::Forbidden, status.message()));
                 drop(outbound);
                 return Ok(Response::new(Box::pin(queue.into_stream(|| {}))));
             }
         };
         let state = Arc::clone(&queue.state);
         let id = Arc::new(std::sync::OnceLock::new());
-        let (replica, named) = (Arc::clone(&self.replica), Arc::clone(&id));
-        let answers = queue.into_stream(move || {
-            if let Some(id) = named.get() {
+        let (replica, shared_id) = (Arc::clone(&self.replica), Arc::clone(&id));
+        let responses = queue.into_stream(move || {
+            if let Some(id) = shared_id.get() {
                 lock(&replica).resume(*id);
             }
         });
-        let (replica, under_way) = (Arc::clone(&self.replica), Arc::clone(&self.under_way));
+        let (replica, in_flight) = (Arc::clone(&self.replica), Arc::clone(&self.in_flight));
         tokio::spawn(async move {
             let mut messages = request.into_inner();
-            match greet(&mut messages, &caller).await {
+            match read_hello(&mut messages, &caller).await {
                 Ok(hello) if hello.resume_epoch.is_none() && opens_too_often(&replica, &hello.frontend) => {
                     let detail = format!(
                         "frontend `{}` has opened {OPENED_MAX} sessions within {} minutes and is \
@@ -94,66 +91,66 @@ impl FrontendSession for SessionService {
                         hello.frontend,
                         OPENED_WITHIN.as_secs() / 60
                     );
-                    say_no(&outbound, &peer, refused(RefusalReason::Protocol, &detail));
+                    send_refusal(&outbound, &peer, refused(RefusalReason::Protocol, &detail));
                 }
                 Ok(hello) => {
-                    let place = under_way.enter(&hello.frontend);
+                    let permit = in_flight.enter(&hello.frontend);
                     let connection = lock(&replica).connect(outbound);
                     // This is the only place that sets it.
                     let _ = id.set(connection);
-                    tell_who_waits(&replica, &under_way, &hello);
+                    log_if_waiting(&replica, &in_flight, &hello);
                     let frontend = hello.frontend.clone();
                     lock(&replica).receive(connection, ToStore::Hello(hello));
-                    serve(&replica, (connection, &frontend), messages, &state, &place).await;
+                    serve(&replica, (connection, &frontend), messages, &state, &permit).await;
                     lock(&replica).disconnected(connection);
                 }
-                Err(Some(message)) => say_no(&outbound, &peer, message),
+                Err(Some(message)) => send_refusal(&outbound, &peer, message),
                 Err(None) => {}
             }
         });
-        let (metrics, mut told) = (self.metrics.clone(), Vec::new());
-        let answers =
-            answers.map(move |answer| answer.map(|message| with_nodes(message, &metrics, &mut told)));
-        Ok(Response::new(Box::pin(answers)))
+        let (metrics, mut last_sent) = (self.metrics.clone(), Vec::new());
+        let responses = responses
+            .map(move |response| response.map(|message| with_nodes(message, &metrics, &mut last_sent)));
+        Ok(Response::new(Box::pin(responses)))
     }
 }
 
-/// Adds the addresses of the store's nodes to the answer to a heartbeat, unless the frontend was told them.
+/// Adds the store nodes' addresses to a heartbeat response if they differ from those last sent.
 fn with_nodes(
     mut message: v1::StoreMessage,
     metrics: &watch::Receiver<NodeMetrics>,
-    told: &mut Vec<String>,
+    last_sent: &mut Vec<String>,
 ) -> v1::StoreMessage {
     if let Some(v1::store_message::Body::Heartbeat(_)) = message.body {
-        let now: Vec<String> =
+        let current: Vec<String> =
             metrics.borrow().members.iter().map(|member| member.node.address.clone()).collect();
-        if now != *told {
-            message.store_addresses.clone_from(&now);
-            *told = now;
+        if current != *last_sent {
+            message.store_addresses.clone_from(&current);
+            *last_sent = current;
         }
     }
     message
 }
 
-/// Whether a frontend has lately opened so many sessions that it may open no other. The store remembers each session
-/// until it is dead for certain, which may take a day.
+/// Whether a frontend has exceeded the rate limit for new sessions. The store keeps each session until it has fully
+/// expired, which may take a day.
 fn opens_too_often(replica: &SharedReplica, frontend: &FrontendId) -> bool {
     let replica = lock(replica);
     let now = replica.time();
-    let lately = |s: &SessionView| !s.closed && now.saturating_since(s.opened_at) < OPENED_WITHIN;
-    let mut opened = replica.machine.sessions().filter(|s| s.frontend == *frontend && lately(s));
-    replica.hub.is_leading() && opened.nth(OPENED_MAX - 1).is_some()
+    let is_recent = |s: &SessionView| !s.closed && now.saturating_since(s.opened_at) < OPENED_WITHIN;
+    let mut opened = replica.machine.sessions().filter(|s| s.frontend == *frontend && is_recent(s));
+    replica.manager.is_leading() && opened.nth(OPENED_MAX - 1).is_some()
 }
 
-/// Logs that a frontend has to wait, because there is no configuration or it does not name the frontend, and what to
-/// do.
-fn tell_who_waits(replica: &SharedReplica, under_way: &UnderWay, hello: &Hello) {
+/// Logs advice if a frontend must wait because the network configuration is missing or does not list it.
+fn log_if_waiting(replica: &SharedReplica, in_flight: &InFlight, hello: &Hello) {
     let frontend = &hello.frontend;
     let replica = lock(replica);
-    let (is_named, is_configured) = (replica.machine.names(frontend), replica.machine.network().is_some());
-    let waits = replica.hub.is_leading() && !(is_named && is_configured);
+    let (is_named, is_configured) =
+        (replica.machine.is_configured(frontend), replica.machine.network().is_some());
+    let waits = replica.manager.is_leading() && !(is_named && is_configured);
     drop(replica);
-    if !waits || !under_way.is_to_be_told(frontend, Instant::now()) {
+    if !waits || !in_flight.should_log(frontend, Instant::now()) {
         return;
     }
     if is_configured {
@@ -188,15 +185,15 @@ fn refused(reason: RefusalReason, detail: &str) -> FromStore {
     FromStore::Refused(Refused { reason, detail: detail.to_owned(), leader_address: None })
 }
 
-fn say_no(outbound: &Outbound, peer: &PeerInfo, message: FromStore) {
+fn send_refusal(outbound: &Outbound, peer: &PeerInfo, message: FromStore) {
     if let FromStore::Refused(refused) = &message {
         tracing::warn!(event = "session_refused", peer = %peer.address, reason = %refused.detail, "frontend session rejected");
     }
-    outbound.put(message);
+    outbound.push(message);
 }
 
 /// Reads the Hello, and checks that the caller is the frontend named in it. `Err(None)`: the connection ended.
-async fn greet(messages: &mut Messages, caller: &Caller) -> Result<Hello, Option<FromStore>> {
+async fn read_hello(messages: &mut Messages, caller: &Caller) -> Result<Hello, Option<FromStore>> {
     let protocol = |detail: &str| Some(refused(RefusalReason::Protocol, detail));
     let first = match tokio::time::timeout(HELLO_TIMEOUT, messages.message()).await {
         Ok(Ok(Some(first))) => first,
@@ -224,42 +221,42 @@ async fn greet(messages: &mut Messages, caller: &Caller) -> Result<Hello, Option
     }
 }
 
-/// Hands a connection's messages to the hub until either side ends it.
+/// Forwards a connection's messages to the session manager until either side closes it.
 async fn serve(
     replica: &SharedReplica,
     (id, frontend): (ConnectionId, &FrontendId),
     mut messages: Messages,
     state: &QueueState,
-    place: &StreamPlace,
+    permit: &StreamPermit,
 ) {
-    let mut has_spoken = false;
+    let mut seen_heartbeat = false;
     loop {
         // `notified` comes before the check, so that no wake-up is missed.
         let progress = state.progress.notified();
-        if lock(replica).hub.unanswered(id) >= UNANSWERED_MAX || place.is_full() {
+        if lock(replica).manager.pending_proposals(id) >= UNANSWERED_MAX || permit.is_full() {
             tokio::select! {
                 () = progress => {}
                 () = state.closed.cancelled() => break,
-                () = place.taken_away.cancelled() => break,
+                () = permit.evicted.cancelled() => break,
             }
             continue;
         }
         let message = tokio::select! {
             message = messages.message() => message,
             () = state.closed.cancelled() => break,
-            () = place.taken_away.cancelled() => break,
+            () = permit.evicted.cancelled() => break,
         };
         let Ok(Some(raw)) = message else { break };
         if let Some(Body::Heartbeat(heartbeat)) = &raw.body
-            && (!std::mem::replace(&mut has_spoken, true) || heartbeat.process.is_some())
+            && (!std::mem::replace(&mut seen_heartbeat, true) || heartbeat.process.is_some())
         {
-            let process = v1::ProcessInfo::heard(heartbeat.process.as_ref());
+            let process = v1::ProcessInfo::sanitized(heartbeat.process.as_ref());
             lock(replica).frontend_processes.insert(frontend.clone(), process);
         }
         match ToStore::try_from(&raw) {
             Ok(message) => {
                 if let ToStore::Batch(batch) = &message {
-                    place.note(batch, raw.encoded_len());
+                    permit.track(batch, raw.encoded_len());
                 }
                 lock(replica).receive(id, message);
             }

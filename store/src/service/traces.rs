@@ -1,40 +1,37 @@
-//! The operators who read the frontends' reports. Each trace has one bounded queue, and a stream at its end.
+//! Delivers frontends' trace events to operators, through one bounded queue per trace.
 //!
-//! Owns the callers and how long a trace lasts. A caller who reads slowly, or not at all, holds nobody up: events
-//! without room are counted, and the count is sent with the next event that has room. Does not know what events say.
-//! Invariant: a trace ends when its stream ends, whether because of its time, the caller, the connection, or this
-//! node's loss of the leadership.
+//! A slow reader blocks nothing: excess events are dropped, and their count is sent with the next event that fits. A
+//! trace ends with its stream, whether by timeout, cancellation, disconnection or loss of leadership.
 
 use super::replica::{SharedReplica, lock};
 use futures::stream::{self, Stream};
 use leasehold_proto::v1;
 use leasehold_proto::v1::trace_answer::Body;
-use leasehold_store_core::hub::{TraceId, Traced};
+use leasehold_store_core::manager::{TraceId, TraceOutput};
 use std::collections::BTreeMap;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 use tonic::Status;
 
-/// The most answers that wait for one caller. Why 512: the frontends may send as much in some seconds.
+/// Queue capacity per subscriber: a few seconds' worth of events.
 pub(super) const QUEUE_LEN: usize = 512;
 
-/// The data kept for one caller.
 #[derive(Debug)]
-struct Caller {
+struct Subscriber {
     sender: mpsc::Sender<v1::TraceAnswer>,
-    /// Events that had no room.
+    /// Events dropped and not yet reported.
     dropped: u64,
 }
 
-impl Caller {
-    fn put(&mut self, body: Body) {
+impl Subscriber {
+    fn push(&mut self, body: Body) {
         let is_event = matches!(body, Body::Event(_));
-        if !self.is_told_of_dropped() || self.sender.try_send(v1::TraceAnswer { body: Some(body) }).is_err() {
+        if !self.report_dropped() || self.sender.try_send(v1::TraceAnswer { body: Some(body) }).is_err() {
             self.dropped += u64::from(is_event);
         }
     }
 
-    fn is_told_of_dropped(&mut self) -> bool {
+    fn report_dropped(&mut self) -> bool {
         if self.dropped > 0 {
             let dropped = Body::Dropped(v1::TraceDropped { by: String::new(), events: self.dropped });
             if self.sender.try_send(v1::TraceAnswer { body: Some(dropped) }).is_err() {
@@ -46,41 +43,40 @@ impl Caller {
     }
 }
 
-/// All callers, by their traces.
 #[derive(Debug, Default)]
-pub(super) struct Callers(BTreeMap<TraceId, Caller>);
+pub(super) struct Subscribers(BTreeMap<TraceId, Subscriber>);
 
-impl Callers {
-    /// Adds a caller, whose first message is `first`.
+impl Subscribers {
+    /// Adds a subscriber and queues `first` for it.
     pub(super) fn add(&mut self, id: TraceId, first: v1::TraceStarted) -> mpsc::Receiver<v1::TraceAnswer> {
-        let (sender, answers) = mpsc::channel(QUEUE_LEN);
-        let mut caller = Caller { sender, dropped: 0 };
-        caller.put(Body::Started(first));
-        self.0.insert(id, caller);
-        answers
+        let (sender, responses) = mpsc::channel(QUEUE_LEN);
+        let mut subscriber = Subscriber { sender, dropped: 0 };
+        subscriber.push(Body::Started(first));
+        self.0.insert(id, subscriber);
+        responses
     }
 
     pub(super) fn remove(&mut self, id: TraceId) {
         self.0.remove(&id);
     }
 
-    /// Ends all streams, because this node does not lead any more.
+    /// Ends all streams, on loss of leadership.
     pub(super) fn clear(&mut self) {
         self.0.clear();
     }
 
-    /// Passes a frontend's report on to the callers.
-    pub(super) fn deliver(&mut self, traced: Traced) {
+    /// Forwards a frontend's report to its subscribers.
+    pub(super) fn deliver(&mut self, traced: TraceOutput) {
         match traced {
-            Traced::Listening(id, frontend) => {
-                self.put(id, || Body::Listening(v1::TraceListening { frontend: frontend.to_string() }));
+            TraceOutput::Listening(id, frontend) => {
+                self.push(id, || Body::Listening(v1::TraceListening { frontend: frontend.to_string() }));
             }
-            Traced::Dropped(id, frontend, events) => {
-                self.put(id, || Body::Dropped(v1::TraceDropped { by: frontend.to_string(), events }));
+            TraceOutput::Dropped(id, frontend, events) => {
+                self.push(id, || Body::Dropped(v1::TraceDropped { by: frontend.to_string(), events }));
             }
-            Traced::Event(event) => {
+            TraceOutput::Event(event) => {
                 for id in event.traces.clone() {
-                    self.put(TraceId(id), || {
+                    self.push(TraceId(id), || {
                         Body::Event(v1::TraceEvent { traces: vec![id], ..*event.clone() })
                     });
                 }
@@ -88,40 +84,39 @@ impl Callers {
         }
     }
 
-    fn put(&mut self, id: TraceId, body: impl FnOnce() -> Body) {
-        if let Some(caller) = self.0.get_mut(&id) {
-            caller.put(body());
+    fn push(&mut self, id: TraceId, body: impl FnOnce() -> Body) {
+        if let Some(subscriber) = self.0.get_mut(&id) {
+            subscriber.push(body());
         }
     }
 }
 
-/// A trace under way; it ends when this is dropped.
-pub(super) struct Tracing {
+/// A running trace, which ends when this is dropped.
+pub(super) struct ActiveTrace {
     pub(super) replica: SharedReplica,
     pub(super) id: TraceId,
-    pub(super) answers: mpsc::Receiver<v1::TraceAnswer>,
+    pub(super) responses: mpsc::Receiver<v1::TraceAnswer>,
     pub(super) until: Instant,
 }
 
-impl Drop for Tracing {
+impl Drop for ActiveTrace {
     fn drop(&mut self) {
         lock(&self.replica).end_trace(self.id);
     }
 }
 
-impl Tracing {
-    /// The stream that the caller reads. It ends after the time that the caller asked for, or with an error when this
-    /// node does not lead any more.
+impl ActiveTrace {
+    /// The response stream. It ends at the requested deadline, or with an error if this node loses leadership.
     pub(super) fn into_stream(self) -> impl Stream<Item = Result<v1::TraceAnswer, Status>> + Send + 'static {
-        stream::unfold(Some(self), |tracing| async move {
-            let mut tracing = tracing?;
-            let answer = tokio::select! {
+        stream::unfold(Some(self), |trace| async move {
+            let mut trace = trace?;
+            let response = tokio::select! {
                 biased;
-                () = tokio::time::sleep_until(tracing.until) => return None,
-                answer = tracing.answers.recv() => answer,
+                () = tokio::time::sleep_until(trace.until) => return None,
+                response = trace.responses.recv() => response,
             };
-            match answer {
-                Some(answer) => Some((Ok(answer), Some(tracing))),
+            match response {
+                Some(response) => Some((Ok(response), Some(trace))),
                 None => {
                     let status =
                         Status::unavailable("this store node is no longer the leader: restart the trace");
@@ -135,44 +130,44 @@ impl Tracing {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use leasehold_proto::words::FrontendId;
+    use leasehold_proto::types::FrontendId;
 
-    fn event(number: u64, traces: &[u64]) -> Traced {
-        Traced::Event(Box::new(v1::TraceEvent { number, traces: traces.to_vec(), ..Default::default() }))
+    fn event(number: u64, traces: &[u64]) -> TraceOutput {
+        TraceOutput::Event(Box::new(v1::TraceEvent { number, traces: traces.to_vec(), ..Default::default() }))
     }
 
-    fn bodies(answers: &mut mpsc::Receiver<v1::TraceAnswer>) -> Vec<Body> {
-        std::iter::from_fn(|| answers.try_recv().ok()).filter_map(|a| a.body).collect()
+    fn bodies(responses: &mut mpsc::Receiver<v1::TraceAnswer>) -> Vec<Body> {
+        std::iter::from_fn(|| responses.try_recv().ok()).filter_map(|a| a.body).collect()
     }
 
     #[test]
-    fn each_caller_gets_what_its_trace_is_about() {
-        let mut callers = Callers::default();
-        let mut one = callers.add(TraceId(1), v1::TraceStarted::default());
-        let mut two = callers.add(TraceId(2), v1::TraceStarted::default());
-        callers.deliver(Traced::Listening(TraceId(2), FrontendId::new("fe-a").unwrap()));
-        callers.deliver(event(7, &[1, 2, 3]));
-        callers.deliver(event(8, &[1]));
+    fn subscribers_receive_only_their_own_events() {
+        let mut subscribers = Subscribers::default();
+        let mut one = subscribers.add(TraceId(1), v1::TraceStarted::default());
+        let mut two = subscribers.add(TraceId(2), v1::TraceStarted::default());
+        subscribers.deliver(TraceOutput::Listening(TraceId(2), FrontendId::new("fe-a").unwrap()));
+        subscribers.deliver(event(7, &[1, 2, 3]));
+        subscribers.deliver(event(8, &[1]));
         let numbers = |bodies: &[Body]| {
             let events = bodies.iter().filter_map(|b| if let Body::Event(e) = b { Some(e) } else { None });
             events.map(|e| (e.number, e.traces.clone())).collect::<Vec<_>>()
         };
         let (one, two) = (bodies(&mut one), bodies(&mut two));
         assert!(matches!(one[0], Body::Started(_)));
-        assert_eq!(numbers(&one), [(7, vec![1]), (8, vec![1])], "nobody learns whose trace another is");
+        assert_eq!(numbers(&one), [(7, vec![1]), (8, vec![1])], "other trace IDs are not disclosed");
         assert!(matches!(&two[1], Body::Listening(l) if l.frontend == "fe-a"));
         assert_eq!(numbers(&two), [(7, vec![2])]);
     }
 
     #[test]
-    fn a_caller_who_reads_slowly_holds_nobody_up_and_is_told_how_much_it_missed() {
-        let mut callers = Callers::default();
-        let mut slow = callers.add(TraceId(1), v1::TraceStarted::default());
+    fn slow_subscriber_does_not_block_and_gets_a_drop_count() {
+        let mut subscribers = Subscribers::default();
+        let mut slow = subscribers.add(TraceId(1), v1::TraceStarted::default());
         for number in 0..QUEUE_LEN as u64 + 99 {
-            callers.deliver(event(number, &[1]));
+            subscribers.deliver(event(number, &[1]));
         }
-        assert_eq!(bodies(&mut slow).len(), QUEUE_LEN, "the first, and as many events as have room");
-        callers.deliver(event(7, &[1]));
+        assert_eq!(bodies(&mut slow).len(), QUEUE_LEN, "the start message and as many events as fit");
+        subscribers.deliver(event(7, &[1]));
         let after = bodies(&mut slow);
         assert!(matches!(&after[0], Body::Dropped(d) if d.events == 100 && d.by.is_empty()), "{after:?}");
         assert!(matches!(&after[1], Body::Event(e) if e.number == 7));

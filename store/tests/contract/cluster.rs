@@ -1,15 +1,15 @@
-//! The contract of the replicated store: three nodes in one process over loopback.
+//! Replication tests with three nodes in one process, over loopback.
 
 use crate::addresses::addresses;
 use std::time::{Duration, Instant};
 
-use super::counter::{OF_A_LATER_RELEASE, payload};
+use super::counter::{FROM_NEWER_RELEASE, payload};
 use super::support::{Cluster, config, start, until};
 use leasehold_store::raft::{NodeConfig, NodeRole, OnDamage, ProposeError};
 use leasehold_store::rocks::{DiskLimits, LogBatch, LogDb};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn what_is_committed_survives_the_leader() {
+async fn committed_entries_survive_leader_failure() {
     let mut cluster = Cluster::start(&["a", "b", "c"]).await;
     for n in 0..50 {
         cluster.propose(n).await;
@@ -35,18 +35,18 @@ async fn what_is_committed_survives_the_leader() {
     let (old, new) = (cluster.leader().await, leader);
     let transfer = &cluster.nodes[&old].node;
     until("the learner of the new term is a follower", || {
-        cluster.nodes[&new].now().role == NodeRole::Follower
+        cluster.nodes[&new].metrics().role == NodeRole::Follower
     })
     .await;
     transfer.transfer_leader(&new).await.unwrap();
-    until("the leadership is handed over", || cluster.nodes[&new].now().role == NodeRole::Leader).await;
+    until("the leadership is handed over", || cluster.nodes[&new].metrics().role == NodeRole::Leader).await;
     cluster.propose(100).await;
     cluster.converged(101).await;
     cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn a_wiped_node_rejoins_under_a_new_id_and_the_old_one_is_gone() {
+async fn wiped_node_rejoins_under_a_new_id_replacing_the_old() {
     let mut cluster = Cluster::start(&["a", "b", "c"]).await;
     for n in 0..300 {
         cluster.propose(n).await;
@@ -59,32 +59,32 @@ async fn a_wiped_node_rejoins_under_a_new_id_and_the_old_one_is_gone() {
     cluster.launch(&wiped).await;
     let new_id = cluster.nodes[&wiped].node.raft_id();
     assert_ne!(old_id, new_id);
-    cluster.nodes[&wiped].until("it votes again", |node| node.now().is_voter()).await;
+    cluster.nodes[&wiped].until("it votes again", |node| node.metrics().is_voter()).await;
     cluster.propose(300).await;
     cluster.converged(301).await;
     let leader = cluster.leader().await;
     until("three members, the old id gone", || {
-        let members = cluster.nodes[&leader].now().members;
+        let members = cluster.nodes[&leader].metrics().members;
         members.len() == 3 && members.iter().all(|member| member.raft_id != old_id && member.voter)
     })
     .await;
     cluster.stop().await;
 }
 
-/// One that took itself for blank would ask to join, and be let in with a folder that was replaced since. On one thread,
-/// Raft has not run at all unless the start waits for it.
+/// A node that considered itself empty would request a join, and be admitted with a data directory that has since
+/// been replaced. On a single thread, Raft has not run at all unless startup waits for it.
 #[tokio::test]
-async fn a_node_knows_that_it_votes_as_soon_as_it_has_started() {
+async fn restarted_node_is_a_voter_immediately() {
     let mut cluster = Cluster::start(&["a", "b"]).await;
     cluster.propose(0).await;
     cluster.halt("b").await;
     cluster.launch("b").await;
-    assert!(cluster.nodes["b"].now().is_voter());
+    assert!(cluster.nodes["b"].metrics().is_voter());
     cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn the_first_listed_node_wiped_does_not_found_a_second_cluster() {
+async fn wiped_first_node_does_not_bootstrap_a_second_cluster() {
     let mut cluster = Cluster::start(&["a", "b", "c"]).await;
     for n in 0..20 {
         cluster.propose(n).await;
@@ -92,7 +92,7 @@ async fn the_first_listed_node_wiped_does_not_found_a_second_cluster() {
     cluster.halt("a").await;
     std::fs::remove_dir_all(cluster.data_dir("a")).unwrap();
     cluster.launch("a").await;
-    cluster.nodes["a"].until("it votes again", |node| node.now().is_voter()).await;
+    cluster.nodes["a"].until("it votes again", |node| node.metrics().is_voter()).await;
     cluster.converged(20).await;
     cluster.stop().await;
 }
@@ -108,16 +108,16 @@ async fn a_node_that_lags_behind_the_purged_log_gets_a_snapshot() {
         cluster.propose(n).await;
     }
     for node in cluster.nodes.values() {
-        node.until("the log is purged", |node| node.now().purged > Some(500)).await;
+        node.until("the log is purged", |node| node.metrics().purged > Some(500)).await;
     }
     cluster.launch(&lagging).await;
     cluster.converged(1_000).await;
-    let holder = cluster.nodes[&lagging].holder.lock().unwrap().restores;
-    assert_eq!(holder, 2, "once at the start, once by the snapshot");
-    // What the snapshot brought is on disk too.
+    let restores = cluster.nodes[&lagging].counter.lock().unwrap().restores;
+    assert_eq!(restores, 2, "once at the start, once by the snapshot");
+    // The installed snapshot survives a restart.
     cluster.halt(&lagging).await;
     cluster.launch(&lagging).await;
-    assert!(cluster.nodes[&lagging].holder.lock().unwrap().restored > 500);
+    assert!(cluster.nodes[&lagging].counter.lock().unwrap().restored > 500);
     cluster.converged(1_000).await;
     cluster.stop().await;
 }
@@ -135,7 +135,7 @@ async fn a_node_that_missed_a_minute_of_renewals_needs_no_snapshot() {
     let lagging = cluster.follower(&cluster.leader().await);
     cluster.halt(&lagging).await;
     // A busy machine may depose the leader, so some proposals may fail. These payloads are not in the order that
-    // a state's check expects: a snapshot would fail there already.
+    // `Counter::check` expects, so loading a snapshot would panic.
     for _ in 0..MISSED / 100 {
         let leader = &cluster.nodes[&cluster.leader().await];
         futures::future::join_all((0..200).map(|n| leader.node.propose(payload(n)))).await;
@@ -145,7 +145,7 @@ async fn a_node_that_missed_a_minute_of_renewals_needs_no_snapshot() {
     }
     cluster.launch(&lagging).await;
     cluster.nodes[&lagging].until("it has caught up", |node| node.total() >= MISSED).await;
-    assert_eq!(cluster.nodes[&lagging].holder.lock().unwrap().restores, 1, "only at its start");
+    assert_eq!(cluster.nodes[&lagging].counter.lock().unwrap().restores, 1, "only at its start");
     cluster.stop().await;
 }
 
@@ -155,7 +155,7 @@ async fn a_log_of_few_large_entries_is_purged_by_its_size() {
     for name in ["a", "b", "c"] {
         cluster.halt(name).await;
         let mut config = cluster.config(name);
-        // About ten of the test's entries. By their number, none of a hundred would be purged.
+        // About ten entries. The count limit alone would purge none of a hundred.
         config.keep_bytes = 10 * (payload(0).len() + 128);
         cluster.launch_as(config).await;
     }
@@ -163,8 +163,11 @@ async fn a_log_of_few_large_entries_is_purged_by_its_size() {
         cluster.propose(n).await;
     }
     for node in cluster.nodes.values() {
-        node.until("the log is purged", |node| node.now().purged > Some(60)).await;
-        assert!(node.now().purged.map(|purged| purged + 5) < node.now().last_log, "the last entries stay");
+        node.until("the log is purged", |node| node.metrics().purged > Some(60)).await;
+        assert!(
+            node.metrics().purged.map(|purged| purged + 5) < node.metrics().last_log,
+            "the last entries stay"
+        );
     }
     cluster.halt("a").await;
     cluster.launch("a").await;
@@ -173,27 +176,27 @@ async fn a_log_of_few_large_entries_is_purged_by_its_size() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn a_node_that_cannot_read_the_leaders_state_ends_and_says_so() {
+async fn unreadable_snapshot_stops_the_node_with_a_reason() {
     let mut cluster = Cluster::start(&["a", "b", "c"]).await;
     cluster.propose(0).await;
     let leader = cluster.leader().await;
     let old = cluster.follower(&leader);
     cluster.halt(&old).await;
-    cluster.nodes[&leader].node.propose(OF_A_LATER_RELEASE.to_vec().into()).await.unwrap();
+    cluster.nodes[&leader].node.propose(FROM_NEWER_RELEASE.to_vec().into()).await.unwrap();
     for n in 2..600 {
         cluster.propose(n).await;
     }
-    cluster.nodes[&leader].until("the log is purged", |node| node.now().purged > Some(300)).await;
+    cluster.nodes[&leader].until("the log is purged", |node| node.metrics().purged > Some(300)).await;
     cluster.launch(&old).await;
     let stopped = cluster.nodes[&old].node.stopped();
-    until("the node ends", || stopped.borrow().is_some()).await;
+    until("the node stops", || stopped.borrow().is_some()).await;
     let reason = stopped.borrow().clone().unwrap();
     assert!(reason.contains("format 4") && reason.contains("Install the same release"), "{reason}");
     cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn a_damaged_node_does_not_vote_and_rejoins_when_told_to() {
+async fn damaged_node_starts_only_with_rejoin() {
     let mut cluster = Cluster::start(&["a", "b", "c"]).await;
     for n in 0..40 {
         cluster.propose(n).await;
@@ -217,37 +220,37 @@ async fn a_damaged_node_does_not_vote_and_rejoins_when_told_to() {
     let running = start(config).await.unwrap();
     assert_ne!(running.node.raft_id(), old_id);
     cluster.nodes.insert(damaged.clone(), running);
-    cluster.nodes[&damaged].until("it votes again", |node| node.now().is_voter()).await;
+    cluster.nodes[&damaged].until("it votes again", |node| node.metrics().is_voter()).await;
     cluster.converged(40).await;
     assert!(cluster.data_dir(&damaged).join("damaged-1").join("log").is_dir());
     cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn a_node_without_its_copy_of_the_state_says_so_and_rejoins_when_told_to() {
+async fn node_without_its_state_db_starts_only_with_rejoin() {
     let mut cluster = Cluster::start(&["a", "b", "c"]).await;
     for n in 0..600 {
         cluster.propose(n).await;
     }
     let damaged = cluster.follower(&cluster.leader().await);
-    cluster.nodes[&damaged].until("the log is purged", |node| node.now().purged > Some(300)).await;
+    cluster.nodes[&damaged].until("the log is purged", |node| node.metrics().purged > Some(300)).await;
     cluster.halt(&damaged).await;
-    let folder = cluster.data_dir(&damaged);
-    let state = std::fs::read_to_string(folder.join("state.current")).unwrap();
-    std::fs::remove_dir_all(folder.join(state.trim())).unwrap();
+    let dir = cluster.data_dir(&damaged);
+    let state = std::fs::read_to_string(dir.join("state.current")).unwrap();
+    std::fs::remove_dir_all(dir.join(state.trim())).unwrap();
     let mut config = cluster.config(&damaged);
     let error = start(config.clone()).await.err().expect("it must not start").to_string();
     assert!(error.contains("the entries in between are lost") && error.contains("--rejoin"), "{error}");
     config.on_damage = OnDamage::Rejoin;
     cluster.launch_as(config).await;
-    cluster.nodes[&damaged].until("it votes again", |node| node.now().is_voter()).await;
+    cluster.nodes[&damaged].until("it votes again", |node| node.metrics().is_voter()).await;
     cluster.converged(600).await;
     cluster.stop().await;
 }
 
-/// The node that is left goes on naming the last leader, which has come back without its data.
+/// The surviving node still reports the last leader, which has restarted without its data.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn two_of_three_without_their_disks_wait_and_are_not_taken_for_strangers() {
+async fn two_wiped_nodes_of_three_wait_for_quorum() {
     let mut cluster = Cluster::start(&["a", "b", "c"]).await;
     cluster.propose(0).await;
     let leader = cluster.leader().await;
@@ -262,7 +265,7 @@ async fn two_of_three_without_their_disks_wait_and_are_not_taken_for_strangers()
     tokio::time::sleep(Duration::from_secs(7)).await;
     for name in &lost {
         let stopped = cluster.nodes[name].node.stopped().borrow().clone();
-        assert_eq!(stopped, None, "{name} waits for a majority");
+        assert_eq!(stopped, None, "{name} waits for quorum");
     }
     cluster.stop().await;
 }
@@ -273,17 +276,17 @@ async fn a_name_in_use_and_a_wrong_cluster_are_refused_with_the_reason() {
     cluster.propose(0).await;
     let spare = addresses(&["x"])[0].address.clone();
 
-    // A second `c`, elsewhere.
+    // A second `c`, at another address.
     let mut members = cluster.members.clone();
     members[2].address.clone_from(&spare);
-    let second = start(config("c", &members, &cluster.folder.path().join("second"))).await.unwrap();
+    let second = start(config("c", &members, &cluster.dir.path().join("second"))).await.unwrap();
     let stopped = second.node.stopped();
     until("the second `c` is refused", || stopped.borrow().is_some()).await;
     let reason = stopped.borrow().clone().unwrap();
     assert!(reason.contains("`c` is in use by a running node"), "{reason}");
     second.stop().await;
 
-    let mut wrong = config("c", &members, &cluster.folder.path().join("wrong"));
+    let mut wrong = config("c", &members, &cluster.dir.path().join("wrong"));
     wrong.cluster = "hamburg".into();
     let wrong = start(wrong).await.unwrap();
     let stopped = wrong.node.stopped();

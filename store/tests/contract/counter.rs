@@ -1,4 +1,4 @@
-//! A small replicated state machine, whose rows prove that they are exactly one prefix of the log.
+//! A small state machine whose rows can be verified to match a prefix of the log.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -9,15 +9,15 @@ use bytes::Bytes;
 use leasehold_store::raft::{AppliedEntry, Replicated};
 use leasehold_store_core::row::{Row, RowError};
 
-use super::support::PATIENCE;
+use super::support::TIMEOUT;
 
 const SLOTS: u64 = 50;
 
-/// How long it takes to load a state, in milliseconds, as if it had a million leases.
-pub(crate) static LOADING_MS: AtomicU64 = AtomicU64::new(0);
+/// Artificial load delay that simulates a large state.
+pub(crate) static LOAD_DELAY_MS: AtomicU64 = AtomicU64::new(0);
 
-/// A state machine that counts the entries that it applies. Row `total` has the count and a chained checksum, and row
-/// `slot-N` the last count of that slot. So rows of two different prefixes contradict each other.
+/// Counts applied entries. Row `total` holds the count and a chained checksum, and row `slot-N` the last count for
+/// that slot, so a mix of rows from different log prefixes is detected.
 #[derive(Default)]
 pub(crate) struct Counter {
     pub(crate) total: u64,
@@ -26,9 +26,9 @@ pub(crate) struct Counter {
     /// The total right after the last restore.
     pub(crate) restored: u64,
     pub(crate) restores: u32,
-    /// The entries that begin with [`BULK`], by their rows' keys. They are not counted.
+    /// Entries that start with [`BULK`], by row key. They are not counted.
     pub(crate) bulk: BTreeMap<Vec<u8>, Vec<u8>>,
-    /// The next entry is applied only when this channel is closed.
+    /// Blocks the next entry until this channel is closed.
     pub(crate) pause: Option<mpsc::Receiver<()>>,
 }
 
@@ -38,7 +38,7 @@ pub(crate) fn chained(chain: u64, payload: &[u8]) -> u64 {
     })
 }
 
-/// The payload that the tests propose as number `n`, counted from 0.
+/// The `n`th test payload, counting from 0.
 pub(crate) fn payload(n: u64) -> Bytes {
     let mut bytes = n.to_be_bytes().to_vec();
     bytes.resize(64, 7);
@@ -46,7 +46,7 @@ pub(crate) fn payload(n: u64) -> Bytes {
 }
 
 impl Counter {
-    /// Checks that the state is what `total` proposals of [`payload`], in order, make.
+    /// Checks that the state is the result of applying the first `total` payloads in order.
     pub(crate) fn check(&self) {
         let chain = (0..self.total).fold(0, |chain, n| chained(chain, &payload(n)));
         assert_eq!(self.chain, chain, "the chain of {} entries", self.total);
@@ -57,10 +57,10 @@ impl Counter {
     }
 }
 
-/// An entry after which the state has a row that no program can read.
-pub(crate) const OF_A_LATER_RELEASE: &[u8] = b"of a later release";
+/// An entry that adds a row which `load` rejects.
+pub(crate) const FROM_NEWER_RELEASE: &[u8] = b"of a later release";
 
-/// An entry that begins like this is kept whole, in a row of its own. Such entries make a state large.
+/// An entry with this prefix is stored whole in its own row, to make the state large.
 pub(crate) const BULK: &[u8] = b"bulk";
 
 impl Replicated for Counter {
@@ -70,8 +70,8 @@ impl Replicated for Counter {
 
     fn apply(&mut self, log_index: u64, _term: u64, payload: &[u8]) -> AppliedEntry<u64> {
         if let Some(pause) = self.pause.take() {
-            // The other tasks of this thread must go on.
-            let _ = tokio::task::block_in_place(|| pause.recv_timeout(PATIENCE));
+            // Let this thread's other tasks keep running.
+            let _ = tokio::task::block_in_place(|| pause.recv_timeout(TIMEOUT));
         }
         if payload.starts_with(BULK) {
             let key = [BULK, &log_index.to_be_bytes()].concat();
@@ -90,7 +90,7 @@ impl Replicated for Counter {
         let mut total = self.total.to_be_bytes().to_vec();
         total.extend(self.chain.to_be_bytes());
         rows.push(Row { key: b"total".to_vec(), value: Some(total) });
-        if payload == OF_A_LATER_RELEASE {
+        if payload == FROM_NEWER_RELEASE {
             rows.push(Row { key: b"unknown".to_vec(), value: Some(Vec::new()) });
         }
         AppliedEntry { outcome: self.total, rows: rows.into() }
@@ -117,7 +117,7 @@ impl Replicated for Counter {
             }
         }
         state.restored = state.total;
-        std::thread::sleep(Duration::from_millis(LOADING_MS.load(Ordering::Relaxed)));
+        std::thread::sleep(Duration::from_millis(LOAD_DELAY_MS.load(Ordering::Relaxed)));
         if std::env::var("LEASEHOLD_CONTRACT_RECOVER").is_err() {
             state.check();
         }

@@ -1,4 +1,4 @@
-//! The contract of one node's disk: restarts, crashes, damage, a full disk.
+//! Single-node storage tests: restarts, crashes, damage and a full disk.
 
 use crate::addresses::addresses;
 use std::fs;
@@ -9,30 +9,30 @@ use std::process::{Child, Command, Stdio};
 use futures::future::join_all;
 
 use super::counter::payload;
-use super::support::{Running, config, copy_folder, start, until};
+use super::support::{TestNode, config, copy_dir, start, until};
 use leasehold_store::raft::{NodeAddress, ProposeError, StartError};
 use leasehold_store::rocks::{DiskLimits, LogBatch, LogDb};
 
 /// Set for the child processes of these tests.
 const CHILD: &str = "LEASEHOLD_CONTRACT_CHILD";
 
-fn alone() -> Vec<NodeAddress> {
+fn single_node() -> Vec<NodeAddress> {
     addresses(&["a"])
 }
 
-async fn leading(running: &Running) {
-    running.until("it leads", |node| node.now().leader_id.is_some() && node.now().is_voter()).await;
+async fn wait_for_leader(running: &TestNode) {
+    running.until("it leads", |node| node.metrics().leader_id.is_some() && node.metrics().is_voter()).await;
 }
 
-async fn propose(running: &Running, numbers: std::ops::Range<u64>) {
+async fn propose(running: &TestNode, numbers: std::ops::Range<u64>) {
     for n in numbers {
         assert_eq!(running.node.propose(payload(n)).await, Ok(n + 1));
     }
 }
 
-async fn stopped_with(data: &Path, entries: u64) {
-    let running = start(config("a", &alone(), data)).await.unwrap();
-    leading(&running).await;
+async fn write_and_stop(data: &Path, entries: u64) {
+    let running = start(config("a", &single_node(), data)).await.unwrap();
+    wait_for_leader(&running).await;
     propose(&running, 0..entries).await;
     running.stop().await;
     until("the log can be opened", || LogDb::open(&data.join("log"), &DiskLimits::default()).is_ok()).await;
@@ -46,7 +46,7 @@ fn change_log(data: &Path, change: impl FnOnce(&LogDb, &mut LogBatch)) {
 }
 
 async fn damage_of(data: &Path) -> String {
-    match start(config("a", &alone(), data)).await.err() {
+    match start(config("a", &single_node(), data)).await.err() {
         Some(StartError::Damaged(damage)) => damage.what,
         other => panic!("it must not start: {other:?}"),
     }
@@ -56,39 +56,39 @@ async fn damage_of(data: &Path) -> String {
 async fn a_restart_keeps_everything() {
     let data = tempfile::tempdir().unwrap();
     let mut id = None;
-    // Over several snapshots and purges.
+    // Spans several snapshots and purges.
     for round in 0..3 {
-        let running = start(config("a", &alone(), data.path())).await.unwrap();
+        let running = start(config("a", &single_node(), data.path())).await.unwrap();
         assert!(id.is_none_or(|id| id == running.node.raft_id()), "the incarnation stays");
         id = Some(running.node.raft_id());
-        leading(&running).await;
+        wait_for_leader(&running).await;
         running.until("everything is applied again", |node| node.total() == round * 300).await;
-        running.holder.lock().unwrap().check();
+        running.counter.lock().unwrap().check();
         propose(&running, round * 300..(round + 1) * 300).await;
         running.stop().await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn many_proposals_at_once_are_applied_in_order() {
+async fn concurrent_proposals_are_applied_in_order() {
     let data = tempfile::tempdir().unwrap();
-    let running = start(config("a", &alone(), data.path())).await.unwrap();
-    leading(&running).await;
-    // As the leader's task does it: the first poll gives a proposal its place, unless tokio's limit on a task's work
-    // ends the poll before.
+    let running = start(config("a", &single_node(), data.path())).await.unwrap();
+    wait_for_leader(&running).await;
+    // As in the leader task, the first poll fixes a proposal's position, provided that tokio's cooperative budget
+    // does not cut it short.
     let proposals = join_all((0..500).map(|n| running.node.propose(payload(n))));
     let results = tokio::task::unconstrained(proposals).await;
     assert_eq!(results, (1..=500).map(Ok).collect::<Vec<_>>());
-    running.holder.lock().unwrap().check();
+    running.counter.lock().unwrap().check();
     let huge = vec![0; 40 << 20].into();
     assert!(matches!(running.node.propose(huge).await, Err(ProposeError::TooLarge { .. })));
     running.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_changed_bit_in_an_entry_is_found_at_the_start() {
+async fn flipped_bit_is_detected_at_startup() {
     let data = tempfile::tempdir().unwrap();
-    stopped_with(data.path(), 30).await;
+    write_and_stop(data.path(), 30).await;
     change_log(data.path(), |db, batch| {
         db.scan(12, 13, |index, bytes| {
             let mut bytes = bytes.to_vec();
@@ -104,9 +104,9 @@ async fn a_changed_bit_in_an_entry_is_found_at_the_start() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_gap_is_found_at_the_start() {
+async fn log_gap_is_detected_at_startup() {
     let data = tempfile::tempdir().unwrap();
-    stopped_with(data.path(), 30).await;
+    write_and_stop(data.path(), 30).await;
     change_log(data.path(), |db, batch| {
         let mut tail = Vec::new();
         db.scan(16, u64::MAX, |index, bytes| {
@@ -124,41 +124,41 @@ async fn a_gap_is_found_at_the_start() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_log_that_lost_its_acknowledged_end_is_found_at_the_start() {
+async fn lost_acknowledged_tail_is_detected_at_startup() {
     let data = tempfile::tempdir().unwrap();
-    stopped_with(data.path(), 30).await;
+    write_and_stop(data.path(), 30).await;
     change_log(data.path(), |_, batch| batch.remove_from(25));
     let what = damage_of(data.path()).await;
     assert!(what.contains("ends before entry 25") && what.contains("are lost"), "{what}");
-    // Without the synced mark, the copy of the state still shows the loss.
+    // Without the synced mark, the state database still reveals the loss.
     fs::remove_file(data.path().join("tide")).unwrap();
     let what = damage_of(data.path()).await;
     assert!(what.contains("the state database has applied"), "{what}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_folder_of_another_node_is_refused() {
+async fn data_dir_of_another_node_is_refused() {
     let data = tempfile::tempdir().unwrap();
-    stopped_with(data.path(), 1).await;
+    write_and_stop(data.path(), 1).await;
     let members = addresses(&["a", "b"]);
     let error = start(config("b", &members, data.path())).await.err().expect("it must not start").to_string();
     assert!(error.contains("belongs to node `a` of cluster `berlin`"), "{error}");
 }
 
 /// The test that runs [`child`] instead of itself when [`CHILD`] is set.
-const CHILD_ENTRY: &str = "whatever_a_crash_leaves_of_the_state_copy";
+const CHILD_ENTRY: &str = "crash_leaves_a_log_prefix_in_the_state_db";
 
-/// A node in a process of its own. It proposes until it is killed or the node stops. It prints each number that is
-/// acknowledged, and the reason if the node stops. When recovering, it only prints how much is there.
+/// Runs a node in a child process and proposes until it is killed or the node stops. Prints each acknowledged number
+/// and any stop reason. In recovery mode, only prints the recovered total.
 async fn child(data: &str) {
     let filler = std::env::var("LEASEHOLD_CONTRACT_FILLER").is_ok();
-    let mut config = config("a", &alone(), Path::new(data));
+    let mut config = config("a", &single_node(), Path::new(data));
     if filler {
         // Nothing is purged, so the log grows.
         config.snapshot_every_entries = 1_000_000;
     }
     let running = start(config).await.unwrap();
-    leading(&running).await;
+    wait_for_leader(&running).await;
     running.node.linearizable().await.unwrap();
     if std::env::var("LEASEHOLD_CONTRACT_RECOVER").is_ok() {
         return println!("there are {}", running.total());
@@ -222,7 +222,7 @@ fn run_and_kill(data: &Path, count: u64) -> u64 {
     last
 }
 
-/// The write-ahead logs of the state copy, youngest last.
+/// The state database's write-ahead logs, newest last.
 fn state_logs(data: &Path) -> Vec<PathBuf> {
     let mut logs: Vec<PathBuf> = fs::read_dir(data)
         .unwrap()
@@ -236,7 +236,7 @@ fn state_logs(data: &Path) -> Vec<PathBuf> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn whatever_a_crash_leaves_of_the_state_copy_is_one_prefix_and_the_log_has_the_rest() {
+async fn crash_leaves_a_log_prefix_in_the_state_db() {
     if let Ok(data) = std::env::var(CHILD) {
         return child(&data).await;
     }
@@ -246,38 +246,41 @@ async fn whatever_a_crash_leaves_of_the_state_copy_is_one_prefix_and_the_log_has
         let source = data.path().to_owned();
         let acknowledged =
             tokio::task::spawn_blocking(move || run_and_kill(&source, round * 350)).await.unwrap();
-        // A power cut can remove any part of what was not synced. So the state's log is cut at several places.
+        // A power cut can lose any unsynced data, so truncate the write-ahead log at several points.
         for cut in 0..6_u64 {
             let copy = tempfile::tempdir().unwrap();
-            copy_folder(data.path(), copy.path());
+            copy_dir(data.path(), copy.path());
             if let Some(log) = state_logs(copy.path()).last() {
                 let length = fs::metadata(log).unwrap().len();
                 let keep = length * cut / 5;
                 fs::OpenOptions::new().write(true).open(log).unwrap().set_len(keep).unwrap();
             }
-            // `Counter::load` checks that the rows are those of one prefix.
-            let running = start(config("a", &alone(), copy.path())).await.unwrap();
-            let restored = running.holder.lock().unwrap().restored;
-            leading(&running).await;
-            running.until("the log brings the rest", |node| node.total() >= acknowledged).await;
-            running.holder.lock().unwrap().check();
+            // `Counter::load` checks that the rows match a log prefix.
+            let running = start(config("a", &single_node(), copy.path())).await.unwrap();
+            let restored = running.counter.lock().unwrap().restored;
+            wait_for_leader(&running).await;
+            running.until("the rest of the log is replayed", |node| node.total() >= acknowledged).await;
+            running.counter.lock().unwrap().check();
             seen.push((acknowledged, restored));
             running.stop().await;
         }
     }
     println!("(acknowledged, restored from the copy): {seen:?}");
-    assert!(seen.iter().any(|(acknowledged, restored)| restored < acknowledged), "some cut lost something");
+    assert!(
+        seen.iter().any(|(acknowledged, restored)| restored < acknowledged),
+        "no truncation lost any data"
+    );
 }
 
 #[test]
 #[ignore = "needs root"]
 fn a_full_disk_stops_the_node_with_a_message_and_loses_nothing_committed() {
-    let folder = tempfile::tempdir().unwrap();
-    let mount = folder.path().join("small");
+    let dir = tempfile::tempdir().unwrap();
+    let mount = dir.path().join("small");
     fs::create_dir(&mount).unwrap();
     let exe = std::env::current_exe().unwrap();
-    // The small file system exists only in the mount namespace of these child processes. The first child fills it. Then
-    // it is made larger, and a second child goes on where the first one stopped.
+    // The small file system exists only in the children's mount namespace. The first child fills it. It is then
+    // enlarged, and a second child recovers the data.
     let script = format!(
         "mount -t tmpfs -o size=48m none '{mount}' || exit 77\n\
          {CHILD}='{mount}/data' LEASEHOLD_CONTRACT_FILLER=1 '{exe}' {CHILD_ENTRY} --nocapture --test-threads=1\n\
@@ -289,12 +292,12 @@ fn a_full_disk_stops_the_node_with_a_message_and_loses_nothing_committed() {
     let output = Command::new("unshare").args(["--mount", "--", "sh", "-c", &script]).output().unwrap();
     let text = String::from_utf8_lossy(&output.stdout).into_owned();
     let errors = String::from_utf8_lossy(&output.stderr).into_owned();
-    let number = |word: &str| -> Option<u64> {
-        let line = text.lines().rev().find_map(|line| line.split(word).nth(1))?;
+    let number = |label: &str| -> Option<u64> {
+        let line = text.lines().rev().find_map(|line| line.split(label).nth(1))?;
         line.split_whitespace().next()?.parse().ok()
     };
     let stopped = text.lines().find_map(|line| line.split("stopped ").nth(1)).unwrap_or_default();
-    println!("the node said: {stopped}");
+    println!("stop reason: {stopped}");
     assert!(stopped.starts_with("disk full: "), "{text}{errors}");
     let acknowledged = number("acknowledged ").unwrap();
     let recovered = number("there are ").unwrap_or_else(|| panic!("{text}{errors}"));

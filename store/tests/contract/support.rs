@@ -1,4 +1,4 @@
-//! What the storage contract tests share: nodes that talk over loopback, and clusters of them.
+//! Test nodes and clusters that communicate over loopback.
 
 use crate::addresses::addresses;
 use std::collections::BTreeMap;
@@ -20,25 +20,25 @@ use tonic::transport::Server;
 use tonic::transport::server::TcpIncoming;
 
 use super::counter::{Counter, payload};
-use super::ways::Ways;
+use super::network::TestNetwork;
 
-/// Nothing in these tests takes longer, however busy the machine is.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
+/// Upper bound on any wait, even on a busy machine.
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A node and its gRPC server.
-pub(crate) struct Running {
+pub(crate) struct TestNode {
     pub(crate) node: RaftNode<Counter>,
-    pub(crate) holder: Arc<Mutex<Counter>>,
-    /// The server has a runtime of its own. When this ends, its connections end too, as when a process ends.
+    pub(crate) counter: Arc<Mutex<Counter>>,
+    /// A separate runtime, so that shutting it down closes all connections as a process exit would.
     server: Runtime,
 }
 
-impl Running {
+impl TestNode {
     pub(crate) fn total(&self) -> u64 {
-        self.holder.lock().unwrap().total
+        self.counter.lock().unwrap().total
     }
 
-    pub(crate) fn now(&self) -> NodeMetrics {
+    pub(crate) fn metrics(&self) -> NodeMetrics {
         self.node.metrics().borrow().clone()
     }
 
@@ -53,26 +53,26 @@ impl Running {
     }
 }
 
-/// Waits for a condition, for at most `PATIENCE`.
+/// Waits up to `TIMEOUT` for a condition.
 pub(crate) async fn until(what: &str, condition: impl Fn() -> bool) {
     let waiting = async {
         while !condition() {
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
     };
-    tokio::time::timeout(PATIENCE, waiting).await.unwrap_or_else(|_| panic!("never came about: {what}"));
+    tokio::time::timeout(TIMEOUT, waiting).await.unwrap_or_else(|_| panic!("timed out waiting for: {what}"));
 }
 
-/// Starts a node; it waits by itself while an earlier one in this process still has its databases open.
-pub(crate) async fn start(config: NodeConfig) -> Result<Running, StartError> {
+/// Starts a node. Startup waits for an earlier instance to close its databases.
+pub(crate) async fn start(config: NodeConfig) -> Result<TestNode, StartError> {
     start_with(config, connector("berlin".into(), Security::InsecureLoopback)).await
 }
 
-/// As `start`, with another way of making channels to the other nodes.
-pub(crate) async fn start_with(config: NodeConfig, connector: Connector) -> Result<Running, StartError> {
+/// Like `start`, with a custom connector.
+pub(crate) async fn start_with(config: NodeConfig, connector: Connector) -> Result<TestNode, StartError> {
     let address: SocketAddr = config.own_address().unwrap().address.parse().unwrap();
-    let holder = Arc::new(Mutex::new(Counter::default()));
-    let node = RaftNode::start(config, connector, Arc::clone(&holder)).await?;
+    let counter = Arc::new(Mutex::new(Counter::default()));
+    let node = RaftNode::start(config, connector, Arc::clone(&counter)).await?;
     let service = InterceptedService::new(node.service(), move |mut request: tonic::Request<()>| {
         request.extensions_mut().insert(PeerInfo { address, caller: Caller::InsecureLoopback, serial: None });
         Ok(request)
@@ -92,7 +92,7 @@ pub(crate) async fn start_with(config: NodeConfig, connector: Connector) -> Resu
         };
         Server::builder().add_service(service).serve_with_incoming(incoming).await.unwrap();
     });
-    Ok(Running { node, holder, server })
+    Ok(TestNode { node, counter, server })
 }
 
 /// A configuration with small limits, so that snapshots and purges happen within a test.
@@ -106,14 +106,14 @@ pub(crate) fn config(name: &str, members: &[NodeAddress], data_dir: &Path) -> No
     config
 }
 
-/// Copies a folder with all that is in it.
-pub(crate) fn copy_folder(from: &Path, to: &Path) {
+/// Copies a directory recursively.
+pub(crate) fn copy_dir(from: &Path, to: &Path) {
     std::fs::create_dir_all(to).unwrap();
     for entry in std::fs::read_dir(from).unwrap() {
         let entry = entry.unwrap();
         let target = to.join(entry.file_name());
         if entry.file_type().unwrap().is_dir() {
-            copy_folder(&entry.path(), &target);
+            copy_dir(&entry.path(), &target);
         } else {
             std::fs::copy(entry.path(), target).unwrap();
         }
@@ -122,11 +122,11 @@ pub(crate) fn copy_folder(from: &Path, to: &Path) {
 
 /// Several nodes of one cluster in this process.
 pub(crate) struct Cluster {
-    pub(crate) ways: Ways,
+    pub(crate) network: TestNetwork,
     pub(crate) timing: Timing,
     pub(crate) members: Vec<NodeAddress>,
-    pub(crate) folder: tempfile::TempDir,
-    pub(crate) nodes: BTreeMap<String, Running>,
+    pub(crate) dir: tempfile::TempDir,
+    pub(crate) nodes: BTreeMap<String, TestNode>,
 }
 
 impl Cluster {
@@ -136,19 +136,20 @@ impl Cluster {
 
     pub(crate) async fn start_timed(names: &[&str], timing: Timing) -> Self {
         let members = addresses(names);
-        let folder = tempfile::tempdir().unwrap();
-        let mut cluster = Self { ways: Ways::default(), timing, members, folder, nodes: BTreeMap::new() };
+        let dir = tempfile::tempdir().unwrap();
+        let mut cluster =
+            Self { network: TestNetwork::default(), timing, members, dir, nodes: BTreeMap::new() };
         for name in names {
             cluster.launch(name).await;
         }
         for running in cluster.nodes.values() {
-            running.until("every node votes", |node| node.now().is_voter()).await;
+            running.until("every node votes", |node| node.metrics().is_voter()).await;
         }
         cluster
     }
 
     pub(crate) fn data_dir(&self, name: &str) -> PathBuf {
-        self.folder.path().join(name)
+        self.dir.path().join(name)
     }
 
     pub(crate) fn config(&self, name: &str) -> NodeConfig {
@@ -161,7 +162,7 @@ impl Cluster {
 
     pub(crate) async fn launch_as(&mut self, config: NodeConfig) {
         let name = config.name.clone();
-        let running = start_with(config, self.ways.connector(&name)).await.unwrap();
+        let running = start_with(config, self.network.connector(&name)).await.unwrap();
         self.nodes.insert(name, running);
     }
 
@@ -169,12 +170,12 @@ impl Cluster {
         self.nodes.remove(name).unwrap().stop().await;
     }
 
-    /// The name of the node that leads and that all running nodes know to lead.
+    /// Waits until all running nodes agree on a leader and returns its name.
     pub(crate) async fn leader(&self) -> String {
         let agreed = || {
-            let leader = self.nodes.iter().find(|(_, node)| node.now().role == NodeRole::Leader)?;
+            let leader = self.nodes.iter().find(|(_, node)| node.metrics().role == NodeRole::Leader)?;
             let id = leader.1.node.raft_id();
-            self.nodes.values().all(|node| node.now().leader_id == Some(id)).then(|| leader.0.clone())
+            self.nodes.values().all(|node| node.metrics().leader_id == Some(id)).then(|| leader.0.clone())
         };
         until("a leader", || agreed().is_some()).await;
         agreed().expect("just found")
@@ -184,30 +185,31 @@ impl Cluster {
         self.nodes.keys().find(|name| *name != leader).unwrap().clone()
     }
 
-    /// Proposes payload number `n` until it is certain that it was applied exactly once.
+    /// Commits payload `n` and asserts that it was applied exactly once.
     pub(crate) async fn propose(&self, n: u64) {
         assert_eq!(self.commit(payload(n)).await, n + 1, "applied once and in order");
     }
 
-    /// Proposes any payload until a leader takes it, and returns its outcome.
+    /// Retries a proposal until a leader accepts it, and returns its outcome.
     pub(crate) async fn commit(&self, payload: Bytes) -> u64 {
-        let deadline = tokio::time::Instant::now() + PATIENCE;
+        let deadline = tokio::time::Instant::now() + TIMEOUT;
         // Bounded by the deadline.
         loop {
             let leader = self.leader().await;
             match self.nodes[&leader].node.propose(payload.clone()).await {
                 Ok(total) => return total,
                 Err(ProposeError::NotLeader { .. }) => tokio::time::sleep(Duration::from_millis(5)).await,
-                Err(error) => panic!("a proposal fails: {error}"),
+                Err(error) => panic!("proposal failed: {error}"),
             }
-            assert!(tokio::time::Instant::now() < deadline, "a proposal is never taken");
+            assert!(tokio::time::Instant::now() < deadline, "no leader accepted the proposal");
         }
     }
 
-    /// Waits until no earlier incarnation is a member. A new one votes before that, while the old voters count too.
+    /// Waits until all earlier incarnations are removed. A new one becomes a voter before that, during joint
+    /// consensus.
     pub(crate) async fn settled(&self) {
         for node in self.nodes.values() {
-            node.until("one member for each name", |node| node.now().members.len() == self.members.len())
+            node.until("one member for each name", |node| node.metrics().members.len() == self.members.len())
                 .await;
         }
     }
@@ -215,7 +217,7 @@ impl Cluster {
     pub(crate) async fn converged(&self, total: u64) {
         for (name, node) in &self.nodes {
             node.until(&format!("{name} has applied {total}"), |node| node.total() == total).await;
-            node.holder.lock().unwrap().check();
+            node.counter.lock().unwrap().check();
         }
     }
 

@@ -1,6 +1,6 @@
-//! What administrators see and change.
+//! Tests of the `Admin` service.
 
-use super::cluster::{Cluster, leader_named_by, network, octets, until};
+use super::cluster::{Cluster, address_bytes, network, redirect_address, until};
 use super::frontend::Frontend;
 use leasehold_proto::v1;
 use tonic::Code;
@@ -10,8 +10,8 @@ async fn a_configuration_is_checked_numbered_and_versioned() {
     let cluster = Cluster::start(None).await;
     let leader = cluster.leader().await;
     let mut admin = cluster.admin_at(&leader);
-    let nothing = admin.show_network(v1::ShowNetworkRequest::default()).await.unwrap_err();
-    assert_eq!(nothing.code(), Code::NotFound);
+    let not_found = admin.show_network(v1::ShowNetworkRequest::default()).await.unwrap_err();
+    assert_eq!(not_found.code(), Code::NotFound);
 
     let apply = |network: v1::Network, expected_version: u64, dry_run: bool| v1::ApplyNetworkRequest {
         network: Some(network),
@@ -19,26 +19,30 @@ async fn a_configuration_is_checked_numbered_and_versioned() {
         dry_run,
         note: String::new(),
     };
-    let answer = admin.apply_network(apply(network(), 0, true)).await.unwrap().into_inner();
-    assert_eq!(answer.version, 1);
-    assert!(admin.show_network(v1::ShowNetworkRequest::default()).await.is_err(), "only looked at");
+    let response = admin.apply_network(apply(network(), 0, true)).await.unwrap().into_inner();
+    assert_eq!(response.version, 1);
+    assert!(
+        admin.show_network(v1::ShowNetworkRequest::default()).await.is_err(),
+        "a dry run changes nothing"
+    );
 
-    let mut wrong = network();
-    wrong.pools[0].link = "wan".into();
-    wrong.relationships[0].secondary = "fe-a".into();
+    let mut invalid = network();
+    invalid.pools[0].link = "wan".into();
+    invalid.relationships[0].secondary = "fe-a".into();
     for dry_run in [true, false] {
-        let refused = admin.apply_network(apply(wrong.clone(), 0, dry_run)).await.unwrap_err();
+        let refused = admin.apply_network(apply(invalid.clone(), 0, dry_run)).await.unwrap_err();
         assert_eq!(refused.code(), Code::InvalidArgument);
         let lines: Vec<&str> = refused.message().lines().collect();
         assert!(lines.len() >= 3, "a line for each: {lines:?}");
         assert!(lines.iter().any(|l| l.contains("pool[1].link") && l.contains("`wan`")), "{lines:?}");
     }
 
-    // There are more errors than fit into an answer's headers.
-    let mut all_wrong = network();
-    all_wrong.hosts = (0..5000).map(|n| v1::Host { name: format!("{n} ä"), ..Default::default() }).collect();
-    all_wrong.hosts[0].name = "ä".repeat(100_000);
-    let refused = admin.apply_network(apply(all_wrong, 0, true)).await.unwrap_err();
+    // More errors than fit in the response headers.
+    let mut many_errors = network();
+    many_errors.hosts =
+        (0..5000).map(|n| v1::Host { name: format!("{n} ä"), ..Default::default() }).collect();
+    many_errors.hosts[0].name = "ä".repeat(100_000);
+    let refused = admin.apply_network(apply(many_errors, 0, true)).await.unwrap_err();
     assert_eq!(refused.code(), Code::InvalidArgument, "{refused:?}");
     let lines: Vec<&str> = refused.message().lines().collect();
     assert!(lines.len() > 5 && lines[1].contains("host[1]."), "{lines:?}");
@@ -82,11 +86,11 @@ async fn leases_ranges_frontends_and_nodes_are_shown() {
     assert_eq!(all.len(), 201);
     let addresses: Vec<_> = all.iter().map(|l| l.lease.clone().unwrap().prefix.unwrap().address).collect();
     assert!(addresses.windows(2).all(|w| w[0] < w[1]), "in the order of addresses");
-    let of_client =
+    let by_client =
         v1::ListLeasesRequest { duid, link: "lan".into(), pool: "pool".into(), ..Default::default() };
-    let of_client = cluster.leases(of_client).await;
-    assert_eq!(of_client.len(), 1);
-    let lease = &of_client[0];
+    let by_client = cluster.leases(by_client).await;
+    assert_eq!(by_client.len(), 1);
+    let lease = &by_client[0];
     assert_eq!((lease.link_name.as_str(), lease.pool_name.as_str()), ("lan", "pool"));
     assert_eq!(lease.frontend, "fe-a");
     assert_eq!(
@@ -104,21 +108,21 @@ async fn leases_ranges_frontends_and_nodes_are_shown() {
     let address = b.address(0).bits().to_be_bytes().to_vec();
     let found = admin.find_lease(v1::FindLeaseRequest { stale: false, address }).await.unwrap().into_inner();
     assert_eq!(found.frontend, "fe-b");
-    let other = v1::FindLeaseRequest { stale: false, address: octets("2001:db8::fff") };
+    let other = v1::FindLeaseRequest { stale: false, address: address_bytes("2001:db8::fff") };
     assert_eq!(admin.find_lease(other).await.unwrap_err().code(), Code::NotFound);
-    let nonsense = v1::FindLeaseRequest { stale: false, address: vec![1] };
-    assert_eq!(admin.find_lease(nonsense).await.unwrap_err().code(), Code::InvalidArgument);
+    let malformed = v1::FindLeaseRequest { stale: false, address: vec![1] };
+    assert_eq!(admin.find_lease(malformed).await.unwrap_err().code(), Code::InvalidArgument);
 
     let request = v1::ListRangesRequest { stale: false, pool: "pool".into() };
     let ranges = admin.list_ranges(request).await.unwrap().into_inner().ranges;
     let leased: Vec<_> = ranges.iter().map(|r| (r.frontend.as_str(), r.state.as_str(), r.leases)).collect();
     assert_eq!(leased, [("fe-a", "granted", 200), ("fe-b", "granted", 1)]);
-    assert_eq!(ranges[0].first, octets("2001:db8::"));
-    assert_eq!(ranges[0].last, octets("2001:db8::ff"));
+    assert_eq!(ranges[0].first, address_bytes("2001:db8::"));
+    assert_eq!(ranges[0].last, address_bytes("2001:db8::ff"));
     let pools = admin.list_pools(v1::ListPoolsRequest { stale: false }).await.unwrap().into_inner().pools;
     let [pool] = &pools[..] else { panic!("{pools:?}") };
-    let count = |octets: &[u8]| u128::from_be_bytes(octets.try_into().unwrap());
-    let counts = [&pool.slots, &pool.granted, &pool.closed, &pool.free].map(|octets| count(octets));
+    let count = |bytes: &[u8]| u128::from_be_bytes(bytes.try_into().unwrap());
+    let counts = [&pool.slots, &pool.granted, &pool.closed, &pool.free].map(|bytes| count(bytes));
     assert_eq!((pool.name.as_str(), counts), ("pool", [4096, 512, 0, 3584]));
     assert_eq!(pool.leases.iter().map(|l| l.count).sum::<u64>(), 201);
     let request = v1::ListRangesRequest { stale: false, pool: "none".into() };
@@ -128,16 +132,21 @@ async fn leases_ranges_frontends_and_nodes_are_shown() {
     b.heartbeat().await;
     let request = v1::ListFrontendsRequest { stale: false };
     let mut frontends = Vec::new();
-    // The heartbeats go by other connections, and may come after the call.
+    // Heartbeats use other connections and may arrive after the call.
     for _ in 0..1000 {
         frontends = admin.list_frontends(request).await.unwrap().into_inner().frontends;
         if frontends.iter().all(|f| f.dirty_leases > 0) {
             break;
         }
     }
-    let of_a = frontends.iter().find(|f| f.name == "fe-a").unwrap();
-    assert!(of_a.current && of_a.ranges_granted == 1 && of_a.dirty_leases == 7 && of_a.network_version == 1);
-    assert_eq!(of_a.epoch, a.epoch.0);
+    let info_a = frontends.iter().find(|f| f.name == "fe-a").unwrap();
+    assert!(
+        info_a.current
+            && info_a.ranges_granted == 1
+            && info_a.dirty_leases == 7
+            && info_a.network_version == 1
+    );
+    assert_eq!(info_a.epoch, a.epoch.0);
 
     let status = admin.status(v1::StatusRequest { stale: false }).await.unwrap().into_inner();
     assert_eq!((status.cluster.as_str(), status.incarnation), ("berlin", 1));
@@ -152,16 +161,16 @@ async fn leases_ranges_frontends_and_nodes_are_shown() {
         if pair.primary_live && pair.secondary_live { "NORMAL" } else { "COMMUNICATIONS-INTERRUPTED" };
     assert_eq!(pair.state, expected);
     b.disconnect();
-    let gone = async || {
+    let pair_state = async || {
         let status = cluster.admin_at(&leader).status(v1::StatusRequest { stale: false }).await.unwrap();
         status.into_inner().relationships[0].state.clone()
     };
-    let mut state = gone().await;
+    let mut state = pair_state().await;
     for _ in 0..1000 {
         if state == "COMMUNICATIONS-INTERRUPTED" {
             break;
         }
-        state = gone().await;
+        state = pair_state().await;
     }
     assert_eq!(state, "COMMUNICATIONS-INTERRUPTED");
 
@@ -175,7 +184,7 @@ async fn leases_ranges_frontends_and_nodes_are_shown() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn fo_905_a_follower_names_the_leader_unless_a_stale_read_will_do() {
+async fn fo_905_follower_redirects_all_but_stale_reads() {
     let cluster = Cluster::start(None).await;
     cluster.apply_network(network()).await;
     let leader = cluster.leader().await;
@@ -187,12 +196,12 @@ async fn fo_905_a_follower_names_the_leader_unless_a_stale_read_will_do() {
     let mut admin = cluster.admin_at(&follower);
     let address = Some(cluster.address(&leader));
     let refused = admin.status(v1::StatusRequest { stale: false }).await.unwrap_err();
-    assert_eq!((refused.code(), leader_named_by(&refused)), (Code::FailedPrecondition, address.clone()));
+    assert_eq!((refused.code(), redirect_address(&refused)), (Code::FailedPrecondition, address.clone()));
     let refused = admin.list_store_nodes(v1::ListStoreNodesRequest::default()).await.unwrap_err();
-    assert_eq!(leader_named_by(&refused), address);
+    assert_eq!(redirect_address(&refused), address);
     let request = v1::ApplyNetworkRequest { network: Some(network()), ..Default::default() };
     let refused = admin.apply_network(request).await.unwrap_err();
-    assert_eq!(leader_named_by(&refused), address);
+    assert_eq!(redirect_address(&refused), address);
     let status = admin.status(v1::StatusRequest { stale: true }).await.unwrap().into_inner();
     assert_eq!((&status.node, &status.leader), (&follower, &leader));
     assert!(status.relationships.iter().all(|r| r.state == "UNKNOWN"));
@@ -200,7 +209,7 @@ async fn fo_905_a_follower_names_the_leader_unless_a_stale_read_will_do() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn without_a_quorum_nothing_is_read_and_stale_reads_go_on() {
+async fn only_stale_reads_succeed_without_quorum() {
     let mut cluster = Cluster::start(None).await;
     cluster.apply_network(network()).await;
     let leader = cluster.leader().await;
@@ -211,29 +220,29 @@ async fn without_a_quorum_nothing_is_read_and_stale_reads_go_on() {
     let mut admin = cluster.admin_at(&leader);
     let refused = admin.status(v1::StatusRequest { stale: false }).await.unwrap_err();
     assert_eq!(refused.code(), Code::Unavailable, "{refused}");
-    // A node counts as missing two seconds after it was heard last.
-    let mut words = refused.message().to_owned();
+    // A node counts as missing two seconds after its last response.
+    let mut message = refused.message().to_owned();
     for _ in 0..100 {
-        if words.contains("missing") {
+        if message.contains("missing") {
             break;
         }
         tokio::time::sleep(std::time::Duration::from_millis(50)).await;
         let refused = admin.status(v1::StatusRequest { stale: false }).await.unwrap_err();
-        refused.message().clone_into(&mut words);
+        refused.message().clone_into(&mut message);
     }
     let missing: Vec<&str> = ["s1", "s2", "s3"].into_iter().filter(|name| *name != leader).collect();
     let expected = format!(
         "no quorum: 1 of 3 store nodes is reachable, 2 are needed; missing: {}; ",
         missing.join(", ")
     );
-    assert!(words.starts_with(&expected) && words.contains("--stale"), "{words}");
+    assert!(message.starts_with(&expected) && message.contains("--stale"), "{message}");
     let stale = admin.status(v1::StatusRequest { stale: true }).await.unwrap().into_inner();
     assert_eq!(stale.network_version, 1);
     cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn a_follower_that_is_left_alone_names_who_is_missing_and_answers_stale_reads() {
+async fn lone_follower_lists_missing_nodes_and_serves_stale_reads() {
     let mut cluster = Cluster::start(None).await;
     let leader = cluster.leader().await;
     let survivor = cluster.running.keys().find(|n| **n != leader).unwrap().clone();
@@ -245,19 +254,19 @@ async fn a_follower_that_is_left_alone_names_who_is_missing_and_answers_stale_re
         cluster.kill(other).await;
     }
     let mut admin = cluster.admin_at(&survivor);
-    // A leader counts as missing two seconds after it was heard last.
-    let mut words = String::new();
+    // A leader counts as missing two seconds after its last message.
+    let mut message = String::new();
     for _ in 0..200 {
         let refused = admin.status(v1::StatusRequest { stale: false }).await.unwrap_err();
-        refused.message().clone_into(&mut words);
-        if words.contains("missing") {
+        refused.message().clone_into(&mut message);
+        if message.contains("missing") {
             break;
         }
         tokio::time::sleep(std::time::Duration::from_millis(50)).await;
     }
     let expected =
         format!("no quorum: 1 of 3 store nodes is reachable, 2 are needed; missing: {}; ", others.join(", "));
-    assert!(words.starts_with(&expected) && words.contains("--stale"), "{words}");
+    assert!(message.starts_with(&expected) && message.contains("--stale"), "{message}");
     let nodes = admin.list_store_nodes(v1::ListStoreNodesRequest { stale: true }).await.unwrap().into_inner();
     assert!(
         nodes.nodes.len() == 3
@@ -269,7 +278,7 @@ async fn a_follower_that_is_left_alone_names_who_is_missing_and_answers_stale_re
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn fo_704_sec_12_a_frontend_that_is_heard_is_not_declared_down_and_one_that_is_gone_is() {
+async fn fo_704_sec_12_only_a_disconnected_frontend_can_be_declared_down() {
     let cluster = Cluster::start(None).await;
     cluster.apply_network(network()).await;
     let (mut a, mut b) = (Frontend::new("fe-a"), Frontend::new("fe-b"));
@@ -304,9 +313,9 @@ async fn fo_704_sec_12_a_frontend_that_is_heard_is_not_declared_down_and_one_tha
     assert!(status.relationships[0].reason.contains("declared down"));
     let states = |events: &[v1::EventInfo]| events.iter().map(|e| e.what.clone()).collect::<Vec<_>>();
     let events = admin.list_events(v1::ListEventsRequest::default()).await.unwrap().into_inner().events;
-    let told = states(&events);
+    let recorded = states(&events);
     for state in ["NORMAL", "COMMUNICATIONS-INTERRUPTED", "declared down", "PARTNER-DOWN"] {
-        assert!(told.iter().any(|what| what == state), "{state} in {told:?}");
+        assert!(recorded.iter().any(|what| what == state), "{state} in {recorded:?}");
     }
     assert!(events.iter().all(|e| !e.reason.is_empty()), "each with its reason");
     let withdrawn = admin.declare_frontend_down(declare("fe-b", true)).await.unwrap().into_inner();
@@ -317,7 +326,7 @@ async fn fo_704_sec_12_a_frontend_that_is_heard_is_not_declared_down_and_one_tha
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn a_drained_frontend_is_told_and_shown_until_it_serves_again() {
+async fn drain_and_undrain_reach_the_frontend_and_the_status() {
     let mut cluster = Cluster::start(None).await;
     cluster.apply_network(network()).await;
     let mut a = Frontend::new("fe-a");
@@ -334,7 +343,7 @@ async fn a_drained_frontend_is_told_and_shown_until_it_serves_again() {
         "{drained:?}"
     );
     assert!(!admin.drain_frontend(drain("fe-a", true)).await.unwrap().into_inner().changed);
-    a.until(&cluster, "it is told", |f| f.draining).await;
+    a.until(&cluster, "the drain notification", |f| f.draining).await;
     let status = admin.status(v1::StatusRequest { stale: false }).await.unwrap().into_inner();
     assert!(status.relationships[0].reason.contains("fe-a is drained"), "{status:?}");
     assert!(
@@ -343,7 +352,7 @@ async fn a_drained_frontend_is_told_and_shown_until_it_serves_again() {
     );
     let undrained = admin.drain_frontend(drain("fe-a", false)).await.unwrap().into_inner();
     assert!(undrained.changed && undrained.warnings.is_empty());
-    a.until(&cluster, "it is told", |f| !f.draining).await;
+    a.until(&cluster, "the drain notification", |f| !f.draining).await;
     let follower = cluster.running.keys().find(|name| **name != leader).unwrap().clone();
     cluster.kill(&follower).await;
     let expected = format!("1 of 3 store nodes is unreachable: {follower}");

@@ -1,6 +1,6 @@
-//! Store nodes in this process, and clients for administrators.
+//! An in-process store cluster and admin clients.
 
-use super::authority::Authority;
+use super::ca::TestCa;
 use crate::addresses::addresses;
 use leasehold_proto::identity::Role;
 use leasehold_proto::tls::{ExpectedServer, Security, SecurityConfig, channel};
@@ -9,7 +9,7 @@ use leasehold_proto::v1::admin_client::AdminClient;
 use leasehold_store::raft::{NodeAddress, OnDamage, Timing};
 use leasehold_store::rocks::DiskLimits;
 use leasehold_store::service::{
-    LEADER_METADATA, RestoreFrom, Running, StartError, StoreConfig, StoreProcess,
+    LEADER_METADATA, RestoreFrom, StartError, StoreConfig, StoreHandle, StoreProcess,
 };
 use std::collections::BTreeMap;
 use std::net::Ipv6Addr;
@@ -18,17 +18,17 @@ use tempfile::TempDir;
 use tonic::transport::Channel;
 use tonic::{Code, Status};
 
-/// Nothing in these tests takes longer, however busy the machine is.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
+/// Upper bound on any wait, even on a busy machine.
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
 
 pub(crate) struct Cluster {
     pub(crate) nodes: Vec<NodeAddress>,
-    pub(crate) folder: TempDir,
-    pub(crate) authority: Option<Authority>,
+    pub(crate) dir: TempDir,
+    pub(crate) ca: Option<TestCa>,
     restore: Option<RestoreFrom>,
-    /// For nodes that are launched from now on.
+    /// Applies to nodes launched afterwards.
     pub(crate) keeps_history: bool,
-    pub(crate) running: BTreeMap<String, Running>,
+    pub(crate) running: BTreeMap<String, StoreHandle>,
 }
 
 pub(crate) async fn until(what: &str, condition: impl Fn() -> bool) {
@@ -37,21 +37,20 @@ pub(crate) async fn until(what: &str, condition: impl Fn() -> bool) {
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
     };
-    tokio::time::timeout(PATIENCE, waiting).await.unwrap_or_else(|_| panic!("never came about: {what}"));
+    tokio::time::timeout(TIMEOUT, waiting).await.unwrap_or_else(|_| panic!("timed out waiting for: {what}"));
 }
 
 impl Cluster {
-    pub(crate) async fn start(authority: Option<Authority>) -> Self {
-        Self::start_from(authority, None).await
+    pub(crate) async fn start(ca: Option<TestCa>) -> Self {
+        Self::start_from(ca, None).await
     }
 
-    /// Starts a cluster. If there is an export, the node that is listed first founds the cluster from it.
-    pub(crate) async fn start_from(authority: Option<Authority>, restore: Option<RestoreFrom>) -> Self {
+    /// Starts a cluster. With `restore`, the first listed node restores it from the export.
+    pub(crate) async fn start_from(ca: Option<TestCa>, restore: Option<RestoreFrom>) -> Self {
         let names = ["s1", "s2", "s3"];
-        let folder = tempfile::tempdir().unwrap();
+        let dir = tempfile::tempdir().unwrap();
         let nodes = addresses(&names);
-        let mut cluster =
-            Self { nodes, folder, authority, restore, keeps_history: false, running: BTreeMap::new() };
+        let mut cluster = Self { nodes, dir, ca, restore, keeps_history: false, running: BTreeMap::new() };
         for name in names {
             cluster.launch(name).await;
         }
@@ -66,12 +65,12 @@ impl Cluster {
             dns_keys: None,
             cluster: "berlin".into(),
             name: name.into(),
-            data_dir: self.folder.path().join(name),
+            data_dir: self.dir.path().join(name),
             listen: own.address.parse().unwrap(),
             advertise: own.address.clone(),
             nodes: self.nodes.clone(),
-            security: match &self.authority {
-                Some(authority) => SecurityConfig::Tls(authority.issue("berlin", Role::Store, name)),
+            security: match &self.ca {
+                Some(ca) => SecurityConfig::Tls(ca.issue("berlin", Role::Store, name)),
                 None => SecurityConfig::InsecureLoopback,
             },
             timing: Timing::default(),
@@ -82,7 +81,7 @@ impl Cluster {
                 block_cache_bytes: small,
             },
             history: self.keeps_history.then(|| leasehold_store::history::HistoryConfig {
-                folder: self.folder.path().join(name).join("history"),
+                dir: self.dir.path().join(name).join("history"),
                 keep: Duration::from_secs(3600),
                 lines: None,
             }),
@@ -106,20 +105,20 @@ impl Cluster {
         self.running.insert(name.to_owned(), running);
     }
 
-    /// Stops a node. As in a crash, it hands the leadership over to nobody.
+    /// Stops a node without transferring leadership, as in a crash.
     pub(crate) async fn kill(&mut self, name: &str) {
         self.running.remove(name).unwrap().shutdown().await;
     }
 
-    /// The name of the node that leads.
+    /// Waits for a leader and returns its name.
     pub(crate) async fn leader(&self) -> String {
-        let leads = || {
+        let current = || {
             let leaders = self.running.iter().filter(|(_, node)| *node.leading().borrow());
-            // A former leader may not know yet that another node leads.
+            // A former leader may not know yet that it was deposed.
             leaders.max_by_key(|(_, node)| node.metrics().borrow().term).map(|(name, _)| name.clone())
         };
-        until("a leader", || leads().is_some()).await;
-        leads().unwrap()
+        until("a leader", || current().is_some()).await;
+        current().unwrap()
     }
 
     pub(crate) fn address(&self, name: &str) -> String {
@@ -127,7 +126,7 @@ impl Cluster {
     }
 
     pub(crate) fn security(&self, role: Role, name: &str) -> Security {
-        self.authority.as_ref().map_or(Security::InsecureLoopback, |a| a.security(role, name))
+        self.ca.as_ref().map_or(Security::InsecureLoopback, |a| a.security(role, name))
     }
 
     pub(crate) fn channel(&self, node: &str, role: Role, name: &str) -> Channel {
@@ -139,22 +138,22 @@ impl Cluster {
         AdminClient::new(self.channel(node, Role::Admin, "root")).max_decoding_message_size(64 << 20)
     }
 
-    /// Asks the leader. Tries again while there is none.
+    /// Calls the leader, retrying while there is none.
     pub(crate) async fn admin<T>(
         &self,
-        ask: impl AsyncFn(AdminClient<Channel>) -> Result<tonic::Response<T>, Status>,
+        call: impl AsyncFn(AdminClient<Channel>) -> Result<tonic::Response<T>, Status>,
     ) -> T {
         for _ in 0..1000 {
             let leader = self.leader().await;
-            match ask(self.admin_at(&leader)).await {
-                Ok(answer) => return answer.into_inner(),
+            match call(self.admin_at(&leader)).await {
+                Ok(response) => return response.into_inner(),
                 Err(status) if matches!(status.code(), Code::Unavailable | Code::FailedPrecondition) => {
                     tokio::time::sleep(Duration::from_millis(10)).await;
                 }
                 Err(status) => panic!("{status}"),
             }
         }
-        panic!("no leader answers")
+        panic!("no leader responded")
     }
 
     pub(crate) async fn apply_network(&self, network: v1::Network) -> u64 {
@@ -181,28 +180,28 @@ impl Cluster {
     }
 }
 
-pub(crate) fn leader_named_by(status: &Status) -> Option<String> {
+pub(crate) fn redirect_address(status: &Status) -> Option<String> {
     status.metadata().get(LEADER_METADATA)?.to_str().ok().map(str::to_owned)
 }
 
-pub(crate) fn octets(text: &str) -> Vec<u8> {
+pub(crate) fn address_bytes(text: &str) -> Vec<u8> {
     text.parse::<Ipv6Addr>().unwrap().octets().to_vec()
 }
 
-/// One link with one pool of 4096 addresses in ranges of 256, of one pair of frontends.
+/// One link, one pool of 4096 addresses in ranges of 256, and one pair of frontends.
 pub(crate) fn network() -> v1::Network {
     v1::Network {
         links: vec![v1::Link {
             name: "lan".into(),
-            prefixes: vec![v1::Prefix { address: octets("2001:db8::"), length_bits: 64 }],
+            prefixes: vec![v1::Prefix { address: address_bytes("2001:db8::"), length_bits: 64 }],
             ..Default::default()
         }],
         pools: vec![v1::Pool {
             name: "pool".into(),
             link: "lan".into(),
             kind: v1::IaKind::Na.into(),
-            first: octets("2001:db8::"),
-            last: octets("2001:db8::fff"),
+            first: address_bytes("2001:db8::"),
+            last: address_bytes("2001:db8::fff"),
             length_bits: 128,
             range_bits: Some(8),
             ..Default::default()

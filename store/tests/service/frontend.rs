@@ -1,12 +1,12 @@
-//! A frontend for tests that has only a session. It promises what a test tells it to, sends again what is not
-//! acknowledged, and connects to whichever node leads.
+//! A mock frontend that implements only the session. It reports the promises that a test specifies, resends
+//! unacknowledged batches and follows the leader.
 
-use super::cluster::{Cluster, PATIENCE};
+use super::cluster::{Cluster, TIMEOUT};
 use leasehold_proto::host::{HostEvent, Reservation};
 use leasehold_proto::identity::Role;
 use leasehold_proto::lease::{Lease, LeaseUpdate, UpdateKind};
 use leasehold_proto::network::Network;
-use leasehold_proto::reconfigure::{ReconfigureOrder, ReconfigureSecret};
+use leasehold_proto::reconfigure::{ReconfigureCommand, ReconfigureSecret};
 use leasehold_proto::registration::Registration;
 use leasehold_proto::session::{
     BatchOutcome, FromStore, Heartbeat, Hello, RangeRequest, RefusalReason, Refused, SessionBatch,
@@ -14,11 +14,11 @@ use leasehold_proto::session::{
 };
 use leasehold_proto::time::{ClusterTime, Lifetime};
 use leasehold_proto::trace::TraceFilter;
-use leasehold_proto::v1;
-use leasehold_proto::v1::frontend_session_client::FrontendSessionClient;
-use leasehold_proto::words::{
+use leasehold_proto::types::{
     BindingKey, Duid, Epoch, FrontendId, IaKind, Iaid, LogIndex, Prefix, RangeId, UpdateSeq,
 };
+use leasehold_proto::v1;
+use leasehold_proto::v1::frontend_session_client::FrontendSessionClient;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
@@ -40,14 +40,14 @@ impl Connection {
         Ok(Self { sender, stream })
     }
 
-    pub(crate) async fn say(&self, message: &ToStore) -> bool {
+    pub(crate) async fn send_message(&self, message: &ToStore) -> bool {
         self.sender.send(message.into()).await.is_ok()
     }
 
-    /// The next message; nothing when the connection ended or broke.
+    /// The next message, or `None` if the connection closed or failed.
     pub(crate) async fn next(&mut self) -> Option<FromStore> {
         let message =
-            tokio::time::timeout(PATIENCE, self.stream.message()).await.expect("the store says nothing");
+            tokio::time::timeout(TIMEOUT, self.stream.message()).await.expect("no message from the store");
         message.ok()?.map(|m| FromStore::try_from(&m).unwrap())
     }
 
@@ -69,8 +69,8 @@ pub(crate) struct Frontend {
     unacknowledged: VecDeque<Arc<SessionBatch>>,
     pub(crate) network: Option<Arc<Network>>,
     pub(crate) ranges: BTreeSet<RangeId>,
-    /// The leases that the store has told it of.
-    pub(crate) told: BTreeMap<Prefix, Arc<Lease>>,
+    /// Leases received from the store.
+    pub(crate) leases: BTreeMap<Prefix, Arc<Lease>>,
     pub(crate) registered: BTreeMap<u128, Arc<Registration>>,
     pub(crate) reserved: BTreeMap<Prefix, Arc<Reservation>>,
     pub(crate) knows_hosts: bool,
@@ -78,11 +78,11 @@ pub(crate) struct Frontend {
     pub(crate) live: BTreeMap<String, bool>,
     pub(crate) draining: bool,
     pub(crate) secret: Option<ReconfigureSecret>,
-    pub(crate) orders: Vec<Arc<ReconfigureOrder>>,
+    pub(crate) reconfigures: Vec<Arc<ReconfigureCommand>>,
     pub(crate) traces: Vec<TraceFilter>,
     pub(crate) connects: u32,
-    /// The configuration does not name it.
-    pub(crate) is_stranger: bool,
+    /// Refused because it is not in the network configuration.
+    pub(crate) is_unlisted: bool,
     connection: Option<Connection>,
 }
 
@@ -97,16 +97,16 @@ impl Frontend {
             unacknowledged: VecDeque::new(),
             network: None,
             ranges: BTreeSet::new(),
-            told: BTreeMap::new(),
+            leases: BTreeMap::new(),
             registered: BTreeMap::new(),
             outcomes: Vec::new(),
             live: BTreeMap::new(),
             draining: false,
             secret: None,
-            orders: Vec::new(),
+            reconfigures: Vec::new(),
             traces: Vec::new(),
             connects: 0,
-            is_stranger: false,
+            is_unlisted: false,
             reserved: BTreeMap::new(),
             knows_hosts: true,
             connection: None,
@@ -120,11 +120,11 @@ impl Frontend {
             resume_index: self.index,
             loaded: self.loaded,
             host: None,
-            knows_hosts: self.knows_hosts,
+            supports_hosts: self.knows_hosts,
         })
     }
 
-    /// Tries the nodes in turn until the leader welcomes it. Then sends again what was not acknowledged.
+    /// Tries each node until the leader sends a Welcome, then resends unacknowledged batches.
     async fn connect(&mut self, cluster: &Cluster) {
         self.connection = None;
         for attempt in 0..1000 {
@@ -134,20 +134,20 @@ impl Frontend {
                 tokio::time::sleep(Duration::from_millis(10)).await;
                 continue;
             };
-            connection.say(&self.hello()).await;
+            connection.send_message(&self.hello()).await;
             match connection.next().await {
                 Some(FromStore::Welcome(welcome)) => {
-                    self.welcomed(&welcome);
+                    self.on_welcome(&welcome);
                     for batch in &self.unacknowledged {
-                        connection.say(&ToStore::Batch(Arc::clone(batch))).await;
+                        connection.send_message(&ToStore::Batch(Arc::clone(batch))).await;
                     }
                     self.connection = Some(connection);
                     self.connects += 1;
                     return;
                 }
                 Some(FromStore::Refused(refused)) => {
-                    self.refused(&refused);
-                    if self.is_stranger {
+                    self.on_refused(&refused);
+                    if self.is_unlisted {
                         return;
                     }
                     tokio::time::sleep(Duration::from_millis(10)).await;
@@ -159,14 +159,14 @@ impl Frontend {
         panic!("no node welcomes {}", self.name);
     }
 
-    fn refused(&mut self, refused: &Refused) {
-        self.is_stranger = refused.reason == RefusalReason::Forbidden
+    fn on_refused(&mut self, refused: &Refused) {
+        self.is_unlisted = refused.reason == RefusalReason::Forbidden
             && refused.detail.contains("is not in the network configuration");
-        assert!(self.is_stranger || refused.reason == RefusalReason::NotLeader, "{}", refused.detail);
+        assert!(self.is_unlisted || refused.reason == RefusalReason::NotLeader, "{}", refused.detail);
         self.connection = None;
     }
 
-    fn welcomed(&mut self, welcome: &Welcome) {
+    fn on_welcome(&mut self, welcome: &Welcome) {
         assert!(self.epoch.is_none() || self.epoch == welcome.epoch);
         self.epoch = welcome.epoch;
         self.index = welcome.index;
@@ -174,17 +174,17 @@ impl Frontend {
         self.network.clone_from(&welcome.network);
         self.secret.clone_from(&welcome.reconfigure_secret);
         if !welcome.resumed {
-            // The outcomes of these batches are not sent again. The Welcome says only that they were taken.
+            // Outcomes of these batches are not resent. The Welcome confirms only that they were applied.
             self.unacknowledged.retain(|b| b.sequence > welcome.applied_sequence);
         }
     }
 
-    /// Reads until a condition holds, and connects again if need be. Ends early if the store says that the
-    /// configuration does not name this frontend.
+    /// Reads until a condition holds, reconnecting as needed. Returns early if the store refuses this frontend as
+    /// unlisted.
     pub(crate) async fn until(&mut self, cluster: &Cluster, what: &str, condition: impl Fn(&Self) -> bool) {
         let name = self.name.clone();
         let reading = async {
-            while !condition(self) && !self.is_stranger {
+            while !condition(self) && !self.is_unlisted {
                 let Some(connection) = self.connection.as_mut() else {
                     self.connect(cluster).await;
                     continue;
@@ -195,8 +195,8 @@ impl Frontend {
                 }
             }
         };
-        let read = tokio::time::timeout(PATIENCE, reading).await;
-        read.unwrap_or_else(|_| panic!("{name}: never came about: {what}"));
+        let read = tokio::time::timeout(TIMEOUT, reading).await;
+        read.unwrap_or_else(|_| panic!("{name}: timed out waiting for: {what}"));
     }
 
     fn read(&mut self, message: FromStore) {
@@ -208,7 +208,7 @@ impl Frontend {
             }
             FromStore::Load(chunk) => {
                 for lease in chunk.leases {
-                    self.told.insert(lease.prefix, lease);
+                    self.leases.insert(lease.prefix, lease);
                 }
                 self.registered.extend(chunk.registrations.into_iter().map(|r| (r.address, r)));
                 let own = chunk.ranges.iter().filter(|r| r.owner == self.epoch && !r.closed);
@@ -216,16 +216,16 @@ impl Frontend {
                 self.loaded |= chunk.done.is_some();
                 self.index = self.index.max(chunk.done.unwrap_or_default());
             }
-            FromStore::HeartbeatAnswer { log_index, .. } => self.index = self.index.max(log_index),
+            FromStore::HeartbeatAck { log_index, .. } => self.index = self.index.max(log_index),
             FromStore::Liveness(l) => {
                 self.live.insert(l.frontend.to_string(), l.live);
             }
-            FromStore::Refused(refused) => self.refused(&refused),
+            FromStore::Refused(refused) => self.on_refused(&refused),
             FromStore::Traces(traces) => self.traces = traces,
             FromStore::Welcome(_)
             | FromStore::Lookup { .. }
             | FromStore::Inquire(_)
-            | FromStore::Denied(_) => panic!("not asked for"),
+            | FromStore::Denied(_) => panic!("unexpected message"),
         }
     }
 
@@ -236,7 +236,7 @@ impl Frontend {
                 self.outcomes.push(outcome);
             }
             StoreEvent::Lease(lease) => {
-                self.told.insert(lease.prefix, lease);
+                self.leases.insert(lease.prefix, lease);
             }
             StoreEvent::Range(range) if range.owner == self.epoch && !range.closed => {
                 self.ranges.insert(range.range);
@@ -246,17 +246,17 @@ impl Frontend {
             }
             StoreEvent::Network(network) => self.network = Some(network),
             StoreEvent::Forgotten(_)
-            | StoreEvent::PoolDry { .. }
+            | StoreEvent::PoolExhausted { .. }
             | StoreEvent::Superseded { .. }
-            | StoreEvent::GiveBack { .. } => {}
+            | StoreEvent::ReturnRanges { .. } => {}
             StoreEvent::Host(HostEvent::Reservation(reservation)) => {
                 drop(self.reserved.insert(reservation.prefix, reservation))
             }
             StoreEvent::Host(_) => {}
             StoreEvent::Draining { on } => self.draining = on,
             StoreEvent::ReconfigureSecret(secret) => self.secret = Some(secret),
-            StoreEvent::Reconfigure(order) => self.orders.push(order),
-            StoreEvent::Registration(registration) => match registration.is_over() {
+            StoreEvent::Reconfigure(request) => self.reconfigures.push(request),
+            StoreEvent::Registration(registration) => match registration.has_ended() {
                 true => drop(self.registered.remove(&registration.address)),
                 false => drop(self.registered.insert(registration.address, registration)),
             },
@@ -280,13 +280,13 @@ impl Frontend {
         change(&mut batch);
         let batch = Arc::new(batch);
         self.unacknowledged.push_back(Arc::clone(&batch));
-        self.say(&ToStore::Batch(Arc::clone(&batch))).await;
+        self.send_message(&ToStore::Batch(Arc::clone(&batch))).await;
         batch
     }
 
-    pub(crate) async fn say(&mut self, message: &ToStore) {
+    pub(crate) async fn send_message(&mut self, message: &ToStore) {
         if let Some(connection) = &self.connection
-            && !connection.say(message).await
+            && !connection.send_message(message).await
         {
             self.connection = None;
         }
@@ -298,14 +298,14 @@ impl Frontend {
             network_version: self.network.as_ref().map_or(0, |n| n.version),
             dirty_leases: 7,
             interfaces: Vec::new(),
-            relays_heard: Vec::new(),
+            relays_seen: Vec::new(),
             serving: true,
             links: Vec::new(),
         };
-        self.say(&ToStore::Heartbeat(heartbeat)).await;
+        self.send_message(&ToStore::Heartbeat(heartbeat)).await;
     }
 
-    /// Connects, loads, and has a range.
+    /// Connects, loads the state and acquires a range.
     pub(crate) async fn ready(&mut self, cluster: &Cluster) {
         self.until(cluster, "the load", |f| f.loaded && f.network.is_some()).await;
         let pool = self.network.as_ref().unwrap().pools[0].id;
@@ -322,10 +322,10 @@ impl Frontend {
         let network = self.network.as_ref().unwrap();
         let range = self.ranges.first().unwrap();
         let geometry = network.pool(range.pool).unwrap().geometry;
-        geometry.prefix_at(geometry.slots_of(range.slice).unwrap().0 + n)
+        geometry.prefix_at(geometry.slots_of(range.index).unwrap().0 + n)
     }
 
-    /// A promise of the n-th address, to a client that has only this one.
+    /// A promise of the n-th address to a client with no other lease.
     pub(crate) fn promise(&self, n: u64) -> LeaseUpdate {
         let prefix = self.address(n);
         let network = self.network.as_ref().unwrap();
@@ -352,7 +352,7 @@ impl Frontend {
     }
 
     /// Reads until the store ends the connection.
-    pub(crate) async fn until_sent_away(&mut self) {
+    pub(crate) async fn until_disconnected(&mut self) {
         while let Some(connection) = self.connection.as_mut() {
             match connection.next().await {
                 Some(message) => self.read(message),

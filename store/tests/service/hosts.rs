@@ -1,10 +1,10 @@
-//! Hosts: what is refused, what waits, and fixed leases among the others.
+//! Host reservations: refusals, waits and fixed leases.
 
 use super::cluster::{Cluster, network};
 use super::frontend::Frontend;
 use leasehold_proto::lease::LeaseUpdate;
+use leasehold_proto::types::{PoolId, Prefix};
 use leasehold_proto::v1;
-use leasehold_proto::words::{PoolId, Prefix};
 use tonic::Code;
 
 fn host(name: &str, duid: &[u8], fixed: Prefix) -> v1::Host {
@@ -12,7 +12,7 @@ fn host(name: &str, duid: &[u8], fixed: Prefix) -> v1::Host {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn hosts_are_refused_beside_an_older_frontend_and_in_too_large_a_request() {
+async fn hosts_are_refused_with_an_older_frontend_or_an_oversized_request() {
     let cluster = Cluster::start(None).await;
     cluster.apply_network(network()).await;
     let mut old = Frontend::new("fe-a");
@@ -38,7 +38,7 @@ async fn hosts_are_refused_beside_an_older_frontend_and_in_too_large_a_request()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn a_fixed_lease_is_listed_found_counted_and_freed_in_place_of_the_record_of_its_pool() {
+async fn fixed_lease_shadows_the_pool_record() {
     let cluster = Cluster::start(None).await;
     cluster.apply_network(network()).await;
     let mut a = Frontend::new("fe-a");

@@ -1,4 +1,4 @@
-//! A configuration near its bound of 8 MiB, all the way: applied, shown, and sent to frontends.
+//! Applies, shows and distributes a configuration close to the 8 MiB limit.
 
 use super::cluster::{Cluster, network};
 use super::frontend::Frontend;
@@ -15,16 +15,16 @@ async fn a_configuration_of_7_mib_is_applied_shown_and_reaches_frontends() {
             v1::Host { name: format!("host-{n:055}"), duid, ..Default::default() }
         })
         .collect();
-    let octets = large.encoded_len();
-    assert!((7 << 20..8 << 20).contains(&octets), "{octets}");
-    // On a busy machine a call is repeated, and each one makes a version.
+    let bytes = large.encoded_len();
+    assert!((7 << 20..8 << 20).contains(&bytes), "{bytes}");
+    // On a busy machine the call may be retried, and each attempt creates a version.
     let first = cluster.apply_network(large.clone()).await;
     let shown = cluster.admin(async |mut a| a.show_network(v1::ShowNetworkRequest::default()).await).await;
     assert_eq!(shown.hosts.len(), large.hosts.len());
     let mut frontend = Frontend::new("fe-a");
     frontend.ready(&cluster).await;
     assert_eq!(frontend.network.as_ref().unwrap().hosts.len(), large.hosts.len());
-    // Connected frontends get the next configuration by their stream.
+    // Connected frontends receive the next configuration on their stream.
     large.hosts.pop();
     let next = cluster.apply_network(large).await;
     assert!(next > first, "{next} after {first}");

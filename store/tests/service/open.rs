@@ -1,4 +1,4 @@
-//! The warning about interfaces on which clients can act as relays, and a node's limit on open files.
+//! The warning about interfaces on which clients can impersonate a relay, and a node's open file limit.
 
 use super::cluster::{Cluster, network};
 use super::frontend::Frontend;
@@ -7,9 +7,9 @@ use leasehold_proto::v1;
 use nix::sys::resource::{Resource, getrlimit};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn sec_05_status_names_interfaces_where_clients_can_play_relay_or_get_no_answer() {
+async fn sec_05_status_warns_of_open_interfaces_and_unknown_links() {
     let cluster = Cluster::start(None).await;
-    // Databases and connections need more than the 1024 files that a process begins with.
+    // Databases and connections need more than the default 1024 files.
     let (soft, hard) = getrlimit(Resource::RLIMIT_NOFILE).unwrap();
     assert_eq!(soft, hard);
 
@@ -35,16 +35,16 @@ async fn sec_05_status_names_interfaces_where_clients_can_play_relay_or_get_no_a
             InterfaceHealth { link: "home".into(), ..interface("eth2", false) },
             InterfaceHealth { link: "meant".into(), carrier: false, ..interface("eth2", false) },
         ],
-        relays_heard: Vec::new(),
+        relays_seen: Vec::new(),
         serving: true,
         links: Vec::new(),
     };
-    a.say(&ToStore::Heartbeat(heartbeat)).await;
+    a.send_message(&ToStore::Heartbeat(heartbeat)).await;
     let mut warnings = Vec::new();
     for _ in 0..1000 {
         let status = cluster.admin(async |mut a| a.status(v1::StatusRequest { stale: false }).await).await;
         warnings = status.warnings;
-        // Until the leader has judged the heartbeat, the frontend may count as not heard.
+        // The frontend may count as down until the leader has processed the heartbeat.
         if warnings.iter().any(|warning| warning.contains("impersonate a relay")) {
             break;
         }
@@ -53,7 +53,7 @@ async fn sec_05_status_names_interfaces_where_clients_can_play_relay_or_get_no_a
     let [warning, unknown, release] = &warnings[..] else { panic!("{warnings:?}") };
     assert!(
         release.contains("upgrade fe-a (0.1.0)"),
-        "it tells no version, like the first release: {release}"
+        "it reports no version, like the first release: {release}"
     );
     assert!(unknown.starts_with("fe-a: interface eth2 has `link = \"home\"`"), "{unknown}");
     assert!(warning.starts_with("fe-a: any host on interface eth1 can impersonate a relay"), "{warning}");

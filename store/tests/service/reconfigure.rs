@@ -2,66 +2,67 @@
 
 use super::cluster::{Cluster, network};
 use super::frontend::Frontend;
-use leasehold_proto::reconfigure::{ReconfigureMessage, ReconfigureWhom};
+use leasehold_proto::reconfigure::{ReconfigureMessage, ReconfigureScope};
 use leasehold_proto::v1;
 use leasehold_proto::v1::reconfigure_request::Whom;
 use tonic::Code;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn sv_401_sv_405_sec_07_an_order_travels_to_the_frontends_and_the_secret_nowhere_else() {
+async fn sv_401_sv_405_sec_07_reconfigure_reaches_frontends_without_leaking_the_secret() {
     let cluster = Cluster::start(None).await;
     let leader = cluster.leader().await;
     let mut admin = cluster.admin_at(&leader);
-    let ask = |whom: Whom, message: v1::ReconfigureMessage| v1::ReconfigureRequest {
-        whom: Some(whom),
+    let request = |target: Whom, message: v1::ReconfigureMessage| v1::ReconfigureRequest {
+        whom: Some(target),
         message: message.into(),
     };
     cluster.apply_network(network()).await;
     let refused =
-        admin.reconfigure(ask(Whom::Everyone(true), v1::ReconfigureMessage::Renew)).await.unwrap_err();
+        admin.reconfigure(request(Whom::Everyone(true), v1::ReconfigureMessage::Renew)).await.unwrap_err();
     assert_eq!(refused.code(), Code::FailedPrecondition, "no client has a key: {}", refused.message());
 
     let mut a = Frontend::new("fe-a");
     a.ready(&cluster).await;
     assert!(a.secret.is_none());
-    let mut willing = network();
-    willing.links[0].reconfigure = true;
-    cluster.apply_network(willing.clone()).await;
-    a.until(&cluster, "the secret comes by the stream", |f| f.secret.is_some()).await;
+    let mut enabled = network();
+    enabled.links[0].reconfigure = true;
+    cluster.apply_network(enabled.clone()).await;
+    a.until(&cluster, "the secret arrives on the stream", |f| f.secret.is_some()).await;
     // Another configuration does not change the secret.
-    cluster.apply_network(willing).await;
+    cluster.apply_network(enabled).await;
     let mut b = Frontend::new("fe-b");
     b.ready(&cluster).await;
-    assert_eq!(b.secret, a.secret, "the Welcome brings it");
+    assert_eq!(b.secret, a.secret, "the Welcome includes it");
 
-    let first =
-        admin.reconfigure(ask(Whom::Link("lan".into()), v1::ReconfigureMessage::InformationRequest)).await;
+    let first = admin
+        .reconfigure(request(Whom::Link("lan".into()), v1::ReconfigureMessage::InformationRequest))
+        .await;
     assert_eq!(first.unwrap().into_inner(), v1::ReconfigureAnswer { number: 1, leases: 0 });
-    let second = admin.reconfigure(ask(Whom::Duid(vec![0, 1, 2]), v1::ReconfigureMessage::Rebind)).await;
+    let second = admin.reconfigure(request(Whom::Duid(vec![0, 1, 2]), v1::ReconfigureMessage::Rebind)).await;
     assert_eq!(second.unwrap().into_inner().number, 2);
     for frontend in [&mut a, &mut b] {
-        frontend.until(&cluster, "both orders", |f| f.orders.len() == 2).await;
-        let [first, second] = &frontend.orders[..] else { panic!("{:?}", frontend.orders) };
+        frontend.until(&cluster, "both requests", |f| f.reconfigures.len() == 2).await;
+        let [first, second] = &frontend.reconfigures[..] else { panic!("{:?}", frontend.reconfigures) };
         assert_eq!(first.message, ReconfigureMessage::InformationRequest);
-        assert!(matches!(first.whom, ReconfigureWhom::Link(_)), "{first:?}");
-        assert!(matches!(&second.whom, ReconfigureWhom::Client(duid) if duid.as_bytes() == [0, 1, 2]));
+        assert!(matches!(first.scope, ReconfigureScope::Link(_)), "{first:?}");
+        assert!(matches!(&second.scope, ReconfigureScope::Client(duid) if duid.as_bytes() == [0, 1, 2]));
         assert!(second.replay > first.replay && first.replay > 1 << 48, "incarnation 1: {first:?}");
     }
 
-    for (wrong, code) in [
-        (ask(Whom::Link("none".into()), v1::ReconfigureMessage::Renew), Code::NotFound),
-        (ask(Whom::Pool("none".into()), v1::ReconfigureMessage::Renew), Code::NotFound),
-        (ask(Whom::Duid(vec![0]), v1::ReconfigureMessage::Renew), Code::InvalidArgument),
-        (ask(Whom::Everyone(true), v1::ReconfigureMessage::Unspecified), Code::InvalidArgument),
+    for (invalid, code) in [
+        (request(Whom::Link("none".into()), v1::ReconfigureMessage::Renew), Code::NotFound),
+        (request(Whom::Pool("none".into()), v1::ReconfigureMessage::Renew), Code::NotFound),
+        (request(Whom::Duid(vec![0]), v1::ReconfigureMessage::Renew), Code::InvalidArgument),
+        (request(Whom::Everyone(true), v1::ReconfigureMessage::Unspecified), Code::InvalidArgument),
         (v1::ReconfigureRequest { whom: None, message: 5 }, Code::InvalidArgument),
     ] {
-        let refused = admin.reconfigure(wrong.clone()).await.unwrap_err();
-        assert_eq!(refused.code(), code, "{wrong:?}: {}", refused.message());
+        let refused = admin.reconfigure(invalid.clone()).await.unwrap_err();
+        assert_eq!(refused.code(), code, "{invalid:?}: {}", refused.message());
     }
 
-    // All that administrators can read, as octets: the secret is in none of it.
+    // The secret must not appear in any encoded admin response.
     let mut readable: Vec<u8> = Vec::new();
-    let mut read = |octets: Vec<u8>| readable.extend(octets);
+    let mut read = |bytes: Vec<u8>| readable.extend(bytes);
     use prost::Message;
     read(admin.status(v1::StatusRequest::default()).await.unwrap().into_inner().encode_to_vec());
     read(admin.show_network(v1::ShowNetworkRequest::default()).await.unwrap().into_inner().encode_to_vec());
@@ -70,7 +71,7 @@ async fn sv_401_sv_405_sec_07_an_order_travels_to_the_frontends_and_the_secret_n
         admin.list_frontends(v1::ListFrontendsRequest::default()).await.unwrap().into_inner().encode_to_vec(),
     );
     read(admin.list_pools(v1::ListPoolsRequest::default()).await.unwrap().into_inner().encode_to_vec());
-    let secret = a.secret.clone().expect("it came");
-    assert!(readable.len() > 100 && !readable.windows(8).any(|octets| octets == &secret.expose()[..8]));
+    let secret = a.secret.clone().expect("the secret was received");
+    assert!(readable.len() > 100 && !readable.windows(8).any(|bytes| bytes == &secret.expose()[..8]));
     cluster.stop().await;
 }

@@ -1,4 +1,4 @@
-//! A cluster whose quorum is lost for good, founded anew from the disk of the node that is left.
+//! Restores a cluster that has permanently lost quorum from a surviving node's disk.
 
 use super::cluster::{Cluster, network};
 use super::frontend::{Connection, Frontend};
@@ -9,7 +9,7 @@ use leasehold_store::rocks::DiskLimits;
 use leasehold_store::service::{RestoreFrom, export};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn fo_111_fo_907_fo_914_lost_quorum_has_a_command_and_what_was_known_survives() {
+async fn fo_111_fo_907_fo_914_restore_after_lost_quorum_keeps_known_leases() {
     let mut old = Cluster::start(None).await;
     old.apply_network(network()).await;
     let mut a = Frontend::new("fe-a");
@@ -25,9 +25,9 @@ async fn fo_111_fo_907_fo_914_lost_quorum_has_a_command_and_what_was_known_survi
         old.kill(name).await;
     }
     // Only the disk of s2 is left.
-    let file = old.folder.path().join("export");
-    let report = export::export(&old.folder.path().join("s2"), &DiskLimits::default(), &file).unwrap();
-    assert_eq!((report.cluster.as_str(), report.incarnation, report.left_out), ("berlin", 1, None));
+    let file = old.dir.path().join("export");
+    let report = export::export(&old.dir.path().join("s2"), &DiskLimits::default(), &file).unwrap();
+    assert_eq!((report.cluster.as_str(), report.incarnation, report.log_error), ("berlin", 1, None));
     assert!(report.leases <= 100);
 
     let from = RestoreFrom { file: file.clone(), ..RestoreFrom::default() };
@@ -36,31 +36,31 @@ async fn fo_111_fo_907_fo_914_lost_quorum_has_a_command_and_what_was_known_survi
     assert_eq!(u64::try_from(leases.len()).unwrap(), report.leases);
     let network =
         new.admin(async |mut admin| admin.show_network(v1::ShowNetworkRequest::default()).await).await;
-    assert_eq!(network.relationships[0].server_duid, duid, "clients go on speaking to the same server");
+    assert_eq!(network.relationships[0].server_duid, duid, "the server DUID is unchanged");
     let status = new.admin(async |mut admin| admin.status(v1::StatusRequest { stale: false }).await).await;
     assert_eq!(status.incarnation, 2);
-    assert!(status.grants_held_until_ms > status.cluster_time_ms, "shown, and until when");
+    assert!(status.grants_held_until_ms > status.cluster_time_ms, "the status shows when grants resume");
 
     // The session belongs to the old cluster, so its frontend has to open a new one.
     let leader = new.leader().await;
     let mut connection = Connection::open(new.channel(&leader, Role::Frontend, "fe-a")).await.unwrap();
-    connection.say(&a.hello()).await;
+    connection.send_message(&a.hello()).await;
     assert_eq!(connection.refused().await.reason, RefusalReason::UnknownSession);
     drop(connection);
-    let mut again = Frontend::new("fe-a");
-    again.until(&new, "the load", |f| f.loaded && f.network.is_some()).await;
-    assert!(again.epoch > a.epoch);
-    assert_eq!(again.told.contains_key(&known), leases.len() == 100);
-    let pool = again.network.as_ref().unwrap().pools[0].id;
-    again.send(|b| b.requests.push(RangeRequest::new(pool, 1))).await;
-    again.until(&new, "an answer", Frontend::is_acknowledged).await;
-    assert!(again.ranges.is_empty(), "nothing is granted yet");
+    let mut restarted = Frontend::new("fe-a");
+    restarted.until(&new, "the load", |f| f.loaded && f.network.is_some()).await;
+    assert!(restarted.epoch > a.epoch);
+    assert_eq!(restarted.leases.contains_key(&known), leases.len() == 100);
+    let pool = restarted.network.as_ref().unwrap().pools[0].id;
+    restarted.send(|b| b.requests.push(RangeRequest::new(pool, 1))).await;
+    restarted.until(&new, "an answer", Frontend::is_acknowledged).await;
+    assert!(restarted.ranges.is_empty(), "nothing is granted yet");
     new.stop().await;
 
     let from = RestoreFrom { file, without_waiting: true, ..RestoreFrom::default() };
-    let over = Cluster::start_from(None, Some(from)).await;
+    let overridden = Cluster::start_from(None, Some(from)).await;
     let mut third = Frontend::new("fe-a");
-    third.ready(&over).await;
+    third.ready(&overridden).await;
     assert!(!third.ranges.is_empty(), "an operator's override");
-    over.stop().await;
+    overridden.stop().await;
 }

@@ -1,11 +1,11 @@
-//! Registered addresses (RFC 9686): through the session's stream and load, listed, and kept through restarts.
+//! Address registrations (RFC 9686): streaming, loading, listing and persistence across restarts.
 
 use super::cluster::{Cluster, network};
 use super::frontend::Frontend;
 use leasehold_proto::registration::RegistrationUpdate;
 use leasehold_proto::time::ClusterTime;
+use leasehold_proto::types::Duid;
 use leasehold_proto::v1;
-use leasehold_proto::words::Duid;
 use std::time::Duration;
 
 fn update(frontend: &Frontend, last: u16, client: u8) -> RegistrationUpdate {
@@ -25,7 +25,7 @@ async fn listed(cluster: &Cluster, request: v1::ListRegistrationsRequest) -> Vec
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn sv_381_registrations_are_streamed_loaded_listed_and_outlive_the_nodes() {
+async fn sv_381_registrations_are_streamed_loaded_listed_and_persisted() {
     let mut cluster = Cluster::start(None).await;
     let mut wire = network();
     wire.links[0].register_addresses = true;
@@ -36,25 +36,25 @@ async fn sv_381_registrations_are_streamed_loaded_listed_and_outlive_the_nodes()
     let updates: Vec<_> = (0..300u16).map(|n| update(&a, n, u8::from(n >= 100))).collect();
     let known = updates[7].address;
     a.send(|batch| batch.registrations = updates).await;
-    a.until(&cluster, "told to who told it", |f| f.registered.len() == 300).await;
-    b.until(&cluster, "told to the partner", |f| f.registered.len() == 300).await;
-    let mut over = update(&b, 299, 1);
-    over.valid_until = ClusterTime::ZERO;
-    b.send(|batch| batch.registrations.push(over)).await;
+    a.until(&cluster, "echoed to the sender", |f| f.registered.len() == 300).await;
+    b.until(&cluster, "forwarded to the partner", |f| f.registered.len() == 300).await;
+    let mut ended = update(&b, 299, 1);
+    ended.valid_until = ClusterTime::ZERO;
+    b.send(|batch| batch.registrations.push(ended)).await;
     a.until(&cluster, "ended by its client", |f| f.registered.len() == 299).await;
 
     let all = listed(&cluster, v1::ListRegistrationsRequest::default()).await;
     assert_eq!(all.len(), 299);
     assert_eq!((all[7].link_name.as_str(), all[7].frontend.as_str()), ("lan", "fe-a"));
     assert_eq!(all[7].registration.as_ref().unwrap().address, known.to_be_bytes());
-    let of_one =
+    let by_client =
         v1::ListRegistrationsRequest { duid: vec![0, 3, 0, 1, 0], link: "lan".into(), ..Default::default() };
-    assert_eq!(listed(&cluster, of_one).await.len(), 100);
+    assert_eq!(listed(&cluster, by_client).await.len(), 100);
     let after = v1::ListRegistrationsRequest { after: known.to_be_bytes().to_vec(), ..Default::default() };
     assert_eq!(listed(&cluster, after).await.len(), 291);
     let leader = cluster.leader().await;
-    let elsewhere = v1::ListRegistrationsRequest { link: "wan".into(), ..Default::default() };
-    let refused = cluster.admin_at(&leader).list_registrations(elsewhere).await.unwrap_err();
+    let unknown_link = v1::ListRegistrationsRequest { link: "wan".into(), ..Default::default() };
+    let refused = cluster.admin_at(&leader).list_registrations(unknown_link).await.unwrap_err();
     assert_eq!(refused.code(), tonic::Code::NotFound);
 
     a.disconnect();
@@ -66,15 +66,15 @@ async fn sv_381_registrations_are_streamed_loaded_listed_and_outlive_the_nodes()
     for name in ["s1", "s2", "s3"] {
         cluster.launch(name).await;
     }
-    let mut again = Frontend::new("fe-b");
-    again.until(&cluster, "the load", |f| f.loaded).await;
-    assert_eq!(again.registered.len(), 299);
-    assert_eq!(again.registered[&known].duid.as_bytes(), [0, 3, 0, 1, 0]);
+    let mut restarted = Frontend::new("fe-b");
+    restarted.until(&cluster, "the load", |f| f.loaded).await;
+    assert_eq!(restarted.registered.len(), 299);
+    assert_eq!(restarted.registered[&known].duid.as_bytes(), [0, 3, 0, 1, 0]);
 
-    // They are older than the history, and are found by their client all the same.
+    // They predate the history, but a query by client still finds them.
     let of = Some(v1::find_holdings_request::Of::Duid(vec![0, 3, 0, 1, 0]));
-    let question = v1::FindHoldingsRequest { of, ..Default::default() };
-    let answer = cluster.admin(async |mut admin| admin.find_holdings(question.clone()).await).await;
-    assert_eq!(answer.holdings.len(), 100);
+    let request = v1::FindHoldingsRequest { of, ..Default::default() };
+    let response = cluster.admin(async |mut admin| admin.find_holdings(request.clone()).await).await;
+    assert_eq!(response.holdings.len(), 100);
     cluster.stop().await;
 }

@@ -1,6 +1,6 @@
-//! Makes every call of every service with every role, and compares the result with the table in the docs.
+//! Calls every RPC with every role and compares the results with the table in the docs.
 
-use super::authority::Authority;
+use super::ca::TestCa;
 use super::cluster::{Cluster, network};
 use leasehold_proto::identity::Role;
 use leasehold_proto::v1;
@@ -12,7 +12,7 @@ use tonic::{Code, Request, Status};
 
 const TABLE: &str = include_str!("../../../docs/guides/certificates.md");
 
-/// The parts of a descriptor set that have the names of the calls.
+/// The parts of a descriptor set needed to list the RPCs.
 #[derive(Message)]
 struct Files {
     #[prost(message, repeated, tag = "1")]
@@ -41,11 +41,11 @@ struct Method {
     name: String,
 }
 
-/// Messages as octets, whatever their type.
+/// Passes messages through as raw bytes.
 #[derive(Debug, Default, Clone, Copy)]
-struct Octets;
+struct RawCodec;
 
-impl Codec for Octets {
+impl Codec for RawCodec {
     type Encode = Vec<u8>;
     type Decode = Vec<u8>;
     type Encoder = Self;
@@ -60,7 +60,7 @@ impl Codec for Octets {
     }
 }
 
-impl Encoder for Octets {
+impl Encoder for RawCodec {
     type Item = Vec<u8>;
     type Error = Status;
 
@@ -70,14 +70,14 @@ impl Encoder for Octets {
     }
 }
 
-impl Decoder for Octets {
+impl Decoder for RawCodec {
     type Item = Vec<u8>;
     type Error = Status;
 
     fn decode(&mut self, buffer: &mut DecodeBuf<'_>) -> Result<Option<Vec<u8>>, Status> {
-        let mut octets = vec![0; bytes::Buf::remaining(buffer)];
-        bytes::Buf::copy_to_slice(buffer, &mut octets);
-        Ok(Some(octets))
+        let mut bytes = vec![0; bytes::Buf::remaining(buffer)];
+        bytes::Buf::copy_to_slice(buffer, &mut bytes);
+        Ok(Some(bytes))
     }
 }
 
@@ -100,14 +100,15 @@ fn table() -> BTreeMap<String, Vec<Role>> {
         let cells: Vec<&str> = line.split('|').map(str::trim).collect();
         let [_, call, store, frontend, admin, operator, viewer, _] = cells[..] else { return None };
         let cells = [store, frontend, admin, operator, viewer];
-        let may = Role::ALL.into_iter().zip(cells).filter(|(_, cell)| *cell == "yes").map(|(role, _)| role);
-        Some((call.trim_matches('`').to_owned(), may.collect()))
+        let allowed =
+            Role::ALL.into_iter().zip(cells).filter(|(_, cell)| *cell == "yes").map(|(role, _)| role);
+        Some((call.trim_matches('`').to_owned(), allowed.collect()))
     });
     rows.collect()
 }
 
-/// Whether a call with an empty message gets past the check of the role.
-async fn passes(cluster: &Cluster, node: &str, role: Role, path: &str) -> bool {
+/// Whether a call with an empty message passes the role check.
+async fn is_allowed(cluster: &Cluster, node: &str, role: Role, path: &str) -> bool {
     // The store knows a caller of this name, so only the role decides.
     let name = match role {
         Role::Store => "s2",
@@ -117,19 +118,19 @@ async fn passes(cluster: &Cluster, node: &str, role: Role, path: &str) -> bool {
     let mut client = tonic::client::Grpc::new(cluster.channel(node, role, name));
     client.ready().await.unwrap();
     let request = Request::new(tokio_stream::iter([Vec::new()]));
-    let answer = match client.streaming(request, PathAndQuery::try_from(path).unwrap(), Octets).await {
-        Ok(answer) => answer.into_inner().message().await,
+    let response = match client.streaming(request, PathAndQuery::try_from(path).unwrap(), RawCodec).await {
+        Ok(response) => response.into_inner().message().await,
         Err(status) => Err(status),
     };
-    match answer {
+    match response {
         Err(status) => {
             assert_ne!(status.code(), Code::Unimplemented, "{path}: {status}");
             assert_ne!(status.code(), Code::Unauthenticated, "{path}: {status}");
             status.code() != Code::PermissionDenied
         }
-        // A session is refused by a message.
-        Ok(Some(octets)) if path.ends_with("/Session") => {
-            let message = v1::StoreMessage::decode(&octets[..]).unwrap();
+        // A session is refused with a message rather than a status.
+        Ok(Some(bytes)) if path.ends_with("/Session") => {
+            let message = v1::StoreMessage::decode(&bytes[..]).unwrap();
             let Some(v1::store_message::Body::Refused(refused)) = message.body else { panic!("{message:?}") };
             refused.reason != i32::from(v1::RefusalReason::Forbidden)
         }
@@ -138,7 +139,7 @@ async fn passes(cluster: &Cluster, node: &str, role: Role, path: &str) -> bool {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn fo_305_every_call_of_every_service_is_answered_by_role() {
+async fn fo_305_every_rpc_enforces_the_documented_roles() {
     let (calls, table) = (calls(), table());
     assert!(calls.len() >= 23, "{calls:?}");
     let known: Vec<&String> = table.keys().collect();
@@ -147,13 +148,13 @@ async fn fo_305_every_call_of_every_service_is_answered_by_role() {
         known,
         "docs/guides/certificates.md has a row for each call"
     );
-    let cluster = Cluster::start(Some(Authority::new())).await;
+    let cluster = Cluster::start(Some(TestCa::new())).await;
     cluster.apply_network(network()).await;
     let leader = cluster.leader().await;
     for (call, path) in &calls {
         for role in Role::ALL {
             let expected = table[call].contains(&role);
-            assert_eq!(passes(&cluster, &leader, role, path).await, expected, "{call} as {role}");
+            assert_eq!(is_allowed(&cluster, &leader, role, path).await, expected, "{call} as {role}");
         }
     }
     cluster.stop().await;

@@ -1,7 +1,7 @@
 //! Certificates, roles, and nodes that are refused.
 
-use super::authority::Authority;
-use super::cluster::{Cluster, PATIENCE, network};
+use super::ca::TestCa;
+use super::cluster::{Cluster, TIMEOUT, network};
 use super::frontend::{Connection, Frontend};
 use crate::addresses::addresses;
 use leasehold_proto::identity::Role;
@@ -9,19 +9,19 @@ use leasehold_proto::session::RefusalReason;
 use leasehold_proto::tls::SecurityConfig;
 use leasehold_proto::v1;
 use leasehold_proto::v1::admin_client::AdminClient;
-use leasehold_store::service::{Running, StartError, StopReason, StoreProcess};
+use leasehold_store::service::{StartError, StopReason, StoreHandle, StoreProcess};
 use std::time::Duration;
 use tonic::Code;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn fo_301_fo_305_everyone_does_only_what_the_certificate_allows() {
-    let cluster = Cluster::start(Some(Authority::new())).await;
+async fn fo_301_fo_305_certificate_determines_permissions() {
+    let cluster = Cluster::start(Some(TestCa::new())).await;
     cluster.apply_network(network()).await;
     let leader = cluster.leader().await;
 
     // A frontend acts only as itself.
     let mut connection = Connection::open(cluster.channel(&leader, Role::Frontend, "fe-b")).await.unwrap();
-    connection.say(&Frontend::new("fe-a").hello()).await;
+    connection.send_message(&Frontend::new("fe-a").hello()).await;
     let refused = connection.refused().await;
     assert_eq!(refused.reason, RefusalReason::Forbidden);
     assert!(
@@ -31,7 +31,7 @@ async fn fo_301_fo_305_everyone_does_only_what_the_certificate_allows() {
     );
     // An administrator cannot have a session.
     let mut connection = Connection::open(cluster.channel(&leader, Role::Admin, "root")).await.unwrap();
-    connection.say(&Frontend::new("fe-a").hello()).await;
+    connection.send_message(&Frontend::new("fe-a").hello()).await;
     assert_eq!(connection.refused().await.reason, RefusalReason::Forbidden);
 
     let code = async |role: Role, change: bool| {
@@ -54,8 +54,8 @@ async fn fo_301_fo_305_everyone_does_only_what_the_certificate_allows() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn fo_301_fo_704_a_revoked_frontend_is_cut_off_within_seconds_and_can_be_declared_down() {
-    let cluster = Cluster::start(Some(Authority::new())).await;
+async fn fo_301_fo_704_a_revoked_frontend_is_disconnected_within_seconds_and_can_be_declared_down() {
+    let cluster = Cluster::start(Some(TestCa::new())).await;
     cluster.apply_network(network()).await;
     let (mut a, mut b) = (Frontend::new("fe-a"), Frontend::new("fe-b"));
     a.ready(&cluster).await;
@@ -66,10 +66,10 @@ async fn fo_301_fo_704_a_revoked_frontend_is_cut_off_within_seconds_and_can_be_d
     let refused = admin.declare_frontend_down(declare.clone()).await.unwrap_err();
     assert!(refused.message().contains("still sending heartbeats"), "{refused}");
 
-    let authority = cluster.authority.as_ref().unwrap();
-    authority.revoke(Role::Frontend, "fe-b");
+    let ca = cluster.ca.as_ref().unwrap();
+    ca.revoke(Role::Frontend, "fe-b");
     let start = std::time::Instant::now();
-    b.until_sent_away().await;
+    b.until_disconnected().await;
     assert!(start.elapsed() < Duration::from_secs(5), "{:?}", start.elapsed());
     let mut declared = admin.declare_frontend_down(declare.clone()).await;
     for _ in 0..500 {
@@ -79,42 +79,44 @@ async fn fo_301_fo_704_a_revoked_frontend_is_cut_off_within_seconds_and_can_be_d
         declared = admin.declare_frontend_down(declare.clone()).await;
     }
     assert_eq!(declared.unwrap().into_inner().epochs, [b.epoch.0]);
-    // Its partner notices nothing.
+    // Its partner is unaffected.
     let update = a.promise(0);
     a.send(|batch| batch.updates.push(update)).await;
     a.until(&cluster, "it is acknowledged", Frontend::is_acknowledged).await;
     assert_eq!(a.connects, 1);
 
-    // A store node whose certificate is revoked is cut off, since Raft's connections end as well.
+    // Revoking a store node's certificate also closes its Raft connections.
     let follower = cluster.nodes.iter().find(|n| n.name != leader).unwrap().name.clone();
-    authority.revoke(Role::Store, &follower);
+    ca.revoke(Role::Store, &follower);
     let reachable = async || {
         let nodes = cluster
             .admin(async |mut admin| admin.list_store_nodes(v1::ListStoreNodesRequest::default()).await);
         nodes.await.nodes.iter().find(|n| n.name == follower).is_none_or(|n| n.reachable)
     };
-    let cut_off = async {
+    let disconnected = async {
         while reachable().await {
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
     };
-    tokio::time::timeout(Duration::from_secs(20), cut_off).await.expect("it is heard still");
+    tokio::time::timeout(Duration::from_secs(20), disconnected)
+        .await
+        .expect("the revoked node is still reachable");
     cluster.stop().await;
 }
 
-async fn failure(node: &Running) -> String {
-    match tokio::time::timeout(PATIENCE, node.wait()).await.expect("it goes on") {
+async fn failure(node: &StoreHandle) -> String {
+    match tokio::time::timeout(TIMEOUT, node.wait()).await.expect("the node did not stop") {
         StopReason::Failed(reason) => reason,
-        StopReason::Asked => panic!("nobody asked"),
+        StopReason::Requested => panic!("no shutdown was requested"),
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn nodes_that_do_not_belong_are_refused_with_the_reason() {
-    let authority = Authority::new();
-    let as_frontend = authority.issue("berlin", Role::Frontend, "s9");
-    let as_other = authority.issue("hamburg", Role::Store, "s9");
-    let cluster = Cluster::start(Some(authority)).await;
+async fn misconfigured_nodes_are_refused_with_a_reason() {
+    let ca = TestCa::new();
+    let as_frontend = ca.issue("berlin", Role::Frontend, "s9");
+    let as_other = ca.issue("hamburg", Role::Store, "s9");
+    let cluster = Cluster::start(Some(ca)).await;
 
     let mut config = cluster.config("s1");
     config.security = SecurityConfig::Tls(as_frontend);
@@ -131,10 +133,10 @@ async fn nodes_that_do_not_belong_are_refused_with_the_reason() {
     let leader = cluster.leader().await;
     let name = cluster.nodes.iter().find(|n| n.name != leader).unwrap().name.clone();
     let mut config = cluster.config(&name);
-    let elsewhere = addresses(&["x"])[0].address.clone();
-    config.listen = elsewhere.parse().unwrap();
-    config.advertise = elsewhere;
-    config.data_dir = cluster.folder.path().join("second");
+    let other_address = addresses(&["x"])[0].address.clone();
+    config.listen = other_address.parse().unwrap();
+    config.advertise = other_address;
+    config.data_dir = cluster.dir.path().join("second");
     let node = StoreProcess::start(config).await.unwrap();
     let reason = failure(&node).await;
     assert!(reason.contains(&format!("`{name}` is in use by a running node")), "{reason}");
@@ -146,11 +148,11 @@ async fn nodes_that_do_not_belong_are_refused_with_the_reason() {
 async fn a_node_of_another_cluster_and_plain_text_off_loopback_are_refused() {
     let cluster = Cluster::start(None).await;
     let mut config = cluster.config("s1");
-    let elsewhere = addresses(&["s1"])[0].address.clone();
-    config.listen = elsewhere.parse().unwrap();
-    config.advertise = elsewhere;
+    let other_address = addresses(&["s1"])[0].address.clone();
+    config.listen = other_address.parse().unwrap();
+    config.advertise = other_address;
     config.cluster = "hamburg".into();
-    config.data_dir = cluster.folder.path().join("hamburg");
+    config.data_dir = cluster.dir.path().join("hamburg");
     let node = StoreProcess::start(config).await.unwrap();
     let reason = failure(&node).await;
     assert!(reason.contains("belongs to cluster `berlin`"), "{reason}");

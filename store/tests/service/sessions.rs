@@ -1,6 +1,6 @@
-//! Leases through the death of a leader.
+//! Frontend sessions: leader failover, supersession and refusals.
 
-use super::authority::Authority;
+use super::ca::TestCa;
 use super::cluster::{Cluster, network, until};
 use super::frontend::{Connection, Frontend};
 use leasehold_proto::identity::Role;
@@ -8,9 +8,9 @@ use leasehold_proto::session::{FromStore, PROTOCOL_VERSION, RefusalReason, ToSto
 use leasehold_proto::v1;
 use std::collections::BTreeSet;
 
-/// The test itself, for plain text and for TLS.
-async fn nothing_acknowledged_is_lost_when_leaders_die(authority: Option<Authority>) {
-    let mut cluster = Cluster::start(authority).await;
+/// Shared by the plain text and TLS tests.
+async fn nothing_acknowledged_is_lost_when_leaders_die(ca: Option<TestCa>) {
+    let mut cluster = Cluster::start(ca).await;
     assert_eq!(cluster.apply_network(network()).await, 1);
     let (mut a, mut b) = (Frontend::new("fe-a"), Frontend::new("fe-b"));
     a.ready(&cluster).await;
@@ -27,7 +27,7 @@ async fn nothing_acknowledged_is_lost_when_leaders_die(authority: Option<Authori
             a.send(|b| b.updates = updates).await;
         }
         if round < 2 {
-            // The leader dies with these under way.
+            // The leader dies with these in flight.
             let leader = cluster.leader().await;
             cluster.kill(&leader).await;
             a.until(&cluster, "all is acknowledged by the next leader", Frontend::is_acknowledged).await;
@@ -37,16 +37,16 @@ async fn nothing_acknowledged_is_lost_when_leaders_die(authority: Option<Authori
     a.until(&cluster, "all is acknowledged", Frontend::is_acknowledged).await;
     assert!(a.connects >= 3, "{} connections", a.connects);
     let mut numbers: Vec<u64> = a.outcomes.iter().map(|o| o.sequence.0).collect();
-    let answers = numbers.len();
+    let outcome_count = numbers.len();
     numbers.dedup();
-    assert_eq!(numbers.len(), answers, "each batch is answered once");
+    assert_eq!(numbers.len(), outcome_count, "each batch is answered once");
     assert!(a.outcomes.iter().all(|o| o.refused.is_empty() && o.extended));
-    b.until(&cluster, "the partner knows them all", |f| promised.iter().all(|p| f.told.contains_key(p)))
+    b.until(&cluster, "the partner knows them all", |f| promised.iter().all(|p| f.leases.contains_key(p)))
         .await;
     let listed = cluster.leases(v1::ListLeasesRequest::default()).await;
     assert_eq!(listed.len(), promised.len());
 
-    // FO-909: sent again, it changes nothing.
+    // FO-909: a resent batch changes nothing.
     let version = listed[0].lease.as_ref().unwrap().version;
     let update = a.promise(0);
     let batch = a.send(|b| b.updates.push(update)).await;
@@ -54,14 +54,14 @@ async fn nothing_acknowledged_is_lost_when_leaders_die(authority: Option<Authori
     let first = cluster.leases(v1::ListLeasesRequest { limit: 1, ..Default::default() }).await;
     let changed = first[0].lease.as_ref().unwrap().version;
     assert!(changed > version);
-    a.say(&ToStore::Batch(batch)).await;
+    a.send_message(&ToStore::Batch(batch)).await;
     let update = a.promise(1);
     a.send(|b| b.updates.push(update)).await;
     a.until(&cluster, "the next is acknowledged", Frontend::is_acknowledged).await;
     let again = cluster.leases(v1::ListLeasesRequest { limit: 1, ..Default::default() }).await;
     assert_eq!(again[0].lease.as_ref().unwrap().version, changed);
 
-    // A node that was dead meanwhile has it all too.
+    // A node that was down meanwhile also has all leases.
     let leader = cluster.leader().await;
     let other = cluster.nodes.iter().find(|n| n.name != leader).unwrap().name.clone();
     let applied = cluster.running[&leader].metrics().borrow().applied;
@@ -81,12 +81,12 @@ async fn fo_902_fo_909_nothing_acknowledged_is_lost_when_leaders_die() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn fo_902_fo_302_the_same_over_mutual_tls() {
-    nothing_acknowledged_is_lost_when_leaders_die(Some(Authority::new())).await;
+async fn fo_902_fo_302_nothing_acknowledged_is_lost_over_mutual_tls() {
+    nothing_acknowledged_is_lost_when_leaders_die(Some(TestCa::new())).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn fo_905_a_leader_that_lost_its_quorum_sends_its_frontends_away() {
+async fn fo_905_leader_without_quorum_disconnects_its_frontends() {
     let mut cluster = Cluster::start(None).await;
     cluster.apply_network(network()).await;
     let mut a = Frontend::new("fe-a");
@@ -96,13 +96,14 @@ async fn fo_905_a_leader_that_lost_its_quorum_sends_its_frontends_away() {
     for other in &others {
         cluster.kill(other).await;
     }
-    // The first entry may still be taken, and then waits for a quorum. The second comes when the leader's lease is over.
+    // The first entry may still be accepted, and then waits for a quorum. The second arrives after the leader lease
+    // has expired.
     a.send(|_| {}).await;
     tokio::time::sleep(std::time::Duration::from_secs(1)).await;
     let update = a.promise(0);
     a.send(|b| b.updates.push(update)).await;
-    a.until_sent_away().await;
-    assert!(!a.is_acknowledged(), "what no quorum has is not acknowledged");
+    a.until_disconnected().await;
+    assert!(!a.is_acknowledged(), "nothing is acknowledged without quorum");
     for other in &others {
         cluster.launch(other).await;
     }
@@ -112,7 +113,7 @@ async fn fo_905_a_leader_that_lost_its_quorum_sends_its_frontends_away() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn r6_the_newer_session_of_a_frontend_serves_and_the_older_is_told() {
+async fn r6_newer_session_supersedes_and_notifies_the_older() {
     let cluster = Cluster::start(None).await;
     cluster.apply_network(network()).await;
     let mut old = Frontend::new("fe-a");
@@ -125,23 +126,23 @@ async fn r6_the_newer_session_of_a_frontend_serves_and_the_older_is_told() {
         .admin(async |mut admin| admin.list_frontends(v1::ListFrontendsRequest { stale: false }).await)
         .await
         .frontends;
-    let of_old = frontends.iter().find(|f| f.epoch == old.epoch.0).unwrap();
-    assert!(!of_old.current && of_old.ranges_closed == 1);
+    let old_info = frontends.iter().find(|f| f.epoch == old.epoch.0).unwrap();
+    assert!(!old_info.current && old_info.ranges_closed == 1);
     cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn a_partner_that_vanishes_is_told_of_at_once_and_a_clean_stop_leaves_nothing_behind() {
+async fn partner_disconnect_is_reported_and_clean_stop_returns_all_ranges() {
     let cluster = Cluster::start(None).await;
     cluster.apply_network(network()).await;
     let (mut a, mut b) = (Frontend::new("fe-a"), Frontend::new("fe-b"));
     a.ready(&cluster).await;
     b.ready(&cluster).await;
-    // Nobody sends regular heartbeats here, so the judgement may change several times. Only the last one counts.
+    // There are no regular heartbeats here, so liveness may change several times. Only the last status counts.
     a.heartbeat().await;
     b.until(&cluster, "the partner is live", |f| f.live.get("fe-a") == Some(&true)).await;
     a.disconnect();
-    b.until(&cluster, "the partner is gone", |f| f.live.get("fe-a") == Some(&false)).await;
+    b.until(&cluster, "the partner is down", |f| f.live.get("fe-a") == Some(&false)).await;
 
     let ranges: Vec<_> = b.ranges.iter().copied().collect();
     b.send(|batch| {
@@ -150,16 +151,16 @@ async fn a_partner_that_vanishes_is_told_of_at_once_and_a_clean_stop_leaves_noth
     })
     .await;
     b.until(&cluster, "the last batch is acknowledged", Frontend::is_acknowledged).await;
-    let answer = cluster
+    let response = cluster
         .admin(async |mut admin| admin.list_frontends(v1::ListFrontendsRequest { stale: false }).await)
         .await;
-    let stopped = answer.frontends.iter().find(|f| f.name == "fe-b").unwrap();
+    let stopped = response.frontends.iter().find(|f| f.name == "fe-b").unwrap();
     assert!(stopped.closed && !stopped.live && stopped.ranges_granted == 0 && stopped.ranges_closed == 0);
     cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn who_speaks_another_protocol_or_does_not_ask_the_leader_is_told_why() {
+async fn wrong_protocol_or_non_leader_is_refused_with_a_reason() {
     let cluster = Cluster::start(None).await;
     let leader = cluster.leader().await;
     let open =
@@ -173,8 +174,8 @@ async fn who_speaks_another_protocol_or_does_not_ask_the_leader_is_told_why() {
         connection.sender.send(hello).await.unwrap();
         let refused = connection.refused().await;
         assert_eq!(refused.reason, RefusalReason::Protocol);
-        let said = format!("unsupported session protocol {version}, expected {PROTOCOL_VERSION}");
-        assert!(refused.detail.contains(&said), "{}", refused.detail);
+        let expected = format!("unsupported session protocol {version}, expected {PROTOCOL_VERSION}");
+        assert!(refused.detail.contains(&expected), "{}", refused.detail);
         assert!(connection.next().await.is_none(), "and the connection ends");
     }
 
@@ -187,36 +188,36 @@ async fn who_speaks_another_protocol_or_does_not_ask_the_leader_is_told_why() {
         cluster.running[&other].metrics().borrow().leader.as_ref().is_some_and(|l| l.name == leader)
     })
     .await;
-    let mut named = None;
+    let mut redirect = None;
     for _ in 0..100 {
         let mut connection = open(&other).await;
-        connection.say(&Frontend::new("fe-a").hello()).await;
+        connection.send_message(&Frontend::new("fe-a").hello()).await;
         let refused = connection.refused().await;
         assert_eq!(refused.reason, RefusalReason::NotLeader);
-        named = refused.leader_address;
-        if named.is_some() {
+        redirect = refused.leader_address;
+        if redirect.is_some() {
             break;
         }
     }
-    assert_eq!(named, Some(cluster.address(&leader)));
+    assert_eq!(redirect, Some(cluster.address(&leader)));
     cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn a_frontend_that_opens_sessions_again_and_again_is_sent_away_and_others_are_not() {
+async fn new_sessions_are_rate_limited_per_frontend() {
     let cluster = Cluster::start(None).await;
     cluster.apply_network(network()).await;
     let leader = cluster.leader().await;
     let open = async |name: &str| {
         let mut connection = Connection::open(cluster.channel(&leader, Role::Frontend, name)).await.unwrap();
-        connection.say(&Frontend::new(name).hello()).await;
+        connection.send_message(&Frontend::new(name).hello()).await;
         connection.next().await
     };
     for opened in 0..60 {
-        let answer = open("fe-a").await;
-        assert!(matches!(answer, Some(FromStore::Welcome(_))), "{opened}: {answer:?}");
+        let response = open("fe-a").await;
+        assert!(matches!(response, Some(FromStore::Welcome(_))), "{opened}: {response:?}");
     }
-    let Some(FromStore::Refused(refused)) = open("fe-a").await else { panic!("let in once more") };
+    let Some(FromStore::Refused(refused)) = open("fe-a").await else { panic!("the session was not refused") };
     assert!(refused.detail.contains("has opened 60 sessions within 10 minutes"), "{}", refused.detail);
     assert!(matches!(open("fe-b").await, Some(FromStore::Welcome(_))));
     cluster.stop().await;

@@ -1,13 +1,13 @@
-//! Relationships left to the store: the leader takes the steps by itself, one a second at most.
+//! `[auto]` relationships, which the leader rebalances at up to one step per second.
 
-use super::cluster::{Cluster, PATIENCE, network};
+use super::cluster::{Cluster, TIMEOUT, network};
 use super::frontend::Frontend;
 use leasehold_proto::network::Network;
 use leasehold_proto::v1;
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-fn left_to_store(frontends: &[&str]) -> v1::Network {
+fn auto_network(frontends: &[&str]) -> v1::Network {
     let auto = v1::Auto {
         frontends: frontends.iter().map(|f| (*f).to_owned()).collect(),
         shards: 4,
@@ -21,16 +21,16 @@ fn all_partners(network: &Network) -> BTreeSet<String> {
     partners.map(ToString::to_string).collect()
 }
 
-/// Lets all frontends read and acknowledge until the network that the first one reads meets the condition. Returns the
-/// version of that network.
+/// Lets all frontends read and acknowledge until the first one's network meets the condition. Returns that network's
+/// version.
 async fn until_spread(
     cluster: &Cluster,
     frontends: &mut [Frontend],
     what: &str,
     condition: impl Fn(&Network) -> bool,
 ) -> u64 {
-    let began = Instant::now();
-    while began.elapsed() < PATIENCE {
+    let started = Instant::now();
+    while started.elapsed() < TIMEOUT {
         for frontend in frontends.iter_mut() {
             frontend.send(|_| {}).await;
             frontend.until(cluster, what, |f| f.loaded && f.is_acknowledged()).await;
@@ -41,21 +41,21 @@ async fn until_spread(
         }
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
-    panic!("never came about: {what}: {:?}", frontends[0].network);
+    panic!("timed out waiting for: {what}: {:?}", frontends[0].network);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn the_leader_goes_on_by_itself_until_both_partners_are_replaced() {
+async fn leader_rebalances_until_both_partners_are_replaced() {
     let cluster = Cluster::start(None).await;
-    cluster.apply_network(left_to_store(&["fe-a", "fe-b"])).await;
+    cluster.apply_network(auto_network(&["fe-a", "fe-b"])).await;
     let mut partners = ["fe-a", "fe-b"].map(Frontend::new);
     for frontend in &mut partners {
         frontend.until(&cluster, "the load", |f| f.loaded && f.network.is_some()).await;
     }
     let old = until_spread(&cluster, &mut partners, "the first spread", |_| true).await;
-    // One of the old partners stays until a new one knows all leases. So this takes two steps, and the leader takes the
-    // second by itself.
-    let applied = cluster.apply_network(left_to_store(&["fe-c", "fe-d"])).await;
+    // One old partner stays until a new one has loaded all leases. That takes two steps, and the leader takes the
+    // second automatically.
+    let applied = cluster.apply_network(auto_network(&["fe-c", "fe-d"])).await;
     assert!(applied > old);
     let [a, b] = partners;
     let mut frontends = [Frontend::new("fe-c"), Frontend::new("fe-d"), a, b];
@@ -71,10 +71,10 @@ async fn the_leader_goes_on_by_itself_until_both_partners_are_replaced() {
     let replaced = until_spread(&cluster, &mut frontends, "both are replaced", is_replaced).await;
     assert!(replaced > applied, "the leader took a step");
     // Once a frontend has acknowledged that it left, the store ends its connection at the next heartbeat.
-    let began = Instant::now();
+    let started = Instant::now();
     for frontend in &mut frontends[2..] {
-        while !frontend.is_stranger {
-            assert!(began.elapsed() < PATIENCE, "it is not sent away");
+        while !frontend.is_unlisted {
+            assert!(started.elapsed() < TIMEOUT, "the frontend was not disconnected");
             frontend.send(|_| {}).await;
             frontend.heartbeat().await;
             frontend.until(&cluster, "an answer", Frontend::is_acknowledged).await;
@@ -85,10 +85,11 @@ async fn the_leader_goes_on_by_itself_until_both_partners_are_replaced() {
     let leader = cluster.leader().await;
     let drain = v1::DrainFrontendRequest { frontend: "fe-c".into(), on: true };
     cluster.admin_at(&leader).drain_frontend(drain).await.unwrap();
-    let drained = until_spread(&cluster, &mut frontends, "nothing is left to the drained one", |network| {
-        all_partners(network) == ["fe-d".to_owned()].into()
-    })
-    .await;
+    let drained =
+        until_spread(&cluster, &mut frontends, "the drained frontend has no relationships", |network| {
+            all_partners(network) == ["fe-d".to_owned()].into()
+        })
+        .await;
     for _ in 0..3 {
         tokio::time::sleep(Duration::from_millis(500)).await;
         assert_eq!(until_spread(&cluster, &mut frontends, "no change", |_| true).await, drained);
@@ -97,9 +98,9 @@ async fn the_leader_goes_on_by_itself_until_both_partners_are_replaced() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn a_pool_in_parts_is_listed_by_the_name_in_the_file() {
+async fn sharded_pool_is_listed_by_its_configured_name() {
     let cluster = Cluster::start(None).await;
-    cluster.apply_network(left_to_store(&["fe-a", "fe-b"])).await;
+    cluster.apply_network(auto_network(&["fe-a", "fe-b"])).await;
     let mut frontend = Frontend::new("fe-a");
     frontend.ready(&cluster).await;
     let update = frontend.promise(0);
@@ -109,13 +110,13 @@ async fn a_pool_in_parts_is_listed_by_the_name_in_the_file() {
         cluster.leases(v1::ListLeasesRequest { pool: pool.into(), ..Default::default() }).await
     };
     let [lease] = &leases("pool").await[..] else { panic!("one lease") };
-    for part in ["pool#0", "pool#1", "pool#2", "pool#3"] {
-        assert_eq!(leases(part).await.len(), usize::from(lease.pool_name == part), "{part}");
+    for shard in ["pool#0", "pool#1", "pool#2", "pool#3"] {
+        assert_eq!(leases(shard).await.len(), usize::from(lease.pool_name == shard), "{shard}");
     }
     let mut admin = cluster.admin_at(&cluster.leader().await);
-    let of = |pool: &str| v1::ListRangesRequest { stale: false, pool: pool.into() };
-    let ranges = admin.list_ranges(of("pool")).await.unwrap().into_inner().ranges;
+    let request = |pool: &str| v1::ListRangesRequest { stale: false, pool: pool.into() };
+    let ranges = admin.list_ranges(request("pool")).await.unwrap().into_inner().ranges;
     assert!(ranges.iter().any(|range| range.pool == lease.pool_name), "{ranges:?}");
-    assert_eq!(admin.list_ranges(of("poo")).await.unwrap_err().code(), tonic::Code::NotFound);
+    assert_eq!(admin.list_ranges(request("poo")).await.unwrap_err().code(), tonic::Code::NotFound);
     cluster.stop().await;
 }

@@ -1,4 +1,4 @@
-//! What operators are told of frontends that fail, in the log and by `status`.
+//! How frontend failures are reported in events and by `status`.
 
 use super::cluster::{Cluster, network};
 use super::frontend::Frontend;
@@ -24,20 +24,20 @@ fn heartbeat(frontend: &Frontend, carrier: bool) -> ToStore {
         network_version: 1,
         dirty_leases: 0,
         interfaces: vec![interface],
-        relays_heard: Vec::new(),
+        relays_seen: Vec::new(),
         serving: true,
         links: Vec::new(),
     })
 }
 
-/// Its connection stays open, as after a loss of power.
+/// The frontend's connection stays open, as after a power cut.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn fo_706_a_frontend_that_falls_silent_is_told_though_nobody_asks_for_the_status() {
+async fn fo_706_silent_frontend_is_reported_without_a_status_request() {
     let cluster = Cluster::start(None).await;
     cluster.apply_network(network()).await;
     let mut a = Frontend::new("fe-a");
     a.ready(&cluster).await;
-    a.say(&heartbeat(&a, true)).await;
+    a.send_message(&heartbeat(&a, true)).await;
     let mut reasons = Vec::new();
     for _ in 0..TRIES {
         let request = v1::ListEventsRequest { stale: true, after: 0 };
@@ -48,25 +48,25 @@ async fn fo_706_a_frontend_that_falls_silent_is_told_though_nobody_asks_for_the_
         }
         tokio::time::sleep(PAUSE).await;
     }
-    panic!("nothing tells that fe-a is silent: {reasons:?}");
+    panic!("no event reports fe-a as down: {reasons:?}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn fo_706_status_warns_of_a_link_that_nobody_serves() {
+async fn fo_706_status_warns_of_an_unserved_link() {
     let cluster = Cluster::start(None).await;
     cluster.apply_network(network()).await;
     let mut a = Frontend::new("fe-a");
     a.ready(&cluster).await;
-    a.say(&heartbeat(&a, true)).await;
+    a.send_message(&heartbeat(&a, true)).await;
     let mut warnings = Vec::new();
     for _ in 0..TRIES {
-        a.say(&heartbeat(&a, false)).await;
+        a.send_message(&heartbeat(&a, false)).await;
         let request = v1::StatusRequest { stale: false };
         warnings = cluster.admin(async |mut admin| admin.status(request).await).await.warnings;
-        let is_it = |warning: &String| {
+        let is_link_warning = |warning: &String| {
             warning.starts_with("no frontend serves the clients on link lan: fe-a: it has no usable")
         };
-        if warnings.iter().any(is_it) {
+        if warnings.iter().any(is_link_warning) {
             return cluster.stop().await;
         }
         tokio::time::sleep(PAUSE).await;

@@ -1,6 +1,6 @@
 //! Thousands of idle connections, and clients that never read their streams, do not slow the others down.
 
-use super::authority::Authority;
+use super::ca::TestCa;
 use super::cluster::{Cluster, network};
 use super::frontend::{Connection, Frontend};
 use leasehold_proto::identity::Role;
@@ -10,30 +10,30 @@ use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use std::time::{Duration, Instant};
 use tokio::net::TcpStream;
 
-/// Idle connections, as far as the system's hard limit on files allows.
+/// Number of idle connections, capped by the hard limit on open files.
 const IDLE: u64 = 10_000;
 const ROUNDS: u64 = 200;
 
 /// The median time from a promise to its acknowledgement.
 async fn commit_time(frontend: &mut Frontend, cluster: &Cluster) -> Duration {
-    let mut took = Vec::new();
+    let mut latencies = Vec::new();
     for n in 0..ROUNDS {
         let update = frontend.promise(n);
         let start = Instant::now();
         frontend.send(|batch| batch.updates.push(update)).await;
         frontend.until(cluster, "it is acknowledged", Frontend::is_acknowledged).await;
-        took.push(start.elapsed());
+        latencies.push(start.elapsed());
     }
-    took.sort();
-    took[took.len() / 2]
+    latencies.sort();
+    latencies[latencies.len() / 2]
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 #[ignore = "needs an idle machine"]
-async fn fo_304_sec_11_ten_thousand_idle_connections_and_readers_that_never_read_cost_others_nothing() {
+async fn fo_304_sec_11_idle_connections_and_stalled_readers_do_not_slow_commits() {
     let (_, hard) = getrlimit(Resource::RLIMIT_NOFILE).unwrap();
     setrlimit(Resource::RLIMIT_NOFILE, hard, hard).unwrap();
-    let cluster = Cluster::start(Some(Authority::new())).await;
+    let cluster = Cluster::start(Some(TestCa::new())).await;
     cluster.apply_network(network()).await;
     let mut a = Frontend::new("fe-a");
     a.ready(&cluster).await;
@@ -42,13 +42,13 @@ async fn fo_304_sec_11_ten_thousand_idle_connections_and_readers_that_never_read
     let leader = cluster.leader().await;
     let address = cluster.address(&leader);
     let mut idle = Vec::new();
-    // The rest is for the databases and for the nodes' ends of the connections.
+    // Leave file descriptors for the databases and the server side of the connections.
     for _ in 0..IDLE.min(hard.saturating_sub(4096)) {
         idle.push(TcpStream::connect(&address).await.unwrap());
     }
     // A partner that never reads its stream, and a viewer that never reads the lists it asked for.
-    let deaf = Connection::open(cluster.channel(&leader, Role::Frontend, "fe-b")).await.unwrap();
-    deaf.say(&Frontend::new("fe-b").hello()).await;
+    let stalled = Connection::open(cluster.channel(&leader, Role::Frontend, "fe-b")).await.unwrap();
+    stalled.send_message(&Frontend::new("fe-b").hello()).await;
     let mut unread = Vec::new();
     for _ in 0..20 {
         let mut admin = AdminClient::new(cluster.channel(&leader, Role::Viewer, "eve"));
@@ -60,11 +60,11 @@ async fn fo_304_sec_11_ten_thousand_idle_connections_and_readers_that_never_read
         "a promise is acknowledged after {alone_ms:.1} ms alone, {crowded_ms:.1} ms with {} idle connections",
         idle.len()
     );
-    // The tolerance is for whatever else this machine does meanwhile.
+    // The tolerance allows for other load on this machine.
     assert!(crowded < alone * 2 + Duration::from_millis(10), "{alone:?}, then {crowded:?}");
     assert_eq!(a.connects, 1, "its session stays");
     // New connections are still admitted.
     cluster.admin(async |mut admin| admin.status(v1::StatusRequest { stale: false }).await).await;
-    drop((idle, deaf, unread));
+    drop((idle, stalled, unread));
     cluster.stop().await;
 }

@@ -1,26 +1,26 @@
-//! The versions of the network that operators applied: who sees them, and that they outlive a leader.
+//! Tests that the history of network versions is visible to viewers and survives a leader change.
 
-use super::authority::Authority;
+use super::ca::TestCa;
 use super::cluster::{Cluster, network};
 use leasehold_proto::identity::Role;
 use leasehold_proto::v1;
 use leasehold_proto::v1::admin_client::AdminClient;
 use tonic::Code;
 
-fn lasting(secs: u32, note: &str) -> v1::ApplyNetworkRequest {
+fn request_with_lifetime(secs: u32, note: &str) -> v1::ApplyNetworkRequest {
     let mut network = network();
     network.pools[0].valid_lifetime_secs = secs;
     v1::ApplyNetworkRequest { network: Some(network), note: note.into(), ..Default::default() }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn who_applied_what_is_known_to_viewers_and_to_the_next_leader() {
-    let mut cluster = Cluster::start(Some(Authority::new())).await;
+async fn version_history_is_visible_to_viewers_after_leader_change() {
+    let mut cluster = Cluster::start(Some(TestCa::new())).await;
     let leader = cluster.leader().await;
     for (name, secs) in [("alice", 7200), ("bob", 9000)] {
         let mut admin = AdminClient::new(cluster.channel(&leader, Role::Admin, name));
-        admin.apply_network(lasting(secs, &format!("{secs} s"))).await.unwrap();
-        let too_long = admin.apply_network(lasting(secs, &"n".repeat(1001))).await.unwrap_err();
+        admin.apply_network(request_with_lifetime(secs, &format!("{secs} s"))).await.unwrap();
+        let too_long = admin.apply_network(request_with_lifetime(secs, &"n".repeat(1001))).await.unwrap_err();
         assert_eq!(too_long.code(), Code::InvalidArgument, "{too_long}");
     }
     cluster.kill(&leader).await;
@@ -29,9 +29,10 @@ async fn who_applied_what_is_known_to_viewers_and_to_the_next_leader() {
     let listed = viewer.list_network_versions(v1::ListNetworkVersionsRequest::default()).await.unwrap();
     let versions = listed.into_inner().versions;
     let about = |info: &v1::NetworkVersionInfo| info.about.clone().unwrap();
-    let told: Vec<_> = versions.iter().map(|info| (info.version, about(info).by, about(info).note)).collect();
-    assert_eq!(told, [(1, "alice".into(), "7200 s".into()), (2, "bob".into(), "9000 s".into())]);
-    // Both are of today, by any clock that is not far off.
+    let summary: Vec<_> =
+        versions.iter().map(|info| (info.version, about(info).by, about(info).note)).collect();
+    assert_eq!(summary, [(1, "alice".into(), "7200 s".into()), (2, "bob".into(), "9000 s".into())]);
+    // Both timestamps are plausible wall-clock times.
     assert!(versions.iter().all(|info| about(info).at_unix_ms > 1_700_000_000_000), "{versions:?}");
 
     let mut show = async |version| {
@@ -44,9 +45,10 @@ async fn who_applied_what_is_known_to_viewers_and_to_the_next_leader() {
     let unknown = show(3).await.unwrap_err();
     assert_eq!(unknown.code(), Code::NotFound);
     assert!(unknown.message().contains("the current version is 2"), "{unknown}");
-    // What was in force then is accepted as it is.
-    let again = v1::ApplyNetworkRequest { network: Some(first), expected_version: 2, ..Default::default() };
+    // An earlier version can be reapplied unchanged.
+    let rollback =
+        v1::ApplyNetworkRequest { network: Some(first), expected_version: 2, ..Default::default() };
     let mut admin = AdminClient::new(cluster.channel(&leader, Role::Admin, "alice"));
-    assert_eq!(admin.apply_network(again).await.unwrap().into_inner().version, 3);
+    assert_eq!(admin.apply_network(rollback).await.unwrap().into_inner().version, 3);
     cluster.stop().await;
 }

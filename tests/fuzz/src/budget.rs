@@ -1,9 +1,8 @@
-//! Counts what a call costs in steps, allocations and memory kept, instead of measuring time.
+//! Measures the cost of a call in steps, allocations and retained memory instead of time.
 //!
-//! A step is an edge of the control flow in instrumented code: all of Leasehold and of the crates that it uses, but not
-//! the standard library. The compiler calls [`__sanitizer_cov_trace_pc`] at each. So a loop that runs away is found
-//! even if it allocates nothing. The global allocator counts memory. There is only one thread, since libFuzzer runs its
-//! targets in one.
+//! A step is a control-flow edge in instrumented code: Leasehold and its dependencies, but not the standard library.
+//! The compiler inserts a call to [`__sanitizer_cov_trace_pc`] on each edge, so even a runaway loop that allocates
+//! nothing is detected. The global allocator counts memory. libFuzzer runs its targets on a single thread.
 
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -13,7 +12,7 @@ static ALLOCATIONS: AtomicU64 = AtomicU64::new(0);
 static ALLOCATED: AtomicU64 = AtomicU64::new(0);
 static FREED: AtomicU64 = AtomicU64::new(0);
 
-/// Loads and stores, since an atomic addition is slow and this runs at each edge. There is only one thread.
+/// Avoids a slow atomic add on this hot path. Correct because there is only one thread.
 fn add(counter: &AtomicU64, amount: u64) {
     counter.store(counter.load(Relaxed).wrapping_add(amount), Relaxed);
 }
@@ -26,18 +25,18 @@ extern "C" fn __sanitizer_cov_trace_pc() {
     STEPS.store(STEPS.load(Relaxed).wrapping_add(1), Relaxed);
 }
 
-struct Counting;
+struct CountingAllocator;
 
 #[global_allocator]
-static ALLOCATOR: Counting = Counting;
+static ALLOCATOR: CountingAllocator = CountingAllocator;
 
-#[expect(unsafe_code, reason = "an allocator; it hands everything on to the system's")]
+#[expect(unsafe_code, reason = "an allocator that delegates to `System`")]
 // SAFETY: every call goes to `System` with the same arguments, and returns its result.
-unsafe impl GlobalAlloc for Counting {
+unsafe impl GlobalAlloc for CountingAllocator {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         add(&ALLOCATIONS, 1);
         add(&ALLOCATED, layout.size() as u64);
-        // SAFETY: the caller promises what `System` requires.
+        // SAFETY: the caller upholds `System`'s requirements.
         unsafe { System.alloc(layout) }
     }
 
@@ -66,18 +65,18 @@ unsafe impl GlobalAlloc for Counting {
 /// The cost of a call.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Cost {
-    /// Edges of the control flow.
+    /// Control-flow edges taken.
     pub steps: u64,
-    /// Calls of the allocator that ask for memory.
+    /// Allocations and reallocations.
     pub allocations: u64,
     /// Bytes allocated, even if they were freed again.
     pub bytes: u64,
 }
 
 /// Runs a function, and returns its result and its cost.
-pub fn measured<R>(what: impl FnOnce() -> R) -> (R, Cost) {
+pub fn measure<R>(f: impl FnOnce() -> R) -> (R, Cost) {
     let before = (STEPS.load(Relaxed), ALLOCATIONS.load(Relaxed), ALLOCATED.load(Relaxed));
-    let result = what();
+    let result = f();
     let cost = Cost {
         steps: STEPS.load(Relaxed).wrapping_sub(before.0),
         allocations: ALLOCATIONS.load(Relaxed).wrapping_sub(before.1),
@@ -92,44 +91,43 @@ pub fn live_bytes() -> u64 {
     ALLOCATED.load(Relaxed).wrapping_sub(FREED.load(Relaxed))
 }
 
-/// The highest cost that one kind of call may have.
+/// The cost limit for one kind of call.
 #[derive(Debug)]
 pub struct Budget {
     name: &'static str,
-    most: Cost,
+    limit: Cost,
     highest: [AtomicU64; 3],
 }
 
 impl Budget {
-    /// A limit for the calls of this name.
     #[must_use]
-    pub const fn new(name: &'static str, most: Cost) -> Self {
-        Self { name, most, highest: [AtomicU64::new(0), AtomicU64::new(0), AtomicU64::new(0)] }
+    pub const fn new(name: &'static str, limit: Cost) -> Self {
+        Self { name, limit, highest: [AtomicU64::new(0), AtomicU64::new(0), AtomicU64::new(0)] }
     }
 
-    /// Checks one call. If `LEASEHOLD_FUZZ_COSTS` is set in the environment, each new highest cost is printed, to help
-    /// with choosing limits.
+    /// Checks one call. With `LEASEHOLD_FUZZ_COSTS` set, prints each new maximum to help choose limits.
     ///
     /// # Panics
-    /// When the call costs more than `times` the limit.
-    pub fn check(&self, cost: Cost, times: u64) {
+    ///
+    /// If the cost exceeds `factor` times the limit.
+    pub fn check(&self, cost: Cost, factor: u64) {
         let pairs = [cost.steps, cost.allocations, cost.bytes].into_iter().zip(&self.highest);
-        let mut is_record = false;
-        for (now, highest) in pairs {
-            if now / times.max(1) > highest.load(Relaxed) {
-                highest.store(now / times.max(1), Relaxed);
-                is_record = true;
+        let mut is_new_max = false;
+        for (current, highest) in pairs {
+            if current / factor.max(1) > highest.load(Relaxed) {
+                highest.store(current / factor.max(1), Relaxed);
+                is_new_max = true;
             }
         }
-        if is_record && std::env::var_os("LEASEHOLD_FUZZ_COSTS").is_some() {
+        if is_new_max && std::env::var_os("LEASEHOLD_FUZZ_COSTS").is_some() {
             eprintln!("cost of {}: {:?}", self.name, self.highest);
         }
-        let most = self.most;
+        let limit = self.limit;
         assert!(
-            cost.steps <= most.steps * times
-                && cost.allocations <= most.allocations * times
-                && cost.bytes <= most.bytes * times,
-            "{} cost {cost:?}, more than {times} times {most:?}",
+            cost.steps <= limit.steps * factor
+                && cost.allocations <= limit.allocations * factor
+                && cost.bytes <= limit.bytes * factor,
+            "{} cost {cost:?}, more than {factor} times {limit:?}",
             self.name
         );
     }

@@ -1,15 +1,15 @@
-//! Network configurations from arbitrary bytes, as a store might read them from its disk or receive them.
+//! Fuzzes network configurations, as a store might receive them or read them from disk.
 //!
-//! A configuration that is refused must be refused with reasons. One that is accepted must be usable: its defaults are
-//! complete, a frontend can work with it, and the store can spread its relationships.
+//! A refused configuration must come with errors. An accepted one must be usable: its defaults are complete, a
+//! frontend can serve it, and the store can generate its relationships.
 
 use leasehold_frontend::engine::{Engine, Interface, Limits, Packet, ReplySink, ReplyTo, Settings};
 use leasehold_proto::network::auto::{self, Candidates};
 use leasehold_proto::network::{Network, check_complete, fill_defaults};
 use leasehold_proto::session::{FromStore, LoadChunk, Welcome};
 use leasehold_proto::time::LocalTime;
+use leasehold_proto::types::{Epoch, FrontendId, LogIndex, UpdateSeq};
 use leasehold_proto::v1;
-use leasehold_proto::words::{Epoch, FrontendId, LogIndex, UpdateSeq};
 use prost::Message;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -30,41 +30,45 @@ pub fn run(data: &[u8]) {
         Err(errors) => {
             assert!(!errors.is_empty(), "refused without a reason");
             assert!(errors.iter().all(|error| !error.message.is_empty()));
-            assert!(Network::accept(&wire).is_err(), "what may not be in force is not accepted either");
+            assert!(Network::accept(&wire).is_err(), "an invalid configuration was accepted");
         }
         Ok(network) => {
             if let Err(errors) = Network::accept(&wire) {
                 assert!(!errors.is_empty(), "not accepted without a reason");
             }
-            accepted(&wire, network);
+            check_accepted(&wire, network);
         }
     }
 }
 
-fn accepted(wire: &v1::Network, network: Network) {
-    assert!(check_complete(wire).is_ok(), "what is accepted is complete: {:?}", check_complete(wire));
-    assert!(network.to_wire() == wire, "it is kept as it came");
+fn check_accepted(wire: &v1::Network, network: Network) {
+    assert!(
+        check_complete(wire).is_ok(),
+        "an accepted configuration is incomplete: {:?}",
+        check_complete(wire)
+    );
+    assert!(network.to_wire() == wire, "the wire form round-trips");
     assert_eq!(network.pools.len(), wire.pools.len());
     for (at, pool) in network.pools.iter().enumerate() {
         let geometry = &pool.geometry;
         let (first, last) = (geometry.prefix_at(0), geometry.prefix_at(geometry.last_slot()));
         assert_eq!(geometry.slot_of(first), Some(0));
         assert_eq!(geometry.slot_of(last), Some(geometry.last_slot()));
-        assert!(geometry.slots_of(geometry.last_slice()).is_some());
+        assert!(geometry.slots_of(geometry.last_range_index()).is_some());
         assert!(pool.preferred <= pool.valid, "SV-209");
         for other in &network.pools[..at] {
             assert!(!geometry.overlaps(&other.geometry), "FO-102");
         }
     }
     if network.auto.is_some() {
-        spread(wire);
+        expand_auto(wire);
     } else {
         serve(network);
     }
 }
 
-/// What the store does if a configuration leaves its relationships to it.
-fn spread(wire: &v1::Network) {
+/// Expands and rebalances an `[auto]` configuration as the store would.
+fn expand_auto(wire: &v1::Network) {
     let Some(listed) = wire.auto.as_ref().map(|auto| auto.frontends.clone()) else { return };
     let usable: BTreeSet<String> = listed.iter().skip(1).cloned().collect();
     let candidates = Candidates { usable: &usable, up: &|_, _| true };
@@ -94,7 +98,7 @@ impl ReplySink for Sink {
     fn commit(&mut self, _to: ReplyTo) {}
 }
 
-/// Gives the configuration to a frontend, and lets some clients come.
+/// Loads the configuration into a frontend and sends it the seed messages.
 fn serve(network: Network) {
     let Some(frontend) = network.relationships.first().map(|r| r.primary.clone()) else { return };
     let index = |n: usize| u32::try_from(n + 1).unwrap_or(u32::MAX);
@@ -123,7 +127,7 @@ fn serve(network: Network) {
             supersedes: Epoch::NONE,
             draining: false,
             reconfigure_secret: None,
-            reconfigure_orders: 0,
+            reconfigure_commands: 0,
             hosts_follow: false,
         }),
         &mut sink,
@@ -149,12 +153,12 @@ fn serve(network: Network) {
                     .expect("an address"),
                 interface_index: interface.index,
             };
-            engine.batch_begin(now);
+            engine.begin_batch(now);
             engine.handle(now, &packet, &mut sink);
             engine.drain(now, &mut to_store);
         }
     }
-    let _ = (engine.status(now), engine.survey(now), engine.survival_budget(now));
+    let _ = (engine.status(now), engine.scan(now), engine.survival_budget(now));
 }
 
 fn new_engine(frontend: FrontendId) -> Engine {

@@ -1,6 +1,6 @@
-//! The codec with arbitrary bytes: as a server reads a client's datagram, and as a client reads an answer.
+//! Fuzzes the codec from both the server's and the client's side.
 
-use crate::budget::{Budget, Cost, measured};
+use crate::budget::{Budget, Cost, measure};
 use leasehold_frontend::codec::relay_encode::ForwardLevel;
 use leasehold_frontend::codec::reply::{ServerMessage, unwrap_relay_reply};
 use leasehold_frontend::codec::wire::{
@@ -15,20 +15,21 @@ use leasehold_frontend::engine::admission::{Class, class_of};
 /// The limit for reading a datagram. Memory is allocated only for long lists of IAs and relay levels.
 static READ: Budget = Budget::new("reading", Cost { steps: 20_000, allocations: 8, bytes: 16 << 10 });
 
-/// Reads a datagram in every way.
+/// Runs every decoder on the datagram.
 ///
 /// # Panics
-/// When the result breaks a promise of the codec, or cost too much.
+///
+/// If a result violates a codec invariant or exceeds the budget.
 pub fn run(data: &[u8]) {
     as_server(data);
     as_client(data);
 }
 
 fn as_server(data: &[u8]) {
-    let (class, cost) = measured(|| class_of(data));
+    let (class, cost) = measure(|| class_of(data));
     READ.check(cost, 1);
-    assert_eq!(cost.allocations, 0, "a glance allocates nothing");
-    let (decoded, cost) = measured(|| decode(data));
+    assert_eq!(cost.allocations, 0, "classification does not allocate");
+    let (decoded, cost) = measure(|| decode(data));
     READ.check(cost, 1);
     let Ok(decoded) = decoded else { return };
     assert!(data.len() <= DATAGRAM_LEN_MAX);
@@ -91,21 +92,21 @@ fn walk_chain(data: &[u8], chain: &RelayChain<'_>, count: &mut usize) {
     assert!(std::ptr::eq(chain.innermost(), &chain.levels()[chain.levels().len() - 1]));
 }
 
-/// Checks that a Relay-reply has the levels of its message, and that a chain which is written again reads the same.
+/// Checks that a Relay-reply mirrors the request's relay levels, and that the chain round-trips.
 fn relay_round_trip(chain: &RelayChain<'_>) {
     let mut out = Vec::with_capacity(DATAGRAM_LEN_MAX);
     let mut writer = Writer::new(&mut out, DATAGRAM_LEN_MAX);
-    encode_relay_reply(chain, &mut writer, |w| w.raw(b"inner")).expect("SV-171: not longer than what came");
-    let reply = writer.finish().expect("all levels are ended");
-    let reply = unwrap_relay_reply(reply).expect("SV-171: what was written can be read");
+    encode_relay_reply(chain, &mut writer, |w| w.raw(b"inner")).expect("SV-171: no longer than the input");
+    let reply = writer.finish().expect("all levels are closed");
+    let reply = unwrap_relay_reply(reply).expect("SV-171: the output decodes");
     assert_eq!(reply.payload, b"inner");
     assert_eq!(reply.levels.len(), chain.levels().len(), "SV-171");
-    for (sent, came) in reply.levels.iter().zip(chain.levels()) {
-        assert!(sent.header == came.header, "SV-171");
-        assert_eq!(sent.options.first(opt::INTERFACE_ID), came.interface_id, "SV-172");
+    for (sent, received) in reply.levels.iter().zip(chain.levels()) {
+        assert!(sent.header == received.header, "SV-171");
+        assert_eq!(sent.options.first(opt::INTERFACE_ID), received.interface_id, "SV-172");
         assert_eq!(
             sent.options.first(opt::RELAY_SOURCE_PORT).is_some(),
-            came.relay_source_port.is_some(),
+            received.relay_source_port.is_some(),
             "SV-173"
         );
     }
@@ -120,18 +121,17 @@ fn relay_round_trip(chain: &RelayChain<'_>) {
         .zip(&options)
         .map(|(level, options)| ForwardLevel { header: level.header, options })
         .collect();
-    let mut again = Vec::new();
-    let mut writer = Writer::new(&mut again, DATAGRAM_LEN_MAX);
-    encode_relay_forward(&levels, &mut writer, |w| w.raw(chain.payload()))
-        .expect("not longer than what came");
-    let again = decode(writer.finish().expect("all levels are ended")).expect("what was written can be read");
-    let again = again.relay.expect("it is relayed");
-    assert_eq!(again.payload(), chain.payload());
-    assert!(again.levels().iter().map(|l| l.header).eq(chain.levels().iter().map(|l| l.header)));
+    let mut reencoded = Vec::new();
+    let mut writer = Writer::new(&mut reencoded, DATAGRAM_LEN_MAX);
+    encode_relay_forward(&levels, &mut writer, |w| w.raw(chain.payload())).expect("no longer than the input");
+    let reencoded = decode(writer.finish().expect("all levels are closed")).expect("the output decodes");
+    let reencoded = reencoded.relay.expect("it is relayed");
+    assert_eq!(reencoded.payload(), chain.payload());
+    assert!(reencoded.levels().iter().map(|l| l.header).eq(chain.levels().iter().map(|l| l.header)));
 }
 
 fn as_client(data: &[u8]) {
-    let (reply, cost) = measured(|| ServerMessage::decode(data));
+    let (reply, cost) = measure(|| ServerMessage::decode(data));
     READ.check(cost, 1);
     if let Ok(reply) = reply {
         let mut options = 0;
@@ -147,7 +147,7 @@ fn as_client(data: &[u8]) {
         }
         assert!(options <= usize::from(OPTIONS_MAX), "{options} options");
     }
-    let (relay, cost) = measured(|| unwrap_relay_reply(data));
+    let (relay, cost) = measure(|| unwrap_relay_reply(data));
     READ.check(cost, 1);
     if let Ok(relay) = relay {
         assert!((1..=RELAY_LEVELS_MAX).contains(&relay.levels.len()));

@@ -1,16 +1,16 @@
-//! The frontend's engine with packets and messages of the store in any order.
+//! Fuzzes the frontend's engine with packets and store messages in any order.
 
-use crate::lab::Lab;
+use crate::fixture::Fixture;
 use crate::message::{self, CLIENTS, prefix};
 use crate::networks::{ADDRESSES, PREFIXES};
 use crate::script::Script;
 use leasehold_frontend::engine::Packet;
 use leasehold_proto::lease::{Lease, LeaseState};
 use leasehold_proto::session::{FromStore, Liveness, RefusalReason, Refused, StoreEvent, UpdateRefusal};
-use leasehold_proto::words::{FrontendId, LinkId, LogIndex, PoolId, Prefix};
+use leasehold_proto::types::{FrontendId, LinkId, LogIndex, PoolId, Prefix};
 use std::net::Ipv6Addr;
 
-/// How many steps of a script are carried out: enough for the life of a lease, and still quick.
+/// Enough steps for a full lease lifecycle while keeping runs fast.
 const STEPS_MAX: usize = 200;
 
 /// Runs a script.
@@ -19,21 +19,21 @@ const STEPS_MAX: usize = 200;
 /// When the engine breaks a rule.
 pub fn run(data: &[u8]) {
     let mut script = Script(data);
-    let beginning = script.octet();
-    let mut lab = Lab::new(beginning & 1 == 0, script.octet());
-    if beginning & 2 == 0 {
-        lab.settle();
+    let flags = script.byte();
+    let mut fx = Fixture::new(flags & 1 == 0, script.byte());
+    if flags & 2 == 0 {
+        fx.settle();
     }
     let mut last: Option<(Arrival, Vec<u8>)> = None;
     for _ in 0..STEPS_MAX {
-        if script.is_over() {
+        if script.is_empty() {
             break;
         }
-        step(&mut lab, &mut script, &mut last);
+        step(&mut fx, &mut script, &mut last);
     }
 }
 
-/// From where a datagram comes, and how it arrives.
+/// A datagram's addressing and ingress interface.
 #[derive(Debug, Clone, Copy)]
 struct Arrival {
     source: Ipv6Addr,
@@ -70,31 +70,31 @@ impl Arrival {
     }
 }
 
-fn step(lab: &mut Lab, script: &mut Script<'_>, last: &mut Option<(Arrival, Vec<u8>)>) {
+fn step(fx: &mut Fixture, script: &mut Script<'_>, last: &mut Option<(Arrival, Vec<u8>)>) {
     match script.below(32) {
         0..=11 => {
             let arrival = Arrival::read(script);
-            let bytes = message::build(script, &lab.given);
-            lab.packet(&arrival.packet(&bytes));
+            let bytes = message::build(script, &fx.assigned);
+            fx.packet(&arrival.packet(&bytes));
             *last = Some((arrival, bytes));
         }
         12 => {
             let arrival = Arrival::read(script);
             let length = usize::from(script.short());
             let bytes = script.take(length).to_vec();
-            lab.packet(&arrival.packet(&bytes));
+            fx.packet(&arrival.packet(&bytes));
             *last = Some((arrival, bytes));
         }
         13 => {
-            // The last message again: a retransmission, or a copy that came another way.
+            // Repeat the last message, as a retransmission or a duplicate over another path.
             if let Some((arrival, bytes)) = last {
                 if script.coin() {
                     *arrival = Arrival::read(script);
                 }
-                lab.packet(&arrival.packet(bytes));
+                fx.packet(&arrival.packet(bytes));
             }
         }
-        14..=16 => lab.answer_batches(8, true, None),
+        14..=16 => fx.answer_batches(8, true, None),
         17 => {
             let count = usize::from(script.below(4));
             let refusals = [
@@ -107,75 +107,75 @@ fn step(lab: &mut Lab, script: &mut Script<'_>, last: &mut Option<(Arrival, Vec<
                 UpdateRefusal::NotAdopted,
             ];
             let refusal = (usize::from(script.below(4)), script.pick(&refusals));
-            let extended = script.octet() & 7 != 0;
-            lab.answer_batches(count, extended, Some(refusal));
+            let extended = script.byte() & 7 != 0;
+            fx.answer_batches(count, extended, Some(refusal));
         }
-        18 => lab.wait(u64::from(script.short())),
-        19 => lab.wait(u64::from(script.octet()) * 600_000),
-        20 => lab.wait(0),
+        18 => fx.wait(u64::from(script.short())),
+        19 => fx.wait(u64::from(script.byte()) * 600_000),
+        20 => fx.wait(0),
         21 => {
-            let lease = lease(lab, script);
-            lab.event(StoreEvent::Lease(lease.into()));
+            let lease = lease(fx, script);
+            fx.event(StoreEvent::Lease(lease.into()));
         }
         22 => {
             let pool = script.pick(&[ADDRESSES, PREFIXES, PoolId(3), PoolId(4), PoolId(99)]);
-            let slice = u64::from(script.octet());
-            let (whose, fresh) = (script.octet(), script.coin());
-            lab.range(pool, slice, whose, fresh);
+            let range_index = u64::from(script.byte());
+            let (ownership, fresh) = (script.byte(), script.coin());
+            fx.range(pool, range_index, ownership, fresh);
         }
         23 => {
             let pool = script.pick(&[ADDRESSES, PREFIXES, PoolId(3)]);
             let event = match script.below(5) {
-                0 => StoreEvent::PoolDry { pool, dry: true },
-                1 => StoreEvent::PoolDry { pool, dry: false },
-                2 => StoreEvent::GiveBack { pool, ranges: u32::from(script.octet()) },
+                0 => StoreEvent::PoolExhausted { pool, exhausted: true },
+                1 => StoreEvent::PoolExhausted { pool, exhausted: false },
+                2 => StoreEvent::ReturnRanges { pool, ranges: u32::from(script.byte()) },
                 3 => StoreEvent::Draining { on: true },
                 _ => StoreEvent::Draining { on: false },
             };
-            lab.event(event);
+            fx.event(event);
         }
-        24 => lab.reconfigure(script.octet()),
+        24 => fx.reconfigure(script.byte()),
         25 => {
-            let whom = script.pick(&["fe-a", "fe-b", "fe-c"]);
-            let links = script.octet();
+            let name = script.pick(&["fe-a", "fe-b", "fe-c"]);
+            let links = script.byte();
             let links_down = [LinkId(1), LinkId(2)].into_iter().filter(|link| links & (1 << link.0) != 0);
             let relays = (script.coin()).then(|| vec![prefix(5).bits()]);
-            lab.word(FromStore::Liveness(Liveness {
-                frontend: FrontendId::new(whom).expect("a name"),
+            fx.send(FromStore::Liveness(Liveness {
+                frontend: FrontendId::new(name).expect("a name"),
                 live: script.coin(),
                 links_down: links_down.collect(),
-                relays_heard: relays,
+                relays_seen: relays,
             }));
         }
         26 => {
-            let leases = (0..script.below(3)).map(|_| lease(lab, script)).collect();
-            lab.look_up(leases);
+            let leases = (0..script.below(3)).map(|_| lease(fx, script)).collect();
+            fx.answer_lookup(leases);
         }
         27 => {
-            let leases = (0..script.below(3)).map(|_| lease(lab, script)).collect();
+            let leases = (0..script.below(3)).map(|_| lease(fx, script)).collect();
             let is_last = script.coin();
-            lab.load(leases, is_last);
+            fx.load(leases, is_last);
         }
         28 => {
-            let network = script.octet();
-            let (resumed, took) = (script.coin(), script.coin());
-            lab.connect(resumed, took, Some(network));
+            let network = script.byte();
+            let (resumed, batches_applied) = (script.coin(), script.coin());
+            fx.connect(resumed, batches_applied, Some(network));
         }
-        29 => lab.engine.disconnected(lab.now),
-        30 => seldom(lab, script),
-        _ => lab.interfaces(script.octet()),
+        29 => fx.engine.disconnected(fx.now),
+        30 => rare_event(fx, script),
+        _ => fx.set_interfaces(script.byte()),
     }
 }
 
 /// Events that happen at most once in a session.
-fn seldom(lab: &mut Lab, script: &mut Script<'_>) {
+fn rare_event(fx: &mut Fixture, script: &mut Script<'_>) {
     match script.below(6) {
-        0 => lab.superseded(),
-        1 => lab.engine.clock_jumped(lab.now),
-        2 => lab.engine.begin_stop(lab.now),
+        0 => fx.supersede(),
+        1 => fx.engine.clock_jumped(fx.now),
+        2 => fx.engine.begin_stop(fx.now),
         3 => {
-            let relays = [prefix(script.octet()).bits()].to_vec();
-            lab.engine.report_health(Vec::new(), relays);
+            let relays = [prefix(script.byte()).bits()].to_vec();
+            fx.engine.report_health(Vec::new(), relays);
         }
         4 => {
             let reasons = [
@@ -186,21 +186,21 @@ fn seldom(lab: &mut Lab, script: &mut Script<'_>) {
                 RefusalReason::Forbidden,
             ];
             let reason = script.pick(&reasons);
-            lab.word(FromStore::Refused(Refused { reason, detail: String::new(), leader_address: None }));
+            fx.send(FromStore::Refused(Refused { reason, detail: String::new(), leader_address: None }));
         }
-        _ => lab.word(FromStore::HeartbeatAnswer {
-            log_index: LogIndex(u64::from(script.octet())),
+        _ => fx.send(FromStore::HeartbeatAck {
+            log_index: LogIndex(u64::from(script.byte())),
             successor_ended: script.coin(),
         }),
     }
 }
 
-/// A lease as the store has it, for a prefix in a pool, or for one that a client was given.
-fn lease(lab: &Lab, script: &mut Script<'_>) -> Lease {
+/// A store record for a prefix that is in a pool or was assigned to a client.
+fn lease(fx: &Fixture, script: &mut Script<'_>) -> Lease {
     const IN_POOLS: [u8; 12] = [0, 1, 2, 3, 4, 5, 6, 7, 14, 15, 16, 17];
-    let choice = script.octet();
-    let what: Prefix = match lab.given.get(usize::from(choice & 15)) {
-        Some(given) if choice & 16 == 0 => *given,
+    let choice = script.byte();
+    let leased: Prefix = match fx.assigned.get(usize::from(choice & 15)) {
+        Some(assigned) if choice & 16 == 0 => *assigned,
         _ => prefix(IN_POOLS[usize::from(choice) % IN_POOLS.len()]),
     };
     let states = [
@@ -214,5 +214,5 @@ fn lease(lab: &Lab, script: &mut Script<'_>) -> Lease {
     let client = script.pick(&CLIENTS);
     let iaid = u32::from(script.below(4));
     let state = script.pick(&states);
-    lab.lease(what, client, iaid, state, script.coin())
+    fx.lease(leased, client, iaid, state, script.coin())
 }

@@ -1,21 +1,19 @@
-//! The fuzz targets. Each of them drives one part of Leasehold with arbitrary bytes, and panics when that part breaks a
-//! rule.
+//! The fuzz targets. Each feeds arbitrary bytes to one part of Leasehold and panics on a rule violation.
 //!
-//! [`decode`] drives the codec, [`engine`] the engine of a frontend with packets and messages of the store in any
-//! order, and [`config`] network configurations as they come from a disk or the wire. [`budget`] counts what a call
-//! costs in steps and memory, so that "bounded work" can be checked without measuring time. [`seeds`] makes the corpora
-//! that are kept in the repository. Nothing here uses a clock, a socket or entropy, so the same bytes always do the
-//! same.
+//! [`decode`] fuzzes the codec, [`engine`] a frontend's engine with packets and store messages in any order, and
+//! [`config`] encoded network configurations. [`budget`] counts the steps and memory of a call, to check that work is
+//! bounded without measuring time. [`seeds`] generates the checked-in corpora. Runs are deterministic: nothing uses a
+//! clock, a socket or entropy.
 
-// Linked after this crate, so that the function that counts steps is the one in `budget`, and not libFuzzer's.
+// Linked after this crate, so that the step counter in `budget` overrides libFuzzer's function.
 use libfuzzer_sys as _;
 
 pub mod budget;
+mod checker;
 pub mod config;
 pub mod decode;
 pub mod engine;
-mod judge;
-mod lab;
+mod fixture;
 mod message;
 mod networks;
 mod script;

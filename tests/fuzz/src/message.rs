@@ -1,12 +1,12 @@
-//! Builds messages from a script. They have the parts that clients and relays use, and any part may be changed,
-//! repeated, missing, cut, or of a forbidden length.
+//! Builds client and relay messages from a script. Any part may be corrupted, repeated, omitted, truncated or given
+//! an invalid length.
 
 use crate::networks::{OTHER_SERVER_DUID, SERVER_DUID};
 use crate::script::Script;
 use leasehold_frontend::codec::wire::{DATAGRAM_LEN_MAX, RELAY_HEADER_LEN, msg, opt};
-use leasehold_proto::words::Prefix;
+use leasehold_proto::types::Prefix;
 
-/// The DUIDs of a few clients that come again and again, so that leases are renewed, claimed by others, and given back.
+/// A few recurring DUIDs, so that leases get renewed, claimed by other clients and released.
 pub(crate) const CLIENTS: [&[u8]; 6] = [
     &[0, 3, 0, 1, 2, 0, 0, 0, 0, 1],
     &[0, 3, 0, 1, 2, 0, 0, 0, 0, 2],
@@ -19,8 +19,8 @@ pub(crate) const CLIENTS: [&[u8]; 6] = [
 /// Lengths around the limits for DUIDs and around powers of two.
 const LENGTHS: [u16; 16] = [0, 1, 2, 3, 4, 127, 128, 129, 130, 131, 255, 256, 1024, 4096, 32_768, 65_535];
 
-/// Addresses and prefixes that matter to the configurations: in each pool and in each owner's ranges, off link, in no
-/// pool, and of kinds that nobody leases.
+/// Interesting addresses and prefixes: in each pool and each owner's ranges, off link, outside the pools, and of
+/// kinds that are never leased.
 pub(crate) const PREFIXES: [(&str, u32); 24] = [
     ("2001:db8:1::1042", 128),
     ("2001:db8:1::1043", 128),
@@ -55,20 +55,19 @@ pub(crate) fn prefix(which: u8) -> Prefix {
     Prefix::containing(bits, length).expect("a length up to 128")
 }
 
-/// A message that is being built.
 struct Builder<'g> {
     bytes: Vec<u8>,
-    /// Where the last option begins.
+    /// Offset of the last option.
     last: usize,
-    /// The leases that clients were given last.
-    given: &'g [Prefix],
+    /// The most recently assigned leases.
+    assigned: &'g [Prefix],
 }
 
 /// Builds a datagram, at most as long as the network allows.
-pub(crate) fn build(script: &mut Script<'_>, given: &[Prefix]) -> Vec<u8> {
-    let kind = match script.octet() {
+pub(crate) fn build(script: &mut Script<'_>, assigned: &[Prefix]) -> Vec<u8> {
+    let kind = match script.byte() {
         // The eight types that are served are more frequent than the others.
-        octet @ 0..=191 => [
+        byte @ 0..=191 => [
             msg::SOLICIT,
             msg::REQUEST,
             msg::CONFIRM,
@@ -77,10 +76,10 @@ pub(crate) fn build(script: &mut Script<'_>, given: &[Prefix]) -> Vec<u8> {
             msg::RELEASE,
             msg::DECLINE,
             msg::INFORMATION_REQUEST,
-        ][usize::from(octet & 7)],
-        octet => octet - 192,
+        ][usize::from(byte & 7)],
+        byte => byte - 192,
     };
-    let mut message = Builder { bytes: vec![kind, 7, 7, script.below(4)], last: 4, given };
+    let mut message = Builder { bytes: vec![kind, 7, 7, script.below(4)], last: 4, assigned };
     for _ in 0..script.below(24) {
         message.part(script);
     }
@@ -112,7 +111,7 @@ impl Builder<'_> {
             2 => {
                 let code = script.pick(&[opt::CLIENT_ID, opt::SERVER_ID]);
                 let length = script.pick(&LENGTHS);
-                self.option(code, &vec![script.octet(); usize::from(length)]);
+                self.option(code, &vec![script.byte(); usize::from(length)]);
             }
             3 | 4 => self.ia(script, opt::IA_NA),
             5 | 6 => self.ia(script, opt::IA_PD),
@@ -125,19 +124,19 @@ impl Builder<'_> {
             }
             9 => self.option(opt::RAPID_COMMIT, &[]),
             10 => {
-                let code = u16::from(script.octet());
+                let code = u16::from(script.byte());
                 let length = script.below(40);
                 self.option(code, script.take(usize::from(length)));
             }
             11 => {
                 let code = script.short();
                 let length = script.pick(&LENGTHS);
-                self.option(code, &vec![script.octet(); usize::from(length)]);
+                self.option(code, &vec![script.byte(); usize::from(length)]);
             }
-            12 => self.repeat(script.octet()),
+            12 => self.repeat(script.byte()),
             13 => {
                 let at = usize::from(script.short()) % self.bytes.len();
-                self.bytes[at] = script.octet();
+                self.bytes[at] = script.byte();
             }
             14 => {
                 let at = usize::from(script.short()) % (self.bytes.len() + 1);
@@ -166,7 +165,7 @@ impl Builder<'_> {
             }
             18 => {
                 // An IA with up to 255 leases.
-                let (code, count) = (script.pick(&[opt::IA_NA, opt::IA_PD]), script.octet());
+                let (code, count) = (script.pick(&[opt::IA_NA, opt::IA_PD]), script.byte());
                 let data = self.ia_data(script, code, 1, count);
                 self.option(code, &data);
             }
@@ -183,10 +182,10 @@ impl Builder<'_> {
     fn ia_data(&self, script: &mut Script<'_>, code: u16, iaid: u32, leases: u8) -> Vec<u8> {
         let mut data = [iaid.to_be_bytes(), 55u32.to_be_bytes(), 66u32.to_be_bytes()].concat();
         for n in 0..leases {
-            let prefix = match script.octet() {
+            let prefix = match script.byte() {
                 choice @ 0..=127 => prefix(choice),
-                choice @ 128..=223 if !self.given.is_empty() => {
-                    self.given[usize::from(choice) % self.given.len()]
+                choice @ 128..=223 if !self.assigned.is_empty() => {
+                    self.assigned[usize::from(choice) % self.assigned.len()]
                 }
                 // Many different addresses in a pool, and many on the link in no pool.
                 choice => {
@@ -219,7 +218,7 @@ impl Builder<'_> {
         }
     }
 
-    /// Adds a host name, or something that is not one.
+    /// Adds a valid or malformed Client FQDN.
     fn name(&mut self, script: &mut Script<'_>) {
         const NAMES: [&[u8]; 8] = [
             b"\x04host\x07example\x03com\0",
@@ -231,11 +230,11 @@ impl Builder<'_> {
             b"\x01.\x01.\x00\x00",
             b"",
         ];
-        let flags = script.octet();
+        let flags = script.byte();
         self.option(opt::CLIENT_FQDN, &[&[flags][..], script.pick(&NAMES)].concat());
     }
 
-    /// Puts the message into one more relay level.
+    /// Wraps the message in another Relay-forward.
     fn wrap(&mut self, script: &mut Script<'_>) {
         const LINK_ADDRESSES: [&str; 8] = [
             "::",
@@ -267,15 +266,15 @@ impl Builder<'_> {
         ];
         let inner = std::mem::take(&mut self.bytes);
         self.bytes.push(msg::RELAY_FORWARD);
-        self.bytes.push(script.octet());
+        self.bytes.push(script.byte());
         self.bytes
             .extend(script.pick(&LINK_ADDRESSES).parse::<std::net::Ipv6Addr>().expect("an address").octets());
         self.bytes.extend(prefix(13).ip().octets());
         debug_assert_eq!(self.bytes.len(), RELAY_HEADER_LEN);
         self.last = self.bytes.len();
-        let form = script.octet();
+        let form = script.byte();
         for _ in 0..form & 3 {
-            let (code, length) = (script.pick(&CODES), script.octet());
+            let (code, length) = (script.pick(&CODES), script.byte());
             match length {
                 0..=31 => self.option(code, script.take(usize::from(length))),
                 32 => self.option(code, b"port-7"),

@@ -1,15 +1,15 @@
-//! The configurations with which the engine is fuzzed. One is plain. Each of the others differs from it in one thing,
-//! as when an operator changes it while clients hold leases.
+//! Configurations for fuzzing the engine: a base one, and variants that each change one aspect, as an operator might
+//! while clients hold leases.
 //!
-//! Items have numbers, as the store gives them. So a pool that is removed and comes back is the same pool.
+//! Items carry IDs as if assigned by the store, so a pool that is removed and re-added is the same pool.
 
 use leasehold_proto::network::{Network, fill_defaults};
+use leasehold_proto::types::{LinkId, PoolId};
 use leasehold_proto::v1;
-use leasehold_proto::words::{LinkId, PoolId};
 use std::net::Ipv6Addr;
 use std::sync::Arc;
 
-/// The DUID of the logical server of which `fe-a` and `fe-b` are partners.
+/// The server DUID shared by `fe-a` and `fe-b`.
 pub(crate) const SERVER_DUID: &[u8] = &[0, 2, 0, 0, 0, 1, 1];
 /// The DUID of another logical server, which is on the same link in some configurations.
 pub(crate) const OTHER_SERVER_DUID: &[u8] = &[0, 2, 0, 0, 0, 1, 2];
@@ -24,12 +24,12 @@ pub(crate) const COUNT: u8 = MANY_POOLS + 1;
 /// The number of the last configuration, which has some 300 pools.
 pub(crate) const MANY_POOLS: u8 = 24;
 
-fn octets(text: &str) -> Vec<u8> {
+fn address_bytes(text: &str) -> Vec<u8> {
     text.parse::<Ipv6Addr>().expect("an address").octets().to_vec()
 }
 
 fn on_link(text: &str) -> v1::Prefix {
-    v1::Prefix { address: octets(text), length_bits: 64 }
+    v1::Prefix { address: address_bytes(text), length_bits: 64 }
 }
 
 fn pool(id: u32, name: &str, kind: v1::IaKind, bounds: (&str, &str), length: u32, bits: u32) -> v1::Pool {
@@ -38,8 +38,8 @@ fn pool(id: u32, name: &str, kind: v1::IaKind, bounds: (&str, &str), length: u32
         name: name.into(),
         link: "lan".into(),
         kind: kind.into(),
-        first: octets(bounds.0),
-        last: octets(bounds.1),
+        first: address_bytes(bounds.0),
+        last: address_bytes(bounds.1),
         length_bits: length,
         range_bits: Some(bits),
         preferred_lifetime_secs: 3000,
@@ -59,7 +59,7 @@ fn lifetimes(preferred: u32, valid: u32) -> Option<v1::Lifetimes> {
     Some(v1::Lifetimes { preferred_secs: preferred, valid_secs: valid, ..v1::Lifetimes::default() })
 }
 
-/// A class with one client, known by its DUID, and with options and lifetimes of its own.
+/// A class that matches one client by DUID and has its own options and lifetimes.
 fn class(name: &str, client: usize) -> v1::Class {
     v1::Class {
         name: name.into(),
@@ -69,7 +69,7 @@ fn class(name: &str, client: usize) -> v1::Class {
         }],
         options: options(
             &[
-                (56, [&[0, 1, 0, 16][..], &octets("2001:db8::7b")].concat()),
+                (56, [&[0, 1, 0, 16][..], &address_bytes("2001:db8::7b")].concat()),
                 (17, vec![0, 0, 1, 1, 0, 1, 0, 1, 7]),
             ],
             true,
@@ -79,7 +79,7 @@ fn class(name: &str, client: usize) -> v1::Class {
     }
 }
 
-fn plain() -> v1::Network {
+fn base() -> v1::Network {
     v1::Network {
         version: 1,
         links: vec![
@@ -97,7 +97,7 @@ fn plain() -> v1::Network {
                     interface_id: b"port-7".to_vec(),
                     ..v1::LinkSelector::default()
                 }],
-                options: options(&[(23, octets("2001:db8::99"))], false),
+                options: options(&[(23, address_bytes("2001:db8::99"))], false),
                 ..v1::Link::default()
             },
         ],
@@ -116,7 +116,7 @@ fn plain() -> v1::Network {
         }],
         options: options(
             &[
-                (23, [octets("2001:db8::53"), octets("2001:db8::54")].concat()),
+                (23, [address_bytes("2001:db8::53"), address_bytes("2001:db8::54")].concat()),
                 (24, b"\x12a-rather-long-name\x07example\x03com\0".repeat(12)),
                 (82, vec![0, 0, 1, 0]),
             ],
@@ -126,14 +126,14 @@ fn plain() -> v1::Network {
     }
 }
 
-fn without_pool(n: &mut v1::Network, name: &str) {
+fn remove_pool(n: &mut v1::Network, name: &str) {
     n.pools.retain(|pool| pool.name != name);
     for relationship in &mut n.relationships {
         relationship.pools.retain(|pool| pool != name);
     }
 }
 
-fn another_relationship(n: &mut v1::Network, primary: &str, secondary: &str) {
+fn add_relationship(n: &mut v1::Network, primary: &str, secondary: &str) {
     n.pools.push(pool(3, "a2", v1::IaKind::Na, ("2001:db8:1::2000", "2001:db8:1::20ff"), 128, 4));
     n.relationships.push(v1::Relationship {
         id: 2,
@@ -147,22 +147,22 @@ fn another_relationship(n: &mut v1::Network, primary: &str, secondary: &str) {
 }
 
 /// A configuration as an operator writes it, without defaults.
-pub(crate) fn written(which: u8) -> v1::Network {
-    let mut n = plain();
+pub(crate) fn raw(which: u8) -> v1::Network {
+    let mut n = base();
     match which % COUNT {
-        1 => without_pool(&mut n, "a1"),
-        2 => without_pool(&mut n, "p1"),
+        1 => remove_pool(&mut n, "a1"),
+        2 => remove_pool(&mut n, "p1"),
         3 => {
             n.links.retain(|link| link.name != "wan");
         }
         4 => n.pools.iter_mut().for_each(|pool| pool.commit_wait_ms = 200),
         5 => n.relationships[0].buckets = v1::BucketMode::LoadBalancing.into(),
         6 => n.relationships[0].answering = v1::Answering::Any.into(),
-        7 => n.pools[0].last = octets("2001:db8:1::2fff"),
-        8 => n.pools[0].last = octets("2001:db8:1::11ff"),
+        7 => n.pools[0].last = address_bytes("2001:db8:1::2fff"),
+        8 => n.pools[0].last = address_bytes("2001:db8:1::11ff"),
         9 => n.relationships[0].secondary = String::new(),
-        10 => another_relationship(&mut n, "fe-a", "fe-c"),
-        11 => another_relationship(&mut n, "fe-c", "fe-d"),
+        10 => add_relationship(&mut n, "fe-a", "fe-c"),
+        11 => add_relationship(&mut n, "fe-c", "fe-d"),
         12 => {
             n.links[0].rapid_commit = true;
             n.pools[0].valid_lifetime_secs = u32::MAX;
@@ -207,7 +207,7 @@ pub(crate) fn written(which: u8) -> v1::Network {
             n.hosts = vec![v1::Host {
                 name: "one".into(),
                 duid: crate::message::CLIENTS[0].to_vec(),
-                options: options(&[(23, octets("2001:db8::1"))], true),
+                options: options(&[(23, address_bytes("2001:db8::1"))], true),
                 ..Default::default()
             }];
         }
@@ -225,7 +225,7 @@ pub(crate) fn written(which: u8) -> v1::Network {
             });
         }
         19 => n.relays = vec![on_link("2001:db8:ff::")],
-        // Options that are sent although nobody asks for them, and that hardly fit into an answer.
+        // Forced options that barely fit in a response.
         20 => {
             let vendor = [&[0, 0, 1, 1, 0, 1, 1, 0xe0][..], &[7; 480]].concat();
             let names = b"\x12a-rather-long-name\x07example\x03com\0".repeat(9);
@@ -248,7 +248,7 @@ pub(crate) fn written(which: u8) -> v1::Network {
             n.links[0].register_addresses = true;
         }
         MANY_POOLS => {
-            // Many pools, all of which are searched for a lease that a client names.
+            // Many pools, all of which are searched for each lease in a message.
             for id in 5..300u32 {
                 let name = format!("small-{id}");
                 let address = |offset: u32| format!("2001:db8:11::{:x}", id * 16 + offset);
@@ -262,10 +262,10 @@ pub(crate) fn written(which: u8) -> v1::Network {
     n
 }
 
-/// The same configuration as frontends get it.
-pub(crate) fn checked(which: u8, version: u64) -> Arc<Network> {
-    let mut wire = written(which);
+/// The configuration with defaults filled in, as frontends receive it.
+pub(crate) fn validated(which: u8, version: u64) -> Arc<Network> {
+    let mut wire = raw(which);
     wire.version = version;
     fill_defaults(&mut wire);
-    Arc::new(Network::accept(&wire).expect("these configurations are sound"))
+    Arc::new(Network::accept(&wire).expect("these configurations are valid"))
 }

@@ -1,8 +1,7 @@
-//! Makes the corpora that are kept in the repository, so that they can be made again when a format changes.
+//! Generates the checked-in corpora, so that they can be rebuilt when a format changes.
 //!
-//! If `LEASEHOLD_FUZZ_SEEDS=folder` is set in the environment, a target writes the seeds of all targets into that
-//! folder (`decode/`, `engine/`, `config/`) instead of fuzzing. Inputs that fuzzing has found are in the same folders,
-//! under other names.
+//! With `LEASEHOLD_FUZZ_SEEDS=dir`, any target writes the seeds of all targets to that directory (`decode/`,
+//! `engine/`, `config/`) instead of fuzzing. Inputs found by fuzzing share these directories under other names.
 
 use crate::networks::{self, OTHER_SERVER_DUID, SERVER_DUID};
 use leasehold_frontend::codec::wire::{DATAGRAM_LEN_MAX, msg, opt};
@@ -18,18 +17,19 @@ use std::path::Path;
 const CLIENT_DUID: &[u8] = &[0, 3, 0, 1, 2, 0, 0, 0, 0, 1];
 const TIMES: LeaseTimes = LeaseTimes { preferred_secs: 3_600, valid_secs: 7_200 };
 
-/// Writes all seeds and ends the process, if the environment asks for it.
+/// If `LEASEHOLD_FUZZ_SEEDS` is set, writes all seeds and exits.
 ///
 /// # Panics
-/// When a file cannot be written.
-pub fn write_if_asked() {
-    let Some(folder) = std::env::var_os("LEASEHOLD_FUZZ_SEEDS") else { return };
-    let folder = Path::new(&folder);
+///
+/// If a file cannot be written.
+pub fn write_if_requested() {
+    let Some(dir) = std::env::var_os("LEASEHOLD_FUZZ_SEEDS") else { return };
+    let dir = Path::new(&dir);
     for (target, seeds) in [("decode", messages()), ("engine", scripts()), ("config", configurations())] {
-        let folder = folder.join(target);
-        std::fs::create_dir_all(&folder).expect("the folder can be made");
-        for (name, octets) in seeds {
-            std::fs::write(folder.join(&name), octets).unwrap_or_else(|error| panic!("{name}: {error}"));
+        let dir = dir.join(target);
+        std::fs::create_dir_all(&dir).expect("the directory can be created");
+        for (name, bytes) in seeds {
+            std::fs::write(dir.join(&name), bytes).unwrap_or_else(|error| panic!("{name}: {error}"));
         }
     }
     std::process::exit(0);
@@ -197,7 +197,7 @@ fn packet(arrival: [u8; 4], kind: u8, parts: &[&[u8]], levels: &[&[u8]]) -> Vec<
     step
 }
 
-/// The lives of some clients, each with another event in the middle.
+/// Client lifecycles, each interrupted by a different event.
 fn scripts() -> Vec<(String, Vec<u8>)> {
     const DIRECT: [u8; 4] = [0, 0, 0, 0];
     const BY_RELAY: [u8; 4] = [5, 1, 2, 3];
@@ -205,31 +205,31 @@ fn scripts() -> Vec<(String, Vec<u8>)> {
     const SERVER: &[u8] = &[1, 0];
     // The numbers of the message types in `message::build`.
     let [solicit, request, confirm, renew, rebind, release, decline, information] = [0, 1, 2, 3, 4, 5, 6, 7];
-    // IAs that name the leases given last, and IAs that name none.
-    const GIVEN_NA: &[u8] = &[3, 1, 1, 128];
+    // IAs with a recently assigned lease, and empty IAs.
+    const ASSIGNED_NA: &[u8] = &[3, 1, 1, 128];
     const EMPTY_NA: &[u8] = &[3, 1, 0];
     const EMPTY_PD: &[u8] = &[5, 1, 0];
     const COMMIT: &[u8] = &[14];
     let direct = |kind, parts: &[&[u8]]| packet(DIRECT, kind, parts, &[]);
-    let life = |middle: &[u8]| {
+    let lifecycle = |middle: &[u8]| {
         [
             vec![0, 0],
             direct(solicit, &[CLIENT, EMPTY_NA, EMPTY_PD, &[8, 2, 23, 24, 0, 0, 0, 0, 0, 0]]),
             direct(request, &[CLIENT, SERVER, EMPTY_NA]),
             COMMIT.to_vec(),
             middle.to_vec(),
-            direct(renew, &[CLIENT, SERVER, GIVEN_NA]),
-            direct(rebind, &[CLIENT, GIVEN_NA]),
-            direct(confirm, &[CLIENT, GIVEN_NA]),
+            direct(renew, &[CLIENT, SERVER, ASSIGNED_NA]),
+            direct(rebind, &[CLIENT, ASSIGNED_NA]),
+            direct(confirm, &[CLIENT, ASSIGNED_NA]),
             direct(information, &[CLIENT]),
             vec![18, 3, 0],
-            direct(decline, &[CLIENT, SERVER, GIVEN_NA]),
-            direct(release, &[CLIENT, SERVER, GIVEN_NA]),
+            direct(decline, &[CLIENT, SERVER, ASSIGNED_NA]),
+            direct(release, &[CLIENT, SERVER, ASSIGNED_NA]),
             COMMIT.to_vec(),
         ]
         .concat()
     };
-    let mut all = vec![("life".to_owned(), life(&[]))];
+    let mut all = vec![("life".to_owned(), lifecycle(&[]))];
     let middles: [(&str, &[u8]); 20] = [
         ("refused", &[17, 3, 1, 1, 1]),
         ("late", &[19, 200, 20]),
@@ -252,18 +252,18 @@ fn scripts() -> Vec<(String, Vec<u8>)> {
         ("stops", &[30, 2]),
         ("interfaces-gone", &[31, 2]),
     ];
-    all.extend(middles.map(|(name, middle)| (name.to_owned(), life(middle))));
+    all.extend(middles.map(|(name, middle)| (name.to_owned(), lifecycle(middle))));
     for network in 0..networks::COUNT {
-        let mut script = life(&[18, 1, 0]);
+        let mut script = lifecycle(&[18, 1, 0]);
         script[1] = network;
         all.push((format!("network-{network}"), script));
     }
-    // The secondary leaves a client to its partner, and the partner is lost.
-    let mut secondary = life(&[25, 0, 0, 0, 0]);
+    // The secondary defers a client to its partner, which then goes down.
+    let mut secondary = lifecycle(&[25, 0, 0, 0, 0]);
     secondary[0] = 1;
     all.push(("secondary".to_owned(), secondary));
-    // Loading has not begun, so the store is asked about clients.
-    let mut loading = life(&[26, 1, 0, 0, 0, 0, 0, 27, 0, 1]);
+    // Loading has not started, so clients are looked up in the store.
+    let mut loading = lifecycle(&[26, 1, 0, 0, 0, 0, 0, 27, 0, 1]);
     loading[0] = 2;
     all.push(("loading".to_owned(), loading));
     let level: &[u8] = &[0, 2, 1, 0, 32];
@@ -281,28 +281,28 @@ fn scripts() -> Vec<(String, Vec<u8>)> {
         hoard.extend(packet(BY_RELAY, request, &[&[2, 0, 6, client], SERVER, EMPTY_NA], &[longer, long]));
     }
     all.push(("relayed-hoard".to_owned(), hoard));
-    // As many leases as a message can name: in a pool, and in no pool.
+    // The maximum number of leases per message, inside and outside the pools.
     for (name, network, choice) in
         [("many-leases", 0, 239), ("many-strange-leases", 0, 255), ("many-pools", 24, 255)]
     {
         let named = [&[18, 0, 250][..], &[choice; 250]].concat();
-        let ways = [direct(renew, &[CLIENT, SERVER, &named]), direct(rebind, &[CLIENT, &named])];
-        all.push((name.to_owned(), [vec![0, network], ways.concat()].concat()));
+        let packets = [direct(renew, &[CLIENT, SERVER, &named]), direct(rebind, &[CLIENT, &named])];
+        all.push((name.to_owned(), [vec![0, network], packets.concat()].concat()));
     }
-    // As many IAs as a message can have, each with three leases: of the pools, and of no pool.
+    // The maximum number of IAs per message, with three leases each, inside and outside the pools.
     let ias_of = |choice: u8| {
         let ia = |code: u8| [code, 3, choice, choice + 1, choice + 2];
         [&[17, 32][..], &[ia(0), ia(1)].concat().repeat(16)].concat()
     };
     let kinds = [solicit, request, renew, rebind, confirm, decline, release];
     for (name, choice) in [("many-ias", 237), ("many-strange-ias", 253), ("many-given-ias", 128)] {
-        let ways = kinds.map(|kind| match kind {
+        let packets = kinds.map(|kind| match kind {
             _ if kind == solicit || kind == rebind || kind == confirm => {
                 direct(kind, &[CLIENT, &ias_of(choice)])
             }
             _ => direct(kind, &[CLIENT, SERVER, &ias_of(choice)]),
         });
-        all.push((name.to_owned(), [vec![0, 0], ways.concat()].concat()));
+        all.push((name.to_owned(), [vec![0, 0], packets.concat()].concat()));
     }
     let as_is = |arrival: [u8; 4], message: &[u8]| {
         let length = u16::try_from(message.len()).unwrap_or(0).to_be_bytes();
@@ -320,12 +320,12 @@ fn scripts() -> Vec<(String, Vec<u8>)> {
     all
 }
 
-/// The configurations of the target `engine` without defaults, and one that leaves its relationships to the store.
+/// The `engine` target's configurations without defaults, plus one with `[auto]`.
 fn configurations() -> Vec<(String, Vec<u8>)> {
     let mut all: Vec<(String, Vec<u8>)> = (0..networks::MANY_POOLS)
-        .map(|n| (format!("network-{n}"), networks::written(n).encode_to_vec()))
+        .map(|n| (format!("network-{n}"), networks::raw(n).encode_to_vec()))
         .collect();
-    let mut auto = networks::written(0);
+    let mut auto = networks::raw(0);
     auto.relationships.clear();
     auto.auto = Some(v1::Auto {
         frontends: vec!["fe-a".into(), "fe-b".into(), "fe-c".into()],

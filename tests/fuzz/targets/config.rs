@@ -3,4 +3,4 @@
 
 use leasehold_fuzz::{config, seeds};
 
-libfuzzer_sys::fuzz_target!(init: seeds::write_if_asked(), |data: &[u8]| config::run(data));
+libfuzzer_sys::fuzz_target!(init: seeds::write_if_requested(), |data: &[u8]| config::run(data));

@@ -1,40 +1,46 @@
-//! The case of clients that want configuration only.
+//! Stateless configuration with Information-request.
 
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
 
 use super::message::{kind, option};
-use super::site::{ClientSite, PATIENCE, Program};
-use crate::netns::{Ask, wait_until};
+use super::site::{ClientSite, Program, TIMEOUT};
+use crate::netns::{ClientMode, wait_until};
 
-/// Every client program must be told the DNS servers and get no lease. The serving frontend is lost when the first
-/// Information-request passes.
+/// Every client must receive the DNS servers and no lease. The active frontend is killed on the first
+/// Information-request.
 ///
 /// # Errors
-/// When a client is not told them.
+///
+/// If a client gets any other result.
 pub fn information(site: &mut ClientSite<'_>) -> Result<()> {
     for program in Program::ALL {
-        site.add(program, Ask::Information)?;
+        site.add(program, ClientMode::Information)?;
     }
-    let since = site.mark()?;
+    let since = site.now()?;
     for subject in &mut site.subjects {
         subject.client.start()?;
     }
-    site.lose_at(kind::INFORMATION_REQUEST, since, Duration::ZERO)?;
+    site.kill_active_on(kind::INFORMATION_REQUEST, since, Duration::ZERO)?;
     for index in 0..site.subjects.len() {
         let subject = &site.subjects[index];
-        let exchange = wait_until(&format!("information for {subject:?}"), PATIENCE, || {
-            Ok(site.traffic.answered(subject.address, kind::INFORMATION_REQUEST, since))
+        let exchange = wait_until(&format!("information for {subject:?}"), TIMEOUT, || {
+            Ok(site.traffic.first_exchange(subject.address, kind::INFORMATION_REQUEST, since))
         })?;
         ensure!(
             exchange.reply.ias == 0 && exchange.reply.options.contains(&option::DNS_SERVERS),
-            "{subject:?} was told {:?}",
+            "{subject:?} received {:?}",
             exchange.reply
         );
-        let (program, who) = (subject.client.program(), site.who(&[exchange.from].into()));
+        let (program, responder) = (subject.client.program(), site.responder_note(&[exchange.from].into()));
         let took = exchange.at.saturating_sub(exchange.since);
-        site.note(program, "stateless information", Some(took), format!("DNS servers, no lease{who}"));
+        site.add_row(
+            program,
+            "stateless information",
+            Some(took),
+            format!("DNS servers, no lease{responder}"),
+        );
     }
     site.recover()
 }

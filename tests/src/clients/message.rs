@@ -1,6 +1,4 @@
-//! Reads DHCPv6 messages for the tests, without the relay levels around them.
-//!
-//! The tests have their own reader, which is for well-formed messages only. Source: RFC 9915 §8, §9, §21.
+//! An independent parser for well-formed DHCPv6 messages that unwraps relay levels (RFC 9915 §8, §9, §21).
 
 use std::net::Ipv6Addr;
 
@@ -8,37 +6,23 @@ use crate::netns::Prefix;
 
 /// Message types (RFC 9915 §7.3).
 pub mod kind {
-    /// Solicit.
     pub const SOLICIT: u8 = 1;
-    /// Request.
     pub const REQUEST: u8 = 3;
-    /// Confirm.
     pub const CONFIRM: u8 = 4;
-    /// Renew.
     pub const RENEW: u8 = 5;
-    /// Rebind.
     pub const REBIND: u8 = 6;
-    /// Reply.
     pub const REPLY: u8 = 7;
-    /// Release.
     pub const RELEASE: u8 = 8;
-    /// Decline.
     pub const DECLINE: u8 = 9;
-    /// Reconfigure.
     pub const RECONFIGURE: u8 = 10;
-    /// Information-request.
     pub const INFORMATION_REQUEST: u8 = 11;
-    /// Relay-forward.
     pub(super) const RELAY_FORWARD: u8 = 12;
-    /// Relay-reply.
     pub(super) const RELAY_REPLY: u8 = 13;
 }
 
 /// Status codes (RFC 9915 §21.13).
 pub mod status {
-    /// Success.
     pub const SUCCESS: u16 = 0;
-    /// The addresses are not right for the client's link.
     pub const NOT_ON_LINK: u16 = 4;
 }
 
@@ -47,11 +31,9 @@ pub mod option {
     pub(super) const IA_NA: u16 = 3;
     pub(super) const IA_ADDRESS: u16 = 5;
     pub(super) const RELAY_MESSAGE: u16 = 9;
-    /// Authentication.
     pub const AUTHENTICATION: u16 = 11;
     pub(super) const STATUS_CODE: u16 = 13;
     pub(super) const RECONFIGURE_MESSAGE: u16 = 19;
-    /// Reconfigure Accept.
     pub const RECONFIGURE_ACCEPT: u16 = 20;
     /// DNS servers (RFC 3646).
     pub const DNS_SERVERS: u16 = 23;
@@ -59,17 +41,16 @@ pub mod option {
     pub(super) const IA_PREFIX: u16 = 26;
 }
 
-/// Octets of a Relay-forward or Relay-reply before its options: type, hop-count, link-address, peer-address.
+/// Type, hop-count, link-address and peer-address.
 const RELAY_HEADER_LEN: usize = 34;
-/// Octets of an IA_NA or IA_PD before its options: IAID, T1, T2.
+/// IAID, T1 and T2.
 const IA_HEADER_LEN: usize = 12;
 
 /// An address or prefix in a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Lease {
-    /// What it is; an address is a prefix of 128 bits.
+    /// An address is represented as a /128.
     pub prefix: Prefix,
-    /// Its valid lifetime, seconds.
     pub valid_secs: u32,
 }
 
@@ -78,30 +59,29 @@ pub struct Lease {
 pub struct ReconfigureAuthentication {
     /// The replay detection value.
     pub replay: u64,
-    /// Whether the option gives a key. If not, it holds a digest.
-    pub gives_key: bool,
+    /// Whether the option carries a key rather than a digest.
+    pub is_key: bool,
 }
 
 /// A client's or server's message.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Message {
-    /// One of [`kind`], or any other.
+    /// The message type; see [`kind`].
     pub kind: u8,
-    /// The transaction id.
-    pub transaction: [u8; 3],
-    /// How many relay levels are around it.
+    pub transaction_id: [u8; 3],
+    /// Number of enclosing relay levels.
     pub levels: usize,
-    /// The client's address, as the relay next to the client saw it; `None` without relays.
+    /// The innermost relay's peer-address, which is the client's; `None` without relays.
     pub peer: Option<Ipv6Addr>,
-    /// The status of the whole message.
+    /// The top-level status code.
     pub status: Option<u16>,
-    /// How many IAs it has.
+    /// Number of IAs.
     pub ias: usize,
     /// The leases of all its IAs.
     pub leases: Vec<Lease>,
-    /// What a Reconfigure asks for, one of [`kind`].
-    pub wants: Option<u8>,
-    /// Its Authentication option, if it belongs to the protocol for Reconfigure.
+    /// The message type that a Reconfigure requests.
+    pub reconfigure_type: Option<u8>,
+    /// The Authentication option, if it uses RKAP.
     pub authentication: Option<ReconfigureAuthentication>,
     /// The codes of its options.
     pub options: Vec<u16>,
@@ -110,7 +90,7 @@ pub struct Message {
 impl Message {
     /// Reads a payload; `None` if it is not a well-formed DHCPv6 message.
     #[must_use]
-    pub fn read(payload: &[u8]) -> Option<Self> {
+    pub fn parse(payload: &[u8]) -> Option<Self> {
         let (mut bytes, mut levels, mut peer) = (payload, 0, None);
         while matches!(bytes.first()?, &kind::RELAY_FORWARD | &kind::RELAY_REPLY) {
             let header = bytes.get(..RELAY_HEADER_LEN)?;
@@ -122,13 +102,13 @@ impl Message {
         let (&[kind, x0, x1, x2], body) = bytes.split_first_chunk::<4>()?;
         let mut message = Self {
             kind,
-            transaction: [x0, x1, x2],
+            transaction_id: [x0, x1, x2],
             levels,
             peer,
             status: None,
             ias: 0,
             leases: Vec::new(),
-            wants: None,
+            reconfigure_type: None,
             authentication: None,
             options: Vec::new(),
         };
@@ -136,7 +116,7 @@ impl Message {
             message.options.push(code);
             match code {
                 option::STATUS_CODE => message.status = Some(u16::from_be_bytes(*data.first_chunk()?)),
-                option::RECONFIGURE_MESSAGE => message.wants = Some(*data.first()?),
+                option::RECONFIGURE_MESSAGE => message.reconfigure_type = Some(*data.first()?),
                 option::AUTHENTICATION => message.authentication = authentication(data),
                 option::IA_NA | option::IA_PD => {
                     message.ias += 1;
@@ -166,19 +146,20 @@ fn lease(code: u16, data: &[u8]) -> Option<Lease> {
     }
 }
 
-/// Protocol 3, algorithm 1, replay detection method 0, then the value, 1 for a key or 2 for a digest, and 16 octets.
+/// Layout: protocol 3, algorithm 1, replay detection method 0, replay value, type (1 for a key, 2 for a digest), 16
+/// bytes.
 fn authentication(data: &[u8]) -> Option<ReconfigureAuthentication> {
     let replay = u64::from_be_bytes(*data.strip_prefix(&[3, 1, 0])?.first_chunk()?);
     let (kind, value) = data.get(11..)?.split_first()?;
-    let gives_key = match kind {
+    let is_key = match kind {
         1 => true,
         2 => false,
         _ => return None,
     };
-    (value.len() == 16).then_some(ReconfigureAuthentication { replay, gives_key })
+    (value.len() == 16).then_some(ReconfigureAuthentication { replay, is_key })
 }
 
-/// The options that fill `bytes`, code and data.
+/// Splits `bytes` into option codes and data.
 fn options(mut bytes: &[u8]) -> Option<Vec<(u16, &[u8])>> {
     let mut found = Vec::new();
     while !bytes.is_empty() {
@@ -190,8 +171,8 @@ fn options(mut bytes: &[u8]) -> Option<Vec<(u16, &[u8])>> {
     Some(found)
 }
 
-fn address(octets: &[u8]) -> Option<Ipv6Addr> {
-    Some(Ipv6Addr::from(<[u8; 16]>::try_from(octets).ok()?))
+fn address(bytes: &[u8]) -> Option<Ipv6Addr> {
+    Some(Ipv6Addr::from(<[u8; 16]>::try_from(bytes).ok()?))
 }
 
 #[cfg(test)]
@@ -225,35 +206,35 @@ mod tests {
             let header = [&[kind::RELAY_REPLY, 0][..], &[0; 16], &peer.octets()].concat();
             bytes = [header, option(option::RELAY_MESSAGE, &bytes)].concat();
         }
-        let message = Message::read(&bytes).unwrap();
-        assert_eq!((message.kind, message.transaction, message.levels), (kind::REPLY, [1, 2, 3], 2));
-        assert_eq!(message.peer, Some("fe80::1".parse().unwrap()), "of the lowest relay");
+        let message = Message::parse(&bytes).unwrap();
+        assert_eq!((message.kind, message.transaction_id, message.levels), (kind::REPLY, [1, 2, 3], 2));
+        assert_eq!(message.peer, Some("fe80::1".parse().unwrap()), "from the innermost relay");
         assert_eq!((message.status, message.ias), (Some(status::NOT_ON_LINK), 2));
         let leases: Vec<_> = message.leases.iter().map(|l| (l.prefix.to_string(), l.valid_secs)).collect();
         assert_eq!(leases, [("2001:db8::7/128".to_owned(), 60), ("2001:db8:100::/56".to_owned(), 70)]);
-        assert_eq!(Message::read(&bytes[..bytes.len() - 1]), None, "a cut message is none");
+        assert_eq!(Message::parse(&bytes[..bytes.len() - 1]), None, "a truncated message");
     }
 
     #[test]
-    fn a_reconfigure_says_what_it_wants_and_its_replay_value() {
+    fn parses_reconfigure_type_and_replay_value() {
         let authentication =
             |header: [u8; 3], kind: u8| [&header[..], &7_u64.to_be_bytes(), &[kind], &[0xaa; 16]].concat();
-        let read = |data: &[u8]| {
+        let parse = |data: &[u8]| {
             let bytes = [
                 &[kind::RECONFIGURE, 0, 0, 0][..],
                 &option(option::RECONFIGURE_MESSAGE, &[kind::REBIND]),
                 &option(option::AUTHENTICATION, data),
             ];
-            Message::read(&bytes.concat()).unwrap()
+            Message::parse(&bytes.concat()).unwrap()
         };
-        let message = read(&authentication([3, 1, 0], 2));
-        assert_eq!((message.kind, message.wants), (kind::RECONFIGURE, Some(kind::REBIND)));
-        let of = |replay, gives_key| Some(ReconfigureAuthentication { replay, gives_key });
-        assert_eq!(message.authentication, of(7, false));
-        assert_eq!(read(&authentication([3, 1, 0], 1)).authentication, of(7, true));
+        let message = parse(&authentication([3, 1, 0], 2));
+        assert_eq!((message.kind, message.reconfigure_type), (kind::RECONFIGURE, Some(kind::REBIND)));
+        let expected = |replay, is_key| Some(ReconfigureAuthentication { replay, is_key });
+        assert_eq!(message.authentication, expected(7, false));
+        assert_eq!(parse(&authentication([3, 1, 0], 1)).authentication, expected(7, true));
         for (header, kind) in [([2, 1, 0], 2), ([3, 2, 0], 2), ([3, 1, 1], 2), ([3, 1, 0], 3)] {
-            assert_eq!(read(&authentication(header, kind)).authentication, None);
+            assert_eq!(parse(&authentication(header, kind)).authentication, None);
         }
-        assert_eq!(read(&authentication([3, 1, 0], 2)[..27]).authentication, None, "a digest cut short");
+        assert_eq!(parse(&authentication([3, 1, 0], 2)[..27]).authentication, None, "a truncated digest");
     }
 }

@@ -1,4 +1,4 @@
-//! The case of relays in every arrangement, with a client of every program behind each.
+//! Runs every client program behind every relay arrangement.
 
 use std::collections::BTreeSet;
 
@@ -6,98 +6,105 @@ use anyhow::{Context as _, Result, ensure};
 
 use super::message::kind;
 use super::site::{ClientSite, Program};
-use super::traffic::Gain;
+use super::traffic::ReplySummary;
 use crate::netns::relays::{ARRANGEMENTS, Arrangement, arrange};
-use crate::netns::{Ability, Ask};
+use crate::netns::{Ability, ClientMode};
 
-/// Behind each arrangement every program obtains an address and a prefix, renews both, and releases them if it
-/// supports that. Each Reply passes all relays of the arrangement. The serving frontend is lost between obtaining and
-/// renewing.
+/// Behind each arrangement, every program obtains an address and a prefix, renews them and, if supported, releases
+/// them. Each Reply must traverse all of the relays. The active frontend is killed between obtaining and renewing.
 ///
 /// # Errors
-/// When a client is not answered, or a Reply takes another way.
+///
+/// If a client is not answered, or a Reply takes a different path.
 pub fn through_relays(site: &mut ClientSite<'_>) -> Result<()> {
     let lab = site.lab;
     let mut relays = Vec::new();
-    let mut behind: Vec<Vec<usize>> = Vec::new();
+    let mut client_groups: Vec<Vec<usize>> = Vec::new();
     for (number, arrangement) in (1..).zip(&ARRANGEMENTS) {
         let running = arrange(lab, number, arrangement).with_context(|| format!("{arrangement:?}"))?;
         let mut clients = Vec::new();
         for program in Program::ALL {
             clients.push(site.subjects.len());
-            site.add_at(lab.add_client_on(&running.bridge)?, program, Ask::Both)?;
+            site.add_at(lab.add_client_on(&running.bridge)?, program, ClientMode::Both)?;
         }
-        behind.push(clients);
+        client_groups.push(clients);
         relays.push(running);
     }
-    let since = site.mark()?;
+    let since = site.now()?;
     for subject in &mut site.subjects {
         subject.client.start()?;
     }
-    let pool = site.facts().relayed_addresses;
-    for (arrangement, clients) in ARRANGEMENTS.iter().zip(&behind) {
-        let mut gains = Vec::new();
+    let pool = site.config().relayed_addresses;
+    for (arrangement, clients) in ARRANGEMENTS.iter().zip(&client_groups) {
+        let mut results = Vec::new();
         for index in clients {
-            let gain = site.obtained(*index, since).with_context(|| format!("{arrangement:?}"))?;
-            let right = gain.leases.iter().all(|lease| lease.length != 128 || pool.contains(*lease));
-            ensure!(right, "{:?} holds {:?}", site.subjects[*index], gain.leases);
-            gains.push(gain);
+            let replies = site.wait_obtained(*index, since).with_context(|| format!("{arrangement:?}"))?;
+            let in_pool = replies.leases.iter().all(|lease| lease.length != 128 || pool.contains(*lease));
+            ensure!(in_pool, "{:?} holds {:?}", site.subjects[*index], replies.leases);
+            results.push(replies);
         }
-        noted(site, arrangement, "obtain", &gains, "all programs, an address and a prefix each")?;
+        add_row(site, arrangement, "obtain", &results, "all programs, an address and a prefix each")?;
     }
-    let all: Vec<usize> = behind.iter().flatten().copied().collect();
-    site.recorded(&all, &["ACTIVE"])?;
+    let all: Vec<usize> = client_groups.iter().flatten().copied().collect();
+    site.wait_recorded(&all, &["ACTIVE"])?;
 
-    site.lose()?;
-    let since = site.mark()?;
-    let due = site.facts().t2;
-    for (arrangement, clients) in ARRANGEMENTS.iter().zip(&behind) {
-        let mut gains = Vec::new();
+    site.kill_active()?;
+    let since = site.now()?;
+    let due = site.config().t2;
+    for (arrangement, clients) in ARRANGEMENTS.iter().zip(&client_groups) {
+        let mut results = Vec::new();
         for index in clients {
-            gains.push(
-                site.extended(*index, kind::RENEW, since, due).with_context(|| format!("{arrangement:?}"))?,
+            results.push(
+                site.wait_extended(*index, kind::RENEW, since, due)
+                    .with_context(|| format!("{arrangement:?}"))?,
             );
         }
-        noted(site, arrangement, "renew", &gains, "all programs, same leases")?;
+        add_row(site, arrangement, "renew", &results, "all programs, same leases")?;
     }
 
-    for (arrangement, clients) in ARRANGEMENTS.iter().zip(&behind) {
-        let able: Vec<usize> = clients
+    for (arrangement, clients) in ARRANGEMENTS.iter().zip(&client_groups) {
+        let supported: Vec<usize> = clients
             .iter()
             .copied()
-            .filter(|index| site.subjects[*index].client.lacks(Ability::Release).is_none())
+            .filter(|index| site.subjects[*index].client.unsupported_reason(Ability::Release).is_none())
             .collect();
-        let since = site.mark()?;
-        for index in &able {
+        let since = site.now()?;
+        for index in &supported {
             site.subjects[*index].client.release()?;
         }
-        site.recorded(&able, &["RELEASED", "PENDING-FREE", "FREE", "FREE-BACKUP"])?;
-        let released =
-            |index: &usize| site.traffic.gained(site.subjects[*index].address, &[kind::RELEASE], since);
-        let gains: Vec<Gain> = able.iter().map(released).collect();
-        noted(site, arrangement, "release", &gains, "all programs that can; the store shows it")?;
+        site.wait_recorded(&supported, &["RELEASED", "PENDING-FREE", "FREE", "FREE-BACKUP"])?;
+        let released = |index: &usize| {
+            site.traffic.summarize_replies(site.subjects[*index].address, &[kind::RELEASE], since)
+        };
+        let results: Vec<ReplySummary> = supported.iter().map(released).collect();
+        add_row(site, arrangement, "release", &results, "all programs that can; the store shows it")?;
     }
     drop(relays);
     site.recover()
 }
 
 /// Adds a row for an arrangement, after checking that all answers came through all of its relays.
-fn noted(
+fn add_row(
     site: &mut ClientSite<'_>,
     arrangement: &Arrangement,
     step: &str,
-    gains: &[Gain],
+    results: &[ReplySummary],
     note: &str,
 ) -> Result<()> {
-    for gain in gains {
+    for replies in results {
         let levels = usize::from(arrangement.levels);
-        ensure!(gain.levels == levels, "{arrangement:?}, {step}: {gain:?}");
+        ensure!(replies.levels == levels, "{arrangement:?}, {step}: {replies:?}");
     }
-    let took = gains.iter().map(|gain| gain.wait).max();
-    let from: BTreeSet<_> = gains.iter().flat_map(|gain| gain.from.iter().copied()).collect();
-    let who = site.who(&from);
+    let took = results.iter().map(|replies| replies.wait).max();
+    let from: BTreeSet<_> = results.iter().flat_map(|replies| replies.from.iter().copied()).collect();
+    let responder = site.responder_note(&from);
     let levels = if arrangement.levels == 1 { "one level" } else { "two levels" };
-    let way = if arrangement.unicast { "unicast" } else { "multicast" };
-    site.note(arrangement.name(), &format!("{levels}, {way}: {step}"), took, format!("{note}{who}"));
+    let delivery = if arrangement.unicast { "unicast" } else { "multicast" };
+    site.add_row(
+        arrangement.name(),
+        &format!("{levels}, {delivery}: {step}"),
+        took,
+        format!("{note}{responder}"),
+    );
     Ok(())
 }

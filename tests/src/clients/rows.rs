@@ -19,10 +19,9 @@ pub struct Row {
     pub frontends: Frontends,
     /// The client program; for relayed cases, the relay program.
     pub program: &'static str,
-    /// The case.
     pub case: String,
-    /// The longest wait of a client, from the first transmission of the message that the case is about. `None` if the
-    /// program does not support the case.
+    /// The longest client wait, measured from the first transmission of the message under test. `None` if the program
+    /// does not support the case.
     pub took: Option<Duration>,
     /// What was seen, or why the program does not support the case.
     pub note: String,
@@ -40,7 +39,7 @@ impl fmt::Display for Row {
 ///
 /// # Errors
 /// When the file cannot be read or written.
-pub fn keep(rows: &[Row]) -> Result<()> {
+pub fn save(rows: &[Row]) -> Result<()> {
     let lines: Vec<String> = rows.iter().map(Row::to_string).collect();
     println!("{HEAD}\n{}", lines.join("\n"));
     table::put("clients", HEAD, KEY_COLUMNS, &lines)

@@ -1,8 +1,8 @@
-//! A cluster and the clients of one case, on one set of links.
+//! The fixture for one case: a cluster and its clients.
 //!
-//! Starts the cluster and the clients, kills the serving frontend and starts it again. Has the checks that every case
-//! needs: what a client was given, whether it uses it, and what the store says. With one frontend, the partner is dead
-//! before any client starts. With a pair, both frontends serve when a case begins.
+//! Kills and restarts the active frontend, and provides the common checks: what a client was assigned, whether it
+//! uses it, and what the store records. With one frontend, the partner is killed before any client starts. With a
+//! pair, both are up when a case starts.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -13,19 +13,19 @@ use anyhow::{Context as _, Result, ensure};
 
 use super::message::kind;
 use super::rows::{self, Row};
-use super::traffic::{Gain, Traffic, now};
+use super::traffic::{ReplySummary, Traffic, now};
 use crate::interop::{Deployment, Setup};
-use crate::netns::scenario::{Facts, ServerUnderTest as _};
+use crate::netns::scenario::{ServerConfig, ServerUnderTest as _};
 use crate::netns::{
-    Ask, Dhclient, DhcpClient, Dhcpcd, Dibbler, Lab, Networkd, Node, Place, Prefix, Side, Wide, in_lab,
-    wait_until,
+    ClientMode, Dhclient, DhcpClient, Dhcpcd, Dibbler, Lab, Networkd, Node, Place, Prefix, Side, Wide,
+    in_lab, wait_until,
 };
 
-/// How long after its due time an answer may come: four retransmissions of a first Solicit (RFC 9915 §7.6).
-pub const PATIENCE: Duration = Duration::from_secs(30);
+/// How late a response may be: four retransmissions of an initial Solicit (RFC 9915 §7.6).
+pub const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The frontend that answers: in hot standby, the primary.
-pub(super) const SERVING: Side = Side::A;
+pub(super) const ACTIVE: Side = Side::A;
 
 /// How many frontends serve.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -61,52 +61,48 @@ pub enum Program {
 }
 
 impl Program {
-    /// All of them.
     pub const ALL: [Self; 5] = [Self::Dhclient, Self::Dhcpcd, Self::Dibbler, Self::Wide, Self::Networkd];
 
-    fn client<'lab>(self, lab: &'lab Lab, node: Node, ask: Ask) -> Result<Box<dyn DhcpClient + 'lab>> {
+    fn client<'lab>(
+        self,
+        lab: &'lab Lab,
+        node: Node,
+        mode: ClientMode,
+    ) -> Result<Box<dyn DhcpClient + 'lab>> {
         Ok(match self {
-            Self::Dhclient => Box::new(Dhclient::new(lab, node, ask)?),
-            Self::Dhcpcd => Box::new(Dhcpcd::new(lab, node, ask)?),
-            Self::Dibbler => Box::new(Dibbler::new(lab, node, ask)?),
-            Self::Wide => Box::new(Wide::new(lab, node, ask)?),
-            Self::Networkd => Box::new(Networkd::new(lab, node, ask)?),
+            Self::Dhclient => Box::new(Dhclient::new(lab, node, mode)?),
+            Self::Dhcpcd => Box::new(Dhcpcd::new(lab, node, mode)?),
+            Self::Dibbler => Box::new(Dibbler::new(lab, node, mode)?),
+            Self::Wide => Box::new(Wide::new(lab, node, mode)?),
+            Self::Networkd => Box::new(Networkd::new(lab, node, mode)?),
         })
     }
 }
 
-/// A client, and what it was given.
+/// A client under test and its leases.
 pub struct Subject<'lab> {
     /// Its namespace.
     pub node: Node,
     /// Its link-local address, which identifies it in the traffic.
     pub address: Ipv6Addr,
-    /// What it asks for.
-    pub ask: Ask,
-    /// The client.
+    pub mode: ClientMode,
     pub client: Box<dyn DhcpClient + 'lab>,
-    /// What it holds.
     pub held: BTreeSet<Prefix>,
 }
 
 impl fmt::Debug for Subject<'_> {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(out, "{} in {} ({:?}, {})", self.client.program(), self.node, self.ask, self.address)
+        write!(out, "{} in {} ({:?}, {})", self.client.program(), self.node, self.mode, self.address)
     }
 }
 
 /// A cluster, its clients, and the capture of their traffic.
 #[derive(Debug)]
 pub struct ClientSite<'lab> {
-    /// The lab in which they run.
     pub lab: &'lab Lab,
-    /// Who serves.
     pub frontends: Frontends,
-    /// The cluster.
     pub cluster: Deployment<'lab>,
-    /// The captured traffic.
     pub traffic: Traffic,
-    /// The clients.
     pub subjects: Vec<Subject<'lab>>,
     rows: Vec<Row>,
 }
@@ -125,7 +121,7 @@ pub fn run_case(
         let mut site = ClientSite::start(lab, frontends, setup)?;
         case(&mut site)?;
         site.traffic.close()?;
-        rows::keep(&site.rows)
+        rows::save(&site.rows)
     });
     result.unwrap_or_else(|error| panic!("{error:?}"));
 }
@@ -135,7 +131,7 @@ impl<'lab> ClientSite<'lab> {
         let traffic = Traffic::open(lab)?;
         let mut cluster = Deployment::start_with(lab, setup)?;
         if frontends == Frontends::One {
-            cluster.kill_node(Node::Frontend(SERVING.other()))?;
+            cluster.kill_node(Node::Frontend(ACTIVE.other()))?;
         }
         Ok(Self { lab, frontends, cluster, traffic, subjects: Vec::new(), rows: Vec::new() })
     }
@@ -144,69 +140,71 @@ impl<'lab> ClientSite<'lab> {
     ///
     /// # Errors
     /// When a namespace or the program is not available.
-    pub fn add(&mut self, program: Program, ask: Ask) -> Result<()> {
+    pub fn add(&mut self, program: Program, mode: ClientMode) -> Result<()> {
         let node = self.lab.add_client(Place::Direct)?;
-        self.add_at(node, program, ask)
+        self.add_at(node, program, mode)
     }
 
     /// As [`ClientSite::add`], in an existing namespace.
     ///
     /// # Errors
     /// When the program is not available.
-    pub fn add_at(&mut self, node: Node, program: Program, ask: Ask) -> Result<()> {
-        // The kernel makes the address a moment after the interface is up.
-        let address = wait_until("a link-local address", PATIENCE, || Ok(self.lab.link_local_of(node).ok()))?;
-        let client = program.client(self.lab, node, ask)?;
-        self.subjects.push(Subject { node, address, ask, client, held: BTreeSet::new() });
+    pub fn add_at(&mut self, node: Node, program: Program, mode: ClientMode) -> Result<()> {
+        // The kernel assigns the address shortly after the interface comes up.
+        let address = wait_until("a link-local address", TIMEOUT, || Ok(self.lab.link_local_of(node).ok()))?;
+        let client = program.client(self.lab, node, mode)?;
+        self.subjects.push(Subject { node, address, mode, client, held: BTreeSet::new() });
         Ok(())
     }
 
     /// The configuration of the cluster.
     #[must_use]
-    pub fn facts(&self) -> Facts {
-        self.cluster.facts()
+    pub fn config(&self) -> ServerConfig {
+        self.cluster.config()
     }
 
     /// With a pair, kills the serving frontend; with one frontend, does nothing.
     ///
     /// # Errors
     /// When the frontend is not running.
-    pub fn lose(&mut self) -> Result<()> {
+    pub fn kill_active(&mut self) -> Result<()> {
         match self.frontends {
             Frontends::One => Ok(()),
-            Frontends::Pair => self.cluster.kill_node(Node::Frontend(SERVING)),
+            Frontends::Pair => self.cluster.kill_node(Node::Frontend(ACTIVE)),
         }
     }
 
-    /// As [`ClientSite::lose`], and waits until the store has noticed. Returns which frontend serves then.
+    /// Like [`ClientSite::kill_active`], but waits for the store to notice. Returns the frontend that is then active.
     ///
     /// # Errors
-    /// When the frontend is not running, or the store does not notice.
-    pub fn lose_noticed(&mut self) -> Result<Side> {
-        self.lose()?;
+    ///
+    /// If the frontend is not running, or on timeout.
+    pub fn kill_active_and_wait(&mut self) -> Result<Side> {
+        self.kill_active()?;
         match self.frontends {
-            Frontends::One => Ok(SERVING),
-            Frontends::Pair => wait_until("the store to notice a frontend's loss", PATIENCE, || {
+            Frontends::One => Ok(ACTIVE),
+            Frontends::Pair => wait_until("the store to notice a frontend's loss", TIMEOUT, || {
                 // The store may have no leader for a moment.
-                let Ok(serving) = self.cluster.serving() else { return Ok(None) };
-                Ok((serving != SERVING).then_some(serving))
+                let Ok(serving) = self.cluster.active_side() else { return Ok(None) };
+                Ok((serving != ACTIVE).then_some(serving))
             }),
         }
     }
 
-    /// With a pair, kills the serving frontend as soon as any client sends a message of type `asked` after the time
-    /// `since`.
+    /// With a pair, kills the active frontend as soon as any client sends `msg_type` after `since`.
     ///
     /// # Errors
-    /// When no client does within `due` and the usual patience.
-    pub fn lose_at(&mut self, asked: u8, since: Duration, due: Duration) -> Result<()> {
+    ///
+    /// If none does within `due` plus [`TIMEOUT`].
+    pub fn kill_active_on(&mut self, msg_type: u8, since: Duration, due: Duration) -> Result<()> {
         if self.frontends == Frontends::Pair {
-            wait_until("a message to lose a frontend at", due + PATIENCE, || {
-                let sent = self.subjects.iter().any(|s| self.traffic.asked(s.address, asked, since) > 0);
+            wait_until("the message that triggers the kill", due + TIMEOUT, || {
+                let sent =
+                    self.subjects.iter().any(|s| self.traffic.count_sent(s.address, msg_type, since) > 0);
                 Ok(sent.then_some(()))
             })?;
         }
-        self.lose()
+        self.kill_active()
     }
 
     /// With a pair, starts the killed frontend again, and waits until both serve.
@@ -215,92 +213,106 @@ impl<'lab> ClientSite<'lab> {
     /// When it does not start to serve.
     pub fn recover(&mut self) -> Result<()> {
         if self.frontends == Frontends::Pair {
-            self.cluster.run(Node::Frontend(SERVING))?;
-            self.cluster.wait_serving(&[SERVING, SERVING.other()])?;
+            self.cluster.run(Node::Frontend(ACTIVE))?;
+            self.cluster.wait_serving(&[ACTIVE, ACTIVE.other()])?;
         }
         Ok(())
     }
 
-    /// Waits until a client has got everything that it asks for by Solicit or Request since the time `since`, and uses
-    /// it. Returns what it was given first, and how long that took from its first Solicit on.
+    /// Waits until a client has obtained all requested leases by Solicit or Request after `since`, and uses them.
+    /// Returns the first leases assigned and the time since its first Solicit.
     ///
-    /// If one of two partners is lost at the moment of a Request, both may answer it, and the client takes the first
-    /// answer (docs/reference/limitations.md#service-limits).
+    /// If a partner is killed during a Request, both may answer, and the client uses the first Reply
+    /// (docs/reference/limitations.md#service-limits).
     ///
     /// # Errors
-    /// When the client does not get it in time, or does not use it.
-    pub fn obtained(&mut self, index: usize, since: Duration) -> Result<Gain> {
+    ///
+    /// On timeout.
+    pub fn wait_obtained(&mut self, index: usize, since: Duration) -> Result<ReplySummary> {
         let subject = &self.subjects[index];
         let what = format!("leases for {subject:?}");
-        let mut gain = wait_until(&what, PATIENCE, || {
-            let gain = self.traffic.gained(subject.address, &[kind::SOLICIT, kind::REQUEST], since);
-            let has = |address: bool| gain.leases.iter().any(|lease| (lease.length == 128) == address);
+        let mut replies = wait_until(&what, TIMEOUT, || {
+            let replies =
+                self.traffic.summarize_replies(subject.address, &[kind::SOLICIT, kind::REQUEST], since);
+            let has = |address: bool| replies.leases.iter().any(|lease| (lease.length == 128) == address);
             let complete =
-                (!subject.ask.has_address() || has(true)) && (!subject.ask.has_prefix() || has(false));
-            Ok(complete.then_some(gain))
+                (!subject.mode.has_address() || has(true)) && (!subject.mode.has_prefix() || has(false));
+            Ok(complete.then_some(replies))
         })?;
-        let solicited = self.traffic.first_asked(subject.address, kind::SOLICIT, since);
-        gain.wait =
-            gain.at.saturating_sub(solicited.with_context(|| format!("{subject:?} never solicited"))?);
-        let first = |address: bool| gain.in_order.iter().find(|lease| (lease.length == 128) == address);
-        gain.leases = [first(true), first(false)].into_iter().flatten().copied().collect();
-        self.subjects[index].held.clone_from(&gain.leases);
-        self.used(index)?;
-        Ok(gain)
+        let solicited = self.traffic.first_sent(subject.address, kind::SOLICIT, since);
+        replies.wait =
+            replies.at.saturating_sub(solicited.with_context(|| format!("{subject:?} never solicited"))?);
+        let first = |address: bool| replies.in_order.iter().find(|lease| (lease.length == 128) == address);
+        replies.leases = [first(true), first(false)].into_iter().flatten().copied().collect();
+        self.subjects[index].held.clone_from(&replies.leases);
+        self.wait_configured(index)?;
+        Ok(replies)
     }
 
     /// Waits until a client's interface has all addresses that the client holds.
     ///
     /// # Errors
     /// When it does not in time.
-    pub fn used(&self, index: usize) -> Result<()> {
+    pub fn wait_configured(&self, index: usize) -> Result<()> {
         let subject = &self.subjects[index];
         let addresses: BTreeSet<Ipv6Addr> =
             subject.held.iter().filter(|lease| lease.length == 128).map(|lease| lease.address).collect();
         let what = format!("{addresses:?} to be used by {subject:?}");
-        wait_until(&what, PATIENCE, || {
+        wait_until(&what, TIMEOUT, || {
             Ok(self.lab.global_addresses(subject.node)?.is_superset(&addresses).then_some(()))
         })
     }
 
-    /// Waits until a client's messages of type `asked`, sent since the time `since`, were answered with what it holds.
+    /// Waits until Replies to `msg_type` after `since` have extended all of a client's leases.
     ///
     /// # Errors
-    /// When they are not answered within `due` and the usual patience, or with something else.
-    pub fn extended(&self, index: usize, asked: u8, since: Duration, due: Duration) -> Result<Gain> {
+    ///
+    /// If that takes longer than `due` plus [`TIMEOUT`], or the leases differ.
+    pub fn wait_extended(
+        &self,
+        index: usize,
+        msg_type: u8,
+        since: Duration,
+        due: Duration,
+    ) -> Result<ReplySummary> {
         let subject = &self.subjects[index];
-        let what = format!("leases of {subject:?} extended by messages of type {asked}");
-        let gain = wait_until(&what, due + PATIENCE, || {
-            let gain = self.traffic.gained(subject.address, &[asked], since);
-            Ok(gain.leases.is_superset(&subject.held).then_some(gain))
+        let what = format!("leases of {subject:?} extended by messages of type {msg_type}");
+        let replies = wait_until(&what, due + TIMEOUT, || {
+            let replies = self.traffic.summarize_replies(subject.address, &[msg_type], since);
+            Ok(replies.leases.is_superset(&subject.held).then_some(replies))
         })?;
-        ensure!(gain.leases == subject.held, "{subject:?} held {:?}, now {:?}", subject.held, gain.leases);
-        Ok(gain)
+        ensure!(
+            replies.leases == subject.held,
+            "{subject:?} held {:?}, now {:?}",
+            subject.held,
+            replies.leases
+        );
+        Ok(replies)
     }
 
     /// Waits until the store shows the leases of these clients in one of these states.
     ///
     /// # Errors
     /// When it does not in time.
-    pub fn recorded(&self, of: &[usize], states: &[&str]) -> Result<()> {
+    pub fn wait_recorded(&self, indices: &[usize], states: &[&str]) -> Result<()> {
         let mut last = BTreeMap::new();
-        let held = of.iter().flat_map(|index| &self.subjects[*index].held).copied().collect::<Vec<_>>();
-        let waited = wait_until(&format!("{states:?} in the store"), PATIENCE, || {
+        let held = indices.iter().flat_map(|index| &self.subjects[*index].held).copied().collect::<Vec<_>>();
+        let waited = wait_until(&format!("{states:?} in the store"), TIMEOUT, || {
             // The store may have no leader for a moment.
-            let Ok(known) = self.cluster.states() else { return Ok(None) };
+            let Ok(known) = self.cluster.lease_states() else { return Ok(None) };
             last = held.iter().map(|lease| (*lease, known.get(&name_of(*lease)).cloned())).collect();
             let all =
                 last.values().all(|state| state.as_deref().is_some_and(|state| states.contains(&state)));
             Ok(all.then_some(()))
         });
-        waited.with_context(|| format!("the store says {last:?}"))
+        waited.with_context(|| format!("the store has {last:?}"))
     }
 
-    /// The numbers of these clients, grouped by program, for all programs in their order.
+    /// Groups client indices by program, in order of first appearance.
     #[must_use]
-    pub fn by_program(&self, of: &[usize]) -> Vec<(&'static str, Vec<usize>)> {
+    pub fn by_program(&self, indices: &[usize]) -> Vec<(&'static str, Vec<usize>)> {
         let mut programs: Vec<(&'static str, Vec<usize>)> = Vec::new();
-        for index in of {
+        for index in indices {
             let name = self.subjects[*index].client.program();
             match programs.iter_mut().find(|(program, _)| *program == name) {
                 Some((_, list)) => list.push(*index),
@@ -310,16 +322,20 @@ impl<'lab> ClientSite<'lab> {
         programs
     }
 
-    /// Adds a row for each program about what its clients were given: the longest wait, and with a pair, who answered.
-    pub fn note_gains(&mut self, case: &str, gains: &[(usize, Gain)], note: &str) {
-        let of: Vec<usize> = gains.iter().map(|(index, _)| *index).collect();
-        for (program, list) in self.by_program(&of) {
-            let own: Vec<&Gain> =
-                gains.iter().filter(|(index, _)| list.contains(index)).map(|(_, gain)| gain).collect();
-            let took = own.iter().map(|gain| gain.wait).max();
-            let from: BTreeSet<Ipv6Addr> = own.iter().flat_map(|gain| gain.from.iter().copied()).collect();
-            let who = self.who(&from);
-            self.note(program, case, took, format!("{note}{who}"));
+    /// Adds one row per program with the longest wait and, for a pair, which frontend answered.
+    pub fn add_rows(&mut self, case: &str, results: &[(usize, ReplySummary)], note: &str) {
+        let indices: Vec<usize> = results.iter().map(|(index, _)| *index).collect();
+        for (program, list) in self.by_program(&indices) {
+            let own: Vec<&ReplySummary> = results
+                .iter()
+                .filter(|(index, _)| list.contains(index))
+                .map(|(_, replies)| replies)
+                .collect();
+            let took = own.iter().map(|replies| replies.wait).max();
+            let from: BTreeSet<Ipv6Addr> =
+                own.iter().flat_map(|replies| replies.from.iter().copied()).collect();
+            let responder_note = self.responder_note(&from);
+            self.add_row(program, case, took, format!("{note}{responder_note}"));
         }
     }
 
@@ -328,9 +344,9 @@ impl<'lab> ClientSite<'lab> {
     ///
     /// # Errors
     /// When the partner answered none.
-    pub fn partner_answered(&self, gains: &[(usize, Gain)]) -> Result<()> {
-        let partner = SERVING.other();
-        let answered = gains.iter().any(|(_, gain)| self.is_among(partner, &gain.from));
+    pub fn check_partner_answered(&self, results: &[(usize, ReplySummary)]) -> Result<()> {
+        let partner = ACTIVE.other();
+        let answered = results.iter().any(|(_, replies)| self.is_among(partner, &replies.from));
         ensure!(self.frontends == Frontends::One || answered, "the partner answered nobody");
         Ok(())
     }
@@ -339,15 +355,14 @@ impl<'lab> ClientSite<'lab> {
         [self.lab.link_local(side), self.lab.near_address(side)].iter().any(|address| from.contains(address))
     }
 
-    /// Adds a row.
-    pub fn note(&mut self, program: &'static str, case: &str, took: Option<Duration>, note: String) {
+    pub fn add_row(&mut self, program: &'static str, case: &str, took: Option<Duration>, note: String) {
         self.rows.push(Row { frontends: self.frontends, program, case: case.to_owned(), took, note });
     }
 
-    /// The text for a note that says which frontend of a pair answered.
+    /// The note suffix that states which frontend of a pair answered.
     #[must_use]
-    pub fn who(&self, from: &BTreeSet<Ipv6Addr>) -> &'static str {
-        match (self.frontends, self.is_among(SERVING, from), self.is_among(SERVING.other(), from)) {
+    pub fn responder_note(&self, from: &BTreeSet<Ipv6Addr>) -> &'static str {
+        match (self.frontends, self.is_among(ACTIVE, from), self.is_among(ACTIVE.other(), from)) {
             (Frontends::One, ..) => "",
             (_, true, false) => "; answered before the kill",
             (_, false, true) => "; answered by the partner",
@@ -356,16 +371,17 @@ impl<'lab> ClientSite<'lab> {
         }
     }
 
-    /// The present time, by the clock of the captured traffic.
+    /// The current time on the capture's clock.
     ///
     /// # Errors
-    /// When the clock is before 1970.
-    pub fn mark(&self) -> Result<Duration> {
+    ///
+    /// If the clock is before 1970.
+    pub fn now(&self) -> Result<Duration> {
         now()
     }
 }
 
-/// The store's notation of a lease.
+/// Formats a lease as the store does.
 fn name_of(lease: Prefix) -> String {
     if lease.length == 128 { lease.address.to_string() } else { lease.to_string() }
 }

@@ -1,9 +1,8 @@
-//! The messages between each client and the frontends, as they passed on the frontends' link.
+//! Captures the traffic on the frontends' link and pairs each Reply with its request.
 //!
-//! Captures the traffic, and assigns each Reply to the message that it answers. A client is identified by its
-//! link-local address, which a relay keeps as the peer-address. A Reply answers the last message of its client with the
-//! same transaction id. If a client uses one id for several types of message, this is right as long as it waits for
-//! each answer before it sends the next type.
+//! Clients are identified by link-local address, which relays preserve as the peer-address. A Reply is paired with
+//! the client's last message with the same transaction ID. This also works for clients that reuse an ID across
+//! message types, provided they wait for each response before sending the next type.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv6Addr;
@@ -22,52 +21,47 @@ const SERVER_PORT: u16 = 547;
 #[derive(Clone, Debug)]
 pub struct Exchange {
     /// The type of the message, one of [`kind`].
-    pub asked: u8,
-    /// When the message first passed.
+    pub msg_type: u8,
+    /// Capture time of the first transmission.
     pub since: Duration,
-    /// When the Reply passed.
+    /// Capture time of the Reply.
     pub at: Duration,
-    /// Who sent the Reply.
+    /// Source of the Reply.
     pub from: Ipv6Addr,
-    /// The Reply.
     pub reply: Message,
 }
 
-/// What a client was given in Replies.
+/// A summary of the Replies that a client received.
 #[derive(Clone, Debug, Default)]
-pub struct Gain {
+pub struct ReplySummary {
     /// Addresses and prefixes with a valid lifetime.
     pub leases: BTreeSet<Prefix>,
-    /// The same leases, in the order in which they were first given.
+    /// The same leases in order of first assignment.
     pub in_order: Vec<Prefix>,
     /// The longest wait from a message's first transmission to the Reply.
     pub wait: Duration,
-    /// When the last Reply passed.
+    /// Capture time of the last Reply.
     pub at: Duration,
-    /// Who sent the Replies.
+    /// Sources of the Replies.
     pub from: BTreeSet<Ipv6Addr>,
     /// The largest number of relay levels around a Reply.
     pub levels: usize,
 }
 
-/// A Reconfigure on its way to a client.
 #[derive(Clone, Debug)]
-pub struct Prompt {
-    /// When it passed.
+pub struct CapturedReconfigure {
     pub at: Duration,
-    /// Who sent it.
     pub from: Ipv6Addr,
-    /// The message.
     pub message: Message,
-    /// The datagram's octets, with the levels of relays around the message.
+    /// The raw datagram, including any relay levels.
     pub payload: Vec<u8>,
 }
 
 #[derive(Debug, Default)]
 struct Record {
-    asked: Vec<(Duration, u8, [u8; 3])>,
-    answered: Vec<Exchange>,
-    prompts: Vec<Prompt>,
+    sent: Vec<(Duration, u8, [u8; 3])>,
+    exchanges: Vec<Exchange>,
+    reconfigures: Vec<CapturedReconfigure>,
     accepts_reconfigure: bool,
 }
 
@@ -87,136 +81,151 @@ impl Traffic {
         let records = Arc::new(Mutex::new(BTreeMap::new()));
         let seen = Arc::clone(&records);
         let capture = lab.capture("near", move |datagram| {
-            see(&mut seen.lock().unwrap_or_else(PoisonError::into_inner), datagram);
+            record_datagram(&mut seen.lock().unwrap_or_else(PoisonError::into_inner), datagram);
         })?;
         Ok(Self { records, capture })
     }
 
-    /// Ends the capture. A test that a message was never sent is only valid if the kernel dropped no frame.
+    /// Stops the capture. Dropped frames would invalidate checks that a message was never sent.
     ///
     /// # Errors
-    /// When the kernel dropped frames, or the capture failed.
+    ///
+    /// If the kernel dropped frames, or the capture failed.
     pub fn close(self) -> Result<()> {
         let missed = self.capture.stop()?;
         ensure!(missed == 0, "the capture missed {missed} frames");
         Ok(())
     }
 
-    /// How often a client has sent this type of message since the time `since`. A message that a relay sends to two
-    /// servers counts twice.
+    /// Counts a client's messages of this type from `since` on. A message relayed to two servers counts twice.
     #[must_use]
-    pub fn asked(&self, client: Ipv6Addr, asked: u8, since: Duration) -> usize {
-        self.of(client, |record| {
-            record.asked.iter().filter(|(at, kind, _)| *kind == asked && *at >= since).count()
+    pub fn count_sent(&self, client: Ipv6Addr, msg_type: u8, since: Duration) -> usize {
+        self.with_record(client, |record| {
+            record.sent.iter().filter(|(at, kind, _)| *kind == msg_type && *at >= since).count()
         })
     }
 
-    /// How many transactions with this type of message a client has begun since the time `since`. If a client reuses
-    /// an id, the number is too low.
+    /// Counts a client's transactions of this type from `since` on. Undercounts if the client reuses an ID.
     #[must_use]
-    pub fn begun(&self, client: Ipv6Addr, asked: u8, since: Duration) -> usize {
-        self.of(client, |record| {
-            let of_kind = record.asked.iter().filter(|(at, kind, _)| *kind == asked && *at >= since);
+    pub fn count_transactions(&self, client: Ipv6Addr, msg_type: u8, since: Duration) -> usize {
+        self.with_record(client, |record| {
+            let of_kind = record.sent.iter().filter(|(at, kind, _)| *kind == msg_type && *at >= since);
             of_kind.map(|(.., id)| *id).collect::<BTreeSet<_>>().len()
         })
     }
 
-    /// When a client first sent this type of message since the time `since`.
+    /// When a client first sent this message type, from `since` on.
     #[must_use]
-    pub fn first_asked(&self, client: Ipv6Addr, asked: u8, since: Duration) -> Option<Duration> {
-        self.of(client, |record| {
-            record.asked.iter().find(|(at, kind, _)| *kind == asked && *at >= since).map(|(at, ..)| *at)
+    pub fn first_sent(&self, client: Ipv6Addr, msg_type: u8, since: Duration) -> Option<Duration> {
+        self.with_record(client, |record| {
+            record.sent.iter().find(|(at, kind, _)| *kind == msg_type && *at >= since).map(|(at, ..)| *at)
         })
     }
 
-    /// The first Reply to this type of message of a client since the time `since`.
+    /// A client's first completed exchange of this type from `since` on.
     #[must_use]
-    pub fn answered(&self, client: Ipv6Addr, asked: u8, since: Duration) -> Option<Exchange> {
-        self.of(client, |record| {
-            record.answered.iter().find(|exchange| exchange.asked == asked && exchange.at >= since).cloned()
+    pub fn first_exchange(&self, client: Ipv6Addr, msg_type: u8, since: Duration) -> Option<Exchange> {
+        self.with_record(client, |record| {
+            record
+                .exchanges
+                .iter()
+                .find(|exchange| exchange.msg_type == msg_type && exchange.at >= since)
+                .cloned()
         })
     }
 
-    /// What a client was given in answer to these types of messages since the time `since`.
+    /// Summarises the Replies to these message types from `since` on.
     #[must_use]
-    pub fn gained(&self, client: Ipv6Addr, asked: &[u8], since: Duration) -> Gain {
-        let mut gain = Gain::default();
-        self.of(client, |record| {
-            for exchange in record.answered.iter().filter(|e| asked.contains(&e.asked) && e.at >= since) {
+    pub fn summarize_replies(&self, client: Ipv6Addr, msg_types: &[u8], since: Duration) -> ReplySummary {
+        let mut summary = ReplySummary::default();
+        self.with_record(client, |record| {
+            for exchange in
+                record.exchanges.iter().filter(|e| msg_types.contains(&e.msg_type) && e.at >= since)
+            {
                 for lease in exchange.reply.leases.iter().filter(|lease| lease.valid_secs > 0) {
-                    if gain.leases.insert(lease.prefix) {
-                        gain.in_order.push(lease.prefix);
+                    if summary.leases.insert(lease.prefix) {
+                        summary.in_order.push(lease.prefix);
                     }
                 }
-                gain.wait = gain.wait.max(exchange.at.saturating_sub(exchange.since));
-                gain.at = gain.at.max(exchange.at);
-                gain.from.insert(exchange.from);
-                gain.levels = gain.levels.max(exchange.reply.levels);
+                summary.wait = summary.wait.max(exchange.at.saturating_sub(exchange.since));
+                summary.at = summary.at.max(exchange.at);
+                summary.from.insert(exchange.from);
+                summary.levels = summary.levels.max(exchange.reply.levels);
             }
         });
-        gain
+        summary
     }
 
-    /// The Reconfigures that were sent to a client since the time `since`, oldest first.
+    /// The Reconfigures sent to a client from `since` on, oldest first.
     #[must_use]
-    pub fn prompts(&self, client: Ipv6Addr, since: Duration) -> Vec<Prompt> {
-        self.of(client, |record| record.prompts.iter().filter(|prompt| prompt.at >= since).cloned().collect())
+    pub fn reconfigures(&self, client: Ipv6Addr, since: Duration) -> Vec<CapturedReconfigure> {
+        self.with_record(client, |record| {
+            record.reconfigures.iter().filter(|reconfigure| reconfigure.at >= since).cloned().collect()
+        })
     }
 
-    /// Whether a client has ever said that it accepts Reconfigure.
+    /// Whether a client has ever sent Reconfigure Accept.
     #[must_use]
     pub fn accepts_reconfigure(&self, client: Ipv6Addr) -> bool {
-        self.of(client, |record| record.accepts_reconfigure)
+        self.with_record(client, |record| record.accepts_reconfigure)
     }
 
-    fn of<T: Default>(&self, client: Ipv6Addr, look: impl FnOnce(&Record) -> T) -> T {
+    fn with_record<T: Default>(&self, client: Ipv6Addr, f: impl FnOnce(&Record) -> T) -> T {
         let records = self.records.lock().unwrap_or_else(PoisonError::into_inner);
-        records.get(&client).map(look).unwrap_or_default()
+        records.get(&client).map(f).unwrap_or_default()
     }
 }
 
-/// The present time, by the capture's clock.
+/// The current time on the capture's clock.
 ///
 /// # Errors
-/// When the clock is before 1970.
+///
+/// If the clock is before 1970.
 pub fn now() -> Result<Duration> {
-    SystemTime::UNIX_EPOCH.elapsed().context("the clock stands before 1970")
+    SystemTime::UNIX_EPOCH.elapsed().context("the clock is before 1970")
 }
 
-fn see(records: &mut BTreeMap<Ipv6Addr, Record>, datagram: &Datagram<'_>) {
-    let Some(message) = Message::read(datagram.payload) else { return };
+fn record_datagram(records: &mut BTreeMap<Ipv6Addr, Record>, datagram: &Datagram<'_>) {
+    let Some(message) = Message::parse(datagram.payload) else { return };
     if message.kind == kind::REPLY {
         if datagram.source.1 != SERVER_PORT {
             return;
         }
         let client = message.peer.unwrap_or(datagram.destination.0);
         let Some(record) = records.get_mut(&client) else { return };
-        let Some(asked) = record.asked.iter().rev().find(|(.., id)| *id == message.transaction) else {
+        let Some(msg_type) = record.sent.iter().rev().find(|(.., id)| *id == message.transaction_id) else {
             return;
         };
-        let asked = asked.1;
-        let before = record.answered.iter().rev();
+        let msg_type = msg_type.1;
+        let before = record.exchanges.iter().rev();
         let before = before
-            .filter(|exchange| exchange.asked == asked && exchange.reply.transaction == message.transaction)
+            .filter(|exchange| {
+                exchange.msg_type == msg_type && exchange.reply.transaction_id == message.transaction_id
+            })
             .map(|exchange| exchange.at)
             .next();
         let since = record
-            .asked
+            .sent
             .iter()
             .find(|(at, kind, id)| {
-                *kind == asked && *id == message.transaction && before.is_none_or(|b| *at > b)
+                *kind == msg_type && *id == message.transaction_id && before.is_none_or(|b| *at > b)
             })
             .map_or(datagram.at, |(at, ..)| *at);
         let (at, from) = (datagram.at, datagram.source.0);
-        record.answered.push(Exchange { asked, since, at, from, reply: message });
+        record.exchanges.push(Exchange { msg_type, since, at, from, reply: message });
     } else if message.kind == kind::RECONFIGURE {
         let (at, from, payload) = (datagram.at, datagram.source.0, datagram.payload.to_vec());
         let client = message.peer.unwrap_or(datagram.destination.0);
-        records.entry(client).or_default().prompts.push(Prompt { at, from, message, payload });
+        records.entry(client).or_default().reconfigures.push(CapturedReconfigure {
+            at,
+            from,
+            message,
+            payload,
+        });
     } else if datagram.destination.1 == SERVER_PORT || datagram.source.1 == CLIENT_PORT {
         let client = message.peer.unwrap_or(datagram.source.0);
         let record = records.entry(client).or_default();
-        record.asked.push((datagram.at, message.kind, message.transaction));
+        record.sent.push((datagram.at, message.kind, message.transaction_id));
         record.accepts_reconfigure |= message.options.contains(&option::RECONFIGURE_ACCEPT);
     }
 }
@@ -225,7 +234,7 @@ fn see(records: &mut BTreeMap<Ipv6Addr, Record>, datagram: &Datagram<'_>) {
 mod tests {
     use super::*;
 
-    fn pass(records: &mut BTreeMap<Ipv6Addr, Record>, at: u64, kind: u8, id: u8) {
+    fn capture(records: &mut BTreeMap<Ipv6Addr, Record>, at: u64, kind: u8, id: u8) {
         let (client, server): (Ipv6Addr, Ipv6Addr) = ("fe80::c".parse().unwrap(), "fe80::a".parse().unwrap());
         let (source, destination) = if kind == kind::REPLY {
             ((server, SERVER_PORT), (client, CLIENT_PORT))
@@ -233,13 +242,16 @@ mod tests {
             ((client, CLIENT_PORT), (server, SERVER_PORT))
         };
         let payload = [kind, 0, 0, id];
-        see(records, &Datagram { at: Duration::from_secs(at), source, destination, payload: &payload });
+        record_datagram(
+            records,
+            &Datagram { at: Duration::from_secs(at), source, destination, payload: &payload },
+        );
     }
 
     #[test]
-    fn a_reply_is_paired_with_the_last_message_of_its_id_and_counts_from_its_first_transmission() {
+    fn reply_is_paired_by_id_and_timed_from_first_transmission() {
         let mut records = BTreeMap::new();
-        let said = [
+        let messages = [
             (1, kind::REQUEST, 7),
             (2, kind::REPLY, 7),
             (20, kind::RENEW, 7),
@@ -249,25 +261,29 @@ mod tests {
             (51, kind::REPLY, 7),
             (52, kind::REPLY, 9),
         ];
-        for (at, kind, id) in said {
-            pass(&mut records, at, kind, id);
+        for (at, kind, id) in messages {
+            capture(&mut records, at, kind, id);
         }
         let record = records.values().next().unwrap();
-        let waits: Vec<_> = record.answered.iter().map(|e| (e.asked, (e.at - e.since).as_secs())).collect();
+        let waits: Vec<_> =
+            record.exchanges.iter().map(|e| (e.msg_type, (e.at - e.since).as_secs())).collect();
         assert_eq!(waits, [(kind::REQUEST, 1), (kind::RENEW, 11), (kind::RENEW, 1)]);
     }
 
     #[test]
-    fn a_reconfigure_is_kept_for_whom_it_is_sent_to() {
+    fn reconfigure_is_recorded_for_its_recipient() {
         let (client, server): (Ipv6Addr, Ipv6Addr) = ("fe80::c".parse().unwrap(), "fe80::a".parse().unwrap());
         let payload = [kind::RECONFIGURE, 0, 0, 0];
         let (source, destination) = ((server, SERVER_PORT), (client, CLIENT_PORT));
         let mut records = BTreeMap::new();
-        see(&mut records, &Datagram { at: Duration::from_secs(3), source, destination, payload: &payload });
+        record_datagram(
+            &mut records,
+            &Datagram { at: Duration::from_secs(3), source, destination, payload: &payload },
+        );
         let record = &records[&client];
-        assert!(record.asked.is_empty() && records.len() == 1, "it is no message of anybody's client");
-        let prompts: Vec<_> =
-            record.prompts.iter().map(|p| (p.at.as_secs(), p.from, &p.payload[..])).collect();
-        assert_eq!(prompts, [(3, server, &payload[..])]);
+        assert!(record.sent.is_empty() && records.len() == 1, "it is not a client message");
+        let reconfigures: Vec<_> =
+            record.reconfigures.iter().map(|p| (p.at.as_secs(), p.from, &p.payload[..])).collect();
+        assert_eq!(reconfigures, [(3, server, &payload[..])]);
     }
 }

@@ -10,12 +10,12 @@ use std::process::{Command, Output};
 
 use anyhow::{Context as _, Result, bail, ensure};
 
-use super::located;
+use super::locate;
 
 /// How many levels of dependencies may be fetched.
 const MAX_LEVELS: usize = 6;
 
-/// Unpacks `package`, and what the program `name` in it needs, below `root`, which is created.
+/// Creates `root` and unpacks `package` into it, with the dependencies that the program `name` needs.
 pub(super) fn fetch(name: &str, package: &str, root: &Path) -> Result<()> {
     let archives = root.join(".archives");
     fs::create_dir_all(&archives).with_context(|| format!("cannot create {}", archives.display()))?;
@@ -25,7 +25,7 @@ pub(super) fn fetch(name: &str, package: &str, root: &Path) -> Result<()> {
         download(&level, &archives)?;
         let depends = unpack(&archives, root)?;
         // The program may itself be in a dependency, so it may not be there yet.
-        let missing = match located(name, root) {
+        let missing = match locate(name, root) {
             Ok(program) => missing_libraries(&program)?,
             Err(_) => vec![format!("the program {name}")],
         };
@@ -34,7 +34,7 @@ pub(super) fn fetch(name: &str, package: &str, root: &Path) -> Result<()> {
         }
         level = depends
             .into_iter()
-            .filter(|package| seen.insert(package.clone()) && !installed(package))
+            .filter(|package| seen.insert(package.clone()) && !is_installed(package))
             .collect();
         ensure!(
             !level.is_empty(),
@@ -44,16 +44,16 @@ pub(super) fn fetch(name: &str, package: &str, root: &Path) -> Result<()> {
     bail!("the dependencies of `{package}` go deeper than {MAX_LEVELS} levels")
 }
 
-/// Downloads packages into a folder; refreshes the package lists once if that fails.
-fn download(packages: &[String], folder: &Path) -> Result<()> {
+/// Downloads packages into a directory. On failure, refreshes the package lists and retries once.
+fn download(packages: &[String], dir: &Path) -> Result<()> {
     let mut command = Command::new("apt-get");
     command.arg("-qq");
     let root = nix::unistd::geteuid().is_root();
     if root {
-        // apt's own user could not write into this folder.
+        // apt's sandbox user cannot write to this directory.
         command.args(["-o", "APT::Sandbox::User=root"]);
     }
-    command.arg("download").args(packages).current_dir(folder);
+    command.arg("download").args(packages).current_dir(dir);
     match run(&mut command) {
         Ok(_) => Ok(()),
         // Package lists that are empty, or older than the mirror, are the usual cause.
@@ -65,7 +65,7 @@ fn download(packages: &[String], folder: &Path) -> Result<()> {
     }
 }
 
-/// Unpacks the archives of a folder, deletes them, and returns the names of the packages that they depend on.
+/// Unpacks and deletes the archives in a directory. Returns the names of their dependencies.
 fn unpack(archives: &Path, root: &Path) -> Result<Vec<String>> {
     let mut depends = Vec::new();
     for archive in listing(archives)? {
@@ -77,9 +77,9 @@ fn unpack(archives: &Path, root: &Path) -> Result<Vec<String>> {
     Ok(depends)
 }
 
-fn listing(folder: &Path) -> Result<Vec<PathBuf>> {
+fn listing(dir: &Path) -> Result<Vec<PathBuf>> {
     let mut paths = Vec::new();
-    for entry in fs::read_dir(folder).with_context(|| format!("cannot read {}", folder.display()))? {
+    for entry in fs::read_dir(dir).with_context(|| format!("cannot read {}", dir.display()))? {
         paths.push(entry?.path());
     }
     paths.sort();
@@ -94,8 +94,7 @@ fn dependency_names(fields: &str) -> Vec<String> {
     names.map(str::to_owned).collect()
 }
 
-/// Whether the system has a package installed.
-fn installed(package: &str) -> bool {
+fn is_installed(package: &str) -> bool {
     let mut query = Command::new("dpkg-query");
     query.args(["-W", "-f=${db:Status-Status}", package]);
     query.output().is_ok_and(|output| output.status.success() && output.stdout == b"installed")
@@ -104,20 +103,20 @@ fn installed(package: &str) -> bool {
 /// The shared libraries that the loader would not find for a program.
 fn missing_libraries(program: &super::Program) -> Result<Vec<String>> {
     let mut ldd = Command::new("env");
-    if !program.library_folders.is_empty() {
+    if !program.library_dirs.is_empty() {
         ldd.arg(program.library_setting());
     }
     let output = run(ldd.arg("ldd").arg(program.path()))?;
     let text = String::from_utf8_lossy(&output.stdout);
-    let lost = text.lines().filter(|line| line.contains("not found"));
-    Ok(lost.filter_map(|line| line.split_whitespace().next()).map(str::to_owned).collect())
+    let missing = text.lines().filter(|line| line.contains("not found"));
+    Ok(missing.filter_map(|line| line.split_whitespace().next()).map(str::to_owned).collect())
 }
 
-/// Runs a command to its end; an error says what was run and what it printed.
+/// Runs a command to completion. Errors include the command and its stderr.
 fn run(command: &mut Command) -> Result<Output> {
     let output = command.output().with_context(|| format!("cannot run {command:?}"))?;
-    let complaint = String::from_utf8_lossy(&output.stderr);
-    ensure!(output.status.success(), "{command:?} failed ({}): {}", output.status, complaint.trim());
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    ensure!(output.status.success(), "{command:?} failed ({}): {}", output.status, stderr.trim());
     Ok(output)
 }
 

@@ -1,11 +1,9 @@
-//! Third-party programs for tests, unpacked privately from Debian packages.
+//! Third-party programs for tests, unpacked from Debian packages without installing them.
 //!
-//! A program of [`PACKAGES`] that is not installed on this machine is downloaded with `apt-get download`, and unpacked
-//! with `dpkg -x` into a cache directory beside cargo's target directory. Nothing is ever installed: no maintainer script
-//! runs, no service starts, no file outside the cache is written. A cached program is complete, since it is unpacked
-//! elsewhere and then renamed into place. One file lock makes parallel tests and processes wait for each other.
-//! `apt-get update` runs only when a download has failed, and only as root. To fetch newer packages, delete the folder
-//! `test-programs` in the target directory.
+//! Programs in [`PACKAGES`] are fetched with `apt-get download` and unpacked with `dpkg -x` into `test-programs` in
+//! cargo's target directory; delete that to fetch newer versions. No maintainer script runs, no service starts and no
+//! file outside the cache is written. Cache entries are renamed into place, so they are always complete. A file lock
+//! serialises parallel tests and processes. `apt-get update` runs only after a failed download, and only as root.
 
 mod fetch;
 
@@ -44,39 +42,38 @@ pub const PACKAGES: &[(&str, &str)] = &[
     ("nft", "nftables"),
 ];
 
-/// Folders of a Debian system, relative to its root, that hold programs.
-const PROGRAM_FOLDERS: [&str; 7] =
+/// Directories that contain executables, relative to the root.
+const PROGRAM_DIRS: [&str; 7] =
     ["usr/sbin", "usr/bin", "sbin", "bin", "lib/systemd", "usr/lib/systemd", "usr/lib/frr"];
 
-/// An executable and the private library folders that it needs beyond the system's.
+/// An executable and the extra library directories it needs.
 #[derive(Clone, Debug)]
 pub struct Program {
     path: PathBuf,
-    library_folders: Vec<PathBuf>,
+    library_dirs: Vec<PathBuf>,
 }
 
 impl Program {
-    /// Where the executable is, an absolute path.
+    /// The absolute path of the executable.
     pub fn path(&self) -> &Path {
         &self.path
     }
 
-    /// The words that run the program: its path, led by `env LD_LIBRARY_PATH=…` where it needs private libraries.
+    /// The command line: the path, prefixed with `env LD_LIBRARY_PATH=…` if it needs private libraries.
     ///
-    /// The variable is set on the command line and not in the environment, so that a wrapper such as
-    /// `ip netns exec` still runs with the system's libraries.
-    pub fn words(&self) -> Vec<OsString> {
+    /// The variable is set on the command line rather than in the environment, so that a wrapper such as `ip netns
+    /// exec` still uses the system's libraries.
+    pub fn argv(&self) -> Vec<OsString> {
         let path = self.path.clone().into_os_string();
-        if self.library_folders.is_empty() {
+        if self.library_dirs.is_empty() {
             return vec![path];
         }
         vec!["env".into(), self.library_setting(), path]
     }
 
-    /// A command that runs the program, for arguments to be added.
     pub fn command(&self) -> Command {
-        let words = self.words();
-        let (first, rest) = words.split_first().expect("words() always holds at least the path");
+        let argv = self.argv();
+        let (first, rest) = argv.split_first().expect("the command line includes the path");
         let mut command = Command::new(first);
         command.args(rest);
         command
@@ -84,27 +81,27 @@ impl Program {
 
     fn library_setting(&self) -> OsString {
         let mut setting = OsString::from("LD_LIBRARY_PATH=");
-        for (index, folder) in self.library_folders.iter().enumerate() {
+        for (index, dir) in self.library_dirs.iter().enumerate() {
             if index > 0 {
                 setting.push(":");
             }
-            setting.push(folder);
+            setting.push(dir);
         }
         setting
     }
 }
 
-/// A program of the system if it is installed, else one that is unpacked privately. For plain tools such as `ip` and
-/// `nft`, of which any version will do.
+/// Like [`program`], but prefers an installed copy. For tools such as `ip` and `nft`, where any version will do.
 ///
 /// # Errors
+///
 /// As [`program`].
 pub fn tool(name: &str) -> Result<Program> {
     let search_path = std::env::var_os("PATH").unwrap_or_default();
     let listed = std::env::split_paths(&search_path);
-    let usual = PROGRAM_FOLDERS.iter().map(|folder| Path::new("/").join(folder));
-    match listed.chain(usual).map(|folder| folder.join(name)).find(|path| path.is_file()) {
-        Some(path) => Ok(Program { path, library_folders: Vec::new() }),
+    let usual = PROGRAM_DIRS.iter().map(|dir| Path::new("/").join(dir));
+    match listed.chain(usual).map(|dir| dir.join(name)).find(|path| path.is_file()) {
+        Some(path) => Ok(Program { path, library_dirs: Vec::new() }),
         None => program(name),
     }
 }
@@ -118,7 +115,7 @@ pub fn program(name: &str) -> Result<Program> {
     let Some((_, package)) = PACKAGES.iter().find(|(program, _)| *program == name) else {
         bail!("no Debian package is known for the program `{name}`: add it to debian::PACKAGES");
     };
-    let cache = cache_folder()?;
+    let cache = cache_dir()?;
     fs::create_dir_all(&cache).with_context(|| format!("cannot create {}", cache.display()))?;
     let lock_path = cache.join("lock");
     let lock = File::create(&lock_path).with_context(|| format!("cannot create {}", lock_path.display()))?;
@@ -126,86 +123,87 @@ pub fn program(name: &str) -> Result<Program> {
 
     let home = cache.join(name);
     if !home.exists() {
-        let aside = cache.join(format!("{name}.partial"));
-        if aside.exists() {
-            fs::remove_dir_all(&aside).with_context(|| format!("cannot remove {}", aside.display()))?;
+        let staging = cache.join(format!("{name}.partial"));
+        if staging.exists() {
+            fs::remove_dir_all(&staging).with_context(|| format!("cannot remove {}", staging.display()))?;
         }
-        fetch::fetch(name, package, &aside).with_context(|| {
+        fetch::fetch(name, package, &staging).with_context(|| {
             format!(
                 "cannot get the program `{name}` from the Debian package `{package}` (offline? As root, \
                  `apt-get update && apt-get download {package}` must work)"
             )
         })?;
-        fs::rename(&aside, &home).with_context(|| format!("cannot rename {}", aside.display()))?;
+        fs::rename(&staging, &home).with_context(|| format!("cannot rename {}", staging.display()))?;
     }
-    located(name, &home)
+    locate(name, &home)
 }
 
 /// The cache: `test-programs` in cargo's target directory.
-fn cache_folder() -> Result<PathBuf> {
-    let test = std::env::current_exe().context("a test does not know where it lies")?;
-    let target = test.ancestors().nth(3).with_context(|| {
-        format!("{} does not lie three folders deep in a target folder, as cargo puts tests", test.display())
-    })?;
+fn cache_dir() -> Result<PathBuf> {
+    let test = std::env::current_exe().context("cannot locate the test binary")?;
+    let target = test
+        .ancestors()
+        .nth(3)
+        .with_context(|| format!("{} is not three levels below a cargo target directory", test.display()))?;
     Ok(target.join("test-programs"))
 }
 
-/// The program in an unpacked tree.
-fn located(name: &str, root: &Path) -> Result<Program> {
-    let path = PROGRAM_FOLDERS.iter().map(|folder| root.join(folder).join(name)).find(|path| path.is_file());
+/// Finds the program in an unpacked tree.
+fn locate(name: &str, root: &Path) -> Result<Program> {
+    let path = PROGRAM_DIRS.iter().map(|dir| root.join(dir).join(name)).find(|path| path.is_file());
     let path = match path {
         Some(path) => Some(path),
-        None => library(&root.join("usr/lib"), name, 2)?,
+        None => find_library(&root.join("usr/lib"), name, 2)?,
     };
     let Some(path) = path else {
-        bail!("there is no program `{name}` in {}: delete that folder and run again", root.display());
+        bail!("there is no program `{name}` in {}: delete that directory and run again", root.display());
     };
-    let mut library_folders = Vec::new();
-    for folder in ["lib", "usr/lib"] {
-        collect_library_folders(&root.join(folder), 2, &mut library_folders)?;
+    let mut library_dirs = Vec::new();
+    for dir in ["lib", "usr/lib"] {
+        collect_library_dirs(&root.join(dir), 2, &mut library_dirs)?;
     }
-    Ok(Program { path, library_folders })
+    Ok(Program { path, library_dirs })
 }
 
-/// Finds a library that is to be preloaded. It lies in a folder of its own, at most `depth` levels down.
-fn library(folder: &Path, name: &str, depth: usize) -> Result<Option<PathBuf>> {
-    if !folder.is_dir() {
+/// Finds a library to preload, at most `depth` directories down.
+fn find_library(dir: &Path, name: &str, depth: usize) -> Result<Option<PathBuf>> {
+    if !dir.is_dir() {
         return Ok(None);
     }
-    if folder.join(name).is_file() {
-        return Ok(Some(folder.join(name)));
+    if dir.join(name).is_file() {
+        return Ok(Some(dir.join(name)));
     }
-    let entries = fs::read_dir(folder).with_context(|| format!("cannot read {}", folder.display()))?;
+    let entries = fs::read_dir(dir).with_context(|| format!("cannot read {}", dir.display()))?;
     for entry in entries.filter(|_| depth > 0) {
-        if let Some(path) = library(&entry?.path(), name, depth - 1)? {
+        if let Some(path) = find_library(&entry?.path(), name, depth - 1)? {
             return Ok(Some(path));
         }
     }
     Ok(None)
 }
 
-/// Adds `folder` and those below it, `depth` levels deep, that hold shared libraries proper (`lib*.so*`).
-fn collect_library_folders(folder: &Path, depth: usize, found: &mut Vec<PathBuf>) -> Result<()> {
-    if !folder.is_dir() {
+/// Collects the directories that contain shared libraries (`lib*.so*`), from `dir` down to `depth` levels.
+fn collect_library_dirs(dir: &Path, depth: usize, found: &mut Vec<PathBuf>) -> Result<()> {
+    if !dir.is_dir() {
         return Ok(());
     }
     let mut holds_library = false;
-    let mut below = Vec::new();
-    for entry in fs::read_dir(folder).with_context(|| format!("cannot read {}", folder.display()))? {
+    let mut subdirs = Vec::new();
+    for entry in fs::read_dir(dir).with_context(|| format!("cannot read {}", dir.display()))? {
         let path = entry?.path();
         if path.is_dir() {
-            below.push(path);
+            subdirs.push(path);
         } else {
             holds_library |= path.file_name().is_some_and(is_library);
         }
     }
     if holds_library {
-        found.push(folder.to_path_buf());
+        found.push(dir.to_path_buf());
     }
-    below.sort();
+    subdirs.sort();
     if depth > 0 {
-        for folder in below {
-            collect_library_folders(&folder, depth - 1, found)?;
+        for dir in subdirs {
+            collect_library_dirs(&dir, depth - 1, found)?;
         }
     }
     Ok(())

@@ -24,13 +24,13 @@ pub(super) fn start(lab: &Lab) -> Result<Proc> {
     let version = program.command().arg("-v").output().context("cannot run kea-dhcp6")?;
     let version = String::from_utf8_lossy(&version.stdout).trim().to_owned();
     ensure!(version.starts_with(RELEASE), "the verdicts are about Kea {RELEASE}x, and this is {version:?}");
-    let folder = lab.folder();
-    let file = folder.join("kea.json");
+    let dir = lab.dir();
+    let file = dir.join("kea.json");
     let text = serde_json::to_string_pretty(&site::kea(&lab.near_address(Side::A).to_string()))?;
     fs::write(&file, text).with_context(|| format!("cannot write {}", file.display()))?;
-    let setting = |name: &str| -> OsString { format!("{name}={}", folder.display()).into() };
-    let mut words = vec!["env".into(), setting("KEA_PIDFILE_DIR"), setting("KEA_LOCKFILE_DIR")];
-    words.extend(program.words());
-    words.extend(["-c".into(), file.into()]);
-    lab.spawn(Node::Frontend(Side::A), &words)
+    let setting = |name: &str| -> OsString { format!("{name}={}", dir.display()).into() };
+    let mut argv = vec!["env".into(), setting("KEA_PIDFILE_DIR"), setting("KEA_LOCKFILE_DIR")];
+    argv.extend(program.argv());
+    argv.extend(["-c".into(), file.into()]);
+    lab.spawn(Node::Frontend(Side::A), &argv)
 }

@@ -1,7 +1,6 @@
-//! Messages as bytes, valid or not, written octet by octet.
+//! A byte-level builder for valid and malformed messages (RFC 9915 §8, §9, §21).
 //!
-//! The octets are exactly those that were asked for. Of the frontend's codec, which is under test, only the numbers are
-//! used. Source: RFC 9915 §8, §9, §21.
+//! It writes exactly the bytes requested. From the frontend's codec, which is under test, it uses only constants.
 
 use std::net::Ipv6Addr;
 
@@ -9,12 +8,12 @@ use crate::netns::Prefix;
 
 pub use leasehold_frontend::codec::wire::{msg as kind, opt as code};
 
-/// Leasequery, which the frontend has no name for. Source: RFC 5007 §4.1.
+/// Not defined by the frontend's codec (RFC 5007 §4.1).
 pub const LEASEQUERY: u8 = 14;
-/// ERP Local Domain Name, which a relay may supply. Source: RFC 6440 §4.
+/// ERP Local Domain Name, which a relay may supply (RFC 6440 §4).
 pub const ERP_DOMAIN: u16 = 65;
 
-/// A message that is being written.
+/// A message builder.
 #[derive(Clone, Debug)]
 pub struct Message(Vec<u8>);
 
@@ -36,19 +35,17 @@ impl Message {
         Self(bytes).option(code::RELAY_MESSAGE, &inner.0)
     }
 
-    /// Exactly these octets.
     #[must_use]
-    pub fn exactly(bytes: &[u8]) -> Self {
+    pub fn from_bytes(bytes: &[u8]) -> Self {
         Self(bytes.to_vec())
     }
 
-    /// Adds an option.
     #[must_use]
     pub fn option(self, code: u16, data: impl AsRef<[u8]>) -> Self {
         self.raw(option(code, data))
     }
 
-    /// Adds octets, an option or not.
+    /// Appends arbitrary bytes.
     #[must_use]
     pub fn raw(mut self, bytes: impl AsRef<[u8]>) -> Self {
         self.0.extend(bytes.as_ref());
@@ -61,35 +58,33 @@ impl Message {
         self.option(code::ORO, codes_data(codes))
     }
 
-    /// Adds an IA_NA that names addresses, all times 0.
+    /// Adds an IA_NA with these addresses and all times 0.
     #[must_use]
     pub fn na(self, iaid: u32, addresses: &[Prefix]) -> Self {
         let inner: Vec<u8> = addresses.iter().flat_map(|address| ia_address(*address, 0, 0)).collect();
         self.option(code::IA_NA, ia_data(iaid, 0, 0, &inner))
     }
 
-    /// Adds an IA_PD that names prefixes, all times 0.
+    /// Adds an IA_PD with these prefixes and all times 0.
     #[must_use]
     pub fn pd(self, iaid: u32, prefixes: &[Prefix]) -> Self {
         let inner: Vec<u8> = prefixes.iter().flat_map(|prefix| ia_prefix(*prefix, 0, 0)).collect();
         self.option(code::IA_PD, ia_data(iaid, 0, 0, &inner))
     }
 
-    /// Only the first `length` octets of the message.
     #[must_use]
-    pub fn cut(mut self, length: usize) -> Self {
+    pub fn truncate(mut self, length: usize) -> Self {
         self.0.truncate(length);
         self
     }
 
-    /// The octets.
     #[must_use]
     pub fn bytes(&self) -> &[u8] {
         &self.0
     }
 }
 
-/// One Relay-forward level, without what it carries.
+/// One Relay-forward level, without its Relay Message.
 #[derive(Clone, Debug)]
 pub struct Level {
     hop_count: u8,
@@ -99,7 +94,7 @@ pub struct Level {
 }
 
 impl Level {
-    /// A level whose relay sits on the link of this address; the peer is some client's link-local address.
+    /// A level with this link-address and a fixed link-local peer-address.
     #[must_use]
     pub fn on(link: &str) -> Self {
         Self {
@@ -110,7 +105,7 @@ impl Level {
         }
     }
 
-    /// With another hop-count.
+    /// Sets the hop-count.
     #[must_use]
     pub fn hop(mut self, hop_count: u8) -> Self {
         self.hop_count = hop_count;
@@ -125,27 +120,29 @@ impl Level {
     }
 }
 
-/// A lease or hint that is a constant of a script: `ADDRESS/LENGTH`.
+/// Parses an `ADDRESS/LENGTH` literal.
 ///
 /// # Panics
-/// When the text is not of this form.
+///
+/// If the text is malformed.
 #[must_use]
-pub fn at(text: &str) -> Prefix {
+pub fn cidr(text: &str) -> Prefix {
     text.parse().expect("a constant that is a prefix")
 }
 
-/// One option.
+/// Encodes an option.
 ///
 /// # Panics
-/// When the data is longer than any option.
+///
+/// If the data exceeds 65535 bytes.
 #[must_use]
 pub fn option(code: u16, data: impl AsRef<[u8]>) -> Vec<u8> {
     let data = data.as_ref();
-    let length = u16::try_from(data.len()).expect("option data of 65535 octets at most");
+    let length = u16::try_from(data.len()).expect("at most 65535 bytes of option data");
     [&code.to_be_bytes()[..], &length.to_be_bytes(), data].concat()
 }
 
-/// One option whose length field has this value, whatever the real length is.
+/// Encodes an option with an arbitrary length field.
 #[must_use]
 pub fn option_claiming(code: u16, length: u16, data: &[u8]) -> Vec<u8> {
     [&code.to_be_bytes()[..], &length.to_be_bytes(), data].concat()

@@ -1,19 +1,18 @@
-//! Sends the same messages to Leasehold and to Kea, and compares the answers.
+//! Sends the same messages to Leasehold and Kea and compares the responses.
 //!
-//! Both servers ([`ours`], [`kea`]) have the same configuration ([`site`]). Each of the [`scripts`] is played to both
-//! ([`talk`]), and every difference needs a reason ([`verdicts`], [`report`]). Messages and answers are written and
-//! read here ([`message`], [`answer`]), and not by the frontend's codec. Each server has a lab of its own, so that
-//! neither hears messages for the other. To add a script, write it into its group's file. To add configuration, write
-//! it into [`site`], once for both servers.
+//! Both servers ([`ours`], [`kea`]) use the same configuration ([`site`]). Each of the [`scripts`] runs against both
+//! ([`conversation`]), and every difference needs an explanation ([`verdicts`], [`report`]). [`message`] and
+//! [`response`] encode and decode independently of the frontend's codec. Each server has its own lab, so neither sees
+//! the other's traffic. Add scripts to their group's file, and configuration for both servers to [`site`].
 
-pub mod answer;
+pub mod conversation;
 mod kea;
 pub mod message;
 mod ours;
 pub mod report;
+pub mod response;
 pub mod scripts;
 pub mod site;
-pub mod talk;
 pub mod verdicts;
 
 use std::time::Duration;
@@ -21,18 +20,18 @@ use std::time::Duration;
 use anyhow::{Context as _, Result};
 
 use crate::netns::{Lab, Proc, wait_until};
+use conversation::{Conversation, Sockets, Step};
 use scripts::{Group, Script};
-use talk::{Sockets, Step, Talk};
 
-/// How long a server may take until it answers.
-const PATIENCE: Duration = Duration::from_secs(30);
+/// Startup timeout.
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A server in its lab, ready to answer.
 #[derive(Debug)]
 pub struct Server {
     sockets: Sockets,
     server_id: Vec<u8>,
-    /// The processes end when this value is dropped.
+    /// Killed on drop.
     processes: Vec<Proc>,
 }
 
@@ -55,36 +54,36 @@ impl Server {
         Self::new(lab, processes).context("Kea")
     }
 
-    /// Waits for the first answer. Then takes all leases of the link `full`, and waits until the server knows that it
-    /// is full.
+    /// Waits for the first response, then exhausts the link `full` and waits until the server has noticed.
     fn new(lab: &Lab, processes: Vec<Proc>) -> Result<Self> {
         let sockets = Sockets::open(lab)?;
-        let server_id = sockets.server_id(PATIENCE)?;
-        wait_until("a client to take the leases of the full link", PATIENCE, || {
-            let mut talk = Talk::new(&sockets, &server_id, 0);
-            talk.behind("2001:db8:4::1");
-            let heard = talk.hold(talk.request().na(1, &[]).pd(1, &[]));
-            Ok(heard.is_ok_and(|heard| heard.na(1).is_ok() && heard.pd(1).is_ok()).then_some(()))
+        let server_id = sockets.server_id(TIMEOUT)?;
+        wait_until("a client to take the leases of the full link", TIMEOUT, || {
+            let mut conv = Conversation::new(&sockets, &server_id, 0);
+            conv.via_relay("2001:db8:4::1");
+            let reply = conv.setup(conv.request().na(1, &[]).pd(1, &[]));
+            Ok(reply.is_ok_and(|reply| reply.na(1).is_ok() && reply.pd(1).is_ok()).then_some(()))
         })?;
-        // Each attempt is made by another client, since servers limit the messages of one client.
+        // Use a new client for each attempt, to avoid per-client rate limits.
         let mut others = 2..=u8::MAX;
-        wait_until("the server to know that the link is full", PATIENCE, || {
-            let mut talk = Talk::new(&sockets, &server_id, 0);
-            talk.be(others.next().context("the link is never full")?);
-            talk.behind("2001:db8:4::1");
-            Ok(talk.hold(talk.solicit().na(1, &[]).pd(1, &[])).is_ok().then_some(()))
+        wait_until("the server to know that the link is full", TIMEOUT, || {
+            let mut conv = Conversation::new(&sockets, &server_id, 0);
+            conv.use_client(others.next().context("the link is never full")?);
+            conv.via_relay("2001:db8:4::1");
+            Ok(conv.setup(conv.solicit().na(1, &[]).pd(1, &[])).is_ok().then_some(()))
         })?;
         Ok(Self { sockets, server_id, processes })
     }
 
-    /// Plays a script. `number` identifies it among all scripts, and is above 0.
+    /// Runs a script. `number` must be unique and nonzero.
     ///
     /// # Errors
-    /// When the server ended.
+    ///
+    /// If the server has exited.
     fn play(&mut self, number: u32, script: &Script) -> Result<Vec<Step>> {
-        let mut talk = Talk::new(&self.sockets, &self.server_id, number);
-        if let Err(error) = (script.play)(&mut talk) {
-            talk.stopped(&error);
+        let mut conv = Conversation::new(&self.sockets, &self.server_id, number);
+        if let Err(error) = (script.run)(&mut conv) {
+            conv.record_abort(&error);
         }
         for process in &mut self.processes {
             let status = process.status()?;
@@ -95,7 +94,7 @@ impl Server {
                 process.output()
             );
         }
-        Ok(talk.into_steps())
+        Ok(conv.into_steps())
     }
 }
 
@@ -113,24 +112,23 @@ pub struct Difference {
 /// The result of a script.
 #[derive(Clone, Debug)]
 pub struct Outcome {
-    /// The script's group.
     pub group: &'static str,
     /// Its name, which is unique.
     pub script: &'static str,
-    /// What we answered, message by message.
-    pub answers: Vec<Step>,
-    /// Messages whose answers were compared.
+    /// Leasehold's response to each message.
+    pub responses: Vec<Step>,
+    /// Number of messages compared.
     pub messages: usize,
-    /// The script could not be played to its end with either server, so it shows nothing.
-    pub is_stopped: bool,
-    /// The differences; empty if all answers are alike.
+    /// The script aborted against both servers, so it proves nothing.
+    pub aborted: bool,
     pub differences: Vec<Difference>,
 }
 
-/// Plays all scripts to both servers.
+/// Runs all scripts against both servers.
 ///
 /// # Errors
-/// When a server ends.
+///
+/// If a server exits.
 pub fn compare(ours: &mut Server, kea: &mut Server, groups: &[Group]) -> Result<Vec<Outcome>> {
     let mut outcomes = Vec::new();
     let scripts =
@@ -142,9 +140,9 @@ pub fn compare(ours: &mut Server, kea: &mut Server, groups: &[Group]) -> Result<
             group,
             script: script.name,
             messages: steps.len().max(others.len()),
-            is_stopped: steps.iter().chain(&others).filter(|step| step.is_end()).count() == 2,
+            aborted: steps.iter().chain(&others).filter(|step| step.is_abort()).count() == 2,
             differences: differences(&steps, &others),
-            answers: steps,
+            responses: steps,
         });
     }
     Ok(outcomes)
@@ -154,11 +152,11 @@ fn differences(ours: &[Step], kea: &[Step]) -> Vec<Difference> {
     let missing = || vec!["not reached".to_owned()];
     let mut found = Vec::new();
     for at in 0..ours.len().max(kea.len()) {
-        let (we, they) = (ours.get(at), kea.get(at));
-        let message = we.or(they).map(|step| step.message.clone()).unwrap_or_default();
-        let we = we.map_or_else(missing, |step| step.answer.clone());
-        let they = they.map_or_else(missing, |step| step.answer.clone());
-        let (only_ours, only_kea) = (without(&we, &they), without(&they, &we));
+        let (left, right) = (ours.get(at), kea.get(at));
+        let message = left.or(right).map(|step| step.message.clone()).unwrap_or_default();
+        let left = left.map_or_else(missing, |step| step.response.clone());
+        let right = right.map_or_else(missing, |step| step.response.clone());
+        let (only_ours, only_kea) = (without(&left, &right), without(&right, &left));
         if !(only_ours.is_empty() && only_kea.is_empty()) {
             found.push(Difference { message, ours: only_ours, kea: only_kea });
         }
@@ -166,8 +164,7 @@ fn differences(ours: &[Step], kea: &[Step]) -> Vec<Difference> {
     found
 }
 
-/// The lines that only the first list has. If a line stands twice in the first list, it must stand twice in the second
-/// too.
+/// The multiset difference of `lines` and `others`.
 fn without(lines: &[String], others: &[String]) -> Vec<String> {
     let mut others = others.to_vec();
     let mut rest = lines.to_vec();
@@ -186,11 +183,11 @@ mod tests {
     use super::*;
 
     fn step(message: &str, answer: &[&str]) -> Step {
-        Step { message: message.into(), answer: answer.iter().map(|line| (*line).into()).collect() }
+        Step { message: message.into(), response: answer.iter().map(|line| (*line).into()).collect() }
     }
 
     #[test]
-    fn only_what_differs_is_told() {
+    fn reports_only_differing_lines() {
         let ours = [step("1 Solicit", &["Advertise", "a", "a"]), step("2 Request", &["silence"])];
         let kea = [step("1 Solicit", &["Advertise", "a", "b"])];
         let found = differences(&ours, &kea);

@@ -13,54 +13,55 @@ use super::site;
 use crate::cluster::binary;
 use crate::netns::{Lab, Node, Proc, Side, wait_until};
 
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 const STORE: &str = "insecure_loopback = true\n[store]\nname = \"store-1\"\ncluster = \"lab\"\n\
     data = \"store-1.data\"\nlisten = \"[::1]:7547\"\n[[store.node]]\nname = \"store-1\"\naddress = \"[::1]:7547\"\n";
 const FRONTEND: &str = "insecure_loopback = true\n[frontend]\nname = \"fe-a\"\ncluster = \"lab\"\n\
     store = [\"[::1]:7547\"]\n[[interface]]\nname = \"eth0\"\nlink = \"lan\"\nrelays = true\n";
 const ADMIN: &str = "insecure_loopback = true\n[admin]\nstore = [\"[::1]:7547\"]\n";
 
-/// Starts both, applies the network and returns once the frontend owns a range of every pool.
+/// Starts both processes, applies the network and waits until the frontend owns a range of every pool.
 ///
 /// # Errors
-/// When a process does not come up in time; the message holds what the store said last.
+///
+/// On timeout. The error includes the store's last response.
 pub(super) fn start(lab: &Lab) -> Result<Vec<Proc>> {
-    let folder = lab.folder();
+    let dir = lab.dir();
     let network = site::ours();
     let files = [("store", STORE), ("frontend", FRONTEND), ("admin", ADMIN), ("network", &network)];
     for (name, text) in files {
-        let path = folder.join(format!("{name}.toml"));
+        let path = dir.join(format!("{name}.toml"));
         fs::write(&path, text).with_context(|| format!("cannot write {}", path.display()))?;
     }
     let run = |kind: &str| {
-        let file = folder.join(format!("{kind}.toml"));
-        let words = [binary().into_os_string(), kind.into(), "-c".into(), file.into()];
-        lab.spawn(Node::Frontend(Side::A), &words)
+        let file = dir.join(format!("{kind}.toml"));
+        let args = [binary().into_os_string(), kind.into(), "-c".into(), file.into()];
+        lab.spawn(Node::Frontend(Side::A), &args)
     };
     let processes = vec![run("store")?, run("frontend")?];
     let mut last = String::new();
-    let network = folder.join("network.toml").display().to_string();
+    let network = dir.join("network.toml").display().to_string();
     // The store refuses this until a leader is elected.
-    let applied = wait_until("the network configuration to be taken", PATIENCE, || {
-        let applied = admin(lab, folder, &["network", "apply", &network]);
+    let applied = wait_until("the network configuration to be applied", TIMEOUT, || {
+        let applied = admin(lab, dir, &["network", "apply", &network]);
         Ok(applied.map_err(|error| last = format!("{error:#}")).ok())
     });
     applied.with_context(|| last.clone())?;
-    let served = wait_until("ranges of all pools", PATIENCE, || {
-        let known = admin(lab, folder, &["frontends"])?;
-        last = known.to_string();
-        let ranges = known[0]["ranges_granted"].as_u64().unwrap_or(0);
+    let served = wait_until("ranges of all pools", TIMEOUT, || {
+        let frontends = admin(lab, dir, &["frontends"])?;
+        last = frontends.to_string();
+        let ranges = frontends[0]["ranges_granted"].as_u64().unwrap_or(0);
         Ok((usize::try_from(ranges)? >= site::POOLS.len()).then_some(()))
     });
     served.with_context(|| last.clone())?;
     Ok(processes)
 }
 
-fn admin(lab: &Lab, folder: &Path, words: &[&str]) -> Result<Value> {
+fn admin(lab: &Lab, dir: &Path, args: &[&str]) -> Result<Value> {
     let mut command = lab.command(Node::Frontend(Side::A), "timeout");
     command.arg("20").arg(binary()).args(["admin", "--output", "json", "-c"]);
-    let output = command.arg(folder.join("admin.toml")).args(words).output().context("cannot run admin")?;
-    let complaint = String::from_utf8_lossy(&output.stderr);
-    ensure!(output.status.success(), "admin {words:?} failed ({}): {}", output.status, complaint.trim());
-    serde_json::from_slice(&output.stdout).with_context(|| format!("admin {words:?} printed no JSON"))
+    let output = command.arg(dir.join("admin.toml")).args(args).output().context("cannot run admin")?;
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    ensure!(output.status.success(), "admin {args:?} failed ({}): {}", output.status, stderr.trim());
+    serde_json::from_slice(&output.stdout).with_context(|| format!("admin {args:?} printed no JSON"))
 }

@@ -1,7 +1,7 @@
-//! The differences as documents, and a check that the table of reasons is right.
+//! Checks the observed differences against the verdicts, and renders them as Markdown.
 //!
-//! Writes `docs/reference/kea-differences.md` (the reasons, for operators) and `found.md` beside this file (each
-//! script that differs), and compares the outcomes with the verdicts. Pure.
+//! Generates the text of `docs/reference/kea-differences.md` (the reasons, for operators) and of `found.md` in this
+//! directory (each script that differs). Performs no I/O.
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
@@ -9,60 +9,60 @@ use std::fmt::Write as _;
 use super::verdicts::{Entry, Verdict};
 use super::{Difference, Outcome};
 
-/// What is wrong with the table: differences without an entry, and entries whose difference does not occur.
+/// Lists differences without an entry in `table`, and entries whose difference did not occur.
 #[must_use]
-pub fn faults(outcomes: &[Outcome], table: &[Entry]) -> Vec<String> {
-    let judged: BTreeSet<&str> = table.iter().flat_map(|entry| entry.scripts).copied().collect();
-    let mut faults = Vec::new();
+pub fn mismatches(outcomes: &[Outcome], table: &[Entry]) -> Vec<String> {
+    let explained: BTreeSet<&str> = table.iter().flat_map(|entry| entry.scripts).copied().collect();
+    let mut mismatches = Vec::new();
     for outcome in outcomes {
-        let has_verdict = judged.contains(outcome.script);
+        let has_verdict = explained.contains(outcome.script);
         if !outcome.differences.is_empty() && !has_verdict {
-            faults.push(format!(
+            mismatches.push(format!(
                 "`{}` differs and has no verdict:\n{}",
                 outcome.script,
-                in_words(&outcome.differences)
+                format_differences(&outcome.differences)
             ));
         }
         for entry in table.iter().filter(|entry| has_verdict && entry.scripts.contains(&outcome.script)) {
-            if !shows(&outcome.differences, entry.sign) {
-                faults.push(format!(
-                    "`{}` does not differ, or no more for `{}`",
+            if !contains_marker(&outcome.differences, entry.marker) {
+                mismatches.push(format!(
+                    "`{}` does not show the difference `{}`",
                     outcome.script, entry.reason.title
                 ));
             }
         }
-        if outcome.is_stopped {
-            faults.push(format!("`{}` could not be played to its end with either server", outcome.script));
+        if outcome.aborted {
+            mismatches.push(format!("`{}` aborted against both servers", outcome.script));
         }
     }
     let known: BTreeSet<&str> = outcomes.iter().map(|outcome| outcome.script).collect();
-    faults.extend(judged.difference(&known).map(|name| format!("no script is called `{name}`")));
-    faults
+    mismatches.extend(explained.difference(&known).map(|name| format!("no script is called `{name}`")));
+    mismatches
 }
 
-/// Whether a line of these differences contains the sign. An empty sign matches any line.
-fn shows(differences: &[Difference], sign: &str) -> bool {
+/// Whether any differing line contains `marker`. An empty marker matches any line.
+fn contains_marker(differences: &[Difference], marker: &str) -> bool {
     differences.iter().any(|Difference { ours, kea, .. }| {
         let ours = ours.iter().map(|line| format!("ours: {line}"));
-        ours.chain(kea.iter().map(|line| format!("Kea: {line}"))).any(|line| line.contains(sign))
+        ours.chain(kea.iter().map(|line| format!("Kea: {line}"))).any(|line| line.contains(marker))
     })
 }
 
-/// Counts in one line.
+/// A one-line summary of the counts.
 #[must_use]
 pub fn summary(outcomes: &[Outcome], table: &[Entry]) -> String {
     let messages: usize = outcomes.iter().map(|outcome| outcome.messages).sum();
-    let alike = outcomes.iter().filter(|outcome| outcome.differences.is_empty()).count();
+    let identical = outcomes.iter().filter(|outcome| outcome.differences.is_empty()).count();
     let verdicts = |wanted| {
         let entries = table.iter().filter(|entry| entry.reason.verdict == wanted);
         let scripts: BTreeSet<&str> = entries.clone().flat_map(|entry| entry.scripts).copied().collect();
         format!("{} (reasons: {})", scripts.len(), entries.count())
     };
     format!(
-        "{} scripts, {messages} messages compared: {alike} identical, {} with intentional differences, {} with known defects",
+        "{} scripts, {messages} messages compared: {identical} identical, {} with intentional differences, {} with known defects",
         outcomes.len(),
-        verdicts(Verdict::Ours),
-        verdicts(Verdict::Mend)
+        verdicts(Verdict::Intentional),
+        verdicts(Verdict::Defect)
     )
 }
 
@@ -83,13 +83,15 @@ servers' responses for each case.
 #[must_use]
 pub fn page(table: &[Entry]) -> String {
     let mut text = PAGE_HEAD.to_owned();
-    for (verdict, title) in [(Verdict::Ours, "Intentional differences"), (Verdict::Mend, "Known defects")] {
+    for (verdict, title) in
+        [(Verdict::Intentional, "Intentional differences"), (Verdict::Defect, "Known defects")]
+    {
         if table.iter().all(|entry| entry.reason.verdict != verdict) {
             continue;
         }
         text += &format!("\n## {title}\n\n| Leasehold | Details | Reference |\n| --- | --- | --- |\n");
         for Entry { reason, .. } in table.iter().filter(|entry| entry.reason.verdict == verdict) {
-            text += &format!("| {} | {} | {} |\n", reason.title, reason.why, reason.decided_by);
+            text += &format!("| {} | {} | {} |\n", reason.title, reason.explanation, reason.references);
         }
     }
     text
@@ -114,8 +116,8 @@ memory and runs on one thread, so that it responds in order.
 #[must_use]
 pub fn list(outcomes: &[Outcome], table: &[Entry]) -> String {
     let mut text = LIST_HEAD.to_owned();
-    let mut line = |words: &str| {
-        text += words;
+    let mut line = |content: &str| {
+        text += content;
         text.push('\n');
     };
     line(&format!("\n{}.\n", summary(outcomes, table)));
@@ -146,7 +148,7 @@ pub fn list(outcomes: &[Outcome], table: &[Entry]) -> String {
     text
 }
 
-/// The lines of a difference in one cell of the table; only the first if there are very many.
+/// Joins lines into one table cell, truncated to [`CELL_LINES_MAX`].
 fn cell(lines: &[String]) -> String {
     let (shown, rest) = lines.split_at(lines.len().min(CELL_LINES_MAX));
     let mut text = shown.join("<br>");
@@ -162,13 +164,13 @@ fn reasons_of(script: &str, table: &[Entry]) -> String {
     entries.map(|entry| entry.reason.title).collect::<Vec<_>>().join("<br>")
 }
 
-fn in_words(differences: &[Difference]) -> String {
+fn format_differences(differences: &[Difference]) -> String {
     differences.iter().fold(String::new(), |mut text, Difference { message, ours, kea }| {
         // Writing into a String cannot fail.
         let _ = writeln!(text, "  {message}");
-        for (whose, lines) in [("ours", ours), ("Kea", kea)] {
+        for (server, lines) in [("ours", ours), ("Kea", kea)] {
             for line in lines {
-                let _ = writeln!(text, "    {whose:<4} {line}");
+                let _ = writeln!(text, "    {server:<4} {line}");
             }
         }
         text
@@ -181,9 +183,9 @@ mod tests {
     use super::*;
 
     const TABLE: &[Entry] = &[Entry {
-        reason: Reason { title: "t", verdict: Verdict::Mend, decided_by: "SV-1", why: "w" },
+        reason: Reason { title: "t", verdict: Verdict::Defect, references: "SV-1", explanation: "w" },
         scripts: &["known"],
-        sign: "ours: silence",
+        marker: "ours: silence",
     }];
 
     fn outcome(script: &'static str, differs: bool) -> Outcome {
@@ -193,22 +195,22 @@ mod tests {
             kea: vec!["Reply".into()],
         };
         let differences = if differs { vec![difference] } else { Vec::new() };
-        Outcome { group: "g", script, answers: Vec::new(), messages: 1, is_stopped: false, differences }
+        Outcome { group: "g", script, responses: Vec::new(), messages: 1, aborted: false, differences }
     }
 
     #[test]
-    fn what_has_no_verdict_and_a_verdict_without_difference_are_faults() {
-        assert!(faults(&[outcome("known", true), outcome("alike", false)], TABLE).is_empty());
-        assert_eq!(faults(&[outcome("known", false)], TABLE).len(), 1);
-        assert_eq!(faults(&[outcome("known", true), outcome("new", true)], TABLE).len(), 1);
-        assert_eq!(faults(&[outcome("other", false)], TABLE).len(), 1);
+    fn missing_and_stale_verdicts_are_mismatches() {
+        assert!(mismatches(&[outcome("known", true), outcome("alike", false)], TABLE).is_empty());
+        assert_eq!(mismatches(&[outcome("known", false)], TABLE).len(), 1);
+        assert_eq!(mismatches(&[outcome("known", true), outcome("new", true)], TABLE).len(), 1);
+        assert_eq!(mismatches(&[outcome("other", false)], TABLE).len(), 1);
         let mut changed = outcome("known", true);
         changed.differences[0].ours = vec!["Advertise".into()];
-        assert_eq!(faults(&[changed], TABLE).len(), 1, "the reason is gone, though the script differs");
+        assert_eq!(mismatches(&[changed], TABLE).len(), 1, "the reason is gone, though the script differs");
     }
 
     #[test]
-    fn the_list_names_each_difference_and_its_reason_and_the_page_the_reason_alone() {
+    fn list_shows_scripts_and_page_shows_only_reasons() {
         let text = list(&[outcome("known", true), outcome("alike", false)], TABLE);
         assert!(text.contains("| known | 1 Solicit | silence | Reply | t |"), "{text}");
         assert!(!text.contains("| alike"));

@@ -1,14 +1,11 @@
-//! The configuration of both servers: one description, written out for each.
-//!
-//! Links, pools, lifetimes and options are defined once, and written into both configuration files.
+//! Links, pools, lifetimes and options, defined once and rendered as each server's configuration.
 //!
 //! Kea 2.2 forces these choices:
-//! - Kea chooses a subnet by interface or by interface-id, but a subnet cannot have both. So the link `port` has the
-//!   interface-id, and the direct link `lan` has none.
-//! - Kea knows every free lease, a frontend only those in its own ranges. So each pool is granted to the one frontend
-//!   in one range. Our choice of a lease cannot be predicted, so pools are large enough that it hardly ever is one
-//!   that a script names.
-//! - Lifetimes are shorter than the MCLT. Kea has no MCLT, so our first lease must be a full one too.
+//! - Kea selects a subnet by interface or by Interface-Id, but a subnet cannot have both. So the link `port` has the
+//!   Interface-Id and the direct link `lan` has none.
+//! - Kea can assign any free lease, a frontend only those in its ranges. So each pool is a single range. Leasehold's
+//!   choice of lease is unpredictable, so pools are large enough that it rarely collides with a script's constants.
+//! - Kea has no MCLT, so lifetimes are shorter than the MCLT to make Leasehold's first lease a full one too.
 
 use std::fmt::Write as _;
 
@@ -21,20 +18,16 @@ pub const PREFERRED_SECS: u32 = 1800;
 /// Valid lifetime of all leases, seconds.
 pub const VALID_SECS: u32 = 3600;
 
-/// Leases in each pool that does not hold just one.
+/// Size of every pool except the single-lease ones.
 const RANGE_SIZE: u32 = 1 << 20;
 
-/// A link.
 pub struct Link {
-    /// Its name, the same for both.
     pub name: &'static str,
-    /// Its one prefix.
     pub prefix: &'static str,
-    /// Whether Rapid Commit is served.
     pub rapid_commit: bool,
-    /// The clients' interface of the server, for the direct link.
+    /// The server's interface, for the direct link.
     pub interface: Option<&'static str>,
-    /// The Interface-Id by which relays name the link.
+    /// The Interface-Id that selects this link.
     pub interface_id: Option<&'static str>,
     /// DNS servers of this link, which replace the global ones.
     pub dns_servers: &'static [&'static str],
@@ -43,7 +36,6 @@ pub struct Link {
 const PLAIN: Link =
     Link { name: "", prefix: "", rapid_commit: false, interface: None, interface_id: None, dns_servers: &[] };
 
-/// All links.
 pub const LINKS: &[Link] = &[
     Link { name: "lan", prefix: "2001:db8:1::/64", interface: Some("eth0"), ..PLAIN },
     Link {
@@ -61,17 +53,15 @@ pub const LINKS: &[Link] = &[
 
 /// A pool of [`RANGE_SIZE`] leases, or of one.
 pub struct Pool {
-    /// Its name.
     pub name: &'static str,
     /// The name of its link.
     pub link: &'static str,
-    /// What it leases from.
+    /// The prefix that leases are taken from.
     pub range: &'static str,
-    /// The length of what it leases: 128 for addresses.
+    /// The prefix length of its leases: 128 for addresses.
     pub length: u8,
 }
 
-/// All pools.
 pub const POOLS: &[Pool] = &[
     Pool { name: "lan-addresses", link: "lan", range: "2001:db8:1:0:1::/108", length: 128 },
     Pool { name: "lan-56", link: "lan", range: "2001:db8:1000::/36", length: 56 },
@@ -86,10 +76,10 @@ pub const POOLS: &[Pool] = &[
 /// The name of the pool from which a lease comes, by its address and length.
 #[must_use]
 pub fn pool_of(lease: Prefix) -> Option<&'static str> {
-    let fits = |pool: &&Pool| {
+    let contains = |pool: &&Pool| {
         lease.length == pool.length && pool.range.parse::<Prefix>().is_ok_and(|range| range.contains(lease))
     };
-    POOLS.iter().find(fits).map(|pool| pool.name)
+    POOLS.iter().find(contains).map(|pool| pool.name)
 }
 
 const DNS_SERVERS: &[&str] = &["2001:db8::53"];

@@ -2,94 +2,89 @@
 //!
 //! The test fails if a script differs and is not in the table, or if it is in the table and does not differ.
 
-/// Which server has to change.
+/// Whether Leasehold has to change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Verdict {
-    /// Our answer is right, or both are allowed.
-    Ours,
-    /// Our answer is wrong and has to be corrected.
-    Mend,
+    /// Leasehold's response is correct, or both are allowed.
+    Intentional,
+    /// Leasehold's response is wrong.
+    Defect,
 }
 
 /// Why answers differ.
 #[derive(Debug)]
 pub struct Reason {
-    /// In a few words.
     pub title: &'static str,
-    /// Who has to change.
     pub verdict: Verdict,
-    /// What decides: sections of RFCs, requirement ids.
-    pub decided_by: &'static str,
-    /// The argument.
-    pub why: &'static str,
+    /// RFC sections and requirement IDs.
+    pub references: &'static str,
+    pub explanation: &'static str,
 }
 
-/// A reason and the scripts in which it shows.
+/// A reason and the scripts it applies to.
 #[derive(Debug)]
 pub struct Entry {
-    /// The reason.
     pub reason: Reason,
     /// Names of scripts.
     pub scripts: &'static [&'static str],
-    /// A text that must occur in the difference of each of these scripts. Each line begins with `ours: ` or `Kea: `.
-    /// It is for scripts with several reasons, and shows that each reason still applies.
-    pub sign: &'static str,
+    /// Text that must occur in each script's differing lines, which start with `ours: ` or `Kea: `. For scripts with
+    /// several reasons, it verifies that this one still applies.
+    pub marker: &'static str,
 }
 
 impl Entry {
-    /// The same entry with this sign, for scripts that have other reasons too.
-    const fn told_by(self, sign: &'static str) -> Self {
-        Self { sign, ..self }
+    const fn with_marker(self, marker: &'static str) -> Self {
+        Self { marker, ..self }
     }
 }
 
-/// All reasons; those for which our answer has to be corrected come first.
+/// All reasons, defects first.
 pub const TABLE: &[Entry] = &[
-    ours(
+    intentional(
         "Client FQDN must be enabled",
         "RFC 4704 §6; DN-02 to DN-04",
         "Leasehold returns option 39 if `[names]` is configured or the client's reservation has a \
          `hostname`. Kea returns it by default.",
         &["Solicit with a name, asking for it", "Request with a name, asking for it"],
     ),
-    ours(
+    intentional(
         "Client FQDN is sent only on request",
         "RFC 4704 §6; DN-02",
         "A server may send option 39 only if the client's Option Request lists it. Kea sends it regardless.",
         &["Solicit with a name"],
     ),
-    ours(
+    intentional(
         "Relay-supplied options are sent only on request",
         "SV-202",
         "Kea forwards them even if the client did not request them.",
         &["Relay-supplied ERP domain, not asked for"],
     ),
-    ours(
+    intentional(
         "A retransmitted Solicit is offered the same address",
         "RFC 9915 §18.3.9; SV-303",
         "An Advertise shows what a Request would be assigned. Kea offers a different address each time, \
          even though the first is still free.",
         &["Solicit twice with one transaction id"],
     ),
-    ours(
+    intentional(
         "The first usable address hint is honoured",
         "RFC 9915 §18.3.9; SV-304",
         "An IA can contain several hints. Kea considers only the first.",
         &["Solicit hinting at an off-link and a free address"],
     ),
-    ours(
+    intentional(
         "Two IAs are offered different addresses",
         "RFC 9915 §21.4; SV-212",
         "If both IAs hint at one address, Kea offers it twice, although it can assign it only once.",
         &["Solicit hinting at one address in two IAs"],
     ),
-    ours(
+    intentional(
         "A returning client is offered its previous lease",
         "SV-363",
         "After a Release, Kea offers a different lease even if the previous one is still free.",
         &["Release, then Solicit"],
     ),
-    ours(
+    intentional(
         "Prefix length hints are honoured",
         "RFC 8168 §3.2; PD-04",
         "If no pool has the requested length, Leasehold delegates the longest shorter prefix. Kea 2.2 uses \
@@ -107,20 +102,20 @@ pub const TABLE: &[Entry] = &[
             "Request for another client's prefix, or else a length",
         ],
     ),
-    ours(
+    intentional(
         "An empty Option Request is valid",
         "RFC 9915 §21.7",
         "Kea drops the message.",
         &["Solicit asking for nothing", "Information-request with an empty Option Request"],
     ),
-    ours(
+    intentional(
         "Unicast client messages are dropped",
         "RFC 9915 §16; SV-134",
         "RFC 9915 requires this, but Kea responds. Set `legacy = true` under `[server]` for RFC 8415 \
          behaviour.",
         &["Request by unicast", "Renew by unicast", "Release by unicast"],
     ),
-    ours(
+    intentional(
         "A Request for an off-link address returns NotOnLink",
         "RFC 9915 §18.3.2; SV-311",
         "Kea assigns a different address instead.",
@@ -134,14 +129,14 @@ pub const TABLE: &[Entry] = &[
             "30 off-link addresses in one IA of a Request",
         ],
     ),
-    ours(
+    intentional(
         "A Confirm for `::` is ignored",
         "RFC 9915 §18.3.3; RFC 4291 §2.5.2; SV-322",
         "The unspecified address does not count, and a server must ignore a Confirm without addresses. Kea \
          returns NotOnLink.",
         &["Confirm of ::"],
     ),
-    ours(
+    intentional(
         "Clients on unconfigured links are ignored",
         "RFC 9915 §18.3.1, §18.3.3, §18.3.5; SV-155, SV-322",
         "Kea returns NotOnLink, NoAddrsAvail or NoBinding, sends global options, and releases leases by \
@@ -155,13 +150,13 @@ pub const TABLE: &[Entry] = &[
             "Link-address of no link inside, of a link outside",
         ],
     ),
-    ours(
+    intentional(
         "A Rebind without IAs is ignored",
         "RFC 9915 §18.3.5; SV-342",
         "Kea sends a Reply without IAs.",
         &["Rebind without any IA"],
     ),
-    ours(
+    intentional(
         "A Rebind does not withdraw unknown leases",
         "RFC 9915 §18.3.5; SV-332, SV-344",
         "A lease that is valid for the link but outside all pools may belong to another server. Leasehold \
@@ -171,7 +166,7 @@ pub const TABLE: &[Entry] = &[
             "Rebind by an unknown client of a prefix outside the pools",
         ],
     ),
-    ours(
+    intentional(
         "The Reply to a Release or Decline lists only IAs without a binding",
         "RFC 9915 §18.3.7, §18.3.8; SV-361, SV-371, SV-206",
         "Kea also lists the other IAs, each with status Success.",
@@ -194,8 +189,8 @@ pub const TABLE: &[Entry] = &[
             "Decline behind a relay",
         ],
     )
-    .told_by("1: Success"),
-    ours(
+    .with_marker("1: Success"),
+    intentional(
         "The Reply to a Release or Decline has top-level status Success",
         "RFC 9915 §18.3.7, §18.3.8; SV-361, SV-371",
         "Kea returns top-level NoBinding for a Release of an unknown IA, and no top-level status for a \
@@ -227,8 +222,8 @@ pub const TABLE: &[Entry] = &[
             "Decline behind a relay",
         ],
     )
-    .told_by("ours: Success"),
-    ours(
+    .with_marker("ours: Success"),
+    intentional(
         "NoBinding is returned only for IAs without a binding",
         "RFC 9915 §18.3.7, §18.3.8; SV-361, SV-371",
         "Kea also returns it when a Release or Decline omits the bound address or is retransmitted. \
@@ -242,48 +237,48 @@ pub const TABLE: &[Entry] = &[
             "Decline twice with one transaction id",
         ],
     )
-    .told_by("1: NoBinding"),
-    ours(
+    .with_marker("1: NoBinding"),
+    intentional(
         "The Reply to a Confirm has no configuration options",
         "RFC 9915 §18.3.3, §21.7",
         "Option Request does not apply to Confirm. Kea sends the requested options.",
         &["Confirm with options asked for"],
     ),
-    ours(
+    intentional(
         "A client has separate bindings on each link",
         "RFC 8987 §4.1; SV-107",
         "A Release on one link does not affect other links, which protects roaming clients and clients with \
          cloned DUIDs. Kea releases by address alone.",
         &["Release from another link"],
     )
-    .told_by("ours: IA_NA 1: NoBinding"),
-    ours(
+    .with_marker("ours: IA_NA 1: NoBinding"),
+    intentional(
         "An Information-request with an IA is dropped",
         "RFC 9915 §16.12",
         "RFC 9915 requires this, but Kea responds.",
         &["Information-request with IA_NA", "Information-request with IA_PD"],
     ),
-    ours(
+    intentional(
         "A message relayed more than 32 times is dropped",
         "RFC 9915 §7.6; SV-175",
         "The RFC allows nine relay levels. Kea still responds at 33.",
         &["Through 33 relays"],
     ),
-    ours(
+    intentional(
         "A link-local link-address does not select a link",
         "RFC 9915 §19.1.1; RFC 7969 §3.2; SV-153",
         "Such an address is ambiguous, so the link needs a `select` rule. Kea uses the receiving interface \
          or the next relay towards the server.",
         &["Link-address that is link-local", "Link-address that is link-local inside, an address outside"],
     ),
-    ours(
+    intentional(
         "The link-address takes precedence over the Interface-Id",
         "RFC 9915 §13.1; SV-152, SV-153",
         "Leasehold uses the Interface-Id when the link-address is `::` or link-local. Kea 2.2 prefers the \
          Interface-Id, but ignores it when the link-address is `::`.",
         &["Interface-Id of a link, link-address ::", "Interface-Id of a link, link-address of another"],
     ),
-    ours(
+    intentional(
         "Echo Request is supported",
         "RFC 4994 §5; SV-174",
         "Leasehold echoes the options that the relay lists, including unknown ones. Kea 2.2 does not \
@@ -295,7 +290,7 @@ pub const TABLE: &[Entry] = &[
             "Echo Request at the outer level",
         ],
     ),
-    ours(
+    intentional(
         "A message is dropped if an option that affects the response is truncated",
         "SV-111",
         "Other trailing bytes are ignored, because some versions of dhcpcd send them. Kea ignores both.",
@@ -309,7 +304,7 @@ pub const TABLE: &[Entry] = &[
             "Relay-supplied options that are cut",
         ],
     ),
-    ours(
+    intentional(
         "A message with an invalid option length is dropped",
         "RFC 9915 §21; SV-111",
         "This applies to fixed-size options that affect the response. Kea ignores the extra bytes or the \
@@ -324,7 +319,7 @@ pub const TABLE: &[Entry] = &[
             "IAPREFIX of length 255",
         ],
     ),
-    ours(
+    intentional(
         "Malformed informational options are ignored",
         "RFC 9915 §16; SV-108",
         "These options only describe the client, its vendor or its port. Kea drops the message, or loses \
@@ -338,13 +333,13 @@ pub const TABLE: &[Entry] = &[
             "A Remote-Id of 3 octets",
         ],
     ),
-    ours(
+    intentional(
         "A DUID can be 130 bytes long",
         "RFC 9915 §11.1; SV-106",
         "The RFC allows a two-byte type plus 128 bytes. Kea limits the total to 128.",
         &["A Client ID of 130 octets"],
     ),
-    ours(
+    intentional(
         "A malformed Client FQDN or IA_TA is ignored",
         "RFC 9915 §16; V-01, SV-108",
         "Leasehold serves the rest of the message. Kea drops it.",
@@ -354,14 +349,14 @@ pub const TABLE: &[Entry] = &[
             "IA_TA of 3 octets",
         ],
     ),
-    ours(
+    intentional(
         "Nested IAs are ignored",
         "RFC 9915 §16; OP-01, SV-132",
         "Leasehold serves the outer IA. Kea reads only 1500 bytes of a datagram, which truncates a deeply \
          nested IA.",
         &["A hundred levels of IA_NA in IA_NA"],
     ),
-    ours(
+    intentional(
         "If a singleton option is repeated, the first instance is used",
         "RFC 9915 §16, §21; SV-109, SV-110",
         "Kea drops a message with a second Client ID or Server ID, assigns a lease to each IA with a \
@@ -376,7 +371,7 @@ pub const TABLE: &[Entry] = &[
             "Two Relay Messages",
         ],
     ),
-    ours(
+    intentional(
         "A message is limited to 32 IAs, 256 options, 256 requested codes and 4096 bytes",
         "SEC-06",
         "These limits bound the processing time. Kea reads the first 1500 bytes of a datagram and responds \
@@ -388,13 +383,13 @@ pub const TABLE: &[Entry] = &[
             "A message of 5000 octets in fragments",
         ],
     ),
-    ours(
+    intentional(
         "A client is limited to eight leases per link by default",
         "SEC-02, SV-303",
         "The limit, `leases_per_client`, also applies to offers. Kea has no such limit.",
         &["20 IAs"],
     ),
-    ours(
+    intentional(
         "A Relay-reply is dropped",
         "RFC 9915 §16.14",
         "Only servers send this message. Kea treats it as a Relay-forward.",
@@ -402,11 +397,15 @@ pub const TABLE: &[Entry] = &[
     ),
 ];
 
-const fn ours(
+const fn intentional(
     title: &'static str,
-    decided_by: &'static str,
-    why: &'static str,
+    references: &'static str,
+    explanation: &'static str,
     scripts: &'static [&'static str],
 ) -> Entry {
-    Entry { reason: Reason { title, verdict: Verdict::Ours, decided_by, why }, scripts, sign: "" }
+    Entry {
+        reason: Reason { title, verdict: Verdict::Intentional, references, explanation },
+        scripts,
+        marker: "",
+    }
 }

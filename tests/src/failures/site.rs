@@ -1,7 +1,7 @@
-//! The place where failures happen: a cluster that serves, clients of every kind, and the judge of their traffic.
+//! The fixture for failure tests: a running cluster, its clients and the traffic checker.
 //!
-//! The clients are generated ones that renew, generated ones that are new, `dhclient` and `dhcpcd`, each group in its
-//! own namespace. All are on the frontends' own link, so both frontends hear every message.
+//! There are generated renewing clients, generated new clients, `dhclient` and `dhcpcd`, each group in its own
+//! namespace. All are on the frontends' link, so both frontends receive every message.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -11,53 +11,50 @@ use anyhow::{Context as _, Result};
 use leasehold::load::client::Behaviour;
 use leasehold::load::message::ClientDuid;
 use leasehold::load::{Outcome, Plan, Run, Target};
-use leasehold_proto::words::Prefix;
+use leasehold_proto::types::Prefix;
 
-use super::judge::Judge;
+use super::checker::TrafficChecker;
 use crate::interop::{Deployment, Setup};
-use crate::netns::{Ask, Capture, Dhclient, Dhcpcd, Lab, Node, Place, ScriptedClient, wait_until};
+use crate::netns::{Capture, ClientMode, Dhclient, Dhcpcd, Lab, Node, Place, ScriptedClient, wait_until};
 
-/// How often each regular client renews.
 const RENEW_EVERY: Duration = Duration::from_secs(1);
-/// How long it may take until normal service before a failure is reached.
-const PATIENCE: Duration = Duration::from_secs(30);
+/// Timeout for reaching the steady state before a failure.
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Lifetimes short enough for real clients to renew while a failure lasts, T1 being half the preferred lifetime.
 pub const PREFERRED_SECS: u64 = 16;
 /// Longer than any failure lasts.
 const VALID_SECS: u64 = 120;
 
-/// A cluster in the lab, with clients at work.
+/// A cluster in the lab, under client load.
 pub struct Site<'lab> {
-    /// The network.
     pub lab: &'lab Lab,
-    /// The cluster.
     pub cluster: Deployment<'lab>,
     /// The namespaces of the clients that renew, and of the new clients.
     pub load_nodes: [Node; 2],
     /// The real clients, with their namespaces.
     pub clients: Vec<(Node, Box<dyn ScriptedClient + 'lab>)>,
-    judge: Arc<Mutex<Judge>>,
+    checker: Arc<Mutex<TrafficChecker>>,
     capture: Option<Capture>,
     loads: Vec<Run>,
-    work: Work,
+    workload: Workload,
 }
 
-/// What generated clients do.
+/// The generated load.
 #[derive(Clone, Copy, Debug)]
-pub struct Work {
-    /// Regular clients, each with an address and a prefix, renewing every second.
-    pub regulars: u32,
-    /// How many new clients come in a second, each for an address, renewing at T1.
-    pub newcomers_per_second: u32,
-    /// The longest time for which they work; [`Site::end_loads`] ends it earlier.
-    pub longest: Duration,
+pub struct Workload {
+    /// Clients that hold an address and a prefix and renew every second.
+    pub renewing_clients: u32,
+    /// Each new client requests an address and renews at T1.
+    pub new_clients_per_second: u32,
+    /// [`Site::stop_loads`] can end the load earlier.
+    pub max_duration: Duration,
 }
 
-impl Default for Work {
-    /// Enough clients that some are at work whenever a failure begins, and few enough for a small machine.
+impl Default for Workload {
+    /// Enough clients that some are mid-exchange whenever a failure starts, but few enough for a small machine.
     fn default() -> Self {
-        Self { regulars: 200, newcomers_per_second: 40, longest: Duration::from_secs(120) }
+        Self { renewing_clients: 200, new_clients_per_second: 40, max_duration: Duration::from_secs(120) }
     }
 }
 
@@ -68,22 +65,23 @@ pub fn setup() -> Setup {
 }
 
 impl<'lab> Site<'lab> {
-    /// Brings a cluster up, listens on the clients' link, and starts all clients.
+    /// Starts the capture, the cluster and all clients.
     ///
     /// # Errors
-    /// When a process does not come up, or a socket cannot be had.
-    pub fn start(lab: &'lab Lab, setup: Setup, work: Work) -> Result<Self> {
-        let judge = Arc::new(Mutex::new(Judge::default()));
-        let seen = Arc::clone(&judge);
+    ///
+    /// If a process fails to start or a socket cannot be opened.
+    pub fn start(lab: &'lab Lab, setup: Setup, workload: Workload) -> Result<Self> {
+        let checker = Arc::new(Mutex::new(TrafficChecker::default()));
+        let seen = Arc::clone(&checker);
         let capture = lab.capture("near", move |datagram| {
-            seen.lock().unwrap_or_else(PoisonError::into_inner).see(datagram);
+            seen.lock().unwrap_or_else(PoisonError::into_inner).observe(datagram);
         })?;
         let cluster = Deployment::start_with(lab, setup)?;
         let load_nodes = [lab.add_client(Place::Direct)?, lab.add_client(Place::Direct)?];
         let [first, second] = [lab.add_client(Place::Direct)?, lab.add_client(Place::Direct)?];
         let mut clients: Vec<(Node, Box<dyn ScriptedClient + 'lab>)> = vec![
-            (first, Box::new(Dhclient::new(lab, first, Ask::Both)?)),
-            (second, Box::new(Dhcpcd::new(lab, second, Ask::Both)?)),
+            (first, Box::new(Dhclient::new(lab, first, ClientMode::Both)?)),
+            (second, Box::new(Dhcpcd::new(lab, second, ClientMode::Both)?)),
         ];
         for (_, client) in &mut clients {
             client.start()?;
@@ -91,59 +89,61 @@ impl<'lab> Site<'lab> {
         let loads = vec![
             start_load(lab, load_nodes[0], |target| Plan {
                 behaviour: behaviour(true, Some(RENEW_EVERY)),
-                ..plan(target, work, work.regulars, 1)
+                ..plan(target, workload, workload.renewing_clients, 1)
             })?,
             start_load(lab, load_nodes[1], |target| {
-                let seconds = u32::try_from(work.longest.as_secs()).unwrap_or(u32::MAX);
-                let rate_per_sec = Some(f64::from(work.newcomers_per_second));
-                let clients = work.newcomers_per_second.saturating_mul(seconds);
-                Plan { avalanche: None, rate_per_sec, ..plan(target, work, clients, 2) }
+                let seconds = u32::try_from(workload.max_duration.as_secs()).unwrap_or(u32::MAX);
+                let rate_per_sec = Some(f64::from(workload.new_clients_per_second));
+                let clients = workload.new_clients_per_second.saturating_mul(seconds);
+                Plan { avalanche: None, rate_per_sec, ..plan(target, workload, clients, 2) }
             })?,
         ];
-        Ok(Self { lab, cluster, load_nodes, clients, judge, capture: Some(capture), loads, work })
+        Ok(Self { lab, cluster, load_nodes, clients, checker, capture: Some(capture), loads, workload })
     }
 
-    /// Waits for normal service: all regular and all real clients hold leases, and the store knows them. Returns the
-    /// committed leases.
+    /// Waits until all renewing and real clients hold committed leases, and returns the committed leases.
     ///
     /// # Errors
-    /// When this is not reached within 30 s.
-    pub fn calm(&self) -> Result<BTreeMap<Prefix, String>> {
+    ///
+    /// If that takes more than 30 s.
+    pub fn wait_steady(&self) -> Result<BTreeMap<Prefix, String>> {
         for (_, client) in &self.clients {
-            client.wait_for(0, &crate::netns::Reason::Bound, PATIENCE)?;
+            client.wait_for(0, &crate::netns::Reason::Bound, TIMEOUT)?;
         }
-        let generated = 2 * self.work.regulars + self.work.newcomers_per_second;
+        let generated = 2 * self.workload.renewing_clients + self.workload.new_clients_per_second;
         let wanted = usize::try_from(generated)? + 2 * self.clients.len();
-        wait_until("the leases of all clients in the store", PATIENCE, || {
+        wait_until("the leases of all clients in the store", TIMEOUT, || {
             let committed = self.committed()?;
             Ok((committed.len() >= wanted).then_some(committed))
         })
     }
 
-    /// Active leases as the store has them, with their holders.
+    /// The store's active leases and their clients.
     ///
     /// # Errors
-    /// When the store does not answer.
+    ///
+    /// If the store is unreachable.
     pub fn committed(&self) -> Result<BTreeMap<Prefix, String>> {
-        prefixes(self.cluster.active()?)
+        prefixes(self.cluster.active_leases()?)
     }
 
-    /// As [`Site::committed`], but asks this store node first.
+    /// Like [`Site::committed`], but queries this store node first.
     ///
     /// # Errors
-    /// When it does not answer, and does not name a leader that does.
+    ///
+    /// If neither it nor the leader it redirects to responds.
     pub fn committed_at(&self, node: Node) -> Result<BTreeMap<Prefix, String>> {
-        prefixes(self.cluster.active_at(node)?)
+        prefixes(self.cluster.active_leases_at(node)?)
     }
 
     /// Reads what has been captured so far.
-    pub fn look<T>(&self, look: impl FnOnce(&Judge) -> T) -> T {
-        look(&self.judge.lock().unwrap_or_else(PoisonError::into_inner))
+    pub fn with_checker<T>(&self, f: impl FnOnce(&TrafficChecker) -> T) -> T {
+        f(&self.checker.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
-    /// Lets the clients work for this time, during a failure or after it.
-    pub fn go_on(&self, span: Duration) {
-        std::thread::sleep(span);
+    /// Sleeps while the load continues.
+    pub fn run_for(&self, duration: Duration) {
+        std::thread::sleep(duration);
     }
 
     /// Ends the generated clients, after waiting some seconds for the last answers. Returns their results: first for
@@ -151,7 +151,7 @@ impl<'lab> Site<'lab> {
     ///
     /// # Errors
     /// When a load ended by an error.
-    pub fn end_loads(&mut self) -> Result<Vec<Outcome>> {
+    pub fn stop_loads(&mut self) -> Result<Vec<Outcome>> {
         self.loads.iter().for_each(Run::finish_early);
         self.loads.drain(..).map(|load| load.join().context("a load failed")).collect()
     }
@@ -160,17 +160,18 @@ impl<'lab> Site<'lab> {
     ///
     /// # Errors
     /// When the capture had failed before.
-    pub fn end_capture(&mut self) -> Result<u32> {
-        self.capture.take().context("the capture was ended before")?.stop()
+    pub fn stop_capture(&mut self) -> Result<u32> {
+        self.capture.take().context("the capture is already stopped")?.stop()
     }
 }
 
-/// The present time, by the clock of the capture.
+/// The current time on the capture's clock.
 ///
 /// # Errors
-/// When the machine's clock is before 1970.
+///
+/// If the system clock is before 1970.
 pub fn now() -> Result<Duration> {
-    SystemTime::now().duration_since(UNIX_EPOCH).context("the clock stands before 1970")
+    SystemTime::now().duration_since(UNIX_EPOCH).context("the clock is before 1970")
 }
 
 /// Whether a DUID belongs to a generated client.
@@ -190,8 +191,8 @@ fn behaviour(prefixes: bool, renew_after: Option<Duration>) -> Behaviour {
     Behaviour { addresses: true, prefixes, rapid_commit: false, renew_after }
 }
 
-/// All clients start within a second. The plan leaves them time to catch up if one of their turns comes late.
-fn plan(target: Target, work: Work, clients: u32, seed: u64) -> Plan {
+/// All clients start within a second. The rate has headroom, so that they can catch up after a delay.
+fn plan(target: Target, workload: Workload, clients: u32, seed: u64) -> Plan {
     Plan {
         avalanche: None,
         target,
@@ -200,7 +201,7 @@ fn plan(target: Target, work: Work, clients: u32, seed: u64) -> Plan {
         rate_per_sec: Some(f64::from(clients) * 1.25),
         renews_when_due: false,
         in_flight: None,
-        duration: work.longest,
+        duration: workload.max_duration,
         cycle: false,
         release_at_end: false,
         grace: Duration::from_secs(5),

@@ -8,7 +8,6 @@ use crate::table;
 
 const HEAD: &str = "failure | longest wait Renew, ms | longest wait new lease, ms | committed leases lost | given twice | note";
 
-/// One line.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Line {
     /// What failed.
@@ -17,18 +16,17 @@ pub struct Line {
     pub renew_ms: u64,
     /// The longest wait of a generated client from its first Solicit to the Reply, milliseconds.
     pub new_ms: u64,
-    /// Leases that were committed before the failure and are not on record afterwards.
+    /// Leases committed before the failure and missing afterwards.
     pub lost: usize,
     /// Replies that promised a lease which another client held.
-    pub given_twice: u64,
-    /// What else was seen.
+    pub duplicates: u64,
     pub note: String,
 }
 
 impl fmt::Display for Line {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { failure, renew_ms, new_ms, lost, given_twice, note } = self;
-        write!(out, "{failure} | {renew_ms} | {new_ms} | {lost} | {given_twice} | {note}")
+        let Self { failure, renew_ms, new_ms, lost, duplicates, note } = self;
+        write!(out, "{failure} | {renew_ms} | {new_ms} | {lost} | {duplicates} | {note}")
     }
 }
 

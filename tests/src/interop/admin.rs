@@ -1,4 +1,4 @@
-//! What tests ask of a [`Deployment`], and tell it, through `leasehold admin`.
+//! Queries and controls a [`Deployment`] through `leasehold admin`.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -7,30 +7,31 @@ use anyhow::{Context as _, Result, ensure};
 use serde_json::Value;
 
 use super::layout::{STORES, name_of};
-use super::{Deployment, PATIENCE};
+use super::{Deployment, TIMEOUT};
 use crate::cluster::binary;
 use crate::netns::{Node, Side, wait_until};
 
-/// How long one `leasehold admin` may take, as the `timeout` command reads it.
+/// Seconds per `leasehold admin` call, as an argument for `timeout`.
 const ADMIN_TIMEOUT: &str = "20";
 
 impl Deployment<'_> {
-    /// Waits until the store reports that these frontends are live and own ranges.
+    /// Waits until the store reports that these frontends are up and own ranges.
     ///
     /// # Errors
-    /// When they do not within 30 s; the message holds what the store knows.
+    ///
+    /// After 30 s. The error includes the store's last response.
     pub fn wait_serving(&self, sides: &[Side]) -> Result<()> {
         let mut last = String::new();
-        let served = wait_until("the frontends to serve", PATIENCE, || {
+        let served = wait_until("the frontends to serve", TIMEOUT, || {
             // The store may have no leader for a moment.
-            let known = match self.admin(&["frontends"]) {
-                Ok(known) => known,
+            let frontends = match self.admin(&["frontends"]) {
+                Ok(frontends) => frontends,
                 Err(error) => {
                     last = format!("{error:#}");
                     return Ok(None);
                 }
             };
-            let list = known.as_array().map(Vec::as_slice).unwrap_or_default();
+            let list = frontends.as_array().map(Vec::as_slice).unwrap_or_default();
             let serves = |side: &Side| {
                 let name = name_of(Node::Frontend(*side)).ok();
                 list.iter().any(|f| {
@@ -40,7 +41,7 @@ impl Deployment<'_> {
                         && f["ranges_granted"].as_u64() > Some(0)
                 })
             };
-            last = known.to_string();
+            last = frontends.to_string();
             Ok(sides.iter().all(serves).then_some(()))
         });
         served.with_context(|| last.clone())
@@ -49,9 +50,10 @@ impl Deployment<'_> {
     /// Waits for the store's leader and returns its node.
     ///
     /// # Errors
-    /// When none does within 30 s.
+    ///
+    /// If there is none within 30 s.
     pub fn leader(&self) -> Result<Node> {
-        wait_until("a leader of the store", PATIENCE, || {
+        wait_until("a leader of the store", TIMEOUT, || {
             let Ok(status) = self.admin(&["status"]) else { return Ok(None) };
             let name = status["leader"].as_str().unwrap_or_default();
             Ok(STORES.map(Node::Store).find(|node| name_of(*node).is_ok_and(|own| own == name)))
@@ -65,7 +67,7 @@ impl Deployment<'_> {
     pub fn move_leader(&mut self) -> Result<()> {
         let leader = self.leader()?;
         self.kill_node(leader)?;
-        wait_until("another leader", PATIENCE, || Ok((self.leader()? != leader).then_some(())))?;
+        wait_until("another leader", TIMEOUT, || Ok((self.leader()? != leader).then_some(())))?;
         self.run(leader)?;
         self.wait_caught_up(leader)
     }
@@ -76,9 +78,9 @@ impl Deployment<'_> {
     /// When it has not within 30 s.
     pub fn wait_caught_up(&self, node: Node) -> Result<()> {
         let applied = |status: &Value| status["applied_index"].as_u64();
-        let leaders = wait_until("the leader's status", PATIENCE, || Ok(self.admin(&["status"]).ok()))?;
-        let goal = applied(&leaders).with_context(|| format!("no index in {leaders}"))?;
-        wait_until(&format!("{node} to catch up"), PATIENCE, || {
+        let leader_status = wait_until("the leader's status", TIMEOUT, || Ok(self.admin(&["status"]).ok()))?;
+        let goal = applied(&leader_status).with_context(|| format!("no index in {leader_status}"))?;
+        wait_until(&format!("{node} to catch up"), TIMEOUT, || {
             // A node that cannot be reached has not caught up yet.
             let own = self.admin_at(node, &["--stale", "status"]).ok();
             Ok(own.filter(|status| applied(status) >= Some(goal)).map(drop))
@@ -90,65 +92,62 @@ impl Deployment<'_> {
     /// # Errors
     /// As [`Deployment::admin`].
     pub fn apply(&self, network: &str) -> Result<()> {
-        let file = self.folder.join("network.toml");
+        let file = self.dir.join("network.toml");
         fs::write(&file, network).context("cannot write the network file")?;
         self.admin(&["network", "apply", &file.display().to_string()]).map(drop)
     }
 
-    /// The JSON output of `leasehold admin WORDS --output json`, from any store node that answers.
+    /// Runs `leasehold admin` with `args` against any store node, and returns its JSON output.
     ///
     /// # Errors
-    /// When the command fails, does not end within 20 s, or prints no JSON.
-    pub fn admin(&self, words: &[&str]) -> Result<Value> {
-        self.admin_by("admin", words)
-    }
-
-    /// As [`Deployment::admin`], but asks this store node. It may name the leader, which is then asked.
     ///
-    /// # Errors
-    /// As [`Deployment::admin`].
-    pub fn admin_at(&self, node: Node, words: &[&str]) -> Result<Value> {
-        self.admin_by(&format!("admin-{}", name_of(node)?), words)
+    /// If the command fails, takes more than 20 s or prints no JSON.
+    pub fn admin(&self, args: &[&str]) -> Result<Value> {
+        self.admin_with_profile("admin", args)
     }
 
-    fn admin_by(&self, profile: &str, words: &[&str]) -> Result<Value> {
+    /// Like [`Deployment::admin`], but contacts this store node, which may redirect to the leader.
+    pub fn admin_at(&self, node: Node, args: &[&str]) -> Result<Value> {
+        self.admin_with_profile(&format!("admin-{}", name_of(node)?), args)
+    }
+
+    fn admin_with_profile(&self, profile: &str, args: &[&str]) -> Result<Value> {
         let mut command = self.lab.command(Node::Core, "timeout");
         command.arg(ADMIN_TIMEOUT).arg(binary()).args(["admin", "--output", "json", "-c"]);
-        command.arg(self.folder.join(format!("{profile}.toml"))).args(words);
+        command.arg(self.dir.join(format!("{profile}.toml"))).args(args);
         let output = command.output().context("cannot run leasehold admin")?;
-        let complaint = String::from_utf8_lossy(&output.stderr);
-        ensure!(output.status.success(), "admin {words:?} failed ({}): {}", output.status, complaint.trim());
-        serde_json::from_slice(&output.stdout).with_context(|| format!("admin {words:?} printed no JSON"))
+        let stderr = String::from_utf8_lossy(&output.stderr);
+        ensure!(output.status.success(), "admin {args:?} failed ({}): {}", output.status, stderr.trim());
+        serde_json::from_slice(&output.stdout).with_context(|| format!("admin {args:?} printed no JSON"))
     }
 
-    /// The active leases on record: the client's DUID by address or `prefix/length`.
+    /// Maps each active lease (address or `prefix/length`) to its client's DUID.
     ///
     /// # Errors
+    ///
     /// As [`Deployment::admin`].
-    pub fn active(&self) -> Result<BTreeMap<String, String>> {
-        active_of(&self.admin(&ACTIVE)?)
+    pub fn active_leases(&self) -> Result<BTreeMap<String, String>> {
+        duids_by_lease(&self.admin(&ACTIVE)?)
     }
 
-    /// As [`Deployment::active`], but asks this store node first.
-    ///
-    /// # Errors
-    /// As [`Deployment::admin`].
-    pub fn active_at(&self, node: Node) -> Result<BTreeMap<String, String>> {
-        active_of(&self.admin_at(node, &ACTIVE)?)
+    /// Like [`Deployment::active_leases`], but queries this store node first.
+    pub fn active_leases_at(&self, node: Node) -> Result<BTreeMap<String, String>> {
+        duids_by_lease(&self.admin_at(node, &ACTIVE)?)
     }
 
-    /// The state of every lease on record, by address or `prefix/length`, in the store's words.
+    /// Maps each recorded lease (address or `prefix/length`) to its state name.
     ///
     /// # Errors
+    ///
     /// As [`Deployment::admin`].
-    pub fn states(&self) -> Result<BTreeMap<String, String>> {
+    pub fn lease_states(&self) -> Result<BTreeMap<String, String>> {
         column(&self.admin(&["leases"])?, "state")
     }
 }
 
 const ACTIVE: [&str; 3] = ["leases", "--state", "active"];
 
-fn active_of(listed: &Value) -> Result<BTreeMap<String, String>> {
+fn duids_by_lease(listed: &Value) -> Result<BTreeMap<String, String>> {
     column(listed, "duid")
 }
 

@@ -1,4 +1,4 @@
-//! The files of a cluster in the lab: certificates, a configuration for each process, the network, administrators.
+//! Writes a lab cluster's certificates, node files, network file and admin profiles.
 
 use std::fmt::Write as _;
 use std::fs;
@@ -8,7 +8,7 @@ use anyhow::{Context as _, Result, bail};
 use leasehold::certs::{CertificateAuthority, Validity};
 use leasehold_proto::identity::Role;
 
-use super::{ENDLESS, Setup};
+use super::{INFINITE, Setup};
 use crate::netns::{Lab, Node, Side};
 
 pub(super) const SIDES: [Side; 2] = [Side::A, Side::B];
@@ -31,7 +31,7 @@ buckets = "hot-standby"
 /// The frontends' own link and the one behind the relay: name and prefix.
 const LINKS: [(&str, &str); 2] = [("lan", "2001:db8:1::/64"), ("far", "2001:db8:2::/64")];
 
-/// Each pool: its name, its link, and what it leases, as the network file says it.
+/// Each pool's name, link and range in network file syntax.
 const POOLS: [(&str, &str, &str); 4] = [
     ("lan-addresses", "lan", "addresses = \"2001:db8:1:0:1::/80\""),
     ("far-addresses", "far", "addresses = \"2001:db8:2:0:1::/80\""),
@@ -56,26 +56,26 @@ pub(crate) fn name_of(node: Node) -> Result<String> {
 
 /// The cluster's files.
 pub(super) struct Layout<'a> {
-    folder: &'a Path,
+    dir: &'a Path,
     setup: &'a Setup,
     /// Name and `[ADDRESS]:PORT` of each store node.
     stores: Vec<(String, String)>,
 }
 
 impl<'a> Layout<'a> {
-    pub(super) fn new(lab: &Lab, folder: &'a Path, setup: &'a Setup) -> Result<Self> {
+    pub(super) fn new(lab: &Lab, dir: &'a Path, setup: &'a Setup) -> Result<Self> {
         let address = |n| {
             let node = Node::Store(n);
             Ok((name_of(node)?, format!("[{}]:7547", lab.store_address(node)?)))
         };
-        Ok(Self { folder, setup, stores: STORES.map(address).collect::<Result<_>>()? })
+        Ok(Self { dir, setup, stores: STORES.map(address).collect::<Result<_>>()? })
     }
 
     pub(super) fn write(&self) -> Result<()> {
-        let certificates = self.folder.join("certs");
-        let authority = CertificateAuthority::create(&certificates, "lab")?;
+        let certificates = self.dir.join("certs");
+        let ca = CertificateAuthority::create(&certificates, "lab")?;
         let certify = |role: Role, name: &str| -> Result<String> {
-            authority.issue(role, name, Validity::days(30)?, &certificates)?;
+            ca.issue(role, name, Validity::days(30)?, &certificates)?;
             let file = format!("certs/{}-{name}", role.as_str());
             Ok(format!("\n[tls]\nca = \"certs/ca.pem\"\ncert = \"{file}.pem\"\nkey = \"{file}.key\"\n"))
         };
@@ -89,21 +89,21 @@ impl<'a> Layout<'a> {
             let own = format!(
                 "name = \"{name}\"\ncluster = \"lab\"\ndata = \"{name}.data\"\nlisten = \"{address}\""
             );
-            self.file(name, &format!("[store]\n{own}\n{nodes}{tls}{}", self.setup.added.store))?;
+            self.file(name, &format!("[store]\n{own}\n{nodes}{tls}{}", self.setup.extra.store))?;
         }
         let list: Vec<String> = self.stores.iter().map(|(_, address)| format!("\"{address}\"")).collect();
         let list = list.join(", ");
         for side in SIDES {
             let name = name_of(Node::Frontend(side))?;
             let tls = certify(Role::Frontend, &name)?;
-            // Labs that run side by side would share the usual lock file.
+            // Concurrent labs would otherwise share the default lock file.
             let own = format!(
                 "name = \"{name}\"\ncluster = \"lab\"\nstore = [{list}]\nlock_file = \"{name}.lock\""
             );
             let interface = "[[interface]]\nname = \"eth0\"\nlink = \"lan\"\nrelays = true";
             self.file(
                 &name,
-                &format!("[frontend]\n{own}\n\n{interface}\n{tls}{}", self.setup.added.frontend),
+                &format!("[frontend]\n{own}\n\n{interface}\n{tls}{}", self.setup.extra.frontend),
             )?;
         }
         let tls = certify(Role::Admin, "admin")?;
@@ -126,27 +126,27 @@ impl<'a> Layout<'a> {
         for (name, link, what) in POOLS {
             let (preferred, valid) = (lifetime(*preferred_secs), lifetime(*valid_secs));
             let lifetimes = format!("preferred_lifetime = \"{preferred}\"\nvalid_lifetime = \"{valid}\"");
-            let autonomy = autonomy.map(|span| format!("autonomy = \"{span}\"\n")).unwrap_or_default();
+            let autonomy =
+                autonomy.map(|duration| format!("autonomy = \"{duration}\"\n")).unwrap_or_default();
             let _ = write!(
                 network,
                 "\n[[pool]]\nname = \"{name}\"\nlink = \"{link}\"\n{what}\n{lifetimes}\n{autonomy}"
             );
         }
-        network + &self.setup.added.network
+        network + &self.setup.extra.network
     }
 
     fn file(&self, name: &str, text: &str) -> Result<()> {
-        let path = self.folder.join(format!("{name}.toml"));
+        let path = self.dir.join(format!("{name}.toml"));
         fs::write(&path, text).with_context(|| format!("cannot write {}", path.display()))
     }
 }
 
-/// A lifetime as the network file says it.
+/// Formats a lifetime for the network file.
 fn lifetime(secs: u64) -> String {
-    if secs == ENDLESS { "infinite".to_owned() } else { format!("{secs}s") }
+    if secs == INFINITE { "infinite".to_owned() } else { format!("{secs}s") }
 }
 
-/// Where a cluster's files lie.
-pub(super) fn folder_of(lab: &Lab) -> PathBuf {
-    lab.folder().join("leasehold")
+pub(super) fn cluster_dir(lab: &Lab) -> PathBuf {
+    lab.dir().join("leasehold")
 }

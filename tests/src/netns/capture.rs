@@ -1,10 +1,8 @@
-//! Reads every UDP datagram that passes one of the lab's bridges. Tests judge by this traffic and not by what
-//! processes report.
+//! Captures the UDP datagrams on one of the lab's bridges, so that tests need not trust what processes report.
 //!
-//! A packet socket in the namespace of the bridges is read by its own thread, which ends when this value is dropped.
-//! Frames that the kernel dropped because the reader was late are counted ([`Capture::stop`]), so that "nothing was
-//! seen" never means "nothing was read". All times are when the kernel saw the frame, by one clock for all namespaces.
-//! Source: packet(7).
+//! A dedicated thread reads a packet(7) socket in the bridges' namespace. [`Capture::stop`] returns the number of
+//! frames the kernel dropped, so that missed traffic is not mistaken for absent traffic. Timestamps come from the
+//! kernel and use one clock for all namespaces.
 
 use std::io::IoSliceMut;
 use std::net::Ipv6Addr;
@@ -22,59 +20,57 @@ use nix::sys::time::{TimeSpec, TimeVal, TimeValLike as _};
 use super::lab::Lab;
 use super::node::Node;
 
-/// Size of the buffer for frames that wait while the reader does not get the processor, in octets.
+/// Socket buffer size in bytes. It holds frames while the reader is descheduled.
 const BUFFER_LEN: usize = 16 << 20;
-/// How long one read may block. This is also how long the end of the thread may take.
+/// Maximum time that a read blocks, and thus that stopping the thread takes.
 const READ_TIMEOUT_MS: i64 = 100;
-/// The longest IPv6 packet that is not a jumbogram, octets.
+/// The largest IPv6 packet other than a jumbogram, in bytes.
 const PACKET_LEN_MAX: usize = 65_575;
 
 const IPV6_HEADER_LEN: usize = 40;
 const UDP_HEADER_LEN: usize = 8;
 const NEXT_HEADER_UDP: u8 = 17;
 
-/// One UDP datagram, as it passed.
+/// A captured UDP datagram.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Datagram<'a> {
-    /// When the kernel saw it, by the machine's clock. Use it only for differences.
+    /// The kernel's wall-clock timestamp. Use it only for differences.
     pub at: Duration,
-    /// Where it came from.
     pub source: (Ipv6Addr, u16),
-    /// Where it goes.
     pub destination: (Ipv6Addr, u16),
-    /// What it holds.
     pub payload: &'a [u8],
 }
 
 /// A running capture; it ends when this value is dropped.
 #[derive(Debug)]
 pub struct Capture {
-    ending: Arc<AtomicBool>,
+    stopping: Arc<AtomicBool>,
     thread: Option<JoinHandle<Result<u32>>>,
 }
 
 impl Lab {
-    /// Starts to capture the traffic of a bridge (`near`, `far` or `store`). Fragments are not put together: the
-    /// DHCPv6 messages of this lab fit into one frame.
+    /// Starts capturing on a bridge (`near`, `far` or `store`). Fragments are not reassembled, since the lab's DHCPv6
+    /// messages fit in one frame.
     ///
     /// # Errors
-    /// When there is no such bridge or the kernel refuses.
+    ///
+    /// If the bridge does not exist or the socket cannot be opened.
     pub fn capture(
         &self,
         bridge: &str,
-        mut see: impl FnMut(&Datagram<'_>) + Send + 'static,
+        mut on_datagram: impl FnMut(&Datagram<'_>) + Send + 'static,
     ) -> Result<Capture> {
         // A bridge passes forwarded frames to a packet socket only while the bridge is promiscuous.
         self.ip(Node::Core, &["link", "set", bridge, "promisc", "on"])?;
         let socket = self.inside(Node::Core, || open(bridge))?;
         let socket = socket.with_context(|| format!("cannot capture on the bridge {bridge}"))?;
-        let ending = Arc::new(AtomicBool::new(false));
-        let end = Arc::clone(&ending);
+        let stopping = Arc::new(AtomicBool::new(false));
+        let stop_flag = Arc::clone(&stopping);
         let thread = std::thread::Builder::new()
             .name("capture".to_owned())
-            .spawn(move || read(&socket, &end, &mut see))
+            .spawn(move || read(&socket, &stop_flag, &mut on_datagram))
             .context("no thread for the capture")?;
-        Ok(Capture { ending, thread: Some(thread) })
+        Ok(Capture { stopping, thread: Some(thread) })
     }
 }
 
@@ -84,7 +80,7 @@ impl Capture {
     /// # Errors
     /// When reading the socket had failed.
     pub fn stop(mut self) -> Result<u32> {
-        self.ending.store(true, Ordering::Relaxed);
+        self.stopping.store(true, Ordering::Relaxed);
         let thread = self.thread.take().context("a capture is stopped once")?;
         thread.join().map_err(|_| anyhow!("the capture's thread panicked"))?
     }
@@ -92,9 +88,9 @@ impl Capture {
 
 impl Drop for Capture {
     fn drop(&mut self) {
-        self.ending.store(true, Ordering::Relaxed);
+        self.stopping.store(true, Ordering::Relaxed);
         if let Some(thread) = self.thread.take() {
-            // Nobody asked for the thread's error, so it does not matter.
+            // Only `stop` reports the thread's error.
             let _ = thread.join();
         }
     }
@@ -105,8 +101,8 @@ impl Drop for Capture {
 fn open(interface: &str) -> Result<OwnedFd> {
     let index = nix::net::if_::if_nametoindex(interface)?;
     let ethertype = u16::try_from(libc::ETH_P_IPV6)?.to_be();
-    // Protocol 0 hears nothing until it is bound to the interface, so no frame of another one slips in.
-    // SAFETY: no pointer is passed; what is returned is a new descriptor that nobody else owns.
+    // With protocol 0 the socket receives nothing until bound, so it never sees other interfaces.
+    // SAFETY: no pointers are passed, and the returned descriptor is new and exclusively owned.
     let socket = unsafe {
         let number = Errno::result(libc::socket(libc::AF_PACKET, libc::SOCK_DGRAM | libc::SOCK_CLOEXEC, 0))?;
         OwnedFd::from_raw_fd(number)
@@ -147,31 +143,31 @@ fn dropped(socket: &OwnedFd) -> Result<u32> {
     Ok(statistics.tp_drops)
 }
 
-/// Reads until the capture has been told to end and no frame is left. Returns how many frames were dropped.
-fn read(socket: &OwnedFd, ending: &AtomicBool, see: &mut dyn FnMut(&Datagram<'_>)) -> Result<u32> {
+/// Reads until `stopping` is set and the socket is drained. Returns the number of dropped frames.
+fn read(socket: &OwnedFd, stopping: &AtomicBool, on_datagram: &mut dyn FnMut(&Datagram<'_>)) -> Result<u32> {
     let mut buffer = vec![0; PACKET_LEN_MAX];
     let mut control = nix::cmsg_space!(TimeSpec);
     loop {
         // Check this before reading, so that every frame from before the end is read.
-        let last = ending.load(Ordering::Relaxed);
+        let last = stopping.load(Ordering::Relaxed);
         let mut slices = [IoSliceMut::new(&mut buffer)];
         let flags = if last { MsgFlags::MSG_DONTWAIT } else { MsgFlags::empty() };
         let (length, at) = match recvmsg::<()>(socket.as_raw_fd(), &mut slices, Some(&mut control), flags) {
-            Ok(message) => (message.bytes, stamp(message.cmsgs()?)),
+            Ok(message) => (message.bytes, timestamp(message.cmsgs()?)),
             Err(Errno::EAGAIN) if last => return dropped(socket),
             Err(Errno::EAGAIN | Errno::EINTR) => continue,
             Err(errno) => return Err(errno).context("cannot read the capture's socket"),
         };
-        ensure!(at.is_some(), "the kernel gave a frame no time");
+        ensure!(at.is_some(), "a frame has no timestamp");
         if let (Some(at), Some(packet)) = (at, buffer.get(..length))
             && let Some(datagram) = datagram(at, packet)
         {
-            see(&datagram);
+            on_datagram(&datagram);
         }
     }
 }
 
-fn stamp(mut controls: impl Iterator<Item = ControlMessageOwned>) -> Option<Duration> {
+fn timestamp(mut controls: impl Iterator<Item = ControlMessageOwned>) -> Option<Duration> {
     controls.find_map(|control| match control {
         ControlMessageOwned::ScmTimestampns(time) => Some(Duration::from(time)),
         _ => None,
@@ -185,12 +181,12 @@ fn datagram(at: Duration, packet: &[u8]) -> Option<Datagram<'_>> {
         return None;
     }
     let address = |at: usize| {
-        let octets: [u8; 16] = header.get(at..at + 16)?.try_into().ok()?;
-        Some(Ipv6Addr::from(octets))
+        let bytes: [u8; 16] = header.get(at..at + 16)?.try_into().ok()?;
+        Some(Ipv6Addr::from(bytes))
     };
     let (udp, body) = rest.split_at_checked(UDP_HEADER_LEN)?;
     let number = |at: usize| u16::from_be_bytes([udp[at], udp[at + 1]]);
-    // Frames may be padded, so the length in the header counts.
+    // Frames may be padded, so use the length from the UDP header.
     let payload = body.get(..usize::from(number(4)).checked_sub(UDP_HEADER_LEN)?)?;
     Some(Datagram { at, source: (address(8)?, number(0)), destination: (address(24)?, number(2)), payload })
 }
@@ -205,8 +201,8 @@ mod tests {
 
     #[test]
     #[ignore = "needs root"]
-    fn what_passes_between_two_others_is_seen_once() {
-        in_lab("what_passes_between_two_others_is_seen_once", |lab| {
+    fn bridged_datagram_is_captured_once() {
+        in_lab("bridged_datagram_is_captured_once", |lab| {
             let client = lab.add_client(Place::Direct)?;
             let (sender, seen) = mpsc::channel();
             let capture = lab.capture("near", move |datagram| {
@@ -217,9 +213,9 @@ mod tests {
             })?;
             let index = lab.inside(client, || nix::net::if_::if_nametoindex("eth0"))??;
             let socket = lab.inside(client, || UdpSocket::bind("[::]:0"))??;
-            for word in ["one", "two"] {
+            for text in ["one", "two"] {
                 let target = std::net::SocketAddrV6::new("ff02::1:2".parse()?, 5007, 0, index);
-                socket.send_to(word.as_bytes(), target)?;
+                socket.send_to(text.as_bytes(), target)?;
             }
             assert_eq!(seen.recv_timeout(Duration::from_secs(5))?, b"one");
             assert_eq!(seen.recv_timeout(Duration::from_secs(5))?, b"two");
@@ -231,17 +227,17 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_udp_datagram_is_passed_over() {
+    fn non_udp_and_malformed_packets_are_ignored() {
         let mut packet = vec![0; IPV6_HEADER_LEN + UDP_HEADER_LEN + 3];
         packet[0] = 0x60;
         packet[6] = NEXT_HEADER_UDP;
         packet[IPV6_HEADER_LEN + 3] = 99;
         packet[IPV6_HEADER_LEN + 5] = 10;
         let seen = datagram(Duration::ZERO, &packet).unwrap();
-        assert_eq!((seen.destination.1, seen.payload.len()), (99, 2), "padding is no payload");
-        for (at, octet) in [(0, 0x40), (6, 58), (IPV6_HEADER_LEN + 5, 7), (IPV6_HEADER_LEN + 5, 12)] {
+        assert_eq!((seen.destination.1, seen.payload.len()), (99, 2), "padding is excluded");
+        for (at, byte) in [(0, 0x40), (6, 58), (IPV6_HEADER_LEN + 5, 7), (IPV6_HEADER_LEN + 5, 12)] {
             let mut other = packet.clone();
-            other[at] = octet;
+            other[at] = byte;
             assert_eq!(datagram(Duration::ZERO, &other), None);
         }
         assert_eq!(datagram(Duration::ZERO, &packet[..45]), None);

@@ -1,8 +1,7 @@
-//! What scenarios need from any DHCPv6 client.
+//! The interface between scenarios and DHCPv6 clients.
 //!
-//! The drivers of all client programs implement [`DhcpClient`]. Those of programs that report every change to a script
-//! also implement [`ScriptedClient`]. An [`Outcome`] is an address and a prefix that such a client obtained or
-//! extended.
+//! Every driver implements [`DhcpClient`]. Drivers for programs that report changes to a hook script also implement
+//! [`ScriptedClient`], which returns obtained or extended leases as an [`Outcome`].
 
 use std::net::Ipv6Addr;
 use std::time::Duration;
@@ -12,16 +11,12 @@ use anyhow::{Context as _, Result};
 use super::event::{ClientEvent, Prefix, Reason};
 use super::wait_until;
 
-/// Messages whose sending a client logs.
+/// Message types that a client logs when it sends them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Message {
-    /// Solicit.
     Solicit,
-    /// Renew, to the server that gave the lease.
     Renew,
-    /// Rebind, to any server.
     Rebind,
-    /// Release.
     Release,
 }
 
@@ -38,15 +33,14 @@ pub struct Outcome {
     pub valid_secs: u32,
     /// The server's DUID.
     pub server_id: Vec<u8>,
-    /// DNS servers.
     pub dns_servers: Vec<Ipv6Addr>,
-    /// Search list, names without the last dot.
+    /// Search list, without trailing dots.
     pub dns_search: Vec<String>,
 }
 
-/// What a client asks for.
+/// What a client requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Ask {
+pub enum ClientMode {
     /// One address: an IA_NA.
     Address,
     /// One prefix: an IA_PD.
@@ -57,13 +51,11 @@ pub enum Ask {
     Information,
 }
 
-impl Ask {
-    /// Whether an IA_NA is asked for.
+impl ClientMode {
     pub fn has_address(self) -> bool {
         matches!(self, Self::Address | Self::Both)
     }
 
-    /// Whether an IA_PD is asked for.
     pub fn has_prefix(self) -> bool {
         matches!(self, Self::Prefix | Self::Both)
     }
@@ -76,21 +68,21 @@ pub enum Ability {
     Confirm,
     /// Sends a Decline for an address that duplicate address detection finds in use (RFC 9915 §18.2.8).
     Decline,
-    /// Sends a Release when it is told to end (RFC 9915 §18.2.7).
+    /// Sends a Release on shutdown (RFC 9915 §18.2.7).
     Release,
     /// Accepts Reconfigure, and sends a Renew when a Reconfigure asks for one (RFC 9915 §18.2.11).
     Reconfigure,
     /// Sends a Rebind or an Information-request when a Reconfigure asks for one.
-    ReconfigureOtherwise,
+    ReconfigureOtherTypes,
     /// Refuses a Reconfigure that it has received before (RFC 9915 §20.3).
     RefuseReplay,
 }
 
-/// What a client's own log says of the Reconfigures that it was sent.
+/// Counts of accepted and refused Reconfigures, from a client's log.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Verdicts {
     /// How many had a valid digest and were accepted.
-    pub genuine: usize,
+    pub accepted: usize,
     /// How many it refused for their digest or replay value.
     pub refused: usize,
 }
@@ -101,7 +93,7 @@ pub trait DhcpClient {
     fn program(&self) -> &'static str;
 
     /// Why the program cannot do something, or `None` if it can.
-    fn lacks(&self, ability: Ability) -> Option<&'static str>;
+    fn unsupported_reason(&self, ability: Ability) -> Option<&'static str>;
 
     /// What the client has logged about Reconfigures since it was started; all zero if it does not support them.
     fn verdicts(&self) -> Verdicts {
@@ -114,17 +106,19 @@ pub trait DhcpClient {
     /// When it runs already or cannot be started.
     fn start(&mut self) -> Result<()>;
 
-    /// Ends the client at once, as a loss of power does: no message is sent, its files are kept.
+    /// Kills the client as a power loss would: it sends nothing and keeps its files.
     ///
     /// # Errors
-    /// When it is not running, or has ended by itself.
+    ///
+    /// If it is not running or has already exited.
     fn crash(&mut self) -> Result<()>;
 
-    /// Whether the client has ended by itself after it was started. It may be started again then.
+    /// Whether the client has exited on its own. If so, it can be started again.
     ///
     /// # Errors
-    /// When the kernel reports an error.
-    fn has_ended(&mut self) -> Result<bool>;
+    ///
+    /// If its status cannot be read.
+    fn has_exited(&mut self) -> Result<bool>;
 
     /// Starts a client that has crashed, with the files that it left.
     ///
@@ -132,14 +126,15 @@ pub trait DhcpClient {
     /// When it runs already or cannot be started.
     fn restart(&mut self) -> Result<()>;
 
-    /// Makes the client release what it holds and end; returns when it has ended.
+    /// Makes the client release its leases, and waits for it to exit.
     ///
     /// # Errors
-    /// When it is not running, cannot release, or does not end in time.
+    ///
+    /// If it is not running, does not support Release, or times out.
     fn release(&mut self) -> Result<()>;
 }
 
-/// A client that runs a script at every change, so that the changes are recorded, and that can be told to rebind.
+/// A client that records every change through a hook script, and can be forced to rebind.
 pub trait ScriptedClient: DhcpClient {
     /// Makes the client send a Rebind now for what it holds.
     ///
@@ -159,7 +154,8 @@ pub trait ScriptedClient: DhcpClient {
     /// Waits until events with `reason`, after the first `since` events, have reported an address and a prefix.
     ///
     /// # Errors
-    /// When `timeout` passes; the message holds the events.
+    ///
+    /// On timeout. The error includes the events.
     fn wait_for(&self, since: usize, reason: &Reason, timeout: Duration) -> Result<Outcome> {
         let what = format!("{reason:?} in {}", self.program());
         let outcome = wait_until(&what, timeout, || Ok(outcome(self.events()?.get(since..), reason)));
@@ -171,9 +167,9 @@ pub trait ScriptedClient: DhcpClient {
 
 /// The address and the prefix last reported by events with `reason`, once both are known.
 fn outcome(events: Option<&[ClientEvent]>, reason: &Reason) -> Option<Outcome> {
-    let told = || events.unwrap_or_default().iter().rev().filter(|event| event.reason == *reason);
-    let with_address = told().find(|event| event.address.is_some())?;
-    let with_prefix = told().find(|event| event.prefix.is_some())?;
+    let matching = || events.unwrap_or_default().iter().rev().filter(|event| event.reason == *reason);
+    let with_address = matching().find(|event| event.address.is_some())?;
+    let with_prefix = matching().find(|event| event.prefix.is_some())?;
     Some(Outcome {
         at: with_address.at.max(with_prefix.at),
         address: with_address.address?,

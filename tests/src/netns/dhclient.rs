@@ -1,18 +1,17 @@
-//! ISC `dhclient -6` as a client of the lab.
+//! Driver for ISC `dhclient -6`.
 //!
 //! Pitfalls:
-//! - It binds to a link-local address and gives up when that is missing or tentative (the lab turns detection off).
-//! - With `-N -P` it asks for an address and a prefix in one exchange. Its script runs once for each.
-//! - It leaves duplicate address detection to its script: if the script exits with 3 on BOUND6, REBIND6 or REBOOT6, it
-//!   declines. Debian's script never does this; ours waits for the kernel's result. Where detection is on, the kernel
-//!   removes a duplicate with a finite lifetime, and marks one without.
-//! - Its DUID is stored with its leases; `-D LL` gives the same DUID again after they are lost.
-//! - It cannot be told to rebind while it runs. If it is killed (SIGKILL, so that nothing is sent) and started again
-//!   with a lease file that holds a prefix, it sends a Rebind (RFC 9915 §18.2.12: a delegated prefix is verified by
-//!   Rebind). With addresses only it would send a Confirm.
-//! - Release is a second run with `-r` and the same files, once the first is gone. It sends one Release and ends
-//!   without waiting for an answer, contrary to RFC 9915 §18.2.7, so a lost one is not repeated.
-//! - Paths given to it must be absolute, and the lease file must exist.
+//! - It binds to a link-local address and exits if that is missing or tentative (the lab disables DAD).
+//! - With `-N -P` it requests an address and a prefix in one exchange, and runs its script once for each.
+//! - It leaves DAD to its script, and declines if that exits with 3 on BOUND6, REBIND6 or REBOOT6. Debian's script
+//!   never does; this one waits for the kernel's result. With DAD enabled, the kernel removes a duplicate with a
+//!   finite lifetime and flags an infinite one.
+//! - Its DUID is stored with its leases; `-D LL` keeps it stable when they are lost.
+//! - It cannot be forced to rebind while running. After SIGKILL (so that nothing is sent) and a restart with a prefix
+//!   in its lease file, it sends a Rebind (RFC 9915 §18.2.12). With addresses only, it sends a Confirm.
+//! - Releasing takes a second run with `-r` and the same files, after the first has exited. Contrary to RFC 9915
+//!   §18.2.7, it sends one Release and exits without waiting or retransmitting.
+//! - Paths must be absolute, and the lease file must exist.
 
 use std::ffi::OsString;
 use std::fs;
@@ -22,7 +21,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 
-use super::client::{Ability, Ask, DhcpClient, Message, ScriptedClient};
+use super::client::{Ability, ClientMode, DhcpClient, Message, ScriptedClient};
 use super::event::{ClientEvent, RECORD, parse_events};
 use super::lab::Lab;
 use super::node::Node;
@@ -58,8 +57,8 @@ pub struct Dhclient<'lab> {
     lab: &'lab Lab,
     node: Node,
     program: Program,
-    ask: Ask,
-    folder: PathBuf,
+    mode: ClientMode,
+    dir: PathBuf,
     running: Option<Proc>,
     past_output: String,
 }
@@ -69,46 +68,46 @@ impl<'lab> Dhclient<'lab> {
     ///
     /// # Errors
     /// When the program is not available or files cannot be written.
-    pub fn new(lab: &'lab Lab, node: Node, ask: Ask) -> Result<Self> {
+    pub fn new(lab: &'lab Lab, node: Node, mode: ClientMode) -> Result<Self> {
         let program = debian::program("dhclient")?;
-        let folder = lab.folder().join(format!("dhclient-{node}"));
-        fs::create_dir_all(&folder).with_context(|| format!("cannot create {}", folder.display()))?;
-        let client = Self { lab, node, program, ask, folder, running: None, past_output: String::new() };
-        // The IAID is a part of a random hardware address. As text, it may have a quotation mark that dhclient writes
-        // into its leases and cannot read again.
+        let dir = lab.dir().join(format!("dhclient-{node}"));
+        fs::create_dir_all(&dir).with_context(|| format!("cannot create {}", dir.display()))?;
+        let client = Self { lab, node, program, mode, dir, running: None, past_output: String::new() };
+        // The IAID is derived from a random hardware address. As text it may contain a quotation mark, which dhclient
+        // writes to its lease file but cannot parse.
         client.write(
             "config",
             "lease-id-format hex;\nalso request dhcp6.name-servers, dhcp6.domain-search;\n",
         )?;
-        let events = client.folder.join("events");
+        let events = client.dir.join("events");
         client.write("script", &format!("#!/bin/sh\nevents={}\n{RECORD}{APPLY}", events.display()))?;
-        let script = client.folder.join("script");
+        let script = client.dir.join("script");
         fs::set_permissions(&script, fs::Permissions::from_mode(0o755))
             .context("cannot make a script executable")?;
         Ok(client)
     }
 
     fn write(&self, name: &str, text: &str) -> Result<()> {
-        let path = self.folder.join(name);
+        let path = self.dir.join(name);
         fs::write(&path, text).with_context(|| format!("cannot write {}", path.display()))
     }
 
-    fn spawn(&self, first: &[&str]) -> Result<Proc> {
-        let mut words = self.program.words();
-        words.extend(["-6", "-d", "-v", "-D", "LL"].map(OsString::from));
-        let asks: &[&str] = match self.ask {
-            Ask::Address => &["-N"],
-            Ask::Prefix => &["-P"],
-            Ask::Both => &["-N", "-P"],
-            Ask::Information => &["-S"],
+    fn spawn(&self, extra_args: &[&str]) -> Result<Proc> {
+        let mut argv = self.program.argv();
+        argv.extend(["-6", "-d", "-v", "-D", "LL"].map(OsString::from));
+        let mode_args: &[&str] = match self.mode {
+            ClientMode::Address => &["-N"],
+            ClientMode::Prefix => &["-P"],
+            ClientMode::Both => &["-N", "-P"],
+            ClientMode::Information => &["-S"],
         };
-        words.extend(asks.iter().map(OsString::from));
-        words.extend(first.iter().map(OsString::from));
+        argv.extend(mode_args.iter().map(OsString::from));
+        argv.extend(extra_args.iter().map(OsString::from));
         for (option, name) in [("-cf", "config"), ("-lf", "leases"), ("-pf", "pid"), ("-sf", "script")] {
-            words.extend([option.into(), self.folder.join(name).into_os_string()]);
+            argv.extend([option.into(), self.dir.join(name).into_os_string()]);
         }
-        words.push("eth0".into());
-        self.lab.spawn(self.node, &words)
+        argv.push("eth0".into());
+        self.lab.spawn(self.node, &argv)
     }
 }
 
@@ -117,11 +116,11 @@ impl DhcpClient for Dhclient<'_> {
         "dhclient -6"
     }
 
-    fn lacks(&self, ability: Ability) -> Option<&'static str> {
+    fn unsupported_reason(&self, ability: Ability) -> Option<&'static str> {
         match ability {
             Ability::Confirm | Ability::Decline | Ability::Release => None,
-            Ability::Reconfigure | Ability::ReconfigureOtherwise | Ability::RefuseReplay => {
-                Some("version 4.4.3 has no code that takes one")
+            Ability::Reconfigure | Ability::ReconfigureOtherTypes | Ability::RefuseReplay => {
+                Some("version 4.4.3 does not implement Reconfigure")
             }
         }
     }
@@ -139,21 +138,21 @@ impl DhcpClient for Dhclient<'_> {
     fn crash(&mut self) -> Result<()> {
         let mut process = self.running.take().context("dhclient is not running")?;
         if let Some(status) = process.status()? {
-            anyhow::bail!("dhclient has ended by itself ({status}): {}", process.output());
+            anyhow::bail!("dhclient exited unexpectedly ({status}): {}", process.output());
         }
         process.kill()?;
         self.past_output += &process.output();
         Ok(())
     }
 
-    fn has_ended(&mut self) -> Result<bool> {
+    fn has_exited(&mut self) -> Result<bool> {
         let Some(process) = &mut self.running else { return Ok(false) };
-        let ended = process.status()?.is_some();
-        if ended {
+        let exited = process.status()?.is_some();
+        if exited {
             self.past_output += &process.output();
             self.running = None;
         }
-        Ok(ended)
+        Ok(exited)
     }
 
     fn restart(&mut self) -> Result<()> {
@@ -165,7 +164,7 @@ impl DhcpClient for Dhclient<'_> {
     fn release(&mut self) -> Result<()> {
         self.crash()?;
         // The killed process left this file behind. With it, -r would signal whatever process has that id now.
-        let pid_file = self.folder.join("pid");
+        let pid_file = self.dir.join("pid");
         if pid_file.exists() {
             fs::remove_file(&pid_file).with_context(|| format!("cannot remove {}", pid_file.display()))?;
         }
@@ -195,7 +194,7 @@ impl ScriptedClient for Dhclient<'_> {
     }
 
     fn events(&self) -> Result<Vec<ClientEvent>> {
-        let path = self.folder.join("events");
+        let path = self.dir.join("events");
         parse_events(&fs::read_to_string(&path).with_context(|| format!("cannot read {}", path.display()))?)
     }
 }

@@ -1,23 +1,20 @@
-//! Roy Marples' `dhcpcd` as a client of the lab, DHCPv6 only.
+//! Driver for Roy Marples' `dhcpcd`, DHCPv6 only.
 //!
 //! Pitfalls:
-//! - Its folders are compiled in: `/var/lib/dhcpcd` (DUID, leases) and `/run/dhcpcd` (pid, sockets). `ip netns exec`
-//!   makes a private mount namespace anyway. There, memory file systems are mounted over `/var/lib` and `/run`, and a
-//!   folder of the lab becomes `/var/lib/dhcpcd`. The program is copied first, since its own folder might be hidden by
-//!   that.
-//! - If a user `dhcpcd` exists, it drops privileges to that user and changes into a chroot. To make all machines
-//!   behave alike, a copy of `/etc/passwd` without this user is mounted over the real one. Then it prints `no such
-//!   user` and goes on.
-//! - Without `noipv6rs` it waits for a router's advertisement before it solicits. `nodev` turns off the use of udev.
-//! - SIGHUP makes it start over from its lease, which for a lease with a prefix is a Rebind (script reason
-//!   RECONFIGURE, then REBIND6). SIGALRM makes it release and end; it sends one Release and waits for no answer.
-//!   SIGTERM removes addresses and sends nothing.
-//! - It leaves duplicate address detection to the kernel, and ignores the result (seen with 9.4.1). If a duplicate
-//!   stays tentative, it waits for the end of detection. If the kernel removed the duplicate, it sets the address
-//!   again when it renews.
-//! - It sends Reconfigure Accept only if it is told to ask for that option, and then it asks only for options that are
-//!   given by their DHCPv6 names. Of a Reconfigure it checks the digest, and that the replay value is not the last one
-//!   (9.4.1 should refuse all values that are not higher, but its comparison ignores the sign).
+//! - `/var/lib/dhcpcd` (DUID, leases) and `/run/dhcpcd` (pid, sockets) are compiled in. In the mount namespace of `ip
+//!   netns exec`, the launcher mounts a tmpfs on `/var/lib` and `/run`, and a lab directory on `/var/lib/dhcpcd`. The
+//!   binary is copied first, since these mounts could hide it.
+//! - If a user `dhcpcd` exists, it drops privileges and chroots. For uniform behaviour, an `/etc/passwd` without that
+//!   user is mounted; it then prints `no such user` and continues.
+//! - Without `noipv6rs` it waits for a Router Advertisement before soliciting. `nodev` disables udev.
+//! - SIGHUP restarts it from its lease, which with a prefix means a Rebind (script reason RECONFIGURE, then REBIND6).
+//!   On SIGALRM it sends one Release and exits without waiting. On SIGTERM it removes its addresses and sends
+//!   nothing.
+//! - It leaves DAD to the kernel and ignores the result (9.4.1). If a duplicate stays tentative, it keeps waiting for
+//!   DAD to finish. If the kernel removed the duplicate, it re-adds the address on renewal.
+//! - It sends Reconfigure Accept only if configured to request that option, and then requests only options listed by
+//!   their DHCPv6 names. It checks a Reconfigure's digest, and that the replay value differs from the last one (9.4.1
+//!   should refuse any value that is not higher, but its comparison ignores the sign).
 //! - It delays its first Solicit by up to a second (RFC 9915 §18.2.1, SOL_MAX_DELAY).
 
 use std::ffi::OsString;
@@ -29,7 +26,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, ensure};
 use nix::sys::signal::Signal;
 
-use super::client::{Ability, Ask, DhcpClient, Message, ScriptedClient, Verdicts};
+use super::client::{Ability, ClientMode, DhcpClient, Message, ScriptedClient, Verdicts};
 use super::event::{ClientEvent, RECORD, parse_events};
 use super::lab::Lab;
 use super::node::Node;
@@ -39,11 +36,11 @@ use crate::debian;
 /// How long the program may take to end after its release.
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// No other protocol, and nothing outside the lab is touched. The options to ask for are appended.
+/// DHCPv6 only, with no effects outside the lab. The IA settings are appended.
 const CONFIG: &str = "duid\nipv6only\nnoipv6rs\nnodev\nnohook resolv.conf, hostname, timesyncd\n\
     option dhcp6_name_servers, dhcp6_domain_search, dhcp6_reconfigure_accept\ninterface eth0\nipv6\n";
 
-/// Replaces the compiled-in folders and becomes the program; `$1` is the client's folder.
+/// Mounts over the compiled-in directories and `exec`s the program. `$1` is the client's directory.
 const LAUNCH: &str = r#"#!/bin/sh
 set -e
 folder=$1
@@ -63,8 +60,8 @@ exec "$@"
 pub struct Dhcpcd<'lab> {
     lab: &'lab Lab,
     node: Node,
-    words: Vec<OsString>,
-    folder: PathBuf,
+    argv: Vec<OsString>,
+    dir: PathBuf,
     running: Option<Proc>,
     past_output: String,
 }
@@ -74,39 +71,33 @@ impl<'lab> Dhcpcd<'lab> {
     ///
     /// # Errors
     /// When the program is not available or files cannot be written.
-    pub fn new(lab: &'lab Lab, node: Node, ask: Ask) -> Result<Self> {
+    pub fn new(lab: &'lab Lab, node: Node, mode: ClientMode) -> Result<Self> {
         let program = debian::program("dhcpcd")?;
-        let folder = lab.folder().join(format!("dhcpcd-{node}"));
-        fs::create_dir_all(folder.join("lib"))
-            .with_context(|| format!("cannot create {}", folder.display()))?;
-        let copy = folder.join("dhcpcd");
+        let dir = lab.dir().join(format!("dhcpcd-{node}"));
+        fs::create_dir_all(dir.join("lib")).with_context(|| format!("cannot create {}", dir.display()))?;
+        let copy = dir.join("dhcpcd");
         fs::copy(program.path(), &copy)
             .with_context(|| format!("cannot copy {}", program.path().display()))?;
-        let events = folder.join("events");
+        let events = dir.join("events");
         let script = format!("#!/bin/sh\nevents={}\n{RECORD}exit 0\n", events.display());
-        let asks = match ask {
-            Ask::Address => "ia_na 1\n",
-            Ask::Prefix => "ia_pd 2\n",
-            Ask::Both => "ia_na 1\nia_pd 2\n",
-            Ask::Information => "inform6\n",
+        let mode_config = match mode {
+            ClientMode::Address => "ia_na 1\n",
+            ClientMode::Prefix => "ia_pd 2\n",
+            ClientMode::Both => "ia_na 1\nia_pd 2\n",
+            ClientMode::Information => "inform6\n",
         };
-        let config = format!("{CONFIG}{asks}");
+        let config = format!("{CONFIG}{mode_config}");
         for (name, text) in [("config", config.as_str()), ("launch", LAUNCH), ("script", &script)] {
-            let path = folder.join(name);
+            let path = dir.join(name);
             fs::write(&path, text).with_context(|| format!("cannot write {}", path.display()))?;
             fs::set_permissions(&path, fs::Permissions::from_mode(0o755))
                 .with_context(|| format!("cannot make {} executable", path.display()))?;
         }
-        let mut words: Vec<OsString> = vec![folder.join("launch").into(), folder.clone().into()];
-        words.push(copy.into());
-        words.extend(["-6", "-B", "-d", "-f"].map(OsString::from));
-        words.extend([
-            folder.join("config").into(),
-            "-c".into(),
-            folder.join("script").into(),
-            "eth0".into(),
-        ]);
-        Ok(Self { lab, node, words, folder, running: None, past_output: String::new() })
+        let mut argv: Vec<OsString> = vec![dir.join("launch").into(), dir.clone().into()];
+        argv.push(copy.into());
+        argv.extend(["-6", "-B", "-d", "-f"].map(OsString::from));
+        argv.extend([dir.join("config").into(), "-c".into(), dir.join("script").into(), "eth0".into()]);
+        Ok(Self { lab, node, argv, dir, running: None, past_output: String::new() })
     }
 }
 
@@ -122,13 +113,11 @@ impl DhcpClient for Dhcpcd<'_> {
         "dhcpcd"
     }
 
-    fn lacks(&self, ability: Ability) -> Option<&'static str> {
+    fn unsupported_reason(&self, ability: Ability) -> Option<&'static str> {
         match ability {
-            Ability::Decline => {
-                Some("version 9.4.1 hears the kernel's verdict on a duplicate and does nothing about it")
-            }
-            Ability::ReconfigureOtherwise => {
-                Some("version 9.4.1 takes none for a Rebind, nor with a lease one for an Information-request")
+            Ability::Decline => Some("version 9.4.1 ignores the result of duplicate address detection"),
+            Ability::ReconfigureOtherTypes => {
+                Some("version 9.4.1 ignores one for Rebind, and for Information-request while bound")
             }
             Ability::Confirm | Ability::Release | Ability::Reconfigure | Ability::RefuseReplay => None,
         }
@@ -137,46 +126,46 @@ impl DhcpClient for Dhcpcd<'_> {
     fn verdicts(&self) -> Verdicts {
         let output = self.output();
         Verdicts {
-            genuine: output.matches("validated using").count(),
+            accepted: output.matches("validated using").count(),
             refused: output.matches("authentication failed from").count(),
         }
     }
 
     fn start(&mut self) -> Result<()> {
         ensure!(self.running.is_none(), "dhcpcd is running already");
-        let lease = self.folder.join("lib/eth0.lease6");
+        let lease = self.dir.join("lib/eth0.lease6");
         if lease.exists() {
             fs::remove_file(&lease).with_context(|| format!("cannot remove {}", lease.display()))?;
         }
-        fs::write(self.folder.join("events"), "").context("cannot write the event file")?;
+        fs::write(self.dir.join("events"), "").context("cannot write the event file")?;
         self.past_output.clear();
-        self.running = Some(self.lab.spawn(self.node, &self.words)?);
+        self.running = Some(self.lab.spawn(self.node, &self.argv)?);
         Ok(())
     }
 
     fn crash(&mut self) -> Result<()> {
         let mut process = self.running.take().context("dhcpcd is not running")?;
         if let Some(status) = process.status()? {
-            anyhow::bail!("dhcpcd has ended by itself ({status}): {}", process.output());
+            anyhow::bail!("dhcpcd exited unexpectedly ({status}): {}", process.output());
         }
         process.kill()?;
         self.past_output += &process.output();
         Ok(())
     }
 
-    fn has_ended(&mut self) -> Result<bool> {
+    fn has_exited(&mut self) -> Result<bool> {
         let Some(process) = &mut self.running else { return Ok(false) };
-        let ended = process.status()?.is_some();
-        if ended {
+        let exited = process.status()?.is_some();
+        if exited {
             self.past_output += &process.output();
             self.running = None;
         }
-        Ok(ended)
+        Ok(exited)
     }
 
     fn restart(&mut self) -> Result<()> {
         ensure!(self.running.is_none(), "dhcpcd is running already");
-        self.running = Some(self.lab.spawn(self.node, &self.words)?);
+        self.running = Some(self.lab.spawn(self.node, &self.argv)?);
         Ok(())
     }
 
@@ -196,17 +185,17 @@ impl ScriptedClient for Dhcpcd<'_> {
     }
 
     fn sent(&self, message: Message) -> usize {
-        let words = match message {
+        let pattern = match message {
             Message::Solicit => "casting SOLICIT6 (",
             Message::Renew => "casting RENEW6 (",
             Message::Rebind => "casting REBIND6 (",
             Message::Release => "casting RELEASE6 (",
         };
-        self.output().matches(words).count()
+        self.output().matches(pattern).count()
     }
 
     fn events(&self) -> Result<Vec<ClientEvent>> {
-        let path = self.folder.join("events");
+        let path = self.dir.join("events");
         parse_events(&fs::read_to_string(&path).with_context(|| format!("cannot read {}", path.display()))?)
     }
 }

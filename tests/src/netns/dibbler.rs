@@ -1,30 +1,27 @@
-//! `dibbler-client` as a client of the lab.
+//! Driver for `dibbler-client`.
 //!
 //! Pitfalls:
-//! - `/etc/dibbler/client.conf` and `/var/lib/dibbler` are compiled in; here both are in the client's own folder.
-//! - It loads what it held from `client-AddrMgr.xml` when it starts. An address is confirmed, a prefix is solicited
-//!   anew.
-//! - Some seconds after it has set an address, it asks the kernel once whether the address is tentative. By then the
-//!   kernel has removed a duplicate with a finite lifetime. The client takes that for "inconclusive" and keeps the
-//!   lease. So it declines only addresses without end, which stay and stay tentative.
-//! - It crashes with a segmentation fault a moment after it has sent a Decline (version 1.0.1).
-//! - SIGTERM makes it release and end, after the answer or without one. It may take up to a second until it notices
-//!   the signal.
-//! - Without `auth-protocol` it renews whenever anybody sends a Reconfigure. With it, but without `auth-methods`, it
-//!   crashes with a segmentation fault before it sends anything. It prints the digest that it received and the one
-//!   that it expected, and ignores a Reconfigure if they differ. It never compares the replay values of Reconfigures,
-//!   even if told to.
-//! - It uses one transaction id again and again for different messages.
+//! - `/etc/dibbler/client.conf` and `/var/lib/dibbler` are compiled in; both are mapped to the client's directory.
+//! - It loads its leases from `client-AddrMgr.xml` at startup, then confirms an address but solicits a prefix again.
+//! - A few seconds after adding an address, it checks once whether it is tentative. By then the kernel has removed a
+//!   duplicate with a finite lifetime, which the client treats as "inconclusive", keeping the lease. So it declines
+//!   only infinite addresses, which remain tentative.
+//! - It segfaults shortly after sending a Decline (version 1.0.1).
+//! - On SIGTERM it releases and exits, with or without a Reply. It may take a second to notice the signal.
+//! - Without `auth-protocol` it renews on any Reconfigure. With it but without `auth-methods`, it segfaults before
+//!   sending anything. It prints the received and expected digests, and ignores a Reconfigure if they differ. It
+//!   never compares replay values, even if configured to.
+//! - It reuses one transaction ID for different messages.
 
 use anyhow::Result;
 
-use super::client::{Ability, Ask, DhcpClient, Verdicts};
-use super::daemon::{COVER, Daemon};
+use super::client::{Ability, ClientMode, DhcpClient, Verdicts};
+use super::daemon::{Daemon, PRIVATE_MOUNTS};
 use super::lab::Lab;
 use super::node::Node;
 use crate::debian;
 
-/// Reconfigure Accept, and the check of keys.
+/// Enables Reconfigure Accept and key verification.
 const RECONFIGURE: &str =
     "reconfigure-accept 1\nauth-protocol reconfigure-key\nauth-methods digest-hmac-md5\n";
 
@@ -37,22 +34,22 @@ impl<'lab> Dibbler<'lab> {
     ///
     /// # Errors
     /// When the program is not available or files cannot be written.
-    pub fn new(lab: &'lab Lab, node: Node, ask: Ask) -> Result<Self> {
-        let mut program = debian::program("dibbler-client")?.words();
+    pub fn new(lab: &'lab Lab, node: Node, mode: ClientMode) -> Result<Self> {
+        let mut program = debian::program("dibbler-client")?.argv();
         program.push("run".into());
-        let daemon = Daemon::new(lab, node, "dibbler-client", COVER, program)?;
-        let asks = match ask {
-            Ask::Address => "ia\n",
-            Ask::Prefix => "pd\n",
-            Ask::Both => "ia\npd\n",
-            Ask::Information => "stateless\n",
+        let daemon = Daemon::new(lab, node, "dibbler-client", PRIVATE_MOUNTS, program)?;
+        let mode_config = match mode {
+            ClientMode::Address => "ia\n",
+            ClientMode::Prefix => "pd\n",
+            ClientMode::Both => "ia\npd\n",
+            ClientMode::Information => "stateless\n",
         };
         let config = format!(
             "log-level 8\nlog-mode full\nduid-type duid-ll\n{RECONFIGURE}\
-             iface eth0 {{\n{asks}option dns-server\noption domain\n}}\n"
+             iface eth0 {{\n{mode_config}option dns-server\noption domain\n}}\n"
         );
         daemon.write("etc/dibbler/client.conf", &config)?;
-        std::fs::create_dir_all(daemon.folder().join("lib/dibbler"))?;
+        std::fs::create_dir_all(daemon.dir().join("lib/dibbler"))?;
         Ok(Self(daemon))
     }
 }
@@ -62,9 +59,9 @@ impl DhcpClient for Dibbler<'_> {
         "dibbler-client"
     }
 
-    fn lacks(&self, ability: Ability) -> Option<&'static str> {
+    fn unsupported_reason(&self, ability: Ability) -> Option<&'static str> {
         match ability {
-            Ability::ReconfigureOtherwise => Some("version 1.0.1 sends a Renew, whatever it is asked for"),
+            Ability::ReconfigureOtherTypes => Some("version 1.0.1 sends a Renew, whatever it is asked for"),
             Ability::RefuseReplay => Some("version 1.0.1 compares no replay values"),
             Ability::Confirm | Ability::Decline | Ability::Release | Ability::Reconfigure => None,
         }
@@ -75,9 +72,10 @@ impl DhcpClient for Dibbler<'_> {
         let digests = |label: &str| -> Vec<String> {
             output.lines().filter_map(|line| Some(line.split_once(label)?.1.trim().to_owned())).collect()
         };
-        let (received, proper) = (digests("Auth:received digest:"), digests("Auth:  proper digest:"));
-        let genuine = received.iter().zip(&proper).filter(|(received, proper)| received == proper).count();
-        Verdicts { genuine, refused: received.len().min(proper.len()) - genuine }
+        let (received, expected) = (digests("Auth:received digest:"), digests("Auth:  proper digest:"));
+        let accepted =
+            received.iter().zip(&expected).filter(|(received, expected)| received == expected).count();
+        Verdicts { accepted, refused: received.len().min(expected.len()) - accepted }
     }
 
     fn start(&mut self) -> Result<()> {
@@ -89,8 +87,8 @@ impl DhcpClient for Dibbler<'_> {
         self.0.crash()
     }
 
-    fn has_ended(&mut self) -> Result<bool> {
-        self.0.has_ended()
+    fn has_exited(&mut self) -> Result<bool> {
+        self.0.has_exited()
     }
 
     fn restart(&mut self) -> Result<()> {
@@ -98,6 +96,6 @@ impl DhcpClient for Dibbler<'_> {
     }
 
     fn release(&mut self) -> Result<()> {
-        self.0.end()
+        self.0.stop()
     }
 }

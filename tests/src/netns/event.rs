@@ -52,8 +52,8 @@ impl FromStr for Prefix {
     fn from_str(text: &str) -> Result<Self> {
         let (address, length) = text.split_once('/').context("a prefix needs a length")?;
         let prefix = Self {
-            address: address.parse().with_context(|| format!("{address:?} is no address"))?,
-            length: length.parse().with_context(|| format!("{length:?} is no length"))?,
+            address: address.parse().with_context(|| format!("{address:?} is not an address"))?,
+            length: length.parse().with_context(|| format!("{length:?} is not a length"))?,
         };
         ensure!(prefix.length <= 128, "{length} is longer than 128 bits");
         Ok(prefix)
@@ -69,17 +69,15 @@ pub enum Reason {
     Renewed,
     /// Extended, by Rebind.
     Rebound,
-    /// Given back.
     Released,
-    /// Run out.
     Expired,
-    /// Anything else, in the client's words.
+    /// Any other reason, verbatim.
     Other(String),
 }
 
 impl From<&str> for Reason {
-    fn from(word: &str) -> Self {
-        match word {
+    fn from(name: &str) -> Self {
+        match name {
             "BOUND6" => Self::Bound,
             "RENEW6" => Self::Renewed,
             "REBIND6" => Self::Rebound,
@@ -109,7 +107,7 @@ pub struct ClientEvent {
     pub server_id: Vec<u8>,
     /// DNS servers of the new lease (the client must ask for them).
     pub dns_servers: Vec<Ipv6Addr>,
-    /// Search list of the new lease, its names without the last dot (`dhclient` writes it, `dhcpcd` does not).
+    /// Search list of the new lease, without trailing dots (`dhclient` writes them, `dhcpcd` does not).
     pub dns_search: Vec<String>,
 }
 
@@ -122,7 +120,7 @@ pub(super) fn parse_events(text: &str) -> Result<Vec<ClientEvent>> {
 
 /// Reads `/proc/uptime`'s first number, seconds with two decimals.
 pub(super) fn parse_uptime(text: &str) -> Result<Duration> {
-    let seconds: f64 = text.parse().with_context(|| format!("{text:?} is no number"))?;
+    let seconds: f64 = text.parse().with_context(|| format!("{text:?} is not a number"))?;
     Duration::try_from_secs_f64(seconds).context("a time since boot is not negative")
 }
 
@@ -150,7 +148,10 @@ fn parse_event(line: &str) -> Result<ClientEvent> {
     Ok(ClientEvent {
         at: parse_uptime(find(&["at"]).context("no time")?)?,
         reason: find(&["reason"]).context("no reason")?.into(),
-        address: address.map(str::parse).transpose().with_context(|| format!("{address:?} is no address"))?,
+        address: address
+            .map(str::parse)
+            .transpose()
+            .with_context(|| format!("{address:?} is not an address"))?,
         prefix,
         valid_secs: seconds(&[
             "new_max_life",
@@ -170,14 +171,15 @@ fn parse_event(line: &str) -> Result<ClientEvent> {
 
 /// Reads a DUID in either client's notation.
 fn parse_duid(text: &str) -> Result<Vec<u8>> {
-    let octet = |digits: &str| u8::from_str_radix(digits, 16).with_context(|| format!("{text:?} is no DUID"));
+    let byte =
+        |digits: &str| u8::from_str_radix(digits, 16).with_context(|| format!("{text:?} is not a DUID"));
     if text.contains(':') {
-        return text.split(':').map(octet).collect();
+        return text.split(':').map(byte).collect();
     }
     if !text.is_ascii() || !text.len().is_multiple_of(2) {
-        bail!("{text:?} is no DUID");
+        bail!("{text:?} is not a DUID");
     }
-    (0..text.len()).step_by(2).map(|start| octet(&text[start..start + 2])).collect()
+    (0..text.len()).step_by(2).map(|start| byte(&text[start..start + 2])).collect()
 }
 
 #[cfg(test)]
@@ -185,13 +187,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn dhclient_tells_of_one_lease_at_a_time() {
+    fn parses_dhclient_event_per_lease() {
         let text = "at=12.50|new_dhcp6_server_id=0:2:0:0:9:bf|reason=BOUND6|new_ip6_address=2001:db8:1::7|\
             new_max_life=40|new_preferred_life=20|new_dhcp6_name_servers=2001:db8::53 2001:db8::54|\
             new_dhcp6_domain_search=a.example. b.example.|\n\
             at=12.51|reason=RELEASE6|old_ip6_prefix=2001:db8:100::/56|\nat=13";
         let events = parse_events(text).unwrap();
-        assert_eq!(events.len(), 2, "the line without an end is left for later");
+        assert_eq!(events.len(), 2, "the incomplete line is skipped");
         assert_eq!(events[0].at, Duration::from_millis(12_500));
         assert_eq!(events[0].reason, Reason::Bound);
         assert_eq!(events[0].address, Some("2001:db8:1::7".parse().unwrap()));
@@ -204,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn dhcpcd_tells_of_all_leases_at_once() {
+    fn parses_dhcpcd_event_with_all_leases() {
         let text = "at=1.00|reason=RENEW6|new_dhcp6_ia_na1_ia_addr1=2001:db8:1::1001|\
             new_dhcp6_ia_na1_ia_addr1_vltime=40|new_dhcp6_ia_pd1_prefix1=2001:db8:100:100::|\
             new_dhcp6_ia_pd1_prefix1_length=56|new_dhcp6_server_id=0002000009bf|\n";
@@ -217,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn prefixes_contain_what_lies_within_them() {
+    fn prefix_containment() {
         let pool: Prefix = "2001:db8:100::/40".parse().unwrap();
         assert!(pool.contains("2001:db8:1ff::/56".parse().unwrap()));
         assert!(!pool.contains("2001:db8:200::/56".parse().unwrap()));

@@ -1,7 +1,7 @@
-//! Faults of the lab's network: links down, traffic cut or lost.
+//! Network faults in the lab: link failures, partitions and packet loss.
 //!
-//! Traffic is dropped by nftables rules (table `inet lab`), and only in namespaces of the lab. The rules apply to what
-//! the node itself receives and sends (hooks input and output). They add up until [`Lab::heal`] removes them all.
+//! Traffic is dropped by nftables rules (table `inet lab`) in the input and output hooks of the lab's namespaces
+//! only. Rules accumulate until [`Lab::heal`] removes them.
 
 use std::fs;
 
@@ -11,7 +11,7 @@ use super::lab::Lab;
 use super::node::Node;
 use crate::debian;
 
-/// Creates the table and the chains; does no harm if they exist. Their priority is before connection tracking.
+/// Idempotently creates the table and chains, which run before connection tracking.
 const CHAINS: &str = "add table inet lab\n\
     add chain inet lab in { type filter hook input priority -300; policy accept; }\n\
     add chain inet lab out { type filter hook output priority -300; policy accept; }\n";
@@ -33,13 +33,13 @@ impl Lab {
         self.bring_up(node, device)
     }
 
-    /// Pulls out a node's cable at the far end, or puts it in again. The interface loses its carrier but keeps its
-    /// addresses.
+    /// Sets an interface's carrier by toggling its peer. The interface keeps its addresses.
     ///
     /// # Errors
-    /// When there is no such interface.
-    pub fn carrier(&self, node: Node, device: &str, is_there: bool) -> Result<()> {
-        let state = if is_there { "up" } else { "down" };
+    ///
+    /// If the interface does not exist.
+    pub fn set_carrier(&self, node: Node, device: &str, present: bool) -> Result<()> {
+        let state = if present { "up" } else { "down" };
         self.ip(Node::Core, &["link", "set", &format!("{node}-{device}"), state])
     }
 
@@ -58,8 +58,8 @@ impl Lab {
     ///
     /// # Errors
     /// When `percent` is above 100 or nft fails.
-    pub fn lose(&self, node: Node, device: &str, percent: u8) -> Result<()> {
-        ensure!(percent <= 100, "{percent} % is more than all");
+    pub fn add_packet_loss(&self, node: Node, device: &str, percent: u8) -> Result<()> {
+        ensure!(percent <= 100, "{percent} % exceeds 100 %");
         let chance = format!("numgen random mod 100 < {percent} drop");
         let both = format!(
             "add rule inet lab in iifname \"{device}\" {chance}\n\
@@ -68,12 +68,12 @@ impl Lab {
         self.firewall(node, &both)
     }
 
-    /// Adds firewall rules to a node. They are lines of nft's language for the chains `in` and `out` of the table
-    /// `inet lab`. For example, this cuts the connection from one other node: `add rule inet lab in ip6 saddr
-    /// fd00:5::2 drop`.
+    /// Adds nft rules for the chains `in` and `out` of the table `inet lab`. For example, `add rule inet lab in ip6
+    /// saddr fd00:5::2 drop` blocks traffic from one node.
     ///
     /// # Errors
-    /// When nft fails; the message holds what it said.
+    ///
+    /// If nft fails. The error includes its output.
     pub fn firewall(&self, node: Node, rules: &str) -> Result<()> {
         self.nft(node, &format!("{CHAINS}{rules}"))
     }
@@ -87,10 +87,10 @@ impl Lab {
     }
 
     fn nft(&self, node: Node, script: &str) -> Result<()> {
-        let path = self.folder().join(format!("{node}.nft"));
+        let path = self.dir().join(format!("{node}.nft"));
         fs::write(&path, script).with_context(|| format!("cannot write {}", path.display()))?;
-        let mut words = debian::tool("nft")?.words();
-        words.extend(["-f".into(), path.into_os_string()]);
-        self.run(node, &words).map(drop)
+        let mut argv = debian::tool("nft")?.argv();
+        argv.extend(["-f".into(), path.into_os_string()]);
+        self.run(node, &argv).map(drop)
     }
 }

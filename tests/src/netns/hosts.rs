@@ -1,5 +1,4 @@
-//! Changes to clients' namespaces after they were made: addresses, duplicates, a move to another link. Also adds
-//! further links.
+//! Modifies client namespaces (addresses, duplicate address detection, link) and adds extra links.
 
 use std::collections::BTreeSet;
 use std::net::Ipv6Addr;
@@ -37,8 +36,8 @@ impl Lab {
     }
 
     fn addresses_of(&self, client: Node, scope: &str) -> Result<Vec<Ipv6Addr>> {
-        let words = ["ip", "-6", "-o", "addr", "show", "dev", "eth0", "scope", scope, "-tentative"];
-        let output = self.command(client, words[0]).args(&words[1..]).output().context("cannot run ip")?;
+        let argv = ["ip", "-6", "-o", "addr", "show", "dev", "eth0", "scope", scope, "-tentative"];
+        let output = self.command(client, argv[0]).args(&argv[1..]).output().context("cannot run ip")?;
         let text = String::from_utf8_lossy(&output.stdout);
         let address = |line: &str| {
             let (_, rest) = line.split_once("inet6 ")?;
@@ -51,15 +50,16 @@ impl Lab {
     ///
     /// # Errors
     /// When the kernel refuses.
-    pub fn forget_addresses(&self, client: Node) -> Result<()> {
+    pub fn flush_addresses(&self, client: Node) -> Result<()> {
         self.ip(client, &["-6", "addr", "flush", "dev", "eth0", "scope", "global"])
     }
 
-    /// Gives a client a fixed address, which the client defends from then on.
+    /// Adds a static address, so that other hosts' duplicate address detection fails for it.
     ///
     /// # Errors
-    /// When the kernel refuses.
-    pub fn own(&self, client: Node, address: Ipv6Addr) -> Result<()> {
+    ///
+    /// If `ip` fails.
+    pub fn add_address(&self, client: Node, address: Ipv6Addr) -> Result<()> {
         self.ip(client, &["addr", "add", &format!("{address}/128"), "dev", "eth0", "nodad"])
     }
 
@@ -67,7 +67,7 @@ impl Lab {
     ///
     /// # Errors
     /// When the setting cannot be written.
-    pub fn detect_duplicates(&self, client: Node) -> Result<()> {
+    pub fn enable_dad(&self, client: Node) -> Result<()> {
         let setting = "echo 1 > /proc/sys/net/ipv6/conf/eth0/accept_dad";
         self.run(client, &["sh", "-c", setting]).map(drop)
     }
@@ -76,7 +76,7 @@ impl Lab {
     ///
     /// # Errors
     /// When the kernel refuses.
-    pub fn carry(&self, client: Node, place: Place) -> Result<()> {
+    pub fn move_client(&self, client: Node, place: Place) -> Result<()> {
         let port = format!("{client}-eth0");
         self.ip(Node::Core, &["link", "set", &port, "master", place.bridge()])
     }

@@ -1,7 +1,7 @@
-//! Runs a part of the test itself in a namespace of the lab.
+//! Runs test code inside one of the lab's namespaces.
 //!
-//! The thread that enters the namespace ends there. A socket stays in the namespace in which it was opened, so the
-//! caller may go on using a socket that was opened inside.
+//! The code runs on a temporary thread. Sockets stay in the namespace where they were opened, so the caller can keep
+//! using them.
 
 use std::fs::File;
 use std::path::Path;
@@ -29,7 +29,7 @@ impl Lab {
                     .with_context(|| format!("cannot enter the namespace of {node}"))?;
                 Ok(work())
             });
-            thread.join().map_err(|_| anyhow!("what ran in the namespace of {node} panicked"))?
+            thread.join().map_err(|_| anyhow!("the thread in the namespace of {node} panicked"))?
         })
     }
 }

@@ -33,8 +33,8 @@ use super::node::{Node, Place, Side};
 use super::process::Proc;
 use crate::debian::{self, Program};
 
-/// How the lab's temporary folders are named; the process id follows.
-const FOLDER_PREFIX: &str = "leasehold-lab-";
+/// Name prefix of the lab's temporary directories, followed by the process ID.
+const DIR_PREFIX: &str = "leasehold-lab-";
 
 /// How long a helper command such as `ip` or `nft` may take.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(30);
@@ -44,7 +44,7 @@ const COMMAND_TIMEOUT: Duration = Duration::from_secs(30);
 pub struct Lab {
     tag: String,
     ip: Program,
-    folder: TempDir,
+    dir: TempDir,
     nodes: RefCell<BTreeSet<Node>>,
     logs: Cell<u32>,
 }
@@ -59,9 +59,12 @@ impl Lab {
         let ip = debian::tool("ip")?;
         sweep(&ip)?;
         let tag = format!("lh{}x{}", std::process::id(), LABS.fetch_add(1, Ordering::Relaxed));
-        let prefix = format!("{FOLDER_PREFIX}{}-", std::process::id());
-        let folder = tempfile::Builder::new().prefix(&prefix).tempdir().context("no temporary folder")?;
-        let lab = Self { tag, ip, folder, nodes: RefCell::default(), logs: Cell::new(0) };
+        let prefix = format!("{DIR_PREFIX}{}-", std::process::id());
+        let dir = tempfile::Builder::new()
+            .prefix(&prefix)
+            .tempdir()
+            .context("cannot create a temporary directory")?;
+        let lab = Self { tag, ip, dir, nodes: RefCell::default(), logs: Cell::new(0) };
 
         lab.add_node(Node::Core)?;
         for bridge in ["near", "far", "store"] {
@@ -78,7 +81,7 @@ impl Lab {
             lab.add_node(node)?;
             lab.plug(node, "eth1", "store")?;
         }
-        // Administrators sit here, so they keep their connection whichever node is cut off.
+        // Admin commands run here, so they stay connected whichever node is partitioned.
         lab.ip(Node::Core, &["addr", "add", "fd00:5::c/64", "dev", "store", "nodad"])?;
         lab.add_node(Node::Relay)?;
         lab.plug(Node::Relay, "up0", "near")?;
@@ -121,9 +124,9 @@ impl Lab {
         Ok(node)
     }
 
-    /// A folder for configuration and state files, removed with the lab.
-    pub fn folder(&self) -> &Path {
-        self.folder.path()
+    /// A directory for configuration and state files, removed with the lab.
+    pub fn dir(&self) -> &Path {
+        self.dir.path()
     }
 
     /// The link-local address of a frontend's `eth0`.
@@ -163,37 +166,38 @@ impl Lab {
         command
     }
 
-    /// Starts a program in the namespace of `node`. The first word is the program, and its output goes to a log of the
-    /// lab.
+    /// Starts `argv` in the namespace of `node`, with its output redirected to a log in the lab.
     ///
     /// # Errors
-    /// When the program cannot be started.
-    pub fn spawn<W: AsRef<OsStr>>(&self, node: Node, words: &[W]) -> Result<Proc> {
-        let Some((program, rest)) = words.split_first() else { bail!("nothing to run") };
+    ///
+    /// If the program cannot be started.
+    pub fn spawn<W: AsRef<OsStr>>(&self, node: Node, argv: &[W]) -> Result<Proc> {
+        let Some((program, rest)) = argv.split_first() else { bail!("nothing to run") };
         let mut command = self.command(node, program);
         command.args(rest);
         let path = Path::new(program);
         let short = path.file_name().unwrap_or(path.as_os_str()).to_string_lossy().into_owned();
         self.logs.set(self.logs.get() + 1);
-        let log = self.folder().join(format!("{:03}-{node}-{short}.log", self.logs.get()));
+        let log = self.dir().join(format!("{:03}-{node}-{short}.log", self.logs.get()));
         Proc::start(&format!("{short} in {node}"), &mut command, &log)
     }
 
-    /// Runs a program in the namespace of `node` to its end and returns what it printed.
+    /// Runs a program to completion in the namespace of `node` and returns its output.
     ///
     /// # Errors
-    /// When the program fails or takes longer than 30 s; the message holds the output.
-    pub fn run<W: AsRef<OsStr> + fmt::Debug>(&self, node: Node, words: &[W]) -> Result<String> {
-        let mut process = self.spawn(node, words)?;
+    ///
+    /// If it fails or takes more than 30 s. The error includes the output.
+    pub fn run<W: AsRef<OsStr> + fmt::Debug>(&self, node: Node, argv: &[W]) -> Result<String> {
+        let mut process = self.spawn(node, argv)?;
         let status = process.wait_exit(COMMAND_TIMEOUT)?;
         let output = process.output();
-        ensure!(status.success(), "{words:?} in {node} failed ({status}): {output}");
+        ensure!(status.success(), "{argv:?} in {node} failed ({status}): {output}");
         Ok(output)
     }
 
     /// The last `lines` lines of every log that is not empty, oldest first.
     pub fn log_tails(&self, lines: usize) -> String {
-        let Ok(entries) = fs::read_dir(self.folder()) else { return String::new() };
+        let Ok(entries) = fs::read_dir(self.dir()) else { return String::new() };
         let mut paths: Vec<PathBuf> = entries.flatten().map(|entry| entry.path()).collect();
         paths.retain(|path| path.extension() == Some(OsStr::new("log")));
         paths.sort();
@@ -235,7 +239,7 @@ impl Lab {
         self.ip(node, &["link", "set", "lo", "up"])
     }
 
-    /// Connects `node` to a bridge by a pair of interfaces; `device` is the node's end.
+    /// Connects `node` to a bridge with a veth pair; `device` is the node's end.
     fn plug(&self, node: Node, device: &str, bridge: &str) -> Result<()> {
         let port = format!("{node}-{device}");
         let namespace = self.namespace(node);
@@ -248,10 +252,11 @@ impl Lab {
         self.bring_up(node, device)
     }
 
-    /// Joins each frontend to the relay by a cable of its own. A bridge would add its cost to every packet of a bench.
+    /// Connects each frontend directly to the relay, to keep the bridge's per-packet cost out of benchmarks.
     ///
     /// # Errors
-    /// When the kernel refuses.
+    ///
+    /// If `ip` fails.
     pub fn wire_to_relay(&self) -> Result<()> {
         self.ip(Node::Relay, &["link", "del", "up0"])?;
         for (side, device) in [(Side::A, "to-a"), (Side::B, "to-b")] {
@@ -306,12 +311,12 @@ impl Drop for Lab {
     }
 }
 
-/// Runs the `ip` tool to its end and returns what it printed.
+/// Runs `ip` and returns its output.
 fn ip(tool: &Program, args: &[&str]) -> Result<String> {
     let output = tool.command().args(args).output();
     let output = output.with_context(|| format!("cannot run {}", tool.path().display()))?;
-    let complaint = String::from_utf8_lossy(&output.stderr);
-    ensure!(output.status.success(), "`ip {}` failed: {}", args.join(" "), complaint.trim());
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    ensure!(output.status.success(), "`ip {}` failed: {}", args.join(" "), stderr.trim());
     Ok(String::from_utf8_lossy(&output.stdout).into_owned())
 }
 
@@ -326,30 +331,29 @@ fn remove_namespace(tool: &Program, namespace: &str) -> Result<()> {
     ip(tool, &["netns", "del", namespace]).map(drop)
 }
 
-/// Removes the namespaces and folders of labs whose test process has ended.
+/// Removes the namespaces and directories of labs whose test process has exited.
 fn sweep(tool: &Program) -> Result<()> {
     // Another test process may be doing the same, so failed removals do not matter.
     for line in ip(tool, &["netns", "list"])?.lines() {
         let name = line.split(' ').next().unwrap_or_default();
         let owner = name.strip_prefix("lh").and_then(|rest| rest.split_once('x'));
-        if owner.is_some_and(|(pid, _)| is_gone(pid)) {
+        if owner.is_some_and(|(pid, _)| is_dead(pid)) {
             let _ = remove_namespace(tool, name);
         }
     }
-    let folder = std::env::temp_dir();
-    for entry in fs::read_dir(&folder).with_context(|| format!("cannot read {}", folder.display()))?.flatten()
-    {
+    let dir = std::env::temp_dir();
+    for entry in fs::read_dir(&dir).with_context(|| format!("cannot read {}", dir.display()))?.flatten() {
         let name = entry.file_name().to_string_lossy().into_owned();
-        let owner = name.strip_prefix(FOLDER_PREFIX).and_then(|rest| rest.split_once('-'));
-        if owner.is_some_and(|(pid, _)| is_gone(pid)) {
+        let owner = name.strip_prefix(DIR_PREFIX).and_then(|rest| rest.split_once('-'));
+        if owner.is_some_and(|(pid, _)| is_dead(pid)) {
             let _ = fs::remove_dir_all(entry.path());
         }
     }
     Ok(())
 }
 
-/// Whether `pid` is a process id of which no process is alive.
-fn is_gone(pid: &str) -> bool {
+/// Whether `pid` is a valid process ID with no running process.
+fn is_dead(pid: &str) -> bool {
     pid.parse::<u32>().is_ok() && !Path::new("/proc").join(pid).exists()
 }
 
@@ -360,9 +364,9 @@ mod tests {
 
     #[test]
     #[ignore = "needs root"]
-    fn a_lab_has_usable_addresses_at_once_and_leaves_nothing() {
+    fn lab_starts_with_usable_addresses_and_cleans_up() {
         let mut traces = None;
-        in_lab("a_lab_has_usable_addresses_at_once_and_leaves_nothing", |lab| {
+        in_lab("lab_starts_with_usable_addresses_and_cleans_up", |lab| {
             let client = lab.add_client(Place::Direct)?;
             for node in [Node::Frontend(Side::A), Node::Frontend(Side::B), Node::Relay, client] {
                 let addresses = lab.run(node, &["ip", "-6", "-o", "addr", "show", "scope", "link"])?;
@@ -371,13 +375,13 @@ mod tests {
                     "{node}: {addresses}"
                 );
             }
-            traces = Some((lab.tag.clone(), lab.folder().to_path_buf()));
+            traces = Some((lab.tag.clone(), lab.dir().to_path_buf()));
             Ok(())
         })
         .unwrap();
-        let (tag, folder) = traces.unwrap();
+        let (tag, dir) = traces.unwrap();
         let tool = debian::tool("ip").unwrap();
         assert!(!ip(&tool, &["netns", "list"]).unwrap().contains(&tag));
-        assert!(!folder.exists());
+        assert!(!dir.exists());
     }
 }

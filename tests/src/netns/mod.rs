@@ -1,15 +1,16 @@
-//! Real DHCPv6 clients and relays against a server under test, in network namespaces.
+//! Runs real DHCPv6 clients and relays against a server under test in network namespaces. Needs root, and does not
+//! depend on the Leasehold crates.
 //!
-//! Owns: a private network ([`Lab`]) with its faults and a [`Capture`] of its traffic; processes in it ([`Proc`]);
-//! drivers for the clients `dhclient -6` ([`Dhclient`]), `dhcpcd` ([`Dhcpcd`]), `dibbler-client` ([`Dibbler`]), WIDE's
-//! `dhcp6c` ([`Wide`]) and `systemd-networkd` ([`Networkd`]); drivers for the relay `dhcrelay -6` ([`relay`]) and for
-//! arrangements of all relay programs ([`relays`]); and the [`scenario`]s, which any [`scenario::ServerUnderTest`] can
-//! run. Refuses to know: the Leasehold crates. It needs root.
-//! Invariants: nothing of the host is touched, neither interfaces, addresses, firewall, `/etc`, `/run` nor `/var/lib`.
-//! Everything is removed when the [`Lab`] is dropped, after a panic too, and the next test run removes what killed
-//! runs have left. Every wait is for a condition and bounded.
+//! - [`Lab`]: a private network with fault injection, traffic [`Capture`] and processes ([`Proc`]).
+//! - Client drivers: [`Dhclient`], [`Dhcpcd`], [`Dibbler`], [`Wide`] and [`Networkd`].
+//! - Relay drivers: [`relay`] for `dhcrelay -6`, and [`relays`] for arrangements of all relay programs.
+//! - [`scenario`]: tests for any [`scenario::ServerUnderTest`].
 //!
-//! Events have the time since boot in seconds, from `/proc/uptime`: no other clock is so easy for shell hooks to read.
+//! Invariants: the host's interfaces, addresses, firewall, `/etc`, `/run` and `/var/lib` are never modified. Dropping
+//! the [`Lab`] removes everything, even after a panic, and the next run cleans up after killed ones. Every wait is
+//! for a condition and has a timeout.
+//!
+//! Events are timestamped in seconds since boot, because shell hooks can easily read `/proc/uptime`.
 
 mod capture;
 mod client;
@@ -31,7 +32,7 @@ pub mod scenario;
 mod wide;
 
 pub use capture::{Capture, Datagram};
-pub use client::{Ability, Ask, DhcpClient, Message, Outcome, ScriptedClient, Verdicts};
+pub use client::{Ability, ClientMode, DhcpClient, Message, Outcome, ScriptedClient, Verdicts};
 pub use dhclient::Dhclient;
 pub use dhcpcd::Dhcpcd;
 pub use dibbler::Dibbler;
@@ -55,34 +56,36 @@ const POLL: Duration = Duration::from_millis(20);
 /// Runs a test body in a new [`Lab`].
 ///
 /// # Errors
-/// Without root. Otherwise those of the body, with the ends of all logs of the lab added.
+///
+/// Without root, or if the body fails. The tails of the lab's logs are appended to its error.
 pub fn in_lab(test: &str, body: impl FnOnce(&Lab) -> Result<()>) -> Result<()> {
-    if let Some(reason) = why_not_here() {
+    if let Some(reason) = unsupported_reason() {
         bail!("{test} {reason}");
     }
     let lab = Lab::build()?;
-    // The cause comes first, since those who show a long output cut it.
+    // Put the cause first, since long output is often truncated.
     body(&lab).map_err(|error| anyhow!("{test} failed: {error:#}\nThe logs end with:\n{}", lab.log_tails(60)))
 }
 
 /// Why network namespaces cannot be used here; `None` if they can.
-fn why_not_here() -> Option<&'static str> {
+fn unsupported_reason() -> Option<&'static str> {
     if !nix::unistd::geteuid().is_root() {
         return Some("needs root");
     }
     // The root user of a container may lack the capability.
-    let mut trial = Command::new("unshare");
-    trial.args(["--net", "--mount", "true"]).stdout(Stdio::null()).stderr(Stdio::null());
-    match trial.status() {
+    let mut probe = Command::new("unshare");
+    probe.args(["--net", "--mount", "true"]).stdout(Stdio::null()).stderr(Stdio::null());
+    match probe.status() {
         Ok(status) if status.success() => None,
         _ => Some("needs root with CAP_SYS_ADMIN (unshare --net --mount fails here)"),
     }
 }
 
-/// Waits until `condition` returns a value; checks it every 20 ms.
+/// Polls `condition` every 20 ms until it returns a value.
 ///
 /// # Errors
-/// Those of the condition. Also when it has returned no value within `timeout`; the message names `what` was awaited.
+///
+/// If the condition fails, or on timeout. The error mentions `what`.
 pub fn wait_until<T>(
     what: &str,
     timeout: Duration,
@@ -91,12 +94,12 @@ pub fn wait_until<T>(
     let start = Instant::now();
     loop {
         // Check the time before the condition, so that the condition is always checked once more after the last sleep.
-        let late = start.elapsed() >= timeout;
+        let timed_out = start.elapsed() >= timeout;
         if let Some(value) = condition().with_context(|| format!("while waiting for {what}"))? {
             return Ok(value);
         }
-        if late {
-            bail!("waited {timeout:?} in vain for {what}");
+        if timed_out {
+            bail!("timed out after {timeout:?} waiting for {what}");
         }
         thread::sleep(POLL);
     }

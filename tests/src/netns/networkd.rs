@@ -16,17 +16,16 @@ use std::fs;
 
 use anyhow::{Context as _, Result, bail};
 
-use super::client::{Ability, Ask, DhcpClient};
+use super::client::{Ability, ClientMode, DhcpClient};
 use super::daemon::Daemon;
 use super::lab::Lab;
 use super::node::Node;
 use crate::debian;
 
-/// Why it lacks these abilities.
-const LACKS: &str = "version 252 has no code that sends one";
-const LACKS_RECONFIGURE: &str = "version 252 has no code for it";
+const UNSUPPORTED_MESSAGE: &str = "version 252 has no code that sends one";
+const UNSUPPORTED_RECONFIGURE: &str = "version 252 has no code for it";
 
-/// Prepares `/run` and `/etc` for it, and a system in which no other program names devices.
+/// Prepares `/run` and `/etc`, and makes `/sys` read-only so that it does not wait for udev.
 const LAUNCH: &str = r#"mount -t tmpfs lab /run
 mkdir -p /run/systemd/network /run/systemd/netif
 cp "$folder/eth0.network" /run/systemd/network/
@@ -49,17 +48,17 @@ impl<'lab> Networkd<'lab> {
     ///
     /// # Errors
     /// When the program is not available or files cannot be written.
-    pub fn new(lab: &'lab Lab, node: Node, ask: Ask) -> Result<Self> {
+    pub fn new(lab: &'lab Lab, node: Node, mode: ClientMode) -> Result<Self> {
         let mut program: Vec<_> = vec!["env".into()];
         program.extend(["SYSTEMD_LOG_LEVEL=debug", "SYSTEMD_LOG_TARGET=console"].map(Into::into));
-        program.extend(debian::program("systemd-networkd")?.words());
+        program.extend(debian::program("systemd-networkd")?.argv());
         let daemon = Daemon::new(lab, node, "systemd-networkd", LAUNCH, program)?;
-        let begin = if ask == Ask::Information { "information-request" } else { "solicit" };
+        let first_message = if mode == ClientMode::Information { "information-request" } else { "solicit" };
         let yes_no = |yes: bool| if yes { "yes" } else { "no" };
-        let (address, prefix) = (yes_no(ask.has_address()), yes_no(ask.has_prefix()));
+        let (address, prefix) = (yes_no(mode.has_address()), yes_no(mode.has_prefix()));
         let config = format!(
             "[Match]\nName=eth0\n[Network]\nDHCP=ipv6\nIPv6AcceptRA=no\nLinkLocalAddressing=ipv6\n\
-             [DHCPv6]\nWithoutRA={begin}\nUseAddress={address}\nUseDelegatedPrefix={prefix}\n"
+             [DHCPv6]\nWithoutRA={first_message}\nUseAddress={address}\nUseDelegatedPrefix={prefix}\n"
         );
         daemon.write("eth0.network", &config)?;
         let random = fs::read_to_string("/proc/sys/kernel/random/uuid").context("no random UUID")?;
@@ -73,10 +72,12 @@ impl DhcpClient for Networkd<'_> {
         "systemd-networkd"
     }
 
-    fn lacks(&self, ability: Ability) -> Option<&'static str> {
+    fn unsupported_reason(&self, ability: Ability) -> Option<&'static str> {
         Some(match ability {
-            Ability::Confirm | Ability::Decline | Ability::Release => LACKS,
-            Ability::Reconfigure | Ability::ReconfigureOtherwise | Ability::RefuseReplay => LACKS_RECONFIGURE,
+            Ability::Confirm | Ability::Decline | Ability::Release => UNSUPPORTED_MESSAGE,
+            Ability::Reconfigure | Ability::ReconfigureOtherTypes | Ability::RefuseReplay => {
+                UNSUPPORTED_RECONFIGURE
+            }
         })
     }
 
@@ -88,8 +89,8 @@ impl DhcpClient for Networkd<'_> {
         self.0.crash()
     }
 
-    fn has_ended(&mut self) -> Result<bool> {
-        self.0.has_ended()
+    fn has_exited(&mut self) -> Result<bool> {
+        self.0.has_exited()
     }
 
     fn restart(&mut self) -> Result<()> {

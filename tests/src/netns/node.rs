@@ -1,13 +1,11 @@
-//! The names of the lab's namespaces and places.
+//! Identifiers for the lab's namespaces and links.
 
 use std::fmt;
 
 /// One of two partner frontends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Side {
-    /// The first.
     A,
-    /// The second.
     B,
 }
 
@@ -29,7 +27,7 @@ impl Side {
     }
 }
 
-/// Where a client sits.
+/// The link that a client is attached to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Place {
     /// On the frontends' own link, 2001:db8:1::/64.

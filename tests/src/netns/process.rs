@@ -76,23 +76,25 @@ impl Proc {
         self.child.try_wait().with_context(|| format!("cannot ask for the status of {}", self.name))
     }
 
-    /// Waits until the process ends by itself.
+    /// Waits for the process to exit.
     ///
     /// # Errors
-    /// When it still runs after `timeout`.
+    ///
+    /// On timeout.
     pub fn wait_exit(&mut self, timeout: Duration) -> Result<ExitStatus> {
         let what = format!("the end of {}", self.name);
         wait_until(&what, timeout, || self.status())
     }
 
-    /// Waits until the output holds `text`.
+    /// Waits until the output contains `text`.
     ///
     /// # Errors
-    /// When the process ends without having printed it, or `timeout` passes; the message holds the output.
+    ///
+    /// If the process exits first, or on timeout. The error includes the output.
     pub fn wait_output(&mut self, text: &str, timeout: Duration) -> Result<()> {
         let what = format!("`{text}` in the output of {}", self.name);
         let waited = wait_until(&what, timeout, || {
-            // Read the status first. Then everything that a process printed before its end is certainly in the file.
+            // Read the status first, so that the log of an exited process is complete.
             let status = self.status()?;
             if self.output().contains(text) {
                 return Ok(Some(()));

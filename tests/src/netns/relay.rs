@@ -47,12 +47,12 @@ impl Upstream {
 /// # Errors
 /// When the program is not available or does not start.
 pub fn start(lab: &Lab, upstream: &Upstream) -> Result<Proc> {
-    let mut words = debian::program("dhcrelay")?.words();
-    words.extend(["-6", "-d", "--no-pid", "-l", "down0"].map(OsString::from));
+    let mut argv = debian::program("dhcrelay")?.argv();
+    argv.extend(["-6", "-d", "--no-pid", "-l", "down0"].map(OsString::from));
     for target in upstream.targets() {
-        words.extend(["-u".into(), target.into()]);
+        argv.extend(["-u".into(), target.into()]);
     }
-    let mut relay = lab.spawn(Node::Relay, &words)?;
+    let mut relay = lab.spawn(Node::Relay, &argv)?;
     relay.wait_output("Sending on   Socket/down0", START_TIMEOUT)?;
     Ok(relay)
 }

@@ -1,16 +1,16 @@
-//! Relays of all programs, alone or one behind the other. Each arrangement has links of its own.
+//! Single and chained relays of every program, each arrangement on its own links.
 //!
-//! [`ARRANGEMENTS`] lists them. [`arrange`] starts one of them in a lab, and returns the bridge to which its clients
-//! are connected.
+//! [`arrange`] starts one of the [`ARRANGEMENTS`] and returns the bridge for its clients.
 //!
-//! For the server, the clients of all arrangements are on one link: the link-address of each relay next to clients is
-//! another address of 2001:db8:2::/64. The server does not know the link between two relays, 2001:db8:3:N::/64.
+//! The server sees all clients on one link, because every first-hop relay has a link-address in 2001:db8:2::/64. The
+//! links between relays, 2001:db8:3:N::/64, are not configured on the server.
+//!
 //! Pitfalls:
-//! - On its lower side `dhcrelay` hears All_DHCP_Relay_Agents_and_Servers (ff02::1:2) and not All_DHCP_Servers
-//!   (ff05::1:3). So a relay below it must send to the first group.
-//! - WIDE's `dhcp6relay` sends to ff05::1:3 or to one unicast address, and so does `dibbler-relay`. To reach two
-//!   servers it must use the group.
-//! - `dibbler-relay` reads `/etc/dibbler/relay.conf` and writes into `/var/lib/dibbler`.
+//! - Downstream, `dhcrelay` listens on All_DHCP_Relay_Agents_and_Servers (ff02::1:2) but not All_DHCP_Servers
+//!   (ff05::1:3), so a relay below it must send to the former.
+//! - WIDE's `dhcp6relay` and `dibbler-relay` send to ff05::1:3 or to a single unicast address, so they need multicast
+//!   to reach two servers.
+//! - `dibbler-relay` reads `/etc/dibbler/relay.conf` and writes to `/var/lib/dibbler`.
 
 use std::ffi::OsString;
 use std::net::Ipv6Addr;
@@ -18,7 +18,7 @@ use std::time::Duration;
 
 use anyhow::Result;
 
-use super::daemon::{COVER, Daemon};
+use super::daemon::{Daemon, PRIVATE_MOUNTS};
 use super::lab::Lab;
 use super::node::{Node, Side};
 use super::relay::Upstream;
@@ -78,10 +78,11 @@ pub struct Relays<'lab> {
     _running: Vec<Daemon<'lab>>,
 }
 
-/// Starts an arrangement, the `number`th of its lab, at most 99.
+/// Starts an arrangement. `number` must be unique within the lab and at most 99.
 ///
 /// # Errors
-/// When a program is not available or does not start, or the kernel refuses.
+///
+/// If a program is unavailable or fails to start, or the links cannot be created.
 pub fn arrange<'lab>(lab: &'lab Lab, number: u8, arrangement: &Arrangement) -> Result<Relays<'lab>> {
     let number = u16::from(number);
     let near = Ipv6Addr::new(0x2001, 0xdb8, 1, 0, 0, 0, 1, number);
@@ -97,24 +98,24 @@ pub fn arrange<'lab>(lab: &'lab Lab, number: u8, arrangement: &Arrangement) -> R
     let mut running = Vec::new();
     if arrangement.levels == 1 {
         let node = lab.add_hop(("near", near), (&bridge, low))?;
-        running.push(started(lab, node, arrangement.program, &servers)?);
+        running.push(start_relay(lab, node, arrangement.program, &servers)?);
     } else {
         let middle = format!("mid{number}");
         lab.add_bridge(&middle)?;
         let upper = lab.add_hop(("near", near), (&middle, between(1)))?;
-        running.push(started(lab, upper, arrangement.program, &servers)?);
+        running.push(start_relay(lab, upper, arrangement.program, &servers)?);
         let lower = lab.add_hop((&middle, between(2)), (&bridge, low))?;
         let above = if arrangement.unicast {
             Upstream::Unicast(vec![between(1)])
         } else {
             Upstream::RelayAgentsAndServers
         };
-        running.push(started(lab, lower, arrangement.program, &above)?);
+        running.push(start_relay(lab, lower, arrangement.program, &above)?);
     }
     Ok(Relays { bridge, _running: running })
 }
 
-fn started<'lab>(
+fn start_relay<'lab>(
     lab: &'lab Lab,
     node: Node,
     program: RelayProgram,
@@ -122,17 +123,17 @@ fn started<'lab>(
 ) -> Result<Daemon<'lab>> {
     let (daemon, ready) = match program {
         RelayProgram::Dhcrelay => {
-            let mut words = debian::program("dhcrelay")?.words();
-            words.extend(["-6", "-d", "--no-pid", "-l", "down0"].map(OsString::from));
+            let mut argv = debian::program("dhcrelay")?.argv();
+            argv.extend(["-6", "-d", "--no-pid", "-l", "down0"].map(OsString::from));
             for target in upstream.targets() {
-                words.extend(["-u".into(), target.into()]);
+                argv.extend(["-u".into(), target.into()]);
             }
-            (Daemon::new(lab, node, "dhcrelay", "", words)?, "Sending on   Socket/down0")
+            (Daemon::new(lab, node, "dhcrelay", "", argv)?, "Sending on   Socket/down0")
         }
         RelayProgram::Dibbler => {
-            let mut words = debian::program("dibbler-relay")?.words();
-            words.push("run".into());
-            let daemon = Daemon::new(lab, node, "dibbler-relay", COVER, words)?;
+            let mut argv = debian::program("dibbler-relay")?.argv();
+            argv.push("run".into());
+            let daemon = Daemon::new(lab, node, "dibbler-relay", PRIVATE_MOUNTS, argv)?;
             let config = "log-level 8\nlog-mode full\niface up0 {\nserver multicast yes\n}\n\
                  iface down0 {\nclient multicast yes\ninterface-id 5555\n}\n";
             daemon.write("etc/dibbler/relay.conf", config)?;
@@ -140,9 +141,9 @@ fn started<'lab>(
             (daemon, "Debug")
         }
         RelayProgram::Wide => {
-            let mut words = debian::program("dhcp6relay")?.words();
-            words.extend(["-f", "-D", "-p", "/run/dhcp6relay.pid", "-r", "up0", "down0"].map(OsString::from));
-            (Daemon::new(lab, node, "dhcp6relay", COVER, words)?, "")
+            let mut argv = debian::program("dhcp6relay")?.argv();
+            argv.extend(["-f", "-D", "-p", "/run/dhcp6relay.pid", "-r", "up0", "down0"].map(OsString::from));
+            (Daemon::new(lab, node, "dhcp6relay", PRIVATE_MOUNTS, argv)?, "")
         }
     };
     let mut daemon = daemon;

@@ -1,8 +1,7 @@
-//! The steps that real clients go through, written once for any server.
+//! Server-independent scenarios for real clients.
 //!
-//! The server is behind [`ServerUnderTest`], and clients are behind [`ScriptedClient`](super::ScriptedClient). Each
-//! scenario returns one [`Row`] for each [`Subject`] and case. All subjects go through a step together, so a step costs
-//! one wait.
+//! They drive a [`ServerUnderTest`] and [`ScriptedClient`](super::ScriptedClient)s, and return one [`Row`] per
+//! [`Subject`] and case. All subjects perform each step together, so a step costs only one wait.
 
 use std::fmt;
 use std::net::Ipv6Addr;
@@ -10,7 +9,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 
-use super::client::{Ask, Message, Outcome, ScriptedClient};
+use super::client::{ClientMode, Message, Outcome, ScriptedClient};
 use super::dhclient::Dhclient;
 use super::dhcpcd::Dhcpcd;
 use super::event::{Prefix, Reason};
@@ -18,12 +17,12 @@ use super::lab::Lab;
 use super::node::{Node, Place, Side};
 use super::{uptime, wait_until};
 
-/// How long after its due time an answer may come: four retransmissions of a first Solicit (RFC 9915 §7.6).
-const PATIENCE: Duration = Duration::from_secs(30);
+/// How late a response may be: four retransmissions of an initial Solicit (RFC 9915 §7.6).
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The server's configuration, against which clients are checked.
 #[derive(Clone, Debug)]
-pub struct Facts {
+pub struct ServerConfig {
     /// T1 of every lease; a few seconds, since scenarios wait for it.
     pub t1: Duration,
     /// T2 of every lease. Clients repeat a Renew only after about 10 s and 30 s (RFC 9915 §18.2.4). So the partner
@@ -37,22 +36,22 @@ pub struct Facts {
     pub delegated: Prefix,
     /// The length of each delegated prefix, bits.
     pub delegated_length: u8,
-    /// The DNS servers that all clients are told.
+    /// The DNS servers sent to all clients.
     pub dns_servers: Vec<Ipv6Addr>,
-    /// The search list that all clients are told, names without the last dot.
+    /// The search list sent to all clients, without trailing dots.
     pub dns_search: Vec<String>,
 }
 
 /// A server with two partner frontends, one in each frontend namespace of the lab.
 pub trait ServerUnderTest {
-    /// Its configuration.
-    fn facts(&self) -> Facts;
+    fn config(&self) -> ServerConfig;
 
-    /// Which frontend answers at present.
+    /// The frontend that currently answers.
     ///
     /// # Errors
-    /// When this cannot be found out.
-    fn serving(&mut self) -> Result<Side>;
+    ///
+    /// If this cannot be determined.
+    fn active_side(&mut self) -> Result<Side>;
 
     /// Kills a frontend with SIGKILL.
     ///
@@ -60,14 +59,15 @@ pub trait ServerUnderTest {
     /// When it is not running.
     fn kill(&mut self, side: Side) -> Result<()>;
 
-    /// Whether an address (length 128) or a delegated prefix is leased, as the server's records say.
+    /// Whether the server records an address (length 128) or prefix as leased.
     ///
     /// # Errors
-    /// When the records cannot be read.
-    fn holds(&mut self, leased: Prefix) -> Result<bool>;
+    ///
+    /// If the records cannot be read.
+    fn is_leased(&mut self, leased: Prefix) -> Result<bool>;
 }
 
-/// How the serving frontend is lost.
+/// How the active frontend fails.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Loss {
     /// SIGKILL.
@@ -76,11 +76,9 @@ pub enum Loss {
     Cut,
 }
 
-/// A client and where it sits.
+/// A client under test and its link.
 pub struct Subject<'lab> {
-    /// Its place.
     pub place: Place,
-    /// The client.
     pub client: Box<dyn ScriptedClient + 'lab>,
 }
 
@@ -95,13 +93,10 @@ impl fmt::Debug for Subject<'_> {
 pub struct Row {
     /// The client program.
     pub program: &'static str,
-    /// Where the client sits.
     pub place: Place,
-    /// The case.
     pub case: &'static str,
-    /// The time from the event that `note` names to the client's own record of the answer.
+    /// Time from the event described in `note` until the client recorded the response.
     pub took: Duration,
-    /// What was seen.
     pub note: String,
 }
 
@@ -119,22 +114,23 @@ impl fmt::Display for Row {
 pub fn subjects<'lab>(lab: &'lab Lab, places: &[Place]) -> Result<Vec<Subject<'lab>>> {
     let mut subjects = Vec::new();
     for &place in places {
-        let client = Box::new(Dhclient::new(lab, lab.add_client(place)?, Ask::Both)?);
+        let client = Box::new(Dhclient::new(lab, lab.add_client(place)?, ClientMode::Both)?);
         subjects.push(Subject { place, client });
-        let client = Box::new(Dhcpcd::new(lab, lab.add_client(place)?, Ask::Both)?);
+        let client = Box::new(Dhcpcd::new(lab, lab.add_client(place)?, ClientMode::Both)?);
         subjects.push(Subject { place, client });
     }
     Ok(subjects)
 }
 
-/// Clients obtain leases, renew, and rebind when told to. Then the serving frontend is lost, and they renew and rebind
-/// with the partner. At last they release.
+/// Clients obtain leases, renew and are forced to rebind. Then the active frontend fails, and they renew and rebind
+/// with the partner. Finally they release.
 ///
-/// A killed frontend stays dead; one that was cut off is back before clients release.
+/// A killed frontend stays down; a disconnected one is reconnected before the release.
 ///
 /// # Errors
-/// When a client gets no answer or another address or prefix than before, when it had to rebind although a Renew
-/// should have been answered, or when the server's records disagree.
+///
+/// If a client gets no response or different leases, if it has to rebind although its Renew should have been
+/// answered, or if the server's records disagree.
 pub fn lifecycle(
     lab: &Lab,
     server: &mut dyn ServerUnderTest,
@@ -142,10 +138,10 @@ pub fn lifecycle(
     loss: Loss,
 ) -> Result<Vec<Row>> {
     let mut run = Run::obtain(server, subjects)?;
-    run.renewed("renewed", "since the last answer")?;
-    run.told_to_rebind("rebound when told")?;
+    run.expect_renewal("renewed", "since the last answer")?;
+    run.force_rebind("forced to rebind")?;
 
-    let side = run.server.serving()?;
+    let side = run.server.active_side()?;
     let (case, note) = match loss {
         Loss::Killed => {
             run.server.kill(side)?;
@@ -153,24 +149,25 @@ pub fn lifecycle(
         }
         Loss::Cut => {
             lab.cut(Node::Frontend(side), "eth0")?;
-            ("renewed by the partner", format!("after frontend {side:?} was cut off"))
+            ("renewed by the partner", format!("after frontend {side:?} was disconnected"))
         }
     };
-    run.renewed(case, &format!("since the last answer, {note}"))?;
-    run.told_to_rebind("rebound by the partner")?;
+    run.expect_renewal(case, &format!("since the last answer, {note}"))?;
+    run.force_rebind("rebound by the partner")?;
     if loss == Loss::Cut {
-        // Both client programs send a Release only once. The partner may leave it to a frontend that the store still
-        // calls live, and then it would be lost. RFC 9915 §18.2.7 lets clients avoid that by sending it again.
+        // Neither client retransmits a Release, although RFC 9915 §18.2.7 provides for that. It would be lost if the
+        // partner deferred it to a frontend that the store still considers live.
         lab.heal(Node::Frontend(side))?;
     }
-    run.released()?;
+    run.release_all()?;
     Ok(run.rows)
 }
 
-/// Clients obtain leases. Both frontends are cut off until each client is past T2 and rebinds by itself. Then the
-/// connections are restored, and the clients must get the same leases.
+/// Clients obtain leases, and both frontends are disconnected until every client has passed T2 and is rebinding.
+/// After reconnection, the clients must get the same leases.
 ///
 /// # Errors
+///
 /// As [`lifecycle`].
 pub fn rebind_after_outage(
     lab: &Lab,
@@ -182,22 +179,28 @@ pub fn rebind_after_outage(
     for frontend in frontends {
         lab.cut(frontend, "eth0")?;
     }
-    let marks = run.marks()?;
-    let t2 = run.facts.t2;
+    let event_counts = run.event_counts()?;
+    let t2 = run.config.t2;
     for subject in run.subjects.iter() {
         let what = format!("{subject:?} to send a Rebind at T2");
-        wait_until(&what, t2 + PATIENCE, || Ok((subject.client.sent(Message::Rebind) > 0).then_some(())))?;
+        wait_until(&what, t2 + TIMEOUT, || Ok((subject.client.sent(Message::Rebind) > 0).then_some(())))?;
     }
     let healed = uptime()?;
     for frontend in frontends {
         lab.heal(frontend)?;
     }
-    for (index, mark) in marks.into_iter().enumerate() {
-        let outcome = run.subjects[index].client.wait_for(mark, &Reason::Rebound, PATIENCE)?;
+    for (index, mark) in event_counts.into_iter().enumerate() {
+        let outcome = run.subjects[index].client.wait_for(mark, &Reason::Rebound, TIMEOUT)?;
         let took = outcome.at.saturating_sub(healed);
-        run.same(index, outcome, "rebound after an outage", took, "since the network was healed")?;
+        run.expect_unchanged(
+            index,
+            outcome,
+            "rebound after an outage",
+            took,
+            "since the network was healed",
+        )?;
     }
-    run.released()?;
+    run.release_all()?;
     Ok(run.rows)
 }
 
@@ -205,8 +208,8 @@ pub fn rebind_after_outage(
 struct Run<'a, 'lab> {
     server: &'a mut dyn ServerUnderTest,
     subjects: &'a mut [Subject<'lab>],
-    facts: Facts,
-    /// For each subject, what it was last given.
+    config: ServerConfig,
+    /// Each subject's current leases.
     held: Vec<Outcome>,
     rows: Vec<Row>,
 }
@@ -215,33 +218,33 @@ impl<'a, 'lab> Run<'a, 'lab> {
     /// Starts all clients. Each must obtain an address and a prefix from the right pools, and no lease may be given
     /// twice.
     fn obtain(server: &'a mut dyn ServerUnderTest, subjects: &'a mut [Subject<'lab>]) -> Result<Self> {
-        let facts = server.facts();
+        let config = server.config();
         let started = uptime()?;
         for subject in subjects.iter_mut() {
             subject.client.start()?;
         }
-        let mut run = Self { server, subjects, facts, held: Vec::new(), rows: Vec::new() };
+        let mut run = Self { server, subjects, config, held: Vec::new(), rows: Vec::new() };
         for subject in run.subjects.iter() {
-            let outcome = subject.client.wait_for(0, &Reason::Bound, PATIENCE)?;
+            let outcome = subject.client.wait_for(0, &Reason::Bound, TIMEOUT)?;
             let pool = match subject.place {
-                Place::Direct => run.facts.direct_addresses,
-                Place::Relayed => run.facts.relayed_addresses,
+                Place::Direct => run.config.direct_addresses,
+                Place::Relayed => run.config.relayed_addresses,
             };
             let (address, prefix) = (Prefix::host(outcome.address), outcome.prefix);
             ensure!(pool.contains(address), "{subject:?} got {address}, which is not in {pool}");
             ensure!(
-                run.facts.delegated.contains(prefix) && prefix.length == run.facts.delegated_length,
-                "{subject:?} got {prefix}, which is no /{} of {}",
-                run.facts.delegated_length,
-                run.facts.delegated
+                run.config.delegated.contains(prefix) && prefix.length == run.config.delegated_length,
+                "{subject:?} got {prefix}, which is not a /{} of {}",
+                run.config.delegated_length,
+                run.config.delegated
             );
-            let twice =
+            let duplicate =
                 run.held.iter().any(|other| other.address == outcome.address || other.prefix == prefix);
-            ensure!(!twice, "{subject:?} got {address} and {prefix}, one of which another client holds");
+            ensure!(!duplicate, "{subject:?} got {address} and {prefix}, one of which another client holds");
             let (servers, search) = (&outcome.dns_servers, &outcome.dns_search);
             ensure!(
-                (servers, search) == (&run.facts.dns_servers, &run.facts.dns_search),
-                "{subject:?} was told the DNS servers {servers:?} and the search list {search:?}"
+                (servers, search) == (&run.config.dns_servers, &run.config.dns_search),
+                "{subject:?} received the DNS servers {servers:?} and the search list {search:?}"
             );
             let note = format!("{address} and {prefix}, {} s", outcome.valid_secs);
             run.rows.push(row(subject, "obtained", outcome.at.saturating_sub(started), note));
@@ -251,57 +254,57 @@ impl<'a, 'lab> Run<'a, 'lab> {
             for leased in [Prefix::host(outcome.address), outcome.prefix] {
                 let what = format!("{leased} in the server's records");
                 let server = &mut run.server;
-                wait_until(&what, PATIENCE, || Ok(server.holds(leased)?.then_some(())))?;
+                wait_until(&what, TIMEOUT, || Ok(server.is_leased(leased)?.then_some(())))?;
             }
         }
         Ok(run)
     }
 
     /// For each subject, how many events it has reported.
-    fn marks(&self) -> Result<Vec<usize>> {
+    fn event_counts(&self) -> Result<Vec<usize>> {
         self.subjects.iter().map(|subject| Ok(subject.client.events()?.len())).collect()
     }
 
     /// Checks that each client's next Renew is answered, without a Rebind before that.
-    fn renewed(&mut self, case: &'static str, note: &str) -> Result<()> {
-        let marks = self.marks()?;
+    fn expect_renewal(&mut self, case: &'static str, note: &str) -> Result<()> {
+        let event_counts = self.event_counts()?;
         let rebinds: Vec<usize> =
             self.subjects.iter().map(|subject| subject.client.sent(Message::Rebind)).collect();
-        for (index, mark) in marks.into_iter().enumerate() {
+        for (index, mark) in event_counts.into_iter().enumerate() {
             let subject = &self.subjects[index];
-            let outcome = subject.client.wait_for(mark, &Reason::Renewed, self.facts.t1 + PATIENCE)?;
+            let outcome = subject.client.wait_for(mark, &Reason::Renewed, self.config.t1 + TIMEOUT)?;
             let more = subject.client.sent(Message::Rebind) - rebinds[index];
             ensure!(more == 0, "{subject:?} had to rebind ({case}, {note})");
             let took = outcome.at.saturating_sub(self.held[index].at);
-            self.same(index, outcome, case, took, note)?;
+            self.expect_unchanged(index, outcome, case, took, note)?;
         }
         Ok(())
     }
 
-    /// Tells each client to send a Rebind, which must give it the same leases.
-    fn told_to_rebind(&mut self, case: &'static str) -> Result<()> {
-        let marks = self.marks()?;
-        let told = uptime()?;
+    /// Forces each client to rebind, which must return the same leases.
+    fn force_rebind(&mut self, case: &'static str) -> Result<()> {
+        let event_counts = self.event_counts()?;
+        let forced_at = uptime()?;
         for subject in self.subjects.iter_mut() {
             subject.client.rebind_now()?;
         }
-        for (index, mark) in marks.into_iter().enumerate() {
-            let outcome = self.subjects[index].client.wait_for(mark, &Reason::Rebound, PATIENCE)?;
-            let took = outcome.at.saturating_sub(told);
-            self.same(index, outcome, case, took, "since it was told to")?;
+        for (index, mark) in event_counts.into_iter().enumerate() {
+            let outcome = self.subjects[index].client.wait_for(mark, &Reason::Rebound, TIMEOUT)?;
+            let took = outcome.at.saturating_sub(forced_at);
+            self.expect_unchanged(index, outcome, case, took, "since the trigger")?;
         }
         Ok(())
     }
 
     /// Makes each client release its leases, which the server's records must show.
-    fn released(&mut self) -> Result<()> {
+    fn release_all(&mut self) -> Result<()> {
         for (subject, outcome) in self.subjects.iter_mut().zip(&self.held) {
             let start = uptime()?;
             subject.client.release().with_context(|| format!("{subject:?} could not release"))?;
             for leased in [Prefix::host(outcome.address), outcome.prefix] {
                 let what = format!("{leased} to be free in the server's records");
                 let server = &mut self.server;
-                wait_until(&what, PATIENCE, || Ok((!server.holds(leased)?).then_some(())))?;
+                wait_until(&what, TIMEOUT, || Ok((!server.is_leased(leased)?).then_some(())))?;
             }
             let took = uptime()?.saturating_sub(start);
             self.rows.push(row(subject, "released", took, "until the server's records showed it".to_owned()));
@@ -309,8 +312,8 @@ impl<'a, 'lab> Run<'a, 'lab> {
         Ok(())
     }
 
-    /// Takes what a client was given. It must be what the client held before, from the same server.
-    fn same(
+    /// Checks that the leases and server DUID are unchanged, and records the result.
+    fn expect_unchanged(
         &mut self,
         index: usize,
         outcome: Outcome,

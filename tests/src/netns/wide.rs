@@ -11,8 +11,8 @@
 
 use anyhow::Result;
 
-use super::client::{Ability, Ask, DhcpClient};
-use super::daemon::{COVER, Daemon};
+use super::client::{Ability, ClientMode, DhcpClient};
+use super::daemon::{Daemon, PRIVATE_MOUNTS};
 use super::lab::Lab;
 use super::node::Node;
 use crate::debian;
@@ -26,21 +26,23 @@ impl<'lab> Wide<'lab> {
     ///
     /// # Errors
     /// When the program is not available or files cannot be written.
-    pub fn new(lab: &'lab Lab, node: Node, ask: Ask) -> Result<Self> {
-        let mut program = debian::program("dhcp6c")?.words();
+    pub fn new(lab: &'lab Lab, node: Node, mode: ClientMode) -> Result<Self> {
+        let mut program = debian::program("dhcp6c")?.argv();
         program
             .extend(["-D", "-f", "-c", "/etc/dhcp6c.conf", "-p", "/run/dhcp6c.pid", "eth0"].map(Into::into));
-        let daemon = Daemon::new(lab, node, "dhcp6c", COVER, program)?;
-        let (sends, associations) = match ask {
-            Ask::Address => ("send ia-na 1;\n", "id-assoc na 1 { };\n"),
-            Ask::Prefix => ("send ia-pd 2;\n", "id-assoc pd 2 { };\n"),
-            Ask::Both => ("send ia-na 1;\nsend ia-pd 2;\n", "id-assoc na 1 { };\nid-assoc pd 2 { };\n"),
-            Ask::Information => ("information-only;\n", ""),
+        let daemon = Daemon::new(lab, node, "dhcp6c", PRIVATE_MOUNTS, program)?;
+        let (sends, associations) = match mode {
+            ClientMode::Address => ("send ia-na 1;\n", "id-assoc na 1 { };\n"),
+            ClientMode::Prefix => ("send ia-pd 2;\n", "id-assoc pd 2 { };\n"),
+            ClientMode::Both => {
+                ("send ia-na 1;\nsend ia-pd 2;\n", "id-assoc na 1 { };\nid-assoc pd 2 { };\n")
+            }
+            ClientMode::Information => ("information-only;\n", ""),
         };
         let requests = "request domain-name-servers;\nrequest domain-name;\n";
         daemon
             .write("etc/dhcp6c.conf", &format!("interface eth0 {{\n{sends}{requests}}};\n{associations}"))?;
-        std::fs::create_dir_all(daemon.folder().join("lib/dhcpv6"))?;
+        std::fs::create_dir_all(daemon.dir().join("lib/dhcpv6"))?;
         Ok(Self(daemon))
     }
 }
@@ -50,12 +52,12 @@ impl DhcpClient for Wide<'_> {
         "WIDE dhcp6c"
     }
 
-    fn lacks(&self, ability: Ability) -> Option<&'static str> {
+    fn unsupported_reason(&self, ability: Ability) -> Option<&'static str> {
         match ability {
             Ability::Confirm => Some("it keeps no leases on disk and never sends a Confirm"),
             Ability::Decline => Some("it detects no duplicates and never sends a Decline"),
-            Ability::Reconfigure | Ability::ReconfigureOtherwise | Ability::RefuseReplay => {
-                Some("its code calls this not supported yet")
+            Ability::Reconfigure | Ability::ReconfigureOtherTypes | Ability::RefuseReplay => {
+                Some("it does not implement Reconfigure")
             }
             Ability::Release => None,
         }
@@ -69,8 +71,8 @@ impl DhcpClient for Wide<'_> {
         self.0.crash()
     }
 
-    fn has_ended(&mut self) -> Result<bool> {
-        self.0.has_ended()
+    fn has_exited(&mut self) -> Result<bool> {
+        self.0.has_exited()
     }
 
     fn restart(&mut self) -> Result<()> {
@@ -78,6 +80,6 @@ impl DhcpClient for Wide<'_> {
     }
 
     fn release(&mut self) -> Result<()> {
-        self.0.end()
+        self.0.stop()
     }
 }

@@ -1,4 +1,4 @@
-//! The command line as people use it: contexts, forms, filters, questions, completions, `--watch` and `top`.
+//! Interactive use of the CLI: contexts, output formats, filters, prompts, completion, `--watch` and `top`.
 
 use std::fs;
 use std::path::Path;
@@ -7,15 +7,15 @@ use std::time::Duration;
 
 use leasehold::load::Run;
 use leasehold::local::LocalCluster;
-use leasehold_tests::cluster::{Ending, binary, configure, lay_out, renewing, serving};
+use leasehold_tests::cluster::{KillOnDrop, binary, configure, lay_out, renewal_plan, start_serving};
 use nix::sys::signal::Signal;
 use serde_json::Value;
 
-use crate::site::{ask, lease, says, until};
+use crate::site::{admin_json, check_contains, obtain_leases, until};
 use crate::terminal::Terminal;
 
-/// A program in the hands of somebody whose home is the cluster's folder.
-fn at_home(home: &Path, program: &Path) -> Command {
+/// A command with `home` as both its home and working directory.
+fn command_in(home: &Path, program: &Path) -> Command {
     let mut command = Command::new(program);
     command.current_dir(home).env("HOME", home).env_remove("XDG_CONFIG_HOME").env_remove("LEASEHOLD_CONTEXT");
     command.stdin(Stdio::null());
@@ -23,86 +23,89 @@ fn at_home(home: &Path, program: &Path) -> Command {
 }
 
 fn leasehold(home: &Path, line: &str) -> Command {
-    let mut command = at_home(home, &binary());
+    let mut command = command_in(home, &binary());
     command.args(line.split(' '));
     command
 }
 
-/// What a command prints, and then what it says on standard error. It must end with this code.
-fn ends(code: i32, command: &mut Command) -> String {
+/// Asserts the exit code, and returns stdout followed by stderr.
+fn expect_exit(code: i32, command: &mut Command) -> String {
     let output = command.output().unwrap();
     let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
     assert_eq!(output.status.code(), Some(code), "{command:?}: {text}");
     text
 }
 
-fn has(text: &str, words: &str) {
-    assert!(text.contains(words), "`{words}` is not in:\n{text}");
+fn assert_contains(text: &str, expected: &str) {
+    assert!(text.contains(expected), "`{expected}` is not in:\n{text}");
 }
 
-/// A cluster that is the context `site-a`, which is in use. Nothing answers at the context `site-b`.
+/// Starts a cluster as the current context `site-a`, and adds an unreachable context `site-b`.
 fn two_contexts() -> (LocalCluster, tempfile::TempDir) {
-    let (mut cluster, folder) = lay_out(1, &["fe-a", "fe-b"]);
+    let (mut cluster, dir) = lay_out(1, &["fe-a", "fe-b"]);
     cluster.start_all().unwrap();
     configure(&mut cluster);
-    let deserted = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
+    let unused_address = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
     for line in [
         "context add site-a -c admin.toml",
-        &format!("context add site-b --insecure-loopback --store {deserted}"),
+        &format!("context add site-b --insecure-loopback --store {unused_address}"),
         "context use site-a",
     ] {
-        ends(0, &mut leasehold(folder.path(), line));
+        expect_exit(0, &mut leasehold(dir.path(), line));
     }
-    (cluster, folder)
+    (cluster, dir)
 }
 
 #[test]
-fn commands_go_to_the_context_and_an_override_asks_first() {
-    let (mut cluster, folder) = two_contexts();
-    let home = folder.path();
-    let run = |code, line: &str| ends(code, &mut leasehold(home, line));
-    let in_b = |code, line: &str| ends(code, leasehold(home, line).env("LEASEHOLD_CONTEXT", "site-b"));
-    has(&ends(0, leasehold(home, "admin pools").current_dir("/")), "prefixes");
-    has(&run(0, "context list"), " *  site-a ");
-    has(&run(0, "context show site-b --output yaml"), "in_use: false");
+fn commands_use_the_context_and_overrides_prompt_first() {
+    let (mut cluster, dir) = two_contexts();
+    let home = dir.path();
+    let run = |code, line: &str| expect_exit(code, &mut leasehold(home, line));
+    let in_b = |code, line: &str| expect_exit(code, leasehold(home, line).env("LEASEHOLD_CONTEXT", "site-b"));
+    assert_contains(&expect_exit(0, leasehold(home, "admin pools").current_dir("/")), "prefixes");
+    assert_contains(&run(0, "context list"), " *  site-a ");
+    assert_contains(&run(0, "context show site-b --output yaml"), "in_use: false");
     run(4, "admin --context site-b pools");
     in_b(4, "admin pools");
     in_b(0, "admin pools --context site-a");
     in_b(0, "admin -c admin.toml pools");
-    has(&run(2, "admin -c admin.toml pools --context site-b"), "specify only one");
-    has(&run(2, "context use site-c"), "available contexts: site-a, site-b");
-    has(&run(2, "context add site-a -c admin.toml"), "already");
-    has(&run(2, "context remove ../admin"), "invalid context name");
+    assert_contains(&run(2, "admin -c admin.toml pools --context site-b"), "specify only one");
+    assert_contains(&run(2, "context use site-c"), "available contexts: site-a, site-b");
+    assert_contains(&run(2, "context add site-a -c admin.toml"), "already");
+    assert_contains(&run(2, "context remove ../admin"), "invalid context name");
     run(3, "context add site-c -c network.toml");
-    assert!(!ends(0, leasehold(home, "context list").env("XDG_CONFIG_HOME", home)).contains("site-a"));
+    assert!(!expect_exit(0, leasehold(home, "context list").env("XDG_CONFIG_HOME", home)).contains("site-a"));
 
-    lease(&mut cluster, 3, 7);
-    let address = ask(&cluster, &["leases"])[0]["lease"].as_str().unwrap().to_owned();
+    obtain_leases(&mut cluster, 3, 7);
+    let address = admin_json(&cluster, &["leases"])[0]["lease"].as_str().unwrap().to_owned();
     let free = format!("admin lease free {address}");
-    has(&run(2, &free), &format!("Using context site-a, this command will free {address}"));
+    assert_contains(&run(2, &free), &format!("Using context site-a, this command will free {address}"));
     for (answer, code) in [("\n", 1), ("y\n", 0)] {
-        assert_eq!(ask(&cluster, &["lease", &address])["state"], "ACTIVE");
+        assert_eq!(admin_json(&cluster, &["lease", &address])["state"], "ACTIVE");
         let mut terminal = Terminal::run(&mut leasehold(home, &free), 200, 40);
-        has(&terminal.shows("Have you made sure? [y/N]"), "Using context site-a, this command will");
+        assert_contains(
+            &terminal.wait_for_text("Have you made sure? [y/N]"),
+            "Using context site-a, this command will",
+        );
         terminal.press(answer);
-        assert_eq!(terminal.end().code(), Some(code), "{}", terminal.text());
+        assert_eq!(terminal.wait_exit().code(), Some(code), "{}", terminal.text());
     }
-    assert_ne!(ask(&cluster, &["lease", &address])["state"], "ACTIVE");
-    has(&run(0, "admin frontend undrain fe-a"), "Using context site-a.");
+    assert_ne!(admin_json(&cluster, &["lease", &address])["state"], "ACTIVE");
+    assert_contains(&run(0, "admin frontend undrain fe-a"), "Using context site-a.");
 
-    has(&run(0, "context remove site-a"), "No context is in use.");
+    assert_contains(&run(0, "context remove site-a"), "No context is in use.");
     run(1, "context show");
     run(0, "admin -c admin.toml pools");
 }
 
 #[test]
-fn lists_are_filtered_in_every_form_and_fit_the_terminal() {
-    let (mut cluster, folder) = two_contexts();
-    let run = |code, line: &str| ends(code, &mut leasehold(folder.path(), line));
-    lease(&mut cluster, 3, 7);
+fn lists_are_filtered_in_every_format_and_fit_the_terminal() {
+    let (mut cluster, dir) = two_contexts();
+    let run = |code, line: &str| expect_exit(code, &mut leasehold(dir.path(), line));
+    obtain_leases(&mut cluster, 3, 7);
     run(0, "admin hosts add printer --duid 00030001525400123456 --address 2001:db8:1::7");
     run(0, "admin hosts add scanner --duid 00030001525400123457 --link lan");
-    for (list, condition, kept, gone) in [
+    for (list, condition, kept, excluded) in [
         ("pools", "pool~PREF", "prefixes", "18446744073709551616"),
         ("frontends", "name!=fe-a", "fe-b", "fe-a"),
         ("ranges", "pool=prefixes", "prefixes", "addresses"),
@@ -112,67 +115,67 @@ fn lists_are_filtered_in_every_form_and_fit_the_terminal() {
         ("hosts --limit 1", "name=scanner", "scanner", "printer"),
         ("nodes", "reachable=yes", "store-1", "store-2"),
     ] {
-        for form in ["table", "json", "yaml"] {
-            let text = run(0, &format!("admin {list} --filter {condition} --output {form}"));
-            assert!(text.contains(kept) && !text.contains(gone), "{list} {condition}:\n{text}");
+        for format in ["table", "json", "yaml"] {
+            let text = run(0, &format!("admin {list} --filter {condition} --output {format}"));
+            assert!(text.contains(kept) && !text.contains(excluded), "{list} {condition}:\n{text}");
         }
     }
-    let last = ask(&cluster, &["leases"])[2]["lease"].as_str().unwrap().to_owned();
-    has(&run(0, &format!("admin leases --limit 1 --filter lease={last}")), &last);
-    let wrong = run(2, "admin pools --filter name=x");
-    assert!(wrong.contains("unknown field `name`") && wrong.contains(" pool, relationship, "), "{wrong}");
+    let last = admin_json(&cluster, &["leases"])[2]["lease"].as_str().unwrap().to_owned();
+    assert_contains(&run(0, &format!("admin leases --limit 1 --filter lease={last}")), &last);
+    let error = run(2, "admin pools --filter name=x");
+    assert!(error.contains("unknown field `name`") && error.contains(" pool, relationship, "), "{error}");
     for option in ["--filter name=x", "--watch"] {
-        has(&run(2, &format!("admin frontend drain fe-a {option}")), "remove the option");
+        assert_contains(&run(2, &format!("admin frontend drain fe-a {option}")), "remove the option");
     }
-    assert_eq!(ask(&cluster, &["frontends"])[0]["draining"], false);
+    assert_eq!(admin_json(&cluster, &["frontends"])[0]["draining"], false);
 
-    has(&run(0, "admin network show --output yaml"), "version: 1\nserver_duids:\n  pair: ");
-    has(&run(0, "admin status --output yaml"), "\nleader: store-1\n");
-    has(&run(0, "routes --once --output yaml"), "---\nevent: reset\n---\n");
-    has(&run(0, "frontend-status --socket fe-a.sock --output yaml"), "\npools:\n- ");
+    assert_contains(&run(0, "admin network show --output yaml"), "version: 1\nserver_duids:\n  pair: ");
+    assert_contains(&run(0, "admin status --output yaml"), "\nleader: store-1\n");
+    assert_contains(&run(0, "routes --once --output yaml"), "---\nevent: reset\n---\n");
+    assert_contains(&run(0, "frontend-status --socket fe-a.sock --output yaml"), "\npools:\n- ");
     let server = cluster.layout().frontends()[0].1;
     let load =
         format!("load --relay --link-address 2001:db8:1::1 --server {server} --clients 1 --duration 1s");
-    let report = leasehold(folder.path(), &format!("{load} --output yaml")).output().unwrap().stdout;
-    has(&String::from_utf8(report).unwrap(), "passed: ");
+    let report = leasehold(dir.path(), &format!("{load} --output yaml")).output().unwrap().stdout;
+    assert_contains(&String::from_utf8(report).unwrap(), "passed: ");
 
     let piped = run(0, "admin frontends");
     assert!(piped.lines().count() == 3 && piped.lines().all(|line| line.len() > 80), "{piped}");
-    let narrow = Terminal::run(&mut leasehold(folder.path(), "admin frontends"), 60, 24);
+    let narrow = Terminal::run(&mut leasehold(dir.path(), "admin frontends"), 60, 24);
     let screen = narrow.expect("two versions", |text| text.matches(" version: 0.").count() == 2);
     let is_laid_out = |line: &str| line.is_empty() || line.starts_with(" f") || line.starts_with("     ");
     assert!(screen.lines().all(is_laid_out), "the terminal broke a line:\n{screen}");
 
     cluster.signal("store-1", Signal::SIGSTOP).unwrap();
-    let mut waiting = Terminal::run(&mut leasehold(folder.path(), "admin pools"), 200, 24);
-    waiting.shows("waiting for the store");
+    let mut waiting = Terminal::run(&mut leasehold(dir.path(), "admin pools"), 200, 24);
+    waiting.wait_for_text("waiting for the store");
     cluster.signal("store-1", Signal::SIGCONT).unwrap();
-    waiting.end();
+    waiting.wait_exit();
     waiting.expect("an end of the progress", |text| !text.contains("waiting for the store"));
 }
 
 #[test]
-fn bash_completes_the_names_of_the_cluster_and_files() {
-    let (mut cluster, folder) = two_contexts();
-    let home = folder.path();
+fn bash_completes_cluster_objects_and_files() {
+    let (mut cluster, dir) = two_contexts();
+    let home = dir.path();
     fs::copy(home.join("admin.toml"), home.join("my site.toml")).unwrap();
-    fs::write(home.join("script"), ends(0, &mut leasehold(home, "completions bash"))).unwrap();
+    fs::write(home.join("script"), expect_exit(0, &mut leasehold(home, "completions bash"))).unwrap();
     let path = format!("{}:{}", binary().parent().unwrap().display(), std::env::var("PATH").unwrap());
-    let mut bash = at_home(home, Path::new("setsid"));
+    let mut bash = command_in(home, Path::new("setsid"));
     bash.args(["--ctty", "bash", "--norc", "-i"]).env("PATH", path).env("INPUTRC", "/dev/null");
     let terminal = Terminal::run(&mut bash, 200, 10);
     terminal.press("PS1='> '; source ./script; echo $((6 * 7)) loaded\n");
-    terminal.shows("42 loaded");
-    let completes = |typed: &str, whole: &str| {
-        // On a busy machine the store may take longer than a Tab waits.
+    terminal.wait_for_text("42 loaded");
+    let completes = |typed: &str, completion: &str| {
+        // On a busy machine the store may exceed the completion timeout.
         let is_done = (0..15).any(|attempt| {
             terminal.press(&format!("leasehold {typed}\t<{attempt}"));
-            let screen = terminal.shows(&format!("<{attempt}"));
+            let screen = terminal.wait_for_text(&format!("<{attempt}"));
             terminal.press("\x15");
             terminal.expect("an empty line", |text| !text.contains('<'));
-            screen.contains(&format!("> leasehold {typed}{whole}<"))
+            screen.contains(&format!("> leasehold {typed}{completion}<"))
         });
-        assert!(is_done, "`{typed}` does not get `{whole}`");
+        assert!(is_done, "`{typed}` does not get `{completion}`");
     };
     completes("adm", "in ");
     completes("admin ranges --pool pre", "fixes ");
@@ -186,23 +189,23 @@ fn bash_completes_the_names_of_the_cluster_and_files() {
     completes("admin --context site-b ranges --pool pre", "");
     completes("admin --context \"$(touch ran)\" ranges --pool pre", "");
     assert!(!home.join("ran").exists());
-    ends(0, &mut leasehold(home, "context use site-b"));
+    expect_exit(0, &mut leasehold(home, "context use site-b"));
     completes(r"admin -c ~/my\ site.toml ranges --pool pre", "fixes ");
     completes("admin --context=site-a ranges --pool pre", "fixes ");
 
-    // A store that hangs is not waited for as long as by a command.
+    // Completion gives up on a hung store sooner than a normal command.
     cluster.signal("store-1", Signal::SIGSTOP).unwrap();
-    let (line, began) = ("leasehold admin -c admin.toml ranges --pool ", std::time::Instant::now());
-    assert_eq!(ends(0, leasehold(home, "completions bash --").args([line, line, ""])), "words\n");
-    assert!(began.elapsed() < leasehold::admin::connect::CALL_TIMEOUT);
+    let (line, started) = ("leasehold admin -c admin.toml ranges --pool ", std::time::Instant::now());
+    assert_eq!(expect_exit(0, leasehold(home, "completions bash --").args([line, line, ""])), "words\n");
+    assert!(started.elapsed() < leasehold::admin::connect::CALL_TIMEOUT);
 }
 
 #[test]
-fn top_and_watches_go_on_and_a_command_waits_when_the_leader_dies() {
-    let (mut cluster, folder) = serving();
-    let home = folder.path();
-    let clients = Run::start(renewing(&cluster, 50, Duration::from_secs(300))).unwrap();
-    // The cells of a frontend's row: name, state, messages, answers, two waits, dirty leases, reserve.
+fn top_watches_and_commands_survive_leader_failure() {
+    let (mut cluster, dir) = start_serving();
+    let home = dir.path();
+    let clients = Run::start(renewal_plan(&cluster, 50, Duration::from_secs(300))).unwrap();
+    // A frontend's row: name, state, messages, responses, two latencies, unreported leases, reserve.
     let is_busy = |text: &str| {
         text.lines().map(|line| line.split_whitespace().collect::<Vec<_>>()).any(|cells| {
             matches!(cells[..], ["fe-a" | "fe-b", "up", _, answers, wait, _, _, reserve, ..]
@@ -214,14 +217,14 @@ fn top_and_watches_go_on_and_a_command_waits_when_the_leader_dies() {
     let file = home.join("watched");
     let mut appended = leasehold(home, "admin -c admin.toml status --output json --watch=200ms");
     let _appended =
-        Ending(appended.stdout(fs::File::create(&file).unwrap()).stderr(Stdio::null()).spawn().unwrap());
+        KillOnDrop(appended.stdout(fs::File::create(&file).unwrap()).stderr(Stdio::null()).spawn().unwrap());
     top.expect("rates, waits and reserve", is_busy);
-    top.shows("pair          NORMAL");
-    watch.shows("every 200ms, profile admin.toml");
+    top.wait_for_text("pair          NORMAL");
+    watch.wait_for_text("every 200ms, profile admin.toml");
     let watched = || fs::read_to_string(&file).unwrap();
-    until(&mut cluster, "a first answer", |_| says(watched(), "\n"));
+    until(&mut cluster, "a first answer", |_| check_contains(watched(), "\n"));
     until(&mut cluster, "a frame as text", |_| {
-        let frame = ends(0, &mut leasehold(home, "top -c admin.toml"));
+        let frame = expect_exit(0, &mut leasehold(home, "top -c admin.toml"));
         assert!(!frame.contains('\x1b'), "{frame}");
         println!("{frame}");
         if is_busy(&frame) { Ok(()) } else { Err(frame) }
@@ -229,12 +232,15 @@ fn top_and_watches_go_on_and_a_command_waits_when_the_leader_dies() {
 
     let old = cluster.leader().unwrap();
     cluster.kill(&old).unwrap();
-    has(&ends(0, &mut leasehold(home, "admin -c admin.toml frontend undrain fe-b")), "was not draining");
+    assert_contains(
+        &expect_exit(0, &mut leasehold(home, "admin -c admin.toml frontend undrain fe-b")),
+        "was not draining",
+    );
     let new = cluster.leader().unwrap();
     top.expect("the new leader", |text| text.contains(&format!(": leader {new} ")) && is_busy(text));
-    let screen = watch.shows(&format!("{new} (term"));
+    let screen = watch.wait_for_text(&format!("{new} (term"));
     assert_eq!(screen.matches("Press Ctrl-C to stop").count(), 1, "{screen}");
-    until(&mut cluster, "the new leader", |_| says(watched(), &format!("\"leader\":\"{new}\"")));
+    until(&mut cluster, "the new leader", |_| check_contains(watched(), &format!("\"leader\":\"{new}\"")));
     for line in watched().split_inclusive('\n').filter(|line| line.ends_with('\n')) {
         assert!(serde_json::from_str::<Value>(line).unwrap()["term"].is_u64());
     }
@@ -246,12 +252,12 @@ fn top_and_watches_go_on_and_a_command_waits_when_the_leader_dies() {
     top.resize(120, 40);
     top.expect("a larger frame", |text| !text.contains("closed  (") && text.contains("; q to quit"));
     let mut second = Terminal::run(&mut leasehold(home, "top -c admin.toml"), 100, 30);
-    second.shows("relationship");
+    second.wait_for_text("relationship");
     second.terminate();
-    assert!(second.end().success());
+    assert!(second.wait_exit().success());
     cluster.kill(&new).unwrap();
-    top.shows("Last updated");
+    top.wait_for_text("Last updated");
     top.press("q");
-    assert!(top.end().success());
+    assert!(top.wait_exit().success());
     clients.finish_early();
 }

@@ -1,6 +1,6 @@
-//! Store nodes whose disks hang or are slow, or whose port or data folder an earlier process still holds.
+//! Store nodes with hanging or slow disks, or whose port or data directory is still held by a previous process.
 //!
-//! A disk that hangs is a frozen ext4 file system in a file, in its own mount namespace.
+//! A hanging disk is a frozen loop-mounted ext4 image in a private mount namespace.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -10,26 +10,26 @@ use std::time::{Duration, Instant};
 use leasehold::load::Run;
 use leasehold::local::{LocalCluster, Options};
 use leasehold_tests::cluster::{
-    binary, configure, expect_all_committed, lay_out, newcomers, pause, preloaded,
+    binary, build_preload, configure, expect_all_committed, lay_out, new_client_plan, wait_for_elapsed,
 };
 use leasehold_tests::disks::Disks;
 
 const STORES: [&str; 3] = ["store-1", "store-2", "store-3"];
 
 /// A cluster whose processes are started by a script. The caller writes the script later.
-fn lay_out_wrapped(folder: &Path, frontends: &[&str]) -> (LocalCluster, PathBuf) {
-    let script = folder.join("leasehold");
+fn lay_out_wrapped(dir: &Path, frontends: &[&str]) -> (LocalCluster, PathBuf) {
+    let script = dir.join("leasehold");
     let options = Options {
-        folder: folder.to_owned(),
+        dir: dir.to_owned(),
         binary: script.clone(),
         stores: 3,
         frontends: frontends.iter().map(|name| (*name).to_owned()).collect(),
     };
-    (LocalCluster::lay_out(options).unwrap(), script)
+    (LocalCluster::create(options).unwrap(), script)
 }
 
-fn write_script(path: &Path, before: &str) {
-    fs::write(path, format!("#!/bin/sh\nexec {before} '{}' \"$@\"\n", binary().display())).unwrap();
+fn write_script(path: &Path, wrapper: &str) {
+    fs::write(path, format!("#!/bin/sh\nexec {wrapper} '{}' \"$@\"\n", binary().display())).unwrap();
     fs::set_permissions(path, fs::Permissions::from_mode(0o755)).unwrap();
 }
 
@@ -39,48 +39,48 @@ fn log_of(cluster: &LocalCluster, name: &str) -> String {
 
 #[test]
 #[ignore = "needs root"]
-fn fo_913_a_leader_whose_disk_hangs_is_replaced_and_comes_back_as_a_follower() {
-    let folder = tempfile::Builder::new().prefix("leasehold-test-").tempdir().unwrap();
-    let (mut cluster, script) = lay_out_wrapped(folder.path(), &["fe-a", "fe-b"]);
+fn fo_913_leader_with_hung_disk_is_replaced_and_rejoins_as_follower() {
+    let dir = tempfile::Builder::new().prefix("leasehold-test-").tempdir().unwrap();
+    let (mut cluster, script) = lay_out_wrapped(dir.path(), &["fe-a", "fe-b"]);
     // Declared after the cluster, so it is dropped first: a process that writes to a frozen disk cannot be killed.
-    let disks = Disks::mount(&STORES.map(|name| cluster.layout().data_folder(name))).unwrap();
+    let disks = Disks::mount(&STORES.map(|name| cluster.layout().data_dir(name))).unwrap();
     write_script(&script, &disks.enter().join(" ".as_ref()).to_string_lossy());
     cluster.start_all().unwrap();
     configure(&mut cluster);
-    let run = Run::start(newcomers(&cluster, 20, Duration::from_secs(20))).unwrap();
-    pause(&run, 2000);
+    let run = Run::start(new_client_plan(&cluster, 20, Duration::from_secs(20))).unwrap();
+    wait_for_elapsed(&run, 2000);
     let hung = cluster.leader().unwrap();
-    disks.freeze(&cluster.layout().data_folder(&hung)).unwrap();
-    let began = Instant::now();
+    disks.freeze(&cluster.layout().data_dir(&hung)).unwrap();
+    let started = Instant::now();
     let replaced = cluster.wait_until("another leader", Duration::from_secs(20), |cluster| {
         let leader = cluster.leader().map_err(|error| error.to_string())?;
         Ok((leader != hung).then_some(leader))
     });
-    let after = began.elapsed();
+    let after = started.elapsed();
     let served = cluster.wait_serving(&["fe-a", "fe-b"]);
-    pause(&run, 14_000);
-    disks.thaw(&cluster.layout().data_folder(&hung)).unwrap();
+    wait_for_elapsed(&run, 14_000);
+    disks.thaw(&cluster.layout().data_dir(&hung)).unwrap();
     println!("{hung} hung, {replaced:?} led after {} ms", after.as_millis());
     let leader = replaced.unwrap();
     served.unwrap();
     let outcome = run.join().unwrap();
     assert!(outcome.report.passed, "{}", outcome.report);
-    // The leases that were given meanwhile are committed by the other nodes.
+    // The other nodes commit the leases assigned in the meantime.
     expect_all_committed(&mut cluster, &[&outcome]);
     cluster
-        .wait_until("the word that the disk answers", Duration::from_secs(10), |cluster| {
+        .wait_until("the disk's recovery to be logged", Duration::from_secs(10), |cluster| {
             Ok(log_of(cluster, &hung).contains("disk is responding again").then_some(()))
         })
         .unwrap();
-    assert_eq!(cluster.leader().unwrap(), leader, "the one that hung follows");
-    // The node works again: with it, the store can do without the third one.
+    assert_eq!(cluster.leader().unwrap(), leader, "the recovered node is a follower");
+    // The node has recovered if the store keeps its quorum without the third node.
     let third = STORES.into_iter().find(|name| *name != hung && *name != leader).unwrap();
     cluster.kill(third).unwrap();
     configure(&mut cluster);
     assert!(after < Duration::from_secs(10), "another leader took {after:?}");
 }
 
-/// A library that makes the log's disk slow: each `fdatasync` of a log file takes 400 ms longer.
+/// A preload library that adds 400 ms to each `fdatasync` of a log file.
 const SLOW: &str = r#"
 #define _GNU_SOURCE
 #include <stdio.h>
@@ -97,34 +97,34 @@ int fdatasync(int fd) {
 "#;
 
 #[test]
-fn fo_913_a_store_on_slow_disks_elects_serves_and_says_what_is_wrong() {
-    let folder = tempfile::Builder::new().prefix("leasehold-test-").tempdir().unwrap();
-    let (mut cluster, script) = lay_out_wrapped(folder.path(), &["fe-a", "fe-b"]);
-    write_script(&script, &format!("env '{}'", preloaded(&folder.path().join("slow.so"), SLOW).unwrap()));
+fn fo_913_store_on_slow_disks_elects_serves_and_warns() {
+    let dir = tempfile::Builder::new().prefix("leasehold-test-").tempdir().unwrap();
+    let (mut cluster, script) = lay_out_wrapped(dir.path(), &["fe-a", "fe-b"]);
+    write_script(&script, &format!("env '{}'", build_preload(&dir.path().join("slow.so"), SLOW).unwrap()));
     cluster.start_all().unwrap();
     configure(&mut cluster);
     let leader = cluster.leader().unwrap();
     let log = log_of(&cluster, &leader);
     assert!(log.contains("is slow") && log.contains(" ms instead of 600 ms"), "{log}");
-    // Frontends keep their connections, since heartbeats wait for no disk.
-    let run = Run::start(newcomers(&cluster, 50, Duration::from_secs(8))).unwrap();
-    pause(&run, 7000);
+    // Frontends stay connected, since heartbeats do not wait for the disk.
+    let run = Run::start(new_client_plan(&cluster, 50, Duration::from_secs(8))).unwrap();
+    wait_for_elapsed(&run, 7000);
     assert_eq!(cluster.leader().unwrap(), leader);
     let outcome = run.join().unwrap();
     assert!(outcome.report.passed, "{}", outcome.report);
-    let sent_away = log_of(&cluster, &leader).matches("this node is now a follower").count();
-    assert_eq!(sent_away, 0, "frontends were sent away");
+    let step_downs = log_of(&cluster, &leader).matches("this node is now a follower").count();
+    assert_eq!(step_downs, 0, "the leader stepped down");
     cluster.kill(&leader).unwrap();
-    let began = Instant::now();
+    let started = Instant::now();
     let next = cluster.leader().unwrap();
-    println!("{next} led {} ms after {leader} was killed", began.elapsed().as_millis());
+    println!("{next} led {} ms after {leader} was killed", started.elapsed().as_millis());
     assert_ne!(next, leader);
     expect_all_committed(&mut cluster, &[&outcome]);
 }
 
-/// Starts a node while `hold` keeps its port or data folder busy, as an earlier process of the node would.
-fn start_before_the_predecessor_is_gone(hold: impl FnOnce(&LocalCluster) -> Box<dyn Send>, word: &str) {
-    let (mut cluster, _folder) = lay_out(1, &[]);
+/// Starts a node while `hold` occupies its port or data directory, as a previous process would.
+fn start_while_occupied(hold: impl FnOnce(&LocalCluster) -> Box<dyn Send>, expected: &str) {
+    let (mut cluster, _dir) = lay_out(1, &[]);
     let held = hold(&cluster);
     let waiting = std::thread::spawn(move || {
         std::thread::sleep(Duration::from_secs(2));
@@ -134,24 +134,24 @@ fn start_before_the_predecessor_is_gone(hold: impl FnOnce(&LocalCluster) -> Box<
     assert_eq!(cluster.leader().unwrap(), "store-1");
     waiting.join().unwrap();
     let log = log_of(&cluster, "store-1");
-    assert!(log.contains(word) && log.contains("waiting up to 10 s"), "{log}");
+    assert!(log.contains(expected) && log.contains("waiting up to 10 s"), "{log}");
 }
 
 #[test]
 fn fo_913_a_node_waits_for_the_port_of_its_predecessor() {
-    start_before_the_predecessor_is_gone(
+    start_while_occupied(
         |cluster| Box::new(std::net::TcpListener::bind(cluster.layout().stores()[0].1).unwrap()),
         "the port is in use",
     );
 }
 
 #[test]
-fn fo_913_a_node_waits_for_the_data_folder_of_its_predecessor() {
-    use leasehold_store::rocks::{DataFolder, DiskLimits, LogDb};
-    start_before_the_predecessor_is_gone(
+fn fo_913_a_node_waits_for_the_data_dir_of_its_predecessor() {
+    use leasehold_store::rocks::{DataDir, DiskLimits, LogDb};
+    start_while_occupied(
         |cluster| {
-            let folder = DataFolder::open(&cluster.layout().data_folder("store-1")).unwrap();
-            Box::new(LogDb::open(&folder.log(), &DiskLimits::default()).unwrap())
+            let dir = DataDir::open(&cluster.layout().data_dir("store-1")).unwrap();
+            Box::new(LogDb::open(&dir.log(), &DiskLimits::default()).unwrap())
         },
         "data directory is in use by another process",
     );

@@ -1,6 +1,6 @@
-//! Store nodes and frontends are added, replaced, moved and removed by one command each, while clients renew.
+//! Adds, replaces, moves and removes store nodes and frontends, with one command each, while clients renew.
 //!
-//! `LEASEHOLD_GROWING_RATE` sets the renewals a second.
+//! `LEASEHOLD_GROWING_RATE` sets the renewals per second.
 
 mod clients;
 mod site;
@@ -19,26 +19,26 @@ fn one_node_grows_to_three_and_five_shrinks_to_three_and_is_restarted_node_by_no
         site.add("store-3");
         site.expect_members(&["store-1", "store-2", "store-3"]);
         // The new nodes list only store-1, and must accept another leader.
-        site.ask(&["nodes", "lead", "store-3"]);
+        site.admin_json(&["nodes", "lead", "store-3"]);
         site.add("store-4");
         site.add("store-5");
         site.expect_members(&["store-1", "store-2", "store-3", "store-4", "store-5"]);
 
-        site.ask(&["nodes", "remove", "store-4"]);
-        // The leader leaves. It is the only node in the files of the frontend and the administrator.
-        site.ask(&["nodes", "lead", "store-1"]);
-        let removed = site.ask(&["nodes", "remove", "store-1"]);
+        site.admin_json(&["nodes", "remove", "store-4"]);
+        // Remove the leader, the only node listed in the frontend's file and the admin profile.
+        site.admin_json(&["nodes", "lead", "store-1"]);
+        let removed = site.admin_json(&["nodes", "remove", "store-1"]);
         assert!(removed["warnings"].to_string().contains(&site.address("store-5")), "{removed}");
-        let left = ["store-2", "store-3", "store-5"];
-        site.write_profile(&left);
+        let remaining = ["store-2", "store-3", "store-5"];
+        site.write_profile(&remaining);
         for name in ["store-4", "store-1"] {
-            assert_eq!(site.wait_ended(name), Some(1));
-            site.wait_said(name, REMOVED);
+            assert_eq!(site.wait_exit(name), Some(1));
+            site.wait_logged(name, REMOVED);
         }
-        for name in left {
+        for name in remaining {
             site.restart(name);
         }
-        site.expect_members(&left);
+        site.expect_members(&remaining);
         site.expect_event("store-5", "added as a learner");
         site.expect_event("store-5", "votes");
         site.expect_event("store-3", "is asked to lead");
@@ -48,15 +48,15 @@ fn one_node_grows_to_three_and_five_shrinks_to_three_and_is_restarted_node_by_no
 
 #[test]
 fn lost_nodes_are_replaced_under_the_same_or_another_name_and_a_node_moves() {
-    Site::of_three().under_load("replacing and moving", |site| {
-        // The file of store-1 lists only itself. With an empty disk it must not found a second cluster.
-        site.ask(&["nodes", "lead", "store-2"]);
+    Site::three_nodes().under_load("replacing and moving", |site| {
+        // store-1's file lists only itself. With an empty disk, it must not bootstrap a second cluster.
+        site.admin_json(&["nodes", "lead", "store-2"]);
         site.kill("store-1");
         fs::remove_dir_all(site.path("data")).unwrap();
         site.start("store-1", &[]);
-        site.wait_said("store-1", "the store node is up");
+        site.wait_logged("store-1", "the store node is up");
         site.write_profile(&["store-2", "store-3"]);
-        site.ask(&["nodes", "replace", "store-1", &site.address("store-1")]);
+        site.admin_json(&["nodes", "replace", "store-1", &site.address("store-1")]);
         site.expect_members(&["store-1", "store-2", "store-3"]);
 
         // The leader's machine is lost. Its successor has the same name and another address.
@@ -64,8 +64,8 @@ fn lost_nodes_are_replaced_under_the_same_or_another_name_and_a_node_moves() {
         fs::remove_dir_all(site.path("store-2.data")).unwrap();
         let address = site.write_store("store-2", &["store-3"]);
         site.start("store-2", &[]);
-        site.wait_said("store-2", "the store node is up");
-        site.ask(&["nodes", "replace", "store-2", &address]);
+        site.wait_logged("store-2", "the store node is up");
+        site.admin_json(&["nodes", "replace", "store-2", &address]);
         site.expect_members(&["store-1", "store-2", "store-3"]);
 
         let address = site.start_new("store-4", &["store-2"]);
@@ -75,8 +75,8 @@ fn lost_nodes_are_replaced_under_the_same_or_another_name_and_a_node_moves() {
         site.kill("store-3");
         let with_voter = ["nodes", "replace", "store-3", &site.address("store-2"), "--with", "store-2"];
         site.expect_refusal(&with_voter, 5, "store-2 is already a voter");
-        assert_eq!(site.ask(&replace)["changed"], true);
-        assert_eq!(site.ask(&replace)["changed"], false);
+        assert_eq!(site.admin_json(&replace)["changed"], true);
+        assert_eq!(site.admin_json(&replace)["changed"], false);
         site.expect_event("store-3", "replaced by store-4");
         site.start("store-3", &[]);
 
@@ -84,21 +84,21 @@ fn lost_nodes_are_replaced_under_the_same_or_another_name_and_a_node_moves() {
         site.kill("store-2");
         let address = site.write_store("store-2", &["store-1"]);
         site.start("store-2", &[]);
-        site.wait_said("store-2", "the store node is up");
-        assert_eq!(site.ask(&["nodes", "move", "store-2", &address])["changed"], true);
+        site.wait_logged("store-2", "the store node is up");
+        assert_eq!(site.admin_json(&["nodes", "move", "store-2", &address])["changed"], true);
         site.expect_event("store-2", &format!("moved to {address}"));
         site.restart("store-4");
-        site.ask(&["nodes", "lead", "store-4"]);
-        assert_eq!(site.read(&["nodes"])[1]["address"], address.as_str());
+        site.admin_json(&["nodes", "lead", "store-4"]);
+        assert_eq!(site.list(&["nodes"])[1]["address"], address.as_str());
 
-        assert_eq!(site.wait_ended("store-3"), Some(1), "it came back after all");
-        site.wait_said("store-3", REMOVED);
+        assert_eq!(site.wait_exit("store-3"), Some(1), "the replaced node must exit");
+        site.wait_logged("store-3", REMOVED);
         site.expect_members(&["store-1", "store-2", "store-4"]);
     });
 }
 
 #[test]
-fn what_would_lose_the_majority_or_data_is_refused_and_leaves_nothing_half_done() {
+fn changes_that_risk_quorum_or_data_are_refused_cleanly() {
     let mut site = Site::single();
     site.expect_refusal(&["nodes", "remove", "store-1"], 5, "store-1 is the only voter");
     site.expect_refusal(&["nodes", "remove", "store-9"], 1, "unknown store node `store-9`");
@@ -110,46 +110,46 @@ fn what_would_lose_the_majority_or_data_is_refused_and_leaves_nothing_half_done(
     for wrong in [&silent.local_addr().unwrap().to_string(), &site.address("store-1")] {
         site.expect_refusal(&["nodes", "add", "store-2", wrong], 5, "store-1 cannot reach store-2");
     }
-    site.wait_said("alone", "cluster bootstrapped");
+    site.wait_logged("alone", "cluster bootstrapped");
     site.expect_refusal(&["nodes", "add", "alone", &alone], 5, "belongs to another cluster");
     site.expect_members(&["store-1"]);
 
-    // Nobody could send the data of the only node again.
+    // A single node has no peer to recover its data from.
     site.kill("alone");
     fs::write(site.path("alone.data/log/CURRENT"), "damaged").unwrap();
     site.start("alone", &["--rejoin"]);
-    assert_eq!(site.wait_ended("alone"), Some(1));
-    site.wait_said("alone", "--rejoin made no changes");
+    assert_eq!(site.wait_exit("alone"), Some(1));
+    site.wait_logged("alone", "--rejoin made no changes");
     assert!(!site.path("alone.data/damaged-1").exists());
 
-    let learn = ["nodes", "add", "store-2", &second, "--learner"];
-    assert_eq!(site.ask(&learn)["changed"], true);
-    assert_eq!(site.ask(&learn)["changed"], false);
-    site.wait_said("store-2", "remains a learner until");
+    let add_learner = ["nodes", "add", "store-2", &second, "--learner"];
+    assert_eq!(site.admin_json(&add_learner)["changed"], true);
+    assert_eq!(site.admin_json(&add_learner)["changed"], false);
+    site.wait_logged("store-2", "remains a learner until");
     site.expect_members(&["store-1", "store-2?"]);
     site.expect_refusal(&["nodes", "remove", "store-1"], 5, "store-1 is the only voter");
     site.expect_refusal(&["nodes", "lead", "store-2"], 5, "is a learner");
-    assert!(site.ask(&["nodes", "promote", "store-2"])["warnings"].to_string().contains("two voters"));
+    assert!(site.admin_json(&["nodes", "promote", "store-2"])["warnings"].to_string().contains("two voters"));
 
-    // store-3 lists store-2, and leads. That must not let store-2 in again once it is removed.
+    // store-3 lists store-2 and is the leader. That must not readmit store-2 after its removal.
     let third = site.start_new("store-3", &["store-1", "store-2"]);
-    site.ask(&["nodes", "add", "store-3", &third]);
-    site.ask(&["nodes", "lead", "store-3"]);
-    let asked = site.decline(&["nodes", "remove", "store-3"]);
-    assert!(asked.contains("store-3 will transfer leadership") && asked.contains("[y/N]"), "{asked}");
+    site.admin_json(&["nodes", "add", "store-3", &third]);
+    site.admin_json(&["nodes", "lead", "store-3"]);
+    let prompt = site.decline(&["nodes", "remove", "store-3"]);
+    assert!(prompt.contains("store-3 will transfer leadership") && prompt.contains("[y/N]"), "{prompt}");
     site.kill("store-2");
     site.expect_refusal(&["nodes", "remove", "store-1"], 5, "would lose quorum");
-    assert_eq!(site.ask(&["nodes", "remove", "store-2"])["changed"], true);
-    assert_eq!(site.ask(&["nodes", "remove", "store-2"])["changed"], false);
+    assert_eq!(site.admin_json(&["nodes", "remove", "store-2"])["changed"], true);
+    assert_eq!(site.admin_json(&["nodes", "remove", "store-2"])["changed"], false);
     for _ in ["it learns of it", "it remembers"] {
         site.start("store-2", &[]);
-        assert_eq!(site.wait_ended("store-2"), Some(1));
-        site.wait_said("store-2", REMOVED);
+        assert_eq!(site.wait_exit("store-2"), Some(1));
+        site.wait_logged("store-2", REMOVED);
     }
     site.start("store-2", &["--rejoin"]);
-    site.wait_said("store-2", "was removed from the store; to add it, run `leasehold admin nodes add");
+    site.wait_logged("store-2", "was removed from the store; to add it, run `leasehold admin nodes add");
     site.expect_members(&["store-1", "store-3"]);
-    site.ask(&["nodes", "add", "store-2", &second]);
+    site.admin_json(&["nodes", "add", "store-2", &second]);
     site.expect_members(&["store-1", "store-2", "store-3"]);
 }
 
@@ -159,24 +159,24 @@ fn a_frontend_is_added_and_the_first_one_retired() {
         let retire = ["frontend", "retire", "fe-a"];
         site.expect_refusal(&retire, 5, "fe-a is the only frontend of relationship main");
         site.expect_refusal(&["frontend", "retire", "fe-x"], 5, "there is no frontend `fe-x`");
-        assert_eq!(site.ask(&["frontend", "add", "fe-b"])["done"], "added");
-        assert_eq!(site.ask(&["frontend", "add", "fe-b"])["done"], "was added already");
+        assert_eq!(site.admin_json(&["frontend", "add", "fe-b"])["done"], "added");
+        assert_eq!(site.admin_json(&["frontend", "add", "fe-b"])["done"], "was added already");
         site.expect_refusal(
             &["frontend", "add", "fe-c", "--relationship", "main"],
             5,
             "already has two frontends",
         );
         site.expect_refusal(&retire, 5, "link lan would have no server");
-        assert_eq!(site.read(&["frontends"])[0]["draining"], false);
+        assert_eq!(site.list(&["frontends"])[0]["draining"], false);
 
         site.write_second_frontend();
         site.start("fe-b", &[]);
         site.wait_serving("fe-b");
-        assert_eq!(site.ask(&retire)["done"], "retired");
-        assert_eq!(site.ask(&retire)["done"], "was retired already");
-        let first = &site.read(&["frontends"])[0];
+        assert_eq!(site.admin_json(&retire)["done"], "retired");
+        assert_eq!(site.admin_json(&retire)["done"], "was retired already");
+        let first = &site.list(&["frontends"])[0];
         assert!(first["ranges_granted"] == 0 && first["ranges_closed"] == 0, "{first}");
         site.kill("fe-a");
-        assert_eq!(site.ask(&["status"])["relationships"][0]["primary"], "fe-b");
+        assert_eq!(site.admin_json(&["status"])["relationships"][0]["primary"], "fe-b");
     });
 }

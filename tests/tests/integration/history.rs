@@ -1,4 +1,4 @@
-//! The history of a cluster whose nodes are killed and replaced.
+//! Lease history across store node crashes and replacement.
 
 use std::collections::BTreeSet;
 use std::process::Command;
@@ -7,7 +7,7 @@ use leasehold::local::LocalCluster;
 use leasehold_tests::cluster::{NETWORK, binary, configure, lay_out};
 use serde_json::Value;
 
-use crate::site::{STORES, add, admin, ask, lease, says, until};
+use crate::site::{STORES, admin, admin_json, append_config, check_contains, obtain_leases, until};
 
 /// All changes that one node has, as lines.
 fn changes_of(cluster: &LocalCluster, node: usize) -> String {
@@ -34,51 +34,54 @@ fn changes_of(cluster: &LocalCluster, node: usize) -> String {
 #[test]
 fn sec_08_every_node_has_every_change_after_crashes_and_after_one_was_replaced() {
     // On a starved machine two partners may both assign a lease to one client, which would change the count below.
-    let (mut cluster, folder) = lay_out(3, &["fe-a"]);
-    STORES
-        .iter()
-        .for_each(|name| add(&cluster, name, &format!("[history]\nkeep = \"1d\"\nfile = \"{name}.lines\"")));
+    let (mut cluster, dir) = lay_out(3, &["fe-a"]);
+    STORES.iter().for_each(|name| {
+        append_config(&cluster, name, &format!("[history]\nkeep = \"1d\"\nfile = \"{name}.lines\""))
+    });
     cluster.start_all().unwrap();
-    let network = folder.path().join("network.toml");
+    let network = dir.path().join("network.toml");
     std::fs::write(&network, NETWORK).unwrap();
     cluster.apply_network(&network).unwrap();
     cluster.wait_serving(&["fe-a"]).unwrap();
-    let first = lease(&mut cluster, 2500, 1);
+    let first = obtain_leases(&mut cluster, 2500, 1);
     let held = &first.held[0];
     let (address, duid) =
         (held.prefix.to_string(), held.duid.iter().map(|o| format!("{o:02x}")).collect::<String>());
-    ask(&cluster, &["lease", "free", &address, "--i-made-sure"]);
+    admin_json(&cluster, &["lease", "free", &address, "--i-made-sure"]);
     for name in STORES {
         cluster.kill(name).unwrap();
     }
     cluster.start_all().unwrap();
     cluster.wait_serving(&["fe-a"]).unwrap();
 
-    let answer = ask(&cluster, &["history", &address]);
-    let [holding] = &answer["holdings"].as_array().unwrap()[..] else { panic!("{answer}") };
-    let told = ["duid", "end", "link", "pool", "relay"].map(|field| holding[field].as_str().unwrap());
-    assert_eq!(told, [&duid, "ended", "lan", "addresses", "::1"]);
-    assert_eq!(answer["missing"], Value::Array(Vec::new()));
-    assert_eq!(ask(&cluster, &["history", "--duid", &duid])["holdings"], answer["holdings"]);
+    let response = admin_json(&cluster, &["history", &address]);
+    let [assignment] = &response["holdings"].as_array().unwrap()[..] else { panic!("{response}") };
+    let fields = ["duid", "end", "link", "pool", "relay"].map(|field| assignment[field].as_str().unwrap());
+    assert_eq!(fields, [&duid, "ended", "lan", "addresses", "::1"]);
+    assert_eq!(response["missing"], Value::Array(Vec::new()));
+    assert_eq!(admin_json(&cluster, &["history", "--duid", &duid])["holdings"], response["holdings"]);
     assert_eq!(
-        ask(&cluster, &["history", &address, "--at", holding["from"].as_str().unwrap()])["holdings"],
-        answer["holdings"]
+        admin_json(&cluster, &["history", &address, "--at", assignment["from"].as_str().unwrap()])["holdings"],
+        response["holdings"]
     );
-    assert_eq!(ask(&cluster, &["history", &address, "--at", "1h"])["holdings"], Value::Array(Vec::new()));
     assert_eq!(
-        ask(&cluster, &["history", &first.held[1].prefix.to_string(), "--at", "now"])["holdings"][0]["end"],
+        admin_json(&cluster, &["history", &address, "--at", "1h"])["holdings"],
+        Value::Array(Vec::new())
+    );
+    assert_eq!(
+        admin_json(&cluster, &["history", &first.held[1].prefix.to_string(), "--at", "now"])["holdings"][0]["end"],
         "held"
     );
 
-    // Its state stays, so the log does not bring the history back.
-    assert!(cluster.stop("store-3", crate::site::PATIENCE).unwrap().success());
-    std::fs::remove_dir_all(cluster.layout().data_folder("store-3").join("history")).unwrap();
+    // The node keeps its state, so replaying the log will not rebuild the history.
+    assert!(cluster.stop("store-3", crate::site::TIMEOUT).unwrap().success());
+    std::fs::remove_dir_all(cluster.layout().data_dir("store-3").join("history")).unwrap();
     cluster.wait_serving(&["fe-a"]).unwrap();
-    lease(&mut cluster, 10, 2);
+    obtain_leases(&mut cluster, 10, 2);
     cluster.start("store-3").unwrap();
     until(&mut cluster, "the same history on all nodes, and in a file", |cluster| {
         let [one, two, three] = [0, 1, 2].map(|node| changes_of(cluster, node));
-        let file = std::fs::read_to_string(folder.path().join("store-1.lines")).unwrap_or_default();
+        let file = std::fs::read_to_string(dir.path().join("store-1.lines")).unwrap_or_default();
         // After a crash a line may be there twice.
         let counts = [&one, &two, &three, &file].map(|text| text.lines().collect::<BTreeSet<_>>().len());
         let is_same = one == two && one == three && counts == [2511; 4];
@@ -87,37 +90,40 @@ fn sec_08_every_node_has_every_change_after_crashes_and_after_one_was_replaced()
 }
 
 #[test]
-fn sec_08_an_answer_says_what_it_cannot_vouch_for() {
-    let (mut cluster, _folder) = lay_out(3, &["fe-a", "fe-b"]);
-    STORES.iter().for_each(|name| add(&cluster, name, "[history]\nkeep = \"1d\""));
+fn sec_08_history_query_warns_about_gaps() {
+    let (mut cluster, _dir) = lay_out(3, &["fe-a", "fe-b"]);
+    STORES.iter().for_each(|name| append_config(&cluster, name, "[history]\nkeep = \"1d\""));
     cluster.start_all().unwrap();
     configure(&mut cluster);
-    let address = lease(&mut cluster, 1, 1).held[0].prefix.to_string();
-    let told = |cluster: &LocalCluster, words: &[&str]| {
-        String::from_utf8_lossy(&admin(cluster, words).stderr).into_owned()
+    let address = obtain_leases(&mut cluster, 1, 1).held[0].prefix.to_string();
+    let stderr_of = |cluster: &LocalCluster, args: &[&str]| {
+        String::from_utf8_lossy(&admin(cluster, args).stderr).into_owned()
     };
-    says(told(&cluster, &["history", "2001:db8::/32"]), "the first address of the prefix").unwrap();
-    says(told(&cluster, &["history", &address]), "starts at 20").unwrap();
+    check_contains(stderr_of(&cluster, &["history", "2001:db8::/32"]), "the first address of the prefix")
+        .unwrap();
+    check_contains(stderr_of(&cluster, &["history", &address]), "starts at 20").unwrap();
 
     let mut misspelt = Command::new(binary());
     let misspelt = misspelt.env("TZ", "Europe/Berln").args(["admin", "history", "--at", "2026-03-01"]);
-    says(String::from_utf8(misspelt.output().unwrap().stderr).unwrap(), "unknown time zone").unwrap();
+    check_contains(String::from_utf8(misspelt.output().unwrap().stderr).unwrap(), "unknown time zone")
+        .unwrap();
 
     cluster.kill("store-2").unwrap();
     cluster.kill("store-3").unwrap();
-    // A shorter time without a majority is no outage.
+    // A shorter loss of quorum does not count as an outage.
     std::thread::sleep(std::time::Duration::from_secs(6));
-    let stale = told(&cluster, &["--stale", "history", &address, "--at", "now"]);
-    says(stale, "store-1 has no lease history from").unwrap();
-    // The whole gap is told, since the lease may have ended in it.
+    let stale = stderr_of(&cluster, &["--stale", "history", &address, "--at", "now"]);
+    check_contains(stale, "store-1 has no lease history from").unwrap();
+    // The whole gap is reported, since the lease may have ended within it.
     let [always, now] = [&[][..], &["--at", "now"]].map(|when| {
-        ask(&cluster, &[&["--stale", "history", &address], when].concat())["missing"][0]["from"].clone()
+        admin_json(&cluster, &[&["--stale", "history", &address], when].concat())["missing"][0]["from"]
+            .clone()
     });
     assert!(always.is_string() && always == now, "{always} {now}");
-    // A leader that outlasts the loss of its majority keeps the store's time running.
+    // Restart the survivor too: a leader that outlasts the loss of quorum keeps cluster time running.
     cluster.kill("store-1").unwrap();
     cluster.start_all().unwrap();
     until(&mut cluster, "a warning of the outage", |cluster| {
-        says(told(cluster, &["history", &address]), "the store was unavailable from")
+        check_contains(stderr_of(cluster, &["history", &address]), "the store was unavailable from")
     });
 }

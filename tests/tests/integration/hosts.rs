@@ -1,4 +1,4 @@
-//! Fixed leases on real processes: through failures, beside a frontend that is cut off, and in large numbers.
+//! Host reservations on real processes: during failures, with a disconnected frontend, and at scale.
 
 use std::fmt::Write as _;
 use std::time::{Duration, Instant};
@@ -6,19 +6,19 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result, ensure};
 use leasehold::load::message::ClientDuid;
 use leasehold::load::{Plan, Run, Target};
-use leasehold_proto::words::{Duid, Prefix};
-use leasehold_tests::cluster::{LINK_ADDRESS, binary, servers, serving};
+use leasehold_proto::types::{Duid, Prefix};
+use leasehold_tests::cluster::{LINK_ADDRESS, binary, servers, start_serving};
 use leasehold_tests::interop::{Deployment, Setup};
 use leasehold_tests::netns::{Lab, Node, Place, Side, in_lab, wait_until};
 use leasehold_tests::released::{admin, json};
 
 const A: Node = Node::Frontend(Side::A);
 const B: Node = Node::Frontend(Side::B);
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 /// The printer is the first client of this run of the load generator.
 const PRINTER: u32 = 7;
 
-/// Sixteen addresses, so that other clients take every one that they can.
+/// A pool of only sixteen addresses, so that other clients exhaust it.
 fn network(autonomy: &str) -> Option<String> {
     Some(format!(
         r#"
@@ -46,13 +46,13 @@ fn leases_of(lab: &Lab, node: Node, run: u32, clients: u32) -> Result<Vec<Prefix
 
 #[test]
 #[ignore = "needs root"]
-fn r10_the_printer_has_its_address_whatever_fails_and_nobody_else_has() -> Result<()> {
-    in_lab("r10_the_printer_has_its_address_whatever_fails_and_nobody_else_has", |lab| {
+fn r10_reserved_address_stays_exclusive_through_failures() -> Result<()> {
+    in_lab("r10_reserved_address_stays_exclusive_through_failures", |lab| {
         let mut cluster = Deployment::start_with(lab, Setup { network: network("1h"), ..Setup::default() })?;
         let (node, address) = (lab.add_client(Place::Direct)?, "2001:db8:1::102");
         cluster.admin(&["hosts", "add", "printer", "--duid", &duid(PRINTER, 0)?, "--address", address])?;
         let fixed: Prefix = address.parse().map_err(anyhow::Error::msg)?;
-        wait_until("the reservation", PATIENCE, || {
+        wait_until("the reservation", TIMEOUT, || {
             Ok((leases_of(lab, node, PRINTER, 1)? == [fixed]).then_some(()))
         })?;
         let check = |when: &str| -> Result<()> {
@@ -74,22 +74,22 @@ fn r10_the_printer_has_its_address_whatever_fails_and_nobody_else_has() -> Resul
             cluster.run(frontend)?;
             let is_normal =
                 || Ok((cluster.admin(&["status"])?["relationships"][0]["state"] == "NORMAL").then_some(()));
-            wait_until("both frontends to serve", PATIENCE, is_normal)?;
+            wait_until("both frontends to serve", TIMEOUT, is_normal)?;
         }
-        ensure!(cluster.active()?.contains_key(address), "the store lists no fixed lease");
+        ensure!(cluster.active_leases()?.contains_key(address), "the store lists no fixed lease");
         lab.cut(A, "eth1")?;
         check("a cut between the frontends")?;
         (1..=3).try_for_each(|number| cluster.kill_node(Node::Store(number)))?;
-        check("the store away")?;
+        check("store down")?;
         cluster.kill_node(A)?;
-        check("the store away, and the primary killed")
+        check("store down, and the primary killed")
     })
 }
 
 #[test]
 #[ignore = "needs root"]
-fn r10_a_reservation_waits_until_a_frontend_that_is_cut_off_is_dead_for_certain() -> Result<()> {
-    in_lab("r10_a_reservation_waits_until_a_frontend_that_is_cut_off_is_dead_for_certain", |lab| {
+fn r10_reservation_waits_for_disconnected_frontend_to_fully_expire() -> Result<()> {
+    in_lab("r10_reservation_waits_for_disconnected_frontend_to_fully_expire", |lab| {
         let cluster = Deployment::start_with(lab, Setup { network: network("8s"), ..Setup::default() })?;
         let node = lab.add_client(Place::Direct)?;
         let cut_at = Instant::now();
@@ -100,7 +100,7 @@ fn r10_a_reservation_waits_until_a_frontend_that_is_cut_off_is_dead_for_certain(
         let address = range
             .and_then(|range| range["first"].as_str())
             .with_context(|| format!("fe-a has none of {ranges}"))?;
-        let said = cluster.admin(&[
+        let output = cluster.admin(&[
             "hosts",
             "add",
             "printer",
@@ -109,36 +109,39 @@ fn r10_a_reservation_waits_until_a_frontend_that_is_cut_off_is_dead_for_certain(
             "--address",
             address,
         ])?;
-        ensure!(said.to_string().contains("fe-a"), "the command does not say for whom it waits: {said}");
+        ensure!(
+            output.to_string().contains("fe-a"),
+            "the output does not mention the blocking frontend: {output}"
+        );
         let fixed: Prefix = address.parse().map_err(anyhow::Error::msg)?;
-        wait_until("the reservation", PATIENCE, || {
+        wait_until("the reservation", TIMEOUT, || {
             Ok((leases_of(lab, node, PRINTER, 1)? == [fixed]).then_some(()))
         })?;
-        println!("{said}\nin effect {:.1?} after the cut", cut_at.elapsed());
-        // Autonomy, MCLT and six seconds of guard count from the last extension, which was a moment before the cut.
+        println!("{output}\nin effect {:.1?} after the cut", cut_at.elapsed());
+        // Autonomy, MCLT and the six-second safety margin count from the last extension, just before the partition.
         ensure!(cut_at.elapsed() > Duration::from_secs(20), "in effect after {:?} already", cut_at.elapsed());
         Ok(())
     })
 }
 
-/// `LEASEHOLD_HOSTS=n` sets their number.
+/// `LEASEHOLD_HOSTS=n` sets the number of hosts.
 #[test]
 fn many_hosts_are_imported_and_served_after_a_restart_of_everything() -> Result<()> {
     let hosts: u32 = std::env::var("LEASEHOLD_HOSTS").map_or(Ok(10_000), |text| text.parse())?;
     let address = |n: u32| Prefix::address(LINK_ADDRESS.to_bits() + 0x1000 + u128::from(n));
-    let (mut cluster, folder) = serving();
-    let (file, mut text) = (folder.path().join("hosts.csv"), "name,duid,addresses\n".to_owned());
+    let (mut cluster, dir) = start_serving();
+    let (file, mut text) = (dir.path().join("hosts.csv"), "name,duid,addresses\n".to_owned());
     for n in 0..hosts {
         writeln!(text, "host-{n},{},{}", duid(PRINTER, n)?, address(n))?;
     }
     std::fs::write(&file, text)?;
     for time in ["first", "second"] {
-        let began = Instant::now();
+        let started = Instant::now();
         let output =
             admin(&binary(), &cluster.layout().profile_file(), &["hosts", "import", &file.to_string_lossy()]);
         println!(
             "{time} import of {hosts} hosts: {:.1?}, {:.200}",
-            began.elapsed(),
+            started.elapsed(),
             json("import", &output).to_string()
         );
     }
@@ -147,14 +150,14 @@ fn many_hosts_are_imported_and_served_after_a_restart_of_everything() -> Result<
         println!("{name}: {}", status.lines().find(|line| line.starts_with("VmRSS")).unwrap_or_default());
         cluster.kill(&name)?;
     }
-    let began = Instant::now();
+    let started = Instant::now();
     cluster.start_all()?;
-    wait_until("both frontends to serve", 3 * PATIENCE, || Ok(cluster.wait_serving(&["fe-a", "fe-b"]).ok()))?;
+    wait_until("both frontends to serve", 3 * TIMEOUT, || Ok(cluster.wait_serving(&["fe-a", "fe-b"]).ok()))?;
     let plan = Plan::relayed(servers(&cluster), LINK_ADDRESS, hosts.min(2000));
     let outcome =
-        Run::start(Plan { seed: PRINTER.into(), duration: Duration::from_secs(5), grace: PATIENCE, ..plan })?
+        Run::start(Plan { seed: PRINTER.into(), duration: Duration::from_secs(5), grace: TIMEOUT, ..plan })?
             .join()?;
-    println!("{} hosts served {:.1?} after a restart of everything", outcome.held.len(), began.elapsed());
+    println!("{} hosts served {:.1?} after a restart of everything", outcome.held.len(), started.elapsed());
     ensure!(outcome.report.passed, "{}", outcome.report);
     ensure!(!outcome.held.is_empty(), "no host was served");
     for lease in &outcome.held {

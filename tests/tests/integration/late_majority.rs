@@ -1,18 +1,18 @@
-//! Followers that answer late, as they do on a machine that is short of processor time.
+//! Followers that respond late, as on a CPU-starved machine.
 
 use std::time::Duration;
 
 use leasehold::load::Run;
 use leasehold::local::LocalCluster;
-use leasehold_tests::cluster::{expect_clean, renewing, serving};
+use leasehold_tests::cluster::{expect_clean, renewal_plan, start_serving};
 use nix::sys::signal::Signal;
 
-use crate::site::{PATIENCE, STORES, lease};
+use crate::site::{STORES, TIMEOUT, obtain_leases};
 
-/// Longer than a leader's lease, and shorter than followers wait for it.
+/// Longer than the leader lease, but shorter than the followers' election timeout.
 const LATE: Duration = Duration::from_millis(420);
 
-fn times_led(cluster: &LocalCluster, node: &str) -> usize {
+fn elections_won(cluster: &LocalCluster, node: &str) -> usize {
     std::fs::read_to_string(cluster.layout().log_file(node))
         .unwrap()
         .matches("this node is now the leader")
@@ -21,22 +21,22 @@ fn times_led(cluster: &LocalCluster, node: &str) -> usize {
 
 #[test]
 fn a_leader_keeps_its_frontends_while_the_majority_is_late() {
-    let (mut cluster, _folder) = serving();
-    let clients = Run::start(renewing(&cluster, 100, PATIENCE * 5)).unwrap();
-    // A busy machine may stretch a pause until there is an election, so one quiet round is enough.
-    let has_led_on = (2..8).any(|seed| {
+    let (mut cluster, _dir) = start_serving();
+    let clients = Run::start(renewal_plan(&cluster, 100, TIMEOUT * 5)).unwrap();
+    // A busy machine can stretch a pause into an election, so one undisturbed round is enough.
+    let kept_leadership = (2..8).any(|seed| {
         let leader = cluster.leader().unwrap();
-        let before = times_led(&cluster, &leader);
+        let before = elections_won(&cluster, &leader);
         for signal in [Signal::SIGSTOP, Signal::SIGCONT] {
             for follower in STORES.iter().filter(|name| **name != leader) {
                 cluster.signal(follower, signal).unwrap();
             }
             std::thread::sleep(LATE);
         }
-        lease(&mut cluster, 5, seed);
-        cluster.leader().unwrap() == leader && times_led(&cluster, &leader) == before
+        obtain_leases(&mut cluster, 5, seed);
+        cluster.leader().unwrap() == leader && elections_won(&cluster, &leader) == before
     });
-    assert!(has_led_on, "the leader stepped down in every round");
+    assert!(kept_leadership, "the leader stepped down in every round");
     clients.finish_early();
     expect_clean("a late majority", &clients.join().unwrap());
 }

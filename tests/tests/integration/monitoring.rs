@@ -1,21 +1,26 @@
-//! Metrics, health, events, `status --check`, and what systemd is told.
+//! Metrics, health endpoints, events, `status --check` and systemd notifications.
 
 use std::net::{SocketAddr, TcpStream};
 use std::os::unix::net::UnixDatagram;
 use std::process::{Command, Stdio};
 
 use leasehold::local::LocalCluster;
-use leasehold_tests::cluster::{Ending, NETWORK, binary, configure, lay_out, serving};
+use leasehold_tests::cluster::{KillOnDrop, NETWORK, binary, configure, lay_out, start_serving};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::Value;
 
 use crate::reference::{expect_current, metrics};
 use crate::released::released_files;
-use crate::site::{PATIENCE, STORES, add, add_metrics, admin, ask, get, lease, says, until};
+use crate::site::{
+    STORES, TIMEOUT, add_metrics, admin, admin_json, append_config, check_contains, http_get, obtain_leases,
+    until,
+};
 
-fn shows(cluster: &mut LocalCluster, address: SocketAddr, sample: &str) {
-    until(cluster, sample, |_| says(get(address, "/metrics").1, &format!("\nleasehold_{sample}\n")));
+fn wait_for_sample(cluster: &mut LocalCluster, address: SocketAddr, sample: &str) {
+    until(cluster, sample, |_| {
+        check_contains(http_get(address, "/metrics").1, &format!("\nleasehold_{sample}\n"))
+    });
 }
 
 /// Checks that a process still serves each metric of earlier releases, with its type and labels.
@@ -42,64 +47,64 @@ fn findings(cluster: &LocalCluster) -> String {
 
 #[test]
 fn sec_02_check_warns_of_a_link_at_its_limit_until_that_is_raised() {
-    let (mut cluster, folder) = serving();
-    lease(&mut cluster, 8, 1);
-    let file = folder.path().join("limited.toml");
+    let (mut cluster, dir) = start_serving();
+    obtain_leases(&mut cluster, 8, 1);
+    let file = dir.path().join("limited.toml");
     let limited = NETWORK.replacen("[[link]]\n", "[[link]]\nlimits = { leases_per_link = 8 }\n", 1);
     std::fs::write(&file, limited).unwrap();
     cluster.apply_network(&file).unwrap();
     until(&mut cluster, "a finding", |cluster| {
-        says(findings(cluster), "of at most 8 leases (leases_per_link)")
+        check_contains(findings(cluster), "of at most 8 leases (leases_per_link)")
     });
     assert!(!findings(&cluster).starts_with("Some(0)"));
     configure(&mut cluster);
-    until(&mut cluster, "no finding", |cluster| says(findings(cluster), "Some(0)"));
+    until(&mut cluster, "no finding", |cluster| check_contains(findings(cluster), "Some(0)"));
 }
 
 #[test]
 fn fo_706_metrics_health_and_check_follow_a_failover_and_every_metric_is_documented() {
-    let (mut cluster, _folder) = lay_out(3, &["fe-a", "fe-b"]);
+    let (mut cluster, _dir) = lay_out(3, &["fe-a", "fe-b"]);
     let stores = STORES.map(|name| add_metrics(&cluster, name));
     let [a, b] = ["fe-a", "fe-b"].map(|name| add_metrics(&cluster, name));
-    STORES.iter().for_each(|name| add(&cluster, name, "[history]\nkeep = \"1d\""));
+    STORES.iter().for_each(|name| append_config(&cluster, name, "[history]\nkeep = \"1d\""));
     cluster.start_all().unwrap();
-    until(&mut cluster, "life", |_| says(get(a, "/livez").1, "ok"));
-    assert_eq!(get(a, "/readyz").0, 503, "it has no network");
-    until(&mut cluster, "a finding", |cluster| says(findings(cluster), "there is no network"));
+    until(&mut cluster, "liveness", |_| check_contains(http_get(a, "/livez").1, "ok"));
+    assert_eq!(http_get(a, "/readyz").0, 503, "it has no network");
+    until(&mut cluster, "a finding", |cluster| check_contains(findings(cluster), "there is no network"));
     configure(&mut cluster);
     for address in stores.into_iter().chain([a, b]) {
-        until(&mut cluster, "readiness", |_| says(get(address, "/readyz").1, "ok"));
+        until(&mut cluster, "readiness", |_| check_contains(http_get(address, "/readyz").1, "ok"));
     }
-    until(&mut cluster, "no finding", |cluster| says(findings(cluster), "Some(0)"));
+    until(&mut cluster, "no finding", |cluster| check_contains(findings(cluster), "Some(0)"));
     for list in ["nodes", "frontends"] {
-        let listed = ask(&cluster, &[list]);
+        let listed = admin_json(&cluster, &[list]);
         assert!(
             listed.as_array().unwrap().iter().all(|one| one["version"] == env!("CARGO_PKG_VERSION")),
             "{listed}"
         );
     }
 
-    lease(&mut cluster, 50, 1);
+    obtain_leases(&mut cluster, 50, 1);
     let name = cluster.leader().unwrap();
     let leader = stores[STORES.iter().position(|store| *store == name).unwrap()];
-    // Callers that say nothing keep nobody out.
+    // Idle connections must not block other scrapers.
     let _idle: Vec<TcpStream> = (0..100).map(|_| TcpStream::connect(a).unwrap()).collect();
-    shows(&mut cluster, a, "frontend_messages_sent_total{type=\"reply\"} 50");
-    shows(&mut cluster, leader, "pool_leases{pool=\"addresses\",state=\"ACTIVE\"} 50.0");
-    shows(&mut cluster, leader, "store_history_changes_total 50");
-    shows(&mut cluster, leader, "store_quorum_margin 1.0");
+    wait_for_sample(&mut cluster, a, "frontend_messages_sent_total{type=\"reply\"} 50");
+    wait_for_sample(&mut cluster, leader, "pool_leases{pool=\"addresses\",state=\"ACTIVE\"} 50.0");
+    wait_for_sample(&mut cluster, leader, "store_history_changes_total 50");
+    wait_for_sample(&mut cluster, leader, "store_quorum_margin 1.0");
     let follower = stores.into_iter().find(|store| *store != leader).unwrap();
-    shows(&mut cluster, follower, "store_history_changes_total 50");
-    let pages = [leader, follower, a].map(|address| get(address, "/metrics").1);
+    wait_for_sample(&mut cluster, follower, "store_history_changes_total 50");
+    let pages = [leader, follower, a].map(|address| http_get(address, "/metrics").1);
     assert!(!pages[2].contains("\nleasehold_frontend_answer_seconds_count 0\n"));
     expect_current("docs/reference/metrics.md", &metrics::page(&pages));
     expect_released_metrics("store", &pages[0]);
     expect_released_metrics("frontend", &pages[2]);
-    assert_eq!(get(a, "/other").0, 404);
+    assert_eq!(http_get(a, "/other").0, 404);
 
     cluster.kill("fe-a").unwrap();
-    shows(&mut cluster, b, "frontend_takeovers_total 1");
-    shows(&mut cluster, leader, "partner_live{frontend=\"fe-a\"} 0.0");
+    wait_for_sample(&mut cluster, b, "frontend_takeovers_total 1");
+    wait_for_sample(&mut cluster, leader, "partner_live{frontend=\"fe-a\"} 0.0");
     let found = findings(&cluster);
     assert!(
         found.starts_with("Some(7)")
@@ -109,26 +114,34 @@ fn fo_706_metrics_health_and_check_follow_a_failover_and_every_metric_is_documen
 
     let mut others = STORES.into_iter().filter(|store| *store != name);
     cluster.kill(others.next().unwrap()).unwrap();
-    shows(&mut cluster, leader, "store_quorum_margin 0.0");
+    wait_for_sample(&mut cluster, leader, "store_quorum_margin 0.0");
     cluster.kill(others.next().unwrap()).unwrap();
-    until(&mut cluster, "a store that is not ready", |_| says(get(leader, "/readyz").0.to_string(), "503"));
-    shows(&mut cluster, b, "frontend_store_in_reach 0.0");
-    assert_eq!((get(b, "/readyz").0, get(leader, "/livez").0), (200, 200), "it leases without the store");
+    until(&mut cluster, "a store that is not ready", |_| {
+        check_contains(http_get(leader, "/readyz").0.to_string(), "503")
+    });
+    wait_for_sample(&mut cluster, b, "frontend_store_in_reach 0.0");
+    assert_eq!(
+        (http_get(b, "/readyz").0, http_get(leader, "/livez").0),
+        (200, 200),
+        "it leases without the store"
+    );
 }
 
 #[test]
 fn fo_706_a_full_pool_is_an_event_and_events_outlive_their_leader_and_a_restart() {
-    let (mut cluster, folder) = lay_out(3, &["fe-a", "fe-b"]);
+    let (mut cluster, dir) = lay_out(3, &["fe-a", "fe-b"]);
     cluster.start_all().unwrap();
-    let file = folder.path().join("small.toml");
+    let file = dir.path().join("small.toml");
     let small = NETWORK.replace("addresses = \"2001:db8:1::/64\"", "addresses = \"2001:db8:1::10/127\"");
     std::fs::write(&file, small).unwrap();
     cluster.apply_network(&file).unwrap();
     cluster.wait_serving(&["fe-a", "fe-b"]).unwrap();
-    lease(&mut cluster, 2, 1);
-    until(&mut cluster, "the event", |cluster| says(ask(cluster, &["events"]).to_string(), "\"FULL\""));
-    ask(&cluster, &["frontend", "drain", "fe-b"]);
-    let lasting = |events: Value| -> Vec<Value> {
+    obtain_leases(&mut cluster, 2, 1);
+    until(&mut cluster, "the event", |cluster| {
+        check_contains(admin_json(cluster, &["events"]).to_string(), "\"FULL\"")
+    });
+    admin_json(&cluster, &["frontend", "drain", "fe-b"]);
+    let stable_fields = |events: Value| -> Vec<Value> {
         let keys = ["number", "time", "subject", "what", "reason"];
         events
             .as_array()
@@ -137,8 +150,11 @@ fn fo_706_a_full_pool_is_an_event_and_events_outlive_their_leader_and_a_restart(
             .map(|event| keys.iter().map(|key| event[*key].clone()).collect())
             .collect()
     };
-    let before = lasting(ask(&cluster, &["events"]));
-    assert!(before.iter().any(|event| event[3] == "draining"), "an act is there at once: {before:?}");
+    let before = stable_fields(admin_json(&cluster, &["events"]));
+    assert!(
+        before.iter().any(|event| event[3] == "draining"),
+        "an operator action is logged immediately: {before:?}"
+    );
 
     for name in STORES {
         cluster.kill(name).unwrap();
@@ -146,50 +162,51 @@ fn fo_706_a_full_pool_is_an_event_and_events_outlive_their_leader_and_a_restart(
     cluster.start_all().unwrap();
     let after = before.len().to_string();
     until(&mut cluster, "the next leader's event", |cluster| {
-        says(
+        check_contains(
             String::from_utf8_lossy(&admin(cluster, &["events", "--after", &after]).stdout).into(),
             "\"leads\"",
         )
     });
-    let all = lasting(ask(&cluster, &["events"]));
+    let all = stable_fields(admin_json(&cluster, &["events"]));
     assert_eq!(all[..before.len()], before);
     assert!((1..).zip(&all).all(|(number, event)| event[0] == number), "{all:?}");
 }
 
-/// No frontend makes it try to commit anything.
+/// Runs without frontends, so the leader has nothing to commit.
 #[test]
-fn a_leader_that_hears_no_majority_is_not_ready() {
-    let (mut cluster, _folder) = lay_out(3, &[]);
+fn leader_without_quorum_is_not_ready() {
+    let (mut cluster, _dir) = lay_out(3, &[]);
     let stores = STORES.map(|name| add_metrics(&cluster, name));
     cluster.start_all().unwrap();
     let name = cluster.leader().unwrap();
     let leader = stores[STORES.iter().position(|store| *store == name).unwrap()];
-    until(&mut cluster, "readiness", |_| says(get(leader, "/readyz").1, "ok"));
+    until(&mut cluster, "readiness", |_| check_contains(http_get(leader, "/readyz").1, "ok"));
     STORES.iter().filter(|store| **store != name).for_each(|store| cluster.kill(store).unwrap());
-    shows(&mut cluster, leader, "store_is_leader 0.0");
-    assert_eq!(get(leader, "/readyz").0, 503);
+    wait_for_sample(&mut cluster, leader, "store_is_leader 0.0");
+    assert_eq!(http_get(leader, "/readyz").0, 503);
 }
 
 #[test]
-fn systemd_hears_of_the_start_of_life_and_of_the_stop() {
-    let (cluster, folder) = lay_out(1, &["fe-a"]);
+fn systemd_receives_ready_watchdog_and_stopping() {
+    let (cluster, dir) = lay_out(1, &["fe-a"]);
     for (command, name) in [("store", "store-1"), ("frontend", "fe-a")] {
-        let path = folder.path().join(format!("{name}.notify"));
+        let path = dir.path().join(format!("{name}.notify"));
         let systemd = UnixDatagram::bind(&path).unwrap();
-        systemd.set_read_timeout(Some(PATIENCE)).unwrap();
+        systemd.set_read_timeout(Some(TIMEOUT)).unwrap();
         let mut process = Command::new(binary());
         process.args([command, "-c"]).arg(cluster.layout().config_file(name)).env("NOTIFY_SOCKET", &path);
-        let mut process = Ending(process.stdin(Stdio::null()).stdout(Stdio::null()).spawn().unwrap());
-        let hears = |word: &str| {
-            let mut said = [0; 4096];
-            let mut next =
-                || systemd.recv(&mut said).map(|len| said[..len].starts_with(word.as_bytes())).unwrap();
-            assert!((0..60).any(|_| next()), "{name} does not say {word}");
+        let mut process = KillOnDrop(process.stdin(Stdio::null()).stdout(Stdio::null()).spawn().unwrap());
+        let expect_notification = |expected: &str| {
+            let mut buffer = [0; 4096];
+            let mut next = || {
+                systemd.recv(&mut buffer).map(|len| buffer[..len].starts_with(expected.as_bytes())).unwrap()
+            };
+            assert!((0..60).any(|_| next()), "{name} did not send {expected}");
         };
-        hears("READY=1");
-        hears("WATCHDOG=1");
+        expect_notification("READY=1");
+        expect_notification("WATCHDOG=1");
         kill(Pid::from_raw(process.0.id().cast_signed()), Signal::SIGTERM).unwrap();
-        hears("STOPPING=1");
+        expect_notification("STOPPING=1");
         assert!(process.0.wait().unwrap().success(), "{name}");
     }
 }

@@ -1,6 +1,7 @@
-//! Real processes on loopback: kill -9 of every kind of node under load, restarts, and nodes that must refuse to start.
+//! Real processes on loopback: `kill -9` of each kind of node under load, restarts, and nodes that must refuse to
+//! start.
 //!
-//! Leases are judged by the load generator (what Replies promised), and by the store's list at the end.
+//! Leases are checked by the load generator, from the Replies, and against the store's final list.
 
 use std::process::Command;
 use std::time::Duration;
@@ -8,15 +9,15 @@ use std::time::Duration;
 use leasehold::load::Run;
 use leasehold::local::free_address;
 use leasehold_tests::cluster::{
-    binary, configure, expect_all_committed, expect_clean, lay_out, newcomers, pause, renewing, serving,
-    under_load, under_load_with, wait_for_leases,
+    binary, configure, expect_all_committed, expect_clean, lay_out, new_client_plan, renewal_plan,
+    start_serving, under_load, under_load_with, wait_for_elapsed, wait_for_leases,
 };
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
 #[test]
 fn fo_107_kill_9_of_the_serving_frontend_and_its_return() {
-    let (mut cluster, _folder) = serving();
+    let (mut cluster, _dir) = start_serving();
     // Leases that the frontend had not reported yet reach the store when their clients renew (R7).
     under_load_with(&mut cluster, "serving frontend killed", Some(Duration::from_secs(2)), |cluster, run| {
         cluster.kill("fe-a").unwrap();
@@ -32,7 +33,7 @@ fn fo_107_kill_9_of_the_serving_frontend_and_its_return() {
 
 #[test]
 fn fo_212_kill_9_of_the_store_leader() {
-    let (mut cluster, _folder) = serving();
+    let (mut cluster, _dir) = start_serving();
     under_load(&mut cluster, "store leader killed", |cluster, run| {
         let leader = cluster.leader().unwrap();
         cluster.kill(&leader).unwrap();
@@ -45,12 +46,12 @@ fn fo_212_kill_9_of_the_store_leader() {
 
 #[test]
 fn fo_214_kill_9_of_the_whole_store_loses_nothing_committed() {
-    let (mut cluster, _folder) = serving();
+    let (mut cluster, _dir) = start_serving();
     under_load(&mut cluster, "all store nodes killed", |cluster, run| {
         for name in ["store-1", "store-2", "store-3"] {
             cluster.kill(name).unwrap();
         }
-        // FO-911: new leases are given meanwhile.
+        // FO-911: new leases are assigned during the outage.
         wait_for_leases(run, 100);
         cluster.start_all().unwrap();
     });
@@ -58,7 +59,7 @@ fn fo_214_kill_9_of_the_whole_store_loses_nothing_committed() {
 
 #[test]
 fn fo_913_kill_9_of_a_store_follower() {
-    let (mut cluster, _folder) = serving();
+    let (mut cluster, _dir) = start_serving();
     under_load(&mut cluster, "store follower killed", |cluster, run| {
         let leader = cluster.leader().unwrap();
         let follower = ["store-1", "store-2", "store-3"].into_iter().find(|n| *n != leader).unwrap();
@@ -69,10 +70,10 @@ fn fo_913_kill_9_of_a_store_follower() {
 }
 
 #[test]
-fn r4_a_clean_stop_hands_everything_back() {
-    let (mut cluster, _folder) = serving();
-    let run = Run::start(renewing(&cluster, 100, Duration::from_secs(8))).unwrap();
-    pause(&run, 3000);
+fn r4_clean_stop_returns_all_ranges() {
+    let (mut cluster, _dir) = start_serving();
+    let run = Run::start(renewal_plan(&cluster, 100, Duration::from_secs(8))).unwrap();
+    wait_for_elapsed(&run, 3000);
     assert!(cluster.stop("fe-a", Duration::from_secs(10)).unwrap().success());
     let outcome = run.join().unwrap();
     expect_clean("clean stop", &outcome);
@@ -83,24 +84,24 @@ fn r4_a_clean_stop_hands_everything_back() {
 }
 
 #[test]
-fn a_frontend_without_a_store_says_so_and_serves_as_soon_as_it_can() {
-    let (mut cluster, _folder) = lay_out(3, &["fe-a", "fe-b"]);
+fn frontend_logs_missing_store_and_serves_once_it_is_up() {
+    let (mut cluster, _dir) = lay_out(3, &["fe-a", "fe-b"]);
     cluster.start("fe-a").unwrap();
     let log = cluster.layout().log_file("fe-a");
     cluster
-        .wait_until("word of the missing store", Duration::from_secs(10), |_| {
+        .wait_until("the missing store to be logged", Duration::from_secs(10), |_| {
             Ok(std::fs::read_to_string(&log).unwrap_or_default().contains("store").then_some(()))
         })
         .unwrap();
     cluster.start_all().unwrap();
     configure(&mut cluster);
-    let outcome = Run::start(newcomers(&cluster, 50, Duration::from_secs(2))).unwrap().join().unwrap();
+    let outcome = Run::start(new_client_plan(&cluster, 50, Duration::from_secs(2))).unwrap().join().unwrap();
     expect_clean("after the store came", &outcome);
 }
 
 #[test]
 fn r6_fo_914_a_second_frontend_with_the_same_id_supersedes_the_first_until_it_stops() {
-    let (mut cluster, folder) = serving();
+    let (mut cluster, dir) = start_serving();
     // The same configuration with another port.
     let text = std::fs::read_to_string(cluster.layout().config_file("fe-a")).unwrap();
     let (_, address) = cluster.layout().frontends()[0].clone();
@@ -111,9 +112,9 @@ fn r6_fo_914_a_second_frontend_with_the_same_id_supersedes_the_first_until_it_st
         )
         .replace("fe-a.sock", "second.sock");
     assert_ne!(text, second);
-    let file = folder.path().join("second.toml");
+    let file = dir.path().join("second.toml");
     std::fs::write(&file, second).unwrap();
-    let log = folder.path().join("second.log");
+    let log = dir.path().join("second.log");
     let out = std::fs::File::create(&log).unwrap();
     let mut child = Command::new(binary())
         .args(["frontend", "-c"])
@@ -123,7 +124,7 @@ fn r6_fo_914_a_second_frontend_with_the_same_id_supersedes_the_first_until_it_st
         .spawn()
         .unwrap();
     let first_log = cluster.layout().log_file("fe-a");
-    let said = cluster.wait_until("word of superseding", Duration::from_secs(15), |_| {
+    let logged = cluster.wait_until("the takeover to be logged", Duration::from_secs(15), |_| {
         let first = std::fs::read_to_string(&first_log).unwrap_or_default();
         let second = std::fs::read_to_string(&log).unwrap_or_default();
         let both = first.contains("another process has taken the name fe-a")
@@ -132,21 +133,21 @@ fn r6_fo_914_a_second_frontend_with_the_same_id_supersedes_the_first_until_it_st
     });
     kill(Pid::from_raw(child.id().try_into().unwrap()), Signal::SIGTERM).unwrap();
     let ended = child.wait().unwrap();
-    said.unwrap();
+    logged.unwrap();
     assert!(ended.success());
     cluster
-        .wait_until("word of its return", Duration::from_secs(30), |_| {
+        .wait_until("the recovery to be logged", Duration::from_secs(30), |_| {
             let first = std::fs::read_to_string(&first_log).unwrap_or_default();
             Ok(first.contains("the other process named fe-a has stopped serving").then_some(()))
         })
         .unwrap();
     cluster.wait_serving(&["fe-a", "fe-b"]).unwrap();
-    let outcome = Run::start(newcomers(&cluster, 50, Duration::from_secs(2))).unwrap().join().unwrap();
+    let outcome = Run::start(new_client_plan(&cluster, 50, Duration::from_secs(2))).unwrap().join().unwrap();
     expect_clean("after its return", &outcome);
 }
 
-/// Starts a node that must end by itself. Returns its exit code and what it printed.
-fn refused(arguments: &[&str]) -> (Option<i32>, String) {
+/// Runs a node that is expected to exit on its own. Returns its exit code and output.
+fn run_until_exit(arguments: &[&str]) -> (Option<i32>, String) {
     let out = tempfile::NamedTempFile::new().unwrap();
     let mut child = Command::new(binary())
         .args(arguments)
@@ -162,28 +163,28 @@ fn refused(arguments: &[&str]) -> (Option<i32>, String) {
     }
     let _ = child.kill();
     let _ = child.wait();
-    panic!("it did not end by itself: {}", std::fs::read_to_string(out.path()).unwrap());
+    panic!("the process did not exit: {}", std::fs::read_to_string(out.path()).unwrap());
 }
 
 #[test]
 fn sec_a_certificate_of_the_wrong_role_is_refused_with_the_reason() {
-    let (cluster, folder) = lay_out(3, &["fe-a", "fe-b"]);
+    let (cluster, dir) = lay_out(3, &["fe-a", "fe-b"]);
     for (name, kind, other) in [("store-1", "store", "frontend-fe-a"), ("fe-a", "frontend", "store-store-1")]
     {
         let text = std::fs::read_to_string(cluster.layout().config_file(name)).unwrap();
         let wrong = text.replace(&format!("certs/{kind}-{name}"), &format!("certs/{other}"));
         assert_ne!(text, wrong);
-        let file = folder.path().join(format!("wrong-{name}.toml"));
+        let file = dir.path().join(format!("wrong-{name}.toml"));
         std::fs::write(&file, wrong).unwrap();
-        let (code, said) = refused(&[kind, "-c", &file.display().to_string()]);
-        assert_eq!(code, Some(3), "{said}");
-        assert!(said.contains("certificate"), "{said}");
+        let (code, output) = run_until_exit(&[kind, "-c", &file.display().to_string()]);
+        assert_eq!(code, Some(3), "{output}");
+        assert!(output.contains("certificate"), "{output}");
     }
 }
 
 #[test]
 fn a_second_store_node_with_a_name_in_use_is_refused_with_the_reason() {
-    let (mut cluster, folder) = serving();
+    let (mut cluster, dir) = start_serving();
     let text = std::fs::read_to_string(cluster.layout().config_file("store-3")).unwrap();
     let (_, address) = cluster.layout().stores()[2].clone();
     // Another node with the same name, but with its own disk and port.
@@ -193,17 +194,17 @@ fn a_second_store_node_with_a_name_in_use_is_refused_with_the_reason() {
         &format!("listen = \"{port}\""),
         1,
     );
-    let file = folder.path().join("second.toml");
+    let file = dir.path().join("second.toml");
     std::fs::write(&file, second).unwrap();
-    let (code, said) = refused(&["store", "-c", &file.display().to_string()]);
+    let (code, output) = run_until_exit(&["store", "-c", &file.display().to_string()]);
     assert_ne!(code, Some(0));
-    assert!(said.contains("in use"), "{said}");
+    assert!(output.contains("in use"), "{output}");
     cluster.check_alive().unwrap();
 }
 
 #[test]
-fn sec_08_no_log_names_a_client_or_its_lease_whatever_its_level() {
-    let (mut cluster, _folder) = lay_out(3, &["fe-a", "fe-b"]);
+fn sec_08_logs_contain_no_client_or_lease_at_any_level() {
+    let (mut cluster, _dir) = lay_out(3, &["fe-a", "fe-b"]);
     let names = ["store-1", "store-2", "store-3", "fe-a", "fe-b"];
     for name in names {
         let file = cluster.layout().config_file(name);
@@ -213,33 +214,33 @@ fn sec_08_no_log_names_a_client_or_its_lease_whatever_its_level() {
     }
     cluster.start_all().unwrap();
     configure(&mut cluster);
-    let outcome = Run::start(newcomers(&cluster, 50, Duration::from_secs(2))).unwrap().join().unwrap();
+    let outcome = Run::start(new_client_plan(&cluster, 50, Duration::from_secs(2))).unwrap().join().unwrap();
     expect_clean("with all that can be logged", &outcome);
     expect_all_committed(&mut cluster, &[&outcome]);
     let logs = names.map(|name| std::fs::read_to_string(cluster.layout().log_file(name)).unwrap());
     assert!(logs.iter().any(|log| log.contains("DEBUG")), "the level took effect");
-    let hex = |octets: &[u8], between: &str| {
-        octets.iter().map(|octet| format!("{octet:02x}")).collect::<Vec<_>>().join(between)
+    let hex = |bytes: &[u8], separator: &str| {
+        bytes.iter().map(|byte| format!("{byte:02x}")).collect::<Vec<_>>().join(separator)
     };
     assert!(!outcome.held.is_empty());
     for held in &outcome.held {
         let (address, duid) = (held.prefix.ip().to_string(), &held.duid);
-        for said in [address, hex(duid, ""), hex(duid, ":"), format!("{duid:?}")] {
-            assert!(logs.iter().all(|log| !log.contains(&said)), "a log names {said}");
+        for identifier in [address, hex(duid, ""), hex(duid, ":"), format!("{duid:?}")] {
+            assert!(logs.iter().all(|log| !log.contains(&identifier)), "a log contains {identifier}");
         }
     }
 }
 
 #[test]
 fn configuration_errors_name_file_line_and_field() {
-    let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join("bad.toml");
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("bad.toml");
     std::fs::write(
         &file,
         "[store]\nname = \"store-1\"\ncluster = \"c\"\ndata = \"d\"\nlisten = \"nonsense\"\n",
     )
     .unwrap();
-    let (code, said) = refused(&["store", "-c", &file.display().to_string()]);
-    assert_eq!(code, Some(3), "{said}");
-    assert!(said.contains("bad.toml:5") && said.contains("listen"), "{said}");
+    let (code, output) = run_until_exit(&["store", "-c", &file.display().to_string()]);
+    assert_eq!(code, Some(3), "{output}");
+    assert!(output.contains("bad.toml:5") && output.contains("listen"), "{output}");
 }

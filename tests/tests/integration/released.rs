@@ -1,16 +1,16 @@
-//! Files of released versions can be opened without loss: data directories of store nodes, and exports.
+//! Data directories and exports from released versions open without data loss.
 //!
-//! They are in `released`, together with the output of that version about them.
+//! The `released` directory holds these files and each version's output for them.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use leasehold::local::LocalCluster;
-use leasehold_tests::cluster::{Ending, binary, lay_out};
-use leasehold_tests::released::{expect_fields, lasting};
+use leasehold_tests::cluster::{KillOnDrop, binary, lay_out};
+use leasehold_tests::released::{expect_fields, strip_volatile};
 use serde_json::Value;
 
-use crate::site::{STORES, add, admin, ask, says, until};
+use crate::site::{STORES, admin, admin_json, append_config, check_contains, until};
 
 /// The directories of all released versions.
 fn released() -> Vec<PathBuf> {
@@ -32,7 +32,7 @@ fn run(command: &mut Command) -> Vec<u8> {
     output.stdout
 }
 
-/// The files of this name that releases have. At least one release must have it.
+/// This file from every release that has it. At least one must.
 pub(crate) fn released_files(name: &str) -> Vec<PathBuf> {
     let found: Vec<_> =
         released().iter().map(|version| version.join(name)).filter(|file| file.exists()).collect();
@@ -40,55 +40,55 @@ pub(crate) fn released_files(name: &str) -> Vec<PathBuf> {
     found
 }
 
-/// One JSON document, or an array of them if there is one on each line.
+/// Parses one JSON document, or JSON lines as an array.
 fn parse(printed: &[u8]) -> Value {
     let lines = || serde_json::Deserializer::from_slice(printed).into_iter::<Value>().map(Result::unwrap);
     serde_json::from_slice(printed).unwrap_or_else(|_| lines().collect())
 }
 
-/// The output from when the files were made.
+/// The output recorded when the files were created.
 fn expected(version: &Path, name: &str) -> Value {
     parse(&run(Command::new("gzip").arg("-dc").arg(version.join(format!("expected/{name}.json.gz")))))
 }
 
-/// Checks that `new` contains all of `old`. It may contain more. What is missing is added to `lost`.
-fn compare(place: &str, old: &Value, new: &Value, lost: &mut Vec<String>) {
+/// Appends to `lost` everything in `old` that is missing or different in `new`.
+fn compare(path: &str, old: &Value, new: &Value, lost: &mut Vec<String>) {
     match (old, new) {
         (Value::Object(old), Value::Object(new)) => {
             for (key, value) in old {
-                compare(&format!("{place}.{key}"), value, new.get(key).unwrap_or(&Value::Null), lost);
+                compare(&format!("{path}.{key}"), value, new.get(key).unwrap_or(&Value::Null), lost);
             }
         }
         (Value::Array(old), Value::Array(new)) if old.len() == new.len() => {
             for (at, (old, new)) in old.iter().zip(new).enumerate() {
-                compare(&format!("{place}[{at}]"), old, new, lost);
+                compare(&format!("{path}[{at}]"), old, new, lost);
             }
         }
         _ if old == new => {}
-        _ => lost.push(format!("{place} was {old}, is {new}")),
+        _ => lost.push(format!("{path} was {old}, is {new}")),
     }
 }
 
-fn same(place: &str, old: &Value, new: &Value) {
+fn assert_preserved(path: &str, old: &Value, new: &Value) {
     let mut lost = Vec::new();
-    compare(place, &lasting(old.clone()), &lasting(new.clone()), &mut lost);
+    compare(path, &strip_volatile(old.clone()), &strip_volatile(new.clone()), &mut lost);
     lost.truncate(20);
     assert!(lost.is_empty(), "{}", lost.join("\n"));
 }
 
 /// Starts three store nodes on a release's data.
 fn open(version: &Path) -> (LocalCluster, tempfile::TempDir) {
-    let (mut cluster, folder) = lay_out(3, &[]);
+    let (mut cluster, dir) = lay_out(3, &[]);
     let archive = version.join("store-after-kill.tar.gz");
-    run(Command::new("tar").arg("-xzf").arg(&archive).arg("-C").arg(folder.path()));
-    STORES.iter().for_each(|name| add(&cluster, name, "[history]\nkeep = \"36500d\""));
+    run(Command::new("tar").arg("-xzf").arg(&archive).arg("-C").arg(dir.path()));
+    STORES.iter().for_each(|name| append_config(&cluster, name, "[history]\nkeep = \"36500d\""));
     cluster.start_all().unwrap();
     cluster.leader().unwrap();
-    (cluster, folder)
+    (cluster, dir)
 }
 
-/// The part of a command's output that is stored, without what describes running processes.
-fn stored(command: &str, printed: &Value) -> Value {
+/// Selects the persistent fields of a command's output, omitting those about running processes.
+fn persistent_fields(command: &str, printed: &Value) -> Value {
     let pointers = match command {
         "status" => "/cluster /incarnation /network_version /leases",
         "nodes" => "/name /raft_id",
@@ -107,9 +107,9 @@ fn stored(command: &str, printed: &Value) -> Value {
 }
 
 #[test]
-fn data_folders_of_released_versions_open_whole() {
+fn data_dirs_of_released_versions_open_without_loss() {
     for version in released() {
-        let (mut cluster, _folder) = open(&version);
+        let (mut cluster, _dir) = open(&version);
         for line in std::fs::read_to_string(version.join("expected/commands.tsv")).unwrap().lines() {
             let (name, command) = line.split_once(".json.gz\t").unwrap();
             let output = admin(&cluster, &command.split(' ').collect::<Vec<_>>());
@@ -119,9 +119,9 @@ fn data_folders_of_released_versions_open_whole() {
                 // These have grown since.
                 new.as_array_mut().unwrap().truncate(old.as_array().unwrap().len());
             }
-            let place = format!("{}: {name}", version.display());
-            same(&place, &stored(name, &old), &stored(name, &new));
-            expect_fields(&place, &old, &new);
+            let path = format!("{}: {name}", version.display());
+            assert_preserved(&path, &persistent_fields(name, &old), &persistent_fields(name, &new));
+            expect_fields(&path, &old, &new);
         }
         cluster.check_alive().unwrap();
     }
@@ -130,12 +130,12 @@ fn data_folders_of_released_versions_open_whole() {
 #[test]
 fn history_lines_of_releases_keep_their_fields_and_values() {
     for file in released_files("history.log.gz") {
-        let (cluster, _folder) = open(file.parent().unwrap());
+        let (cluster, _dir) = open(file.parent().unwrap());
         let old = parse(&run(Command::new("gzip").arg("-dc").arg(&file)));
         let new = parse(&admin(&cluster, &["history", "--from", "@0", "--until", "2100-01-01"]).stdout);
         for line in old.as_array().unwrap() {
             let found = new.as_array().unwrap().iter().find(|new| new["id"] == line["id"]);
-            same("history", line, found.unwrap_or(&Value::Null));
+            assert_preserved("history", line, found.unwrap_or(&Value::Null));
         }
     }
 }
@@ -144,11 +144,11 @@ fn history_lines_of_releases_keep_their_fields_and_values() {
 fn importing_the_hosts_that_a_release_exported_changes_nothing() {
     for file in released_files("hosts.csv") {
         let version = file.parent().unwrap();
-        let (cluster, _folder) = open(version);
-        let imported = ask(&cluster, &["hosts", "import", file.to_str().unwrap()]);
+        let (cluster, _dir) = open(version);
+        let imported = admin_json(&cluster, &["hosts", "import", file.to_str().unwrap()]);
         let rows = std::fs::read_to_string(&file).unwrap().lines().count() - 1;
         assert_eq!(imported["unchanged"], rows, "{imported}");
-        same("hosts", &expected(version, "hosts"), &ask(&cluster, &["hosts"]));
+        assert_preserved("hosts", &expected(version, "hosts"), &admin_json(&cluster, &["hosts"]));
     }
 }
 
@@ -156,32 +156,43 @@ fn importing_the_hosts_that_a_release_exported_changes_nothing() {
 fn exports_and_backups_of_released_versions_are_restored() {
     for file in ["cluster.export", "cluster.backup"].into_iter().flat_map(released_files) {
         let version = file.parent().unwrap().to_owned();
-        let (mut cluster, _folder) = lay_out(1, &[]);
+        let (mut cluster, _dir) = lay_out(1, &[]);
         let log = std::fs::File::create(cluster.layout().log_file("store-1")).unwrap();
         let mut command = Command::new(binary());
         command.args(["store", "-c"]).arg(cluster.layout().config_file("store-1"));
         command.arg("--restore").arg(&file);
-        let _store = Ending(
+        let _store = KillOnDrop(
             command.stdin(Stdio::null()).stdout(log.try_clone().unwrap()).stderr(log).spawn().unwrap(),
         );
         cluster.leader().unwrap();
         // A node leads shortly before the restore is committed.
         let incarnation = expected(&version, "status")["incarnation"].as_u64().unwrap() + 1;
         until(&mut cluster, "the restore", |cluster| {
-            says(ask(cluster, &["status"]).to_string(), &format!("\"incarnation\":{incarnation},"))
+            check_contains(
+                admin_json(cluster, &["status"]).to_string(),
+                &format!("\"incarnation\":{incarnation},"),
+            )
         });
-        let (old, new) = (expected(&version, "leases"), ask(&cluster, &["leases"]));
+        let (old, new) = (expected(&version, "leases"), admin_json(&cluster, &["leases"]));
         let held = |leases: &Value| -> Vec<Value> {
             let leases = leases.as_array().unwrap().iter().filter(|lease| lease["state"] == "ACTIVE");
-            // An export has no sessions, so it cannot say which frontend gave a lease.
+            // An export has no sessions, so it does not record which frontend assigned a lease.
             let keys = ["lease", "link", "pool", "duid", "ia", "iaid", "valid_until_ms"];
             leases.map(|lease| keys.iter().map(|key| lease[*key].clone()).collect()).collect()
         };
         assert!(!held(&old).is_empty());
-        same("leases", &Value::Array(held(&old)), &Value::Array(held(&new)));
-        same("network", &expected(&version, "network-show"), &ask(&cluster, &["network", "show"]));
+        assert_preserved("leases", &Value::Array(held(&old)), &Value::Array(held(&new)));
+        assert_preserved(
+            "network",
+            &expected(&version, "network-show"),
+            &admin_json(&cluster, &["network", "show"]),
+        );
         if version.join("hosts.csv").exists() {
-            same("hosts", &expected(&version, "hosts")["hosts"], &ask(&cluster, &["hosts"])["hosts"]);
+            assert_preserved(
+                "hosts",
+                &expected(&version, "hosts")["hosts"],
+                &admin_json(&cluster, &["hosts"])["hosts"],
+            );
         }
     }
 }

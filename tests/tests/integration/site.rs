@@ -1,4 +1,4 @@
-//! What these tests do to a cluster.
+//! Shared helpers for configuring and querying a local cluster.
 
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -7,68 +7,68 @@ use std::time::Duration;
 
 use leasehold::load::{Outcome, Plan, Run};
 use leasehold::local::LocalCluster;
-use leasehold_tests::cluster::{binary, expect_all_committed, expect_clean, newcomers};
+use leasehold_tests::cluster::{binary, expect_all_committed, expect_clean, new_client_plan};
 use leasehold_tests::released;
 use serde_json::Value;
 
 pub(crate) const STORES: [&str; 3] = ["store-1", "store-2", "store-3"];
-pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Adds a table to the file of a process.
-pub(crate) fn add(cluster: &LocalCluster, name: &str, table: &str) {
+/// Appends a TOML table to a node file.
+pub(crate) fn append_config(cluster: &LocalCluster, name: &str, table: &str) {
     let mut file = std::fs::File::options().append(true).open(cluster.layout().config_file(name)).unwrap();
     writeln!(file, "\n{table}").unwrap();
 }
 
-/// Has a process serve metrics, and returns where.
+/// Enables a process's metrics endpoint and returns its address.
 pub(crate) fn add_metrics(cluster: &LocalCluster, name: &str) -> SocketAddr {
     let address = leasehold::local::free_address().unwrap().into();
-    add(cluster, name, &format!("[metrics]\nlisten = \"{address}\""));
+    append_config(cluster, name, &format!("[metrics]\nlisten = \"{address}\""));
     address
 }
 
-/// The status and the body of a page; 0 and the error if there is no answer.
-pub(crate) fn get(address: SocketAddr, path: &str) -> (u16, String) {
-    let mut answer = String::new();
-    let asked = TcpStream::connect(address).and_then(|mut stream| {
+/// The HTTP status and body, or 0 and the error if there is no response.
+pub(crate) fn http_get(address: SocketAddr, path: &str) -> (u16, String) {
+    let mut response = String::new();
+    let result = TcpStream::connect(address).and_then(|mut stream| {
         stream.write_all(format!("GET {path} HTTP/1.1\r\nHost: test\r\n\r\n").as_bytes())?;
-        stream.read_to_string(&mut answer)
+        stream.read_to_string(&mut response)
     });
-    match answer.split_once("\r\n\r\n") {
+    match response.split_once("\r\n\r\n") {
         Some((head, body)) => (head[9..12].parse().unwrap(), body.to_owned()),
-        None => (0, format!("{asked:?}")),
+        None => (0, format!("{result:?}")),
     }
 }
 
-pub(crate) fn admin(cluster: &LocalCluster, words: &[&str]) -> Output {
-    released::admin(&binary(), &cluster.layout().profile_file(), words)
+pub(crate) fn admin(cluster: &LocalCluster, args: &[&str]) -> Output {
+    released::admin(&binary(), &cluster.layout().profile_file(), args)
 }
 
-pub(crate) fn ask(cluster: &LocalCluster, words: &[&str]) -> Value {
-    released::json(&words.join(" "), &admin(cluster, words))
+pub(crate) fn admin_json(cluster: &LocalCluster, args: &[&str]) -> Value {
+    released::json(&args.join(" "), &admin(cluster, args))
 }
 
-/// Waits until `look` has nothing to object.
+/// Polls `check` until it returns `Ok`.
 pub(crate) fn until(
     cluster: &mut LocalCluster,
     what: &str,
-    look: impl Fn(&LocalCluster) -> Result<(), String>,
+    check: impl Fn(&LocalCluster) -> Result<(), String>,
 ) {
-    cluster.wait_until(what, PATIENCE, |cluster| look(cluster).map(Some)).unwrap();
+    cluster.wait_until(what, TIMEOUT, |cluster| check(cluster).map(Some)).unwrap();
 }
 
-/// `Ok` if the text has these words.
-pub(crate) fn says(text: String, words: &str) -> Result<(), String> {
-    if text.contains(words) { Ok(()) } else { Err(text) }
+/// `Ok` if `text` contains `expected`; otherwise returns the text as the error.
+pub(crate) fn check_contains(text: String, expected: &str) -> Result<(), String> {
+    if text.contains(expected) { Ok(()) } else { Err(text) }
 }
 
-/// Gives addresses to the given number of new clients, and waits until the store has their leases.
-pub(crate) fn lease(cluster: &mut LocalCluster, clients: u32, seed: u64) -> Outcome {
-    let plan = Plan { seed, ..newcomers(cluster, clients, Duration::from_secs(1)) };
-    let run = Run::start(Plan { duration: PATIENCE, ..plan }).unwrap();
+/// Obtains addresses for new clients and waits until the leases are committed.
+pub(crate) fn obtain_leases(cluster: &mut LocalCluster, clients: u32, seed: u64) -> Outcome {
+    let plan = Plan { seed, ..new_client_plan(cluster, clients, Duration::from_secs(1)) };
+    let run = Run::start(Plan { duration: TIMEOUT, ..plan }).unwrap();
     until(cluster, "their leases", |_| match run.snapshot().leases_given {
-        given if given >= u64::from(clients) => Ok(()),
-        given => Err(format!("{given} are given")),
+        assigned if assigned >= u64::from(clients) => Ok(()),
+        assigned => Err(format!("{assigned} assigned")),
     });
     run.finish_early();
     let outcome = run.join().unwrap();

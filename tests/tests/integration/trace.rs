@@ -1,5 +1,4 @@
-//! `leasehold admin trace` as a real program. It follows one of many clients at both frontends, while the store's
-//! leader dies.
+//! `leasehold admin trace` follows one of many clients on both frontends, across a store leader failure.
 
 use std::io::{BufRead, BufReader};
 use std::process::{Child, Command, Stdio};
@@ -8,11 +7,11 @@ use std::time::Duration;
 
 use leasehold::load::Run;
 use leasehold::load::message::ClientDuid;
-use leasehold_tests::cluster::{binary, renewing, serving};
+use leasehold_tests::cluster::{binary, renewal_plan, start_serving};
 use serde_json::Value;
 
 /// How long to wait for a line. This is enough on a busy machine.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A running trace. It is ended when this value is dropped.
 struct Tracer {
@@ -28,7 +27,7 @@ impl Tracer {
         let (sender, lines) = mpsc::channel();
         std::thread::spawn(move || {
             for line in out.lines().map_while(Result::ok) {
-                let value = serde_json::from_str(&line).expect("a JSON object a line");
+                let value = serde_json::from_str(&line).expect("one JSON object per line");
                 if sender.send(value).is_err() {
                     return;
                 }
@@ -37,14 +36,15 @@ impl Tracer {
         Self { child, lines }
     }
 
-    /// The next line that fits; others are skipped. All events must be about this client.
-    fn until(&self, what: &str, duid: &str, fits: impl Fn(&Value) -> bool) -> Value {
+    /// Skips to the next matching line, asserting that all events belong to this client.
+    fn until(&self, what: &str, duid: &str, predicate: impl Fn(&Value) -> bool) -> Value {
         loop {
-            let line = self.lines.recv_timeout(PATIENCE).unwrap_or_else(|_| panic!("never came: {what}"));
+            let line =
+                self.lines.recv_timeout(TIMEOUT).unwrap_or_else(|_| panic!("timed out waiting for {what}"));
             if line["line"] == "event" {
                 assert_eq!(line["duid"], duid, "nobody else's messages are shown: {line}");
             }
-            if fits(&line) {
+            if predicate(&line) {
                 return line;
             }
         }
@@ -59,11 +59,11 @@ impl Drop for Tracer {
 }
 
 #[test]
-fn a_client_is_traced_live_at_both_frontends_and_over_the_death_of_the_store_leader() {
-    let (mut cluster, _folder) = serving();
-    let plan = renewing(&cluster, 20, Duration::from_secs(300));
+fn trace_follows_client_on_both_frontends_across_leader_failure() {
+    let (mut cluster, _dir) = start_serving();
+    let plan = renewal_plan(&cluster, 20, Duration::from_secs(300));
     let duid: String =
-        ClientDuid::new(plan.run(), 7).as_bytes().iter().map(|octet| format!("{octet:02x}")).collect();
+        ClientDuid::new(plan.run_number(), 7).as_bytes().iter().map(|byte| format!("{byte:02x}")).collect();
     let profile = cluster.layout().profile_file().display().to_string();
     let tracer = Tracer::start(&profile, &duid);
     let mut listening = Vec::new();
@@ -74,10 +74,10 @@ fn a_client_is_traced_live_at_both_frontends_and_over_the_death_of_the_store_lea
     listening.sort();
     assert_eq!(listening, ["fe-a", "fe-b"]);
     let run = Run::start(plan).unwrap();
-    let is = |line: &Value, message: &str, frontend: &str| {
+    let is_event = |line: &Value, message: &str, frontend: &str| {
         line["message"] == message && line["frontend"] == frontend
     };
-    let offered = tracer.until("the Advertise", &duid, |line| is(line, "solicit", "fe-a"));
+    let offered = tracer.until("the Advertise", &duid, |line| is_event(line, "solicit", "fe-a"));
     assert_eq!(
         (&offered["decision"], &offered["reason"]),
         (&"answered".into(), &"bucket".into()),
@@ -85,21 +85,21 @@ fn a_client_is_traced_live_at_both_frontends_and_over_the_death_of_the_store_lea
     );
     assert_eq!(offered["link"], "lan");
     assert!(offered["wall_ms"].as_u64().unwrap() > 1_500_000_000_000, "{offered}");
-    let given = tracer.until("the Reply", &duid, |line| is(line, "request", "fe-a"));
-    let lease = &given["answered"][0]["leases"][0]["answer"];
-    assert_eq!((&lease["what"], &lease["pool"]), (&"new".into(), &"addresses".into()), "{given}");
-    tracer.until("what the partner makes of it", &duid, |line| {
+    let assigned = tracer.until("the Reply", &duid, |line| is_event(line, "request", "fe-a"));
+    let lease = &assigned["answered"][0]["leases"][0]["answer"];
+    assert_eq!((&lease["what"], &lease["pool"]), (&"new".into(), &"addresses".into()), "{assigned}");
+    tracer.until("the partner's decision", &duid, |line| {
         line["frontend"] == "fe-b" && line["decision"] == "kept" && line["reason"] == "partner"
     });
     tracer.until("a renewal", &duid, |line| {
-        is(line, "renew", "fe-a") && line["answered"][0]["leases"][0]["answer"]["what"] == "extended"
+        is_event(line, "renew", "fe-a") && line["answered"][0]["leases"][0]["answer"]["what"] == "extended"
     });
     let leader = cluster.leader().unwrap();
     cluster.kill(&leader).unwrap();
-    tracer.until("word of the interruption", &duid, |line| line["line"] == "interrupted");
+    tracer.until("the interruption", &duid, |line| line["line"] == "interrupted");
     tracer
         .until("the next leader", &duid, |line| line["line"] == "started" && line["node"] != leader.as_str());
-    tracer.until("a renewal after it", &duid, |line| is(line, "renew", "fe-a"));
+    tracer.until("a renewal after it", &duid, |line| is_event(line, "renew", "fe-a"));
     drop(tracer);
     run.finish_early();
     let report = run.join().unwrap().report;

@@ -1,4 +1,4 @@
-//! Upgrades running clusters: the processes of a released program are replaced by this version's, one by one.
+//! Rolling upgrades of a running cluster from a released binary to the current one.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -8,28 +8,29 @@ use leasehold::load::{Plan, Run};
 use leasehold::local::LocalCluster;
 use leasehold_proto::v1;
 use leasehold_tests::cluster::{
-    LINK_ADDRESS, NETWORK, binary, configure, expect_clean, lay_out, newcomers, pause, servers, under_load,
+    LINK_ADDRESS, NETWORK, binary, configure, expect_clean, lay_out, new_client_plan, servers, under_load,
+    wait_for_elapsed,
 };
-use leasehold_tests::released::{Release, admin, expect_fields, json, lasting, program};
+use leasehold_tests::released::{Release, admin, expect_fields, json, program, strip_volatile};
 use serde_json::Value;
 
 const STORES: [&str; 3] = ["store-1", "store-2", "store-3"];
 const FRONTENDS: [&str; 2] = ["fe-a", "fe-b"];
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
-/// A cluster whose processes all run the released program.
+/// A cluster whose processes all run the released binary.
 fn released_cluster(old: &Path) -> (LocalCluster, tempfile::TempDir) {
-    let (mut cluster, folder) = lay_out(3, &FRONTENDS);
+    let (mut cluster, dir) = lay_out(3, &FRONTENDS);
     for name in STORES.iter().chain(&FRONTENDS) {
         cluster.set_program(name, old).unwrap();
     }
     cluster.start_all().unwrap();
     configure(&mut cluster);
-    (cluster, folder)
+    (cluster, dir)
 }
 
 fn stop(cluster: &mut LocalCluster, name: &str) {
-    assert!(cluster.stop(name, PATIENCE).unwrap().success(), "{name} stops cleanly");
+    assert!(cluster.stop(name, TIMEOUT).unwrap().success(), "{name} stops cleanly");
 }
 
 fn start(cluster: &mut LocalCluster, name: &str, program: &Path) {
@@ -37,8 +38,8 @@ fn start(cluster: &mut LocalCluster, name: &str, program: &Path) {
     cluster.start(name).unwrap();
 }
 
-/// Replaces a store node's program, and waits until the node has caught up.
-fn exchange(cluster: &mut LocalCluster, name: &str, program: &Path) {
+/// Restarts a store node with another binary, and waits until it has caught up.
+fn replace_binary(cluster: &mut LocalCluster, name: &str, program: &Path) {
     stop(cluster, name);
     start(cluster, name, program);
     wait_for_store(cluster, name);
@@ -48,31 +49,35 @@ fn exchange(cluster: &mut LocalCluster, name: &str, program: &Path) {
 fn wait_for_store(cluster: &mut LocalCluster, name: &str) {
     let goal = cluster.status().unwrap().applied_index;
     cluster
-        .wait_until(&format!("{name} to catch up"), PATIENCE, |cluster| {
-            let nodes = cluster.ask("the store nodes", async |access| {
+        .wait_until(&format!("{name} to catch up"), TIMEOUT, |cluster| {
+            let nodes = cluster.query("the store nodes", async |access| {
                 let request = v1::ListStoreNodesRequest { stale: false };
                 access.call(async |mut store| store.list_store_nodes(request).await).await
             });
             let nodes = nodes.map_err(|error| error.to_string())?.nodes;
-            let is_there = |node: &v1::StoreNodeInfo| node.reachable && node.matched_index >= goal;
-            Ok(nodes.iter().any(|node| node.name == name && is_there(node)).then_some(()))
+            let is_caught_up = |node: &v1::StoreNodeInfo| node.reachable && node.matched_index >= goal;
+            Ok(nodes.iter().any(|node| node.name == name && is_caught_up(node)).then_some(()))
         })
         .unwrap();
 }
 
-/// Waits until the store has got back all ranges of a stopped frontend.
+/// Waits until a stopped frontend has returned all its ranges.
 fn wait_for_return(cluster: &mut LocalCluster, name: &str) {
-    let gave_back = |s: &v1::FrontendInfo| s.closed && s.ranges_granted == 0 && s.ranges_closed == 0;
+    let has_returned = |s: &v1::FrontendInfo| s.closed && s.ranges_granted == 0 && s.ranges_closed == 0;
     cluster
-        .wait_until(&format!("the return of the ranges of {name}"), PATIENCE, |cluster| {
+        .wait_until(&format!("the return of the ranges of {name}"), TIMEOUT, |cluster| {
             let sessions = cluster.frontends().map_err(|error| error.to_string())?;
             let own: Vec<_> = sessions.into_iter().filter(|session| session.name == name).collect();
-            if !own.is_empty() && own.iter().all(gave_back) { Ok(Some(())) } else { Err(format!("{own:?}")) }
+            if !own.is_empty() && own.iter().all(has_returned) {
+                Ok(Some(()))
+            } else {
+                Err(format!("{own:?}"))
+            }
         })
         .unwrap();
 }
 
-/// Checks that all store nodes have the same state, whichever programs have applied the log.
+/// Checks that all store nodes have the same state, whichever versions applied the log.
 fn expect_same_state(cluster: &mut LocalCluster, program: &Path) {
     let layout = cluster.layout();
     let profile = std::fs::read_to_string(layout.profile_file()).unwrap();
@@ -81,22 +86,22 @@ fn expect_same_state(cluster: &mut LocalCluster, program: &Path) {
         .stores()
         .iter()
         .map(|(name, address)| {
-            let file = layout.folder().join(format!("admin-{name}.toml"));
+            let file = layout.dir().join(format!("admin-{name}.toml"));
             std::fs::write(&file, format!("[admin]\nstore = [\"{address}\"]\n\n[tls]{certificates}"))
                 .unwrap();
             file
         })
         .collect();
     cluster
-        .wait_until("the same state on all store nodes", PATIENCE, |_| {
-            for words in [&["leases"][..], &["ranges"], &["pools"], &["conflicts"], &["network", "show"]] {
-                let words = [&["--stale"], words].concat();
-                let told: Vec<Value> = profiles
+        .wait_until("the same state on all store nodes", TIMEOUT, |_| {
+            for args in [&["leases"][..], &["ranges"], &["pools"], &["conflicts"], &["network", "show"]] {
+                let args = [&["--stale"], args].concat();
+                let states: Vec<Value> = profiles
                     .iter()
-                    .map(|profile| lasting(json("state", &admin(program, profile, &words))))
+                    .map(|profile| strip_volatile(json("state", &admin(program, profile, &args))))
                     .collect();
-                if told.iter().any(|other| *other != told[0]) {
-                    return Err(format!("{words:?} differ"));
+                if states.iter().any(|other| *other != states[0]) {
+                    return Err(format!("{args:?} differ"));
                 }
             }
             Ok(Some(()))
@@ -104,15 +109,15 @@ fn expect_same_state(cluster: &mut LocalCluster, program: &Path) {
         .unwrap();
 }
 
-/// Checks that the released program works with this version's store, and that this version prints all of its fields.
+/// Checks that the released CLI works with the current store, and that the current CLI prints all the same fields.
 fn compare_output(cluster: &LocalCluster, old: &Path) {
     let new = binary();
     let profile = cluster.layout().profile_file();
     let reads =
         ["status", "leases", "frontends", "nodes", "ranges", "pools", "conflicts", "events", "registrations"];
-    for words in reads.iter().map(std::slice::from_ref).chain([&["network", "show"][..]]) {
-        let what = words.join(" ");
-        let [old, new] = [old, new.as_path()].map(|program| json(&what, &admin(program, &profile, words)));
+    for args in reads.iter().map(std::slice::from_ref).chain([&["network", "show"][..]]) {
+        let what = args.join(" ");
+        let [old, new] = [old, new.as_path()].map(|program| json(&what, &admin(program, &profile, args)));
         expect_fields(&what, &old, &new);
     }
     let [old, new] = [old, new.as_path()].map(|program| {
@@ -142,7 +147,7 @@ fn frontend_status(cluster: &mut LocalCluster, program: &Path, name: &str) -> Va
     let mut command = Command::new(program);
     command.args(["frontend-status", "--json", "--socket"]).arg(socket);
     cluster
-        .wait_until(&format!("the leases known to {name}"), PATIENCE, |_| {
+        .wait_until(&format!("the leases known to {name}"), TIMEOUT, |_| {
             let status = json("frontend-status", &command.output().unwrap());
             let has_counted = status["pools"].as_array().unwrap().iter().all(|pool| !pool["known"].is_null());
             Ok(has_counted.then_some(status))
@@ -152,7 +157,7 @@ fn frontend_status(cluster: &mut LocalCluster, program: &Path, name: &str) -> Va
 
 #[test]
 #[ignore = "needs the git history"]
-fn a_released_cluster_is_upgraded_node_by_node_and_its_clients_notice_nothing() {
+fn rolling_upgrade_from_latest_release_does_not_affect_clients() {
     rolling_upgrade(Release::Latest);
 }
 
@@ -164,15 +169,15 @@ fn on_demand_a_cluster_of_the_first_release_is_upgraded_node_by_node() {
 
 fn rolling_upgrade(from: Release) {
     let old = program(from);
-    let (mut cluster, _folder) = released_cluster(&old);
+    let (mut cluster, _dir) = released_cluster(&old);
     under_load(&mut cluster, "upgrade", |cluster, run| {
         let leader = cluster.leader().unwrap();
         let followers = STORES.into_iter().filter(|name| *name != leader);
         for name in followers.chain([leader.as_str()]) {
-            exchange(cluster, name, &binary());
+            replace_binary(cluster, name, &binary());
         }
-        // The released frontends can still tell their leases, and get ranges.
-        pause(run, run.snapshot().elapsed_ms + 3000);
+        // Released frontends can still report leases and obtain ranges.
+        wait_for_elapsed(run, run.snapshot().elapsed_ms + 3000);
         compare_output(cluster, &old);
         // Frontends of the first release would lease a reserved address to anybody.
         let add =
@@ -187,9 +192,9 @@ fn rolling_upgrade(from: Release) {
         for name in FRONTENDS {
             stop(cluster, name);
             wait_for_return(cluster, name);
-            // The partner serves alone for a round of renewals. It first answers all that it had left to this one,
-            // which takes the unoptimised released program longer than a restart.
-            pause(run, run.snapshot().elapsed_ms + 1500);
+            // Let the partner serve alone for a round of renewals. It first answers its deferred messages, which
+            // takes the unoptimised released binary longer than a restart.
+            wait_for_elapsed(run, run.snapshot().elapsed_ms + 1500);
             start(cluster, name, &binary());
             cluster.wait_serving(&FRONTENDS).unwrap();
         }
@@ -199,16 +204,16 @@ fn rolling_upgrade(from: Release) {
     expect_same_state(&mut cluster, &binary());
     // `t1` of a pool is new since the first release. With it, clients renew after a second.
     let lifetime = "valid_lifetime = \"1h\"";
-    let file = cluster.layout().folder().join("new.toml");
+    let file = cluster.layout().dir().join("new.toml");
     std::fs::write(&file, NETWORK.replace(lifetime, &format!("{lifetime}\nt1 = 0.001"))).unwrap();
     let version = cluster.apply_network(&file).unwrap();
     cluster
-        .wait_until("the new configuration in force", PATIENCE, |cluster| {
+        .wait_until("the new configuration to be active", TIMEOUT, |cluster| {
             let sessions = cluster.frontends().map_err(|error| error.to_string())?;
             Ok(sessions.iter().filter(|s| s.current).all(|s| s.network_version == version).then_some(()))
         })
         .unwrap();
-    let plan = Plan { renews_when_due: true, ..newcomers(&cluster, 50, Duration::from_secs(4)) };
+    let plan = Plan { renews_when_due: true, ..new_client_plan(&cluster, 50, Duration::from_secs(4)) };
     let outcome = Run::start(plan).unwrap().join().unwrap();
     expect_clean("after the upgrade", &outcome);
     assert!(outcome.report.renewals_answered > 0, "{}", outcome.report);
@@ -216,8 +221,8 @@ fn rolling_upgrade(from: Release) {
 
 /// A released cluster that has served clients while `store-1`, its only upgraded node, was the leader.
 fn led_by_an_upgraded_node(old: &Path) -> (LocalCluster, tempfile::TempDir) {
-    let (mut cluster, folder) = released_cluster(old);
-    exchange(&mut cluster, "store-1", &binary());
+    let (mut cluster, dir) = released_cluster(old);
+    replace_binary(&mut cluster, "store-1", &binary());
     // Either of the other two nodes may be elected, so this takes several attempts.
     for _ in 0..20 {
         let leader = cluster.leader().unwrap();
@@ -230,19 +235,19 @@ fn led_by_an_upgraded_node(old: &Path) -> (LocalCluster, tempfile::TempDir) {
         wait_for_store(&mut cluster, &leader);
     }
     assert_eq!(cluster.leader().unwrap(), "store-1");
-    let outcome = Run::start(newcomers(&cluster, 50, Duration::from_secs(3))).unwrap().join().unwrap();
+    let outcome = Run::start(new_client_plan(&cluster, 50, Duration::from_secs(3))).unwrap().join().unwrap();
     expect_clean("a new leader of released nodes", &outcome);
     cluster.check_alive().unwrap();
     expect_same_state(&mut cluster, old);
-    (cluster, folder)
+    (cluster, dir)
 }
 
 #[test]
 #[ignore = "needs the git history"]
 fn a_store_node_that_is_upgraded_first_can_lead_released_ones_and_be_downgraded() {
     let old = program(Release::Latest);
-    let (mut cluster, _folder) = led_by_an_upgraded_node(&old);
-    exchange(&mut cluster, "store-1", &old);
+    let (mut cluster, _dir) = led_by_an_upgraded_node(&old);
+    replace_binary(&mut cluster, "store-1", &old);
     expect_same_state(&mut cluster, &old);
 }
 
@@ -250,45 +255,48 @@ fn a_store_node_that_is_upgraded_first_can_lead_released_ones_and_be_downgraded(
 #[ignore = "on demand: make test-first-release"]
 fn on_demand_nodes_of_the_first_release_get_no_entry_of_a_later_format() {
     let old = program(Release::First);
-    let (mut cluster, folder) = led_by_an_upgraded_node(&old);
-    let file = folder.path().join("network.toml");
+    let (mut cluster, dir) = led_by_an_upgraded_node(&old);
+    let file = dir.path().join("network.toml");
     let apply = ["network", "apply", file.to_str().unwrap()];
     let profile = cluster.layout().profile_file();
     let refused = admin(&binary(), &profile, &apply);
-    let said = String::from_utf8_lossy(&refused.stderr).into_owned();
-    assert!(!refused.status.success() && said.contains("store-2, store-3"), "{said}");
+    let stderr = String::from_utf8_lossy(&refused.stderr).into_owned();
+    assert!(!refused.status.success() && stderr.contains("store-2, store-3"), "{stderr}");
     let refused = admin(&binary(), &profile, &["nodes", "remove", "store-3"]);
     assert!(String::from_utf8_lossy(&refused.stderr).contains("upgrade or start store-2"), "{refused:?}");
-    // A released node would stop at an entry of a later format, and at each start after that.
+    // A released node would halt on an entry in a newer format, and again on every restart.
     for name in ["store-1", "store-2"] {
-        let asked = admin(&binary(), &profile, &["nodes", "lead", name]);
-        assert!(asked.status.success(), "{asked:?}");
+        let output = admin(&binary(), &profile, &["nodes", "lead", name]);
+        assert!(output.status.success(), "{output:?}");
     }
     cluster.status().unwrap();
     cluster.check_alive().unwrap();
-    // Going back is possible until the last node is upgraded.
-    exchange(&mut cluster, "store-1", &old);
+    // Downgrading is possible until the last node is upgraded.
+    replace_binary(&mut cluster, "store-1", &old);
     let history = ["network", "history"];
     let refused = admin(&binary(), &profile, &history);
-    let said = String::from_utf8_lossy(&refused.stderr);
-    assert!(said.contains("runs an older release that does not support this request"), "{said}");
-    let longer = folder.path().join("longer.toml");
+    let stderr = String::from_utf8_lossy(&refused.stderr);
+    assert!(stderr.contains("runs an older release that does not support this request"), "{stderr}");
+    let longer = dir.path().join("longer.toml");
     std::fs::write(&longer, NETWORK.replace("valid_lifetime = \"1h\"", "valid_lifetime = \"2h\"")).unwrap();
-    let tried = admin(&binary(), &profile, &["network", "apply", "--dry-run", longer.to_str().unwrap()]);
-    let said = String::from_utf8_lossy(&tried.stderr);
-    assert!(tried.status.success() && said.contains("leader runs release 0.1.0"), "{said}");
+    let dry_run = admin(&binary(), &profile, &["network", "apply", "--dry-run", longer.to_str().unwrap()]);
+    let stderr = String::from_utf8_lossy(&dry_run.stderr);
+    assert!(dry_run.status.success() && stderr.contains("leader runs release 0.1.0"), "{stderr}");
     for name in STORES {
-        exchange(&mut cluster, name, &binary());
+        replace_binary(&mut cluster, name, &binary());
     }
-    // The leader has yet to hear which release the last node runs.
-    let is_taken = |_: &mut LocalCluster| {
-        let answer = admin(&binary(), &profile, &apply);
-        let said = String::from_utf8_lossy(&answer.stderr);
-        assert!(answer.status.success() || said.contains("not upgraded or not reachable"), "{said}");
-        Ok(answer.status.success().then_some(()))
+    // The leader may not know the last node's release yet.
+    let is_applied = |_: &mut LocalCluster| {
+        let output = admin(&binary(), &profile, &apply);
+        let stderr = String::from_utf8_lossy(&output.stderr);
+        assert!(output.status.success() || stderr.contains("not upgraded or not reachable"), "{stderr}");
+        Ok(output.status.success().then_some(()))
     };
-    cluster.wait_until("the configuration to be taken", PATIENCE, is_taken).unwrap();
-    // What was in force before is kept with it, though nobody noted who had applied it.
-    let kept = json("history", &admin(&binary(), &profile, &history));
-    assert!(kept[0]["at"].is_null() && kept[1]["at"].is_string() && kept[2].is_null(), "{kept}");
+    cluster.wait_until("the configuration to be applied", TIMEOUT, is_applied).unwrap();
+    // The history includes the previous configuration, although no metadata was recorded for it.
+    let versions = json("history", &admin(&binary(), &profile, &history));
+    assert!(
+        versions[0]["at"].is_null() && versions[1]["at"].is_string() && versions[2].is_null(),
+        "{versions}"
+    );
 }

@@ -1,31 +1,33 @@
-//! Networks are applied, refused and rolled back while clients keep a cluster busy.
+//! Network configurations are applied, refused and rolled back under load.
 
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
 use leasehold::load::Run;
-use leasehold_tests::cluster::{NETWORK, binary, expect_clean, newcomers, pause, serving};
+use leasehold_tests::cluster::{
+    NETWORK, binary, expect_clean, new_client_plan, start_serving, wait_for_elapsed,
+};
 use leasehold_tests::released::admin;
 
 #[test]
 fn fo_113_apply_rollback_and_a_failing_apply_leave_no_client_unanswered() -> Result<()> {
-    let (mut cluster, folder) = serving();
+    let (mut cluster, dir) = start_serving();
     let profile = cluster.layout().profile_file();
-    let file = folder.path().join("next.toml").display().to_string();
+    let file = dir.path().join("next.toml").display().to_string();
     let printer =
         "[[host]]\nname = \"printer\"\nlink_layer = \"52:54:00:12:34:56\"\naddresses = [\"2001:db8:1::9\"]\n";
     std::fs::write(&file, NETWORK.replace("\"1h\"", "\"2h\"") + printer)?;
-    let run = Run::start(newcomers(&cluster, 2000, Duration::from_secs(8)))?;
+    let run = Run::start(new_client_plan(&cluster, 2000, Duration::from_secs(8)))?;
     let steps: [(&[&str], bool, u64); 3] = [
         (&["network", "apply", &file], true, 2),
         (&["network", "rollback", "1"], true, 3),
         (&["network", "apply", &file, "--expected-version", "1"], false, 3),
     ];
-    for (step, (words, is_taken, version)) in (1..).zip(steps) {
-        pause(&run, step * 2000);
-        let began = Instant::now();
-        let output = admin(&binary(), &profile, words);
-        ensure!(output.status.success() == is_taken, "{words:?}: {output:?}");
+    for (step, (args, succeeds, version)) in (1..).zip(steps) {
+        wait_for_elapsed(&run, step * 2000);
+        let started = Instant::now();
+        let output = admin(&binary(), &profile, args);
+        ensure!(output.status.success() == succeeds, "{args:?}: {output:?}");
         for name in ["fe-a", "fe-b"] {
             cluster.wait_until("the version at a frontend", Duration::from_secs(20), |cluster| {
                 let sessions = cluster.frontends().map_err(|error| error.to_string())?;
@@ -34,33 +36,33 @@ fn fo_113_apply_rollback_and_a_failing_apply_leave_no_client_unanswered() -> Res
             println!(
                 "{} s, {}: {name} reports version {version} after {:.0?}",
                 2 * step,
-                words[1],
-                began.elapsed()
+                args[1],
+                started.elapsed()
             );
         }
     }
     let outcome = run.join()?;
-    println!("messages sent again: {:?}", outcome.report.retransmissions);
+    println!("retransmissions: {:?}", outcome.report.retransmissions);
     expect_clean("changes of the network", &outcome);
     Ok(())
 }
 
 #[test]
 fn r10_a_misspelt_frontend_that_is_rolled_back_does_not_count_as_crashed() -> Result<()> {
-    let (mut cluster, folder) = serving();
+    let (mut cluster, dir) = start_serving();
     let profile = cluster.layout().profile_file();
-    let file = folder.path().join("misspelt.toml").display().to_string();
+    let file = dir.path().join("misspelt.toml").display().to_string();
     std::fs::write(&file, NETWORK.replace("fe-a", "fe-aa"))?;
     let before = cluster.frontends()?.iter().find(|s| s.name == "fe-a").map(|s| s.epoch);
-    for (words, is_live) in [(["network", "apply", &file], false), (["network", "rollback", "1"], true)] {
-        let output = admin(&binary(), &profile, &words);
-        ensure!(output.status.success(), "{words:?}: {output:?}");
+    for (args, is_live) in [(["network", "apply", &file], false), (["network", "rollback", "1"], true)] {
+        let output = admin(&binary(), &profile, &args);
+        ensure!(output.status.success(), "{args:?}: {output:?}");
         cluster.wait_until("fe-a to follow the network", Duration::from_secs(30), |cluster| {
             let sessions = cluster.frontends().map_err(|error| error.to_string())?;
             Ok((sessions.iter().any(|s| s.name == "fe-a" && s.live) == is_live).then_some(()))
         })?;
     }
-    let outcome = Run::start(newcomers(&cluster, 100, Duration::from_secs(2)))?.join()?;
+    let outcome = Run::start(new_client_plan(&cluster, 100, Duration::from_secs(2)))?.join()?;
     expect_clean("after the rollback", &outcome);
     let after: Vec<_> =
         cluster.frontends()?.iter().filter(|s| s.name == "fe-a").map(|s| Some(s.epoch)).collect();

@@ -1,4 +1,4 @@
-//! Keeps everybody but the operator's own page out: other users of the machine, and other pages in the browser.
+//! Protects the console from other local users and from other pages in the browser.
 
 use hyper::HeaderMap;
 use hyper::header::{AUTHORIZATION, HOST, ORIGIN};
@@ -7,8 +7,8 @@ use hyper::http::uri::Authority;
 use crate::admin::hex;
 use crate::exit::Failure;
 
-/// Sent with every answer. The page loads only its own files, turns no text into markup, and is shown in no frame. The
-/// editor needs inline styles.
+/// Security headers for every response: same-origin resources only, no markup from strings, no framing. The editor
+/// needs inline styles.
 pub(super) const HEADERS: [(&str, &str); 6] = [
     (
         "content-security-policy",
@@ -22,14 +22,14 @@ pub(super) const HEADERS: [(&str, &str); 6] = [
     ("cache-control", "no-store"),
 ];
 
-/// The key of one run. It is no cookie, since browsers send cookies to all ports of a host.
+/// The access key for this run. Not a cookie, because browsers send cookies to every port of a host.
 pub(super) struct Guard(String);
 
 impl Guard {
     pub(super) fn new() -> Result<Self, Failure> {
         let mut key = [0; 16];
         getrandom::fill(&mut key)
-            .map_err(|error| super::other(format!("cannot generate an access key: {error}")))?;
+            .map_err(|error| super::other_error(format!("cannot generate an access key: {error}")))?;
         Ok(Self(hex(&key)))
     }
 
@@ -37,7 +37,7 @@ impl Guard {
         &self.0
     }
 
-    /// Whether a request has the key. The time that this takes says nothing of the key.
+    /// Checks the bearer token in constant time.
     pub(super) fn has_key(&self, headers: &HeaderMap) -> bool {
         let given = headers.get(AUTHORIZATION).and_then(|value| value.as_bytes().strip_prefix(b"Bearer "));
         given.is_some_and(|given| {
@@ -47,9 +47,9 @@ impl Guard {
     }
 }
 
-/// Whether a request names this machine, and comes from no other page. A page whose own name was made to point at
-/// 127.0.0.1 fails the first. The port may differ from ours, as through `ssh -L`.
-pub(super) fn is_from_here(headers: &HeaderMap) -> bool {
+/// Requires a loopback `Host` (against DNS rebinding) and a matching `Origin`, if present. Any port is accepted, to
+/// allow `ssh -L`.
+pub(super) fn is_local_origin(headers: &HeaderMap) -> bool {
     let Some(host) = headers.get(HOST).map(|host| host.as_bytes()) else { return false };
     Authority::try_from(host).is_ok_and(|named| ["127.0.0.1", "localhost", "[::1]"].contains(&named.host()))
         && headers.get(ORIGIN).is_none_or(|origin| origin.as_bytes().strip_prefix(b"http://") == Some(host))

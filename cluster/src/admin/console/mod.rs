@@ -1,9 +1,9 @@
-//! `leasehold console`: a page on the operator's own machine that shows the cluster, and acts on it.
+//! `leasehold console`: a web UI for the cluster, served on the operator's machine.
 //!
-//! The page (`cluster/console`) is part of the program. It asks this process, which asks the store with the operator's
-//! certificate. So the store decides what the page may do, and audits it.
+//! The page (`cluster/console`) is embedded in the binary. This process forwards its requests with the operator's
+//! certificate, so the store authorises and audits them.
 
-mod acts;
+mod actions;
 mod browser;
 mod client;
 mod guard;
@@ -42,17 +42,17 @@ pub(crate) struct ConsoleCommand {
     store: StoreArguments,
 }
 
-/// What all requests share.
+/// State shared by all requests.
 struct Console {
     access: StoreAccess,
-    /// The context or profile, in words.
+    /// Description of the context or profile.
     source: String,
     guard: Guard,
     overview: RefCell<Overview>,
 }
 
 impl Console {
-    /// Whether reads must take what a node knows by itself, since the store has no leader.
+    /// Whether to use stale reads, because the leader is unavailable.
     fn stale(&self) -> bool {
         self.overview.borrow().is_stale()
     }
@@ -60,36 +60,37 @@ impl Console {
 
 pub(crate) fn run(command: &ConsoleCommand) -> Result<(), Failure> {
     let console = Rc::new(Console {
-        access: command.store.access()?.staying(),
+        access: command.store.access()?.sticky(),
         source: command.store.source()?.to_string(),
         guard: Guard::new()?,
         overview: RefCell::default(),
     });
     let runtime = crate::cli::runtime()?;
-    let ended = tokio::task::LocalSet::new().block_on(&runtime, serve(command, console));
-    // A look-up in the DNS may still be under way.
+    let result = tokio::task::LocalSet::new().block_on(&runtime, serve(command, console));
+    // Do not wait for a pending DNS lookup.
     runtime.shutdown_background();
-    ended
+    result
 }
 
 async fn serve(command: &ConsoleCommand, console: Rc<Console>) -> Result<(), Failure> {
-    // This access waits for no election: the page is to show it.
-    let looking =
-        StoreAccess::new(console.access.addresses().to_vec(), console.access.security().clone()).staying();
-    // A wrong address or certificate is told as by any other command.
-    overview::look(&console.overview, &looking).await?;
-    let no_port =
-        |error| other(format!("cannot listen on 127.0.0.1:{}: {error}; choose another --port", command.port));
-    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, command.port)).await.map_err(no_port)?;
-    let port = listener.local_addr().map_err(no_port)?.port();
+    // This client does not retry during an election, so that the page can show it.
+    let poll_access =
+        StoreAccess::new(console.access.addresses().to_vec(), console.access.security().clone()).sticky();
+    // Fail early on a wrong address or certificate, like any other command.
+    overview::poll(&console.overview, &poll_access).await?;
+    let listen_error = |error| {
+        other_error(format!("cannot listen on 127.0.0.1:{}: {error}; choose another --port", command.port))
+    };
+    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, command.port)).await.map_err(listen_error)?;
+    let port = listener.local_addr().map_err(listen_error)?.port();
     let catch =
-        |kind| signal(kind).map_err(|error| other(format!("cannot install signal handlers: {error}")));
+        |kind| signal(kind).map_err(|error| other_error(format!("cannot install signal handlers: {error}")));
     let (mut terminate, mut interrupt) = (catch(SignalKind::terminate())?, catch(SignalKind::interrupt())?);
     let mut hangup = catch(SignalKind::hangup())?;
 
     let link = format!("http://127.0.0.1:{port}/#key={}", console.guard.key());
     output::print(&link)?;
-    output::tell(format_args!(
+    output::eprint(format_args!(
         "Console running for {}. Do not share the link: it grants the permissions of your certificate. \
          Press Ctrl-C to stop.",
         console.source
@@ -97,18 +98,17 @@ async fn serve(command: &ConsoleCommand, console: Rc<Console>) -> Result<(), Fai
     let _launcher = if command.no_browser { None } else { browser::open(&link, port) };
     tokio::select! {
         never = server::serve(listener, &console) => match never {},
-        never = overview::keep_looking(&console.overview, &looking) => match never {},
+        never = overview::poll_loop(&console.overview, &poll_access) => match never {},
         _ = hangup.recv() => Ok(()),
         _ = terminate.recv() => Ok(()),
         _ = interrupt.recv() => Ok(()),
     }
 }
 
-fn other(message: impl std::fmt::Display) -> Failure {
+fn other_error(message: impl std::fmt::Display) -> Failure {
     Failure::new(ExitKind::Other, message)
 }
 
-/// What was typed cannot be understood.
-fn unclear(message: impl std::fmt::Display) -> Failure {
+fn usage_error(message: impl std::fmt::Display) -> Failure {
     Failure::new(ExitKind::Usage, message)
 }

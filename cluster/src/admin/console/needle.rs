@@ -1,149 +1,150 @@
-//! What somebody typed to find a client, and how well a lease or a host fits it.
+//! Matches a search string against leases and hosts.
 
 use std::net::Ipv6Addr;
 
+use leasehold_proto::types::parse_hex;
 use leasehold_proto::v1;
-use leasehold_proto::words::hex_octets;
 
-use super::client::{duid_of, path_of};
+use super::client::{duid_of, relay_path_of};
 use crate::admin::parse_duid;
-use crate::import::dhcpd::syntax::quoted_octets;
+use crate::import::dhcpd::syntax::quoted_bytes;
 
-/// Fewer octets or characters fit only a whole identifier: they would be part of too many.
+/// Shorter strings must match exactly, since they would be substrings of too many identifiers.
 const PART_LEN_MIN: usize = 3;
-/// So many octets are hardly found by chance among a relay's options.
+/// Long enough to make an accidental match in the relay options unlikely.
 const RELAY_DATA_LEN_MIN: usize = 6;
 
 pub(super) struct Needle {
-    /// In small letters.
+    /// Lowercased.
     text: Vec<u8>,
-    /// The octets, if the text is hexadecimal.
-    pub(super) octets: Option<Vec<u8>>,
+    /// The decoded bytes, if the text is hex.
+    pub(super) bytes: Option<Vec<u8>>,
     /// The address, or the first one of a prefix.
     pub(super) address: Option<Ipv6Addr>,
 }
 
-/// What fits.
+/// The field that matched, and whether it matched exactly.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Fit {
-    pub(super) is_whole: bool,
+pub(super) struct Match {
+    pub(super) is_exact: bool,
     pub(super) by: &'static str,
 }
 
 impl Needle {
     pub(super) fn new(text: &str) -> Self {
         let text = text.trim();
-        // As other programs write addresses: `[fe80::1%eth0]:546`, `fe80::1/64`.
+        // Accept forms such as `[fe80::1%eth0]:546` and `fe80::1/64`.
         let bare = text.strip_prefix('[').unwrap_or(text).split(['%', ']', '/']).next().unwrap_or_default();
         Self {
             text: text.strip_suffix('.').unwrap_or(text).to_ascii_lowercase().into_bytes(),
-            octets: octets(text),
+            bytes: bytes(text),
             address: bare.parse().ok(),
         }
     }
 
-    pub(super) fn in_lease(&self, info: &v1::LeaseInfo) -> Option<Fit> {
-        let (lease, path) = (info.lease.as_ref()?, path_of(info).unwrap_or_default());
+    pub(super) fn match_lease(&self, info: &v1::LeaseInfo) -> Option<Match> {
+        let (lease, path) = (info.lease.as_ref()?, relay_path_of(info).unwrap_or_default());
         let name = lease.name.as_ref().map_or("", |name| name.fqdn.trim_end_matches('.'));
         let (peer, chain) = lease
             .relay
             .as_ref()
             .map_or((&[][..], &[][..]), |relay| (&relay.peer_address, &relay.relay_chain));
         let in_chain =
-            self.octets.as_ref().filter(|octets| octets.len() >= RELAY_DATA_LEN_MIN && holds(chain, octets));
+            self.bytes.as_ref().filter(|bytes| bytes.len() >= RELAY_DATA_LEN_MIN && contains(chain, bytes));
         best([
-            ("link-local address", self.as_address(peer)),
-            ("hardware address", self.as_octets(&path.link_layer).max(self.as_eui_64(peer))),
-            ("DUID", self.as_octets(duid_of(info))),
-            ("name", self.as_name(name)),
-            ("host", self.as_name(&info.host)),
-            ("Interface-Id", self.as_either(&path.interface_id)),
-            ("Remote-Id", self.as_remote_id(&path.remote_id)),
-            ("Subscriber-Id", self.as_either(&path.subscriber_id)),
-            ("relay", self.as_address(&path.relay).or(self.as_address(&path.link_address))),
+            ("link-local address", self.match_address(peer)),
+            ("hardware address", self.match_bytes(&path.link_layer).max(self.match_eui_64(peer))),
+            ("DUID", self.match_bytes(duid_of(info))),
+            ("name", self.match_name(name)),
+            ("host", self.match_name(&info.host)),
+            ("Interface-Id", self.match_text_or_bytes(&path.interface_id)),
+            ("Remote-Id", self.match_remote_id(&path.remote_id)),
+            ("Subscriber-Id", self.match_text_or_bytes(&path.subscriber_id)),
+            ("relay", self.match_address(&path.relay).or(self.match_address(&path.link_address))),
             ("relay's options", in_chain.map(|_| false)),
         ])
     }
 
-    pub(super) fn in_host(&self, host: &v1::Host) -> Option<Fit> {
+    pub(super) fn match_host(&self, host: &v1::Host) -> Option<Match> {
         best([
-            ("host", self.as_name(&host.name)),
-            ("name", self.as_name(&host.hostname)),
-            // After the hardware type.
-            ("hardware address", self.as_octets(host.link_layer.get(2..).unwrap_or_default())),
-            ("DUID", self.as_octets(&host.duid)),
-            ("Interface-Id", self.as_either(&host.interface_id)),
-            ("Remote-Id", self.as_remote_id(&host.remote_id)),
-            ("Subscriber-Id", self.as_either(&host.subscriber_id)),
+            ("host", self.match_name(&host.name)),
+            ("name", self.match_name(&host.hostname)),
+            // Skip the hardware type.
+            ("hardware address", self.match_bytes(host.link_layer.get(2..).unwrap_or_default())),
+            ("DUID", self.match_bytes(&host.duid)),
+            ("Interface-Id", self.match_text_or_bytes(&host.interface_id)),
+            ("Remote-Id", self.match_remote_id(&host.remote_id)),
+            ("Subscriber-Id", self.match_text_or_bytes(&host.subscriber_id)),
         ])
     }
 
-    // Each of these says whether the whole value fits, or only a part. `None`: nothing does.
+    // The `match_*` helpers below return `Some(true)` for an exact match and `Some(false)` for a partial one.
 
-    fn as_address(&self, value: &[u8]) -> Option<bool> {
+    fn match_address(&self, value: &[u8]) -> Option<bool> {
         (self.address?.octets() == value).then_some(true)
     }
 
-    /// The hardware address of which a link-local address was made (RFC 4291, appendix A).
-    fn as_eui_64(&self, address: &[u8]) -> Option<bool> {
+    /// Matches the hardware address embedded in a link-local address (RFC 4291, appendix A).
+    fn match_eui_64(&self, address: &[u8]) -> Option<bool> {
         let [0xfe, 0x80, .., a, b, c, 0xff, 0xfe, d, e, f] = *address else { return None };
-        self.as_octets(&[a ^ 2, b, c, d, e, f])
+        self.match_bytes(&[a ^ 2, b, c, d, e, f])
     }
 
-    fn as_octets(&self, value: &[u8]) -> Option<bool> {
-        fits(value, self.octets.as_ref()?)
+    fn match_bytes(&self, value: &[u8]) -> Option<bool> {
+        compare(value, self.bytes.as_ref()?)
     }
 
-    fn as_text(&self, value: &[u8]) -> Option<bool> {
-        fits(&value.to_ascii_lowercase(), &self.text)
+    fn match_text(&self, value: &[u8]) -> Option<bool> {
+        compare(&value.to_ascii_lowercase(), &self.text)
     }
 
-    /// The first label counts as the whole name.
-    fn as_name(&self, name: &str) -> Option<bool> {
+    /// Matching the first label counts as an exact match.
+    fn match_name(&self, name: &str) -> Option<bool> {
         let label = name.split('.').next().unwrap_or_default();
-        self.as_text(name.as_bytes()).max(self.as_text(label.as_bytes()))
+        self.match_text(name.as_bytes()).max(self.match_text(label.as_bytes()))
     }
 
-    fn as_either(&self, value: &[u8]) -> Option<bool> {
-        self.as_text(value).max(self.as_octets(value))
+    fn match_text_or_bytes(&self, value: &[u8]) -> Option<bool> {
+        self.match_text(value).max(self.match_bytes(value))
     }
 
-    /// With its enterprise number or without, and as the page shows it: `3561:port-7` or `3561:0x00ff`.
-    fn as_remote_id(&self, value: &[u8]) -> Option<bool> {
+    /// Matches with or without the enterprise number, including the displayed forms `3561:port-7` and `3561:0x00ff`.
+    fn match_remote_id(&self, value: &[u8]) -> Option<bool> {
         let (enterprise, id) = value.split_first_chunk()?;
         let numbered = || {
             let (number, rest) = str::from_utf8(&self.text).ok()?.split_once(':')?;
-            (number.parse() == Ok(u32::from_be_bytes(*enterprise))).then(|| Self::new(rest).as_either(id))?
+            (number.parse() == Ok(u32::from_be_bytes(*enterprise)))
+                .then(|| Self::new(rest).match_text_or_bytes(id))?
         };
-        self.as_either(id).max(self.as_octets(value)).max(numbered())
+        self.match_text_or_bytes(id).max(self.match_bytes(value)).max(numbered())
     }
 }
 
-/// Also in the forms in which Kea, dhcpcd and dhclient write a DUID.
-fn octets(text: &str) -> Option<Vec<u8>> {
+/// Parses hex, or a DUID as printed by Kea, dhcpcd or dhclient.
+fn bytes(text: &str) -> Option<Vec<u8>> {
     let text = text.trim_end_matches(';');
     let text = ["DUID ", "default-duid "].iter().find_map(|word| text.strip_prefix(word)).unwrap_or(text);
     if text.starts_with(['"', '\\']) {
-        return quoted_octets(&if text.starts_with('"') { text.to_owned() } else { format!("\"{text}\"") });
+        return quoted_bytes(&if text.starts_with('"') { text.to_owned() } else { format!("\"{text}\"") });
     }
-    hex_octets(text).or_else(|| Some(parse_duid(text).ok()?.as_bytes().to_vec()))
+    parse_hex(text).or_else(|| Some(parse_duid(text).ok()?.as_bytes().to_vec()))
 }
 
-fn fits(value: &[u8], wanted: &[u8]) -> Option<bool> {
+fn compare(value: &[u8], wanted: &[u8]) -> Option<bool> {
     if value == wanted {
         return (!value.is_empty()).then_some(true);
     }
-    (wanted.len() >= PART_LEN_MIN && holds(value, wanted)).then_some(false)
+    (wanted.len() >= PART_LEN_MIN && contains(value, wanted)).then_some(false)
 }
 
-fn holds(value: &[u8], part: &[u8]) -> bool {
+fn contains(value: &[u8], part: &[u8]) -> bool {
     value.windows(part.len()).any(|window| window == part)
 }
 
-/// The first that fits whole, or else the first that fits in part.
-fn best<const N: usize>(tried: [(&'static str, Option<bool>); N]) -> Option<Fit> {
-    let found = tried.into_iter().filter_map(|(by, is_whole)| Some(Fit { is_whole: is_whole?, by }));
-    found.min_by_key(|fit| !fit.is_whole)
+/// The first exact match, or else the first partial one.
+fn best<const N: usize>(candidates: [(&'static str, Option<bool>); N]) -> Option<Match> {
+    let found = candidates.into_iter().filter_map(|(by, is_exact)| Some(Match { is_exact: is_exact?, by }));
+    found.min_by_key(|hit| !hit.is_exact)
 }
 
 #[cfg(test)]
@@ -151,7 +152,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_host_is_found_by_each_identifier_as_people_write_it() {
+    fn host_matches_common_identifier_formats() {
         let host = v1::Host {
             name: "Printer-2".into(),
             hostname: "lp.example.org".into(),
@@ -160,8 +161,8 @@ mod tests {
             remote_id: [&3561_u32.to_be_bytes()[..], &[0, 0xff]].concat(),
             ..Default::default()
         };
-        let fit = |text| Needle::new(text).in_host(&host).map(|fit| (fit.by, fit.is_whole));
-        for (text, by, is_whole) in [
+        let hit = |text| Needle::new(text).match_host(&host).map(|hit| (hit.by, hit.is_exact));
+        for (text, by, is_exact) in [
             (" printer-2 ", "host", true),
             ("print", "host", false),
             ("lp", "name", true),
@@ -171,10 +172,10 @@ mod tests {
             ("7", "Interface-Id", true),
             ("3561:0x00ff", "Remote-Id", true),
         ] {
-            assert_eq!(fit(text), Some((by, is_whole)), "{text}");
+            assert_eq!(hit(text), Some((by, is_exact)), "{text}");
         }
         for text in ["", ".", "pr", "9:0x00ff", "02:00:5e:10:00:ac"] {
-            assert_eq!(fit(text), None, "{text}");
+            assert_eq!(hit(text), None, "{text}");
         }
     }
 
@@ -184,7 +185,7 @@ mod tests {
             assert_eq!(Needle::new(text).address, "fe80::1".parse().ok(), "{text}");
         }
         for text in [r#"default-duid "\000\003\"Z";"#, r#"\000\003\"Z"#, "0:3:22:5a;", "DUID 00:03:22:5a"] {
-            assert_eq!(Needle::new(text).octets, Some(vec![0, 3, 0x22, 0x5a]), "{text}");
+            assert_eq!(Needle::new(text).bytes, Some(vec![0, 3, 0x22, 0x5a]), "{text}");
         }
     }
 }

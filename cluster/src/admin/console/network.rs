@@ -1,4 +1,4 @@
-//! The network file for the editor: its text, its errors, what an edit would do, and applying it.
+//! The API of the network file editor: load, validate, review and apply.
 
 use leasehold_proto::identity::Role;
 use leasehold_proto::network::Network;
@@ -7,41 +7,41 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::sync::Semaphore;
 
-use super::{Console, other, unclear};
+use super::{Console, other_error, usage_error};
 use crate::admin::connect::AdminError;
-use crate::admin::network::plan::{Plan, in_force};
-use crate::admin::network::{as_text, understood, version_of, view, wrong_file};
-use crate::config::{Checked, NetworkConfig, differences, editable_text, in_place_of};
+use crate::admin::network::plan::{Plan, active_network};
+use crate::admin::network::{as_text, config_error, fetch_version, require_valid, view};
+use crate::config::{Checked, NetworkConfig, differences, editable_text, resolve_against};
 use crate::exit::Failure;
 
-/// More would bury the first ones, from which the others often follow.
+/// Later errors often follow from the first ones and would bury them.
 const PROBLEMS_MAX: usize = 200;
 
 #[derive(Deserialize)]
-pub(super) struct Version {
-    /// 0 is what is in force.
+pub(super) struct VersionQuery {
+    /// 0 selects the active version.
     version: u64,
 }
 
 #[derive(Deserialize)]
-pub(super) struct Text {
+pub(super) struct CheckRequest {
     text: String,
 }
 
 #[derive(Deserialize)]
 pub(super) struct Edit {
     text: String,
-    /// The version that the operator has seen; 0 if there was none.
+    /// The version that the edit is based on; 0 if there was none.
     base: u64,
     note: String,
-    /// The operator has been told that clients will notice it.
+    /// The operator has accepted that the change affects clients.
     #[serde(default)]
     agreed: bool,
 }
 
-pub(super) async fn show(console: &Console, asked: &Version) -> Result<Value, Failure> {
-    Ok(match version_of(&console.access, asked.version, console.stale()).await {
-        Err(AdminError::NotFound { .. }) if asked.version == 0 => json!({ "version": 0, "text": "" }),
+pub(super) async fn show(console: &Console, query: &VersionQuery) -> Result<Value, Failure> {
+    Ok(match fetch_version(&console.access, query.version, console.stale()).await {
+        Err(AdminError::NotFound { .. }) if query.version == 0 => json!({ "version": 0, "text": "" }),
         Err(error) => return Err(error.into()),
         Ok(network) => json!({ "version": network.version, "text": as_text(&network)? }),
     })
@@ -49,29 +49,29 @@ pub(super) async fn show(console: &Console, asked: &Version) -> Result<Value, Fa
 
 pub(super) async fn versions(console: &Console) -> Result<Value, Failure> {
     let request = v1::ListNetworkVersionsRequest { stale: console.stale() };
-    let answer = console.access.call(async |mut store| store.list_network_versions(request).await).await?;
-    Ok(answer.versions.iter().rev().map(|info| json!(view::version(info))).collect())
+    let response = console.access.call(async |mut store| store.list_network_versions(request).await).await?;
+    Ok(response.versions.iter().rev().map(|info| json!(view::version(info))).collect())
 }
 
-/// A file that the operator opens, in whichever encoding it was saved.
-pub(super) fn decode(octets: &[u8]) -> Result<Value, Failure> {
-    Ok(json!({ "text": editable_text(octets).map_err(unclear)? }))
+/// Decodes an uploaded file, detecting its encoding.
+pub(super) fn decode(bytes: &[u8]) -> Result<Value, Failure> {
+    Ok(json!({ "text": editable_text(bytes).map_err(usage_error)? }))
 }
 
-/// A large file takes seconds, so another thread reads it, one file at a time.
-pub(super) async fn check(asked: Text) -> Result<Value, Failure> {
-    static TURN: Semaphore = Semaphore::const_new(1);
-    let turn = TURN.acquire().await.map_err(other)?;
-    let checking = tokio::task::spawn_blocking(move || {
-        let _turn = turn;
-        problems(&asked)
+/// Validates one file at a time on a blocking thread, since a large file takes seconds.
+pub(super) async fn check(query: CheckRequest) -> Result<Value, Failure> {
+    static LIMIT: Semaphore = Semaphore::const_new(1);
+    let permit = LIMIT.acquire().await.map_err(other_error)?;
+    let task = tokio::task::spawn_blocking(move || {
+        let _permit = permit;
+        problems(&query)
     });
-    checking.await.map_err(other)
+    task.await.map_err(other_error)
 }
 
-fn problems(asked: &Text) -> Value {
+fn problems(query: &CheckRequest) -> Value {
     let mut problems =
-        NetworkConfig::check_text("", &asked.text).map_or_else(|errors| errors.0, |file| file.warnings);
+        NetworkConfig::check_text("", &query.text).map_or_else(|errors| errors.0, |file| file.warnings);
     problems.sort_by_key(|problem| problem.is_warning);
     let shown = problems.iter().take(PROBLEMS_MAX).map(|problem| {
         json!({ "line": problem.line, "field": problem.field, "message": problem.message, "is_warning": problem.is_warning })
@@ -80,14 +80,14 @@ fn problems(asked: &Text) -> Value {
 }
 
 fn read(text: &str) -> Result<Checked<NetworkConfig>, Failure> {
-    NetworkConfig::check_text("network file", text).map_err(wrong_file)
+    NetworkConfig::check_text("network file", text).map_err(config_error)
 }
 
 async fn plan(console: &Console, edit: Edit) -> Result<Plan, Failure> {
-    let plan = Plan::make(&console.access, &read(&edit.text)?, edit.base, None, edit.note).await?;
-    // To the store, version 0 means whichever is there.
+    let plan = Plan::new(&console.access, &read(&edit.text)?, edit.base, None, edit.note).await?;
+    // The store treats an expected version of 0 as "any version".
     if edit.base == 0 && plan.based_on > 0 {
-        return Err(other(format!(
+        return Err(other_error(format!(
             "version {} was applied while you were editing; review it first",
             plan.based_on
         )));
@@ -97,12 +97,12 @@ async fn plan(console: &Console, edit: Edit) -> Result<Plan, Failure> {
 
 pub(super) async fn review(console: &Console, edit: Edit) -> Result<Value, Failure> {
     if console.access.security().identity().is_some_and(|own| own.role() != Role::Admin) {
-        // The store makes its trial only for those who may apply. The others still see what differs.
+        // Only admins may run the store's dry run. Other roles get just the diff.
         let new = read(&edit.text)?.config.to_wire();
-        let found = match in_force(&console.access).await? {
+        let found = match active_network(&console.access).await? {
             Some(old) => Some(differences(
-                &understood(Network::from_wire(&old))?,
-                &understood(in_place_of(&old, new))?,
+                &require_valid(Network::from_wire(&old))?,
+                &require_valid(resolve_against(&old, new))?,
             )),
             None => None,
         };
@@ -115,15 +115,15 @@ pub(super) async fn review(console: &Console, edit: Edit) -> Result<Value, Failu
         "differences": plan.change.differences,
         "effects": Vec::from_iter(view::effects(&plan.change)),
         "warnings": Vec::from_iter(plan.warnings.iter().cloned().chain(in_file)),
-        "is_felt": plan.is_felt,
+        "is_felt": plan.is_disruptive,
     }))
 }
 
 pub(super) async fn apply(console: &Console, edit: Edit) -> Result<Value, Failure> {
     let (agreed, plan) = (edit.agreed, plan(console, edit).await?);
-    if plan.is_felt && !agreed {
-        return Err(other("nothing was changed: this edit would now affect clients; review it again"));
+    if plan.is_disruptive && !agreed {
+        return Err(other_error("nothing was changed: this edit would now affect clients; review it again"));
     }
-    let applied = plan.carry_out(&console.access, None).await?;
+    let applied = plan.apply(&console.access, None).await?;
     Ok(json!({ "version": applied.version, "said": view::applied(&applied) }))
 }

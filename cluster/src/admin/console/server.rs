@@ -1,4 +1,4 @@
-//! Serves the page's files, and its calls: each is a POST to `/api/NAME`, and is answered with JSON.
+//! The console's HTTP server: static files, and a JSON API at `POST /api/NAME`.
 
 use std::cell::Cell;
 use std::convert::Infallible;
@@ -17,18 +17,18 @@ use serde_json::{Value, json};
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 
-use super::{Console, acts, client, guard, network, overview, search, trace, unclear};
-use crate::config::OCTETS_MAX;
+use super::{Console, actions, client, guard, network, overview, search, trace, usage_error};
+use crate::config::BYTES_MAX;
 use crate::exit::{ExitKind, Failure};
 use crate::output;
 
 /// A browser opens six.
 const CONNECTIONS_MAX: usize = 256;
-/// A connection that asks nothing for this long is closed.
+/// Idle connections are closed after this long.
 const IDLE_MAX: Duration = Duration::from_secs(20);
 const HEAD_LEN_MAX: usize = 64 << 10;
-/// The pause after the kernel refused a connection, as it does when the process has no descriptors left.
-const AFTER_REFUSAL: Duration = Duration::from_millis(100);
+/// Backoff after `accept` fails, for example when file descriptors run out.
+const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 
 /// Path, type and content. `make console` builds these from their sources.
 const FILES: [(&str, &str, &[u8]); 4] = [
@@ -41,26 +41,26 @@ const FILES: [(&str, &str, &[u8]); 4] = [
 pub(super) type Body = UnsyncBoxBody<Bytes, Infallible>;
 
 pub(super) async fn serve(listener: TcpListener, console: &Rc<Console>) -> Infallible {
-    // Oldest first, each with whether it has shown the key.
+    // Oldest first, each with a flag for whether it has authenticated.
     let mut connections = Vec::<(JoinHandle<_>, Rc<Cell<bool>>)>::new();
     loop {
         let Ok((stream, _)) = listener.accept().await else {
-            tokio::time::sleep(AFTER_REFUSAL).await;
+            tokio::time::sleep(ACCEPT_BACKOFF).await;
             continue;
         };
         connections.retain(|(task, _)| !task.is_finished());
         if connections.len() == CONNECTIONS_MAX {
-            // So other users of the machine cannot keep the operator out.
-            let stranger = connections.iter().position(|(_, has_key)| !has_key.get());
-            connections.remove(stranger.unwrap_or(0)).0.abort();
+            // Evict unauthenticated connections first, so that other local users cannot lock the operator out.
+            let unauthenticated = connections.iter().position(|(_, has_key)| !has_key.get());
+            connections.remove(unauthenticated.unwrap_or(0)).0.abort();
         }
         let (console, has_key) = (Rc::clone(console), Rc::new(Cell::new(false)));
-        let shown = Rc::clone(&has_key);
+        let authenticated = Rc::clone(&has_key);
         let service = hyper::service::service_fn(move |request: Request<Incoming>| {
-            shown.set(console.guard.has_key(request.headers()));
+            authenticated.set(console.guard.has_key(request.headers()));
             let console = Rc::clone(&console);
             async move {
-                let mut response = Box::pin(answer(&console, request)).await;
+                let mut response = Box::pin(handle(&console, request)).await;
                 for (name, value) in guard::HEADERS {
                     response.headers_mut().insert(name, HeaderValue::from_static(value));
                 }
@@ -73,93 +73,93 @@ pub(super) async fn serve(listener: TcpListener, console: &Rc<Console>) -> Infal
             tokio::task::spawn_local(server.serve_connection(TokioIo::new(stream), service)),
             has_key,
         ));
-        // Gives the connection its turn before a later one can take its place.
+        // Let the connection run before a later one can evict it.
         tokio::task::yield_now().await;
     }
 }
 
-async fn answer(console: &Rc<Console>, request: Request<Incoming>) -> Response<Body> {
+async fn handle(console: &Rc<Console>, request: Request<Incoming>) -> Response<Body> {
     let (head, body) = request.into_parts();
-    if !guard::is_from_here(&head.headers) {
-        return refusal(
+    if !guard::is_local_origin(&head.headers) {
+        return error_response(
             StatusCode::FORBIDDEN,
             "requests must come from the console page at 127.0.0.1 or localhost",
         );
     }
     let Some(name) = head.uri.path().strip_prefix("/api/").filter(|_| head.method == Method::POST) else {
         return match FILES.iter().find(|file| file.0 == head.uri.path() && head.method == Method::GET) {
-            Some((_, kind, content)) => response(StatusCode::OK, kind, whole(*content)),
-            None => refusal(StatusCode::NOT_FOUND, "page not found"),
+            Some((_, kind, content)) => response(StatusCode::OK, kind, full_body(*content)),
+            None => error_response(StatusCode::NOT_FOUND, "page not found"),
         };
     };
     if !console.guard.has_key(&head.headers) {
-        return refusal(
+        return error_response(
             StatusCode::UNAUTHORIZED,
             "open the link printed by `leasehold console`; the access key is missing or invalid",
         );
     }
-    let Ok(body) = Limited::new(body, OCTETS_MAX.try_into().unwrap_or(usize::MAX)).collect().await else {
-        let message = format!("the request is incomplete or exceeds {} MiB", OCTETS_MAX >> 20);
-        return refusal(StatusCode::PAYLOAD_TOO_LARGE, &message);
+    let Ok(body) = Limited::new(body, BYTES_MAX.try_into().unwrap_or(usize::MAX)).collect().await else {
+        let message = format!("the request is incomplete or exceeds {} MiB", BYTES_MAX >> 20);
+        return error_response(StatusCode::PAYLOAD_TOO_LARGE, &message);
     };
-    call(console, name, &body.to_bytes()).await.unwrap_or_else(|failure| {
+    dispatch(console, name, &body.to_bytes()).await.unwrap_or_else(|failure| {
         let status = match failure.kind {
             ExitKind::Usage | ExitKind::Configuration => StatusCode::BAD_REQUEST,
             ExitKind::Unreachable => StatusCode::SERVICE_UNAVAILABLE,
             _ => StatusCode::CONFLICT,
         };
-        refusal(status, &failure.message)
+        error_response(status, &failure.message)
     })
 }
 
-async fn call(console: &Rc<Console>, name: &str, body: &[u8]) -> Result<Response<Body>, Failure> {
-    let mut answer = match name {
+async fn dispatch(console: &Rc<Console>, name: &str, body: &[u8]) -> Result<Response<Body>, Failure> {
+    let mut result = match name {
         "overview" => overview::show(console, &read(body)?),
         "ranges" => overview::ranges(console, read(body)?).await?,
         "search" => search::search(console, &read(body)?).await?,
         "client" => client::show(console, &read(body)?).await?,
-        "act" => acts::act(console, read(body)?).await?,
+        "act" => actions::perform(console, read(body)?).await?,
         "versions" => network::versions(console).await?,
         "check" => network::check(read(body)?).await?,
         "review" => network::review(console, read(body)?).await?,
         "apply" => network::apply(console, read(body)?).await?,
-        // The editor gets its text as it is, and marks odd characters itself.
+        // Not sanitised: the editor needs the raw text and highlights unusual characters itself.
         "network" => return Ok(json_response(StatusCode::OK, &network::show(console, &read(body)?).await?)),
         "decode" => return Ok(json_response(StatusCode::OK, &network::decode(body)?)),
         "trace" => {
             return Ok(response(StatusCode::OK, "application/jsonl", trace::start(console, &read(body)?)?));
         }
-        _ => return Ok(refusal(StatusCode::NOT_FOUND, "unknown API endpoint")),
+        _ => return Ok(error_response(StatusCode::NOT_FOUND, "unknown API endpoint")),
     };
-    make_harmless(&mut answer);
-    Ok(json_response(StatusCode::OK, &answer))
+    sanitize_json(&mut result);
+    Ok(json_response(StatusCode::OK, &result))
 }
 
 fn read<T: DeserializeOwned>(body: &[u8]) -> Result<T, Failure> {
-    serde_json::from_slice(body).map_err(|error| unclear(format!("invalid request: {error}")))
+    serde_json::from_slice(body).map_err(|error| usage_error(format!("invalid request: {error}")))
 }
 
-/// Spells out the characters that are not seen, or that turn the text around them.
-fn make_harmless(value: &mut Value) {
+/// Escapes control and bidirectional characters in all strings.
+fn sanitize_json(value: &mut Value) {
     match value {
-        Value::String(text) if !text.bytes().all(|octet| (b' '..=b'~').contains(&octet)) => {
-            *text = output::shown(&text)
+        Value::String(text) if !text.bytes().all(|byte| (b' '..=b'~').contains(&byte)) => {
+            *text = output::sanitize_lines(&text)
         }
-        Value::Array(items) => items.iter_mut().for_each(make_harmless),
-        Value::Object(fields) => fields.values_mut().for_each(make_harmless),
+        Value::Array(items) => items.iter_mut().for_each(sanitize_json),
+        Value::Object(fields) => fields.values_mut().for_each(sanitize_json),
         _ => {}
     }
 }
 
-fn refusal(status: StatusCode, message: &str) -> Response<Body> {
-    json_response(status, &json!({ "error": output::shown(message) }))
+fn error_response(status: StatusCode, message: &str) -> Response<Body> {
+    json_response(status, &json!({ "error": output::sanitize_lines(message) }))
 }
 
 fn json_response(status: StatusCode, value: &Value) -> Response<Body> {
-    response(status, "application/json", whole(value.to_string()))
+    response(status, "application/json", full_body(value.to_string()))
 }
 
-fn whole(content: impl Into<Bytes>) -> Body {
+fn full_body(content: impl Into<Bytes>) -> Body {
     Full::new(content.into()).boxed_unsync()
 }
 

@@ -1,4 +1,4 @@
-//! A client's messages as they come: a line of JSON for each block of `leasehold admin trace`.
+//! Streams a client trace as JSON lines, one per block of `leasehold admin trace` output.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -6,45 +6,45 @@ use std::time::Duration;
 use http_body_util::{BodyExt, StreamBody};
 use hyper::body::{Bytes, Frame};
 use leasehold_proto::trace::{LINK_LAYER_LEN_MAX, TracedClient};
-use leasehold_proto::words::hex_octets;
+use leasehold_proto::types::parse_hex;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::sync::{Semaphore, mpsc};
 
 use super::server::Body;
-use super::{Console, other, unclear};
+use super::{Console, other_error, usage_error};
 use crate::admin::parse_duid;
 use crate::admin::trace::view::Line;
 use crate::admin::trace::{each_line, text};
 use crate::exit::Failure;
 use crate::output;
 
-/// The longest trace. It ends even if its page stays open.
-const SPAN: Duration = Duration::from_secs(3600);
+/// A trace ends after this long even if the page stays open.
+const DURATION_MAX: Duration = Duration::from_secs(3600);
 /// Each holds a connection, and a browser opens only six for all tabs.
-const AT_ONCE_MAX: usize = 3;
+const TRACES_MAX: usize = 3;
 
 #[derive(Deserialize)]
 #[serde(tag = "by", content = "value", rename_all = "snake_case")]
-pub(super) enum Whom {
+pub(super) enum TraceTarget {
     Duid(String),
     LinkLayer(String),
     Peer(std::net::Ipv6Addr),
 }
 
 /// The trace ends when the body is dropped.
-pub(super) fn start(console: &Rc<Console>, whom: &Whom) -> Result<Body, Failure> {
-    let client = match whom {
-        Whom::Duid(text) => TracedClient::Duid(parse_duid(text).map_err(unclear)?),
-        Whom::LinkLayer(text) => hex_octets(text)
-            .filter(|octets| octets.len() <= LINK_LAYER_LEN_MAX)
+pub(super) fn start(console: &Rc<Console>, target: &TraceTarget) -> Result<Body, Failure> {
+    let client = match target {
+        TraceTarget::Duid(text) => TracedClient::Duid(parse_duid(text).map_err(usage_error)?),
+        TraceTarget::LinkLayer(text) => parse_hex(text)
+            .filter(|bytes| bytes.len() <= LINK_LAYER_LEN_MAX)
             .map(TracedClient::LinkLayer)
-            .ok_or_else(|| unclear("expected a hardware address such as 02:00:5e:10:00:01"))?,
-        Whom::Peer(address) => TracedClient::Peer(address.to_bits()),
+            .ok_or_else(|| usage_error("expected a hardware address such as 02:00:5e:10:00:01"))?,
+        TraceTarget::Peer(address) => TracedClient::Peer(address.to_bits()),
     };
-    static PLACES: Semaphore = Semaphore::const_new(AT_ONCE_MAX);
-    let place = PLACES.try_acquire().map_err(|_| {
-        other(format!("{AT_ONCE_MAX} traces are already running in other tabs; stop one of them"))
+    static PERMITS: Semaphore = Semaphore::const_new(TRACES_MAX);
+    let permit = PERMITS.try_acquire().map_err(|_| {
+        other_error(format!("{TRACES_MAX} traces are already running in other tabs; stop one of them"))
     })?;
     let (console, (lines, mut read)) = (Rc::clone(console), mpsc::channel::<Value>(16));
     tokio::task::spawn_local(async move {
@@ -54,13 +54,13 @@ pub(super) fn start(console: &Rc<Console>, whom: &Whom) -> Result<Body, Failure>
                 .await;
             Ok(())
         };
-        let ended = tokio::select! {
-            ended = each_line(&console.access, Some(client), SPAN, send) => ended,
+        let result = tokio::select! {
+            result = each_line(&console.access, Some(client), DURATION_MAX, send) => result,
             () = lines.closed() => Ok(()),
         };
-        drop(place);
-        if let Err(failure) = ended {
-            let _ = lines.send(json!({ "error": output::shown(failure) })).await;
+        drop(permit);
+        if let Err(failure) = result {
+            let _ = lines.send(json!({ "error": output::sanitize_lines(failure) })).await;
         }
     });
     let frames = futures::stream::poll_fn(move |context| {

@@ -1,23 +1,23 @@
-//! `leasehold admin history`: who had an address, what a client had, or all changes of a span of time.
+//! `leasehold admin history`: queries the lease history by address, client or period.
 
-pub(super) mod moment;
+pub(super) mod datetime;
 
 use std::net::Ipv6Addr;
 
 use clap::{ArgGroup, Args};
+use leasehold_proto::types::Duid;
 use leasehold_proto::v1::find_holdings_request::Of;
 use leasehold_proto::v1::{self, TimeSpan};
-use leasehold_proto::words::Duid;
-use leasehold_store::history::{ShownChange, ShownHolder, moment_text};
+use leasehold_store::history::{ChangeView, ClientView, format_timestamp};
 use serde::Serialize;
 
 use super::connect::StoreAccess;
 use super::table::{dash_if_empty, table, text};
-use super::{AdminCommand, Output, arguments, client, print};
+use super::{AdminCommand, Output, arguments, client, render};
 use crate::exit::{ExitKind, Failure};
 use crate::output;
 
-/// Gaps shorter than this are not told. A node that does not lead is always a moment behind.
+/// Shorter gaps are not reported, because a follower always lags slightly.
 const GAP_MIN_MS: u64 = 500;
 
 /// Arguments of `leasehold admin history`.
@@ -30,32 +30,32 @@ const GAP_MIN_MS: u64 = 500;
 )]
 pub(super) struct HistoryArguments {
     /// Show the clients that had this address, or a delegated prefix containing it.
-    #[arg(value_parser = parse_asked, conflicts_with = "duid")]
-    address: Option<Asked>,
+    #[arg(value_parser = parse_query_address, conflicts_with = "duid")]
+    address: Option<QueryAddress>,
     /// Show this client's leases (DUID in hex; colons or dashes are optional).
     #[arg(long, value_parser = client::parse_duid)]
     duid: Option<Duid>,
     /// Time to look up.
-    #[arg(long, value_name = "TIME", value_parser = moment::parse, conflicts_with_all = ["from", "until"])]
+    #[arg(long, value_name = "TIME", value_parser = datetime::parse, conflicts_with_all = ["from", "until"])]
     at: Option<TimeSpan>,
     /// Start of the period to search.
-    #[arg(long, value_name = "TIME", value_parser = moment::parse)]
+    #[arg(long, value_name = "TIME", value_parser = datetime::parse)]
     from: Option<TimeSpan>,
     /// End of the period to search.
-    #[arg(long, value_name = "TIME", value_parser = moment::parse)]
+    #[arg(long, value_name = "TIME", value_parser = datetime::parse)]
     until: Option<TimeSpan>,
 }
 
 /// An address, or the first one of a prefix.
 #[derive(Clone, Copy, Debug)]
-struct Asked {
+struct QueryAddress {
     first: Ipv6Addr,
     is_prefix: bool,
 }
 
-fn parse_asked(text: &str) -> Result<Asked, String> {
+fn parse_query_address(text: &str) -> Result<QueryAddress, String> {
     let is_prefix = text.split_once('/').is_some_and(|(_, length)| length.trim() != "128");
-    Ok(Asked { first: arguments::parse_lease(text)?, is_prefix })
+    Ok(QueryAddress { first: arguments::parse_lease(text)?, is_prefix })
 }
 
 impl HistoryArguments {
@@ -71,10 +71,10 @@ impl HistoryArguments {
     }
 }
 
-/// The JSON form of an answer; field names are stable.
+/// The JSON output. Field names are stable.
 #[derive(Serialize)]
-struct HoldingsView {
-    holdings: Vec<HoldingView>,
+struct AssignmentsView {
+    holdings: Vec<AssignmentView>,
     more: bool,
     missing: Vec<SpanView>,
     node: String,
@@ -83,12 +83,12 @@ struct HoldingsView {
 }
 
 #[derive(Serialize)]
-struct HoldingView {
+struct AssignmentView {
     #[serde(flatten)]
     span: SpanView,
     end: String,
     #[serde(flatten)]
-    holder: ShownHolder,
+    holder: ClientView,
 }
 
 #[derive(Serialize)]
@@ -98,100 +98,102 @@ struct SpanView {
 }
 
 impl SpanView {
-    fn of(from_unix_ms: u64, until_unix_ms: u64) -> Self {
-        Self { from: moment_text(from_unix_ms), until: moment_text(until_unix_ms) }
+    fn new(from_unix_ms: u64, until_unix_ms: u64) -> Self {
+        Self { from: format_timestamp(from_unix_ms), until: format_timestamp(until_unix_ms) }
     }
 }
 
-pub(super) async fn act(
+pub(super) async fn run(
     command: &AdminCommand,
     access: &StoreAccess,
-    asked: &HistoryArguments,
+    args: &HistoryArguments,
 ) -> Result<String, Failure> {
-    let (stale, during) = (command.stale, asked.during()?);
-    let of = match (asked.address, &asked.duid) {
+    let (stale, during) = (command.stale, args.during()?);
+    let of = match (args.address, &args.duid) {
         (Some(address), _) => Of::Address(address.first.octets().to_vec()),
         (None, Some(duid)) => Of::Duid(duid.as_bytes().to_vec()),
-        (None, None) => return changes(command, &access.staying(), during).await.map(|()| String::new()),
+        (None, None) => return changes(command, &access.sticky(), during).await.map(|()| String::new()),
     };
     let request = v1::FindHoldingsRequest { stale, during, of: Some(of) };
-    let answer = access.call(async |mut store| store.find_holdings(request.clone()).await).await?;
-    tell_missing(&answer.node, &answer.missing);
-    tell_outages(&answer.outages);
-    tell_beginning(&answer, during);
-    if answer.more {
-        output::tell("warning: too many results, so later assignments are omitted; search a shorter period");
+    let response = access.call(async |mut store| store.find_holdings(request.clone()).await).await?;
+    warn_missing(&response.node, &response.missing);
+    warn_outages(&response.outages);
+    warn_history_start(&response, during);
+    if response.more {
+        output::eprint(
+            "warning: too many results, so later assignments are omitted; search a shorter period",
+        );
     }
-    if let Some(Asked { first, is_prefix: true }) = asked.address {
-        output::tell(format_args!(
+    if let Some(QueryAddress { first, is_prefix: true }) = args.address {
+        output::eprint(format_args!(
             "note: the results cover only {first}, the first address of the prefix. To find other leases \
              in the prefix, query each address, or list all changes by passing only --from and --until"
         ));
     }
-    if answer.holdings.is_empty() {
-        let asked_for = during.map(|span| format!(" {}", span_text(span))).unwrap_or_default();
-        output::tell(
-            client::hint(asked.duid.as_ref()).unwrap_or_else(|| format!("no records found{asked_for}")),
+    if response.holdings.is_empty() {
+        let period = during.map(|span| format!(" {}", span_text(span))).unwrap_or_default();
+        output::eprint(
+            client::hint(args.duid.as_ref()).unwrap_or_else(|| format!("no records found{period}")),
         );
     }
-    let view = |holding: &v1::Holding| HoldingView {
-        span: SpanView::of(holding.from_unix_ms, holding.until_unix_ms),
-        end: holding.end.clone(),
-        holder: ShownHolder::from(&holding.holder.clone().unwrap_or_default()),
+    let view = |assignment: &v1::Holding| AssignmentView {
+        span: SpanView::new(assignment.from_unix_ms, assignment.until_unix_ms),
+        end: assignment.end.clone(),
+        holder: ClientView::from(&assignment.holder.clone().unwrap_or_default()),
     };
     let mut rows = table(["from", "until", "end", "lease", "ia", "duid", "link", "relay", "port"]);
     let mut holdings = Vec::new();
-    for holding in &answer.holdings {
-        let shown = view(holding);
-        if command.filter.keeps(&shown)? {
+    for assignment in &response.holdings {
+        let shown = view(assignment);
+        if command.filter.matches(&shown)? {
             let when = [
-                moment::text(holding.from_unix_ms),
-                moment::text(holding.until_unix_ms),
-                holding.end.clone(),
+                datetime::text(assignment.from_unix_ms),
+                datetime::text(assignment.until_unix_ms),
+                assignment.end.clone(),
             ];
             rows.add_row(when.into_iter().chain(cells(&shown.holder)));
             holdings.push(shown);
         }
     }
     let views =
-        |spans: &[TimeSpan]| spans.iter().map(|s| SpanView::of(s.from_unix_ms, s.until_unix_ms)).collect();
-    let view = HoldingsView {
+        |spans: &[TimeSpan]| spans.iter().map(|s| SpanView::new(s.from_unix_ms, s.until_unix_ms)).collect();
+    let view = AssignmentsView {
         holdings,
-        more: answer.more,
-        missing: views(&answer.missing),
-        outages: views(&answer.outages),
-        recorded_from: moment_text(answer.recorded_from_unix_ms),
-        node: answer.node,
+        more: response.more,
+        missing: views(&response.missing),
+        outages: views(&response.outages),
+        recorded_from: format_timestamp(response.recorded_from_unix_ms),
+        node: response.node,
     };
-    print(command, &view, |_| text(&rows))
+    render(command, &view, |_| text(&rows))
 }
 
-/// Prints all changes of a span, piece by piece. For programs each is one line, as in the history's file.
+/// Prints all changes in a period, chunk by chunk. JSON has one change per line, like the history file.
 async fn changes(
     command: &AdminCommand,
     access: &StoreAccess,
     during: Option<TimeSpan>,
 ) -> Result<(), Failure> {
     let mut request = v1::ListChangesRequest { stale: command.stale, during, after: Vec::new() };
-    let mut asked = String::new();
+    let mut last_node = String::new();
     loop {
-        let piece = access.call(async |mut store| store.list_changes(request.clone()).await).await?;
-        if piece.node != std::mem::replace(&mut asked, piece.node.clone()) {
-            tell_missing(&piece.node, &piece.missing);
-            tell_outages(&piece.outages);
+        let chunk = access.call(async |mut store| store.list_changes(request.clone()).await).await?;
+        if chunk.node != std::mem::replace(&mut last_node, chunk.node.clone()) {
+            warn_missing(&chunk.node, &chunk.missing);
+            warn_outages(&chunk.outages);
         }
         let mut rows = table(["time", "change", "lease", "ia", "duid", "link", "relay", "port"]);
         let mut lines = Vec::new();
-        for change in &piece.changes {
-            let shown = ShownChange::from(change);
-            if !command.filter.keeps(&shown)? {
+        for change in &chunk.changes {
+            let shown = ChangeView::from(change);
+            if !command.filter.matches(&shown)? {
                 continue;
             }
             if command.output != Output::Table {
-                lines.push(command.output.one_of_many(&shown, |_| String::new())?);
+                lines.push(command.output.render_item(&shown, |_| String::new())?);
             } else {
                 rows.add_row(
-                    [moment::text(change.at_unix_ms), shown.change.to_owned()]
+                    [datetime::text(change.at_unix_ms), shown.change.to_owned()]
                         .into_iter()
                         .chain(cells(&shown.holder)),
                 );
@@ -203,15 +205,15 @@ async fn changes(
         if !lines.is_empty() {
             output::print(lines.join("\n"))?;
         }
-        if piece.next.is_empty() {
+        if chunk.next.is_empty() {
             return Ok(());
         }
-        request.after = piece.next;
+        request.after = chunk.next;
     }
 }
 
-fn cells(holder: &ShownHolder) -> [String; 6] {
-    let ShownHolder {
+fn cells(holder: &ClientView) -> [String; 6] {
+    let ClientView {
         lease, ia, duid, link, relay, interface_id, remote_id, subscriber_id, link_layer, ..
     } = holder;
     let names = [
@@ -234,39 +236,41 @@ fn cells(holder: &ShownHolder) -> [String; 6] {
 
 fn span_text(span: TimeSpan) -> String {
     match span {
-        TimeSpan { from_unix_ms: 0, until_unix_ms } => format!("up to {}", moment::text(until_unix_ms)),
-        TimeSpan { from_unix_ms, until_unix_ms: u64::MAX } => format!("since {}", moment::text(from_unix_ms)),
-        _ => format!("from {} to {}", moment::text(span.from_unix_ms), moment::text(span.until_unix_ms)),
+        TimeSpan { from_unix_ms: 0, until_unix_ms } => format!("up to {}", datetime::text(until_unix_ms)),
+        TimeSpan { from_unix_ms, until_unix_ms: u64::MAX } => {
+            format!("since {}", datetime::text(from_unix_ms))
+        }
+        _ => format!("from {} to {}", datetime::text(span.from_unix_ms), datetime::text(span.until_unix_ms)),
     }
 }
 
-pub(super) fn is_told(gap: &TimeSpan) -> bool {
+pub(super) fn is_reportable(gap: &TimeSpan) -> bool {
     gap.until_unix_ms.saturating_sub(gap.from_unix_ms) >= GAP_MIN_MS
 }
 
-fn tell_missing(node: &str, missing: &[TimeSpan]) {
-    for gap in missing.iter().filter(|gap| is_told(gap)) {
-        output::tell(format_args!("warning: {node} has no lease history {}", span_text(*gap)));
+fn warn_missing(node: &str, missing: &[TimeSpan]) {
+    for gap in missing.iter().filter(|gap| is_reportable(gap)) {
+        output::eprint(format_args!("warning: {node} has no lease history {}", span_text(*gap)));
     }
 }
 
-/// Of what was given before the history begins, it knows only what changed later or is still in force.
-fn tell_beginning(answer: &v1::FindHoldingsAnswer, during: Option<TimeSpan>) {
-    let (node, from) = (&answer.node, answer.recorded_from_unix_ms);
-    let begins = format!("the lease history on {node} starts at {}", moment::text(from));
-    if answer.holdings.iter().any(|holding| holding.from_unix_ms < from) {
-        output::tell(format_args!(
+/// Warns that leases assigned before the history starts appear only if they changed later or are still valid.
+fn warn_history_start(response: &v1::FindHoldingsAnswer, during: Option<TimeSpan>) {
+    let (node, from) = (&response.node, response.recorded_from_unix_ms);
+    let begins = format!("the lease history on {node} starts at {}", datetime::text(from));
+    if response.holdings.iter().any(|assignment| assignment.from_unix_ms < from) {
+        output::eprint(format_args!(
             "warning: {begins}. Assignments that started earlier show the first recorded relay port, \
              which may not be the original one"
         ));
-    } else if during.is_none() || answer.holdings.is_empty() {
-        output::tell(format_args!("note: {begins}; fixed leases last renewed before then may be missing"));
+    } else if during.is_none() || response.holdings.is_empty() {
+        output::eprint(format_args!("note: {begins}; fixed leases last renewed before then may be missing"));
     }
 }
 
-fn tell_outages(outages: &[TimeSpan]) {
+fn warn_outages(outages: &[TimeSpan]) {
     for outage in outages {
-        output::tell(format_args!(
+        output::eprint(format_args!(
             "warning: the store was unavailable {}. Changes in that period were recorded late or not at \
              all, so leases may appear to end later than they did",
             span_text(*outage)

@@ -1,29 +1,29 @@
-//! Adds, removes and imports hosts, in pieces, and tells what became of them.
+//! Adds, removes and imports hosts in chunks, and reports the results.
 
 use std::path::Path;
 
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 use leasehold_proto::v1::{self, HostChange};
-use leasehold_store_core::machine::HOSTS_AT_ONCE;
+use leasehold_store_core::machine::HOSTS_PER_COMMAND;
 use prost::Message;
 use serde::Serialize;
 
+use super::csv_file::{self, HostReader, Row};
 use super::notation;
-use super::sheet::{self, Row, Sheet};
 use super::waits::{self, WaitView};
 use crate::admin::connect::{AdminError, StoreAccess};
-use crate::admin::view::some;
-use crate::admin::{AdminCommand, Output, print};
+use crate::admin::view::non_empty;
+use crate::admin::{AdminCommand, Output, render};
 use crate::exit::{ExitKind, Failure};
 use crate::output;
 use crate::progress::Counter;
 
-/// A piece ends once it has this many octets. Even with one more row it stays below the store's size limit.
-const PIECE_OCTETS: usize = 512 << 10;
+/// A chunk ends once it reaches this size. Overshooting by one row stays within the store's limit.
+const CHUNK_BYTES: usize = 512 << 10;
 /// At most this many refusals are printed as text.
-const TOLD_MAX: usize = 100;
+const PRINTED_MAX: usize = 100;
 
-/// What became of the hosts of a command.
+/// The accumulated results of a command.
 #[derive(Default, Serialize)]
 struct Changes {
     added: u64,
@@ -31,7 +31,7 @@ struct Changes {
     unchanged: u64,
     removed: u64,
     refused: Vec<Refusal>,
-    /// `None` if the store could not be asked.
+    /// `None` if the store could not be queried.
     waits: Option<Vec<WaitView>>,
     #[serde(skip)]
     waiting: Vec<v1::Prefix>,
@@ -45,8 +45,8 @@ struct Refusal {
 }
 
 impl Refusal {
-    fn of((row, reason): (Row, String)) -> Self {
-        Self { line: row.line, name: some(&row.host.name), reason }
+    fn new((row, reason): (Row, String)) -> Self {
+        Self { line: row.line, name: non_empty(&row.host.name), reason }
     }
 }
 
@@ -55,11 +55,11 @@ impl Changes {
     fn count<T>(
         &mut self,
         items: impl IntoIterator<Item = T>,
-        answer: v1::ChangeHostsAnswer,
+        response: v1::ChangeHostsAnswer,
     ) -> Vec<(T, String)> {
-        self.waiting.extend(answer.waiting);
+        self.waiting.extend(response.waiting);
         let mut refused = Vec::new();
-        for (item, result) in items.into_iter().zip(answer.results) {
+        for (item, result) in items.into_iter().zip(response.results) {
             match result.change() {
                 HostChange::Added => self.added += 1,
                 HostChange::Changed => self.changed += 1,
@@ -81,30 +81,30 @@ impl Changes {
     ) -> Result<Vec<(Row, String)>, AdminError> {
         let (mut rows, mut refused) = (rows.into_iter().fuse(), Vec::new());
         loop {
-            let (mut piece, mut octets) = (Vec::new(), 0);
-            while piece.len() < HOSTS_AT_ONCE
-                && octets < PIECE_OCTETS
+            let (mut chunk, mut bytes) = (Vec::new(), 0);
+            while chunk.len() < HOSTS_PER_COMMAND
+                && bytes < CHUNK_BYTES
                 && let Some(row) = rows.next()
             {
-                octets += row.host.encoded_len();
-                piece.push(row);
+                bytes += row.host.encoded_len();
+                chunk.push(row);
             }
-            if piece.is_empty() {
+            if chunk.is_empty() {
                 return Ok(refused);
             }
             let request =
-                || v1::PutHostsRequest { hosts: piece.iter().map(|row| row.host.clone()).collect(), replace };
-            let answer = access.call(async |mut store| store.put_hosts(request()).await).await?;
-            bar.inc(piece.len() as u64);
-            refused.extend(self.count(piece, answer));
+                || v1::PutHostsRequest { hosts: chunk.iter().map(|row| row.host.clone()).collect(), replace };
+            let response = access.call(async |mut store| store.put_hosts(request()).await).await?;
+            bar.inc(chunk.len() as u64);
+            refused.extend(self.count(chunk, response));
         }
     }
 
-    fn taken(&self) -> u64 {
+    fn accepted(&self) -> u64 {
         self.added + self.changed + self.unchanged + self.removed
     }
 
-    fn lines(&self) -> String {
+    fn summary(&self) -> String {
         let counts = [
             (self.added, "added"),
             (self.changed, "changed"),
@@ -119,7 +119,7 @@ impl Changes {
             .collect();
         match &self.waits {
             _ if counts.is_empty() => "The file contains no host reservations.".to_owned(),
-            Some(waits) if self.taken() > 0 => {
+            Some(waits) if self.accepted() > 0 => {
                 format!("Hosts: {}.\n{}", counts.join(", "), waits::summary(waits))
             }
             _ => format!("Hosts: {}.", counts.join(", ")),
@@ -135,24 +135,24 @@ impl Changes {
     ) -> Result<String, Failure> {
         self.waits = waits::after_change(access, std::mem::take(&mut self.waiting)).await;
         self.refused.sort_by_key(|refusal| refusal.line);
-        let text = print(command, &self, Self::lines)?;
+        let text = render(command, &self, Self::summary)?;
         if self.refused.is_empty() {
             return Ok(text);
         }
-        if file.is_some() || self.taken() > 0 || command.output != Output::Table {
+        if file.is_some() || self.accepted() > 0 || command.output != Output::Table {
             output::print(text)?;
         }
         let line = |refusal: &Refusal| {
             let place = file.zip(refusal.line).map(|(file, line)| format!("{}:{line}", file.display()));
             let parts: Vec<&str> =
                 place.iter().chain(&refusal.name).chain([&refusal.reason]).map(String::as_str).collect();
-            output::harmless(&parts.join(": "))
+            output::sanitize(&parts.join(": "))
         };
-        let mut lines: Vec<String> = self.refused.iter().take(TOLD_MAX).map(line).collect();
-        if self.refused.len() > TOLD_MAX {
+        let mut lines: Vec<String> = self.refused.iter().take(PRINTED_MAX).map(line).collect();
+        if self.refused.len() > PRINTED_MAX {
             lines.push(format!(
                 "and {} more; use --output json to list them all",
-                self.refused.len() - TOLD_MAX
+                self.refused.len() - PRINTED_MAX
             ));
         }
         Err(Failure::new(
@@ -168,12 +168,12 @@ pub(super) async fn add(
     host: v1::Host,
     replace: bool,
 ) -> Result<String, Failure> {
-    if let Some(odd) = sheet::odd_duid(&host) {
-        output::tell(format_args!("warning: {odd}"));
+    if let Some(warning) = csv_file::duid_warning(&host) {
+        output::eprint(format_args!("warning: {warning}"));
     }
     let mut changes = Changes::default();
     let refused = changes.put(access, [Row { line: None, host }], replace, &ProgressBar::hidden()).await?;
-    changes.refused.extend(refused.into_iter().map(Refusal::of));
+    changes.refused.extend(refused.into_iter().map(Refusal::new));
     changes.finish(command, access, None).await
 }
 
@@ -184,17 +184,17 @@ pub(super) async fn remove(
 ) -> Result<String, Failure> {
     let mut changes = Changes::default();
     let counter = Counter::new("hosts removed");
-    for names in names.chunks(HOSTS_AT_ONCE) {
+    for names in names.chunks(HOSTS_PER_COMMAND) {
         counter.set(changes.removed);
-        let answer = access
+        let response = access
             .call(async |mut store| {
                 store.remove_hosts(v1::RemoveHostsRequest { names: names.to_vec() }).await
             })
             .await?;
-        let refused = changes.count(names, answer);
+        let refused = changes.count(names, response);
         changes.refused.extend(refused.into_iter().map(|(name, reason)| Refusal {
             line: None,
-            name: some(name),
+            name: non_empty(name),
             reason,
         }));
     }
@@ -207,40 +207,40 @@ pub(super) async fn import(
     access: &StoreAccess,
     file: &Path,
 ) -> Result<String, Failure> {
-    let wrong = |why| Failure::new(ExitKind::Configuration, format!("{}: {why}", file.display()));
-    let (text, is_guessed) = sheet::read(file).map_err(wrong)?;
-    let mut sheet = Sheet::new(&text, is_guessed).map_err(wrong)?;
+    let file_error = |why| Failure::new(ExitKind::Configuration, format!("{}: {why}", file.display()));
+    let (text, is_guessed) = csv_file::read(file).map_err(file_error)?;
+    let mut reader = HostReader::new(&text, is_guessed).map_err(file_error)?;
     let mut notation = notation(access, false).await?;
     let bar = ProgressBar::new(text.lines().count() as u64).with_finish(ProgressFinish::AndClear);
     if let Ok(style) = ProgressStyle::with_template("{bar:24} {human_pos} of {human_len} rows, {eta} left") {
         bar.set_style(style);
     }
-    let (mut changes, mut unread) = (Changes::default(), Vec::new());
-    let rows = std::iter::from_fn(|| sheet.next_row(&mut notation));
+    let (mut changes, mut invalid) = (Changes::default(), Vec::new());
+    let rows = std::iter::from_fn(|| reader.next_row(&mut notation));
     let rows = rows.filter_map(|(row, error)| match error {
         None => Some(row),
         Some(why) => {
-            unread.push(Refusal::of((row, why)));
+            invalid.push(Refusal::new((row, why)));
             None
         }
     });
-    let sent = put_while_it_helps(&mut changes, access, rows, &bar).await;
+    let sent = put_with_retries(&mut changes, access, rows, &bar).await;
     drop(bar);
-    for note in sheet.notes() {
-        output::tell(format_args!("{}:{note}", file.display()));
+    for warning in reader.warnings() {
+        output::eprint(format_args!("{}:{warning}", file.display()));
     }
-    if sent.is_err() && changes.taken() > 0 {
-        output::tell(format_args!(
+    if sent.is_err() && changes.accepted() > 0 {
+        output::eprint(format_args!(
             "{} host reservations were imported. Run the import again to add the rest.",
-            changes.taken()
+            changes.accepted()
         ));
     }
-    changes.refused = sent?.into_iter().map(Refusal::of).chain(unread).collect();
+    changes.refused = sent?.into_iter().map(Refusal::new).chain(invalid).collect();
     changes.finish(command, access, Some(file)).await
 }
 
-/// A row may need an address that a later row frees. So refused rows are sent again as long as hosts change.
-async fn put_while_it_helps(
+/// Retries refused rows as long as hosts keep changing, since a row may need an address that a later row frees.
+async fn put_with_retries(
     changes: &mut Changes,
     access: &StoreAccess,
     rows: impl Iterator<Item = Row>,

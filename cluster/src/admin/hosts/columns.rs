@@ -1,11 +1,11 @@
-//! Finds the header of a table of hosts, its separator, and what its columns mean.
+//! Detects the header row, separator and column meanings of a host CSV file.
 
-use leasehold_proto::words::did_you_mean;
+use leasehold_proto::types::did_you_mean;
 
-use crate::config::KNOWN_BY;
+use crate::config::IDENTIFIER_KEYS;
 
-/// The keys of a host in the order of an export, each with its titles as [`plain`] gives them. If two columns match one
-/// key, the column whose title comes first in this list is read.
+/// Host keys in export order, each with its accepted titles (see [`normalize`]). If two columns match one key, the
+/// title listed first wins.
 pub(super) const COLUMNS: [(&str, &str); 14] = [
     ("name", "name host devicename device computername computer clientname"),
     ("link", "link linkname"),
@@ -30,25 +30,24 @@ pub(super) const COLUMNS: [(&str, &str); 14] = [
 ];
 
 /// Words in the titles of columns whose addresses are not the host's.
-const OF_OTHERS: [&str; 9] =
+const NON_HOST_WORDS: [&str; 9] =
     ["subnet", "network", "scope", "gateway", "router", "relay", "dns", "nameserver", "dhcpserver"];
-/// Words in a title that override [`OF_OTHERS`]: the addresses in `Routed subnet` are the host's.
-const OF_THE_HOST: [&str; 6] = ["routed", "delegated", "fixed", "static", "reserved", "assigned"];
+/// Words that override [`NON_HOST_WORDS`]: the addresses in `Routed subnet` do belong to the host.
+const HOST_WORDS: [&str; 6] = ["routed", "delegated", "fixed", "static", "reserved", "assigned"];
 
-/// The header is looked for in this many lines.
+/// How many lines are searched for the header.
 const LINES_MAX: usize = 100;
 
-/// The row with the titles of the columns.
 pub(super) struct Header {
-    /// Where it begins in the text.
+    /// Byte offset of the header row.
     pub(super) at: usize,
     pub(super) separator: u8,
     pub(super) titles: Vec<String>,
-    /// For each column; `None` if it is not read.
+    /// The host key of each column; `None` if the column is ignored.
     pub(super) keys: Vec<Option<&'static str>>,
 }
 
-/// A reader that takes rows of any length.
+/// A CSV reader that accepts rows of any length.
 pub(super) fn reader(text: &str, separator: u8) -> csv::Reader<&[u8]> {
     csv::ReaderBuilder::new()
         .delimiter(separator)
@@ -57,8 +56,8 @@ pub(super) fn reader(text: &str, separator: u8) -> csv::Reader<&[u8]> {
         .from_reader(text.as_bytes())
 }
 
-/// A title without case, spaces, signs, and a remark in brackets.
-fn plain(title: &str) -> String {
+/// Lowercases a title and strips spaces, punctuation and any bracketed suffix.
+fn normalize(title: &str) -> String {
     title
         .chars()
         .take_while(|c| !"([".contains(*c))
@@ -74,15 +73,15 @@ impl Header {
         let named = first.trim_start_matches('"').strip_prefix("sep=").and_then(|rest| rest.bytes().next());
         let separators = named.filter(u8::is_ascii).map_or_else(|| b",;\t|".to_vec(), |named| vec![named]);
         let starts = std::iter::once(0).chain(text.match_indices('\n').map(|(at, _)| at + 1)).take(LINES_MAX);
-        let tried = starts
+        let candidates = starts
             .flat_map(|at| separators.iter().filter_map(move |separator| Self::read(text, at, *separator)));
         let header =
-            tried.min_by_key(|header| std::cmp::Reverse(header.keys.iter().flatten().count())).ok_or(
+            candidates.min_by_key(|header| std::cmp::Reverse(header.keys.iter().flatten().count())).ok_or(
                 "no header found; expected a row of column names near the top, such as `name,mac,address`, \
                  that includes `duid`, `mac`, `interface_id`, `remote_id` or `subscriber_id`",
             )?;
-        let is_twice = |key: &&str| header.keys.iter().filter(|other| **other == Some(*key)).count() > 1;
-        match header.keys.iter().flatten().copied().find(is_twice) {
+        let is_duplicate = |key: &&str| header.keys.iter().filter(|other| **other == Some(*key)).count() > 1;
+        match header.keys.iter().flatten().copied().find(is_duplicate) {
             Some(key) => Err(format!("found two columns for `{key}`; merge them or rename one")),
             None => Ok(header),
         }
@@ -91,7 +90,7 @@ impl Header {
     fn read(text: &str, at: usize, separator: u8) -> Option<Self> {
         let record = reader(&text[at..], separator).into_records().next()?.ok()?;
         let meaning = |title: &str| {
-            let title = plain(title);
+            let title = normalize(title);
             COLUMNS
                 .iter()
                 .find_map(|(key, titles)| Some((*key, titles.split(' ').position(|known| known == title)?)))
@@ -103,7 +102,7 @@ impl Header {
         let keys: Vec<_> =
             meanings.iter().map(|meaning| meaning.filter(is_best).map(|(key, _)| key)).collect();
         let titles = record.iter().map(str::to_owned).collect();
-        keys.iter().flatten().any(|key| KNOWN_BY.contains(key)).then_some(Self {
+        keys.iter().flatten().any(|key| IDENTIFIER_KEYS.contains(key)).then_some(Self {
             at,
             separator,
             titles,
@@ -112,18 +111,19 @@ impl Header {
     }
 
     /// The title of an ignored column whose cell in this row may be an address or prefix of the host.
-    pub(super) fn unread_with_addresses(&self, row: &csv::StringRecord) -> Option<&str> {
+    pub(super) fn ignored_address_column(&self, row: &csv::StringRecord) -> Option<&str> {
         let is_address = |cell: &str| {
             let first = cell.trim().split([' ', ',', ';', '\n', '/']).next().unwrap_or_default();
             first.parse::<std::net::Ipv6Addr>().is_ok_and(|address| !address.is_unicast_link_local())
         };
-        let reads_some = ["addresses", "prefixes"].iter().any(|key| self.keys.contains(&Some(key)));
-        let has = |title: &str, words: &[&str]| words.iter().any(|word| plain(title).contains(word));
-        let is_of_others = |title: &str| reads_some && has(title, &OF_OTHERS) && !has(title, &OF_THE_HOST);
-        let unread = self.titles.iter().zip(row).zip(&self.keys).filter(|(_, key)| key.is_none());
-        unread
+        let has_address_column = ["addresses", "prefixes"].iter().any(|key| self.keys.contains(&Some(key)));
+        let has = |title: &str, words: &[&str]| words.iter().any(|word| normalize(title).contains(word));
+        let is_non_host =
+            |title: &str| has_address_column && has(title, &NON_HOST_WORDS) && !has(title, &HOST_WORDS);
+        let ignored = self.titles.iter().zip(row).zip(&self.keys).filter(|(_, key)| key.is_none());
+        ignored
             .map(|(column, _)| column)
-            .find(|(title, cell)| is_address(cell) && !is_of_others(title))
+            .find(|(title, cell)| is_address(cell) && !is_non_host(title))
             .map(|(title, _)| title.trim())
     }
 
@@ -131,13 +131,14 @@ impl Header {
     pub(super) fn hosts_above(&self, text: &str) -> Option<String> {
         let is_host = |line: &str| {
             let cells: Vec<&str> = line.split(char::from(self.separator)).collect();
-            let names_client = |(key, cell): (&Option<&str>, &&str)| {
-                key.is_some_and(|key| KNOWN_BY.contains(&key)) && cell.contains(|c: char| c.is_ascii_digit())
+            let identifies_client = |(key, cell): (&Option<&str>, &&str)| {
+                key.is_some_and(|key| IDENTIFIER_KEYS.contains(&key))
+                    && cell.contains(|c: char| c.is_ascii_digit())
             };
             !line.starts_with('#')
                 && cells.len() == self.keys.len()
                 && cells.len() > 1
-                && self.keys.iter().zip(&cells).any(names_client)
+                && self.keys.iter().zip(&cells).any(identifies_client)
         };
         let line = text[..self.at].lines().position(is_host)? + 1;
         Some(format!(
@@ -145,16 +146,16 @@ impl Header {
         ))
     }
 
-    /// A warning for each column with a title that is not read.
+    /// Returns a warning for each titled column that is ignored.
     pub(super) fn ignored(&self) -> impl Iterator<Item = String> {
-        let unread = self
+        let ignored = self
             .titles
             .iter()
             .zip(&self.keys)
             .filter(|(title, key)| key.is_none() && !title.trim().is_empty());
-        unread.map(|(title, _)| {
+        ignored.map(|(title, _)| {
             let missing = COLUMNS.iter().map(|(key, _)| *key).filter(|key| !self.keys.contains(&Some(key)));
-            format!("ignoring column `{}`{}", title.trim(), did_you_mean(&plain(title), missing))
+            format!("ignoring column `{}`{}", title.trim(), did_you_mean(&normalize(title), missing))
         })
     }
 }

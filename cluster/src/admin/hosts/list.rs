@@ -3,19 +3,19 @@
 use std::collections::BTreeSet;
 
 use clap::Args;
-use leasehold_proto::words::Prefix;
+use leasehold_proto::types::Prefix;
 use leasehold_proto::{convert, v1};
-use leasehold_store_core::machine::HOSTS_AT_ONCE;
+use leasehold_store_core::machine::HOSTS_PER_COMMAND;
 use serde::ser::SerializeMap;
 use serde::{Serialize, Serializer};
 
 use super::columns::COLUMNS;
 use super::waits::{self, WaitView};
-use super::{notation, sheet};
+use super::{csv_file, notation};
 use crate::admin::connect::{AdminError, StoreAccess};
 use crate::admin::table::{dash_if_empty, table, text};
-use crate::admin::{AdminCommand, print};
-use crate::config::{KNOWN_BY, host_cell};
+use crate::admin::{AdminCommand, render};
+use crate::config::{IDENTIFIER_KEYS, host_cell};
 use crate::exit::{ExitKind, Failure};
 use crate::progress::Counter;
 
@@ -63,21 +63,21 @@ impl Serialize for HostView {
     }
 }
 
-/// Reads hosts piece by piece, until `take` wants no more.
-pub(in crate::admin) async fn each(
+/// Calls `visit` for each host until it returns false.
+pub(in crate::admin) async fn for_each(
     access: &StoreAccess,
     mut request: v1::ListHostsRequest,
-    mut take: impl FnMut(v1::HostInfo) -> bool,
+    mut visit: impl FnMut(v1::HostInfo) -> bool,
 ) -> Result<(), AdminError> {
     let (counter, mut read) = (Counter::new("hosts read"), 0);
     loop {
-        let piece = access.call(async |mut store| store.list_hosts(request.clone()).await).await?;
-        read += piece.hosts.len() as u64;
+        let chunk = access.call(async |mut store| store.list_hosts(request.clone()).await).await?;
+        read += chunk.hosts.len() as u64;
         counter.set(read);
-        if !piece.hosts.into_iter().all(&mut take) || piece.next.is_none() {
+        if !chunk.hosts.into_iter().all(&mut visit) || chunk.next.is_none() {
             return Ok(());
         }
-        request.from = piece.next;
+        request.from = chunk.next;
     }
 }
 
@@ -96,36 +96,36 @@ pub(super) async fn list(
                 .address
                 .is_none_or(|at| wait.prefix.iter().flat_map(convert::prefix).any(|p| p.overlaps(at)))
     });
-    let pieces: Vec<Vec<String>> = if filter.waiting {
+    let chunks: Vec<Vec<String>> = if filter.waiting {
         let names: BTreeSet<String> = waits.iter().map(|wait| wait.host.clone()).collect();
-        Vec::from_iter(names).chunks(HOSTS_AT_ONCE).map(<[_]>::to_vec).collect()
+        Vec::from_iter(names).chunks(HOSTS_PER_COMMAND).map(<[_]>::to_vec).collect()
     } else {
         vec![filter.name.as_slice().to_vec()]
     };
     waits.truncate(limit);
     let (mut hosts, mut filtered) = (Vec::new(), Ok(()));
-    for names in pieces {
+    for names in chunks {
         let request = v1::ListHostsRequest { stale, names, at: filter.address.map(Into::into), from: None };
-        let take = |info: v1::HostInfo| {
+        let visit = |info: v1::HostInfo| {
             let mut values = notation.values(info.host.unwrap_or_default());
             values.shrink_to_fit();
             let view = HostView { values, source: if info.in_file { "file" } else { "store" } };
-            filtered = command.filter.kept([view]).map(|kept| hosts.extend(kept));
+            filtered = command.filter.apply([view]).map(|kept| hosts.extend(kept));
             filtered.is_ok() && hosts.len() < limit
         };
-        each(access, request, take).await?;
+        for_each(access, request, visit).await?;
         if filtered.is_err() || hosts.len() >= limit {
             break;
         }
     }
     filtered?;
-    print(command, &ListView { hosts, waits: waits.into_iter().map(WaitView::of).collect() }, lines)
+    render(command, &ListView { hosts, waits: waits.into_iter().map(WaitView::new).collect() }, format_table)
 }
 
-fn lines(view: &ListView) -> String {
+fn format_table(view: &ListView) -> String {
     let mut rows = table(["host", "source", "link", "identifier", "reserved", "settings"]);
     for host in &view.hosts {
-        let [mut name, mut link, mut known_by, mut reserved, mut settings] = [const { Vec::new() }; 5];
+        let [mut name, mut link, mut identifiers, mut reserved, mut settings] = [const { Vec::new() }; 5];
         for (key, value) in &host.values {
             let cell = host_cell(key, value);
             match *key {
@@ -133,12 +133,12 @@ fn lines(view: &ListView) -> String {
                 "link" => link.push(cell),
                 "addresses" | "prefixes" => reserved.push(cell),
                 "options" => settings.push("options".to_owned()),
-                _ if KNOWN_BY.contains(key) => known_by.push(format!("{key}={cell}")),
+                _ if IDENTIFIER_KEYS.contains(key) => identifiers.push(format!("{key}={cell}")),
                 _ => settings.push(format!("{key}={cell}")),
             }
         }
         rows.add_row(
-            [name, vec![host.source.to_owned()], link, known_by, reserved, settings]
+            [name, vec![host.source.to_owned()], link, identifiers, reserved, settings]
                 .map(|parts| dash_if_empty(&parts.join(" "))),
         );
     }
@@ -151,13 +151,13 @@ pub(super) async fn export(access: &StoreAccess, stale: bool) -> Result<String, 
     let notation = notation(access, stale).await?;
     let mut out = csv::Writer::from_writer(Vec::new());
     let mut written = out.write_record(COLUMNS.map(|(key, _)| key));
-    let take = |info: v1::HostInfo| {
+    let visit = |info: v1::HostInfo| {
         if let Some(host) = info.host.filter(|_| !info.in_file) {
-            written = out.write_record(sheet::cells(&notation, host));
+            written = out.write_record(csv_file::cells(&notation, host));
         }
         written.is_ok()
     };
-    each(access, v1::ListHostsRequest { stale, ..Default::default() }, take).await?;
+    for_each(access, v1::ListHostsRequest { stale, ..Default::default() }, visit).await?;
     written
         .and_then(|()| Ok(out.flush()?))
         .map_err(|error| Failure::new(ExitKind::Other, format!("cannot write CSV: {error}")))?;

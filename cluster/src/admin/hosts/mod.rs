@@ -1,12 +1,13 @@
-//! `leasehold admin hosts`: the hosts that the store keeps beside the network file (docs/guides/reservations.md).
+//! `leasehold admin hosts`: manages the host reservations kept in the store, outside the network file
+//! (docs/guides/reservations.md).
 //!
-//! Has the arguments. The store judges each host; here only its notation is checked.
+//! Only the syntax is checked here. The store validates each host.
 
 mod change;
 mod columns;
+mod csv_file;
 pub(super) mod list;
 mod names;
-mod sheet;
 mod units;
 pub(super) mod waits;
 
@@ -19,8 +20,8 @@ use clap::{ArgGroup, Args, Subcommand};
 use leasehold_proto::v1;
 
 use super::connect::StoreAccess;
-use super::{AdminCommand, Purpose};
-use crate::config::{HostNotation, KNOWN_BY};
+use super::{AdminCommand, CommandKind};
+use crate::config::{HostNotation, IDENTIFIER_KEYS};
 use crate::exit::{ExitKind, Failure};
 
 /// Without a subcommand, hosts are listed.
@@ -33,11 +34,11 @@ pub(super) struct HostsCommand {
 }
 
 impl HostsCommand {
-    pub(super) fn purpose(&self) -> Purpose {
+    pub(super) fn kind(&self) -> CommandKind {
         match self.action {
-            None | Some(HostsAction::List(_)) => Purpose::Lists,
-            Some(HostsAction::Export) => Purpose::Reads,
-            Some(_) => Purpose::Acts,
+            None | Some(HostsAction::List(_)) => CommandKind::List,
+            Some(HostsAction::Export) => CommandKind::ReadOnce,
+            Some(_) => CommandKind::Mutation,
         }
     }
 }
@@ -75,7 +76,7 @@ enum HostsAction {
 }
 
 #[derive(Args, Debug)]
-#[command(group(ArgGroup::new("known_by").args(KNOWN_BY).required(true).multiple(true)))]
+#[command(group(ArgGroup::new("known_by").args(IDENTIFIER_KEYS).required(true).multiple(true)))]
 struct NewHost {
     /// Reservation name (lowercase letters, digits, `-` and `.`).
     name: String,
@@ -149,7 +150,7 @@ impl NewHost {
     }
 }
 
-pub(super) async fn act(
+pub(super) async fn run(
     command: &AdminCommand,
     access: &StoreAccess,
     hosts: &HostsCommand,
@@ -173,7 +174,7 @@ pub(super) async fn act(
     }
 }
 
-/// The notation with the options that the network in force defines.
+/// Builds a [`HostNotation`] with the active network's option definitions.
 pub(super) async fn notation(access: &StoreAccess, stale: bool) -> Result<HostNotation, Failure> {
     let request = v1::ShowNetworkRequest { stale, version: 0 };
     Ok(HostNotation::new(
@@ -181,15 +182,15 @@ pub(super) async fn notation(access: &StoreAccess, stale: bool) -> Result<HostNo
     ))
 }
 
-/// All hosts of a CSV file, or the first error in it.
+/// Reads all hosts from a CSV file, failing on the first error.
 pub(crate) fn read_hosts(file: &Path, definitions: &[v1::OptionDefinition]) -> Result<Vec<v1::Host>, String> {
-    let wrong = |why| format!("{}: {why}", file.display());
-    let (text, is_guessed) = sheet::read(file).map_err(wrong)?;
-    let (mut sheet, mut notation) =
-        (sheet::Sheet::new(&text, is_guessed).map_err(wrong)?, HostNotation::new(definitions));
-    let host = |(row, error): (sheet::Row, Option<String>)| match error {
+    let file_error = |why| format!("{}: {why}", file.display());
+    let (text, is_guessed) = csv_file::read(file).map_err(file_error)?;
+    let (mut reader, mut notation) =
+        (csv_file::HostReader::new(&text, is_guessed).map_err(file_error)?, HostNotation::new(definitions));
+    let host = |(row, error): (csv_file::Row, Option<String>)| match error {
         None => Ok(row.host),
         Some(why) => Err(format!("{}:{}: {why}", file.display(), row.line.unwrap_or(0))),
     };
-    std::iter::from_fn(|| sheet.next_row(&mut notation)).map(host).collect()
+    std::iter::from_fn(|| reader.next_row(&mut notation)).map(host).collect()
 }

@@ -1,27 +1,28 @@
-//! Tables as people and spreadsheets save them, and the words for waits. `cluster/tests/integration/admin_hosts.rs` has the commands.
+//! Tests of CSV parsing and of the messages for pending reservations. The commands are tested in
+//! `cluster/tests/integration/admin_hosts.rs`.
 
-use super::sheet::{Sheet, cells};
+use super::csv_file::{HostReader, cells};
 use super::*;
 use crate::config::{NetworkConfig, spreadsheet_text};
 
-/// The hosts of a file, its refusals, and its warnings.
-fn read(octets: impl AsRef<[u8]>) -> (Vec<v1::Host>, Vec<String>, Vec<String>) {
-    let (text, is_guessed) = spreadsheet_text(octets.as_ref()).unwrap();
-    let (mut sheet, mut notation) = (Sheet::new(&text, is_guessed).unwrap(), HostNotation::new(&[]));
+/// Returns the hosts, errors and warnings for a file.
+fn read(bytes: impl AsRef<[u8]>) -> (Vec<v1::Host>, Vec<String>, Vec<String>) {
+    let (text, is_guessed) = spreadsheet_text(bytes.as_ref()).unwrap();
+    let (mut reader, mut notation) = (HostReader::new(&text, is_guessed).unwrap(), HostNotation::new(&[]));
     let (mut hosts, mut refused) = (Vec::new(), Vec::new());
-    while let Some((row, error)) = sheet.next_row(&mut notation) {
+    while let Some((row, error)) = reader.next_row(&mut notation) {
         match error {
             None => hosts.push(row.host),
             Some(why) => refused.push(format!("{}: {why}", row.line.unwrap())),
         }
     }
-    (hosts, refused, sheet.notes().collect())
+    (hosts, refused, reader.warnings().collect())
 }
 
 #[test]
-fn every_form_of_a_table_gives_the_same_host() {
+fn csv_variants_parse_to_same_host() {
     let plain = "name,mac,address\nprinter,52:54:00:0a:34:56,2001:db8::9\n";
-    let fixed = vec!["2001:db8::9".parse::<leasehold_proto::words::Prefix>().unwrap().into()];
+    let fixed = vec!["2001:db8::9".parse::<leasehold_proto::types::Prefix>().unwrap().into()];
     let link_layer = vec![0, 1, 0x52, 0x54, 0, 0xa, 0x34, 0x56];
     let host = v1::Host { name: "printer".into(), link_layer, fixed, ..Default::default() };
     let mut forms = vec![
@@ -55,7 +56,7 @@ fn every_form_of_a_table_gives_the_same_host() {
 }
 
 #[test]
-fn bad_rows_are_named_by_line_and_the_rest_is_read() {
+fn bad_rows_are_reported_by_line_and_skipped() {
     let text = "Title\nname,mac,note\na,525400000001,\"two\nlines\"\n\nb,5.254E+11\nc,1122334455\nA,525400000002\nd,\n\
                 e,525400000003,x,y\nf,525400000004\ng,525400000005,\"open\nh,525400000006,\"shut\"\n";
     for end in ["\n", "\r\n"] {
@@ -70,18 +71,18 @@ fn bad_rows_are_named_by_line_and_the_rest_is_read() {
             "12: unclosed quot",
         ];
         assert!(
-            refused.len() == 6 && refused.iter().zip(reasons).all(|(said, why)| said.starts_with(why)),
+            refused.len() == 6 && refused.iter().zip(reasons).all(|(message, why)| message.starts_with(why)),
             "{refused:?}"
         );
     }
     for (text, why) in [("", "no header"), ("a,525400000001\n", "no header"), ("mac,MAC\n", "two columns")] {
-        assert!(Sheet::new(text, false).err().unwrap().contains(why));
+        assert!(HostReader::new(text, false).err().unwrap().contains(why));
     }
 }
 
 #[test]
-fn names_are_derived_and_a_duid_goes_first_and_each_is_said_once() {
-    let (hosts, _, notes) = read(
+fn derives_names_prefers_duid_and_warns_once() {
+    let (hosts, _, warnings) = read(
         "name,mac,duid,fqdn\nPrinter (2nd floor),525400000001,00030001525400000001\n,x,00030001525400000002\n\
          ,525400000003,,NAS.example.net.\n客人,525400000004\n",
     );
@@ -91,7 +92,10 @@ fn names_are_derived_and_a_duid_goes_first_and_each_is_said_once() {
         ["printer-2nd-floor", "host-00030001525400000002", "nas.example.net", "host-7a61c7be0f76ec90"]
     );
     assert!(hosts[0].link_layer.is_empty());
-    assert!(notes.len() == 2 && notes[0].ends_with("using the DUID (and 1 similar row)"), "{notes:?}");
+    assert!(
+        warnings.len() == 2 && warnings[0].ends_with("using the DUID (and 1 similar row)"),
+        "{warnings:?}"
+    );
 }
 
 #[test]
@@ -116,17 +120,17 @@ fn an_export_reads_back_and_has_no_formula() {
         out.write_record(columns::COLUMNS.map(|(key, _)| key)).unwrap();
         out.write_record(row).unwrap();
         let text = String::from_utf8(out.into_inner().unwrap()).unwrap();
-        let (row, error) = Sheet::new(&text, false).unwrap().next_row(&mut notation).unwrap();
+        let (row, error) = HostReader::new(&text, false).unwrap().next_row(&mut notation).unwrap();
         assert_eq!((error, row.host), (None, host));
     }
 }
 
 #[test]
-fn a_wait_is_as_long_as_what_is_not_heard() {
-    let said = |heard, at_most_ms, holder_is_host| {
+fn wait_estimate_ignores_connected_frontends() {
+    let message = |is_up, at_most_ms, holder_is_host| {
         let obstacles =
-            vec![v1::ObstacleInfo { kind: "frontend".into(), who: "fe-a".into(), heard, at_most_ms }];
-        waits::WaitView::of(v1::WaitInfo {
+            vec![v1::ObstacleInfo { kind: "frontend".into(), who: "fe-a".into(), heard: is_up, at_most_ms }];
+        waits::WaitView::new(v1::WaitInfo {
             host: "h".into(),
             obstacles,
             holder_is_host,
@@ -134,22 +138,22 @@ fn a_wait_is_as_long_as_what_is_not_heard() {
         })
         .line()
     };
-    assert!(said(false, Some(3_600_000), false).contains("within 1h: waiting for frontend fe-a"));
-    assert!(said(true, Some(3_600_000), false).contains("shortly"));
-    assert!(said(false, None, false).contains("only after"));
-    assert!(said(false, None, true).contains("is already in effect"));
+    assert!(message(false, Some(3_600_000), false).contains("within 1h: waiting for frontend fe-a"));
+    assert!(message(true, Some(3_600_000), false).contains("shortly"));
+    assert!(message(false, None, false).contains("only after"));
+    assert!(message(false, None, true).contains("is already in effect"));
     assert!(
-        said(false, Some(3_600_000), true)
+        message(false, Some(3_600_000), true)
             .contains("If the host uses a different DUID, it will take effect within 1h")
     );
 }
 
 #[test]
-fn what_a_spreadsheet_adds_to_a_column_of_ports_is_noticed() {
-    let (hosts, refused, notes) =
+fn detects_spreadsheet_floats_and_totals() {
+    let (hosts, refused, warnings) =
         read("Interface ID,IPv6 address,Lease time\n1001.0,2001:db8::9,1h\nTotal,,1h\n```,,\n");
     assert!(hosts.len() == 1 && refused.len() == 2 && refused[0].contains("a total"), "{refused:?}");
-    assert!(notes.iter().any(|note| note.contains("`1001.0` may be a number")), "{notes:?}");
+    assert!(warnings.iter().any(|warning| warning.contains("`1001.0` may be a number")), "{warnings:?}");
 }
 
 #[test]
@@ -178,7 +182,7 @@ fn addresses_under_an_unknown_title_are_not_dropped() {
 }
 
 #[test]
-fn two_stray_quotation_marks_do_not_swallow_rows_in_silence() {
+fn warns_when_stray_quotes_join_rows() {
     let warns = |rows: &str| {
         format!("{:?}", read(format!("name,mac,notes\n{rows}")).2).contains("join 2 lines into one row")
     };
@@ -187,7 +191,7 @@ fn two_stray_quotation_marks_do_not_swallow_rows_in_silence() {
 }
 
 #[test]
-fn a_unit_in_a_title_counts() {
+fn unit_in_column_title_is_applied() {
     let table = |title: &str, cell: &str| read(format!("mac,{title}\n525400000001,{cell}\n"));
     for (title, cell, secs) in [
         ("Lease time (hours)", "24", 86_400),
@@ -215,8 +219,8 @@ fn a_unit_in_a_title_counts() {
 }
 
 #[test]
-fn a_host_above_the_header_is_not_left_out_in_silence() {
-    let (hosts, _, notes) = read("Printers 2026,\na,525400000001\nname,mac\nz,525400000002\n");
-    assert_eq!((hosts.len(), notes.len()), (1, 1));
-    assert!(notes[0].contains("ignoring line 2 above the header"), "{notes:?}");
+fn warns_about_host_above_header() {
+    let (hosts, _, warnings) = read("Printers 2026,\na,525400000001\nname,mac\nz,525400000002\n");
+    assert_eq!((hosts.len(), warnings.len()), (1, 1));
+    assert!(warnings[0].contains("ignoring line 2 above the header"), "{warnings:?}");
 }

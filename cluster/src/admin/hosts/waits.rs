@@ -1,33 +1,32 @@
-//! Reservations that wait to begin or to end: asks the store for them, and says for whom they wait and how long.
+//! Queries and describes pending reservation changes: what blocks them and for how long.
 
 use std::time::{Duration, Instant};
 
-use leasehold_proto::time::span_words;
+use leasehold_proto::time::format_millis;
+use leasehold_proto::types::Duid;
 use leasehold_proto::v1;
-use leasehold_proto::words::Duid;
-use leasehold_store_core::machine::HOSTS_AT_ONCE;
+use leasehold_store_core::machine::HOSTS_PER_COMMAND;
 use serde::Serialize;
 
 use crate::admin::connect::{AdminError, StoreAccess};
-use crate::admin::view::{prefix_text, some};
+use crate::admin::view::{non_empty, prefix_text};
 use crate::output;
 
 /// How long a command waits for connected frontends to acknowledge its change.
-const PATIENCE: Duration = Duration::from_secs(3);
-/// The pause between two queries to the store.
-const PAUSE: Duration = Duration::from_millis(100);
+const TIMEOUT: Duration = Duration::from_secs(3);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// At most this many waits are printed after a change.
-const TOLD_MAX: usize = 20;
+const PRINTED_MAX: usize = 20;
 
-/// One reservation that waits.
+/// A pending reservation change.
 #[derive(Debug, Serialize)]
 pub(in crate::admin) struct WaitView {
     reserved: String,
-    /// `None`: the reservation ends.
+    /// `None` if the reservation is being removed.
     host: Option<String>,
     /// The client that has the address. If it is the host, it keeps the address during the wait.
     holder_duid: Option<String>,
-    /// The holder is certainly the host.
+    /// Whether that client is known to be the host.
     served: bool,
     /// `None`: until an operator acts.
     at_most_ms: Option<u64>,
@@ -47,17 +46,17 @@ fn longest<'o>(obstacles: impl IntoIterator<Item = &'o ObstacleView>) -> Option<
 }
 
 impl WaitView {
-    pub(super) fn of(info: v1::WaitInfo) -> Self {
+    pub(super) fn new(info: v1::WaitInfo) -> Self {
         let obstacle = |v1::ObstacleInfo { kind, who, heard, at_most_ms }| ObstacleView {
             kind,
-            who: some(&who),
+            who: non_empty(&who),
             heard,
             at_most_ms,
         };
         let waits_for: Vec<_> = info.obstacles.into_iter().map(obstacle).collect();
         Self {
             reserved: info.prefix.as_ref().map(prefix_text).unwrap_or_default(),
-            host: some(&info.host),
+            host: non_empty(&info.host),
             holder_duid: Duid::new(&info.holder_duid).ok().map(|duid| duid.to_string()),
             served: info.holder_is_host,
             at_most_ms: longest(&waits_for),
@@ -72,7 +71,7 @@ impl WaitView {
         };
         let when = match longest(self.waits_for.iter().filter(|obstacle| !obstacle.heard)) {
             Some(0) => "shortly".to_owned(),
-            Some(ms) => format!("within {}", span_words(ms)),
+            Some(ms) => format!("within {}", format_millis(ms)),
             None => "only after `leasehold admin frontend declare-down` or `leasehold admin lease free`"
                 .to_owned(),
         };
@@ -84,7 +83,7 @@ impl WaitView {
             );
         }
         let mut line = format!("{subject} {verb} {when}");
-        let mut reasons: Vec<String> = self.waits_for.iter().map(ObstacleView::words).collect();
+        let mut reasons: Vec<String> = self.waits_for.iter().map(ObstacleView::describe).collect();
         reasons.dedup();
         if !reasons.is_empty() {
             line += &format!(": waiting for {}", reasons.join(", and for "));
@@ -101,7 +100,7 @@ impl WaitView {
 }
 
 impl ObstacleView {
-    fn words(&self) -> String {
+    fn describe(&self) -> String {
         let who = self.who.as_deref().unwrap_or_default();
         match self.kind.as_str() {
             "lease" => format!("the lease of client {who} to end"),
@@ -116,57 +115,57 @@ impl ObstacleView {
     }
 }
 
-/// All reservations that wait.
+/// Fetches all pending reservation changes.
 pub(super) async fn all(access: &StoreAccess, stale: bool) -> Result<Vec<v1::WaitInfo>, AdminError> {
     let mut request = v1::ListReservationWaitsRequest { stale, ..Default::default() };
     let mut waits = Vec::new();
     loop {
-        let piece =
+        let chunk =
             access.call(async |mut store| store.list_reservation_waits(request.clone()).await).await?;
-        waits.extend(piece.waits);
-        request.after = piece.next;
+        waits.extend(chunk.waits);
+        request.after = chunk.next;
         if request.after.is_none() {
             return Ok(waits);
         }
     }
 }
 
-/// The reservations in `among` that still wait after the frontends had a moment to acknowledge. `None` if the store
-/// cannot be asked; that is no failure, since the change was made.
+/// Waits briefly for the frontends to acknowledge, then returns the reservations in `among` that are still pending. A
+/// failed query returns `None` rather than an error, since the change itself succeeded.
 pub(in crate::admin) async fn after_change(
     access: &StoreAccess,
     mut among: Vec<v1::Prefix>,
 ) -> Option<Vec<WaitView>> {
     among.sort_by(|a, b| (&a.address, a.length_bits).cmp(&(&b.address, b.length_bits)));
     among.dedup();
-    let began = Instant::now();
+    let start = Instant::now();
     loop {
         let mut waits = Vec::new();
-        for piece in among.chunks(HOSTS_AT_ONCE) {
-            let request = v1::ListReservationWaitsRequest { among: piece.to_vec(), ..Default::default() };
-            let answer =
+        for chunk in among.chunks(HOSTS_PER_COMMAND) {
+            let request = v1::ListReservationWaitsRequest { among: chunk.to_vec(), ..Default::default() };
+            let response =
                 access.call(async |mut store| store.list_reservation_waits(request.clone()).await).await;
-            let unknown = |error| {
-                output::tell(format_args!(
+            let warn = |error| {
+                output::eprint(format_args!(
                     "run `leasehold admin hosts --waiting` to see when the change takes effect; the check \
                      failed: {error}"
                 ))
             };
-            waits.extend(answer.map_err(unknown).ok()?.waits);
+            waits.extend(response.map_err(warn).ok()?.waits);
         }
         let is_brief =
             |wait: &v1::WaitInfo| wait.obstacles.is_empty() || wait.obstacles.iter().any(|o| o.heard);
-        if !waits.iter().any(is_brief) || began.elapsed() >= PATIENCE {
-            return Some(waits.into_iter().map(WaitView::of).collect());
+        if !waits.iter().any(is_brief) || start.elapsed() >= TIMEOUT {
+            return Some(waits.into_iter().map(WaitView::new).collect());
         }
         among = waits.into_iter().filter_map(|wait| wait.prefix).collect();
-        tokio::time::sleep(PAUSE).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
-/// The text that says when a change takes effect.
+/// Describes when a change takes effect.
 pub(in crate::admin) fn summary(waits: &[WaitView]) -> String {
-    let mut lines: Vec<String> = waits.iter().take(TOLD_MAX).map(WaitView::line).collect();
+    let mut lines: Vec<String> = waits.iter().take(PRINTED_MAX).map(WaitView::line).collect();
     match waits.len() - lines.len() {
         _ if waits.is_empty() => lines.push("Reservation changes are in effect.".to_owned()),
         0 => {}

@@ -1,8 +1,7 @@
-//! `leasehold admin network`: puts a network file in force, and looks at what is and was in force.
+//! `leasehold admin network`: applies network files and inspects current and past versions.
 //!
-//! The store checks a change first, and the command prints it before it is made. If clients would lose their leases or
-//! their server, a person at a terminal is asked. Scripts are asked nothing. Going back to an earlier version is the
-//! same as applying a file with its text.
+//! A change is validated by the store and printed before it is applied. If clients would lose their leases or their
+//! server, an interactive run asks for confirmation. A rollback applies the old version as if it were a file.
 
 mod apply;
 pub(super) mod frontends;
@@ -18,9 +17,9 @@ use leasehold_proto::network::{Network, NetworkError};
 use leasehold_proto::v1;
 
 use super::connect::{AdminError, StoreAccess};
-use super::{AdminCommand, print, print_all};
+use super::{AdminCommand, render, render_list};
 use crate::config::{
-    Checked, ConfigErrors, NetworkConfig, differences, in_place_of, network_toml, network_view,
+    Checked, ConfigErrors, NetworkConfig, differences, network_toml, network_view, resolve_against,
 };
 use crate::exit::{ExitKind, Failure};
 use apply::apply;
@@ -98,36 +97,35 @@ pub(super) struct ApplyOptions {
     yes: bool,
 }
 
-/// A configuration that is compared.
+/// One side of a diff.
 #[derive(Clone, Debug)]
-enum Subject {
-    /// A version. 0 is what is in force.
+enum DiffSource {
+    /// A stored version; 0 is the active one.
     Version(u64),
-    /// What a file says.
     File(Box<v1::Network>),
 }
 
-impl Subject {
+impl DiffSource {
     /// Reads a file if the text is neither a version nor `current`.
     fn read(text: &str) -> Result<Self, Failure> {
         Ok(match text.parse() {
             Ok(version) if version > 0 => Self::Version(version),
             _ if text == "current" => Self::Version(0),
             _ => Self::File(Box::new(
-                NetworkConfig::check(text.as_ref()).map_err(wrong_file)?.config.to_wire(),
+                NetworkConfig::check(text.as_ref()).map_err(config_error)?.config.to_wire(),
             )),
         })
     }
 
     async fn network(self, access: &StoreAccess, stale: bool) -> Result<v1::Network, Failure> {
         match self {
-            Self::Version(version) => Ok(version_of(access, version, stale).await?),
+            Self::Version(version) => Ok(fetch_version(access, version, stale).await?),
             Self::File(network) => Ok(*network),
         }
     }
 }
 
-pub(super) async fn act(
+pub(super) async fn run(
     command: &AdminCommand,
     access: &StoreAccess,
     action: &NetworkAction,
@@ -136,38 +134,38 @@ pub(super) async fn act(
     match action {
         NetworkAction::Apply { file, how } => {
             // Read before any call, so that errors in the file are reported even if no store node can be reached.
-            let file = NetworkConfig::check(file).map_err(wrong_file)?;
+            let file = NetworkConfig::check(file).map_err(config_error)?;
             apply(command, access, &file, how, how.note.clone().unwrap_or_default()).await
         }
         NetworkAction::Rollback { version, how } => {
-            let file = as_file(&version_of(access, *version, false).await?)?;
+            let file = as_file(&fetch_version(access, *version, false).await?)?;
             let note = how.note.clone().unwrap_or_else(|| format!("rollback to version {version}"));
             apply(command, access, &file, how, note).await
         }
         NetworkAction::Show { version } => {
-            let shown = version_of(access, version.unwrap_or(0), stale).await?;
-            let network = understood(Network::from_wire(&shown))?;
-            let file = network_toml(&network).map_err(other)?;
-            print(command, &network_view(&network), |_| file)
+            let stored = fetch_version(access, version.unwrap_or(0), stale).await?;
+            let network = require_valid(Network::from_wire(&stored))?;
+            let file = network_toml(&network).map_err(other_error)?;
+            render(command, &network_view(&network), |_| file)
         }
         NetworkAction::History => {
             let request = v1::ListNetworkVersionsRequest { stale };
-            let answer = access.call(async |mut store| store.list_network_versions(request).await).await?;
-            print_all(command, &answer.versions, view::version, view::versions)
+            let response = access.call(async |mut store| store.list_network_versions(request).await).await?;
+            render_list(command, &response.versions, view::version, view::versions)
         }
         NetworkAction::Diff { from, to } => {
             // Files first, as above.
-            let (old, new) = (Subject::read(from)?, Subject::read(to)?);
+            let (old, new) = (DiffSource::read(from)?, DiffSource::read(to)?);
             let (old, new) = (old.network(access, stale).await?, new.network(access, stale).await?);
-            let (before, after) = (in_place_of(&new, old.clone()), in_place_of(&old, new));
-            let found = differences(&understood(before)?, &understood(after)?);
-            print(command, &found, |found| view::differences(found, usize::MAX))
+            let (before, after) = (resolve_against(&new, old.clone()), resolve_against(&old, new));
+            let diff = differences(&require_valid(before)?, &require_valid(after)?);
+            render(command, &diff, |diff| view::differences(diff, usize::MAX))
         }
     }
 }
 
-/// A version of the configuration as the store has it. 0 is what is in force.
-pub(super) async fn version_of(
+/// Fetches a version of the configuration; 0 selects the active one.
+pub(super) async fn fetch_version(
     access: &StoreAccess,
     version: u64,
     stale: bool,
@@ -183,26 +181,29 @@ pub(super) async fn version_of(
 
 /// A version as the text of a network file.
 pub(super) fn as_text(stored: &v1::Network) -> Result<String, Failure> {
-    network_toml(&understood(Network::from_wire(stored))?).map_err(other)
+    network_toml(&require_valid(Network::from_wire(stored))?).map_err(other_error)
 }
 
 /// A version as if it were read from a file.
 fn as_file(stored: &v1::Network) -> Result<Checked<NetworkConfig>, Failure> {
-    NetworkConfig::check_text(&format!("version {}", stored.version), &as_text(stored)?).map_err(wrong_file)
+    NetworkConfig::check_text(&format!("version {}", stored.version), &as_text(stored)?).map_err(config_error)
 }
 
-/// A configuration that came from the store.
-pub(super) fn understood(read: Result<Network, Vec<NetworkError>>) -> Result<Network, Failure> {
-    read.map_err(|errors| {
+/// Converts validation errors in a configuration from the store into a [`Failure`].
+pub(super) fn require_valid(result: Result<Network, Vec<NetworkError>>) -> Result<Network, Failure> {
+    result.map_err(|errors| {
         let list: Vec<String> = errors.iter().map(ToString::to_string).collect();
-        other(format!("this release cannot read the store's network configuration: {}", list.join("; ")))
+        other_error(format!(
+            "this release cannot read the store's network configuration: {}",
+            list.join("; ")
+        ))
     })
 }
 
-pub(super) fn wrong_file(errors: ConfigErrors) -> Failure {
+pub(super) fn config_error(errors: ConfigErrors) -> Failure {
     Failure::new(ExitKind::Configuration, errors)
 }
 
-fn other(error: impl std::fmt::Display) -> Failure {
+fn other_error(error: impl std::fmt::Display) -> Failure {
     Failure::new(ExitKind::Other, error)
 }

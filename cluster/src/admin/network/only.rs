@@ -1,20 +1,20 @@
-//! `--only`: the part of a file that concerns the clients of one relationship, on top of what is in force.
+//! `--only`: merges one relationship's changes from a file into the active configuration.
 //!
-//! One network is in force for all frontends. So the part is a version like any other, and what all relationships share
-//! stays as it is.
+//! All frontends share one configuration, so the result is an ordinary version. Settings shared between relationships
+//! are unchanged.
 
 use std::collections::BTreeMap;
 
 use leasehold_proto::options::enterprise_of;
+use leasehold_proto::types::did_you_mean;
 use leasehold_proto::v1;
-use leasehold_proto::words::did_you_mean;
 
 /// Returns `old` with these parts of `new`: the relationship, its pools, the links on which only it has pools, and
 /// added option definitions. Changed global options are written into those links. Neither network has store ids.
-pub(super) fn part(name: &str, old: &v1::Network, new: &v1::Network) -> Result<v1::Network, String> {
+pub(super) fn merge(name: &str, old: &v1::Network, new: &v1::Network) -> Result<v1::Network, String> {
     if old.relationships.iter().chain(&new.relationships).all(|r| r.name != name) {
-        let meant = did_you_mean(name, new.relationships.iter().map(|r| r.name.as_str()));
-        return Err(format!("there is no [[relationship]] `{name}`{meant}"));
+        let suggestion = did_you_mean(name, new.relationships.iter().map(|r| r.name.as_str()));
+        return Err(format!("there is no [[relationship]] `{name}`{suggestion}"));
     }
     let (before, after) = (pools_of_others(old, name), pools_of_others(new, name));
     if let Some(pool) = before.keys().chain(after.keys()).find(|pool| before.get(*pool) != after.get(*pool)) {
@@ -28,17 +28,17 @@ pub(super) fn part(name: &str, old: &v1::Network, new: &v1::Network) -> Result<v
         let mut pools = old.pools.iter().chain(&new.pools).filter(|pool| pool.link == *link).peekable();
         pools.peek().is_some() && pools.all(|pool| is_own(&pool.name))
     };
-    let mut part = old.clone();
-    take(&mut part.relationships, &new.relationships, |r| &r.name, |other| other == name);
-    take(&mut part.pools, &new.pools, |pool| &pool.name, is_own);
-    take(&mut part.links, &new.links, |link| &link.name, is_own_link);
-    take(
-        &mut part.definitions,
+    let mut merged = old.clone();
+    replace_selected(&mut merged.relationships, &new.relationships, |r| &r.name, |other| other == name);
+    replace_selected(&mut merged.pools, &new.pools, |pool| &pool.name, is_own);
+    replace_selected(&mut merged.links, &new.links, |link| &link.name, is_own_link);
+    replace_selected(
+        &mut merged.definitions,
         &new.definitions,
         |d| &d.name,
         |name| old.definitions.iter().all(|d| d.name != *name),
     );
-    for link in part.links.iter_mut().filter(|link| is_own_link(&link.name)) {
+    for link in merged.links.iter_mut().filter(|link| is_own_link(&link.name)) {
         let (before, mut options) = (by_code(old.options.as_ref()), by_code(new.options.as_ref()));
         options.retain(|code, instances| before.get(code) != Some(instances));
         options.extend(by_code(link.options.as_ref()));
@@ -46,10 +46,10 @@ pub(super) fn part(name: &str, old: &v1::Network, new: &v1::Network) -> Result<v
             link.options.get_or_insert_default().options = options.into_values().flatten().collect();
         }
     }
-    Ok(part)
+    Ok(merged)
 }
 
-/// The pools of all other relationships, by name: each with its relationship and what it leases.
+/// Maps the name of each pool of another relationship to its owner, link and address range.
 fn pools_of_others<'n>(
     network: &'n v1::Network,
     name: &str,
@@ -65,19 +65,19 @@ fn pools_of_others<'n>(
         .collect()
 }
 
-/// Puts the chosen items of `new` into the places of the chosen ones of `items`.
-fn take<T: Clone>(
+/// Replaces the selected entries of `items` with the selected entries of `new`, keeping their positions.
+fn replace_selected<T: Clone>(
     items: &mut Vec<T>,
     new: &[T],
     name: fn(&T) -> &String,
-    is_chosen: impl Fn(&String) -> bool,
+    is_selected: impl Fn(&String) -> bool,
 ) {
-    let mut chosen = new.iter().filter(|item| is_chosen(name(item))).cloned();
+    let mut selected = new.iter().filter(|item| is_selected(name(item))).cloned();
     *items = items
         .drain(..)
-        .filter_map(|item| if is_chosen(name(&item)) { chosen.next() } else { Some(item) })
+        .filter_map(|item| if is_selected(name(&item)) { selected.next() } else { Some(item) })
         .collect();
-    items.extend(chosen);
+    items.extend(selected);
 }
 
 /// Groups options by code and enterprise. A more specific scope replaces a group as a whole.

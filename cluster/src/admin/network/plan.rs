@@ -1,4 +1,4 @@
-//! A change of the network that the store has checked: what it would do, and doing it.
+//! Plans a network change with a dry run on the store, and applies it.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -7,29 +7,31 @@ use leasehold_proto::network::Network;
 use leasehold_proto::v1;
 
 use super::view::AppliedView;
-use super::{as_file, only, understood, unserved, version_of};
+use super::{as_file, fetch_version, only, require_valid, unserved};
 use crate::admin::connect::{AdminError, StoreAccess};
 use crate::admin::hosts::waits;
-use crate::config::{Checked, ConfigError, NetworkConfig, differences, in_place_of};
+use crate::config::{Checked, ConfigError, NetworkConfig, differences, resolve_against};
 use crate::exit::{ExitKind, Failure};
 
-const OLD_LEADER: &str = "warning: the store's leader runs release 0.1.0, which ignores unknown keys and \
+const OLD_LEADER_WARNING: &str = "warning: the store's leader runs release 0.1.0, which ignores unknown keys and \
     assigns new addresses to the clients of any pool that is renamed, moved or resized. Finish the \
     upgrade first";
 
-/// The network in force, if there is one. Waits a moment for a leader: a site's first network is applied just after its
-/// nodes were started.
-pub(in crate::admin) async fn in_force(access: &StoreAccess) -> Result<Option<v1::Network>, AdminError> {
-    const LEADER_WITHIN: Duration = Duration::from_secs(5);
-    let began = Instant::now();
+/// Fetches the active configuration, if any. Waits briefly for a leader, because the first configuration is often
+/// applied right after the nodes start.
+pub(in crate::admin) async fn active_network(
+    access: &StoreAccess,
+) -> Result<Option<v1::Network>, AdminError> {
+    const LEADER_TIMEOUT: Duration = Duration::from_secs(5);
+    let start = Instant::now();
     loop {
-        match version_of(access, 0, false).await {
+        match fetch_version(access, 0, false).await {
             Ok(network) => return Ok(Some(network)),
             Err(AdminError::NotFound { .. }) => return Ok(None),
-            Err(AdminError::Unable { .. }) if began.elapsed() < LEADER_WITHIN => {}
+            Err(AdminError::Unavailable { .. }) if start.elapsed() < LEADER_TIMEOUT => {}
             Err(error) => return Err(error),
         }
-        tokio::time::sleep(LEADER_WITHIN / 25).await;
+        tokio::time::sleep(LEADER_TIMEOUT / 25).await;
     }
 }
 
@@ -37,18 +39,18 @@ pub(in crate::admin) struct Plan {
     pub(in crate::admin) change: AppliedView,
     pub(in crate::admin) warnings: Vec<String>,
     pub(in crate::admin) file_warnings: Vec<ConfigError>,
-    /// Whether clients lose their leases or their server, or whether that cannot be ruled out.
-    pub(in crate::admin) is_felt: bool,
-    /// The version that is changed; 0 if there is none.
+    /// Set if clients would lose their leases or their server, or if that cannot be ruled out.
+    pub(in crate::admin) is_disruptive: bool,
+    /// The version being replaced; 0 if there is none.
     pub(in crate::admin) based_on: u64,
     request: v1::ApplyNetworkRequest,
-    /// The addresses and prefixes of the hosts that come, go or change.
+    /// The addresses and prefixes of added, removed or changed hosts.
     reserved: Vec<v1::Prefix>,
 }
 
 impl Plan {
-    /// Changes nothing. `only` names the one relationship that is taken from the file.
-    pub(in crate::admin) async fn make(
+    /// Builds the plan without changing anything. `only` restricts it to one relationship.
+    pub(in crate::admin) async fn new(
         access: &StoreAccess,
         file: &Checked<NetworkConfig>,
         expected_version: u64,
@@ -61,84 +63,84 @@ impl Plan {
             dry_run: true,
             note,
         };
-        let in_force = in_force(access).await?;
+        let active = active_network(access).await?;
         let mut left_out = Vec::new();
         if let Some(name) = only {
             let refused =
                 |why: String| Failure::new(ExitKind::Configuration, format!("--only {name}: {why}"));
-            let old = in_force.as_ref().ok_or_else(|| {
+            let old = active.as_ref().ok_or_else(|| {
                 refused("there is no network configuration yet; apply the whole file".into())
             })?;
-            let part =
-                only::part(name, &as_file(old)?.config.to_wire(), &file.config.to_wire()).map_err(refused)?;
-            // If the part is not consistent, the store says why.
+            let part = only::merge(name, &as_file(old)?.config.to_wire(), &file.config.to_wire())
+                .map_err(refused)?;
+            // If the merged configuration is invalid, the store reports the error.
             if let (Ok(part), Ok(whole)) =
-                (in_place_of(old, part.clone()), in_place_of(old, file.config.to_wire()))
+                (resolve_against(old, part.clone()), resolve_against(old, file.config.to_wire()))
             {
                 left_out = differences(&part, &whole);
             }
             request.network = Some(part);
             request.note = format!("{} (only {name})", request.note).trim_start().to_owned();
-            // Everything outside the part was copied from this version, so it must still be in force.
+            // The rest of the configuration was copied from this version, so it must still be active.
             if expected_version == 0 {
                 request.expected_version = old.version;
             }
         }
         let wanted = request.network.clone().unwrap_or_default();
-        let reserved = changed_reservations(in_force.as_ref().map_or(&[], |old| &old.hosts), &wanted.hosts);
+        let reserved = changed_reservations(active.as_ref().map_or(&[], |old| &old.hosts), &wanted.hosts);
         let planned = access.call(async |mut store| store.apply_network(request.clone()).await).await?;
         if !planned.counts_changes && wanted.classes.iter().any(|class| !class.test.is_empty()) {
             let message = "the leader runs release 0.1.0, which drops class `test` keys; upgrade it first";
             return Err(Failure::new(ExitKind::Refused, message));
         }
-        let mut change = AppliedView { left_out, ..AppliedView::of(&planned, true) };
+        let mut change = AppliedView { left_out, ..AppliedView::new(&planned, true) };
         let mut warnings = Vec::new();
-        let mut is_felt = !planned.changes.is_empty();
-        if let Some(old) = &in_force {
-            let new = understood(in_place_of(old, wanted));
-            match understood(Network::from_wire(old)).and_then(|old| Ok((old, new?))) {
+        let mut is_disruptive = !planned.changes.is_empty();
+        if let Some(old) = &active {
+            let new = require_valid(resolve_against(old, wanted));
+            match require_valid(Network::from_wire(old)).and_then(|old| Ok((old, new?))) {
                 Ok((old, new)) => {
                     change.differences = Some(differences(&old, &new));
-                    match unserved::ask(access, &old, &new).await {
+                    match unserved::check(access, &old, &new).await {
                         Ok(lines) => change.unserved = lines,
                         Err(error) => {
                             warnings.push(format!(
                                 "cannot check whether all clients will have a running frontend: {error}"
                             ));
-                            is_felt = true;
+                            is_disruptive = true;
                         }
                     }
-                    is_felt |= changes_server(&old, &new) || !change.unserved.is_empty();
+                    is_disruptive |= changes_server(&old, &new) || !change.unserved.is_empty();
                 }
-                // The store has accepted the file, and its check is the one that counts.
+                // Only a warning: the store has accepted the file, and its validation is authoritative.
                 Err(error) => {
                     warnings.push(format!("cannot determine what will change: {error}"));
-                    is_felt = true;
+                    is_disruptive = true;
                 }
             }
         }
         if !planned.counts_changes && change.differences.as_ref().is_some_and(|lines| !lines.is_empty()) {
-            warnings.push(OLD_LEADER.to_owned());
-            is_felt = true;
+            warnings.push(OLD_LEADER_WARNING.to_owned());
+            is_disruptive = true;
         }
         warnings.extend(planned.warnings);
         let file_warnings = [file.warnings.clone(), unseen_frontends(access, file).await].concat();
-        let based_on = in_force.map_or(0, |network| network.version);
-        Ok(Self { change, warnings, file_warnings, is_felt, based_on, request, reserved })
+        let based_on = active.map_or(0, |network| network.version);
+        Ok(Self { change, warnings, file_warnings, is_disruptive, based_on, request, reserved })
     }
 
-    /// Puts it in force. If a person has agreed to a change of one version, no other version is changed.
-    pub(in crate::admin) async fn carry_out(
+    /// Applies the plan. If `confirmed_version` is set, fails unless that version is still active.
+    pub(in crate::admin) async fn apply(
         self,
         access: &StoreAccess,
-        agreed_to: Option<u64>,
+        confirmed_version: Option<u64>,
     ) -> Result<AppliedView, Failure> {
-        let expected_version = agreed_to.unwrap_or(self.request.expected_version);
+        let expected_version = confirmed_version.unwrap_or(self.request.expected_version);
         let request = v1::ApplyNetworkRequest { dry_run: false, expected_version, ..self.request };
-        let answer = access.call(async |mut store| store.apply_network(request.clone()).await).await?;
-        let mut change = AppliedView { version: answer.version, dry_run: false, ..self.change };
+        let response = access.call(async |mut store| store.apply_network(request.clone()).await).await?;
+        let mut change = AppliedView { version: response.version, dry_run: false, ..self.change };
         if !self.reserved.is_empty() {
-            change.waits = waits::after_change(&access.staying(), self.reserved).await;
+            change.waits = waits::after_change(&access.sticky(), self.reserved).await;
         }
         Ok(change)
     }
@@ -161,12 +163,13 @@ fn changes_server(old: &Network, new: &Network) -> bool {
     new.relationships.iter().any(|r| duids.get(&r.name).is_some_and(|duid| **duid != r.server_duid))
 }
 
-/// Warnings about frontends that a network names and the store has not seen yet. None if the store cannot be asked.
+/// Warns about configured frontends that have never connected. Empty if the query fails.
 async fn unseen_frontends(access: &StoreAccess, file: &Checked<NetworkConfig>) -> Vec<ConfigError> {
     let request = v1::ListFrontendsRequest { stale: false };
-    let answer = access.call(async |mut store| store.list_frontends(request).await).await;
-    // The store also lists frontends that it knows from the network alone. They have no session yet.
-    let has_come = |frontend: &v1::FrontendInfo| frontend.epoch != 0;
-    let seen = answer.map(|answer| answer.frontends.into_iter().filter(has_come).map(|f| f.name).collect());
+    let response = access.call(async |mut store| store.list_frontends(request).await).await;
+    // The list includes frontends that are configured but have no session yet.
+    let has_session = |frontend: &v1::FrontendInfo| frontend.epoch != 0;
+    let seen =
+        response.map(|response| response.frontends.into_iter().filter(has_session).map(|f| f.name).collect());
     seen.map(|seen| file.unseen_frontends(&seen)).unwrap_or_default()
 }

@@ -7,8 +7,8 @@ use leasehold_proto::v1;
 
 use crate::admin::connect::{AdminError, StoreAccess};
 
-/// A line for each relationship whose clients nobody would serve.
-pub(super) async fn ask(
+/// Returns a warning for each relationship whose clients would have no server.
+pub(super) async fn check(
     access: &StoreAccess,
     old: &Network,
     new: &Network,
@@ -20,32 +20,33 @@ pub(super) async fn ask(
 }
 
 fn lines(old: &Network, new: &Network, sessions: &[v1::FrontendInfo], pools: &[v1::PoolInfo]) -> Vec<String> {
-    // The store rejects a frontend that the network in force leaves out, so it may be running without being heard.
+    // The store rejects frontends missing from the active configuration, so they may be running although they appear
+    // down.
     let before = old.to_wire();
-    let is_left_out = |name: &String| {
+    let is_unconfigured = |name: &String| {
         !before.relationships.iter().any(|r| r.primary == *name || r.secondary == *name)
             && !before.auto.iter().any(|auto| auto.frontends.contains(name))
     };
     let open = sessions.iter().filter(|s| {
         s.current
-            && (s.live || is_left_out(&s.name))
+            && (s.live || is_unconfigured(&s.name))
             && !(s.draining || s.closed || s.ended || s.declared_down)
     });
     let running: BTreeSet<&str> = open.map(|session| session.name.as_str()).collect();
     let mut active = BTreeMap::<&str, u64>::new();
     for pool in pools {
-        let whole = leasehold_proto::network::auto::written_name(&pool.name);
+        let base_name = leasehold_proto::network::auto::configured_name(&pool.name);
         let count = pool.leases.iter().find(|count| count.state() == v1::LeaseState::Active);
-        *active.entry(whole).or_default() += count.map_or(0, |count| count.count);
+        *active.entry(base_name).or_default() += count.map_or(0, |count| count.count);
     }
     let line = |subject: &str, frontends: Vec<&str>, has_pool: &dyn Fn(&String) -> bool| {
         if frontends.iter().any(|name| running.contains(name)) {
             return None;
         }
         // Pools are matched by their addresses, since their names may have changed.
-        let heirs: Vec<_> = new.pools.iter().filter(|pool| has_pool(&pool.name)).collect();
+        let successors: Vec<_> = new.pools.iter().filter(|pool| has_pool(&pool.name)).collect();
         let before =
-            old.pools.iter().filter(|old| heirs.iter().any(|new| new.geometry.overlaps(&old.geometry)));
+            old.pools.iter().filter(|old| successors.iter().any(|new| new.geometry.overlaps(&old.geometry)));
         let leases: u64 = before.filter_map(|pool| active.get(pool.name.as_str())).sum();
         let names = frontends.join(", ");
         (leases > 0).then(|| {
@@ -56,16 +57,16 @@ fn lines(old: &Network, new: &Network, sessions: &[v1::FrontendInfo], pools: &[v
         })
     };
     let wire = new.to_wire();
-    let written = wire.relationships.iter().filter_map(|r| {
+    let configured = wire.relationships.iter().filter_map(|r| {
         let partners = [r.primary.as_str(), &r.secondary].into_iter().filter(|name| !name.is_empty());
         line(&format!("relationship {}", r.name), partners.collect(), &|pool| r.pools.contains(pool))
     });
-    let is_left = |pool: &String| wire.relationships.iter().all(|r| !r.pools.contains(pool));
+    let is_auto_pool = |pool: &String| wire.relationships.iter().all(|r| !r.pools.contains(pool));
     let auto = wire
         .auto
         .as_ref()
-        .and_then(|auto| line("auto", auto.frontends.iter().map(String::as_str).collect(), &is_left));
-    written.chain(auto).collect()
+        .and_then(|auto| line("auto", auto.frontends.iter().map(String::as_str).collect(), &is_auto_pool));
+    configured.chain(auto).collect()
 }
 
 #[cfg(test)]
@@ -74,7 +75,7 @@ mod tests {
     use crate::config::NetworkConfig;
 
     #[test]
-    fn leases_that_are_left_without_a_running_frontend_are_told() {
+    fn warns_about_leases_without_running_frontend() {
         let network = |pool: &str, servers: &str| {
             let text = format!(
                 "link = [{{ name = 'lan', prefixes = ['2001:db8::/64'] }}]\n\
@@ -87,7 +88,7 @@ mod tests {
                 "relationship = [{{ name = 'r', primary = 'fa', secondary = '{second}', pools = ['q'] }}]"
             )
         };
-        let said = |servers: &str, count| {
+        let warning = |servers: &str, count| {
             let session =
                 v1::FrontendInfo { name: "fe-b".into(), current: true, live: true, ..Default::default() };
             let crashed = v1::FrontendInfo { name: "fa".into(), live: false, ..session.clone() };
@@ -102,8 +103,10 @@ mod tests {
             )
             .concat()
         };
-        assert!(said(&pair("fb"), 7).starts_with("relationship r: clients will have no server (7 leases)"));
-        assert!(said("auto.frontends = ['fb']", 7).starts_with("auto: clients will have no server"));
-        assert_eq!(said(&pair("fe-b"), 7) + &said(&pair("fb"), 0), "");
+        assert!(
+            warning(&pair("fb"), 7).starts_with("relationship r: clients will have no server (7 leases)")
+        );
+        assert!(warning("auto.frontends = ['fb']", 7).starts_with("auto: clients will have no server"));
+        assert_eq!(warning(&pair("fe-b"), 7) + &warning(&pair("fb"), 0), "");
     }
 }

@@ -1,4 +1,4 @@
-//! What `network` prints: what changes, what becomes of leases, and the versions; for people and for programs.
+//! Output of `admin network`: diffs, effects on leases, and the version history.
 
 use leasehold_proto::v1;
 use serde::Serialize;
@@ -7,23 +7,23 @@ use time::format_description::well_known::Rfc3339;
 
 use crate::admin::hosts::waits::{self, WaitView};
 use crate::admin::table::{dash_if_empty, or_dash, table, text};
-use crate::admin::view::{JsonRecord, some};
-use crate::output::harmless;
+use crate::admin::view::{JsonRecord, non_empty};
+use crate::output::sanitize;
 
 /// The outcome of `network apply`.
 #[derive(Debug, Serialize)]
 pub(in crate::admin) struct AppliedView {
     pub(in crate::admin) version: u64,
     pub(super) dry_run: bool,
-    /// The pools in force until now whose clients will notice the change.
+    /// Existing pools whose clients are affected.
     pub(super) changes: Vec<PoolChangeView>,
-    /// What changes, a line each. `None` if nothing was in force before.
+    /// One line per change. `None` for the first configuration.
     pub(in crate::admin) differences: Option<Vec<String>>,
     /// The relationships with leases that no running frontend would serve, a line each.
     pub(super) unserved: Vec<String>,
-    /// With `--only`: what the whole file would change besides.
+    /// The changes skipped because of `--only`.
     pub(super) left_out: Vec<String>,
-    /// The changed reservations that wait. `None` if none changed, or if that is not known.
+    /// Pending reservation changes. `None` if no reservation changed or the query failed.
     pub(super) waits: Option<Vec<WaitView>>,
 }
 
@@ -39,7 +39,7 @@ pub(super) struct PoolChangeView {
 }
 
 impl AppliedView {
-    pub(super) fn of(answer: &v1::ApplyNetworkAnswer, dry_run: bool) -> Self {
+    pub(super) fn new(response: &v1::ApplyNetworkAnswer, dry_run: bool) -> Self {
         let change = |change: &v1::PoolChange| PoolChangeView {
             pool: change.pool.clone(),
             leases: change.leases,
@@ -48,9 +48,9 @@ impl AppliedView {
             by_class: change.by_class,
             reserved: change.reserved,
         };
-        let changes = answer.changes.iter().map(change).collect();
+        let changes = response.changes.iter().map(change).collect();
         Self {
-            version: answer.version,
+            version: response.version,
             dry_run,
             changes,
             differences: None,
@@ -66,14 +66,14 @@ pub(in crate::admin) fn version(info: &v1::NetworkVersionInfo) -> JsonRecord {
     let about = info.about.clone().unwrap_or_default();
     JsonRecord(vec![
         ("version", info.version.into()),
-        ("at", time_of_day(about.at_unix_ms).into()),
-        ("by", some(&about.by).into()),
-        ("note", some(&about.note).into()),
+        ("at", format_utc(about.at_unix_ms).into()),
+        ("by", non_empty(&about.by).into()),
+        ("note", non_empty(&about.note).into()),
     ])
 }
 
-/// A time of day in UTC, as `2026-12-22T13:30:00Z`. `None` if it is not known.
-pub(super) fn time_of_day(unix_ms: u64) -> Option<String> {
+/// Formats a time as `2026-12-22T13:30:00Z`; `None` if it is unknown.
+pub(super) fn format_utc(unix_ms: u64) -> Option<String> {
     let secs = i64::try_from(unix_ms / 1000).ok().filter(|secs| *secs > 0)?;
     OffsetDateTime::from_unix_timestamp(secs).ok()?.format(&Rfc3339).ok()
 }
@@ -93,7 +93,7 @@ pub(in crate::admin) fn applied(view: &AppliedView) -> String {
 /// At most this many differences are printed when a network is applied. `network diff` prints them all.
 const DIFFERENCES_MAX: usize = 50;
 
-/// What changes in the network, and what becomes of leases.
+/// Describes the configuration changes and their effect on leases.
 pub(super) fn changes(view: &AppliedView) -> impl Iterator<Item = String> {
     let lines = view.differences.as_ref().map(|lines| differences(lines, DIFFERENCES_MAX));
     let left_out = (!view.left_out.is_empty()).then(|| {
@@ -102,12 +102,12 @@ pub(super) fn changes(view: &AppliedView) -> impl Iterator<Item = String> {
     lines.into_iter().chain(effects(view)).chain(left_out)
 }
 
-/// What clients will notice, a line each.
+/// Describes the effects on clients, one per line.
 pub(in crate::admin) fn effects(view: &AppliedView) -> impl Iterator<Item = String> {
     pool_changes(view).chain(view.unserved.iter().cloned())
 }
 
-/// What differs between two networks. Of more than `max` lines, the rest is only counted.
+/// Formats a diff, truncated to `max` lines.
 pub(super) fn differences(lines: &[String], max: usize) -> String {
     match lines.len().checked_sub(max) {
         _ if lines.is_empty() => "no difference".to_owned(),
@@ -127,9 +127,9 @@ pub(super) fn versions(versions: &[v1::NetworkVersionInfo]) -> String {
         let about = info.about.clone().unwrap_or_default();
         rows.add_row([
             info.version.to_string(),
-            or_dash(time_of_day(about.at_unix_ms).as_ref()),
+            or_dash(format_utc(about.at_unix_ms).as_ref()),
             dash_if_empty(&about.by),
-            dash_if_empty(&harmless(&about.note)),
+            dash_if_empty(&sanitize(&about.note)),
         ]);
     }
     text(&rows)

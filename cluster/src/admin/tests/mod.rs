@@ -1,7 +1,7 @@
-//! The admin command against a small stand-in for the store: plain text on loopback.
+//! Tests of the admin command against a fake store on loopback, without TLS.
 
+mod fake_store;
 mod network;
-mod stand_in;
 mod wording;
 
 use std::net::SocketAddr;
@@ -15,28 +15,28 @@ use tokio::net::TcpListener;
 use tokio_stream::wrappers::TcpListenerStream;
 
 use super::connect::{AdminError, StoreAccess};
-use super::{Action, AdminCommand, LeaseAction, act, table, trace, view};
+use super::{Action, AdminCommand, LeaseAction, execute, table, trace, view};
 use crate::exit::{ExitKind, Failure};
-use stand_in::{Node, info, serve};
+use fake_store::{Node, info, serve};
 
 #[derive(Parser)]
-struct Line {
+struct Cli {
     #[command(flatten)]
     admin: AdminCommand,
 }
 
-/// An address on which nobody listens.
-async fn deserted() -> SocketAddr {
+/// Returns an address with no listener.
+async fn unused_address() -> SocketAddr {
     TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap()
 }
 
 async fn admin(line: &[&str]) -> Result<String, Failure> {
-    let command = Line::try_parse_from([&["admin", "--insecure-loopback"], line].concat()).unwrap().admin;
-    act(&command, &command.store.access()?).await
+    let command = Cli::try_parse_from([&["admin", "--insecure-loopback"], line].concat()).unwrap().admin;
+    execute(&command, &command.store.access()?).await
 }
 
 #[tokio::test]
-async fn leaders_that_point_in_circles_are_not_followed_for_ever() {
+async fn redirect_loop_terminates() {
     let first = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = first.local_addr().unwrap();
     let node = Node { leader: Some(address.to_string()), ..Node::default() };
@@ -49,37 +49,37 @@ async fn leaders_that_point_in_circles_are_not_followed_for_ever() {
 }
 
 #[tokio::test]
-async fn an_address_that_is_dialled_and_was_not_given_says_whose_list_it_is_from() {
-    let leader = deserted().await.to_string();
+async fn redirect_error_names_redirecting_node() {
+    let leader = unused_address().await.to_string();
     let follower = serve(Node { leader: Some(leader.clone()), ..Node::default() }).await.to_string();
     let access = StoreAccess::new(vec![follower.clone()], Security::InsecureLoopback);
     let request = v1::ApplyNetworkRequest::default();
     let error = access.call(async |mut store| store.apply_network(request.clone()).await).await.unwrap_err();
-    let whose = format!("\n  {leader} (leader address reported by {follower}): cannot connect");
-    assert!(error.to_string().contains(&whose), "{error}");
+    let expected = format!("\n  {leader} (leader address reported by {follower}): cannot connect");
+    assert!(error.to_string().contains(&expected), "{error}");
 }
 
 #[tokio::test]
-async fn addresses_that_cannot_be_reached_are_told_though_another_answers() {
+async fn unreachable_addresses_are_recorded_despite_success() {
     let store = serve(Node::default()).await.to_string();
-    let (before, after) = (deserted().await.to_string(), deserted().await.to_string());
+    let (before, after) = (unused_address().await.to_string(), unused_address().await.to_string());
     let access = StoreAccess::new(vec![before.clone(), store, after.clone()], Security::InsecureLoopback);
-    let silent = || access.silent().into_keys().collect::<Vec<_>>();
+    let unreachable = || access.unreachable().into_keys().collect::<Vec<_>>();
     access.call(async |mut store| store.status(v1::StatusRequest::default()).await).await.unwrap();
-    assert_eq!(silent(), std::slice::from_ref(&before));
-    access.try_all().await;
+    assert_eq!(unreachable(), std::slice::from_ref(&before));
+    access.probe_all().await;
     let mut both = vec![before, after];
     both.sort();
-    assert_eq!(silent(), both);
-    assert!(access.silent().values().all(|why| why.contains("refused")), "{:?}", access.silent());
+    assert_eq!(unreachable(), both);
+    assert!(access.unreachable().values().all(|why| why.contains("refused")), "{:?}", access.unreachable());
 }
 
 #[test]
-fn only_leases_that_are_held_have_time_left() {
+fn ended_leases_show_no_remaining_time() {
     let shown = |state: i32| {
         let mut info = info();
         info.lease.as_mut().unwrap().state = state;
-        words(&table::leases(&[view::LeaseView::of(&info)]))[1].clone()
+        normalized_lines(&table::leases(&[view::LeaseView::new(&info)]))[1].clone()
     };
     assert!(shown(1).contains(" ACTIVE for 1h 3m lan "), "{}", shown(1));
     for state in [3, 5, 7, 8] {
@@ -89,9 +89,9 @@ fn only_leases_that_are_held_have_time_left() {
 }
 
 #[test]
-fn a_client_and_a_lease_are_named_as_programs_show_them() {
+fn accepts_common_duid_and_lease_formats() {
     let parse =
-        |line: &[&str]| Line::try_parse_from([&["admin"], line].concat()).map(|line| line.admin.action);
+        |line: &[&str]| Cli::try_parse_from([&["admin"], line].concat()).map(|line| line.admin.action);
     for duid in ["00:01:AB:0c", "00-01-ab-0c", "0x0001ab0c", "0001ab0c", "00 01 ab 0c", "0001.ab0c"] {
         let Ok(Action::Leases(filter)) = parse(&["leases", "--duid", duid]) else { panic!("{duid}") };
         assert_eq!(filter.duid.unwrap().as_bytes(), [0, 1, 0xab, 0xc], "{duid}");
@@ -109,8 +109,8 @@ fn a_client_and_a_lease_are_named_as_programs_show_them() {
 #[tokio::test]
 async fn failures_have_their_exit_codes() {
     let store = serve(Node::default()).await.to_string();
-    let dead = deserted().await.to_string();
-    for (address, line, kind, words) in [
+    let dead = unused_address().await.to_string();
+    for (address, line, kind, expected) in [
         (&dead, &["status"][..], ExitKind::Unreachable, "cannot reach any store node:\n  127.0.0.1:"),
         (&store, &["frontends"][..], ExitKind::Refused, "role frontend may not do this"),
         (&store, &["lease", "2001:db8::1"][..], ExitKind::Other, "no lease covers 2001:db8::1"),
@@ -118,7 +118,7 @@ async fn failures_have_their_exit_codes() {
     ] {
         let failure = admin(&[&["--store", address.as_str()], line].concat()).await.unwrap_err();
         assert_eq!(failure.kind, kind, "{failure}");
-        assert!(failure.message.contains(words), "{failure}");
+        assert!(failure.message.contains(expected), "{failure}");
     }
     let usage = admin(&["status"]).await.unwrap_err();
     assert_eq!(usage.kind, ExitKind::Usage);
@@ -129,9 +129,9 @@ async fn failures_have_their_exit_codes() {
 #[tokio::test]
 async fn leases_are_streamed_and_printed() {
     let store = serve(Node::default()).await.to_string();
-    let said = admin(&["--store", &store, "leases", "--limit", "2"]).await.unwrap();
+    let text = admin(&["--store", &store, "leases", "--limit", "2"]).await.unwrap();
     let lines: Vec<String> =
-        said.lines().map(|line| line.split_whitespace().collect::<Vec<_>>().join(" ")).collect();
+        text.lines().map(|line| line.split_whitespace().collect::<Vec<_>>().join(" ")).collect();
     assert_eq!(
         lines,
         [
@@ -143,18 +143,18 @@ async fn leases_are_streamed_and_printed() {
 }
 
 #[tokio::test]
-async fn a_trace_follows_the_leader_and_goes_on_for_the_time_left_when_it_breaks() {
+async fn trace_follows_leader_and_resumes_for_remaining_time() {
     let traced = Arc::new(Mutex::new(Vec::new()));
     let leader = serve(Node { traced: Arc::clone(&traced), ..Node::default() }).await.to_string();
     let follower = serve(Node { leader: Some(leader), ..Node::default() }).await.to_string();
     let line =
         ["admin", "--insecure-loopback", "--store", &follower, "trace", "--duid", "0001aa", "--for", "1h"];
-    let command = Line::try_parse_from(line).unwrap().admin;
+    let command = Cli::try_parse_from(line).unwrap().admin;
     let Action::Trace(arguments) = &command.action else { panic!("{command:?}") };
-    let mut said = Vec::new();
-    trace::run(command.output, &command.store.access().unwrap(), arguments, &mut said).await.unwrap();
+    let mut text = Vec::new();
+    trace::run(command.output, &command.store.access().unwrap(), arguments, &mut text).await.unwrap();
     assert_eq!(
-        String::from_utf8(said).unwrap().lines().collect::<Vec<_>>(),
+        String::from_utf8(text).unwrap().lines().collect::<Vec<_>>(),
         [
             "-- trace started by leader store-1 on fe-a",
             "-- interrupted (this store node lost leadership); reconnecting",
@@ -166,31 +166,31 @@ async fn a_trace_follows_the_leader_and_goes_on_for_the_time_left_when_it_breaks
     assert_eq!(traced[1].client, traced[0].client);
 }
 
-fn words(text: &str) -> Vec<String> {
+fn normalized_lines(text: &str) -> Vec<String> {
     text.lines().map(|line| line.split_whitespace().collect::<Vec<_>>().join(" ")).collect()
 }
 
 #[tokio::test]
-async fn fo_704_sec_12_declaring_down_asks_for_care_and_says_which_sessions_ended() {
+async fn fo_704_sec_12_declare_down_is_checked_and_lists_sessions() {
     let store = serve(Node::default()).await.to_string();
-    let said = admin(&["--store", &store, "frontend", "declare-down", "fe-b", "--i-made-sure"]).await;
-    assert_eq!(said.unwrap(), "fe-b: declared down (sessions 7, 9)");
+    let text = admin(&["--store", &store, "frontend", "declare-down", "fe-b", "--i-made-sure"]).await;
+    assert_eq!(text.unwrap(), "fe-b: declared down (sessions 7, 9)");
     let refused = admin(&["--store", &store, "frontend", "declare-down", "fe-a", "--i-made-sure"]).await;
     assert_eq!(refused.unwrap_err().kind, ExitKind::Refused);
-    let said = admin(&["--store", &store, "frontend", "withdraw-down", "fe-a"]).await.unwrap();
-    assert_eq!(said, "fe-a: no longer declared down (sessions 7, 9)");
-    let said = admin(&["--store", &store, "frontend", "drain", "fe-a"]).await.unwrap();
-    assert_eq!(said, "fe-a: draining");
-    let said = admin(&["--store", &store, "frontend", "undrain", "fe-a"]).await.unwrap();
-    assert_eq!(said, "fe-a: was not draining");
+    let text = admin(&["--store", &store, "frontend", "withdraw-down", "fe-a"]).await.unwrap();
+    assert_eq!(text, "fe-a: no longer declared down (sessions 7, 9)");
+    let text = admin(&["--store", &store, "frontend", "drain", "fe-a"]).await.unwrap();
+    assert_eq!(text, "fe-a: draining");
+    let text = admin(&["--store", &store, "frontend", "undrain", "fe-a"]).await.unwrap();
+    assert_eq!(text, "fe-a: was not draining");
 }
 
 #[tokio::test]
-async fn pools_show_what_is_granted_closed_and_until_when_free_and_leased() {
+async fn pools_show_usage_and_reopen_times() {
     let store = serve(Node::default()).await.to_string();
-    let said = admin(&["--store", &store, "pools"]).await.unwrap();
+    let text = admin(&["--store", &store, "pools"]).await.unwrap();
     assert_eq!(
-        words(&said)[1],
+        normalized_lines(&text)[1],
         "lan-na main 18446744073709551616 512 18446744073709550848 256 first in 1h, last after operator \
          action 40 ACTIVE fe-a 480 shrinking"
     );
@@ -203,9 +203,9 @@ async fn pools_show_what_is_granted_closed_and_until_when_free_and_leased() {
 #[tokio::test]
 async fn fo_810_conflicts_and_events_are_listed() {
     let store = serve(Node::default()).await.to_string();
-    let said = admin(&["--store", &store, "conflicts"]).await.unwrap();
+    let text = admin(&["--store", &store, "conflicts"]).await.unwrap();
     assert_eq!(
-        words(&said)[1..],
+        normalized_lines(&text)[1..],
         [
             "4 1m ago two-clients 2001:db8::1 0001 0002 - fe-a",
             "5 0ms ago two-addresses 2001:db8::2 0001 - 2001:db8::3 fe-b"
@@ -214,16 +214,16 @@ async fn fo_810_conflicts_and_events_are_listed() {
     let json = admin(&["--store", &store, "--output", "json", "conflicts", "--after", "4"]).await.unwrap();
     let json: serde_json::Value = serde_json::from_str(&json).unwrap();
     assert_eq!((json[0]["number"].as_u64(), json[0]["lost_duid"].is_null()), (Some(5), true));
-    let said = admin(&["--store", &store, "events"]).await.unwrap();
-    assert_eq!(words(&said)[1], "1 1m 1s ago pair COMMUNICATIONS-INTERRUPTED fe-b is not heard");
+    let text = admin(&["--store", &store, "events"]).await.unwrap();
+    assert_eq!(normalized_lines(&text)[1], "1 1m 1s ago pair COMMUNICATIONS-INTERRUPTED fe-b is not heard");
 }
 
 #[tokio::test]
-async fn sv_401_clients_are_asked_by_name_link_pool_or_all_of_them() {
+async fn sv_401_reconfigure_takes_exactly_one_target() {
     let store = serve(Node::default()).await.to_string();
     let line = ["--store", &store, "reconfigure", "--link", "lan", "--message", "information-request"];
-    let said = admin(&line).await.unwrap();
-    assert_eq!(said, "Reconfigure request 7: asking the clients of 3 leases to send Information-request");
+    let text = admin(&line).await.unwrap();
+    assert_eq!(text, "Reconfigure request 7: asking the clients of 3 leases to send Information-request");
     let line =
         ["--store", &store, "--output", "json", "reconfigure", "--duid", "00:01:1b", "--message", "renew"];
     let json: serde_json::Value = serde_json::from_str(&admin(&line).await.unwrap()).unwrap();
@@ -231,15 +231,18 @@ async fn sv_401_clients_are_asked_by_name_link_pool_or_all_of_them() {
     for wrong in [&["--message", "renew"][..], &["--all", "--link", "lan", "--message", "renew"], &["--all"]]
     {
         let line = [&["admin", "--insecure-loopback", "--store", &store, "reconfigure"], wrong].concat();
-        assert!(Line::try_parse_from(line).is_err(), "{wrong:?}");
+        assert!(Cli::try_parse_from(line).is_err(), "{wrong:?}");
     }
 }
 
 #[tokio::test]
-async fn sv_381_registrations_are_listed_piece_by_piece() {
+async fn sv_381_registrations_are_paged() {
     let store = serve(Node::default()).await.to_string();
-    let said = admin(&["--store", &store, "registrations"]).await.unwrap();
-    assert_eq!(words(&said)[1..], ["2001:db8::1 lan 00031b 1m fe-a", "2001:db8::2 lan 00031b 1m -"]);
+    let text = admin(&["--store", &store, "registrations"]).await.unwrap();
+    assert_eq!(
+        normalized_lines(&text)[1..],
+        ["2001:db8::1 lan 00031b 1m fe-a", "2001:db8::2 lan 00031b 1m -"]
+    );
     let line =
         ["--store", &store, "--output", "json", "registrations", "--duid", "0001abcd", "--link", "wan"];
     let json: serde_json::Value = serde_json::from_str(&admin(&line).await.unwrap()).unwrap();
@@ -250,29 +253,29 @@ async fn sv_381_registrations_are_listed_piece_by_piece() {
 
 #[test]
 fn client_text_is_escaped() {
-    let lease = view::LeaseView::of(&info());
+    let lease = view::LeaseView::new(&info());
     let json = serde_json::to_string(&lease).unwrap();
-    let people = table::lease(&lease);
-    for text in [&json, &people] {
+    let human = table::lease(&lease);
+    for text in [&json, &human] {
         assert!(text.is_ascii() && !text.contains('\u{1b}'), "{text}");
     }
     assert!(json.contains("\"duid\":\"00011b5b\",\"ia\":\"na\",\"iaid\":7"), "{json}");
     assert!(json.contains("\"valid_for_ms\":3780000") && json.contains("\"acked_until_ms\":null"), "{json}");
-    assert!(people.contains("preferred 1m 30s, valid infinite"), "{people}");
+    assert!(human.contains("preferred 1m 30s, valid infinite"), "{human}");
 }
 
 #[tokio::test]
-async fn a_backup_that_is_not_whole_replaces_nothing_and_leaves_nothing() {
+async fn failed_backup_leaves_directory_unchanged() {
     let store = serve(Node::default()).await.to_string();
-    let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join("backup");
-    for (before, words) in
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("backup");
+    for (before, expected) in
         [("LHSTORE\nof yesterday", "checksum mismatch"), ("[admin]", "is not a readable backup")]
     {
         std::fs::write(&file, before).unwrap();
-        let said = admin(&["--store", &store, "backup", file.to_str().unwrap()]).await.unwrap_err().message;
-        assert!(said.contains(words), "{said}");
+        let text = admin(&["--store", &store, "backup", file.to_str().unwrap()]).await.unwrap_err().message;
+        assert!(text.contains(expected), "{text}");
         assert_eq!(std::fs::read_to_string(&file).unwrap(), before);
-        assert_eq!(std::fs::read_dir(folder.path()).unwrap().count(), 1);
+        assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), 1);
     }
 }

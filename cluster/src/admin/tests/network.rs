@@ -1,4 +1,4 @@
-//! `admin network`: applying files, and looking at versions.
+//! Tests of `admin network`.
 
 use super::*;
 use crate::config::{NetworkConfig, network_toml};
@@ -17,16 +17,16 @@ primary = "fe-a"
 pools = ["lan-na"]
 "#;
 
-/// A network file in a folder of its own, and its path.
+/// Writes a network file to a temporary directory.
 fn file(text: &str) -> (tempfile::TempDir, String) {
-    let folder = tempfile::tempdir().unwrap();
-    let path = folder.path().join("n.toml");
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("n.toml");
     std::fs::write(&path, text).unwrap();
-    (folder, path.display().to_string())
+    (dir, path.display().to_string())
 }
 
 #[tokio::test]
-async fn answers_above_the_4_mib_that_clients_usually_take_are_taken() {
+async fn accepts_responses_larger_than_4_mib() {
     let name = "n".repeat(5 << 20);
     let host = v1::Host { name: name.clone(), ..v1::Host::default() };
     let network = v1::Network { hosts: vec![host], ..v1::Network::default() };
@@ -46,13 +46,13 @@ async fn apply_finds_the_leader_past_a_dead_node_and_show_prints_the_file() {
         serve(Node { leader: Some(leader.clone()), applied: Arc::clone(&applied), ..Node::default() })
             .await
             .to_string();
-    let dead = deserted().await.to_string();
-    let (_folder, path) = file(NETWORK);
+    let dead = unused_address().await.to_string();
+    let (_dir, path) = file(NETWORK);
     let config = NetworkConfig::load(path.as_ref()).unwrap();
     let line = ["--store", &dead, "--store", &follower, "network", "apply", &path, "--expected-version", "2"];
     assert_eq!(admin(&line).await.unwrap(), "Network version 1 is active.");
-    let asked: Vec<bool> = applied.lock().unwrap().iter().map(|request| request.dry_run).collect();
-    assert_eq!(asked, [true, false], "first it asks what would change");
+    let dry_runs: Vec<bool> = applied.lock().unwrap().iter().map(|request| request.dry_run).collect();
+    assert_eq!(dry_runs, [true, false], "a dry run comes first");
     let request = applied.lock().unwrap()[1].clone();
     assert_eq!(request.expected_version, 2);
     assert_eq!(request.network.as_ref(), Some(&config.to_wire()));
@@ -64,17 +64,17 @@ async fn apply_finds_the_leader_past_a_dead_node_and_show_prints_the_file() {
 }
 
 #[tokio::test]
-async fn versions_are_listed_compared_and_put_in_force_again() {
+async fn versions_are_listed_compared_and_rolled_back() {
     let node = Node::default();
     let applied = Arc::clone(&node.applied);
     let store = serve(node).await.to_string();
     let run = async |line: &[&str]| admin(&[&["--store", &store, "network"], line].concat()).await.unwrap();
-    let (_folder, old) = file(NETWORK);
-    let (_other_folder, new) =
+    let (_dir, old) = file(NETWORK);
+    let (_other_dir, new) =
         file(&NETWORK.replace("[[relationship]]", "valid_lifetime = \"1d\"\n[[relationship]]"));
     run(&["apply", &old]).await;
-    let said = run(&["apply", &new, "--dry-run"]).await;
-    let lines: Vec<&str> = said.lines().collect();
+    let text = run(&["apply", &new, "--dry-run"]).await;
+    let lines: Vec<&str> = text.lines().collect();
     assert_eq!(
         lines,
         [
@@ -92,7 +92,7 @@ async fn versions_are_listed_compared_and_put_in_force_again() {
     assert_eq!(run(&["rollback", "1"]).await, "Network version 3 is active.");
     assert_eq!(run(&["diff", "1", "3"]).await, "no difference");
     assert_eq!(
-        words(&run(&["history"]).await),
+        normalized_lines(&run(&["history"]).await),
         [
             "version applied by note",
             "1 - - -",
@@ -112,8 +112,8 @@ async fn versions_are_listed_compared_and_put_in_force_again() {
     run(&["rollback", "2", "--note", "back", "--expected-version", "3", "--dry-run"]).await;
     let last = applied.lock().unwrap().last().cloned().unwrap();
     assert_eq!((last.note.as_str(), last.expected_version, last.dry_run), ("back", 3, true));
-    let gone = admin(&["--store", &store, "network", "rollback", "9"]).await.unwrap_err();
-    assert_eq!((gone.kind, gone.message.as_str()), (ExitKind::Other, "no such version"));
+    let missing = admin(&["--store", &store, "network", "rollback", "9"]).await.unwrap_err();
+    assert_eq!((missing.kind, missing.message.as_str()), (ExitKind::Other, "no such version"));
 }
 
 #[tokio::test]

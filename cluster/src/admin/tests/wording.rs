@@ -1,9 +1,9 @@
-//! Words that operators must not misread.
+//! Tests of output that operators must not misread.
 
 use super::*;
 
 #[tokio::test]
-async fn an_override_that_is_not_confirmed_names_its_risk() {
+async fn unconfirmed_override_explains_risk() {
     let store = serve(Node::default()).await.to_string();
     for line in [
         ["lease", "free", "2001:db8::1"],
@@ -17,36 +17,36 @@ async fn an_override_that_is_not_confirmed_names_its_risk() {
 }
 
 #[test]
-fn what_is_over_and_what_is_not_counted_say_so() {
+fn past_times_and_uncounted_reserves_are_labelled() {
     let mut info = info();
     info.lease.as_mut().unwrap().acked_until_ms = 914_000;
-    assert!(table::lease(&view::LeaseView::of(&info)).contains("until 1m 26s ago"));
-    for (granted, is_said) in [(512u128, true), (0, false)] {
+    assert!(table::lease(&view::LeaseView::new(&info)).contains("until 1m 26s ago"));
+    for (granted, is_shown) in [(512u128, true), (0, false)] {
         let pool = v1::PoolInfo { granted: granted.to_be_bytes().to_vec(), ..Default::default() };
         let views = view::pools(&v1::ListPoolsAnswer { pools: vec![pool], cluster_time_ms: 0 });
-        assert_eq!(table::pools(&views).contains("not counted"), is_said);
+        assert_eq!(table::pools(&views).contains("not counted"), is_shown);
     }
 }
 
 #[test]
 fn frontends_are_not_shown_as_down_when_their_state_is_unknown() {
-    let mut answer = v1::StatusAnswer { relationships: vec![Default::default()], ..Default::default() };
+    let mut response = v1::StatusAnswer { relationships: vec![Default::default()], ..Default::default() };
     for (state, is_unknown) in [("UNKNOWN", true), ("PARTNER-DOWN", false)] {
-        answer.relationships[0].state = state.into();
-        assert_eq!(table::status(&view::StatusView::of(&answer)).contains("unknown"), is_unknown);
+        response.relationships[0].state = state.into();
+        assert_eq!(table::status(&view::StatusView::new(&response)).contains("unknown"), is_unknown);
     }
 }
 
 #[test]
 fn an_ended_lease_explains_its_quarantine() {
     let lease =
-        view::LeaseView { frontend: None, epoch: 0, in_quarantine: true, ..view::LeaseView::of(&info()) };
+        view::LeaseView { frontend: None, epoch: 0, in_quarantine: true, ..view::LeaseView::new(&info()) };
     let text = table::lease(&lease);
     assert!(text.contains("the store or an operator") && text.contains("old lease expires"), "{text}");
 }
 
 #[test]
-fn a_pool_that_takes_no_new_clients_says_why() {
+fn pool_shows_why_it_accepts_no_new_clients() {
     let pool = v1::PoolInfo { renew_only: true, waits_after_restore: true, ..Default::default() };
     let views = view::pools(&v1::ListPoolsAnswer { pools: vec![pool], cluster_time_ms: 0 });
     assert!(table::pools(&views).contains("no new clients (renew_only), on hold after a restore"));

@@ -1,8 +1,7 @@
-//! `leasehold admin trace`: one client's messages, live, as frontends decide on them.
+//! `leasehold admin trace`: shows how the frontends handle one client's messages, in real time.
 //!
-//! Follows the leader for the time that was asked for: when the stream breaks, it asks the store again for the time
-//! that is left. For people it prints a block for each message ([`text`]), for programs a JSON object on a line
-//! ([`view`]), both at once. Everything from clients is hexadecimal or escaped.
+//! If the stream breaks, the trace reconnects to the leader for the remaining time. Each event is printed
+//! immediately, as a text block ([`text`]) or a JSON line ([`view`]). Client-controlled data is hex or escaped.
 
 #[cfg(test)]
 mod tests;
@@ -16,36 +15,35 @@ use std::time::Duration;
 
 use clap::Args;
 use leasehold_proto::trace::{LINK_LAYER_LEN_MAX, TracedClient};
+use leasehold_proto::types::{Duid, parse_hex};
 use leasehold_proto::v1;
-use leasehold_proto::words::{Duid, hex_octets};
 use tokio::time::Instant;
 use tonic::{Code, Streaming};
 
 use super::Output;
 use super::connect::{AdminError, StoreAccess};
-use crate::config::{hardware_address, parse_span};
+use crate::config::{hardware_address_hint, parse_duration};
 use crate::exit::{ExitKind, Failure};
 use crate::output::print_to;
 use view::Line;
 
 /// How long the store may be without a leader before the trace is given up. An election takes a second or two.
 const LEADERLESS_MAX: Duration = Duration::from_secs(30);
-/// The pause between two attempts to reach a leader.
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
 
 /// Arguments of `leasehold admin trace`.
 #[derive(Args, Debug)]
 pub(super) struct TraceArguments {
     #[command(flatten)]
-    client: Whom,
+    client: ClientSelector,
     /// How long to trace, such as 30s, 10m or 2h (at most 1d).
-    #[arg(long = "for", value_name = "DURATION", default_value = "10m", value_parser = parse_span)]
+    #[arg(long = "for", value_name = "DURATION", default_value = "10m", value_parser = parse_duration)]
     span: Duration,
 }
 
 #[derive(Args, Debug)]
 #[group(required = true, multiple = false)]
-struct Whom {
+struct ClientSelector {
     /// Trace the client with this DUID (colons or dashes are optional).
     #[arg(long, value_parser = super::client::parse_duid, value_name = "HEX")]
     duid: Option<Duid>,
@@ -64,12 +62,12 @@ struct Whom {
 impl TraceArguments {
     /// A hint to print first, if the given DUID looks like a hardware address.
     pub(super) fn hint(&self) -> Option<String> {
-        let slip = hardware_address(self.client.duid.as_ref()?)?;
-        Some(format!("{slip}; to trace a hardware address, use --link-layer"))
+        let hint = hardware_address_hint(self.client.duid.as_ref()?)?;
+        Some(format!("{hint}; to trace a hardware address, use --link-layer"))
     }
 }
 
-impl Whom {
+impl ClientSelector {
     fn client(&self) -> Option<TracedClient> {
         let link_layer = || self.link_layer.as_ref().map(|mac| TracedClient::LinkLayer(mac.0.clone()));
         let peer = || self.peer.map(|address| TracedClient::Peer(address.to_bits()));
@@ -85,47 +83,47 @@ impl FromStr for LinkLayer {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let wrong =
+        let invalid =
             || format!("`{text}` is not a link-layer address; expected hex bytes such as 02:00:5e:10:00:01");
-        hex_octets(text).filter(|octets| octets.len() <= LINK_LAYER_LEN_MAX).map(Self).ok_or_else(wrong)
+        parse_hex(text).filter(|bytes| bytes.len() <= LINK_LAYER_LEN_MAX).map(Self).ok_or_else(invalid)
     }
 }
 
-/// Prints events until the time is over.
+/// Prints events until the duration has elapsed.
 pub(super) async fn run(
     output: Output,
     access: &StoreAccess,
     arguments: &TraceArguments,
     out: &mut impl Write,
 ) -> Result<(), Failure> {
-    let print = async |line: &Line| print_to(out, output.one_of_many(line, text::block)?);
+    let print = async |line: &Line| print_to(out, output.render_item(line, text::block)?);
     each_line(access, arguments.client.client(), arguments.span, print).await
 }
 
-/// Hands each line to `take`, until the time is over.
+/// Calls `on_line` for each line until `duration` has elapsed.
 pub(super) async fn each_line(
     access: &StoreAccess,
     client: Option<TracedClient>,
-    span: Duration,
-    mut take: impl AsyncFnMut(&Line) -> Result<(), Failure>,
+    duration: Duration,
+    mut on_line: impl AsyncFnMut(&Line) -> Result<(), Failure>,
 ) -> Result<(), Failure> {
     let client = client.as_ref().map(Into::into);
-    let until = Instant::now() + span;
+    let until = Instant::now() + duration;
     let mut broken_at: Option<Instant> = None;
     loop {
         let left = until.saturating_duration_since(Instant::now());
         let span_ms = u64::try_from(left.as_millis()).unwrap_or(u64::MAX);
-        // The first request is sent even with a span of zero, since the store judges which spans are allowed.
+        // Send the first request even with a zero duration, since the store validates it.
         if span_ms == 0 && broken_at.is_some() {
             return Ok(());
         }
         let request = v1::TraceRequest { client: client.clone(), span_ms };
         let why = match access.call(async |mut store| store.trace(request.clone()).await).await {
-            Ok(stream) => match follow(stream, &mut take).await? {
-                Ended::InTime => return Ok(()),
-                Ended::Broken(why) => why,
+            Ok(stream) => match follow(stream, &mut on_line).await? {
+                StreamEnd::Completed => return Ok(()),
+                StreamEnd::Broken(why) => why,
             },
-            Err(AdminError::Unreachable { .. } | AdminError::Unable { .. })
+            Err(AdminError::Unreachable { .. } | AdminError::Unavailable { .. })
                 if broken_at.is_some_and(|at| at.elapsed() < LEADERLESS_MAX) =>
             {
                 tokio::time::sleep(RETRY_PAUSE).await;
@@ -134,32 +132,32 @@ pub(super) async fn each_line(
             Err(error) => return Err(error.into()),
         };
         broken_at = Some(Instant::now());
-        take(&Line::Interrupted { reason: why }).await?;
+        on_line(&Line::Interrupted { reason: why }).await?;
     }
 }
 
-enum Ended {
-    /// The time that was asked for is over.
-    InTime,
-    /// The stream broke. Another node may go on.
+enum StreamEnd {
+    /// The requested duration has elapsed.
+    Completed,
+    /// The stream broke, and may be resumed on another node.
     Broken(String),
 }
 
 async fn follow(
     mut stream: Streaming<v1::TraceAnswer>,
-    take: &mut impl AsyncFnMut(&Line) -> Result<(), Failure>,
-) -> Result<Ended, Failure> {
+    on_line: &mut impl AsyncFnMut(&Line) -> Result<(), Failure>,
+) -> Result<StreamEnd, Failure> {
     loop {
-        let answer = match stream.message().await {
-            Ok(Some(answer)) => answer,
-            Ok(None) => return Ok(Ended::InTime),
+        let response = match stream.message().await {
+            Ok(Some(response)) => response,
+            Ok(None) => return Ok(StreamEnd::Completed),
             Err(status) if matches!(status.code(), Code::Unavailable | Code::Unknown | Code::Cancelled) => {
-                return Ok(Ended::Broken(status.message().to_owned()));
+                return Ok(StreamEnd::Broken(status.message().to_owned()));
             }
             Err(status) => return Err(Failure::new(ExitKind::Other, status.message())),
         };
-        if let Some(line) = Line::of(&answer) {
-            take(&line).await?;
+        if let Some(line) = Line::from_proto(&response) {
+            on_line(&line).await?;
         }
     }
 }

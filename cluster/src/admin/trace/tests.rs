@@ -1,4 +1,4 @@
-//! The arguments of `leasehold admin trace`, and what it prints.
+//! Tests of the arguments and output of `leasehold admin trace`.
 
 use clap::Parser;
 use leasehold_proto::v1;
@@ -17,7 +17,7 @@ fn parse(line: &[&str]) -> Result<TraceArguments, clap::Error> {
 }
 
 #[test]
-fn one_client_is_named_by_one_of_its_marks() {
+fn exactly_one_client_selector_is_required() {
     let client = |line: &[&str]| parse(line).unwrap().client.client().unwrap();
     assert_eq!(client(&["--duid", "00:01:aa"]), TracedClient::Duid(Duid::new(&[0, 1, 0xaa]).unwrap()));
     assert_eq!(
@@ -99,11 +99,11 @@ fn event() -> v1::TraceEvent {
 }
 
 fn line(body: Body) -> Line {
-    Line::of(&v1::TraceAnswer { body: Some(body) }).unwrap()
+    Line::from_proto(&v1::TraceAnswer { body: Some(body) }).unwrap()
 }
 
 #[test]
-fn sec_07_a_block_says_what_came_what_was_decided_and_why_and_hostile_text_is_escaped() {
+fn sec_07_block_shows_request_and_decision_with_text_escaped() {
     let text = text::block(&line(Body::Event(event())));
     let lines: Vec<&str> = text.lines().collect();
     assert_eq!(
@@ -141,7 +141,7 @@ fn json_is_one_object_a_line_with_stable_names() {
     let json: serde_json::Value = serde_json::from_str(&json).unwrap();
     assert_eq!((json["line"].as_str(), json["duid"].as_str()), (Some("event"), Some("0001aa")));
     assert_eq!(json["answered"][0]["leases"][0]["answer"]["what"], "new");
-    assert!(json["asked"][0]["leases"][0]["answer"].is_null(), "of a wish nothing is answered");
+    assert!(json["asked"][0]["leases"][0]["answer"].is_null(), "a requested lease has no `answer` field");
     assert_eq!(json["wall_ms"].as_u64(), Some(86_400_000 * 20_000 + 3_661_042));
     let dropped = line(Body::Dropped(v1::TraceDropped { by: String::new(), events: 3 }));
     assert_eq!(serde_json::to_string(&dropped).unwrap(), r#"{"line":"dropped","by":"the store","events":3}"#);

@@ -1,18 +1,16 @@
-//! What a trace prints for people: a short block for each message.
+//! Human-readable trace output: one block per message, with a header line and a line per detail.
 //!
-//! The first line says when, where and what; one line follows for each further fact. Nothing is escaped here, since
-//! [`super::view`] has done it. Times of day are UTC, by the frontend's clock.
+//! [`super::view`] has already escaped all text. Times are UTC, from the frontend's clock.
 
 use std::fmt::Write;
 
 use super::view::{Event, Ia, Lease, Line, Relay};
 
-/// Milliseconds of a day.
 const DAY_MS: u64 = 86_400_000;
-/// Lifetime, T1 or T2 meaning "for ever".
+/// An infinite lifetime, T1 or T2.
 const INFINITY_SECS: u32 = u32::MAX;
 
-/// One line or block, without its last line end.
+/// Formats one trace line, without a trailing newline.
 pub(in crate::admin) fn block(line: &Line) -> String {
     match line {
         Line::Started { node, frontends } if frontends.is_empty() => {
@@ -29,34 +27,34 @@ pub(in crate::admin) fn block(line: &Line) -> String {
 }
 
 fn event_block(event: &Event) -> String {
-    let mut out = head(event);
-    let mut fact = |what: &str, said: String| {
-        if !said.is_empty() {
+    let mut out = header(event);
+    let mut field = |label: &str, value: String| {
+        if !value.is_empty() {
             // Writing into a String cannot fail.
-            let _ = write!(out, "\n    {what:<9} {said}");
+            let _ = write!(out, "\n    {label:<9} {value}");
         }
     };
-    fact("decision", decision(event));
-    fact("client", client(event));
+    field("decision", decision(event));
+    field("client", client(event));
     for relay in &event.relays {
-        fact("relay", relay_text(relay));
+        field("relay", relay_text(relay));
     }
-    fact("requested", asks(event));
-    fact("link", link(event));
+    field("requested", requested(event));
+    field("link", link(event));
     for ia in &event.answered {
-        fact(&format!("{} {}", ia.kind, ia.iaid), answered(ia));
+        field(&format!("{} {}", ia.kind, ia.iaid), reply_ia(ia));
     }
-    fact("options", options(event));
+    field("options", options(event));
     for test in &event.tests {
-        fact("class", test.clone());
+        field("class", test.clone());
     }
     for note in &event.notes {
-        fact("note", note.clone());
+        field("note", note.clone());
     }
     out
 }
 
-fn head(event: &Event) -> String {
+fn header(event: &Event) -> String {
     let mut out = format!("{} {} #{}", time_of_day(event.wall_ms), event.frontend, event.number);
     if let Some(follows) = event.follows {
         let _ = write!(out, " (after #{follows})");
@@ -69,15 +67,15 @@ fn head(event: &Event) -> String {
     if let Some(interface) = &event.interface {
         let _ = write!(out, " on {interface}");
     }
-    if event.occasion != "arrived" {
-        let _ = write!(out, ", {}", occasion_label(&event.occasion));
+    if event.trigger != "arrived" {
+        let _ = write!(out, ", {}", trigger_label(&event.trigger));
     }
     out
 }
 
-/// The human-readable form of the JSON field `occasion`, whose values are stable.
-fn occasion_label(occasion: &str) -> &str {
-    match occasion {
+/// The human-readable form of the JSON field `trigger`, whose values are stable.
+fn trigger_label(trigger: &str) -> &str {
+    match trigger {
         "judged-anew" => "re-evaluated",
         "asked-anew" => "adoption query retried",
         "undecided-in-time" => "adoption query timed out",
@@ -146,18 +144,18 @@ fn relay_text(relay: &Relay) -> String {
         format!("link-address {}", address(relay.link_address)),
         format!("peer-address {}", address(relay.peer_address)),
     ];
-    for (what, value) in [
+    for (label, value) in [
         ("interface-id", &relay.interface_id),
         ("remote-id", &relay.remote_id),
         ("relay-id", &relay.relay_id),
         ("subscriber-id", &relay.subscriber_id),
     ] {
-        parts.extend(value.as_ref().map(|value| format!("{what} {value}")));
+        parts.extend(value.as_ref().map(|value| format!("{label} {value}")));
     }
     parts.join(", ")
 }
 
-fn asks(event: &Event) -> String {
+fn requested(event: &Event) -> String {
     let mut parts: Vec<String> = event
         .asked
         .iter()
@@ -188,13 +186,13 @@ fn link(event: &Event) -> String {
     format!("{link}{by}{server}")
 }
 
-fn answered(ia: &Ia) -> String {
+fn reply_ia(ia: &Ia) -> String {
     let mut parts: Vec<String> = ia.leases.iter().map(lease).collect();
     if let Some(status) = &ia.status {
         parts.push(format!("status {} {}", status.code, status.text));
     }
     if !ia.leases.is_empty() {
-        let timer = |secs: Option<u32>| span(secs.unwrap_or(0));
+        let timer = |secs: Option<u32>| format_secs(secs.unwrap_or(0));
         parts.push(format!("T1 {}, T2 {}", timer(ia.t1_secs), timer(ia.t2_secs)));
     }
     parts.join("; ")
@@ -211,8 +209,8 @@ fn lease(lease: &Lease) -> String {
             "given again" => "reassigned",
             other => other,
         },
-        span(answer.preferred_secs),
-        span(answer.valid_secs),
+        format_secs(answer.preferred_secs),
+        format_secs(answer.valid_secs),
         match answer.range.as_str() {
             "own" => "in this frontend's range".to_owned(),
             "closed" => "in a closed range".to_owned(),
@@ -237,7 +235,7 @@ fn codes(codes: &[u32]) -> String {
     codes.iter().map(ToString::to_string).collect::<Vec<_>>().join(" ")
 }
 
-fn span(secs: u32) -> String {
+fn format_secs(secs: u32) -> String {
     if secs == INFINITY_SECS { "forever".to_owned() } else { format!("{secs} s") }
 }
 

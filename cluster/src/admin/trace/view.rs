@@ -1,6 +1,6 @@
-//! What a trace prints, as data: the JSON form, whose field names are stable.
+//! JSON trace output. Field names are stable.
 //!
-//! Octets that clients chose are hexadecimal digits, and all text is escaped. There is no field for a key (SEC-07).
+//! Client-controlled bytes are hex, all text is escaped, and keys are never included (SEC-07).
 
 use std::net::Ipv6Addr;
 
@@ -16,36 +16,36 @@ use super::super::view::{address, prefix_text};
 #[serde(tag = "line", rename_all = "snake_case")]
 #[expect(clippy::large_enum_variant, reason = "lives for one line")]
 pub(in crate::admin) enum Line {
-    /// The trace has begun: this node leads, and has told these frontends.
+    /// The leader, `node`, has started the trace on these frontends.
     Started { node: String, frontends: Vec<String> },
-    /// One more frontend takes part.
+    /// Another frontend has joined the trace.
     Listening { frontend: String },
-    /// This many events were dropped for want of room, at a frontend or in the store.
+    /// Events were dropped because a queue in a frontend or the store was full.
     Dropped { by: String, events: u64 },
-    /// The stream broke, and the store is asked again.
+    /// The stream broke and is being reopened.
     Interrupted { reason: String },
-    /// What a frontend decided on a message, at once or later.
+    /// An immediate or deferred decision on a message.
     Event(Event),
 }
 
 impl Line {
-    pub(super) fn of(answer: &v1::TraceAnswer) -> Option<Self> {
+    pub(super) fn from_proto(answer: &v1::TraceAnswer) -> Option<Self> {
         Some(match answer.body.as_ref()? {
             Body::Started(started) => Self::Started {
-                node: safe(&started.node),
-                frontends: started.frontends.iter().map(|f| safe(f)).collect(),
+                node: escape(&started.node),
+                frontends: started.frontends.iter().map(|f| escape(f)).collect(),
             },
-            Body::Listening(listening) => Self::Listening { frontend: safe(&listening.frontend) },
+            Body::Listening(listening) => Self::Listening { frontend: escape(&listening.frontend) },
             Body::Dropped(dropped) => {
-                let by = if dropped.by.is_empty() { "the store".to_owned() } else { safe(&dropped.by) };
+                let by = if dropped.by.is_empty() { "the store".to_owned() } else { escape(&dropped.by) };
                 Self::Dropped { by, events: dropped.events }
             }
-            Body::Event(event) => Self::Event(Event::of(event)),
+            Body::Event(event) => Self::Event(Event::from_proto(event)),
         })
     }
 }
 
-/// What a frontend decided on a message at one moment.
+/// One decision by a frontend on a message.
 #[derive(Debug, Serialize)]
 pub(in crate::admin) struct Event {
     pub(super) frontend: String,
@@ -54,7 +54,7 @@ pub(in crate::admin) struct Event {
     pub(super) follows: Option<u64>,
     pub(super) wall_ms: u64,
     pub(super) cluster_ms_at_most: Option<u64>,
-    pub(super) occasion: String,
+    pub(super) trigger: String,
     pub(super) interface: Option<String>,
     pub(super) source: Option<Ipv6Addr>,
     pub(super) relays: Vec<Relay>,
@@ -95,14 +95,14 @@ pub(super) struct Relay {
     pub(super) hop_count: u32,
 }
 
-/// A status code with its words.
+/// A DHCPv6 status code and message.
 #[derive(Debug, Serialize)]
 pub(super) struct Status {
     pub(super) code: u32,
     pub(super) text: String,
 }
 
-/// An IA, asked for or answered.
+/// An IA in the request or the response.
 #[derive(Debug, Serialize)]
 pub(super) struct Ia {
     pub(super) kind: &'static str,
@@ -116,7 +116,7 @@ pub(super) struct Ia {
     pub(super) t2_secs: Option<u32>,
 }
 
-/// A lease, named by the client or listed in the answer.
+/// A lease in the request or the response.
 #[derive(Debug, Serialize)]
 pub(super) struct Lease {
     pub(super) lease: String,
@@ -124,7 +124,7 @@ pub(super) struct Lease {
     pub(super) answer: Option<LeaseAnswer>,
 }
 
-/// What the answer says of a lease. Lifetimes are as on the wire: 4294967295 means for ever.
+/// Details of a lease in the response. Lifetimes are wire values: 4294967295 is infinite.
 #[derive(Debug, Serialize)]
 pub(super) struct LeaseAnswer {
     pub(super) what: String,
@@ -135,40 +135,40 @@ pub(super) struct LeaseAnswer {
 }
 
 impl Event {
-    fn of(event: &v1::TraceEvent) -> Self {
+    fn from_proto(event: &v1::TraceEvent) -> Self {
         Self {
-            frontend: safe(&event.frontend),
+            frontend: escape(&event.frontend),
             number: event.number,
             follows: (event.follows != 0).then_some(event.follows),
             wall_ms: event.wall_ms,
             cluster_ms_at_most: (event.cluster_ms_at_most != 0).then_some(event.cluster_ms_at_most),
-            occasion: safe(&event.occasion),
-            interface: some(&event.interface),
+            trigger: escape(&event.occasion),
+            interface: non_empty(&event.interface),
             source: address(&event.source),
             relays: event.relays.iter().map(relay).collect(),
-            link_layer: octets(&event.link_layer),
-            message: some(&event.message),
+            link_layer: non_empty_hex(&event.link_layer),
+            message: non_empty(&event.message),
             transaction_id: hex(&event.transaction_id),
-            duid: octets(&event.duid),
-            server_duid: octets(&event.server_duid),
+            duid: non_empty_hex(&event.duid),
+            server_duid: non_empty_hex(&event.server_duid),
             elapsed_ms: event.elapsed_ms,
             rapid_commit: event.rapid_commit,
             requested_options: event.requested_options.clone(),
             asked: event.asked.iter().map(|asked| ia(asked, false)).collect(),
-            link: some(&event.link),
-            link_by: some(&event.link_by),
-            relationship: some(&event.relationship),
-            decision: safe(&event.decision),
-            reason: safe(&event.reason),
-            text: safe(&event.text),
-            answer: some(&event.answer),
+            link: non_empty(&event.link),
+            link_by: non_empty(&event.link_by),
+            relationship: non_empty(&event.relationship),
+            decision: escape(&event.decision),
+            reason: escape(&event.reason),
+            text: escape(&event.text),
+            answer: non_empty(&event.answer),
             status: event.status.as_ref().map(status),
             rapid_reply: event.rapid_reply,
             answered: event.answered.iter().map(|answered| ia(answered, true)).collect(),
             options_sent: event.options_sent.clone(),
             options_left_out: event.options_left_out.clone(),
-            notes: event.notes.iter().map(|note| safe(note)).collect(),
-            tests: event.tests.iter().map(|test| safe(test)).collect(),
+            notes: event.notes.iter().map(|note| escape(note)).collect(),
+            tests: event.tests.iter().map(|test| escape(test)).collect(),
         }
     }
 }
@@ -177,10 +177,10 @@ fn relay(raw: &v1::TraceRelay) -> Relay {
     Relay {
         link_address: address(&raw.link_address),
         peer_address: address(&raw.peer_address),
-        interface_id: octets(&raw.interface_id),
-        remote_id: octets(&raw.remote_id),
-        relay_id: octets(&raw.relay_id),
-        subscriber_id: octets(&raw.subscriber_id),
+        interface_id: non_empty_hex(&raw.interface_id),
+        remote_id: non_empty_hex(&raw.remote_id),
+        relay_id: non_empty_hex(&raw.relay_id),
+        subscriber_id: non_empty_hex(&raw.subscriber_id),
         hop_count: raw.hop_count,
     }
 }
@@ -189,11 +189,11 @@ fn ia(raw: &v1::TraceIa, is_answer: bool) -> Ia {
     let lease = |lease: &v1::TraceLease| Lease {
         lease: lease.prefix.as_ref().map(prefix_text).unwrap_or_default(),
         answer: is_answer.then(|| LeaseAnswer {
-            what: safe(&lease.what),
+            what: escape(&lease.what),
             preferred_secs: lease.preferred_secs,
             valid_secs: lease.valid_secs,
-            pool: some(&lease.pool),
-            range: safe(&lease.range),
+            pool: non_empty(&lease.pool),
+            range: escape(&lease.range),
         }),
     };
     Ia {
@@ -211,11 +211,11 @@ fn ia(raw: &v1::TraceIa, is_answer: bool) -> Ia {
 }
 
 fn status(raw: &v1::TraceStatus) -> Status {
-    Status { code: raw.code, text: safe(&raw.text) }
+    Status { code: raw.code, text: escape(&raw.text) }
 }
 
-/// Text in which all but printable ASCII is escaped, so that it cannot control the terminal.
-fn safe(text: &str) -> String {
+/// Escapes everything except printable ASCII, so that the text cannot control the terminal.
+fn escape(text: &str) -> String {
     text.chars()
         .map(
             |c| if c == ' ' || c.is_ascii_graphic() { c.to_string() } else { c.escape_unicode().to_string() },
@@ -223,10 +223,10 @@ fn safe(text: &str) -> String {
         .collect()
 }
 
-fn some(text: &str) -> Option<String> {
-    (!text.is_empty()).then(|| safe(text))
+fn non_empty(text: &str) -> Option<String> {
+    (!text.is_empty()).then(|| escape(text))
 }
 
-fn octets(octets: &[u8]) -> Option<String> {
-    (!octets.is_empty()).then(|| hex(octets))
+fn non_empty_hex(bytes: &[u8]) -> Option<String> {
+    (!bytes.is_empty()).then(|| hex(bytes))
 }

@@ -1,4 +1,5 @@
-//! Rotations of files alone, also interrupted ones. tests/tests/integration/rotation.rs rotates a running cluster.
+//! File-level rotation tests, including interrupted steps. tests/tests/integration/rotation.rs rotates a running
+//! cluster.
 
 use std::fs;
 use std::path::Path;
@@ -11,34 +12,34 @@ use tempfile::TempDir;
 use super::*;
 
 #[derive(Debug, Parser)]
-struct Line {
+struct Cli {
     #[command(subcommand)]
     step: Step,
 }
 
-fn step(dir: &Path, words: &str) -> Result<(), Failure> {
-    let words = ["rotate"].into_iter().chain(words.split(' ')).chain(["--dir", dir.to_str().unwrap()]);
-    run(&Line::try_parse_from(words).unwrap().step)
+fn step(dir: &Path, args: &str) -> Result<(), Failure> {
+    let args = ["rotate"].into_iter().chain(args.split(' ')).chain(["--dir", dir.to_str().unwrap()]);
+    run(&Cli::try_parse_from(args).unwrap().step)
 }
 
 fn issue(dir: &Path, name: &str) -> TlsFiles {
-    let authority = CertificateAuthority::open(dir).unwrap();
-    authority.issue(Role::Admin, name, Validity::days(9).unwrap(), dir).unwrap().files
+    let ca = CertificateAuthority::open(dir).unwrap();
+    ca.issue(Role::Admin, name, Validity::days(9).unwrap(), dir).unwrap().files
 }
 
-/// An authority with one holder in its folder.
+/// Creates a CA with one user certificate in its directory.
 fn site() -> (TempDir, PathBuf, TlsFiles) {
-    let folder = tempfile::tempdir().unwrap();
-    let dir = folder.path().join("pki");
+    let tmp = tempfile::tempdir().unwrap();
+    let dir = tmp.path().join("pki");
     CertificateAuthority::create(&dir, "berlin").unwrap();
     let anna = issue(&dir, "anna");
-    (folder, dir, anna)
+    (tmp, dir, anna)
 }
 
-/// A holder's files as they are now, in another place.
-fn carried_away(files: &TlsFiles, folder: &TempDir) -> TlsFiles {
+/// Copies the current certificate and key to another directory.
+fn copy_files(files: &TlsFiles, tmp: &TempDir) -> TlsFiles {
     let copy = |file: &PathBuf| {
-        let copy = folder.path().join(file.file_name().unwrap());
+        let copy = tmp.path().join(file.file_name().unwrap());
         fs::copy(file, &copy).unwrap();
         copy
     };
@@ -50,8 +51,8 @@ fn load(files: &TlsFiles) -> Material {
 }
 
 #[test]
-fn steps_come_in_their_order_and_need_the_cluster_or_force() {
-    let (_folder, dir, anna) = site();
+fn steps_require_order_and_cluster_or_force() {
+    let (_tmp, dir, anna) = site();
     assert!(step(&dir, "reissue --force").unwrap_err().message.contains("rotate trust"));
     step(&dir, "trust").unwrap();
     assert!(step(&dir, "finish --force").unwrap_err().message.contains("rotate reissue"));
@@ -62,107 +63,108 @@ fn steps_come_in_their_order_and_need_the_cluster_or_force() {
 }
 
 #[test]
-fn each_step_goes_on_from_where_it_was_interrupted() {
-    let (folder, dir, anna) = site();
-    let (old, old_ca) = (carried_away(&anna, &folder), fs::read(&anna.ca).unwrap());
+fn interrupted_steps_resume() {
+    let (tmp, dir, anna) = site();
+    let (old, old_ca) = (copy_files(&anna, &tmp), fs::read(&anna.ca).unwrap());
     step(&dir, "trust").unwrap();
     let both = load(&anna).trusted().to_vec();
     assert_eq!(both.len(), 2);
-    // The key and the list were written, and the certificate was not.
+    // Interrupted after writing the key and the CRL, but before the certificate.
     fs::write(&anna.ca, old_ca).unwrap();
-    assert_eq!(load(&anna).is_refused(), None);
+    assert_eq!(load(&anna).rejection_reason(), None);
     assert!(step(&dir, "reissue --force").unwrap_err().message.contains("rotate trust"));
     step(&dir, "trust").unwrap();
     assert_eq!(load(&anna).trusted(), both);
 
-    // The old key was saved, and the new one did not take its place.
+    // Interrupted after saving the old key, but before switching to the new one.
     fs::copy(dir.join("ca.key"), dir.join("old.key")).unwrap();
     step(&dir, "reissue --force").unwrap();
-    // One of the two files of a holder was replaced.
+    // Interrupted between replacing a user's key and certificate.
     for (stale, file) in [(&old.cert, &anna.cert), (&old.key, &anna.key)] {
         fs::copy(stale, file).unwrap();
         assert!(step(&dir, "finish").unwrap_err().message.contains("has not been reissued"));
         step(&dir, "reissue").unwrap();
-        assert_eq!(load(&anna).authority(), Some(both[1].as_str()));
+        assert_eq!(load(&anna).ca(), Some(both[1].as_str()));
     }
 
-    // The old certificate was dropped, and neither its list nor its key.
+    // Interrupted after removing the old CA certificate, but before its CRL and key.
     let (lists, key) = (fs::read(dir.join("crl.pem")).unwrap(), fs::read(dir.join("old.key")).unwrap());
     step(&dir, "finish --force").unwrap();
     fs::write(dir.join("crl.pem"), lists).unwrap();
     fs::write(dir.join("old.key"), key).unwrap();
     step(&dir, "finish").unwrap();
     assert_eq!(load(&anna).trusted(), &both[1..]);
-    assert_eq!(Bundle::lists(&dir.join("crl.pem")).unwrap().items.len(), 1);
+    assert_eq!(Bundle::crls(&dir.join("crl.pem")).unwrap().items.len(), 1);
     assert!(!dir.join("old.key").exists() && Material::load(&old).is_err());
 }
 
 #[test]
-fn who_is_revoked_stays_out_whichever_authority_signed() {
-    let (folder, dir, anna) = site();
+fn revocation_holds_under_both_cas() {
+    let (tmp, dir, anna) = site();
     let (bob, carl, dora) = (issue(&dir, "bob"), issue(&dir, "carl"), issue(&dir, "dora"));
-    let [old_anna, old_carl, old_dora] = [&anna, &carl, &dora].map(|files| carried_away(files, &folder));
-    let authority = || CertificateAuthority::open(&dir).unwrap();
-    let is_out = |files: &TlsFiles| load(files).is_refused().is_some_and(|why| why.contains("revoked"));
+    let [old_anna, old_carl, old_dora] = [&anna, &carl, &dora].map(|files| copy_files(files, &tmp));
+    let ca = || CertificateAuthority::open(&dir).unwrap();
+    let is_locked_out =
+        |files: &TlsFiles| load(files).rejection_reason().is_some_and(|why| why.contains("revoked"));
     step(&dir, "trust").unwrap();
-    authority().revoke(&bob.cert).unwrap();
-    assert_eq!(load(&anna).trusted().len(), 2, "the new authority's list stays");
+    ca().revoke(&bob.cert).unwrap();
+    assert_eq!(load(&anna).trusted().len(), 2, "the new CA's CRL is kept");
     step(&dir, "reissue --force").unwrap();
-    assert!(is_out(&bob) && !is_out(&anna) && !is_out(&old_anna));
+    assert!(is_locked_out(&bob) && !is_locked_out(&anna) && !is_locked_out(&old_anna));
 
-    authority().revoke(&anna.cert).unwrap();
-    assert!(is_out(&anna) && is_out(&old_anna));
-    authority().renew(&old_carl.cert, Validity::days(20).unwrap()).unwrap();
-    authority().revoke(&old_carl.cert).unwrap();
-    assert!(is_out(&old_carl) && !is_out(&carl));
-    assert_eq!(authority().revoke_all(Role::Admin, "dora").unwrap().1.len(), 2);
-    assert!(is_out(&dora) && is_out(&old_dora));
+    ca().revoke(&anna.cert).unwrap();
+    assert!(is_locked_out(&anna) && is_locked_out(&old_anna));
+    ca().renew(&old_carl.cert, Validity::days(20).unwrap()).unwrap();
+    ca().revoke(&old_carl.cert).unwrap();
+    assert!(is_locked_out(&old_carl) && !is_locked_out(&carl));
+    assert_eq!(ca().revoke_all(Role::Admin, "dora").unwrap().1.len(), 2);
+    assert!(is_locked_out(&dora) && is_locked_out(&old_dora));
 
     step(&dir, "finish --force").unwrap();
-    assert!(is_out(&anna) && !is_out(&carl) && Material::load(&bob).is_err());
-    assert_eq!(authority().revoke_all(Role::Admin, "carl").unwrap().1.len(), 1);
+    assert!(is_locked_out(&anna) && !is_locked_out(&carl) && Material::load(&bob).is_err());
+    assert_eq!(ca().revoke_all(Role::Admin, "carl").unwrap().1.len(), 1);
 }
 
 #[test]
-fn a_holder_elsewhere_holds_up_the_end_until_its_folder_is_named() {
-    let (folder, dir, _) = site();
-    let (home, authority) = (folder.path().join("home"), CertificateAuthority::open(&dir).unwrap());
-    let bob = authority.issue(Role::Viewer, "bob", Validity::days(9).unwrap(), &home).unwrap().files;
-    let other = CertificateAuthority::create(&folder.path().join("other"), "paris").unwrap();
+fn certificate_in_other_dir_blocks_finish_until_reissued() {
+    let (tmp, dir, _) = site();
+    let (home, ca) = (tmp.path().join("home"), CertificateAuthority::open(&dir).unwrap());
+    let bob = ca.issue(Role::Viewer, "bob", Validity::days(9).unwrap(), &home).unwrap().files;
+    let other = CertificateAuthority::create(&tmp.path().join("other"), "paris").unwrap();
     let bob = TlsFiles { ca: home.join("ca.pem"), crl: None, ..bob };
-    fs::write(&bob.ca, [fs::read(authority.ca_file()).unwrap(), fs::read(other.ca_file()).unwrap()].concat())
+    fs::write(&bob.ca, [fs::read(ca.ca_file()).unwrap(), fs::read(other.ca_file()).unwrap()].concat())
         .unwrap();
     step(&dir, "trust").unwrap();
     step(&dir, "reissue --force").unwrap();
     let refused = step(&dir, "finish").unwrap_err();
-    assert!(refused.kind == ExitKind::NeedsPerson && refused.message.contains("viewer/bob"), "{refused}");
+    assert!(refused.kind == ExitKind::NeedsAttention && refused.message.contains("viewer/bob"), "{refused}");
     step(&dir, &format!("reissue {}", home.display())).unwrap();
     step(&dir, &format!("finish --force {}", home.display())).unwrap();
     let bob = load(&bob);
-    assert_eq!(bob.trusted(), [bob.authority().unwrap(), other.subject.as_str()]);
+    assert_eq!(bob.trusted(), [bob.ca().unwrap(), other.subject.as_str()]);
 }
 
 #[test]
-fn an_authority_whose_key_is_lost_can_be_replaced() {
-    let (folder, dir, anna) = site();
-    let old = carried_away(&anna, &folder);
+fn ca_with_lost_key_can_be_replaced() {
+    let (tmp, dir, anna) = site();
+    let old = copy_files(&anna, &tmp);
     fs::remove_file(dir.join("ca.key")).unwrap();
     step(&dir, "trust").unwrap();
     step(&dir, "reissue --force").unwrap();
     let refused = CertificateAuthority::open(&dir).unwrap().revoke(&old.cert);
     assert!(matches!(refused, Err(CertsError::NoKey { .. })), "{refused:?}");
     step(&dir, "finish --force").unwrap();
-    assert_eq!(load(&anna).authority(), load(&issue(&dir, "bob")).authority());
+    assert_eq!(load(&anna).ca(), load(&issue(&dir, "bob")).ca());
 }
 
 #[test]
-fn authorities_that_were_put_together_by_hand_are_left_alone() {
-    let (folder, dir, anna) = site();
-    let other = CertificateAuthority::create(&folder.path().join("new"), "berlin").unwrap();
+fn manually_combined_cas_are_left_alone() {
+    let (tmp, dir, anna) = site();
+    let other = CertificateAuthority::create(&tmp.path().join("new"), "berlin").unwrap();
     let both = [fs::read(&anna.ca).unwrap(), fs::read(other.ca_file()).unwrap()].concat();
     fs::write(&anna.ca, &both).unwrap();
-    for words in ["trust", "reissue --force", "finish --force"] {
-        assert!(step(&dir, words).unwrap_err().message.contains("were not added by"));
+    for args in ["trust", "reissue --force", "finish --force"] {
+        assert!(step(&dir, args).unwrap_err().message.contains("were not added by"));
     }
     assert_eq!(fs::read(&anna.ca).unwrap(), both);
 }

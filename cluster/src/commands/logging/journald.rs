@@ -1,7 +1,7 @@
-//! Log entries in journald's own protocol, with level and fields.
+//! Logging with journald's native protocol.
 //!
-//! The crate `tracing-journald` sends from the thread that logs, so a journald that stalls would stop the packet thread.
-//! These entries go through the logger's own thread, as lines do.
+//! `tracing-journald` sends from the calling thread, so a stalled journald would block the packet thread. These
+//! entries go through the log writer thread instead.
 
 use std::fmt::{self, Write as _};
 use std::io;
@@ -19,7 +19,7 @@ const SOCKET: &str = "/run/systemd/journal/socket";
 pub(super) struct Journal(UnixDatagram);
 
 impl Journal {
-    /// Fails if no journald runs.
+    /// Fails if journald is not running.
     pub(super) fn open() -> io::Result<Self> {
         UnixDatagram::unbound()?.connect(SOCKET)?;
         // Not connected, so that entries reach a journald that was restarted.
@@ -52,7 +52,7 @@ impl<S: Subscriber + for<'a> LookupSpan<'a>, N: for<'a> FormatFields<'a> + 'stat
         };
         let (mut fields, mut message, mut details) = (String::new(), String::new(), String::new());
         event.record(&mut |field: &Field, value: &dyn fmt::Debug| {
-            // A line end would begin another field.
+            // A newline would start another field.
             let text = format!("{value:?}").replace(char::is_control, " ");
             if field.name() == "message" {
                 message = text;

@@ -1,4 +1,4 @@
-//! Limits how often each message is logged, so that nobody can flood the log. Debug messages have no limit.
+//! Rate-limits log messages by event name, to prevent flooding. Debug and trace messages are exempt.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -10,26 +10,26 @@ use tracing::{Event, Level, Subscriber};
 use tracing_subscriber::Layer;
 use tracing_subscriber::layer::Context;
 
-/// So many lines of one name may come at once, and after them one in each [`ONE_EACH`].
-const AT_ONCE: u32 = 200;
-const ONE_EACH: Duration = Duration::from_secs(6);
-/// The shortest time between two lines about what was left out.
-const TOLD_EACH: Duration = Duration::from_secs(60);
+/// Burst size per event name. After a burst, one line passes per [`REFILL_INTERVAL`].
+const BURST: u32 = 200;
+const REFILL_INTERVAL: Duration = Duration::from_secs(6);
+/// Minimum interval between reports of suppressed lines.
+const REPORT_INTERVAL: Duration = Duration::from_secs(60);
 
 static LIMITS: Mutex<Limits> = Mutex::new(Limits {
-    paid_until: BTreeMap::new(),
-    left_out: BTreeMap::new(),
-    all_left_out: 0,
-    told: None,
+    refilled_at: BTreeMap::new(),
+    suppressed: BTreeMap::new(),
+    suppressed_total: 0,
+    reported_at: None,
 });
 
 struct Limits {
-    /// By name: until when its lines so far would take at the allowed pace.
-    paid_until: BTreeMap<String, Instant>,
-    /// By name: lines that were left out, and not told of yet.
-    left_out: BTreeMap<String, u64>,
-    all_left_out: u64,
-    told: Option<Instant>,
+    /// For each event name, when its token bucket will be full again.
+    refilled_at: BTreeMap<String, Instant>,
+    /// For each event name, the lines suppressed since the last report.
+    suppressed: BTreeMap<String, u64>,
+    suppressed_total: u64,
+    reported_at: Option<Instant>,
 }
 
 fn limits() -> MutexGuard<'static, Limits> {
@@ -37,26 +37,26 @@ fn limits() -> MutexGuard<'static, Limits> {
 }
 
 impl Limits {
-    fn admits(&mut self, name: String, now: Instant) -> bool {
-        let paid_until = self.paid_until.get(&name).map_or(now, |until| now.max(*until)) + ONE_EACH;
-        let is_admitted = paid_until <= now + ONE_EACH * AT_ONCE;
+    fn admit(&mut self, name: String, now: Instant) -> bool {
+        let refilled_at = self.refilled_at.get(&name).map_or(now, |until| now.max(*until)) + REFILL_INTERVAL;
+        let is_admitted = refilled_at <= now + REFILL_INTERVAL * BURST;
         if is_admitted {
-            self.paid_until.insert(name, paid_until);
+            self.refilled_at.insert(name, refilled_at);
         } else {
-            *self.left_out.entry(name).or_default() += 1;
-            self.all_left_out += 1;
+            *self.suppressed.entry(name).or_default() += 1;
+            self.suppressed_total += 1;
         }
         is_admitted
     }
 }
 
-/// The limit, as a part of the logger.
-pub(super) struct Limit;
+/// The `tracing` layer that applies the limit.
+pub(super) struct RateLimitLayer;
 
-/// The name of a message. Those of libraries have none, and go by their module.
-struct Name(Option<String>);
+/// Extracts the `event` field. Library messages have none and are keyed by module.
+struct EventName(Option<String>);
 
-impl Visit for Name {
+impl Visit for EventName {
     fn record_str(&mut self, field: &Field, value: &str) {
         if field.name() == "event" {
             self.0 = Some(value.to_owned());
@@ -66,32 +66,34 @@ impl Visit for Name {
     fn record_debug(&mut self, _: &Field, _: &dyn fmt::Debug) {}
 }
 
-impl<S: Subscriber> Layer<S> for Limit {
+impl<S: Subscriber> Layer<S> for RateLimitLayer {
     fn event_enabled(&self, event: &Event<'_>, _: Context<'_, S>) -> bool {
         if *event.metadata().level() > Level::INFO {
             return true;
         }
-        let mut name = Name(None);
+        let mut name = EventName(None);
         event.record(&mut name);
-        limits().admits(name.0.unwrap_or_else(|| event.metadata().target().to_owned()), Instant::now())
+        limits().admit(name.0.unwrap_or_else(|| event.metadata().target().to_owned()), Instant::now())
     }
 }
 
-/// How many lines were left out so far.
-pub(super) fn left_out() -> u64 {
-    limits().all_left_out
+/// The total number of suppressed lines.
+pub(super) fn suppressed() -> u64 {
+    limits().suppressed_total
 }
 
-/// Logs which lines were left out, if that is due.
-pub(crate) fn tell_left_out() {
+/// Logs the counts of suppressed lines, if a report is due.
+pub(crate) fn report_suppressed() {
     let mut limits = limits();
-    if limits.left_out.is_empty() || limits.told.is_some_and(|told| told.elapsed() < TOLD_EACH) {
+    if limits.suppressed.is_empty()
+        || limits.reported_at.is_some_and(|reported_at| reported_at.elapsed() < REPORT_INTERVAL)
+    {
         return;
     }
-    limits.told = Some(Instant::now());
-    let left_out = std::mem::take(&mut limits.left_out);
+    limits.reported_at = Some(Instant::now());
+    let suppressed = std::mem::take(&mut limits.suppressed);
     drop(limits);
-    let counts: Vec<String> = left_out.iter().map(|(name, count)| format!("{count} of {name}")).collect();
+    let counts: Vec<String> = suppressed.iter().map(|(name, count)| format!("{count} of {name}")).collect();
     // Log reference: Some events exceeded the log rate limit. This message appears at most once a minute and
     // counts the suppressed lines by event name. Look up those events to find the cause.
     tracing::warn!(
@@ -106,15 +108,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_flood_of_one_message_is_cut_to_ten_lines_a_minute_and_others_pass() {
-        let mut limits =
-            Limits { paid_until: BTreeMap::new(), left_out: BTreeMap::new(), all_left_out: 0, told: None };
-        let began = Instant::now();
+    fn flood_is_limited_per_event_name() {
+        let mut limits = Limits {
+            refilled_at: BTreeMap::new(),
+            suppressed: BTreeMap::new(),
+            suppressed_total: 0,
+            reported_at: None,
+        };
+        let start = Instant::now();
         let mut flood = |name: &str, from_ms: u64| {
-            let moments = (from_ms..from_ms + 60_000).step_by(10).map(|ms| began + Duration::from_millis(ms));
-            moments.filter(|now| limits.admits(name.to_owned(), *now)).count()
+            let times = (from_ms..from_ms + 60_000).step_by(10).map(|ms| start + Duration::from_millis(ms));
+            times.filter(|now| limits.admit(name.to_owned(), *now)).count()
         };
         assert_eq!([flood("a", 0), flood("a", 60_000), flood("b", 60_000)], [209, 10, 209]);
-        assert_eq!(limits.left_out["a"], 12_000 - 219);
+        assert_eq!(limits.suppressed["a"], 12_000 - 219);
     }
 }

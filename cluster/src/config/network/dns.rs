@@ -10,11 +10,11 @@ use serde::Serialize;
 
 use super::NetworkReader;
 use super::keys::value;
-use super::place::Places;
+use super::location::Locations;
 use super::values::parse_prefix;
 use crate::config::common::peer_address;
 use crate::config::document::Table;
-use crate::config::span::lifetime_text;
+use crate::config::duration::lifetime_text;
 
 const DNS_PORT: u16 = 53;
 const UPDATES: [(&str, NameUpdates); 4] = [
@@ -24,15 +24,15 @@ const UPDATES: [(&str, NameUpdates); 4] = [
     ("always", NameUpdates::Always),
 ];
 
-/// Reads a `names` table. Even an empty one says something: clients are told their names.
-pub(super) fn read_names(table: Option<Table<'_>>, places: &mut Places) -> Option<v1::Names> {
+/// Reads a `names` table. Even an empty one has an effect: clients are sent their names.
+pub(super) fn read_names(table: Option<Table<'_>>, locations: &mut Locations) -> Option<v1::Names> {
     let mut table = table?;
-    places.add("names.", &table);
+    locations.add("names.", &table);
     let [domain, prefix, rule] =
         ["domain", "prefix", "rule"].map(|key| table.string(key).map(|text| text.value).unwrap_or_default());
     let [replace, unasked] = ["replace", "unasked"].map(|key| table.bool(key).is_some_and(|flag| flag.value));
     let update = table.parsed("update", |text| {
-        let found = UPDATES.iter().find(|(word, _)| *word == text);
+        let found = UPDATES.iter().find(|(keyword, _)| *keyword == text);
         found
             .map(|(_, update)| *update)
             .ok_or_else(|| format!("invalid value `{text}`: expected never, as-asked, both or always"))
@@ -43,11 +43,11 @@ pub(super) fn read_names(table: Option<Table<'_>>, places: &mut Places) -> Optio
     let [ttl_min_secs, ttl_max_secs] = ["ttl_min", "ttl_max"].map(|key| {
         value(&mut table, key, Notation::Seconds(1)).map_or(0, |secs| secs.try_into().unwrap_or(u32::MAX))
     });
-    table.done();
+    table.finish();
     Some(v1::Names { domain, prefix, replace, update, rule, unasked, forbidden, ttl_min_secs, ttl_max_secs })
 }
 
-/// A `names` table as it is written.
+/// The serialized form of a `names` table.
 #[derive(Serialize)]
 pub(super) struct NamesText {
     #[serde(skip_serializing_if = "String::is_empty")]
@@ -68,7 +68,7 @@ pub(super) struct NamesText {
 }
 
 impl NamesText {
-    pub(super) fn of(names: v1::Names) -> Self {
+    pub(super) fn new(names: v1::Names) -> Self {
         let (update, _) =
             UPDATES.into_iter().find(|(_, update)| *update == names.update()).unwrap_or(UPDATES[0]);
         let v1::Names {
@@ -82,12 +82,12 @@ impl NamesText {
 
 impl NetworkReader {
     pub(super) fn read_zone(&mut self, mut table: Table<'_>) {
-        self.zones.push(Places::of(&table));
+        self.zones.push(Locations::new(&table));
         let name = table.required("name", "specify the zone name, or a prefix for a reverse zone", zone_name);
         self.incomplete |= name.is_none();
         let servers = table.list("servers", server).into_iter().map(|server| server.value).collect();
         let key = table.string("key").map(|key| key.value).unwrap_or_default();
-        table.done();
+        table.finish();
         self.wire.zones.push(v1::Zone {
             name: name.map(|name| name.value).unwrap_or_default(),
             servers,

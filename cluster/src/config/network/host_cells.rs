@@ -1,6 +1,6 @@
-//! The keys of a host as one text each, for cells of a table and for the command line.
+//! Converts host fields to and from single strings, for CSV cells and command-line arguments.
 //!
-//! The notations are those of the network file. Reading what was written gives the same host.
+//! The syntax is that of the network file, and values round-trip.
 
 use std::path::Path;
 
@@ -9,15 +9,15 @@ use leasehold_proto::time::Lifetime;
 use leasehold_proto::v1;
 use toml::Value;
 
-use super::clients::TESTS;
-use super::hosts::{known_by, parse_fixed_address, parse_fixed_prefix};
-use super::place::Places;
+use super::classes::TESTS;
+use super::hosts::{identifier_mut, parse_fixed_address, parse_fixed_prefix};
+use super::location::Locations;
 use super::{NetworkReader, text};
+use crate::config::confusables;
 use crate::config::digits::parse_digits;
 use crate::config::document::Table;
+use crate::config::duration::parse_lifetime;
 use crate::config::error::{Problems, Source};
-use crate::config::odd;
-use crate::config::span::parse_lifetime;
 use crate::config::syntax::parse;
 
 /// Reads and writes hosts, with the options that one network defines.
@@ -28,7 +28,7 @@ pub(crate) struct HostNotation {
 
 impl HostNotation {
     pub(crate) fn new(definitions: &[v1::OptionDefinition]) -> Self {
-        // The store has no invalid definition.
+        // Definitions from the store are always valid.
         let dictionary = || Dictionary::new(definitions).unwrap_or_default();
         Self {
             reader: NetworkReader { dictionary: Some(dictionary()), ..Default::default() },
@@ -36,14 +36,14 @@ impl HostNotation {
         }
     }
 
-    /// The keys of a host that say something, as a network file has them.
+    /// The host's non-empty fields, in network file form.
     pub(crate) fn values(&self, host: v1::Host) -> Vec<(&'static str, Value)> {
         text::host(&self.dictionary, host).0
     }
 
     /// Sets a key of a host, or adds to it if it is a list. An error names the key.
     pub(crate) fn set(&mut self, host: &mut v1::Host, key: &str, text: &str) -> Result<(), String> {
-        self.read(host, key, text).map_err(|why| format!("{key}: {}", odd::named(why)))
+        self.read(host, key, text).map_err(|why| format!("{key}: {}", confusables::annotate(why)))
     }
 
     fn read(&mut self, host: &mut v1::Host, key: &str, text: &str) -> Result<(), String> {
@@ -65,10 +65,11 @@ impl HostNotation {
             "options" => host.options = self.options(text)?,
             _ => {
                 let test = TESTS.iter().find(|test| test.key == key);
-                let (test, octets) = test.zip(known_by(host, key)).ok_or("unknown host reservation key")?;
-                *octets = (test.parse)(text)?;
-                // Spreadsheets take some addresses for numbers, and drop their leading zeros.
-                if key == "link_layer" && !text.contains('/') && octets.len() != 2 + 6 {
+                let (test, bytes) =
+                    test.zip(identifier_mut(host, key)).ok_or("unknown host reservation key")?;
+                *bytes = (test.parse)(text)?;
+                // Spreadsheets treat some addresses as numbers and drop their leading zeros.
+                if key == "link_layer" && !text.contains('/') && bytes.len() != 2 + 6 {
                     return Err(format!(
                         "`{text}` is not a 6-byte Ethernet address; correct it, or use TYPE/ADDRESS for \
                          other hardware types"
@@ -90,8 +91,8 @@ impl HostNotation {
         let problems = Problems::new(&source);
         let options = parse(&problems).as_ref().map(|document| {
             let mut root = Table::root(document, &problems);
-            let options = self.reader.read_options(root.table("options"), &mut Places::default());
-            root.done();
+            let options = self.reader.read_options(root.table("options"), &mut Locations::default());
+            root.finish();
             options
         });
         problems.finish(options).map_err(|errors| {
@@ -114,7 +115,7 @@ fn seconds(text: &str) -> Result<u32, String> {
     }
 }
 
-/// One of [`HostNotation::values`] as one text.
+/// Formats one of [`HostNotation::values`] as a single string.
 pub(crate) fn host_cell(key: &str, value: &Value) -> String {
     match (key, value) {
         ("interface_id" | "subscriber_id", Value::String(text)) => identifier(text),
@@ -130,7 +131,7 @@ pub(crate) fn host_cell(key: &str, value: &Value) -> String {
     }
 }
 
-/// Writes in hexadecimal what a spreadsheet could trim, split, or take for a formula.
+/// Uses hex for identifiers that a spreadsheet might trim, split or treat as a formula.
 fn identifier(text: &str) -> String {
     let is_plain = text.starts_with(char::is_alphanumeric)
         && !text.ends_with(' ')
@@ -138,11 +139,11 @@ fn identifier(text: &str) -> String {
     if is_plain {
         text.to_owned()
     } else {
-        text.bytes().fold("0x".to_owned(), |all, octet| format!("{all}{octet:02x}"))
+        text.bytes().fold("0x".to_owned(), |all, byte| format!("{all}{byte:02x}"))
     }
 }
 
-/// TOML in one line. It has no semicolon, at which a spreadsheet of another country would begin a new cell.
+/// Formats a value as one line of TOML. Semicolons are escaped, because they separate cells in some locales.
 fn inline(value: &Value) -> String {
     match value {
         Value::String(text) => {

@@ -1,25 +1,26 @@
 //! Reads the hosts of a network file.
 
 use leasehold_proto::network::keys::Notation;
+use leasehold_proto::types::Prefix;
 use leasehold_proto::v1;
-use leasehold_proto::words::Prefix;
 
-use super::clients::TESTS;
+use super::classes::TESTS;
 use super::keys::{narrow, value};
-use super::place::Places;
+use super::location::Locations;
 use super::values::{parse_ipv6, parse_prefix};
-use super::{NetworkReader, advice, names};
+use super::{NetworkReader, lints, names};
 use crate::config::document::Table;
 
-/// The keys by which a host is known. They are written as the tests of classes are.
-pub(crate) const KNOWN_BY: [&str; 5] = ["duid", "link_layer", "interface_id", "remote_id", "subscriber_id"];
+/// The keys that identify a host. They use the same syntax as class tests.
+pub(crate) const IDENTIFIER_KEYS: [&str; 5] =
+    ["duid", "link_layer", "interface_id", "remote_id", "subscriber_id"];
 
-/// The field for one of [`KNOWN_BY`].
-pub(super) fn known_by<'h>(host: &'h mut v1::Host, key: &str) -> Option<&'h mut Vec<u8>> {
+/// The field for one of [`IDENTIFIER_KEYS`].
+pub(super) fn identifier_mut<'h>(host: &'h mut v1::Host, key: &str) -> Option<&'h mut Vec<u8>> {
     let v1::Host { duid, link_layer, interface_id, remote_id, subscriber_id, .. } = host;
     [duid, link_layer, interface_id, remote_id, subscriber_id]
         .into_iter()
-        .nth(KNOWN_BY.iter().position(|k| *k == key)?)
+        .nth(IDENTIFIER_KEYS.iter().position(|k| *k == key)?)
 }
 
 /// Reads one of a host's `addresses`.
@@ -43,20 +44,20 @@ pub(super) fn parse_fixed_prefix(text: &str) -> Result<v1::Prefix, String> {
 
 impl NetworkReader {
     pub(super) fn read_host(&mut self, mut table: Table<'_>) {
-        let mut places = Places::of(&table);
+        let mut locations = Locations::new(&table);
         let mut host = v1::Host {
             name: self.name(&mut table, "name", "specify a name for the host reservation"),
             ..Default::default()
         };
         host.link = table.string("link").map(|link| link.value).unwrap_or_default();
         for test in TESTS {
-            if let Some(octets) = known_by(&mut host, test.key)
+            if let Some(bytes) = identifier_mut(&mut host, test.key)
                 && let Some(found) = table.parsed(test.key, test.parse)
             {
                 if test.field == v1::ClientField::Duid {
-                    advice::duid(&table, found.at, &found.value);
+                    lints::duid(&table, found.at, &found.value);
                 }
-                *octets = found.value;
+                *bytes = found.value;
             }
         }
         let addresses = table.one_or_list("addresses", parse_fixed_address);
@@ -66,9 +67,9 @@ impl NetworkReader {
         [host.preferred_lifetime_secs, host.valid_lifetime_secs] = ["preferred_lifetime", "valid_lifetime"]
             .map(|key| value(&mut table, key, Notation::Lifetime).map_or(0, narrow));
         host.classes = names(&mut table, "classes");
-        host.options = self.read_options(table.table("options"), &mut places);
-        table.done();
-        self.hosts.push(places);
+        host.options = self.read_options(table.table("options"), &mut locations);
+        table.finish();
+        self.hosts.push(locations);
         self.wire.hosts.push(host);
     }
 }

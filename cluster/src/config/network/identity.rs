@@ -1,10 +1,7 @@
-//! The text forms of what identifies clients, relays and servers: DUIDs, link-layer addresses, and enterprise numbers
-//! with an item.
-//!
-//! Reading what was written gives the same octets.
+//! Text forms of DUIDs, link-layer addresses and enterprise-prefixed identifiers. All of them round-trip.
 
-use leasehold_proto::options::octets_text;
-use leasehold_proto::words::{Duid, hex_octets};
+use leasehold_proto::options::format_bytes;
+use leasehold_proto::types::{Duid, parse_hex};
 
 use super::values::parse_hex_or_text;
 use crate::config::digits::parse_digits;
@@ -18,12 +15,11 @@ pub(super) fn parse_duid(text: &str) -> Result<Vec<u8>, String> {
     text.parse::<Duid>().map(|duid| duid.as_bytes().to_vec())
 }
 
-/// Writes octets as hexadecimal pairs with colons between them.
-pub(super) fn colons(octets: &[u8]) -> String {
-    octets.iter().map(|octet| format!("{octet:02x}")).collect::<Vec<_>>().join(":")
+pub(super) fn colon_hex(bytes: &[u8]) -> String {
+    bytes.iter().map(|byte| format!("{byte:02x}")).collect::<Vec<_>>().join(":")
 }
 
-/// Reads `52:54:00:12:34:56`, or `TYPE/…` if it is not Ethernet. Returns the type in 2 octets, then the address.
+/// Parses `52:54:00:12:34:56`, or `TYPE/…` for other hardware types. Returns the 2-byte type followed by the address.
 pub(super) fn parse_link_layer(text: &str) -> Result<Vec<u8>, String> {
     let fail =
         || format!("`{text}` is not a link-layer address; use the form 52:54:00:12:34:56 or TYPE/ADDRESS");
@@ -31,21 +27,21 @@ pub(super) fn parse_link_layer(text: &str) -> Result<Vec<u8>, String> {
         Some((hardware, address)) => (parse_digits::<u16>(hardware).ok_or_else(fail)?, address),
         None => (ETHERNET, text),
     };
-    let mut octets = hardware.to_be_bytes().to_vec();
-    octets.extend(hex_octets(address).ok_or_else(fail)?);
-    Ok(octets)
+    let mut bytes = hardware.to_be_bytes().to_vec();
+    bytes.extend(parse_hex(address).ok_or_else(fail)?);
+    Ok(bytes)
 }
 
 /// The inverse of [`parse_link_layer`].
-pub(super) fn link_layer_text(octets: &[u8]) -> String {
-    match octets.split_first_chunk::<2>() {
-        Some((hardware, address)) if u16::from_be_bytes(*hardware) == ETHERNET => colons(address),
-        Some((hardware, address)) => format!("{}/{}", u16::from_be_bytes(*hardware), colons(address)),
-        None => colons(octets),
+pub(super) fn link_layer_text(bytes: &[u8]) -> String {
+    match bytes.split_first_chunk::<2>() {
+        Some((hardware, address)) if u16::from_be_bytes(*hardware) == ETHERNET => colon_hex(address),
+        Some((hardware, address)) => format!("{}/{}", u16::from_be_bytes(*hardware), colon_hex(address)),
+        None => colon_hex(bytes),
     }
 }
 
-/// Reads `ENTERPRISE:ITEM`. The item is text, or hexadecimal after `0x`. Returns the number in 4 octets, then the item.
+/// Parses `ENTERPRISE:ITEM`, where the item is text or `0x` hex. Returns the 4-byte number followed by the item.
 pub(super) fn parse_enterprise(text: &str) -> Result<Vec<u8>, String> {
     let fail = || {
         format!(
@@ -53,21 +49,21 @@ pub(super) fn parse_enterprise(text: &str) -> Result<Vec<u8>, String> {
         )
     };
     let (number, item) = text.split_once(':').ok_or_else(fail)?;
-    let mut octets = parse_digits::<u32>(number).ok_or_else(fail)?.to_be_bytes().to_vec();
-    octets.extend(parse_hex_or_text(item)?);
-    Ok(octets)
+    let mut bytes = parse_digits::<u32>(number).ok_or_else(fail)?.to_be_bytes().to_vec();
+    bytes.extend(parse_hex_or_text(item)?);
+    Ok(bytes)
 }
 
 /// The inverse of [`parse_enterprise`].
-pub(super) fn enterprise_text(octets: &[u8]) -> String {
-    match octets.split_first_chunk::<4>() {
-        Some((number, item)) => format!("{}:{}", u32::from_be_bytes(*number), octets_text(item)),
-        None => octets_text(octets),
+pub(super) fn enterprise_text(bytes: &[u8]) -> String {
+    match bytes.split_first_chunk::<4>() {
+        Some((number, item)) => format!("{}:{}", u32::from_be_bytes(*number), format_bytes(item)),
+        None => format_bytes(bytes),
     }
 }
 
-/// Reads the server DUID of a relationship: its octets, a table with its parts, or `uuid`. For `uuid` it is empty, and
-/// the store makes one. Source of the layouts: RFC 9915 §11.2 to §11.4, RFC 6355.
+/// Reads a relationship's server DUID from hex or a table of its parts (RFC 9915 §11.2 to §11.4, RFC 6355). `uuid`
+/// yields an empty DUID, which makes the store generate one.
 pub(super) fn server_duid(table: &mut Table<'_>) -> Vec<u8> {
     if !table.is_table("server_duid") {
         let parsed = table.parsed("server_duid", |text| match text {
@@ -86,13 +82,13 @@ pub(super) fn server_duid(table: &mut Table<'_>) -> Vec<u8> {
         "uuid" => Ok(4),
         _ => Err(format!("invalid DUID type `{text}`: expected llt, ll, en or uuid")),
     });
-    let content = kind.and_then(|kind| duid_of(kind.value, &mut parts));
-    parts.done();
+    let content = kind.and_then(|kind| build_duid(kind.value, &mut parts));
+    parts.finish();
     content.unwrap_or_default()
 }
 
-fn duid_of(kind: u16, parts: &mut Table<'_>) -> Option<Vec<u8>> {
-    let mut octets = kind.to_be_bytes().to_vec();
+fn build_duid(kind: u16, parts: &mut Table<'_>) -> Option<Vec<u8>> {
+    let mut bytes = kind.to_be_bytes().to_vec();
     match kind {
         1 | 3 => {
             let address = parts
@@ -102,31 +98,31 @@ fn duid_of(kind: u16, parts: &mut Table<'_>) -> Option<Vec<u8>> {
                     parse_link_layer,
                 )?
                 .value;
-            octets.extend(&address[..2]);
+            bytes.extend(&address[..2]);
             if kind == 1 {
                 let Some(time) = parts.number("time", 0, u32::MAX.into()) else {
                     parts.missing("time", "specify when the DUID was generated, in seconds since 2000-01-01");
                     return None;
                 };
-                octets.extend(u32::try_from(time.value).unwrap_or(u32::MAX).to_be_bytes());
+                bytes.extend(u32::try_from(time.value).unwrap_or(u32::MAX).to_be_bytes());
             }
-            octets.extend(&address[2..]);
+            bytes.extend(&address[2..]);
         }
         2 => {
             let Some(enterprise) = parts.number("enterprise", 0, u32::MAX.into()) else {
                 parts.missing("enterprise", "specify the enterprise number");
                 return None;
             };
-            octets.extend(u32::try_from(enterprise.value).unwrap_or(u32::MAX).to_be_bytes());
-            octets.extend(
+            bytes.extend(u32::try_from(enterprise.value).unwrap_or(u32::MAX).to_be_bytes());
+            bytes.extend(
                 parts
                     .required("identifier", "specify the vendor-assigned identifier", parse_hex_or_text)?
                     .value,
             );
         }
-        _ => octets.extend(parts.required("uuid", "specify the UUID", parse_uuid)?.value),
+        _ => bytes.extend(parts.required("uuid", "specify the UUID", parse_uuid)?.value),
     }
-    Some(octets)
+    Some(bytes)
 }
 
 fn parse_uuid(text: &str) -> Result<Vec<u8>, String> {
@@ -142,7 +138,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn identities_are_read_as_they_are_written() {
+    fn identities_round_trip() {
         for text in ["52:54:00:12:34:56", "6/00:01", "32/ff"] {
             assert_eq!(link_layer_text(&parse_link_layer(text).unwrap()), text);
         }
@@ -152,7 +148,7 @@ mod tests {
             assert_eq!(enterprise_text(&parse_enterprise(text).unwrap()), text);
         }
         assert_eq!(parse_duid("0x000300010a"), Ok(vec![0, 3, 0, 1, 10]));
-        assert_eq!(colons(&parse_duid("00:03:00:01:0a").unwrap()), "00:03:00:01:0a");
+        assert_eq!(colon_hex(&parse_duid("00:03:00:01:0a").unwrap()), "00:03:00:01:0a");
         for bad in ["", "5", "5g:00", "x/00:01", "+1:00", "70000/00", "+1/00:01", "1/+1", "/00"] {
             assert!(parse_link_layer(bad).is_err(), "{bad}");
         }

@@ -9,10 +9,10 @@ use leasehold_proto::time::Lifetime;
 use leasehold_proto::v1;
 use serde::{Serialize, Serializer};
 
-use super::place::Places;
+use super::location::Locations;
 use crate::config::document::{Located, Table};
+use crate::config::duration::{format_duration, lifetime_text, parse_duration, parse_lifetime};
 use crate::config::outline::Shape;
-use crate::config::span::{lifetime_text, parse_lifetime, parse_span, span_text};
 
 /// Reads these keys of a table.
 pub(super) fn read<T>(table: &mut Table<'_>, keys: &[Key<T>], item: &mut T) {
@@ -28,14 +28,14 @@ pub(super) fn read_table<T: Default + PartialEq>(table: Option<Table<'_>>, keys:
     let mut table = table?;
     let mut item = T::default();
     read(&mut table, keys, &mut item);
-    table.done();
+    table.finish();
     (item != T::default()).then_some(item)
 }
 
-/// Reads a `lifetimes` table. The network's rules name its keys as `lifetimes.KEY`.
-pub(super) fn read_lifetimes(table: Option<Table<'_>>, places: &mut Places) -> Option<v1::Lifetimes> {
+/// Reads a `lifetimes` table. Validation errors refer to its keys as `lifetimes.KEY`.
+pub(super) fn read_lifetimes(table: Option<Table<'_>>, locations: &mut Locations) -> Option<v1::Lifetimes> {
     if let Some(table) = &table {
-        places.add("lifetimes.", table);
+        locations.add("lifetimes.", table);
     }
     read_table(table, LIFETIMES)
 }
@@ -43,14 +43,14 @@ pub(super) fn read_lifetimes(table: Option<Table<'_>>, places: &mut Places) -> O
 /// Reads a value, and converts it to its stored form.
 pub(super) fn value(table: &mut Table<'_>, key: &'static str, notation: Notation) -> Option<u64> {
     let text = match notation {
-        Notation::Word(words) => Some(Shape::Word(words)),
-        Notation::Lifetime => Some(Shape::Span(Some("infinite"))),
-        Notation::Autonomy => Some(Shape::Span(Some("unlimited"))),
-        Notation::Seconds(_) | Notation::Millis(_) => Some(Shape::Span(None)),
+        Notation::Keyword(choices) => Some(Shape::Choice(choices)),
+        Notation::Lifetime => Some(Shape::Duration(Some("infinite"))),
+        Notation::Autonomy => Some(Shape::Duration(Some("unlimited"))),
+        Notation::Seconds(_) | Notation::Millis(_) => Some(Shape::Duration(None)),
         _ => None,
     };
     if let Some(shape) = text {
-        table.knows(key, shape, false);
+        table.declare(key, shape, false);
     }
     Some(match notation {
         Notation::Flag => table.bool(key)?.value.into(),
@@ -65,21 +65,22 @@ pub(super) fn value(table: &mut Table<'_>, key: &'static str, notation: Notation
             value.trailing_zeros().into()
         }
         Notation::Limit => table.number_or(key, "unlimited", 1, u64::from(u32::MAX) - 1)?.value.unwrap_or(0),
-        Notation::Part => {
+        Notation::Fraction => {
             table.thousandths(key, "a fraction of the preferred lifetime, such as 0.5", 1)?.value.into()
         }
         Notation::Share(of) => table.thousandths(key, &format!("a fraction of {of}"), 0)?.value.into(),
-        Notation::Word(words) => {
+        Notation::Keyword(choices) => {
             let parse = |text: &str| {
-                let word = words.iter().zip(1..).find(|(word, _)| **word == text);
-                let fail = || format!("invalid value `{text}`: expected `{}` or `{}`", words[0], words[1]);
-                word.map(|(_, stored)| stored).ok_or_else(fail)
+                let choice = choices.iter().zip(1..).find(|(choice, _)| **choice == text);
+                let fail =
+                    || format!("invalid value `{text}`: expected `{}` or `{}`", choices[0], choices[1]);
+                choice.map(|(_, stored)| stored).ok_or_else(fail)
             };
             table.parsed(key, parse)?.value
         }
         Notation::Lifetime => {
             let parse = |text: &str| match parse_lifetime(text)? {
-                Lifetime::ZERO => Err(ZERO.to_owned()),
+                Lifetime::ZERO => Err(ZERO_ERROR.to_owned()),
                 lifetime => Ok(lifetime.to_wire()),
             };
             table.parsed(key, parse)?.value.into()
@@ -96,9 +97,9 @@ pub(super) fn value(table: &mut Table<'_>, key: &'static str, notation: Notation
         }
         Notation::Millis(min) => {
             let parse = |text: &str| {
-                let span = if min > 0 { positive(text) } else { parse_span(text) }?;
+                let duration = if min > 0 { positive(text) } else { parse_duration(text) }?;
                 let fail = |_| format!("duration `{text}` is too long; use less than 49d");
-                u32::try_from(span.as_millis()).map_err(fail)
+                u32::try_from(duration.as_millis()).map_err(fail)
             };
             table.parsed(key, parse)?.value.into()
         }
@@ -107,21 +108,21 @@ pub(super) fn value(table: &mut Table<'_>, key: &'static str, notation: Notation
                 if text == "unlimited" {
                     return Ok(u64::MAX);
                 }
-                let span =
+                let duration =
                     positive(text).map_err(|error| format!("{error} (\"unlimited\" is also accepted)"))?;
                 let fail = |_| format!("duration `{text}` is too long; use \"unlimited\"");
-                u64::try_from(span.as_millis()).map_err(fail)
+                u64::try_from(duration.as_millis()).map_err(fail)
             };
             table.parsed(key, parse)?.value
         }
     })
 }
 
-const ZERO: &str = "must be greater than 0; omit it to use the default";
+const ZERO_ERROR: &str = "must be greater than 0; omit it to use the default";
 
 fn positive(text: &str) -> Result<Duration, String> {
-    let span = parse_span(text)?;
-    if span.is_zero() { Err(ZERO.to_owned()) } else { Ok(span) }
+    let duration = parse_duration(text)?;
+    if duration.is_zero() { Err(ZERO_ERROR.to_owned()) } else { Ok(duration) }
 }
 
 /// Narrows a number that was checked to fit.
@@ -133,14 +134,14 @@ pub(super) fn narrow(number: u64) -> u32 {
 pub(super) struct KeyValues(pub(super) Vec<(&'static str, toml::Value)>);
 
 impl KeyValues {
-    /// The values of an item, without the keys that are left out.
-    pub(super) fn of<T>(keys: &[Key<T>], item: &mut T) -> Self {
+    /// The item's values, without omitted keys.
+    pub(super) fn new<T>(keys: &[Key<T>], item: &mut T) -> Self {
         Self(keys.iter().filter_map(|key| Some((key.name, text(key.notation, key.get(item))?))).collect())
     }
 
-    /// The same, sorted by key.
+    /// Like [`Self::new`], sorted by key.
     pub(super) fn sorted<T>(keys: &[Key<T>], item: &mut T) -> Self {
-        let mut written = Self::of(keys, item);
+        let mut written = Self::new(keys, item);
         written.0.sort_by_key(|(key, _)| *key);
         written
     }
@@ -156,7 +157,7 @@ impl Serialize for KeyValues {
     }
 }
 
-/// How a stored value is written in the file. `None` if its key is left out.
+/// Converts a stored value to TOML. `None` if the key should be omitted.
 pub(super) fn text(notation: Notation, stored: Option<u64>) -> Option<toml::Value> {
     let value = stored.unwrap_or(0);
     let number = || toml::Value::from(i64::try_from(value).unwrap_or(i64::MAX));
@@ -170,11 +171,11 @@ pub(super) fn text(notation: Notation, stored: Option<u64>) -> Option<toml::Valu
             "unlimited".into()
         }
         Notation::Limit => number(),
-        Notation::Part | Notation::Share(_) => (f64::from(narrow(stored?)) / 1000.0).into(),
-        Notation::Word(words) => words[usize::from(value == 2)].into(),
+        Notation::Fraction | Notation::Share(_) => (f64::from(narrow(stored?)) / 1000.0).into(),
+        Notation::Keyword(choices) => choices[usize::from(value == 2)].into(),
         Notation::Lifetime => lifetime_text(Lifetime::from_wire(narrow(stored?))).into(),
-        Notation::Seconds(_) => span_text(Duration::from_secs(value)).into(),
+        Notation::Seconds(_) => format_duration(Duration::from_secs(value)).into(),
         Notation::Autonomy if value == u64::MAX => "unlimited".into(),
-        Notation::Millis(_) | Notation::Autonomy => span_text(Duration::from_millis(value)).into(),
+        Notation::Millis(_) | Notation::Autonomy => format_duration(Duration::from_millis(value)).into(),
     })
 }

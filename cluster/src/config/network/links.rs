@@ -3,20 +3,20 @@
 use leasehold_proto::network::keys::{LIMITS, LINK};
 use leasehold_proto::v1;
 
-use super::clients::TESTS;
+use super::classes::TESTS;
 use super::dns::read_names;
 use super::keys::{read, read_lifetimes, read_table};
-use super::place::Places;
+use super::location::Locations;
 use super::values::{parse_hex_or_text, parse_prefix};
 use super::{NetworkReader, names, refuse_empty};
 use crate::config::document::Table;
 
 impl NetworkReader {
     pub(super) fn read_link(&mut self, mut table: Table<'_>) {
-        let mut places = Places::of(&table);
+        let mut locations = Locations::new(&table);
         // `interface_id` is the short form of a `select` with this key only.
         if !table.has("select") {
-            places.set("select", table.place("interface_id"));
+            locations.set("select", table.offset("interface_id"));
         }
         let name = self.name(&mut table, "name", "specify a name for the link");
         let prefixes = table.list("prefixes", parse_prefix);
@@ -30,36 +30,40 @@ impl NetworkReader {
         link.selectors.extend(table.tables("select").into_iter().filter_map(selector));
         refuse_empty(&table, "classes");
         link.classes = names(&mut table, "classes");
-        link.options = self.read_options(table.table("options"), &mut places);
+        link.options = self.read_options(table.table("options"), &mut locations);
         link.limits = read_table(table.table("limits"), LIMITS);
-        link.lifetimes = read_lifetimes(table.table("lifetimes"), &mut places);
-        link.names = read_names(table.table("names"), &mut places);
-        table.done();
-        self.links.push(places);
+        link.lifetimes = read_lifetimes(table.table("lifetimes"), &mut locations);
+        link.names = read_names(table.table("names"), &mut locations);
+        table.finish();
+        self.links.push(locations);
         self.wire.links.push(link);
     }
 }
 
-/// Reads what a relay must say for the link to be chosen (SV-153). An empty selector would match every relay.
+/// Reads the relay data that selects a link (SV-153). An empty selector is an error, since it would match every
+/// relay.
 fn selector(mut table: Table<'_>) -> Option<v1::LinkSelector> {
     let mut selector = v1::LinkSelector::default();
-    if !TESTS.iter().any(|test| said(&mut selector, test.field).is_some() && table.has(test.key)) {
+    if !TESTS.iter().any(|test| selector_field(&mut selector, test.field).is_some() && table.has(test.key)) {
         table.missing(
             "relay",
             "specify at least one of relay, relay_id, interface_id, remote_id and subscriber_id",
         );
     }
     for test in TESTS {
-        if let Some(octets) = said(&mut selector, test.field) {
-            *octets = table.parsed(test.key, test.parse).map(|found| found.value).unwrap_or_default();
+        if let Some(bytes) = selector_field(&mut selector, test.field) {
+            *bytes = table.parsed(test.key, test.parse).map(|found| found.value).unwrap_or_default();
         }
     }
-    table.done();
+    table.finish();
     (selector != v1::LinkSelector::default()).then_some(selector)
 }
 
-/// The field of a selector for a test. `None` if links cannot be chosen by it.
-pub(super) fn said(selector: &mut v1::LinkSelector, field: v1::ClientField) -> Option<&mut Vec<u8>> {
+/// The selector's field for a test; `None` if that test cannot select a link.
+pub(super) fn selector_field(
+    selector: &mut v1::LinkSelector,
+    field: v1::ClientField,
+) -> Option<&mut Vec<u8>> {
     match field {
         v1::ClientField::Relay => Some(&mut selector.relay),
         v1::ClientField::RelayId => Some(&mut selector.relay_id),

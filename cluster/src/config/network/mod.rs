@@ -1,25 +1,24 @@
-//! The network file: links, pools, relationships, classes, hosts and options. Converts it from TOML to the stored form,
-//! and back.
+//! Converts the network file between TOML and its stored form.
 //!
-//! `leasehold_proto::network` has the rules and the defaults. When a rule is broken, this module finds the line of the
-//! file to blame. References in the file are by name. `docs/reference/network-file.md` explains every key.
+//! Validation and defaults are in `leasehold_proto::network`; this module maps its errors to lines of the file. Items
+//! refer to each other by name. `docs/reference/network-file.md` documents every key.
 
-mod advice;
-mod clients;
-mod difference;
+mod cascade;
+mod classes;
+mod diff;
 mod dns;
 mod host_cells;
 mod hosts;
 mod identity;
 mod keys;
 mod links;
+mod lints;
+mod location;
 mod options;
-mod place;
 mod pools;
 mod relationships;
 mod schema;
 mod text;
-mod unread;
 mod values;
 
 #[cfg(test)]
@@ -29,23 +28,23 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use leasehold_proto::network::keys::{LIMITS, SERVER, TIMING};
-use leasehold_proto::network::{Item, Network, NetworkError, fill_defaults, spell_out};
+use leasehold_proto::network::{Item, Network, NetworkError, fill_defaults, fill_implicit_defaults};
 use leasehold_proto::options::Dictionary;
 use leasehold_proto::v1;
 
 use super::document::Table;
 use super::error::{ConfigErrors, Problems, Source};
 use super::syntax::parse;
+use cascade::InvalidFields;
 use keys::{narrow, read, read_lifetimes, read_table};
-use place::Places;
-use unread::Unread;
+use location::Locations;
 pub(crate) use values::parse_prefix_or_address;
 
-pub(crate) use advice::hardware_address;
+pub(crate) use lints::hardware_address_hint;
 
-pub(crate) use difference::{differences, in_place_of};
+pub(crate) use diff::{differences, resolve_against};
 pub(crate) use host_cells::{HostNotation, host_cell};
-pub(crate) use hosts::KNOWN_BY;
+pub(crate) use hosts::IDENTIFIER_KEYS;
 pub(crate) use schema::schema;
 pub(crate) use text::options_table;
 pub use text::{network_toml, network_view};
@@ -53,24 +52,18 @@ pub use text::{network_toml, network_view};
 /// A checked network file.
 #[derive(Clone, Debug, PartialEq)]
 pub struct NetworkConfig {
-    /// The checked form with all defaults. It was not applied, so the store has not yet numbered its items.
+    /// Validated, with defaults filled in. The store has not assigned ids yet.
     pub network: Network,
-    left_out: LeftOut,
+    omitted: OmittedSettings,
 }
 
 impl NetworkConfig {
-    /// Reads and checks a file.
-    ///
-    /// # Errors
-    /// Everything wrong in it.
+    /// Loads and validates a file.
     pub fn load(path: &Path) -> Result<Self, ConfigErrors> {
         Self::from_source(&Source::read(path)?)
     }
 
-    /// Checks a text. `path` is only used in errors.
-    ///
-    /// # Errors
-    /// Everything wrong in it.
+    /// Validates in-memory text. `path` is only used in errors.
     pub fn from_text(path: &Path, text: &str) -> Result<Self, ConfigErrors> {
         Self::from_source(&Source::new(path, text))
     }
@@ -83,54 +76,53 @@ impl NetworkConfig {
             reader.read(Table::root(document, &problems));
             reader.check(&problems)
         });
-        problems.finish(network.map(|(network, left_out)| Self { network, left_out }))
+        problems.finish(network.map(|(network, omitted)| Self { network, omitted }))
     }
 
     /// The form that is sent to the store.
     #[must_use]
     pub fn to_wire(&self) -> v1::Network {
         let mut wire = self.network.to_wire().clone();
-        if let Some(auto) = wire.auto.as_mut().filter(|_| self.left_out.shards) {
+        if let Some(auto) = wire.auto.as_mut().filter(|_| self.omitted.shards) {
             auto.shards = 0;
         }
-        for pool in wire.pools.iter_mut().filter(|pool| self.left_out.range_sizes.contains(&pool.name)) {
+        for pool in wire.pools.iter_mut().filter(|pool| self.omitted.range_sizes.contains(&pool.name)) {
             pool.range_bits = None;
         }
         wire
     }
 }
 
-/// What the file leaves out, so that the store keeps the value in force. Both settings decide how pools are cut.
+/// Settings that the file omits, so that the store keeps their active values. Both determine how pools are divided.
 #[derive(Debug, Clone, Default, PartialEq)]
-struct LeftOut {
-    /// Whether the number of shards is left out.
+struct OmittedSettings {
     shards: bool,
-    /// The pools whose range size is left out.
+    /// The pools without a `range_size`.
     range_sizes: BTreeSet<String>,
 }
 
-/// Reads a file into the stored form, and notes where each item stands.
+/// Parses a file into the stored form, recording each item's location.
 #[derive(Default)]
 struct NetworkReader {
     wire: v1::Network,
     /// `None` if there are errors in the definitions. Then options are not read.
     dictionary: Option<Dictionary>,
-    global: Places,
-    definitions: Vec<Places>,
-    classes: Vec<Places>,
-    hosts: Vec<Places>,
-    links: Vec<Places>,
-    pools: Vec<Places>,
-    relationships: Vec<Places>,
-    zones: Vec<Places>,
-    auto: Option<Places>,
-    /// Whether something required is missing or unreadable. Then no network is returned, even if all rules hold.
+    global: Locations,
+    definitions: Vec<Locations>,
+    classes: Vec<Locations>,
+    hosts: Vec<Locations>,
+    links: Vec<Locations>,
+    pools: Vec<Locations>,
+    relationships: Vec<Locations>,
+    zones: Vec<Locations>,
+    auto: Option<Locations>,
+    /// Set if a required value is missing or invalid. No network is returned then, even if validation passes.
     incomplete: bool,
 }
 
 impl NetworkReader {
     fn read(&mut self, mut root: Table<'_>) {
-        // Checked before the reading: a key of the wrong type is reported as such, and not also as missing.
+        // Check first, so that a key of the wrong type is not also reported as missing.
         let [has_link, has_relationship] =
             ["link", "relationship"].map(|key| root.has(key) && !root.is_empty_list(key));
         if let Some(table) = root.table("timing") {
@@ -176,16 +168,15 @@ impl NetworkReader {
                 "add at least one [[relationship]], or [auto] to create relationships automatically",
             );
         }
-        root.done();
+        root.finish();
     }
 
     fn read_timing(&mut self, mut table: Table<'_>) {
         self.global.add("", &table);
         read(&mut table, TIMING, self.wire.timing.get_or_insert_default());
-        table.done();
+        table.finish();
     }
 
-    /// Reads how messages are accepted and answered.
     fn read_server(&mut self, mut table: Table<'_>) {
         self.global.add("", &table);
         refuse_empty(&table, "relays");
@@ -198,7 +189,7 @@ impl NetworkReader {
         self.wire.relay_supplied =
             codes.into_iter().map(|code| narrow(code.value)).filter(|code| listed.insert(*code)).collect();
         read(&mut table, SERVER, &mut self.wire);
-        table.done();
+        table.finish();
     }
 
     fn name(&mut self, table: &mut Table<'_>, key: &'static str, remedy: &str) -> String {
@@ -207,54 +198,53 @@ impl NetworkReader {
         name.map(|name| name.value).unwrap_or_default()
     }
 
-    /// Fills in the defaults, checks the rules, and reports each error at its place in the file. Also returns what the
-    /// file leaves out.
-    fn check(mut self, problems: &Problems<'_>) -> Option<(Network, LeftOut)> {
-        let unread = Unread::of(problems);
-        let cut_by_default = self.wire.pools.iter().filter(|pool| pool.range_bits.is_none());
-        let left_out = LeftOut {
+    /// Fills in defaults, validates, and reports each error at its location. Also returns the omitted settings.
+    fn check(mut self, problems: &Problems<'_>) -> Option<(Network, OmittedSettings)> {
+        let invalid = InvalidFields::new(problems);
+        let default_sized = self.wire.pools.iter().filter(|pool| pool.range_bits.is_none());
+        let omitted = OmittedSettings {
             shards: self.wire.auto.as_ref().is_some_and(|auto| auto.shards == 0),
-            range_sizes: cut_by_default.map(|pool| pool.name.clone()).collect(),
+            range_sizes: default_sized.map(|pool| pool.name.clone()).collect(),
         };
         fill_defaults(&mut self.wire);
-        spell_out(&mut self.wire);
+        fill_implicit_defaults(&mut self.wire);
         match Network::accept(&self.wire) {
             Ok(_) if self.incomplete => None,
             Ok(network) => {
-                advice::relationships(&network, &self.relationships, problems);
-                advice::excluded_parts(&network, &self.pools, problems);
-                advice::routers(&network, &self.pools, problems);
-                advice::lengths(&network, &self.pools, problems);
-                advice::ranges(&network, &self.pools, &left_out.range_sizes, problems);
-                advice::order(&network, &self.pools, problems);
-                advice::unserved_links(&network, &self.links, problems);
-                advice::unused_lifetimes(&network, &self.global, &self.links, problems);
-                advice::classes_without_tests(&network, &self.classes, problems);
+                lints::relationships(&network, &self.relationships, problems);
+                lints::excluded_parts(&network, &self.pools, problems);
+                lints::routers(&network, &self.pools, problems);
+                lints::lengths(&network, &self.pools, problems);
+                lints::ranges(&network, &self.pools, &omitted.range_sizes, problems);
+                lints::order(&network, &self.pools, problems);
+                lints::unserved_links(&network, &self.links, problems);
+                lints::unused_lifetimes(&network, &self.global, &self.links, problems);
+                lints::classes_without_tests(&network, &self.classes, problems);
                 for warning in network.warnings() {
-                    let (at, path) = self.place_of(&warning);
+                    let (at, path) = self.locate(&warning);
                     problems.warn(at, path, warning.message);
                 }
-                Some((network, left_out))
+                Some((network, omitted))
             }
             Err(errors) => {
                 for error in errors {
-                    self.complain(problems, &error, &unread);
+                    self.report(problems, &error, &invalid);
                 }
                 None
             }
         }
     }
 
-    fn complain(&self, problems: &Problems<'_>, error: &NetworkError, unread: &Unread) {
-        let (at, path) = self.place_of(error);
-        if !unread.explains(&path) {
+    fn report(&self, problems: &Problems<'_>, error: &NetworkError, invalid: &InvalidFields) {
+        let (at, path) = self.locate(error);
+        if !invalid.explains(&path) {
             problems.add(at, path, &error.message);
         }
     }
 
-    /// Where an item or its field stands in the file, and its path there.
-    fn place_of(&self, error: &NetworkError) -> (usize, String) {
-        let places = match error.item {
+    /// Returns the offset and key path of the item or field that an error refers to.
+    fn locate(&self, error: &NetworkError) -> (usize, String) {
+        let locations = match error.item {
             Item::Global => Some(&self.global),
             Item::Link(i) => self.links.get(i),
             Item::Zone(i) => self.zones.get(i),
@@ -265,14 +255,14 @@ impl NetworkReader {
             Item::Host(i) => self.hosts.get(i),
             Item::Definition(i) => self.definitions.get(i),
         };
-        places.unwrap_or(&self.global).of_error(error)
+        locations.unwrap_or(&self.global).locate_error(error)
     }
 }
 
-/// Refuses an empty list of who is allowed: it looks like "nobody", but would mean "everybody".
+/// Rejects an empty allow list, which reads as "none" but would mean "all".
 fn refuse_empty(table: &Table<'_>, key: &str) {
     if table.is_empty_list(key) {
-        table.problem(table.place(key), key, "must not be empty; omit the key to allow all");
+        table.problem(table.offset(key), key, "must not be empty; omit the key to allow all");
     }
 }
 

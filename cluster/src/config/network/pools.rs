@@ -4,14 +4,14 @@ use leasehold_proto::network::keys::POOL;
 use leasehold_proto::v1;
 
 use super::keys::{narrow, read};
-use super::place::Places;
+use super::location::Locations;
 use super::values::{Addresses, parse_addresses};
 use super::{NetworkReader, names, refuse_empty};
 use crate::config::document::{Located, Table};
 
 impl NetworkReader {
     pub(super) fn read_pool(&mut self, mut table: Table<'_>) {
-        let mut places = Places::of(&table);
+        let mut locations = Locations::new(&table);
         let name = self.name(&mut table, "name", "specify a name for the pool");
         let link = self.name(&mut table, "link", "specify the link that the pool serves");
         let (kind, bounds, length_bits) = self.read_bounds(&mut table);
@@ -23,9 +23,9 @@ impl NetworkReader {
         wire.exclude = exclude(&mut table);
         refuse_empty(&table, "classes");
         wire.classes = names(&mut table, "classes");
-        wire.options = self.read_options(table.table("options"), &mut places);
-        table.done();
-        self.pools.push(places);
+        wire.options = self.read_options(table.table("options"), &mut locations);
+        table.finish();
+        self.pools.push(locations);
         self.wire.pools.push(wire);
     }
 
@@ -35,7 +35,7 @@ impl NetworkReader {
         let (has_addresses, has_prefixes) = (table.has("addresses"), table.has("prefixes"));
         let addresses = table.parsed("addresses", parse_addresses);
         let prefixes = table.parsed("prefixes", parse_addresses);
-        let length_at = table.place("delegated_length");
+        let length_at = table.offset("delegated_length");
         let length = table.number("delegated_length", 1, 128).map(|n| narrow(n.value));
         let at = addresses.as_ref().or(prefixes.as_ref()).map_or(table.at, |bounds| bounds.at);
         match (has_addresses, has_prefixes) {

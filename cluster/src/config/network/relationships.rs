@@ -1,17 +1,17 @@
-//! Reads relationships: written ones, and `[auto]`, which leaves them to the store.
+//! Parses `[[relationship]]`, and `[auto]`, with which the store creates the relationships.
 
 use leasehold_proto::network::keys::{AUTO, RELATIONSHIP};
 use leasehold_proto::v1;
 
 use super::identity::server_duid;
 use super::keys::read;
-use super::place::Places;
+use super::location::Locations;
 use super::{NetworkReader, names};
 use crate::config::document::Table;
 
 impl NetworkReader {
     pub(super) fn read_relationship(&mut self, mut table: Table<'_>) {
-        self.relationships.push(Places::of(&table));
+        self.relationships.push(Locations::new(&table));
         let mut wire = v1::Relationship {
             name: self.name(&mut table, "name", "specify a name for the relationship"),
             primary: self.name(&mut table, "primary", "specify the name of the primary frontend"),
@@ -21,16 +21,15 @@ impl NetworkReader {
             ..v1::Relationship::default()
         };
         read(&mut table, RELATIONSHIP, &mut wire);
-        table.done();
+        table.finish();
         self.wire.relationships.push(wire);
     }
 
-    /// Reads `[auto]`.
     pub(super) fn read_auto(&mut self, mut table: Table<'_>) {
-        self.auto = Some(Places::of(&table));
+        self.auto = Some(Locations::new(&table));
         let mut wire = v1::Auto { frontends: names(&mut table, "frontends"), ..v1::Auto::default() };
         read(&mut table, AUTO, &mut wire);
-        table.done();
+        table.finish();
         self.wire.auto = Some(wire);
     }
 }

@@ -1,8 +1,8 @@
-//! The JSON schema of the network file, for editors.
+//! Generates the network file's JSON Schema, for editors.
 //!
-//! The reader itself says which keys there are and what they hold: it reads a specimen with every table, and notes each
-//! key that it knows. What the keys mean is taken from the tables of docs/reference/network-file.md. So there is no other list of
-//! keys to keep. Values that are texts of a certain form, such as prefixes, are checked by `config check` alone.
+//! Keys and types are collected by running the parser on a sample with every table. Descriptions come from the tables
+//! in docs/reference/network-file.md, so there is no separate key list to maintain. String formats such as prefixes
+//! are validated only by `config check`.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -11,15 +11,15 @@ use leasehold_proto::options::catalogue::CATALOGUE;
 use serde_json::{Map, Value, json};
 
 use super::NetworkReader;
-use super::unread::kind;
+use super::cascade::kind;
 use crate::config::document::Table;
+use crate::config::duration::duration_pattern;
 use crate::config::error::{Problems, Source};
 use crate::config::outline::Shape;
-use crate::config::span::span_pattern;
 use crate::config::syntax::parse;
 
-/// Every table that a network file may have, with what it takes to have all its keys read.
-const SPECIMEN: &str = r#"
+/// Contains every table, with just enough values for the parser to visit all keys.
+const SAMPLE: &str = r#"
 timing = {}
 server = {}
 limits = {}
@@ -67,17 +67,17 @@ const HEADINGS: [(&str, &str); 20] = [
     ("auto", "[auto]"),
 ];
 
-/// All that is known about the keys of one kind of table.
+/// The keys of one kind of table.
 #[derive(Default)]
 struct Keys {
-    /// What each key holds, in the order of reading. It may have several forms.
+    /// The accepted types of each key, in parsing order.
     shapes: Vec<(&'static str, Vec<Shape>)>,
     /// The keys that every such table must have.
     required: Vec<&'static str>,
     is_open: bool,
 }
 
-/// By the path of the table, as `link.select`.
+/// Keyed by table path, such as `link.select`.
 type Tables = BTreeMap<String, Keys>;
 
 /// The schema, in draft 2020-12.
@@ -95,9 +95,9 @@ pub(crate) fn schema() -> Value {
     schema
 }
 
-/// Has the reader read the specimen.
+/// Runs the parser on the sample and collects the declared keys.
 fn tables() -> Tables {
-    let source = Source::new(Path::new("specimen"), SPECIMEN);
+    let source = Source::new(Path::new("specimen"), SAMPLE);
     let problems = Problems::with_outlines(&source);
     if let Some(document) = parse(&problems) {
         NetworkReader::default().read(Table::root(&document, &problems));
@@ -129,8 +129,8 @@ fn object(tables: &Tables, path: &str) -> Value {
         let inside = if path.is_empty() { (*key).to_owned() } else { format!("{path}.{key}") };
         let mut forms: Vec<Value> = shapes.iter().map(|shape| value(tables, &inside, *shape)).collect();
         let mut schema = if forms.len() == 1 { forms.remove(0) } else { json!({ "anyOf": forms }) };
-        if let Some(meaning) = meaning(path, key) {
-            schema["description"] = meaning.into();
+        if let Some(description) = description(path, key) {
+            schema["description"] = description.into();
         }
         ((*key).to_owned(), schema)
     };
@@ -151,12 +151,12 @@ fn value(tables: &Tables, path: &str, shape: Shape) -> Value {
     match shape {
         Shape::Flag => json!({ "type": "boolean" }),
         Shape::Text => text(),
-        Shape::Word(words) => json!({ "enum": words }),
-        Shape::Span(word) => json!({ "type": "string", "pattern": span_pattern(word) }),
+        Shape::Choice(choices) => json!({ "enum": choices }),
+        Shape::Duration(keyword) => json!({ "type": "string", "pattern": duration_pattern(keyword) }),
         Shape::Number(min, max) => number(min, max),
-        Shape::NumberOr(word, min, max) => json!({ "anyOf": [number(min, max), { "enum": [word] }] }),
-        Shape::Thousandths(least) => {
-            json!({ "type": "number", "minimum": f64::from(least) / 1000.0, "maximum": 1 })
+        Shape::NumberOr(keyword, min, max) => json!({ "anyOf": [number(min, max), { "enum": [keyword] }] }),
+        Shape::Thousandths(min) => {
+            json!({ "type": "number", "minimum": f64::from(min) / 1000.0, "maximum": 1 })
         }
         Shape::Texts => json!({ "type": "array", "items": text() }),
         Shape::TextOrTexts => or_list(text()),
@@ -167,15 +167,15 @@ fn value(tables: &Tables, path: &str, shape: Shape) -> Value {
     }
 }
 
-/// What the document says about a key. For the tables of the file itself, it is the first paragraph about them.
-fn meaning(path: &str, key: &str) -> Option<String> {
+/// A key's description from the manual. Top-level tables use the first paragraph of their section.
+fn description(path: &str, key: &str) -> Option<String> {
     let heading = |path: &str| HEADINGS.iter().find(|(known, _)| *known == path).map(|(_, heading)| *heading);
     if path.is_empty() {
         let paragraph = section(heading(key)?)?.split("\n\n").nth(1)?;
         return Some(without_links(&paragraph.replace('\n', " ")));
     }
     let quoted = format!("`{key}`");
-    let (place, row) = section(heading(path)?)?.lines().find_map(|line| {
+    let (index, row) = section(heading(path)?)?.lines().find_map(|line| {
         let cells: Vec<&str> = line.strip_prefix('|')?.strip_suffix('|')?.split('|').map(str::trim).collect();
         Some((cells.first()?.split(", ").position(|name| name == quoted)?, cells))
     })?;
@@ -183,9 +183,9 @@ fn meaning(path: &str, key: &str) -> Option<String> {
     let default = |cell: &&str| {
         let each: Vec<&str> = cell.split(", ").collect();
         let is_each = each.len() == row[0].split(", ").count();
-        let default = if is_each { each[place] } else { cell };
-        let says_more = !default.is_empty() && default != "none" && !default.contains("required");
-        says_more.then(|| format!(". Default: {default}"))
+        let default = if is_each { each[index] } else { cell };
+        let is_informative = !default.is_empty() && default != "none" && !default.contains("required");
+        is_informative.then(|| format!(". Default: {default}"))
     };
     let default = row[1..row.len() - 1].first().and_then(default).unwrap_or_default();
     Some(without_links(&format!("{}{default}", row.last()?)))
@@ -193,24 +193,25 @@ fn meaning(path: &str, key: &str) -> Option<String> {
 
 /// The part of the document under a heading, up to the next one.
 fn section(heading: &str) -> Option<&'static str> {
-    let begins = |part: &&str| part.trim_start_matches('#').trim_start().starts_with(&format!("{heading}\n"));
-    DOCUMENT.split("\n#").find(begins)
+    let has_heading =
+        |part: &&str| part.trim_start_matches('#').trim_start().starts_with(&format!("{heading}\n"));
+    DOCUMENT.split("\n#").find(has_heading)
 }
 
-/// Leaves out where links lead, since editors cannot follow them, and links that are a sentence of one word, as
-/// "Details".
+/// Replaces Markdown links with their text, since editors cannot follow them. Drops links that form a one-word
+/// sentence, such as "Details".
 fn without_links(mut text: &str) -> String {
     let mut out = String::new();
     while let Some((before, rest)) = text.split_once('[') {
         out.push_str(before);
-        let link = rest.split_once("](").filter(|(words, _)| !words.contains(['[', ']']));
-        match link.and_then(|(words, target)| Some((words, target.split_once(')')?.1))) {
-            Some((words, after)) => {
+        let link = rest.split_once("](").filter(|(label, _)| !label.contains(['[', ']']));
+        match link.and_then(|(label, target)| Some((label, target.split_once(')')?.1))) {
+            Some((label, after)) => {
                 let is_sentence = out.ends_with(". ") && (after.is_empty() || after.starts_with('.'));
-                if is_sentence && !words.contains(' ') {
+                if is_sentence && !label.contains(' ') {
                     out.truncate(out.len() - 2);
                 } else {
-                    out.push_str(words);
+                    out.push_str(label);
                 }
                 text = after;
             }

@@ -1,11 +1,9 @@
-//! The text forms of single values of the network file: prefixes, bounds of a pool, identifiers.
-//!
-//! Reading what was written gives the same value.
+//! Text forms of prefixes, pool bounds and identifiers. All of them round-trip.
 
 use std::net::Ipv6Addr;
 
-use leasehold_proto::options::octets_of;
-use leasehold_proto::words::Prefix;
+use leasehold_proto::options::parse_bytes;
+use leasehold_proto::types::Prefix;
 
 /// The bounds of a pool as written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -17,8 +15,8 @@ pub(super) enum Addresses {
 }
 
 impl Addresses {
-    /// The first and last unit. A unit is a prefix of `unit_bits` bits, or an address if it is 128. A prefix gives all
-    /// its units, a span is taken as it is written.
+    /// Returns the first and last unit, where a unit is a prefix of length `unit_bits` (128 for addresses). Explicit
+    /// bounds are returned unchanged.
     pub(super) fn bounds(self, unit_bits: u32) -> (u128, u128) {
         match self {
             Self::Prefix(prefix) => {
@@ -53,7 +51,6 @@ pub(super) fn addresses_text(first: u128, last: u128, unit_bits: u32) -> String 
     }
 }
 
-/// Reads an address.
 pub(super) fn parse_ipv6(text: &str) -> Result<u128, String> {
     text.parse::<Ipv6Addr>().map(Ipv6Addr::to_bits).map_err(|_| format!("`{text}` is not an IPv6 address"))
 }
@@ -69,11 +66,11 @@ pub(super) fn parse_prefix(text: &str) -> Result<Prefix, String> {
     })
 }
 
-/// Reads octets, at least one: hexadecimal digits after `0x`, or text.
+/// Parses a non-empty byte string, written as `0x` hex or as text.
 pub(super) fn parse_hex_or_text(text: &str) -> Result<Vec<u8>, String> {
-    match octets_of(text)? {
-        octets if octets.is_empty() => Err("must not be empty; specify a value or omit the key".to_owned()),
-        octets => Ok(octets),
+    match parse_bytes(text)? {
+        bytes if bytes.is_empty() => Err("must not be empty; specify a value or omit the key".to_owned()),
+        bytes => Ok(bytes),
     }
 }
 
@@ -84,7 +81,7 @@ pub(crate) fn parse_prefix_or_address(text: &str) -> Result<Prefix, String> {
 
 #[cfg(test)]
 mod tests {
-    use leasehold_proto::options::octets_text;
+    use leasehold_proto::options::format_bytes;
 
     use super::*;
 
@@ -111,8 +108,8 @@ mod tests {
         for bad in ["", "0x", "0x0", "0xzz", "0x0é"] {
             assert!(parse_hex_or_text(bad).is_err(), "{bad}");
         }
-        for octets in [b"port 7".to_vec(), vec![0, 1], b"0xab".to_vec()] {
-            assert_eq!(parse_hex_or_text(&octets_text(&octets)), Ok(octets));
+        for bytes in [b"port 7".to_vec(), vec![0, 1], b"0xab".to_vec()] {
+            assert_eq!(parse_hex_or_text(&format_bytes(&bytes)), Ok(bytes));
         }
     }
 }

@@ -1,7 +1,7 @@
-//! Changes files at random: the examples of the guides and those of the other tests. The reader must never panic. What
-//! it refuses has lines; what it accepts can be printed, and a network can be read back.
+//! Mutation tests on example files from the guides and other tests. The parser must never panic, errors must have
+//! valid lines, accepted files must serialize, and networks must round-trip.
 //!
-//! The seed is fixed, so a failure can be repeated. The binary form is fuzzed in `tests/fuzz`.
+//! The seed is fixed, so failures are reproducible. The binary form is fuzzed in `tests/fuzz`.
 
 use std::path::Path;
 
@@ -22,7 +22,7 @@ const GUIDES: &str = concat!(
 /// Enough to change each line of each file many times. Takes some seconds.
 const ROUNDS: usize = 20_000;
 
-/// Values that are written where another is expected.
+/// Replacement values.
 const VALUES: [&str; 26] = [
     "0",
     "-1",
@@ -74,8 +74,8 @@ fn read(text: &str) -> Result<AnyConfig, ConfigErrors> {
     AnyConfig::from_source(&Source::new(Path::new("etc/leasehold.toml"), text))
 }
 
-/// Checks what must hold for any text. Returns whether it is accepted.
-fn judge(text: &str) -> bool {
+/// Checks the invariants that hold for any input. Returns whether it was accepted.
+fn check_invariants(text: &str) -> bool {
     let lines = text.lines().count().max(1) + 1;
     match read(text) {
         Err(ConfigErrors(errors)) => {
@@ -149,13 +149,13 @@ fn mutate(rng: &mut SmallRng, text: &mut String, others: &[String]) {
 }
 
 #[test]
-fn sec_06_broken_files_are_refused_with_lines_and_never_bring_the_reader_down() {
+fn sec_06_mutated_files_never_panic_and_errors_have_lines() {
     let mut originals = examples();
     assert!(originals.len() >= 5, "{} examples in README.md and docs/getting-started.md", originals.len());
     originals.push(NETWORK.to_owned());
     originals.push(include_str!("../network/tests/everything.toml").to_owned());
     for original in &originals {
-        judge(original);
+        check_invariants(original);
     }
     let mut rng = SmallRng::seed_from_u64(6);
     for round in 0..ROUNDS {
@@ -163,27 +163,27 @@ fn sec_06_broken_files_are_refused_with_lines_and_never_bring_the_reader_down() 
         for _ in 0..rng.random_range(1..4) {
             mutate(&mut rng, &mut text, &originals);
         }
-        judge(&text);
+        check_invariants(&text);
     }
 }
 
 #[test]
-fn sec_06_values_nested_without_end_are_refused() {
+fn sec_06_deeply_nested_values_are_refused() {
     for open in ["[", "{ a = ", "[[", "a.", "[{ a = "] {
         for depth in [10, 100, 10_000, 100_000] {
             for before in ["[[link]]\nname = ", ""] {
                 let text = format!("{before}{}\n", open.repeat(depth));
-                assert!(!judge(&text), "{depth} times {open}");
+                assert!(!check_invariants(&text), "{depth} times {open}");
             }
         }
     }
-    judge(&format!("[[link]]\nname = \"{}\"\n", "x".repeat(1 << 20)));
-    judge(&"[[link]]\n".repeat(2_000));
+    check_invariants(&format!("[[link]]\nname = \"{}\"\n", "x".repeat(1 << 20)));
+    check_invariants(&"[[link]]\n".repeat(2_000));
 }
 
 #[test]
-fn examples_of_the_readme_are_files_that_are_accepted() {
-    // An example that starts with an item of a list is only a part of a file.
+fn documented_examples_are_valid() {
+    // An example that starts with `[[` is only a fragment.
     let accepted: Vec<String> = examples().into_iter().filter(|text| !text.starts_with("[[")).collect();
     for text in &accepted {
         read(text).unwrap_or_else(|errors| panic!("{errors}\n{text}"));

@@ -1,4 +1,5 @@
-//! Files, output and flags of earlier releases must still work. `tests/released` has a folder for each release.
+//! Checks that the files, output and flags of earlier releases still work. `tests/released` has a directory per
+//! release.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -9,11 +10,11 @@ use serde_json::Value;
 use super::super::{AnyConfig, NetworkConfig, network_view};
 use crate::cli::Cli;
 
-/// The folders of all releases that have this file.
+/// The directories of all releases that contain this path.
 fn releases(with: &str) -> Vec<PathBuf> {
     let all = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/released");
-    let folders = std::fs::read_dir(&all).unwrap().map(|entry| entry.unwrap().path());
-    let found: Vec<PathBuf> = folders.filter(|folder| folder.join(with).exists()).collect();
+    let dirs = std::fs::read_dir(&all).unwrap().map(|entry| entry.unwrap().path());
+    let found: Vec<PathBuf> = dirs.filter(|dir| dir.join(with).exists()).collect();
     assert!(!found.is_empty(), "{} has no release with {with}", all.display());
     found
 }
@@ -38,8 +39,8 @@ fn differences(old: &Value, new: &Value, path: &str, found: &mut Vec<String>) {
 
 #[test]
 fn files_of_earlier_releases_are_read_as_they_were() {
-    for folder in releases("admin.toml") {
-        for entry in std::fs::read_dir(&folder).unwrap() {
+    for dir in releases("admin.toml") {
+        for entry in std::fs::read_dir(&dir).unwrap() {
             let path = entry.unwrap().path();
             if path.extension().is_some_and(|extension| extension == "toml") {
                 let config = AnyConfig::load(&path).unwrap_or_else(|errors| panic!("{errors}"));
@@ -47,8 +48,8 @@ fn files_of_earlier_releases_are_read_as_they_were() {
             }
         }
     }
-    for folder in releases("expected/network-show.json.gz") {
-        let shown = folder.join("expected/network-show.json.gz");
+    for dir in releases("expected/network-show.json.gz") {
+        let shown = dir.join("expected/network-show.json.gz");
         let shown = Command::new("gzip").arg("-dc").arg(shown).output().expect("gzip runs").stdout;
         let mut shown: Value = serde_json::from_slice(&shown).unwrap();
         // These are added by the store when it applies a file.
@@ -59,7 +60,7 @@ fn files_of_earlier_releases_are_read_as_they_were() {
             relationship.as_object_mut().unwrap().remove("server_duid");
         }
         let [first, mut now] = ["network.toml", "network2.toml"].map(|file| {
-            serde_json::to_value(network_view(&NetworkConfig::load(&folder.join(file)).unwrap().network))
+            serde_json::to_value(network_view(&NetworkConfig::load(&dir.join(file)).unwrap().network))
                 .unwrap()
         });
         // The store keeps the range size of a pool that grows.
@@ -71,7 +72,7 @@ fn files_of_earlier_releases_are_read_as_they_were() {
         }
         let mut found = Vec::new();
         differences(&shown, &now, "", &mut found);
-        assert!(found.is_empty(), "{}: {found:#?}", folder.display());
+        assert!(found.is_empty(), "{}: {found:#?}", dir.display());
     }
 }
 
@@ -83,7 +84,7 @@ fn option_of(line: &str) -> (Vec<&str>, bool) {
     (names, has_value)
 }
 
-fn is_called(arg: &Arg, name: &str) -> bool {
+fn has_name(arg: &Arg, name: &str) -> bool {
     match name.strip_prefix("--") {
         Some(long) => {
             arg.get_long() == Some(long) || arg.get_all_aliases().is_some_and(|all| all.contains(&long))
@@ -95,10 +96,10 @@ fn is_called(arg: &Arg, name: &str) -> bool {
 #[test]
 fn commands_and_flags_of_earlier_releases_are_still_there() {
     let mut cli = Cli::command();
-    // This gives every command the flags that it inherits.
+    // Propagates global flags to the subcommands.
     cli.build();
-    for folder in releases("help") {
-        for entry in std::fs::read_dir(folder.join("help")).unwrap() {
+    for dir in releases("help") {
+        for entry in std::fs::read_dir(dir.join("help")).unwrap() {
             let path = entry.unwrap().path();
             let old = std::fs::read_to_string(&path).unwrap();
             let usage = old.lines().find_map(|line| line.strip_prefix("Usage: leasehold ")).expect(&old);
@@ -118,8 +119,8 @@ fn commands_and_flags_of_earlier_releases_are_still_there() {
                     );
                 } else if line.starts_with('-') {
                     let (names, has_value) = option_of(line);
-                    let is_meant = |arg: &&Arg| names.iter().all(|name| is_called(arg, name));
-                    option = command.get_arguments().find(is_meant);
+                    let is_match = |arg: &&Arg| names.iter().all(|name| has_name(arg, name));
+                    option = command.get_arguments().find(is_match);
                     let takes_values = option.map(|option| option.get_action().takes_values());
                     assert_eq!(takes_values, Some(has_value), "{usage}: {names:?}");
                 } else if line.starts_with('<') {

@@ -1,4 +1,4 @@
-//! Warnings about what is allowed, but probably a mistake. The file is accepted all the same.
+//! Tests of the warnings for files that are valid but probably wrong.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -8,12 +8,12 @@ use leasehold_proto::identity::Role;
 use super::super::{AnyConfig, NetworkConfig, lines};
 use crate::certs::{CertificateAuthority, Validity};
 
-/// The warnings about a file in this folder, without its path.
-fn warnings(folder: &Path, text: &str) -> String {
-    let file = folder.join("file.toml");
+/// Writes `text` to a file in `dir` and returns its warnings, with the directory stripped.
+fn warnings(dir: &Path, text: &str) -> String {
+    let file = dir.join("file.toml");
     std::fs::write(&file, text).unwrap();
     let checked = AnyConfig::check(&file).unwrap_or_else(|errors| panic!("{errors}\n{text}"));
-    lines(&checked.warnings).replace(&format!("{}/", folder.display()), "")
+    lines(&checked.warnings).replace(&format!("{}/", dir.display()), "")
 }
 
 fn network(relationships: &str) -> String {
@@ -25,13 +25,13 @@ fn network(relationships: &str) -> String {
 }
 
 #[test]
-fn a_network_is_told_what_it_hardly_means() {
-    let folder = tempfile::tempdir().unwrap();
+fn warns_about_mac_as_duid_and_split_pools() {
+    let dir = tempfile::tempdir().unwrap();
     let two = "[[relationship]]\nname = \"r1\"\nprimary = \"fe-a\"\npools = [\"a\"]\n\
                [[relationship]]\nname = \"r2\"\nprimary = \"fe-b\"\npools = [\"p\"]\n";
     let both = "a router that requests both gets only one; list both pools in the same relationship";
     assert_eq!(
-        warnings(folder.path(), &network(two)).lines().collect::<Vec<_>>(),
+        warnings(dir.path(), &network(two)).lines().collect::<Vec<_>>(),
         [
             "file.toml:3: warning: host[1].duid: `52:54:00:12:34:56` looks like a hardware address, not a DUID; find the client's DUID with `leasehold admin leases` (a client without a clock often uses 00:03:00:01:52:54:00:12:34:56)",
             &format!(
@@ -43,39 +43,39 @@ fn a_network_is_told_what_it_hardly_means() {
         ]
     );
     let one = "[[relationship]]\nname = \"r1\"\nprimary = \"fe-a\"\npools = [\"a\", \"p\"]\n";
-    assert_eq!(warnings(folder.path(), &network(one)).lines().count(), 1);
-    assert_eq!(warnings(folder.path(), &network("[auto]\nfrontends = [\"fe-a\"]\n")).lines().count(), 1);
+    assert_eq!(warnings(dir.path(), &network(one)).lines().count(), 1);
+    assert_eq!(warnings(dir.path(), &network("[auto]\nfrontends = [\"fe-a\"]\n")).lines().count(), 1);
 }
 
 #[test]
-fn pd_08_a_link_where_every_prefix_pool_excludes_a_part_is_told() {
-    let folder = tempfile::tempdir().unwrap();
+fn pd_08_warns_if_every_prefix_pool_has_exclusion() {
+    let dir = tempfile::tempdir().unwrap();
     let one = "[[relationship]]\nname = \"r1\"\nprimary = \"fe-a\"\npools = [\"a\", \"p\"]\n";
     let excluding =
         network(one).replace("delegated_length = 56\n", "delegated_length = 56\nexclude_length = 64\n");
-    let told = warnings(folder.path(), &excluding);
-    let told = told.lines().nth(1).unwrap_or_default();
+    let output = warnings(dir.path(), &excluding);
+    let output = output.lines().nth(1).unwrap_or_default();
     assert!(
-        told.starts_with(
+        output.starts_with(
             "file.toml:16: warning: pool[2].exclude_length: set on every prefix pool of link `lan`, "
         ),
-        "{told}"
+        "{output}"
     );
     let another =
         "[[pool]]\nname = \"q\"\nlink = \"lan\"\nprefixes = \"2001:db8:e000::/40\"\ndelegated_length = 56\n";
     let both = format!("{}{another}", excluding.replace("\"a\", \"p\"", "\"a\", \"p\", \"q\""));
-    assert_eq!(warnings(folder.path(), &both).lines().count(), 1);
+    assert_eq!(warnings(dir.path(), &both).lines().count(), 1);
 }
 
 #[test]
-fn a_pool_that_begins_with_the_router_is_told() {
-    let folder = tempfile::tempdir().unwrap();
+fn warns_if_pool_includes_router_address() {
+    let dir = tempfile::tempdir().unwrap();
     let one = "[[relationship]]\nname = \"r1\"\nprimary = \"fe-a\"\npools = [\"a\", \"p\"]\n";
     let count = |allocator: &str, addresses: &str| {
         let pool = format!("addresses = \"{addresses}\"\nallocator = \"{allocator}\"\n");
         let old = network(one).lines().find(|line| line.starts_with("addresses")).unwrap().to_owned() + "\n";
-        let told = warnings(folder.path(), &network(one).replace(&old, &pool));
-        told.lines().filter(|line| line.contains("which is usually the router's address")).count()
+        let output = warnings(dir.path(), &network(one).replace(&old, &pool));
+        output.lines().filter(|line| line.contains("which is usually the router's address")).count()
     };
     assert_eq!(count("in-order", "2001:db8::/64"), 1);
     assert_eq!(count("in-order", "2001:db8::100-2001:db8::1ff"), 0);
@@ -83,40 +83,42 @@ fn a_pool_that_begins_with_the_router_is_told() {
 }
 
 #[test]
-fn duids_lengths_and_servers_that_can_be_of_no_use_are_told() {
-    let folder = tempfile::tempdir().unwrap();
+fn warns_about_unusable_duids_lengths_and_servers() {
+    let dir = tempfile::tempdir().unwrap();
     let one = "[[relationship]]\nname = \"r1\"\nprimary = \"fe-a\"\npools = [\"a\", \"p\"]\n";
-    let told = |from: &str, to: &str| {
+    let output = |from: &str, to: &str| {
         let text = network(one).replace("52-54-00-12-34-56", "00:03:00:01:52:54:00:12:34:56");
         assert!(text.contains(from), "{from}");
-        warnings(folder.path(), &text.replace(from, to))
+        warnings(dir.path(), &text.replace(from, to))
     };
-    assert_eq!(told("lan", "lan"), "");
-    assert!(told("12:34:56", "12:34").contains("host[1].duid: `00:03:00:01:52:54:00:12:34` is 9 bytes long"));
+    assert_eq!(output("lan", "lan"), "");
     assert!(
-        told("length = 56", "length = 40")
+        output("12:34:56", "12:34").contains("host[1].duid: `00:03:00:01:52:54:00:12:34` is 9 bytes long")
+    );
+    assert!(
+        output("length = 56", "length = 40")
             .contains("pool[2].delegated_length: equals the length of the pool")
     );
-    assert!(told("length = 56", "length = 72").contains("pool[2].delegated_length: a /72 is too small"));
+    assert!(output("length = 56", "length = 72").contains("pool[2].delegated_length: a /72 is too small"));
     let dns = "[options]\ndns_servers = [\"2001:db8::53\", \"::1\"]\n[[host]]";
     assert!(
-        told("[[host]]", dns)
+        output("[[host]]", dns)
             .contains("options.dns_servers: contains ::1, which clients cannot use as a server address")
     );
 }
 
 #[test]
-fn sec_05_a_frontend_is_told_where_clients_can_play_relay_and_who_can_pass_as_others() {
-    let folder = tempfile::tempdir().unwrap();
+fn sec_05_warns_about_relay_spoofing_and_insecure_loopback() {
+    let dir = tempfile::tempdir().unwrap();
     let frontend = |interfaces: &str| {
         format!(
             "insecure_loopback = true\n[frontend]\nname = \"fe-a\"\ncluster = \"home\"\nstore = [\"127.0.0.1:7001\"]\n{interfaces}"
         )
     };
     let both = "[[interface]]\nname = \"eth0\"\nlink = \"lan\"\nrelays = true\n";
-    let told = warnings(folder.path(), &frontend(both));
-    let told: Vec<&str> = told.lines().collect();
-    let [open, relays] = told[..] else { panic!("{told:?}") };
+    let output = warnings(dir.path(), &frontend(both));
+    let output: Vec<&str> = output.lines().collect();
+    let [open, relays] = output[..] else { panic!("{output:?}") };
     assert!(
         open.starts_with("file.toml:1: warning: insecure_loopback: any user of this machine can impersonate"),
         "{open}"
@@ -125,36 +127,36 @@ fn sec_05_a_frontend_is_told_where_clients_can_play_relay_and_who_can_pass_as_ot
         relays.starts_with("file.toml:9: warning: interface[1].relays: eth0 also serves clients directly, so any host on it can pose as a relay"),
         "{relays}"
     );
-    let apart =
+    let separate =
         "[[interface]]\nname = \"eth0\"\nlink = \"lan\"\n[[interface]]\nname = \"eth1\"\nrelays = true\n";
-    assert_eq!(warnings(folder.path(), &frontend(apart)).lines().count(), 1);
+    assert_eq!(warnings(dir.path(), &frontend(separate)).lines().count(), 1);
 }
 
 #[test]
-fn a_secret_for_the_history_that_is_missing_or_short_is_told() {
-    let folder = tempfile::tempdir().unwrap();
+fn warns_about_missing_or_short_history_key() {
+    let dir = tempfile::tempdir().unwrap();
     let store = "insecure_loopback = true\n[store]\nname = \"s1\"\ncluster = \"home\"\ndata = \"d\"\nlisten = \"[::1]:7001\"\n\
         [[store.node]]\nname = \"s1\"\naddress = \"[::1]:7001\"\n[history]\nkeep = \"9d\"\nfile = \"f\"\nhash_key = \"key\"\n";
-    let is_told = || warnings(folder.path(), store).contains("warning: history.hash_key");
-    assert!(is_told());
+    let warns = || warnings(dir.path(), store).contains("warning: history.hash_key");
+    assert!(warns());
     for (secret, is_short) in [("short", true), ("0123456789abcdef", false)] {
-        std::fs::write(folder.path().join("key"), secret).unwrap();
-        assert_eq!(is_told(), is_short);
+        std::fs::write(dir.path().join("key"), secret).unwrap();
+        assert_eq!(warns(), is_short);
     }
 }
 
 #[test]
-fn a_store_address_that_is_listed_twice_is_told() {
-    let folder = tempfile::tempdir().unwrap();
+fn warns_about_duplicate_store_address() {
+    let dir = tempfile::tempdir().unwrap();
     let admin = "insecure_loopback = true\n[admin]\nstore = [\"127.0.0.1:7001\",\n\"[::1]:7001\", \"127.0.0.1:7001\"]\n";
     let twice = "admin.store: `127.0.0.1:7001` is listed twice; did you mean a different node?";
-    assert_eq!(warnings(folder.path(), admin), format!("file.toml:4: warning: {twice}"));
+    assert_eq!(warnings(dir.path(), admin), format!("file.toml:4: warning: {twice}"));
     let frontend = admin.replace("[admin]", "[frontend]\nname = \"fe-a\"\ncluster = \"home\"");
-    assert!(warnings(folder.path(), &frontend).contains("frontend.store: `127.0.0.1:7001` is listed twice"));
+    assert!(warnings(dir.path(), &frontend).contains("frontend.store: `127.0.0.1:7001` is listed twice"));
 }
 
 #[test]
-fn frontends_that_nobody_has_seen_are_named_once_some_have_been() {
+fn warns_about_unseen_frontends_once_any_has_connected() {
     let file = tempfile::NamedTempFile::new().unwrap();
     let text = network(
         "[[relationship]]\nname = \"r1\"\nprimary = \"fe-a\"\nsecondary = \"fe.b\"\npools = [\"a\"]\n\
@@ -175,8 +177,8 @@ f:23: warning: auto.frontends: no frontend named `router` has connected yet"
 }
 
 #[test]
-fn a_node_is_told_of_its_certificates_and_of_an_even_number_of_nodes() {
-    let folder = tempfile::tempdir().unwrap();
+fn warns_about_certificates_and_node_count() {
+    let dir = tempfile::tempdir().unwrap();
     let node = |n: u32| format!("[[store.node]]\nname = \"s{n}\"\naddress = \"s{n}:7547\"\n");
     let store = |nodes: u32, tls: &str| {
         let nodes: String = (1..=nodes).map(node).collect();
@@ -186,7 +188,7 @@ fn a_node_is_told_of_its_certificates_and_of_an_even_number_of_nodes() {
     };
     let tls = "[tls]\nca = \"ca.pem\"\ncert = \"store-s1.pem\"\nkey = \"store-s1.key\"\ncrl = \"crl.pem\"\n";
     assert_eq!(
-        warnings(folder.path(), &store(2, tls)),
+        warnings(dir.path(), &store(2, tls)),
         "file.toml:6: warning: store.node: a cluster of 2 nodes has a quorum of 2, so it tolerates no more failures than a cluster of 1; use three or five nodes
 file.toml:13: warning: tls.ca: ca.pem does not exist on this machine
 file.toml:14: warning: tls.cert: store-s1.pem does not exist on this machine
@@ -194,17 +196,17 @@ file.toml:15: warning: tls.key: store-s1.key does not exist on this machine
 file.toml:16: warning: tls.crl: crl.pem does not exist on this machine"
     );
     assert!(
-        warnings(folder.path(), &store(1, tls))
+        warnings(dir.path(), &store(1, tls))
             .starts_with("file.toml:6: warning: store.node: only one node is listed: ")
     );
-    let authority = CertificateAuthority::create(folder.path(), "home").unwrap();
+    let ca = CertificateAuthority::create(dir.path(), "home").unwrap();
     for (name, days) in [("s1", 365), ("s2", 3)] {
-        authority.issue(Role::Store, name, Validity::days(days).unwrap(), folder.path()).unwrap();
+        ca.issue(Role::Store, name, Validity::days(days).unwrap(), dir.path()).unwrap();
     }
-    assert_eq!(warnings(folder.path(), &store(3, tls)), "");
-    let without = warnings(folder.path(), &store(3, &tls.replace("crl = \"crl.pem\"\n", "")));
+    assert_eq!(warnings(dir.path(), &store(3, tls)), "");
+    let without = warnings(dir.path(), &store(3, &tls.replace("crl = \"crl.pem\"\n", "")));
     assert!(without.starts_with("file.toml:15: warning: tls.crl: not set, "), "{without}");
-    let others = warnings(folder.path(), &store(3, &tls.replace("store-s1", "store-s2")));
+    let others = warnings(dir.path(), &store(3, &tls.replace("store-s1", "store-s2")));
     let lines: Vec<&str> = others.lines().collect();
     assert!(
         lines[0].contains(
@@ -212,25 +214,31 @@ file.toml:16: warning: tls.crl: crl.pem does not exist on this machine"
         ),
         "{others}"
     );
-    // A moment later it is two days.
+    // The day count may already have dropped from three to two.
     assert!(lines[1].contains("tls.cert: expires in ") && lines[1].contains(" days; renew it"), "{others}");
-    let mixed = warnings(folder.path(), &store(3, &tls.replace("s1.key", "s2.key")));
+    let mixed = warnings(dir.path(), &store(3, &tls.replace("s1.key", "s2.key")));
     assert!(mixed.contains("does not match certificate"), "{mixed}");
     for (wrong, at) in [("crl = \"crl.pem\"", "tls.crl: "), ("key = \"store-s1.key\"", "tls.key: ")] {
         let key = wrong.split(' ').next().unwrap();
-        let said =
-            warnings(folder.path(), &store(3, &tls.replace(wrong, &format!("{key} = \"store-s1.pem\""))));
-        assert!(said.contains(at) && said.contains("is not usable") && !said.contains("chmod"), "{said}");
+        let output =
+            warnings(dir.path(), &store(3, &tls.replace(wrong, &format!("{key} = \"store-s1.pem\""))));
+        assert!(
+            output.contains(at) && output.contains("is not usable") && !output.contains("chmod"),
+            "{output}"
+        );
     }
     let nowhere = store(3, tls).replace("data = \"d\"", "data = \"~/d\"").replace("\"s2:", "\"0.0.0.0:");
-    let said = warnings(folder.path(), &nowhere);
-    assert!(said.contains("store.data: `~` is not expanded"), "{said}");
-    assert!(said.contains("store.node: s2 is unreachable at the wildcard address 0.0.0.0:7547"), "{said}");
+    let output = warnings(dir.path(), &nowhere);
+    assert!(output.contains("store.data: `~` is not expanded"), "{output}");
+    assert!(
+        output.contains("store.node: s2 is unreachable at the wildcard address 0.0.0.0:7547"),
+        "{output}"
+    );
     let admin = format!("[admin]\nstore = [\"s1:7547\"]\n{tls}");
-    let said = warnings(folder.path(), &admin);
-    assert!(said.contains("the admin, operator or viewer role is required"), "{said}");
-    authority.revoke(&folder.path().join("store-s1.pem")).unwrap();
-    let revoked = warnings(folder.path(), &store(3, tls));
+    let output = warnings(dir.path(), &admin);
+    assert!(output.contains("the admin, operator or viewer role is required"), "{output}");
+    ca.revoke(&dir.path().join("store-s1.pem")).unwrap();
+    let revoked = warnings(dir.path(), &store(3, tls));
     assert!(
         revoked.contains("tls.cert: every node will reject this certificate") && revoked.contains("revoked"),
         "{revoked}"
@@ -238,28 +246,28 @@ file.toml:16: warning: tls.crl: crl.pem does not exist on this machine"
 }
 
 #[test]
-fn a_link_that_nobody_serves_is_told() {
-    let folder = tempfile::tempdir().unwrap();
+fn warns_about_link_without_pool() {
+    let dir = tempfile::tempdir().unwrap();
     let one = "[[relationship]]\nname = \"r1\"\nprimary = \"fe-a\"\npools = [\"a\", \"p\"]\n";
-    let told = warnings(folder.path(), &network(&format!("{one}[[link]]\nname = \"guests\"\n")));
-    let told = told.lines().nth(1).unwrap_or_default();
+    let output = warnings(dir.path(), &network(&format!("{one}[[link]]\nname = \"guests\"\n")));
+    let output = output.lines().nth(1).unwrap_or_default();
     assert!(
-        told.contains("link[2].name: `guests` has no [[pool]], so its clients get no response"),
-        "{told}"
+        output.contains("link[2].name: `guests` has no [[pool]], so its clients get no response"),
+        "{output}"
     );
 }
 
-/// `network show` prints the size of the ranges, and who edits that keeps it.
+/// `network show` prints `range_size`, so it is easily kept when a pool is shrunk.
 #[test]
-fn a_small_pool_of_few_ranges_is_told() {
-    let folder = tempfile::tempdir().unwrap();
-    let said = |size: &str| {
+fn warns_about_too_few_ranges() {
+    let dir = tempfile::tempdir().unwrap();
+    let output = |size: &str| {
         let text = format!(
             "[[link]]\nname = \"lan\"\nprefixes = [\"2001:db8:1::/64\"]\n[[pool]]\nname = \"p\"\nlink = \"lan\"\n\
              addresses = \"2001:db8:1::1000/116\"\n{size}[auto]\nfrontends = [\"fe-a\", \"fe-b\"]\n"
         );
-        warnings(folder.path(), &text)
+        warnings(dir.path(), &text)
     };
-    assert!(said("range_size = 4096\n").contains("range_size: divides the pool into too few ranges (1)"));
-    assert!(!said("").contains("divides the pool"));
+    assert!(output("range_size = 4096\n").contains("range_size: divides the pool into too few ranges (1)"));
+    assert!(!output("").contains("divides the pool"));
 }

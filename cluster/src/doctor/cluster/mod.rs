@@ -1,8 +1,8 @@
-//! The checks of the cluster, by a profile. Each store node is asked by itself, so they work without a majority, too.
+//! Cluster checks, using an admin profile. Each store node is queried separately, so they also work without a quorum.
 
+mod scan;
 mod service;
 mod store;
-mod survey;
 #[cfg(test)]
 mod tests;
 mod warnings;
@@ -11,9 +11,9 @@ use super::certificate;
 use super::report::{Check, Report, Verdict};
 use crate::admin::connect::StoreAccess;
 use crate::exit::Failure;
-use survey::Survey;
+use scan::ClusterScan;
 
-/// The checks that need an answer of the store.
+/// The checks that need a response from the store.
 const CHECKS: [Check; 9] = [
     Check::Quorum,
     Check::Certificates,
@@ -26,44 +26,42 @@ const CHECKS: [Check; 9] = [
     Check::Warnings,
 ];
 
-/// Makes all checks. Fails if no store node answers.
+/// Runs all checks. Fails if no store node responds.
 pub(super) async fn examine(access: &StoreAccess, report: &mut Report) -> Result<(), Failure> {
-    if let Some(loaded) = certificate::gather(access.security(), None) {
-        report.add("profile", Check::Certificates, certificate::judge(&loaded, None));
+    if let Some(cert) = certificate::gather(access.security(), None) {
+        report.add("profile", Check::Certificates, certificate::check(&cert, None));
     }
-    let survey = Survey::gather(access).await;
-    report.add("cluster", Check::Reach, store::reach(&survey));
+    let scan = ClusterScan::gather(access).await;
+    report.add("cluster", Check::Reach, store::connectivity(&scan));
     for check in CHECKS {
-        report.add("cluster", check, judge(&survey, check));
+        report.add("cluster", check, evaluate(&scan, check));
     }
-    match survey.silent.first() {
-        Some(silent) if survey.answers.is_empty() => {
-            Err(Failure::new(silent.kind, "no store node is reachable"))
-        }
+    match scan.unreachable.first() {
+        Some(node) if scan.responses.is_empty() => Err(Failure::new(node.kind, "no store node is reachable")),
         _ => Ok(()),
     }
 }
 
-fn judge(survey: &Survey, check: Check) -> Vec<Verdict> {
+fn evaluate(scan: &ClusterScan, check: Check) -> Vec<Verdict> {
     let unchecked = |why: &str| vec![Verdict::Unchecked(why.to_owned())];
-    let mut verdicts = match (check, survey.leader()) {
-        _ if survey.answers.is_empty() => unchecked("no store node is reachable"),
-        (Check::Quorum, _) => store::quorum(survey),
-        (Check::Clocks, _) => store::clocks(survey),
+    let mut verdicts = match (check, scan.leader()) {
+        _ if scan.responses.is_empty() => unchecked("no store node is reachable"),
+        (Check::Quorum, _) => store::quorum(scan),
+        (Check::Clocks, _) => store::clocks(scan),
         (_, None) => unchecked("no leader is reachable"),
         (Check::Certificates, Some(leader)) => store::trust(leader),
         (Check::Disk, Some(leader)) => {
-            store::told_by_all(leader, false, "no store node has a slow or full disk")
+            store::pass_if_all_reported(leader, false, "no store node has a slow or full disk")
         }
         (Check::Versions, Some(leader)) => store::versions(leader),
-        (Check::Frontends, Some(leader)) => service::frontends(&leader.status, &survey.frontends),
-        (Check::Pools | Check::Ranges, Some(leader)) => match &survey.pools {
+        (Check::Frontends, Some(leader)) => service::frontends(&leader.status, &scan.frontends),
+        (Check::Pools | Check::Ranges, Some(leader)) => match &scan.pools {
             Ok(pools) if check == Check::Pools => service::pools(pools, &leader.warnings()),
-            Ok(pools) => service::ranges(pools, &survey.frontends),
+            Ok(pools) => service::ranges(pools, &scan.frontends),
             Err(why) => unchecked(why),
         },
-        (_, Some(_)) => vec![Verdict::Well("no other warnings".to_owned())],
+        (_, Some(_)) => vec![Verdict::Pass("no other warnings".to_owned())],
     };
-    verdicts.extend(warnings::of(survey, check));
+    verdicts.extend(warnings::findings(scan, check));
     verdicts
 }

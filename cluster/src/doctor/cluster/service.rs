@@ -1,11 +1,11 @@
-//! Judges what clients depend on: frontends that serve, pools with room, and ranges that are open.
+//! Checks of client service: frontend states, pool capacity and closed ranges.
 
 use std::collections::BTreeSet;
 
-use leasehold_proto::time::span_words;
+use leasehold_proto::time::format_millis;
 use leasehold_proto::v1;
 
-use crate::admin::board::in_use;
+use crate::admin::dashboard::in_use;
 use crate::doctor::report::{Verdict, finding};
 
 pub(super) const ENLARGE: &str =
@@ -19,10 +19,10 @@ pub(super) fn frontends(status: &v1::StatusAnswer, sessions: &[v1::FrontendInfo]
         )];
     }
     let mut verdicts =
-        vec![Verdict::Well(format!("all relationships are NORMAL ({})", status.relationships.len()))];
+        vec![Verdict::Pass(format!("all relationships are NORMAL ({})", status.relationships.len()))];
     for r in status.relationships.iter().filter(|r| r.state != "NORMAL") {
         let state = format!("{} is {}: {}", r.name, r.state, r.reason);
-        // Both pass by themselves.
+        // Both states are transient.
         if ["RECOVER", "UNKNOWN"].contains(&r.state.as_str()) {
             verdicts.push(Verdict::Unchecked(format!("{state}; try again shortly")));
             continue;
@@ -56,19 +56,20 @@ pub(super) fn frontends(status: &v1::StatusAnswer, sessions: &[v1::FrontendInfo]
     verdicts
 }
 
-fn count(octets: &[u8]) -> u128 {
-    <[u8; 16]>::try_from(octets).map_or(0, u128::from_be_bytes)
+fn count(bytes: &[u8]) -> u128 {
+    <[u8; 16]>::try_from(bytes).map_or(0, u128::from_be_bytes)
 }
 
-/// Pools with less than a tenth left, as in the alert `LeaseholdPoolNearlyFull`. The store warns only of fuller ones.
-pub(super) fn pools(answer: &v1::ListPoolsAnswer, warnings: &[v1::Warning]) -> Vec<Verdict> {
-    let mut verdicts = vec![Verdict::Well("all pools are at least 10% free".to_owned())];
-    for pool in answer.pools.iter().filter(|pool| !pool.retired && !pool.renew_only) {
+/// Reports pools that are less than 10% free, like the alert `LeaseholdPoolNearlyFull`. The store's own warning has a
+/// higher threshold.
+pub(super) fn pools(response: &v1::ListPoolsAnswer, warnings: &[v1::Warning]) -> Vec<Verdict> {
+    let mut verdicts = vec![Verdict::Pass("all pools are at least 10% free".to_owned())];
+    for pool in response.pools.iter().filter(|pool| !pool.retired && !pool.renew_only) {
         let (taken, slots) = (in_use(pool), count(&pool.slots));
-        let is_told = warnings
+        let already_warned = warnings
             .iter()
             .any(|warning| warning.code() == v1::WarningCode::PoolFull && warning.subject == pool.name);
-        if slots.saturating_sub(taken).saturating_mul(10) < slots && !is_told {
+        if slots.saturating_sub(taken).saturating_mul(10) < slots && !already_warned {
             let problem = format!(
                 "pool {} is over 90% full: {taken} of {slots} are leased or waiting to be freed",
                 pool.name
@@ -79,9 +80,10 @@ pub(super) fn pools(answer: &v1::ListPoolsAnswer, warnings: &[v1::Warning]) -> V
     verdicts
 }
 
-/// Closed ranges open by themselves. They need a person if they are a tenth of their pool, or wait for one.
-pub(super) fn ranges(answer: &v1::ListPoolsAnswer, sessions: &[v1::FrontendInfo]) -> Vec<Verdict> {
-    // Only for these can an operator shorten the wait.
+/// Closed ranges normally reopen automatically. Reports them if they make up 10% of a pool or require operator
+/// action.
+pub(super) fn ranges(response: &v1::ListPoolsAnswer, sessions: &[v1::FrontendInfo]) -> Vec<Verdict> {
+    // An operator can shorten the wait only for these sessions.
     let unproven = sessions.iter().filter(|s| s.ranges_closed > 0 && !s.proven_gone && !s.declared_down);
     let unproven: BTreeSet<&str> = unproven.map(|session| session.name.as_str()).collect();
     let declare = unproven.iter().map(|name| {
@@ -93,8 +95,8 @@ pub(super) fn ranges(answer: &v1::ListPoolsAnswer, sessions: &[v1::FrontendInfo]
     let wait = format!("wait for the ranges to reopen; if the pool runs low before then, {ENLARGE}");
     let remedy = declare.chain([wait]).collect::<Vec<_>>().join("\n");
     let closed: Vec<_> =
-        answer.pools.iter().filter(|pool| !pool.retired && count(&pool.closed) > 0).collect();
-    let mut verdicts = vec![Verdict::Well(match closed.len() {
+        response.pools.iter().filter(|pool| !pool.retired && count(&pool.closed) > 0).collect();
+    let mut verdicts = vec![Verdict::Pass(match closed.len() {
         0 => "no closed ranges".to_owned(),
         pools => format!("pools with temporarily closed ranges: {pools} (each less than 10% closed)"),
     })];
@@ -103,7 +105,7 @@ pub(super) fn ranges(answer: &v1::ListPoolsAnswer, sessions: &[v1::FrontendInfo]
         let until = match pool.closed_last_ms {
             u64::MAX => "until an operator reopens them".to_owned(),
             _ if closed.saturating_mul(10) < slots => continue,
-            last => format!("for up to {}", span_words(last.saturating_sub(answer.cluster_time_ms))),
+            last => format!("for up to {}", format_millis(last.saturating_sub(response.cluster_time_ms))),
         };
         let problem = format!(
             "{closed} of {slots} addresses or prefixes in pool {} are closed after a crash, {until}",

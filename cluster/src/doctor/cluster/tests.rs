@@ -1,18 +1,18 @@
-//! The checks of a cluster, on facts written by hand. tests/tests/integration/doctor plants real faults.
+//! Tests the cluster checks on synthetic data. tests/tests/integration/doctor injects real faults.
 
 use leasehold_proto::v1;
 
-use super::survey::{Answer, Silent};
+use super::scan::{NodeResponse, UnreachableNode};
 use super::*;
-use crate::doctor::report::told;
+use crate::doctor::report::render;
 use crate::exit::ExitKind;
 
 const NOW_MS: u64 = 1_800_000_000_000;
 
-/// Store nodes `s1`, `s2` … of which the first leads, and the frontend `fe`.
-fn healthy(nodes: usize) -> Survey {
+/// A cluster with store nodes `s1` (the leader), `s2`, … and the frontend `fe`.
+fn healthy(nodes: usize) -> ClusterScan {
     let names: Vec<String> = (1..=nodes).map(|number| format!("s{number}")).collect();
-    let heard = |role: &str, name: &str| v1::HeardProcess {
+    let process = |role: &str, name: &str| v1::HeardProcess {
         role: role.to_owned(),
         name: name.to_owned(),
         info: Some(v1::ProcessInfo {
@@ -32,7 +32,7 @@ fn healthy(nodes: usize) -> Survey {
     };
     let main =
         v1::RelationshipStatus { primary: "fe".to_owned(), state: "NORMAL".to_owned(), ..Default::default() };
-    let answer = |name: &String| Answer {
+    let answer = |name: &String| NodeResponse {
         address: format!("{name}:7547"),
         status: v1::StatusAnswer {
             node: name.clone(),
@@ -41,8 +41,8 @@ fn healthy(nodes: usize) -> Survey {
             relationships: vec![main.clone()],
             processes: names
                 .iter()
-                .map(|name| heard("store", name))
-                .chain([heard("frontend", "fe")])
+                .map(|name| process("store", name))
+                .chain([process("frontend", "fe")])
                 .collect(),
             ..Default::default()
         },
@@ -50,13 +50,18 @@ fn healthy(nodes: usize) -> Survey {
         between_unix_ms: (NOW_MS, NOW_MS + 5),
     };
     let pools = Ok(v1::ListPoolsAnswer::default());
-    Survey { answers: names.iter().map(answer).collect(), silent: Vec::new(), frontends: Vec::new(), pools }
+    ClusterScan {
+        responses: names.iter().map(answer).collect(),
+        unreachable: Vec::new(),
+        frontends: Vec::new(),
+        pools,
+    }
 }
 
-/// The node at this place answers this machine no more.
-fn silence(survey: &mut Survey, at: usize) {
-    let address = survey.answers.remove(at).address;
-    survey.silent.push(Silent {
+/// Makes the node at index `at` unreachable from this machine.
+fn make_unreachable(cluster: &mut ClusterScan, at: usize) {
+    let address = cluster.responses.remove(at).address;
+    cluster.unreachable.push(UnreachableNode {
         address,
         why: "refused".to_owned(),
         remedy: String::new(),
@@ -65,13 +70,14 @@ fn silence(survey: &mut Survey, at: usize) {
 }
 
 #[track_caller]
-fn expect(survey: &Survey, check: Check, words: &str) {
-    let text = told(if check == Check::Reach { store::reach(survey) } else { judge(survey, check) });
-    assert!(text.contains(words), "{check:?}: {text}");
+fn expect(cluster: &ClusterScan, check: Check, expected: &str) {
+    let text =
+        render(if check == Check::Reach { store::connectivity(cluster) } else { evaluate(cluster, check) });
+    assert!(text.contains(expected), "{check:?}: {text}");
 }
 
 #[test]
-fn a_healthy_cluster_passes_every_check_also_with_one_node() {
+fn healthy_cluster_passes_every_check() {
     for nodes in [1, 3, 5] {
         for check in CHECKS.into_iter().chain([Check::Reach]) {
             expect(&healthy(nodes), check, "no problems found");
@@ -81,80 +87,83 @@ fn a_healthy_cluster_passes_every_check_also_with_one_node() {
 }
 
 #[test]
-fn a_way_that_is_shut_is_told_from_a_node_that_is_down() {
-    let mut survey = healthy(5);
-    survey.answers[0].nodes[4].reachable = false;
-    expect(&survey, Check::Reach, "s1 cannot reach s5 at s5:7547, although this machine can");
-    silence(&mut survey, 4);
-    expect(&survey, Check::Reach, "s5 is unreachable");
-    expect(&survey, Check::Quorum, "4 of 5 store nodes are up: the store can lose 1 more");
-    expect(&survey, Check::Clocks, "not checked");
-    silence(&mut survey, 3);
-    expect(&survey, Check::Reach, "this machine cannot reach s4 at s4:7547, although the leader can");
-    survey.answers[0].nodes[3].reachable = false;
-    expect(&survey, Check::Quorum, "one more failure will lose quorum");
-    survey.answers[0].nodes[2].reachable = false;
-    expect(&survey, Check::Quorum, "no quorum");
+fn distinguishes_blocked_path_from_node_down() {
+    let mut cluster = healthy(5);
+    cluster.responses[0].nodes[4].reachable = false;
+    expect(&cluster, Check::Reach, "s1 cannot reach s5 at s5:7547, although this machine can");
+    make_unreachable(&mut cluster, 4);
+    expect(&cluster, Check::Reach, "s5 is unreachable");
+    expect(&cluster, Check::Quorum, "4 of 5 store nodes are up: the store can lose 1 more");
+    expect(&cluster, Check::Clocks, "not checked");
+    make_unreachable(&mut cluster, 3);
+    expect(&cluster, Check::Reach, "this machine cannot reach s4 at s4:7547, although the leader can");
+    cluster.responses[0].nodes[3].reachable = false;
+    expect(&cluster, Check::Quorum, "one more failure will lose quorum");
+    cluster.responses[0].nodes[2].reachable = false;
+    expect(&cluster, Check::Quorum, "no quorum");
 }
 
 #[test]
-fn without_the_leader_nothing_that_it_alone_knows_is_ok() {
-    let mut survey = healthy(3);
-    silence(&mut survey, 0);
+fn checks_that_need_the_leader_are_skipped_without_it() {
+    let mut cluster = healthy(3);
+    make_unreachable(&mut cluster, 0);
     for check in CHECKS {
-        expect(&survey, check, "not checked");
+        expect(&cluster, check, "not checked");
     }
-    survey.answers.iter_mut().for_each(|answer| answer.status.leader.clear());
-    expect(&survey, Check::Quorum, "there is no leader, although 2 of 3");
-    silence(&mut survey, 0);
-    expect(&survey, Check::Quorum, "no quorum");
+    cluster.responses.iter_mut().for_each(|answer| answer.status.leader.clear());
+    expect(&cluster, Check::Quorum, "there is no leader, although 2 of 3");
+    make_unreachable(&mut cluster, 0);
+    expect(&cluster, Check::Quorum, "no quorum");
 }
 
 #[test]
-fn the_clock_that_differs_from_most_is_blamed() {
-    let mut survey = healthy(3);
-    survey.answers[0].status.processes[3].info.as_mut().unwrap().unix_ms = NOW_MS - 60_000;
-    expect(&survey, Check::Clocks, "the clock of fe is 59s behind");
-    let mut survey = healthy(3);
-    survey.answers.iter_mut().for_each(|answer| answer.between_unix_ms = (NOW_MS + 60_000, NOW_MS + 60_005));
-    expect(&survey, Check::Clocks, "the clock of this machine is 1m ahead");
-    assert_eq!(told(judge(&survey, Check::Clocks)).matches("remedy").count(), 1);
+fn reports_the_outlier_clock() {
+    let mut cluster = healthy(3);
+    cluster.responses[0].status.processes[3].info.as_mut().unwrap().unix_ms = NOW_MS - 60_000;
+    expect(&cluster, Check::Clocks, "the clock of fe is 59s behind");
+    let mut cluster = healthy(3);
+    cluster
+        .responses
+        .iter_mut()
+        .for_each(|answer| answer.between_unix_ms = (NOW_MS + 60_000, NOW_MS + 60_005));
+    expect(&cluster, Check::Clocks, "the clock of this machine is 1m ahead");
+    assert_eq!(render(evaluate(&cluster, Check::Clocks)).matches("remedy").count(), 1);
 }
 
 #[test]
-fn a_follower_that_would_refuse_another_is_found_before_an_election() {
-    let mut survey = healthy(3);
-    let processes = &mut survey.answers[0].status.processes;
+fn detects_ca_mismatch_between_followers() {
+    let mut cluster = healthy(3);
+    let processes = &mut cluster.responses[0].status.processes;
     processes[2].info.as_mut().unwrap().authority = "new".to_owned();
     for at in [0, 2, 3] {
         processes[at].info.as_mut().unwrap().trusted.push("new".to_owned());
     }
-    expect(&survey, Check::Certificates, "s2 does not trust the CA of s3");
-    let mut survey = healthy(3);
-    survey.answers[0].status.processes[1].info.as_mut().unwrap().trusted.push("stolen".to_owned());
-    expect(&survey, Check::Certificates, "s2 also trusts stolen");
+    expect(&cluster, Check::Certificates, "s2 does not trust the CA of s3");
+    let mut cluster = healthy(3);
+    cluster.responses[0].status.processes[1].info.as_mut().unwrap().trusted.push("stolen".to_owned());
+    expect(&cluster, Check::Certificates, "s2 also trusts stolen");
 }
 
 #[test]
-fn no_warning_of_the_store_is_lost() {
-    let mut survey = healthy(3);
-    survey.answers[0].status.warnings =
+fn reports_every_store_warning() {
+    let mut cluster = healthy(3);
+    cluster.responses[0].status.warnings =
         ["something new", "not all frontends run 2.0.0: upgrade fe (1.0.0), one at a time"]
             .map(str::to_owned)
             .into();
-    expect(&survey, Check::Warnings, "something new\n  remedy");
-    expect(&survey, Check::Versions, "store nodes first");
+    expect(&cluster, Check::Warnings, "something new\n  remedy");
+    expect(&cluster, Check::Versions, "store nodes first");
     let slow = v1::Warning::new(v1::WarningCode::DiskSlow, "not all is well".to_owned());
     let future = v1::Warning { code: 999, text: "from a later release".to_owned(), ..Default::default() };
-    survey.answers[0].status.coded_warnings = vec![slow, future];
-    expect(&survey, Check::Disk, "not all is well\n  remedy: stop that node");
-    expect(&survey, Check::Warnings, "from a later release\n  remedy");
+    cluster.responses[0].status.coded_warnings = vec![slow, future];
+    expect(&cluster, Check::Disk, "not all is well\n  remedy: stop that node");
+    expect(&cluster, Check::Warnings, "from a later release\n  remedy");
 }
 
 #[test]
-fn pools_and_closed_ranges_count_from_a_tenth() {
-    let judged = |leased, closed: u128, closed_last_ms, check| {
-        let mut survey = healthy(3);
+fn pool_and_closed_range_thresholds_are_ten_percent() {
+    let run_check = |leased, closed: u128, closed_last_ms, check| {
+        let mut cluster = healthy(3);
         let leases = |state: v1::LeaseState, count| v1::StateCount { state: state.into(), count };
         let pool = v1::PoolInfo {
             slots: 100_u128.to_be_bytes().to_vec(),
@@ -163,14 +172,14 @@ fn pools_and_closed_ranges_count_from_a_tenth() {
             leases: vec![leases(v1::LeaseState::Active, leased), leases(v1::LeaseState::Free, 9)],
             ..Default::default()
         };
-        survey.pools = Ok(v1::ListPoolsAnswer { pools: vec![pool], ..Default::default() });
-        survey.frontends =
+        cluster.pools = Ok(v1::ListPoolsAnswer { pools: vec![pool], ..Default::default() });
+        cluster.frontends =
             vec![v1::FrontendInfo { name: "fe".to_owned(), ranges_closed: 1, ..Default::default() }];
-        told(judge(&survey, check))
+        render(evaluate(&cluster, check))
     };
-    assert!(judged(90, 0, 0, Check::Pools).starts_with("ok"));
-    assert!(judged(91, 0, 0, Check::Pools).contains("91 of 100"));
-    assert!(judged(0, 9, 60_000, Check::Ranges).starts_with("ok"));
-    assert!(judged(0, 10, 60_000, Check::Ranges).contains("for up to 1m"));
-    assert!(judged(0, 1, u64::MAX, Check::Ranges).contains("declare-down fe`"));
+    assert!(run_check(90, 0, 0, Check::Pools).starts_with("ok"));
+    assert!(run_check(91, 0, 0, Check::Pools).contains("91 of 100"));
+    assert!(run_check(0, 9, 60_000, Check::Ranges).starts_with("ok"));
+    assert!(run_check(0, 10, 60_000, Check::Ranges).contains("for up to 1m"));
+    assert!(run_check(0, 1, u64::MAX, Check::Ranges).contains("declare-down fe`"));
 }

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use leasehold_proto::v1::{Warning, WarningCode};
 
+use super::scan::{ClusterScan, NodeResponse};
 use super::service::ENLARGE;
-use super::survey::{Answer, Survey};
 use crate::doctor::report::{Check, Verdict, finding};
 
 /// `None` if the `quorum` or `frontends` check reports the same problem in more detail.
@@ -56,10 +56,11 @@ fn classify(code: WarningCode) -> Option<(Check, &'static str)> {
 }
 
 /// The findings for one check. The leader collects the warnings of all processes; without one, each node has its own.
-pub(super) fn of(survey: &Survey, check: Check) -> Vec<Verdict> {
-    let sources = survey.leader().map_or(&survey.answers[..], std::slice::from_ref);
+pub(super) fn findings(cluster: &ClusterScan, check: Check) -> Vec<Verdict> {
+    let sources = cluster.leader().map_or(&cluster.responses[..], std::slice::from_ref);
     let by_text = |warning: Warning| Some((warning.text.clone(), classify(warning.code())?));
-    let distinct: BTreeMap<_, _> = sources.iter().flat_map(Answer::warnings).filter_map(by_text).collect();
+    let distinct: BTreeMap<_, _> =
+        sources.iter().flat_map(NodeResponse::warnings).filter_map(by_text).collect();
     let selected = distinct.into_iter().filter(|(_, (owner, _))| *owner == check);
     selected.map(|(text, (_, remedy))| finding(text, remedy)).collect()
 }

@@ -1,6 +1,6 @@
-//! The disk of a store node: how long a write takes until it is safe, and how much room is left.
+//! Checks a store node's disk for sync latency and free space.
 //!
-//! A child process measures, since a process that writes to a disk that hangs cannot even be killed.
+//! The measurement runs in a child process, because a process that writes to a hung disk cannot be killed.
 
 use std::io::{self, ErrorKind, Write};
 use std::path::Path;
@@ -12,15 +12,15 @@ use serde::{Deserialize, Serialize};
 
 use crate::doctor::report::{Verdict, finding};
 
-/// The median of this many writes counts, so that a single slow one does not.
+/// Number of writes to sample. The median is used, to ignore outliers.
 const WRITES: usize = 9;
-/// No further write is begun after this time.
-const WRITING_FOR: Duration = Duration::from_secs(1);
-/// A disk that has not answered by then hangs.
-const PATIENCE: Duration = Duration::from_secs(5);
+/// No further write starts after this long.
+const SAMPLING_TIME: Duration = Duration::from_secs(1);
+/// The disk is considered hung if the measurement takes longer than this.
+const TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(in crate::doctor) enum Measured {
+pub(in crate::doctor) enum Measurement {
     Writes {
         usual: Duration,
         free_bytes: Option<u64>,
@@ -28,33 +28,35 @@ pub(in crate::doctor) enum Measured {
     },
     Full,
     Hangs,
-    /// What the system said to a write.
+    /// A write failed with this OS error.
     Fails(String),
-    /// Why nothing was measured.
+    /// The measurement could not run, for this reason.
     Not(String),
 }
 
-/// Has this program measure the disk, and waits for it a bounded time.
-pub(super) async fn gather(folder: &Path) -> Measured {
-    let ask = async {
+/// Runs the measurement in a child process, with a timeout.
+pub(super) async fn gather(dir: &Path) -> Measurement {
+    let run_child = async {
         let mut child = tokio::process::Command::new(std::env::current_exe()?);
-        child.args(["doctor", "--measure-disk"]).arg(folder).kill_on_drop(true);
+        child.args(["doctor", "--measure-disk"]).arg(dir).kill_on_drop(true);
         let child = child.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::null()).spawn()?;
-        serde_json::from_slice::<Measured>(&child.wait_with_output().await?.stdout).map_err(io::Error::other)
+        serde_json::from_slice::<Measurement>(&child.wait_with_output().await?.stdout)
+            .map_err(io::Error::other)
     };
-    match tokio::time::timeout(PATIENCE, ask).await {
-        Ok(answer) => answer.unwrap_or_else(|error| Measured::Not(error.to_string())),
-        Err(_) => Measured::Hangs,
+    match tokio::time::timeout(TIMEOUT, run_child).await {
+        Ok(result) => result.unwrap_or_else(|error| Measurement::Not(error.to_string())),
+        Err(_) => Measurement::Hangs,
     }
 }
 
-/// Writes as the log does, to a file without a name. A data folder that is not there yet will lie on its parent's disk.
-pub(in crate::doctor) fn measure(folder: &Path) -> Measured {
-    let is_there = |folder: &&Path| folder.try_exists().unwrap_or(true);
-    let folder = folder.ancestors().find(is_there).unwrap_or(Path::new("."));
+/// Times log-style writes to an anonymous file. If the data directory does not exist yet, uses its nearest existing
+/// ancestor.
+pub(in crate::doctor) fn measure(dir: &Path) -> Measurement {
+    let exists = |dir: &&Path| dir.try_exists().unwrap_or(true);
+    let dir = dir.ancestors().find(exists).unwrap_or(Path::new("."));
     let time = || -> io::Result<Duration> {
-        let (mut file, mut times, began) = (tempfile::tempfile_in(folder)?, Vec::new(), Instant::now());
-        while times.is_empty() || (times.len() < WRITES && began.elapsed() < WRITING_FOR) {
+        let (mut file, mut times, started) = (tempfile::tempfile_in(dir)?, Vec::new(), Instant::now());
+        while times.is_empty() || (times.len() < WRITES && started.elapsed() < SAMPLING_TIME) {
             let before = Instant::now();
             file.write_all(&[0x55; 4096])?;
             file.sync_data()?;
@@ -63,51 +65,51 @@ pub(in crate::doctor) fn measure(folder: &Path) -> Measured {
         times.sort();
         Ok(times[times.len() / 2])
     };
-    match (time(), Space::of(folder)) {
-        (Ok(usual), space) => Measured::Writes {
+    match (time(), Space::of(dir)) {
+        (Ok(usual), space) => Measurement::Writes {
             usual,
             free_bytes: space.map(|space| space.free_bytes),
             is_nearly_full: space.is_some_and(Space::is_nearly_full),
         },
         (Err(error), _) => match error.kind() {
-            ErrorKind::StorageFull | ErrorKind::QuotaExceeded => Measured::Full,
+            ErrorKind::StorageFull | ErrorKind::QuotaExceeded => Measurement::Full,
             ErrorKind::PermissionDenied => {
-                Measured::Not("permission denied; run this as root, or as the node's user".to_owned())
+                Measurement::Not("permission denied; run this as root, or as the node's user".to_owned())
             }
-            _ => Measured::Fails(error.to_string()),
+            _ => Measurement::Fails(error.to_string()),
         },
     }
 }
 
-/// `allowed`: the longest write for which Raft's timings need no stretching.
-pub(super) fn judge(measured: &Measured, folder: &Path, allowed: Duration) -> Vec<Verdict> {
-    let folder = folder.display();
-    let free = format!("free up space (`df -h {folder}`), or shorten `keep` under [history]");
-    let mend = format!("repair the disk: find it with `findmnt -T {folder}`, and check `dmesg` for errors");
-    match measured {
-        Measured::Not(why) => vec![Verdict::Unchecked(format!("the disk holding {folder}: {why}"))],
-        Measured::Full => vec![finding(format!("the disk holding {folder} is full"), free)],
-        Measured::Fails(why) => vec![finding(format!("cannot write to {folder}: {why}"), mend)],
-        Measured::Hangs => vec![finding(
+/// `allowed` is the highest write latency at which Raft's timeouts need not be extended.
+pub(super) fn check(measurement: &Measurement, dir: &Path, allowed: Duration) -> Vec<Verdict> {
+    let dir = dir.display();
+    let free = format!("free up space (`df -h {dir}`), or shorten `keep` under [history]");
+    let repair = format!("repair the disk: find it with `findmnt -T {dir}`, and check `dmesg` for errors");
+    match measurement {
+        Measurement::Not(reason) => vec![Verdict::Unchecked(format!("the disk holding {dir}: {reason}"))],
+        Measurement::Full => vec![finding(format!("the disk holding {dir} is full"), free)],
+        Measurement::Fails(reason) => vec![finding(format!("cannot write to {dir}: {reason}"), repair)],
+        Measurement::Hangs => vec![finding(
             format!(
-                "the disk holding {folder} has stalled: a write did not complete in {} s",
-                PATIENCE.as_secs()
+                "the disk holding {dir} has stalled: a write did not complete in {} s",
+                TIMEOUT.as_secs()
             ),
-            format!("{mend}. If it is frozen, run `fsfreeze --unfreeze` on its mount point"),
+            format!("{repair}. If it is frozen, run `fsfreeze --unfreeze` on its mount point"),
         )],
-        Measured::Writes { usual, free_bytes, is_nearly_full } => {
-            let takes = format!("a write takes {:.1} ms", usual.as_secs_f64() * 1000.0);
+        Measurement::Writes { usual, free_bytes, is_nearly_full } => {
+            let latency = format!("a write takes {:.1} ms", usual.as_secs_f64() * 1000.0);
             let mut verdicts = vec![match free_bytes.map(|bytes| bytes >> 20) {
                 Some(mib) if *is_nearly_full => {
-                    finding(format!("the disk holding {folder} has only {mib} MiB left"), free)
+                    finding(format!("the disk holding {dir} has only {mib} MiB left"), free)
                 }
-                Some(mib) => Verdict::Well(format!("{takes}, and {mib} MiB are free")),
-                None => Verdict::Unchecked(format!("{takes}, but the free space is unknown")),
+                Some(mib) => Verdict::Pass(format!("{latency}, and {mib} MiB are free")),
+                None => Verdict::Unchecked(format!("{latency}, but the free space is unknown")),
             }];
             if *usual > allowed {
                 verdicts.push(finding(
                     format!(
-                        "the disk holding {folder} is slow: {takes}, and elections slow down above {} ms",
+                        "the disk holding {dir} is slow: {latency}, and elections slow down above {} ms",
                         allowed.as_millis()
                     ),
                     "stop the node, move its data directory to a faster or dedicated disk, and update \

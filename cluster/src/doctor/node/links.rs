@@ -1,5 +1,4 @@
-//! What a frontend needs to hear and answer clients: interfaces, multicast groups, port 547, and places in the kernel's
-//! table of neighbours.
+//! Checks a frontend's networking: interfaces, multicast groups, port 547 and the kernel's neighbour table.
 
 use std::net::Ipv6Addr;
 
@@ -14,28 +13,28 @@ use crate::doctor::report::{Verdict, finding};
 pub(super) const RESTART: &str =
     "`systemctl restart leasehold-frontend`, but only while the store is reachable";
 
-/// An interface of the frontend's file, as the kernel has it.
+/// The kernel's view of a configured interface.
 pub(super) struct Interface {
     name: String,
     state: InterfaceState,
-    /// The groups that are not joined there; `None` if the kernel does not say.
+    /// Multicast groups that are not joined. `None` if memberships cannot be read.
     missing: Option<Vec<Ipv6Addr>>,
 }
 
-pub(super) fn gather(listed: &[FrontendInterface]) -> Vec<Interface> {
-    let look = |listed: &FrontendInterface| {
+pub(super) fn gather(configured: &[FrontendInterface]) -> Vec<Interface> {
+    let inspect = |configured: &FrontendInterface| {
         let config = InterfaceConfig {
-            name: listed.name.clone(),
-            clients: listed.link.is_some(),
-            site: listed.relays,
+            name: configured.name.clone(),
+            clients: configured.link.is_some(),
+            site: configured.relays,
         };
-        let (state, missing) = interfaces::look_at(&config);
+        let (state, missing) = interfaces::inspect(&config);
         Interface { name: config.name, state, missing }
     };
-    listed.iter().map(look).collect()
+    configured.iter().map(inspect).collect()
 }
 
-pub(super) fn judge_port(config: &FrontendFile) -> Option<Verdict> {
+pub(super) fn check_port(config: &FrontendFile) -> Option<Verdict> {
     (config.listen.port() != SERVER_PORT && !config.interfaces.is_empty()).then(|| {
         finding(
             format!(
@@ -47,9 +46,9 @@ pub(super) fn judge_port(config: &FrontendFile) -> Option<Verdict> {
     })
 }
 
-pub(super) fn judge_states(interfaces: &[Interface]) -> Vec<Verdict> {
-    let judge = |Interface { name, state, .. }: &Interface| match state {
-        InterfaceState::Up => Verdict::Well(format!("{name} is up")),
+pub(super) fn check_states(interfaces: &[Interface]) -> Vec<Verdict> {
+    let check = |Interface { name, state, .. }: &Interface| match state {
+        InterfaceState::Up => Verdict::Pass(format!("{name} is up")),
         InterfaceState::Absent => finding(
             format!("there is no interface {name}"),
             format!("create it, or correct the name under [[interface]] (see `ip link`) and run {RESTART}"),
@@ -68,18 +67,18 @@ pub(super) fn judge_states(interfaces: &[Interface]) -> Vec<Verdict> {
             ),
         ),
     };
-    interfaces.iter().map(judge).collect()
+    interfaces.iter().map(check).collect()
 }
 
-/// `runs`: whether the frontend is known to run. Otherwise a membership is that of another program.
-pub(super) fn judge_groups(interfaces: &[Interface], runs: bool) -> Vec<Verdict> {
-    if !runs {
+/// Skipped unless the frontend is known to be running, because the memberships could belong to another process.
+pub(super) fn check_groups(interfaces: &[Interface], is_running: bool) -> Vec<Verdict> {
+    if !is_running {
         return vec![Verdict::Unchecked("the frontend does not appear to be running".to_owned())];
     }
-    let judge = |Interface { name, state, missing }: &Interface| match missing.as_deref() {
+    let check = |Interface { name, state, missing }: &Interface| match missing.as_deref() {
         _ if *state != InterfaceState::Up => Verdict::Unchecked(format!("{name} is not usable")),
         None => Verdict::Unchecked(format!("cannot list the multicast groups of {name}")),
-        Some([]) => Verdict::Well(format!("joined on {name}")),
+        Some([]) => Verdict::Pass(format!("joined on {name}")),
         Some(missing) => finding(
             format!(
                 "the frontend has not joined {} on {name}, so it receives no multicast there",
@@ -91,26 +90,26 @@ pub(super) fn judge_groups(interfaces: &[Interface], runs: bool) -> Vec<Verdict>
             ),
         ),
     };
-    interfaces.iter().map(judge).collect()
+    interfaces.iter().map(check).collect()
 }
 
-/// The kernel's table of IPv6 neighbours.
+/// Statistics of the kernel's IPv6 neighbour table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Neighbours {
     max: u64,
     entries: u64,
-    /// How often it had no place, since the machine started.
+    /// Number of overflows since boot.
     overflows: u64,
 }
 
-/// `None` in any but the machine's first network namespace.
+/// Returns `None` outside the initial network namespace.
 pub(super) fn neighbours() -> Option<Neighbours> {
     let NeighboursMax::Known(max) = NeighboursMax::read().ok()? else { return None };
-    read_neighbours(&std::fs::read_to_string("/proc/thread-self/net/stat/ndisc_cache").ok()?, max)
+    parse_neighbours(&std::fs::read_to_string("/proc/thread-self/net/stat/ndisc_cache").ok()?, max)
 }
 
-/// The table has a head, and a line of hexadecimal counts for each processor. All lines have the same `entries`.
-fn read_neighbours(table: &str, max: u64) -> Option<Neighbours> {
+/// Parses a header followed by one line of hexadecimal counters per CPU. `entries` is the same on every line.
+fn parse_neighbours(table: &str, max: u64) -> Option<Neighbours> {
     let column = |name: &str| -> Option<Vec<u64>> {
         let at = table.lines().next()?.split_ascii_whitespace().position(|head| head == name)?;
         table
@@ -126,7 +125,7 @@ fn read_neighbours(table: &str, max: u64) -> Option<Neighbours> {
     })
 }
 
-pub(super) fn judge_neighbours(table: Option<Neighbours>) -> Verdict {
+pub(super) fn check_neighbours(table: Option<Neighbours>) -> Verdict {
     let Some(Neighbours { max, entries, overflows }) = table else {
         return Verdict::Unchecked(format!(
             "the neighbour table cannot be read in this network namespace. For more than 1024 clients, {} \
@@ -134,16 +133,16 @@ pub(super) fn judge_neighbours(table: Option<Neighbours>) -> Verdict {
             neighbours::REMEDY
         ));
     };
-    let taken = format!("{entries} of {max} neighbour table entries are in use");
-    // The count of overflows outlasts their remedy, so it counts only while the table has its usual size.
-    let has_overflowed = overflows > 0 && NeighboursMax::Known(max).words().is_some();
+    let usage = format!("{entries} of {max} neighbour table entries are in use");
+    // Enlarging the table does not reset the overflow counter, so use it only while the table has its default size.
+    let has_overflowed = overflows > 0 && NeighboursMax::Known(max).warning().is_some();
     if !has_overflowed && entries < max - max / 4 {
-        return Verdict::Well(taken);
+        return Verdict::Pass(usage);
     }
     let larger = max.saturating_mul(4).max(16_384);
     finding(
         format!(
-            "{taken}, and the table has overflowed {overflows} times. Clients without an entry get no \
+            "{usage}, and the table has overflowed {overflows} times. Clients without an entry get no \
          response"
         ),
         format!(
@@ -158,21 +157,21 @@ pub(super) fn judge_neighbours(table: Option<Neighbours>) -> Verdict {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::doctor::report::told;
+    use crate::doctor::report::render;
 
     #[test]
-    fn a_table_of_neighbours_that_is_nearly_full_or_has_overflowed_is_a_finding() {
-        let judged = |entries: u64, overflows: u64, max| {
+    fn reports_nearly_full_or_overflowed_neighbour_table() {
+        let check = |entries: u64, overflows: u64, max| {
             let table =
                 format!("entries allocs table_fulls\n{entries:08x} 0 0\n{entries:08x} ff {overflows:08x}\n");
-            told(vec![judge_neighbours(read_neighbours(&table, max))])
+            render(vec![check_neighbours(parse_neighbours(&table, max))])
         };
-        assert!(judged(767, 0, 1024).starts_with("ok") && judged(900, 12, 16_384).starts_with("ok"));
-        assert!(judged(768, 0, 1024).contains("gc_thresh3=16384"));
-        assert!(judged(3, 26, 1024).contains("overflowed 26 times"));
-        assert!(judged(16_000, 0, 16_384).contains("gc_thresh3=65536"));
-        assert!(told(vec![judge_neighbours(read_neighbours("", 1024))]).starts_with("not checked"));
+        assert!(check(767, 0, 1024).starts_with("ok") && check(900, 12, 16_384).starts_with("ok"));
+        assert!(check(768, 0, 1024).contains("gc_thresh3=16384"));
+        assert!(check(3, 26, 1024).contains("overflowed 26 times"));
+        assert!(check(16_000, 0, 16_384).contains("gc_thresh3=65536"));
+        assert!(render(vec![check_neighbours(parse_neighbours("", 1024))]).starts_with("not checked"));
         let is_readable = matches!(NeighboursMax::read(), Ok(NeighboursMax::Known(_)));
-        assert_eq!(neighbours().is_some(), is_readable, "the kernel's own table is understood");
+        assert_eq!(neighbours().is_some(), is_readable, "the real kernel table should parse");
     }
 }

@@ -1,4 +1,4 @@
-//! The checks of a store node or a frontend on this machine, by its file. They need neither the process nor a profile.
+//! Checks a local store node or frontend using its node file. Needs neither a running process nor a profile.
 
 pub(super) mod disk;
 mod links;
@@ -16,14 +16,14 @@ use super::certificate;
 use super::report::{Check, Report, Verdict, finding};
 use crate::commands::frontend_status;
 use crate::config::{AnyConfig, FrontendFile};
-use port::{Holder, Port};
+use port::{Port, PortOwner};
 
-/// Makes all checks of the node with this file.
-pub(super) async fn examine(file: &Path, report: &mut Report) {
-    let shown = file.display().to_string();
+/// Runs all checks for the node that `file` configures.
+pub(super) async fn check(file: &Path, report: &mut Report) {
+    let label = file.display().to_string();
     let verdict = match AnyConfig::load(file) {
-        Ok(AnyConfig::Store(store)) => return store_node(file, &store.process, report).await,
-        Ok(AnyConfig::Frontend(config)) => return frontend(file, &config, report).await,
+        Ok(AnyConfig::Store(store)) => return check_store_node(file, &store.process, report).await,
+        Ok(AnyConfig::Frontend(config)) => return check_frontend(file, &config, report).await,
         Ok(_) => finding(
             "not a store node or frontend file",
             "specify a file with a [store] or [frontend] table; pass a profile with -c",
@@ -34,55 +34,59 @@ pub(super) async fn examine(file: &Path, report: &mut Report) {
             Verdict::Unchecked("permission denied; run this as root, or as the node's user".to_owned())
         }
         Err(errors) => {
-            finding(errors.to_string(), format!("edit it until `leasehold config check {shown}` passes"))
+            finding(errors.to_string(), format!("edit it until `leasehold config check {label}` passes"))
         }
     };
-    report.add(&shown, Check::File, vec![verdict]);
+    report.add(&label, Check::File, vec![verdict]);
 }
 
-async fn store_node(file: &Path, config: &StoreConfig, report: &mut Report) {
+async fn check_store_node(file: &Path, config: &StoreConfig, report: &mut Report) {
     let name = &config.name;
-    let security = certificates(&config.security, (&config.cluster, Role::Store, name), report);
+    let security = check_certificates(&config.security, (&config.cluster, Role::Store, name), report);
     let port = Port { role: Role::Store, address: config.listen, file };
-    let holder = port.holder();
-    report.add(name, Check::Port, port.judge(&holder));
-    let measured = disk::gather(&config.data_dir).await;
-    report.add(name, Check::Disk, disk::judge(&measured, &config.data_dir, config.timing.write_allowed()));
-    // A node that runs must also be found at the address that the others know it by.
-    let nodes = config.nodes.iter().filter(|node| node.name != *name || holder == Holder::Own);
+    let owner = port.owner();
+    report.add(name, Check::Port, port.check(&owner));
+    let measurement = disk::gather(&config.data_dir).await;
+    report.add(
+        name,
+        Check::Disk,
+        disk::check(&measurement, &config.data_dir, config.timing.max_write_latency()),
+    );
+    // A running node must also be reachable at the address that its peers use.
+    let nodes = config.nodes.iter().filter(|node| node.name != *name || owner == PortOwner::ThisNode);
     let nodes = nodes.map(|node| (node.address.as_str(), ExpectedServer::store(&config.cluster, &node.name)));
-    report.add(name, Check::Reach, reach::examine(security.as_ref(), nodes.collect()).await);
+    report.add(name, Check::Reach, reach::check(security.as_ref(), nodes.collect()).await);
 }
 
-async fn frontend(file: &Path, config: &FrontendFile, report: &mut Report) {
+async fn check_frontend(file: &Path, config: &FrontendFile, report: &mut Report) {
     let name = config.name.as_str();
-    let security = certificates(&config.security, (&config.cluster, Role::Frontend, name), report);
+    let security = check_certificates(&config.security, (&config.cluster, Role::Frontend, name), report);
     let budget = match &config.status_socket {
-        Some(socket) => Some(frontend_status::ask(socket).await),
+        Some(socket) => Some(frontend_status::query(socket).await),
         None => None,
     };
     let port = Port { role: Role::Frontend, address: config.listen.into(), file };
-    let holder = port.holder();
-    let mut of_port = port.judge(&holder);
-    of_port.extend(links::judge_port(config));
-    report.add(name, Check::Port, of_port);
-    report.add(name, Check::Process, session::judge(budget.as_ref(), &holder));
+    let owner = port.owner();
+    let mut port_verdicts = port.check(&owner);
+    port_verdicts.extend(links::check_port(config));
+    report.add(name, Check::Port, port_verdicts);
+    report.add(name, Check::Process, session::check(budget.as_ref(), &owner));
     if !config.interfaces.is_empty() {
         let interfaces = links::gather(&config.interfaces);
-        report.add(name, Check::Interfaces, links::judge_states(&interfaces));
-        report.add(name, Check::Groups, links::judge_groups(&interfaces, holder == Holder::Own));
+        report.add(name, Check::Interfaces, links::check_states(&interfaces));
+        report.add(name, Check::Groups, links::check_groups(&interfaces, owner == PortOwner::ThisNode));
     }
-    // Only clients without a relay take places in the table.
+    // Only directly attached clients use neighbour table entries.
     if config.interfaces.iter().any(|interface| interface.link.is_some()) {
-        report.add(name, Check::Neighbours, vec![links::judge_neighbours(links::neighbours())]);
+        report.add(name, Check::Neighbours, vec![links::check_neighbours(links::neighbours())]);
     }
     let nodes =
         config.store.iter().map(|address| (address.as_str(), ExpectedServer::any_store(&config.cluster)));
-    report.add(name, Check::Reach, reach::examine(security.as_ref(), nodes.collect()).await);
+    report.add(name, Check::Reach, reach::check(security.as_ref(), nodes.collect()).await);
 }
 
 /// Checks a node's certificates, and returns them if they can be loaded.
-fn certificates(
+fn check_certificates(
     config: &SecurityConfig,
     (cluster, role, name): (&str, Role, &str),
     report: &mut Report,
@@ -91,9 +95,9 @@ fn certificates(
     let verdicts = match (&security, config) {
         (Err(error), _) => vec![certificate::unusable(error)],
         (Ok(security), SecurityConfig::Tls(files)) => {
-            let wanted = format!("leasehold://{cluster}/{role}/{name}");
+            let expected_identity = format!("leasehold://{cluster}/{role}/{name}");
             let loaded = certificate::gather(security, Some(files));
-            loaded.map(|loaded| certificate::judge(&loaded, Some(&wanted))).unwrap_or_default()
+            loaded.map(|loaded| certificate::check(&loaded, Some(&expected_identity))).unwrap_or_default()
         }
         (Ok(_), SecurityConfig::InsecureLoopback) => vec![finding(
             "`insecure_loopback` lets any local user impersonate a node or an administrator",

@@ -1,4 +1,5 @@
-//! Who holds a node's port. The kernel's tables say that; binding the port would keep a starting node from it.
+//! Finds the process that owns a node's port. Reads `/proc`, because a test bind could take the port from a starting
+//! node.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -9,27 +10,27 @@ use leasehold_proto::identity::Role;
 
 use crate::doctor::report::{Verdict, finding};
 
-/// The state of a TCP socket that listens, as the kernel prints it.
+/// `TCP_LISTEN` as it appears in `/proc/net/tcp`.
 const LISTENING: &str = "0A";
 
 /// The port of a node: TCP for a store node, UDP for a frontend.
 pub(super) struct Port<'f> {
     pub(super) role: Role,
     pub(super) address: SocketAddr,
-    /// The node's file. Its process has it among its arguments.
+    /// The node file, which identifies the node's process by its command line.
     pub(super) file: &'f Path,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Holder {
-    Nobody,
+pub(super) enum PortOwner {
+    Unbound,
     /// The node itself.
-    Own,
+    ThisNode,
     Other {
         program: String,
         pid: String,
     },
-    /// Why that cannot be told.
+    /// The owner could not be determined, for this reason.
     Unknown(String),
 }
 
@@ -38,7 +39,7 @@ impl Port<'_> {
         if self.role == Role::Store { "tcp" } else { "udp" }
     }
 
-    pub(super) fn holder(&self) -> Holder {
+    pub(super) fn owner(&self) -> PortOwner {
         let table = format!(
             "/proc/thread-self/net/{}{}",
             self.protocol(),
@@ -46,53 +47,56 @@ impl Port<'_> {
         );
         let sockets = match fs::read_to_string(&table) {
             Ok(text) => self.sockets(&text),
-            Err(error) => return Holder::Unknown(format!("{table} cannot be read: {error}")),
+            Err(error) => return PortOwner::Unknown(format!("{table} cannot be read: {error}")),
         };
         if sockets.is_empty() {
-            return Holder::Nobody;
+            return PortOwner::Unbound;
         }
         let processes = fs::read_dir("/proc").into_iter().flatten().flatten().map(|entry| entry.path());
-        let holders: Vec<PathBuf> = processes.filter(|process| has_any(process, &sockets)).collect();
-        match holders.first() {
+        let owners: Vec<PathBuf> = processes.filter(|process| has_any_socket(process, &sockets)).collect();
+        match owners.first() {
             None => {
-                Holder::Unknown("the port is in use; run this as root to identify the process".to_owned())
+                PortOwner::Unknown("the port is in use; run this as root to identify the process".to_owned())
             }
-            Some(_) if holders.iter().any(|process| names(process, self.file)) => Holder::Own,
-            Some(process) => Holder::Other {
+            Some(_) if owners.iter().any(|process| has_file_argument(process, self.file)) => {
+                PortOwner::ThisNode
+            }
+            Some(process) => PortOwner::Other {
                 program: fs::read_to_string(process.join("comm")).unwrap_or_default().trim().to_owned(),
                 pid: process.file_name().unwrap_or_default().display().to_string(),
             },
         }
     }
 
-    /// The sockets in a table of the kernel that take this port, named as the descriptors of a process name them.
+    /// Returns the sockets in a `/proc/net` table that use this port, as `socket:[inode]` link targets.
     fn sockets(&self, table: &str) -> BTreeSet<PathBuf> {
         let socket = |line: &str| {
             let fields: Vec<&str> = line.split_ascii_whitespace().collect();
             let (local, ours) = (local_address(fields.get(1)?)?, self.address);
             let overlaps =
                 local.ip() == ours.ip() || local.ip().is_unspecified() || ours.ip().is_unspecified();
-            let serves = self.role != Role::Store || *fields.get(3)? == LISTENING;
+            let is_listening = self.role != Role::Store || *fields.get(3)? == LISTENING;
             let inode = fields.get(9)?;
-            (local.port() == ours.port() && overlaps && serves).then(|| format!("socket:[{inode}]").into())
+            (local.port() == ours.port() && overlaps && is_listening)
+                .then(|| format!("socket:[{inode}]").into())
         };
         table.lines().filter_map(socket).collect()
     }
 
-    pub(super) fn judge(&self, holder: &Holder) -> Vec<Verdict> {
+    pub(super) fn check(&self, owner: &PortOwner) -> Vec<Verdict> {
         let (role, file) = (self.role, self.file.display());
         let port = format!("{} {}", self.protocol().to_uppercase(), self.address);
         let start = format!(
             "`systemctl start leasehold-{role}`, or without the package `leasehold {role} -c {file}`"
         );
-        vec![match holder {
-            Holder::Own => Verdict::Well(format!("running and listening on {port}")),
-            Holder::Unknown(why) => Verdict::Unchecked(format!("{port}: {why}")),
-            Holder::Nobody => finding(
+        vec![match owner {
+            PortOwner::ThisNode => Verdict::Pass(format!("running and listening on {port}")),
+            PortOwner::Unknown(reason) => Verdict::Unchecked(format!("{port}: {reason}")),
+            PortOwner::Unbound => finding(
                 format!("nothing is listening on {port}: the node is stopped or uses another address"),
                 format!("start it: {start}. If it exits, check `journalctl -u leasehold-{role}`"),
             ),
-            Holder::Other { program, pid } => finding(
+            PortOwner::Other { program, pid } => finding(
                 format!("{program} (pid {pid}) is using {port} and was not started with {file}"),
                 format!(
                     "stop that process (`systemctl status {pid}` shows its unit), then start the node: \
@@ -103,33 +107,33 @@ impl Port<'_> {
     }
 }
 
-/// Reads `ADDRESS:PORT` in hexadecimal digits. The kernel prints the address in words of this machine's byte order.
+/// Parses a hexadecimal `ADDRESS:PORT`. The kernel prints the address as 32-bit words in native byte order.
 fn local_address(text: &str) -> Option<SocketAddr> {
     let (words, port) = text.split_once(':')?;
-    let mut octets = Vec::new();
+    let mut bytes = Vec::new();
     for at in (0..words.len()).step_by(8) {
-        octets.extend(u32::from_str_radix(words.get(at..at + 8)?, 16).ok()?.to_ne_bytes());
+        bytes.extend(u32::from_str_radix(words.get(at..at + 8)?, 16).ok()?.to_ne_bytes());
     }
-    let address: IpAddr = match <[u8; 4]>::try_from(&octets[..]) {
-        Ok(octets) => Ipv4Addr::from(octets).into(),
-        Err(_) => Ipv6Addr::from(<[u8; 16]>::try_from(&octets[..]).ok()?).into(),
+    let address: IpAddr = match <[u8; 4]>::try_from(&bytes[..]) {
+        Ok(bytes) => Ipv4Addr::from(bytes).into(),
+        Err(_) => Ipv6Addr::from(<[u8; 16]>::try_from(&bytes[..]).ok()?).into(),
     };
     Some(SocketAddr::new(address, u16::from_str_radix(port, 16).ok()?))
 }
 
-fn has_any(process: &Path, sockets: &BTreeSet<PathBuf>) -> bool {
+fn has_any_socket(process: &Path, sockets: &BTreeSet<PathBuf>) -> bool {
     let mut descriptors = fs::read_dir(process.join("fd")).into_iter().flatten().flatten();
     descriptors.any(|descriptor| fs::read_link(descriptor.path()).is_ok_and(|open| sockets.contains(&open)))
 }
 
 /// Whether a process has this file among its arguments.
-fn names(process: &Path, file: &Path) -> bool {
+fn has_file_argument(process: &Path, file: &Path) -> bool {
     let (Ok(arguments), Ok(file)) = (fs::read(process.join("cmdline")), fs::canonicalize(file)) else {
         return false;
     };
-    String::from_utf8_lossy(&arguments).split('\0').any(|word| {
-        let path = ["--config=", "-c=", "-c"].iter().find_map(|flag| word.strip_prefix(flag)).unwrap_or(word);
-        fs::canonicalize(process.join("cwd").join(path)).is_ok_and(|named| named == file)
+    String::from_utf8_lossy(&arguments).split('\0').any(|arg| {
+        let path = ["--config=", "-c=", "-c"].iter().find_map(|flag| arg.strip_prefix(flag)).unwrap_or(arg);
+        fs::canonicalize(process.join("cwd").join(path)).is_ok_and(|resolved| resolved == file)
     })
 }
 
@@ -140,15 +144,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_holder_of_a_port_is_found_in_both_families_and_only_at_its_address() {
+    fn finds_port_owner_by_address_for_ipv4_and_ipv6() {
         let (tcp, udp) = (TcpListener::bind("127.0.0.1:0").unwrap(), UdpSocket::bind("[::1]:0").unwrap());
-        let holder = |role, address| Port { role, address, file: Path::new("/no/such/file") }.holder();
+        let owner = |role, address| Port { role, address, file: Path::new("/no/such/file") }.owner();
         let (tcp, udp) = (tcp.local_addr().unwrap(), udp.local_addr().unwrap());
         let any = SocketAddr::new(Ipv6Addr::UNSPECIFIED.into(), udp.port());
-        for found in [holder(Role::Store, tcp), holder(Role::Frontend, udp), holder(Role::Frontend, any)] {
-            assert!(matches!(found, Holder::Other { .. }), "{found:?}");
+        for found in [owner(Role::Store, tcp), owner(Role::Frontend, udp), owner(Role::Frontend, any)] {
+            assert!(matches!(found, PortOwner::Other { .. }), "{found:?}");
         }
         let elsewhere = SocketAddr::new(Ipv4Addr::new(127, 0, 0, 2).into(), tcp.port());
-        assert_eq!(holder(Role::Store, elsewhere), Holder::Nobody);
+        assert_eq!(owner(Role::Store, elsewhere), PortOwner::Unbound);
     }
 }

@@ -1,4 +1,4 @@
-//! Whether a node reaches the store nodes of its file: from its machine, and with its certificate.
+//! Checks that the configured store nodes are reachable from this machine with the node's certificate.
 
 use std::error::Error;
 
@@ -7,8 +7,8 @@ use leasehold_proto::tls::{ConnectError, ExpectedServer, Security, connector, en
 
 use crate::doctor::report::{Verdict, finding};
 
-/// Connects to all at once.
-pub(super) async fn examine(security: Option<&Security>, nodes: Vec<(&str, ExpectedServer)>) -> Vec<Verdict> {
+/// Probes all nodes concurrently.
+pub(super) async fn check(security: Option<&Security>, nodes: Vec<(&str, ExpectedServer)>) -> Vec<Verdict> {
     let Some(security) = security else {
         return vec![Verdict::Unchecked("its certificates cannot be loaded".to_owned())];
     };
@@ -18,10 +18,10 @@ pub(super) async fn examine(security: Option<&Security>, nodes: Vec<(&str, Expec
         )];
     }
     let mut verdicts =
-        vec![Verdict::Well(format!("all configured store nodes are reachable ({})", nodes.len()))];
+        vec![Verdict::Pass(format!("all configured store nodes are reachable ({})", nodes.len()))];
     let attempts = nodes.into_iter().map(|(address, expected)| async move {
-        let (why, remedy) = probe(security, address, expected).await?;
-        Some(finding(format!("cannot reach the store node at {address}: {why}"), remedy))
+        let (reason, remedy) = probe(security, address, expected).await?;
+        Some(finding(format!("cannot reach the store node at {address}: {reason}"), remedy))
     });
     verdicts.extend(join_all(attempts).await.into_iter().flatten());
     verdicts

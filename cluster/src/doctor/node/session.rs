@@ -1,26 +1,26 @@
-//! What a running frontend says of itself, on its status socket.
+//! Checks the status that a running frontend reports on its status socket.
 
 use leasehold_frontend::process::status_socket::BudgetView;
 
 use super::links::RESTART;
-use super::port::Holder;
-use crate::commands::frontend_status::AskError;
+use super::port::PortOwner;
+use crate::commands::frontend_status::QueryError;
 use crate::doctor::report::{Verdict, finding};
 
-/// `asked`: `None` if the frontend's file names no socket.
-pub(super) fn judge(asked: Option<&Result<BudgetView, AskError>>, port: &Holder) -> Vec<Verdict> {
-    let budget = match asked {
+/// `response` is `None` if no status socket is configured.
+pub(super) fn check(response: Option<&Result<BudgetView, QueryError>>, port: &PortOwner) -> Vec<Verdict> {
+    let budget = match response {
         Some(Ok(budget)) => budget,
         None => {
             return vec![Verdict::Unchecked("`status_socket` is not set under [frontend]".to_owned())];
         }
-        Some(Err(late @ AskError::Late { .. })) if *port == Holder::Own => {
+        Some(Err(timeout @ QueryError::Timeout { .. })) if *port == PortOwner::ThisNode => {
             let remedy = format!("if it was stopped by a signal, send it SIGCONT. Otherwise run {RESTART}");
-            return vec![finding(late.to_string(), remedy)];
+            return vec![finding(timeout.to_string(), remedy)];
         }
         Some(Err(error)) => return vec![Verdict::Unchecked(error.to_string())],
     };
-    let mut verdicts = vec![Verdict::Well("connected to the store".to_owned())];
+    let mut verdicts = vec![Verdict::Pass("connected to the store".to_owned())];
     if !budget.store.in_reach {
         verdicts.push(finding(
             format!("not connected to the store. {}", budget.summary),

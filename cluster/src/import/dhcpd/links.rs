@@ -1,18 +1,18 @@
-//! Makes links and pools of dhcpd's shared networks, subnets and ranges.
+//! Converts dhcpd's shared networks, subnets and ranges to links and pools.
 
 use std::collections::BTreeSet;
 use std::net::Ipv6Addr;
 
-use leasehold_proto::words::Prefix;
+use leasehold_proto::types::Prefix;
 
 use super::Conversion;
 use super::scope::Scope;
 use super::syntax::Statement;
 use crate::import::draft::Table;
-use crate::import::report::Judged;
+use crate::import::report::HasVerdict;
 use crate::import::values;
 
-/// What hosts need to know of a link.
+/// The link settings needed to convert hosts.
 pub(super) struct Link<'s> {
     scope: Scope<'s>,
     /// The preferred and valid lifetimes of the link and its pools.
@@ -27,30 +27,31 @@ fn subnets_in(block: &Statement) -> Vec<(&Statement, Prefix)> {
         return prefix.map(|prefix| (block, prefix)).into_iter().collect();
     }
     block
-        .inside()
+        .children()
         .iter()
         .filter(|inner| inner.is("subnet6") || inner.is("group"))
         .flat_map(subnets_in)
         .collect()
 }
 
-/// The first address of a `prefix6`, and its last prefix. It does not begin with the prefix of its own subnet.
-fn delegated_by(range: &Statement, subnet: Option<Prefix>) -> Option<(u128, Prefix)> {
+/// Returns the first address and last prefix of a `prefix6` range. Skips the first prefix if it contains the subnet
+/// itself.
+fn delegated_range(range: &Statement, subnet: Option<Prefix>) -> Option<(u128, Prefix)> {
     let last = range.is("prefix6").then(|| values::prefix(&range.joined(2)))??;
     let address = range.tokens.get(1)?.word().parse::<Ipv6Addr>().ok()?.to_bits();
     let first = Prefix::containing(address, last.len_bits().into()).ok()?;
     if first < last && subnet.is_some_and(|subnet| first.contains(subnet)) {
-        range.change(format!("{first} is on-link, so it is not delegated"));
+        range.mark_changed(format!("{first} is on-link, so it is not delegated"));
         return Some((first.last_bits() + 1, last));
     }
     Some((address, last))
 }
 
-/// Adds for each `prefix6` in a block the prefixes that it covers, as few as can be.
-fn delegated_in(block: &Statement, subnet: Option<Prefix>, found: &mut BTreeSet<Prefix>) {
+/// Adds the minimal set of prefixes that covers each `prefix6` range in `block`.
+fn collect_delegated(block: &Statement, subnet: Option<Prefix>, found: &mut BTreeSet<Prefix>) {
     let subnet = if block.is("subnet6") { values::prefix(&block.joined(1)) } else { subnet };
-    block.inside().iter().for_each(|inner| delegated_in(inner, subnet, found));
-    let Some((first, last)) = delegated_by(block, subnet) else { return };
+    block.children().iter().for_each(|inner| collect_delegated(inner, subnet, found));
+    let Some((first, last)) = delegated_range(block, subnet) else { return };
     let (mut from, last) = (Some(first), last.last_bits());
     while let Some(first) = from.filter(|first| *first <= last) {
         let part =
@@ -61,25 +62,25 @@ fn delegated_in(block: &Statement, subnet: Option<Prefix>, found: &mut BTreeSet<
 }
 
 impl<'s> Conversion<'s> {
-    /// Converts the declarations in a block. `link`: the link in which it lies.
+    /// Converts the declarations in `block`. `link` is the enclosing link.
     pub(super) fn declarations(&mut self, block: &'s Statement, scope: &Scope<'s>, link: Option<&str>) {
         let subnet = block.is("subnet6").then(|| values::prefix(&block.joined(1))).flatten();
         let scope = &scope.in_subnet(subnet);
         self.subnets
             .extend(subnet.zip(link).map(|(prefix, link)| (prefix, (scope.clone(), link.to_owned()))));
-        // dhcpd tries the pools of a link in their order, and the ranges outside of pools last.
+        // dhcpd tries a link's pools in order, then the ranges outside any pool.
         let (ranges, others): (Vec<_>, Vec<_>) =
-            block.inside().iter().partition(|inner| inner.is("range6") || inner.is("prefix6"));
+            block.children().iter().partition(|inner| inner.is("range6") || inner.is("prefix6"));
         for inner in others {
             match (inner.words().first().map_or("", String::as_str), link) {
-                ("host", _) => self.declared.push((inner, scope.clone(), link.map(str::to_owned))),
+                ("host", _) => self.declared_hosts.push((inner, scope.clone(), link.map(str::to_owned))),
                 ("shared-network" | "subnet6", None) => self.link(inner, scope),
                 ("subnet6", Some(_)) if inner.verdict().is_some() => {}
                 ("group", _) | ("subnet6", Some(_)) => {
-                    inner.take();
-                    let scope = scope.of(inner, &self.definitions);
+                    inner.mark_converted();
+                    let scope = scope.child(inner, &self.definitions);
                     if inner.is("subnet6") && scope.has_options() {
-                        inner.change(
+                        inner.mark_changed(
                             "the link has several subnets, so this subnet's options are sent only to its \
                              reserved hosts and to clients with a lease from its pools",
                         );
@@ -92,10 +93,10 @@ impl<'s> Conversion<'s> {
                     else {
                         continue;
                     };
-                    inner.take();
-                    let scope = scope.of(inner, &self.definitions);
+                    inner.mark_converted();
+                    let scope = scope.child(inner, &self.definitions);
                     for range in
-                        inner.inside().iter().filter(|range| range.is("range6") || range.is("prefix6"))
+                        inner.children().iter().filter(|range| range.is("range6") || range.is("prefix6"))
                     {
                         range.comments.borrow_mut().splice(..0, inner.comments.take());
                         self.pool(range, &scope, link, &classes);
@@ -109,23 +110,23 @@ impl<'s> Conversion<'s> {
         }
     }
 
-    fn link(&mut self, block: &'s Statement, around: &Scope<'s>) {
+    fn link(&mut self, block: &'s Statement, parent: &Scope<'s>) {
         let subnets = subnets_in(block);
         let usable = subnets.iter().find(|(_, prefix)| !values::is_link_local(*prefix));
         let Some(&(first, on_link)) = usable.or(subnets.first()) else {
             if block.verdict().is_none() {
-                block.leave_out("contains no subnet6");
+                block.mark_skipped("contains no subnet6");
             }
             return;
         };
-        block.take();
-        let name = self.link_names.give(&block.joined(1).replace("::", ""));
-        let mut scope = around.of(block, &self.definitions);
-        // The only subnet of a shared network is the link.
-        let is_merged = subnets.len() == 1 && block.inside().iter().any(|inner| std::ptr::eq(inner, first));
+        block.mark_converted();
+        let name = self.link_names.allocate(&block.joined(1).replace("::", ""));
+        let mut scope = parent.child(block, &self.definitions);
+        // A shared network's only subnet is merged into the link.
+        let is_merged = subnets.len() == 1 && block.children().iter().any(|inner| std::ptr::eq(inner, first));
         if is_merged {
-            first.take();
-            scope = scope.of(first, &self.definitions);
+            first.mark_converted();
+            scope = scope.child(first, &self.definitions);
         }
         let mut table = Table::new("[[link]]");
         table.comments = std::iter::once(block)
@@ -134,17 +135,17 @@ impl<'s> Conversion<'s> {
             .collect();
         table.set("name", name.as_str());
         let (mut delegated, mut prefixes) = (BTreeSet::new(), Vec::new());
-        delegated_in(block, None, &mut delegated);
+        collect_delegated(block, None, &mut delegated);
         for (subnet, prefix) in &subnets {
             if values::is_link_local(*prefix) {
-                subnet.change(values::LINK_LOCAL);
+                subnet.mark_changed(values::LINK_LOCAL);
                 continue;
             }
-            let parts = values::without(*prefix, &delegated);
-            // If nothing is left, the check of the network says what overlaps.
+            let parts = values::subtract(*prefix, &delegated);
+            // If nothing remains, let network validation report the overlap.
             let parts = if parts.is_empty() { vec![*prefix] } else { parts };
             if parts != [*prefix] {
-                subnet.change(values::DELEGATED);
+                subnet.mark_changed(values::DELEGATED);
             }
             prefixes.extend(parts.iter().map(|part| format!("{}/{}", part.ip(), part.len_bits())));
         }
@@ -152,12 +153,12 @@ impl<'s> Conversion<'s> {
         if scope.rapid_commit {
             table.set("rapid_commit", true);
         }
-        self.of_places.extend(scope.vendors());
+        self.link_vendors.extend(scope.vendors());
         scope.write_options(&self.definitions, &mut table);
-        let (place, pools) = (self.tables.len(), self.pools.len());
+        let (table_index, pools) = (self.tables.len(), self.pools.len());
         self.tables.push(table);
-        // Fixed leases have these where the link has no pool of their kind.
-        if !scope.has_times_of(&self.global) {
+        // Fixed leases use these lifetimes if the link has no pool of their kind.
+        if !scope.has_same_times(&self.global) {
             let mut table = Table::new("[link.lifetimes]");
             scope.write_times(["preferred", "valid"], &mut table);
             self.tables.push(table);
@@ -165,25 +166,25 @@ impl<'s> Conversion<'s> {
         self.links.insert(name.clone(), Link { scope: scope.clone(), lifetimes: [scope.lifetimes()].into() });
         for block in std::iter::once(block).chain(is_merged.then_some(first)) {
             let conditions = self.conditions(block, Some(&format!("link('{name}')")), &scope);
-            self.of_conditions.extend(conditions);
+            self.condition_classes.extend(conditions);
             self.declarations(block, &scope, Some(&name));
         }
         if self.pools.len() == pools {
-            let idle = self.pool_names.give(&format!("{name}-idle"));
-            first.change(format!(
-                "the subnet has no range; added placeholder pool {idle}, which assigns no leases"
+            let placeholder = self.pool_names.allocate(&format!("{name}-idle"));
+            first.mark_changed(format!(
+                "the subnet has no range; added placeholder pool {placeholder}, which assigns no leases"
             ));
-            let table = Table::idle_pool(&idle, &name, on_link, self.links.len());
+            let table = Table::placeholder_pool(&placeholder, &name, on_link, self.links.len());
             self.tables.push(table);
-            self.pools.push(idle);
+            self.pools.push(placeholder);
         }
-        self.tables[place].comments.extend(block.take_comments());
+        self.tables[table_index].comments.extend(block.take_comments());
     }
 
     fn pool(&mut self, range: &Statement, scope: &Scope<'s>, link: &str, classes: &[String]) {
         let words = range.words();
         if words.iter().any(|word| word == "temporary") {
-            return range.leave_out("temporary addresses (IA_TA) are obsolete and not supported");
+            return range.mark_skipped("temporary addresses (IA_TA) are obsolete and not supported");
         }
         let text = words[1..].join(" ");
         let (ends, length) = text
@@ -193,7 +194,7 @@ impl<'s> Conversion<'s> {
         let (key, bounds) = match (ends.as_deref(), length, range.is("range6")) {
             (Some([first, last]), None, true) => ("addresses", format!("{first}-{last}")),
             (Some([first, last]), Some(_), false) => {
-                let delegated = delegated_by(range, scope.subnet);
+                let delegated = delegated_range(range, scope.subnet);
                 self.delegated.extend(
                     delegated
                         .zip(scope.subnet)
@@ -209,12 +210,13 @@ impl<'s> Conversion<'s> {
                     .unwrap_or(text),
             ),
             _ => {
-                return range
-                    .leave_out("expected range6 FIRST LAST, range6 PREFIX, or prefix6 FIRST LAST /LENGTH");
+                return range.mark_skipped(
+                    "expected range6 FIRST LAST, range6 PREFIX, or prefix6 FIRST LAST /LENGTH",
+                );
             }
         };
-        range.take();
-        let name = self.pool_names.give(&format!("{link}-{key}"));
+        range.mark_converted();
+        let name = self.pool_names.allocate(&format!("{link}-{key}"));
         let mut table = Table::new("[[pool]]");
         table.comments = range.take_comments();
         table.set("name", name.as_str());
@@ -222,14 +224,14 @@ impl<'s> Conversion<'s> {
         table.set(key, bounds);
         length.filter(|_| key == "prefixes").into_iter().for_each(|bits| table.set("delegated_length", bits));
         if let Some(link) = self.links.get_mut(link) {
-            if !scope.has_times_of(&link.scope) {
+            if !scope.has_same_times(&link.scope) {
                 scope.write_times(["preferred_lifetime", "valid_lifetime"], &mut table);
             }
             link.lifetimes.insert(scope.lifetimes());
         }
         scope.write_cache(&mut table);
         table.set("classes", classes.to_vec());
-        self.of_places.extend(scope.vendors());
+        self.link_vendors.extend(scope.vendors());
         scope.clone().write_options(&self.definitions, &mut table);
         self.tables.push(table);
         self.pools.push(name);

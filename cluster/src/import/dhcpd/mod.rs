@@ -1,7 +1,7 @@
-//! Converts ISC dhcpd's configuration for DHCPv6 (docs/guides/migration.md).
+//! Converts an ISC dhcpd DHCPv6 configuration (docs/guides/migration.md).
 //!
-//! `syntax` reads the file into statements. Whoever converts one gives it a verdict. At the end `verdicts` goes through
-//! all of them, so that none is passed over in silence.
+//! `syntax` parses the file into statements, and each converter records a verdict on those it handles. `verdicts`
+//! then visits every statement, so that none is silently ignored.
 
 mod classes;
 mod expression;
@@ -17,12 +17,12 @@ mod verdicts;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use leasehold_proto::words::Prefix;
+use leasehold_proto::types::Prefix;
 
-use super::draft::{Names, Table, comment, write_bounds};
+use super::draft::{NameAllocator, Table, comment, write_bounds};
 use super::report::Report;
 use super::{Arguments, Imported, finish};
-use crate::import::report::Judged;
+use crate::import::report::HasVerdict;
 use options::Definitions;
 use scope::Scope;
 use syntax::{Statement, Token};
@@ -31,52 +31,52 @@ struct Conversion<'s> {
     definitions: Definitions,
     global: Scope<'s>,
     classes: Vec<Table>,
-    /// The classes of conditions. A later one overrides an earlier one.
-    of_conditions: Vec<Table>,
-    /// Our names of classes by dhcpd's, and by the tests for who is let into a pool.
-    class_of: BTreeMap<String, String>,
+    /// Classes generated from conditionals. Later ones override earlier ones.
+    condition_classes: Vec<Table>,
+    /// Converted class names, keyed by dhcpd's name here and by pool access test in `guards`.
+    class_by_name: BTreeMap<String, String>,
     guards: BTreeMap<String, String>,
     /// The preferred and valid lifetimes of classes.
-    of_classes: Vec<[u32; 2]>,
-    /// By subnet, the class that gives its options to its hosts.
-    of_subnets: BTreeMap<Prefix, (String, Table)>,
+    class_lifetimes: Vec<[u32; 2]>,
+    /// For each subnet, the class that passes the subnet's options to its hosts.
+    subnet_classes: BTreeMap<Prefix, (String, Table)>,
     /// Links, pools and hosts.
     tables: Vec<Table>,
     links: BTreeMap<String, links::Link<'s>>,
     pools: Vec<String>,
     hosts: Vec<&'s Statement>,
-    /// The hosts as they are declared, each with the scope and the link around it, and scope and link of each subnet.
-    declared: Vec<(&'s Statement, Scope<'s>, Option<String>)>,
+    /// Host declarations with their enclosing scope and link. `subnets` has the same for each subnet.
+    declared_hosts: Vec<(&'s Statement, Scope<'s>, Option<String>)>,
     subnets: BTreeMap<Prefix, (Scope<'s>, String)>,
-    /// By the first address of each `prefix6`, its last address and its subnet.
+    /// Maps the first address of each `prefix6` to its last address and subnet.
     delegated: BTreeMap<u128, (u128, Prefix)>,
-    /// The vendors of which links and pools have options, and those of which each class and host has.
-    of_places: BTreeSet<u32>,
-    with_vendors: Vec<(&'s Statement, Vec<u32>)>,
-    class_names: Names,
-    link_names: Names,
-    pool_names: Names,
-    host_names: Names,
+    /// Vendors with options on a link or pool. `block_vendors` lists those of each class and host.
+    link_vendors: BTreeSet<u32>,
+    block_vendors: Vec<(&'s Statement, Vec<u32>)>,
+    class_names: NameAllocator,
+    link_names: NameAllocator,
+    pool_names: NameAllocator,
+    host_names: NameAllocator,
 }
 
 pub(super) fn import(arguments: &Arguments) -> Result<Imported, String> {
     let root = syntax::read(&arguments.file)?;
     let (mut head, mut report) = (Vec::new(), Report::default());
     let definitions = Definitions::read(&root, &mut head);
-    let mut global = Scope::default().of(&root, &definitions);
+    let mut global = Scope::default().child(&root, &definitions);
     let (mut lifetimes, mut options) = (Table::new("[lifetimes]"), Table::new("[options]"));
     global.write_times(["preferred", "valid"], &mut lifetimes);
     global.write_options(&definitions, &mut options);
     let mut conversion = Conversion::new(definitions, global.clone());
     conversion.classes(&root, &global);
-    conversion.of_conditions = conversion.conditions(&root, None, &global);
+    conversion.condition_classes = conversion.conditions(&root, None, &global);
     conversion.declarations(&root, &global, None);
-    for (host, scope, link) in std::mem::take(&mut conversion.declared) {
+    for (host, scope, link) in std::mem::take(&mut conversion.declared_hosts) {
         conversion.host(host, &scope, link.as_deref());
     }
-    for (block, vendors) in &conversion.with_vendors {
-        if let Some(vendor) = vendors.iter().find(|vendor| conversion.of_places.contains(vendor)) {
-            block.change(format!(
+    for (block, vendors) in &conversion.block_vendors {
+        if let Some(vendor) = vendors.iter().find(|vendor| conversion.link_vendors.contains(vendor)) {
+            block.mark_changed(format!(
                 "its options for vendor {vendor} replace all link and pool options for that vendor, whereas \
                  dhcpd merges them; add any that are missing"
             ));
@@ -84,37 +84,45 @@ pub(super) fn import(arguments: &Arguments) -> Result<Imported, String> {
     }
     let Conversion {
         classes,
-        of_conditions,
+        condition_classes,
         guards,
-        of_classes,
-        of_subnets,
+        class_lifetimes,
+        subnet_classes,
         mut tables,
         links,
         pools,
         hosts,
         ..
     } = conversion;
-    if !of_classes.is_empty() {
-        let of_pools = links.values().flat_map(|link| link.lifetimes.iter().copied());
-        let all = [of_classes, of_pools.collect(), vec![global.lifetimes()]].concat();
+    if !class_lifetimes.is_empty() {
+        let pool_lifetimes = links.values().flat_map(|link| link.lifetimes.iter().copied());
+        let all = [class_lifetimes, pool_lifetimes.collect(), vec![global.lifetimes()]].concat();
         let [preferred, valid] = [0, 1].map(|at| all.iter().map(|both| both[at]).collect::<Vec<_>>());
         write_bounds(&preferred, &valid, &mut lifetimes);
     }
     head.extend(
-        [lifetimes, names(&root), options].into_iter().chain(classes).chain(of_conditions.into_iter().rev()),
+        [lifetimes, names_table(&root), options]
+            .into_iter()
+            .chain(classes)
+            .chain(condition_classes.into_iter().rev()),
     );
-    head.extend(of_subnets.into_values().map(|(_, class)| class));
+    head.extend(subnet_classes.into_values().map(|(_, class)| class));
     head.extend(guards.into_iter().map(|(test, name)| {
         let mut table = Table::new("[[class]]");
         table.set("name", name);
         table.set("test", test);
         table
     }));
-    let of_file = root.inside().iter().rfind(|statement| statement.is("server-duid")).and_then(server_duid);
-    let duid =
-        arguments.server_duid.as_ref().map(|duid| duid.as_bytes().to_vec()).or(global.server_id).or(of_file);
+    let configured_duid =
+        root.children().iter().rfind(|statement| statement.is("server-duid")).and_then(server_duid);
+    let duid = arguments
+        .server_duid
+        .as_ref()
+        .map(|duid| duid.as_bytes().to_vec())
+        .or(global.server_id)
+        .or(configured_duid);
     if duid.is_none() {
-        report.notes.push(finish::no_duid("dhcpd", "/var/lib/dhcp/dhcpd6.leases"));
+        report.notes.push(finish::missing_duid_note("dhcpd", "/var/lib/dhcp/dhcpd6.leases"));
     }
     if !links.is_empty() {
         report.notes.push(
@@ -136,7 +144,8 @@ pub(super) fn import(arguments: &Arguments) -> Result<Imported, String> {
     let rest = rest
         .map(|rest| format!("# Other comments from the dhcpd configuration:\n#\n{rest}"))
         .unwrap_or_default();
-    let (text, hosts) = finish::texts(arguments, ["", &rest], head, |at, why| hosts[at].leave_out(why));
+    let (text, hosts) =
+        finish::render(arguments, ["", &rest], head, |at, reason| hosts[at].mark_skipped(reason));
     verdicts::collect(&root, &mut report.entries);
     Ok(Imported { text, hosts, report })
 }
@@ -147,42 +156,44 @@ impl<'s> Conversion<'s> {
             definitions,
             global,
             classes: Vec::new(),
-            of_conditions: Vec::new(),
-            class_of: BTreeMap::new(),
+            condition_classes: Vec::new(),
+            class_by_name: BTreeMap::new(),
             guards: BTreeMap::new(),
-            of_classes: Vec::new(),
-            of_subnets: BTreeMap::new(),
+            class_lifetimes: Vec::new(),
+            subnet_classes: BTreeMap::new(),
             tables: Vec::new(),
             links: BTreeMap::new(),
             pools: Vec::new(),
             hosts: Vec::new(),
-            declared: Vec::new(),
+            declared_hosts: Vec::new(),
             subnets: BTreeMap::new(),
             delegated: BTreeMap::new(),
-            of_places: BTreeSet::new(),
-            with_vendors: Vec::new(),
-            class_names: Names::default(),
-            link_names: Names::default(),
-            pool_names: Names::default(),
-            host_names: Names::default(),
+            link_vendors: BTreeSet::new(),
+            block_vendors: Vec::new(),
+            class_names: NameAllocator::default(),
+            link_names: NameAllocator::default(),
+            pool_names: NameAllocator::default(),
+            host_names: NameAllocator::default(),
         }
     }
 }
 
-fn names(root: &Statement) -> Table {
+fn names_table(root: &Statement) -> Table {
     let mut table = Table::new("[names]");
-    let is_it =
-        |said: &&Statement| said.is("ddns-domainname") && matches!(said.tokens[1..], [Token::Text(_)]);
-    if let Some(said) = root.inside().iter().rfind(is_it) {
-        said.change("clients receive names in this domain; to enable DNS updates, also set `update`");
-        table.set_with("domain", said.joined(1).trim_matches('.'), said.take_comments());
+    let is_domain = |statement: &&Statement| {
+        statement.is("ddns-domainname") && matches!(statement.tokens[1..], [Token::Text(_)])
+    };
+    if let Some(statement) = root.children().iter().rfind(is_domain) {
+        statement
+            .mark_changed("clients receive names in this domain; to enable DNS updates, also set `update`");
+        table.set_with_comments("domain", statement.joined(1).trim_matches('.'), statement.take_comments());
     }
     table
 }
 
-/// The DUID, if the statement leaves nothing of it to dhcpd. Source: RFC 9915 §11.
+/// Returns the DUID (RFC 9915 §11) if the statement specifies all of it.
 fn server_duid(statement: &Statement) -> Option<Vec<u8>> {
-    let (words, last) = (statement.words(), statement.tokens.last().and_then(Token::octets));
+    let (words, last) = (statement.words(), statement.tokens.last().and_then(Token::bytes));
     let number = |word: &str| word.parse().ok().map(u32::to_be_bytes);
     let head = match words.iter().map(String::as_str).collect::<Vec<_>>()[1..] {
         ["llt", "ethernet", time, _] => number(time).map(|time| [[0, 1, 0, 1], time].concat()),
@@ -191,9 +202,9 @@ fn server_duid(statement: &Statement) -> Option<Vec<u8>> {
         [kind, _] => kind.parse::<u16>().ok().map(|kind| kind.to_be_bytes().into()),
         _ => None,
     };
-    statement.take();
-    let whole = head.zip(last).map(|(head, rest)| [head, rest].concat());
-    whole.or_else(|| {
+    statement.mark_converted();
+    let duid = head.zip(last).map(|(head, rest)| [head, rest].concat());
+    duid.or_else(|| {
         statement.refuse("dhcpd generated part of the DUID; pass the complete DUID with --server-duid")
     })
 }

@@ -1,4 +1,4 @@
-//! The options that dhcpd knows or its file defines, and the octets of their values.
+//! dhcpd's built-in and user-defined options, and the encoding of their values.
 
 use std::collections::BTreeMap;
 
@@ -7,15 +7,15 @@ use leasehold_proto::v1;
 
 use super::syntax::{Statement, Token, number};
 use crate::import::draft::Table;
-use crate::import::report::Judged;
+use crate::import::report::HasVerdict;
 use crate::import::values;
 
-const TOP: &str = "dhcp6";
-/// The most options that a file may define.
-const DEFINED_MAX: usize = 1024;
+const DHCP6_SPACE: &str = "dhcp6";
+/// Maximum number of option definitions in a file.
+const DEFINITIONS_MAX: usize = 1024;
 
-/// dhcpd's own options by their types, of which `+` makes an array.
-const KNOWN: &[(&str, &str)] = &[
+/// Built-in options, grouped by type. A `+` suffix denotes an array.
+const BUILT_IN: &[(&str, &str)] = &[
     (
         "ipv6-address+",
         "sip-servers-addresses=22 name-servers=23 nis-servers=27 nisp-servers=28 sntp-servers=31",
@@ -51,21 +51,21 @@ const KNOWN: &[(&str, &str)] = &[
 #[derive(Debug, Clone)]
 pub(super) struct Definition {
     pub(super) code: u16,
-    /// Of an option inside Vendor Options.
+    /// Set for a suboption of Vendor Options.
     pub(super) enterprise: Option<u32>,
     types: Vec<&'static str>,
-    /// How many of the last types repeat.
+    /// Number of trailing types that repeat.
     repeated: usize,
 }
 
 pub(super) struct Definitions {
-    /// By their whole names, as `dhcp6.name-servers`.
+    /// Keyed by qualified name, such as `dhcp6.name-servers`.
     all: BTreeMap<String, Definition>,
-    /// Those that the network file has, too.
+    /// The definitions that are also written to the network file.
     pub(super) dictionary: Dictionary,
 }
 
-/// Reads a type as dhcpd writes it.
+/// Parses a dhcpd option type into its field types and the number of trailing fields that repeat.
 fn types(words: &[&str]) -> Option<(Vec<&'static str>, usize)> {
     let (mut types, mut array_from) = (Vec::new(), None);
     let mut rest = words;
@@ -100,33 +100,36 @@ fn types(words: &[&str]) -> Option<(Vec<&'static str>, usize)> {
     (!types.is_empty()).then_some((types, repeated))
 }
 
-fn all_inside<'s>(statement: &'s Statement, found: &mut Vec<&'s Statement>) {
+fn collect_options<'s>(statement: &'s Statement, found: &mut Vec<&'s Statement>) {
     found.extend(statement.is("option").then_some(statement));
-    statement.inside().iter().for_each(|inner| all_inside(inner, found));
+    statement.children().iter().for_each(|inner| collect_options(inner, found));
 }
 
 impl Definitions {
     /// Reads the definitions, and adds an `[[option]]` for each one that the network file can describe.
     pub(super) fn read(root: &Statement, tables: &mut Vec<Table>) -> Self {
         let mut all = BTreeMap::new();
-        for (kind, names) in KNOWN {
+        for (kind, names) in BUILT_IN {
             for (name, code) in names.split(' ').filter_map(|known| known.split_once('=')) {
                 let (types, repeated) =
                     (kind.trim_end_matches('+').split(',').collect(), kind.ends_with('+').into());
                 let code = code.parse().unwrap_or_default();
-                all.insert(format!("{TOP}.{name}"), Definition { code, enterprise: None, types, repeated });
+                all.insert(
+                    format!("{DHCP6_SPACE}.{name}"),
+                    Definition { code, enterprise: None, types, repeated },
+                );
             }
         }
-        let (mut statements, mut vendors, mut ours) = (Vec::new(), BTreeMap::new(), Vec::new());
-        all_inside(root, &mut statements);
+        let (mut statements, mut vendors, mut converted) = (Vec::new(), BTreeMap::new(), Vec::new());
+        collect_options(root, &mut statements);
         let statements: Vec<_> =
             statements.into_iter().map(|statement| (statement, statement.words())).collect();
         for (statement, words) in &statements {
             match &words.iter().map(String::as_str).collect::<Vec<_>>()[1..] {
-                ["space", ..] => statement.take(),
+                ["space", ..] => statement.mark_converted(),
                 [name, "code", number, "=", "encapsulate", space] if name.starts_with("vsio.") => {
                     vendors.extend(number.parse::<u32>().ok().map(|number| (*space, number)));
-                    statement.take();
+                    statement.mark_converted();
                 }
                 _ => {}
             }
@@ -137,44 +140,45 @@ impl Definitions {
             let (space, short) = name.split_once('.').unwrap_or(("dhcp", name));
             let enterprise = vendors.get(space).copied();
             let Some((code, (types, repeated))) = code.parse().ok().zip(types(kind)) else {
-                statement.leave_out("unsupported code or type; add an [[option]] definition manually");
+                statement.mark_skipped("unsupported code or type; add an [[option]] definition manually");
                 continue;
             };
-            if space != TOP && enterprise.is_none() || all.len() > DEFINED_MAX {
-                statement.leave_out(
+            if space != DHCP6_SPACE && enterprise.is_none() || all.len() > DEFINITIONS_MAX {
+                statement.mark_skipped(
                     "only options in the dhcp6 space or in a space encapsulated by vsio are supported, up \
                      to 1024 definitions",
                 );
                 continue;
             }
-            let name_here = if space == TOP { short } else { name }.replace(['-', '.'], "_");
-            let wire = values::our_type(&types, repeated == 1).filter(|_| repeated < 2);
+            let native_name = if space == DHCP6_SPACE { short } else { name }.replace(['-', '.'], "_");
+            let wire = values::native_type(&types, repeated == 1).filter(|_| repeated < 2);
             let wire = wire.map(|r#type| v1::OptionDefinition {
-                name: name_here,
+                name: native_name,
                 enterprise,
                 code: u32::from(code),
                 r#type,
             });
-            match wire
-                .filter(|wire| Dictionary::new(&[&ours[..], std::slice::from_ref(wire)].concat()).is_ok())
-            {
+            match wire.filter(|wire| {
+                Dictionary::new(&[&converted[..], std::slice::from_ref(wire)].concat()).is_ok()
+            }) {
                 Some(wire) => {
-                    statement.take();
+                    statement.mark_converted();
                     tables.push(Table::definition(&wire, statement.take_comments()));
-                    ours.push(wire);
+                    converted.push(wire);
                 }
-                None if space == TOP && catalogue::by_code(code).is_some() => {
-                    statement.change("the option is built in and needs no definition");
+                None if space == DHCP6_SPACE && catalogue::by_code(code).is_some() => {
+                    statement.mark_changed("the option is built in and needs no definition");
                 }
-                None => statement
-                    .change("the definition is omitted, and the option's values are converted to raw bytes"),
+                None => statement.mark_changed(
+                    "the definition is omitted, and the option's values are converted to raw bytes",
+                ),
             }
             all.insert((*name).to_owned(), Definition { code, enterprise, types, repeated });
         }
-        Self { all, dictionary: Dictionary::new(&ours).unwrap_or_default() }
+        Self { all, dictionary: Dictionary::new(&converted).unwrap_or_default() }
     }
 
-    pub(super) fn named(&self, name: &str) -> Result<Definition, String> {
+    pub(super) fn by_name(&self, name: &str) -> Result<Definition, String> {
         let name = name.to_ascii_lowercase();
         let numbered = name.strip_prefix("dhcp6.unknown-").and_then(|code| code.parse().ok());
         let numbered =
@@ -188,56 +192,58 @@ impl Definitions {
 }
 
 impl Definition {
-    /// The octets of a value.
     pub(super) fn encode(&self, tokens: &[Token]) -> Result<Vec<u8>, String> {
-        // Octets may go on in the next line, after a colon.
-        let goes_on = |token: &Token, _: &Token| token.word().ends_with(':') && !token.word().ends_with("::");
-        let whole = |parts: &[Token]| {
+        // A hex string can continue on the next line after a colon.
+        let continues =
+            |token: &Token, _: &Token| token.word().ends_with(':') && !token.word().ends_with("::");
+        let join = |parts: &[Token]| {
             if let [only] = parts {
                 only.clone()
             } else {
                 Token::Word(parts.iter().map(Token::word).collect())
             }
         };
-        let tokens: Vec<Token> = tokens.chunk_by(goes_on).map(whole).collect();
+        let tokens: Vec<Token> = tokens.chunk_by(continues).map(join).collect();
         let mut tokens: Vec<&Token> = tokens.iter().filter(|token| token.word() != ",").collect();
         match (&self.types[..], &tokens[..]) {
             (["empty"], []) => return Ok(Vec::new()),
-            (_, [equals, only]) if equals.word() == "=" => return only.octets().ok_or_else(computed),
-            (_, [equals, ..]) if equals.word() == "=" => return Err(computed()),
+            (_, [equals, only]) if equals.word() == "=" => {
+                return only.bytes().ok_or_else(computed_value_error);
+            }
+            (_, [equals, ..]) if equals.word() == "=" => return Err(computed_value_error()),
             _ if tokens.len() < self.types.len() || self.repeated == 0 && tokens.len() > self.types.len() => {
                 return Err(format!("expected values of these types: {}", self.types.join(", ")));
             }
             _ => {}
         }
-        let again = self.types[self.types.len() - self.repeated..].iter().cycle();
-        let one = |(kind, token): (&&str, &Token)| {
-            let octets = match (*kind, token.plain().to_ascii_lowercase().as_str()) {
-                ("binary", _) => token.octets(),
-                ("string", _) => {
-                    token.octets().filter(|_| token.word().is_empty()).or_else(|| Some(token.plain().into()))
-                }
+        let repeating = self.types[self.types.len() - self.repeated..].iter().cycle();
+        let encode_field = |(kind, token): (&&str, &Token)| {
+            let bytes = match (*kind, token.unquoted().to_ascii_lowercase().as_str()) {
+                ("binary", _) => token.bytes(),
+                ("string", _) => token
+                    .bytes()
+                    .filter(|_| token.word().is_empty())
+                    .or_else(|| Some(token.unquoted().into())),
                 (_, word) if kind.contains("int") => {
-                    number(word).and_then(|number| values::one(kind, &number.to_string()))
+                    number(word).and_then(|number| values::encode_value(kind, &number.to_string()))
                 }
                 ("boolean", "on") => Some(vec![1]),
                 ("boolean", "off") => Some(vec![0]),
-                _ => values::one(kind, &token.plain()),
+                _ => values::encode_value(kind, &token.unquoted()),
             };
-            octets
-                .ok_or_else(|| format!("`{token}` is not a valid {kind} value (DNS names are not resolved)"))
+            bytes.ok_or_else(|| format!("`{token}` is not a valid {kind} value (DNS names are not resolved)"))
         };
         Ok(self
             .types
             .iter()
-            .chain(again)
+            .chain(repeating)
             .zip(tokens.drain(..))
-            .map(one)
+            .map(encode_field)
             .collect::<Result<Vec<_>, _>>()?
             .concat())
     }
 }
 
-fn computed() -> String {
+fn computed_value_error() -> String {
     "computed values are not supported; set a constant value for each class or host".to_owned()
 }

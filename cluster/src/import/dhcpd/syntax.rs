@@ -1,4 +1,4 @@
-//! Reads the statements of dhcpd's files: words up to a semicolon, or up to a block of statements in braces.
+//! Parses dhcpd's files into statements: tokens followed by a semicolon or a braced block.
 
 use std::cell::RefCell;
 use std::fmt;
@@ -6,51 +6,51 @@ use std::path::Path;
 use std::rc::Rc;
 
 use crate::config::Source;
-use crate::import::report::{Judged, Verdict};
+use crate::import::report::{HasVerdict, Verdict};
 
 const DEPTH_MAX: usize = 32;
-/// The most octets of all files together. Each file counts as at least [`FILE_LEN_MIN`].
-const OCTETS_MAX: usize = 64 << 20;
+/// Maximum total size of all files. Each file counts as at least [`FILE_LEN_MIN`] bytes.
+const BYTES_MAX: usize = 64 << 20;
 const FILE_LEN_MIN: usize = 1 << 10;
-const SIGNS: &str = ";{},()=!~";
+const PUNCTUATION: &str = ";{},()=!~";
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Token {
-    /// A name, a number, an address, or a sign.
+    /// A name, number, address or punctuation character.
     Word(String),
-    /// What stands between double quotes.
+    /// A double-quoted string.
     Text(Vec<u8>),
 }
 
 impl Token {
-    /// Empty for a text.
+    /// Returns an empty string for a quoted token.
     pub(super) fn word(&self) -> &str {
         if let Self::Word(word) = self { word } else { "" }
     }
 
-    /// The word, or the text without its quotes.
-    pub(super) fn plain(&self) -> String {
+    /// The token's text, without quotes.
+    pub(super) fn unquoted(&self) -> String {
         match self {
             Self::Word(word) => word.clone(),
             Self::Text(text) => String::from_utf8_lossy(text).into_owned(),
         }
     }
 
-    /// Of a text, or of hexadecimal numbers between colons.
-    pub(super) fn octets(&self) -> Option<Vec<u8>> {
+    /// The bytes of a quoted string or of colon-separated hex numbers.
+    pub(super) fn bytes(&self) -> Option<Vec<u8>> {
         match self {
-            Self::Word(word) => word.split(':').map(|octet| u8::from_str_radix(octet, 16).ok()).collect(),
+            Self::Word(word) => word.split(':').map(|byte| u8::from_str_radix(byte, 16).ok()).collect(),
             Self::Text(text) => Some(text.clone()),
         }
     }
 }
 
-/// The octets of a text that begins with a quotation mark, as dhcpd and dhclient write it.
-pub(crate) fn quoted_octets(text: &str) -> Option<Vec<u8>> {
-    Reader::new(Path::new(""), text.starts_with('"').then_some(text)?).text().ok()?.octets()
+/// Decodes a quoted string as written by dhcpd and dhclient.
+pub(crate) fn quoted_bytes(text: &str) -> Option<Vec<u8>> {
+    Parser::new(Path::new(""), text.starts_with('"').then_some(text)?).text().ok()?.bytes()
 }
 
-/// A number as in C: hexadecimal after `0x`, octal after `0`.
+/// Parses a C-style number: hexadecimal after `0x`, octal after `0`.
 pub(super) fn number(word: &str) -> Option<i64> {
     match (word.strip_prefix("0x"), word.strip_prefix('0')) {
         (Some(digits), _) => i64::from_str_radix(digits, 16).ok(),
@@ -74,19 +74,19 @@ pub(super) struct Statement {
     pub(super) line: usize,
     pub(super) tokens: Vec<Token>,
     pub(super) block: Option<Vec<Statement>>,
-    /// Those that are not in the network file yet.
+    /// Comments not yet written to the network file.
     pub(super) comments: RefCell<Vec<String>>,
     pub(super) verdict: RefCell<Option<Verdict>>,
 }
 
-impl Judged for Statement {
+impl HasVerdict for Statement {
     fn verdict_cell(&self) -> &RefCell<Option<Verdict>> {
         &self.verdict
     }
 }
 
 impl Statement {
-    /// Its words in small letters, as dhcpd compares its keywords.
+    /// The words in lower case, because dhcpd's keywords are case-insensitive.
     pub(super) fn words(&self) -> Vec<String> {
         self.tokens.iter().map(|token| token.word().to_ascii_lowercase()).collect()
     }
@@ -95,48 +95,48 @@ impl Statement {
         self.tokens.first().is_some_and(|token| token.word().eq_ignore_ascii_case(keyword))
     }
 
-    pub(super) fn inside(&self) -> &[Self] {
+    pub(super) fn children(&self) -> &[Self] {
         self.block.as_deref().unwrap_or_default()
     }
 
-    /// Its tokens from one on, without spaces.
+    /// Concatenates the tokens starting at index `from`.
     pub(super) fn joined(&self, from: usize) -> String {
-        self.tokens.iter().skip(from).map(Token::plain).collect()
+        self.tokens.iter().skip(from).map(Token::unquoted).collect()
     }
 
-    /// Takes its comments, and those inside it.
+    /// Takes the comments of this statement and its descendants.
     pub(super) fn take_comments(&self) -> Vec<String> {
-        self.comments.take().into_iter().chain(self.inside().iter().flat_map(Self::take_comments)).collect()
+        self.comments.take().into_iter().chain(self.children().iter().flat_map(Self::take_comments)).collect()
     }
 }
 
-pub(super) struct Reader<'t> {
+pub(super) struct Parser<'t> {
     file: Rc<str>,
     rest: &'t str,
     pub(super) line: usize,
     comments: Vec<String>,
 }
 
-impl<'t> Reader<'t> {
+impl<'t> Parser<'t> {
     pub(super) fn new(file: &Path, text: &'t str) -> Self {
         Self { file: file.display().to_string().into(), rest: text, line: 1, comments: Vec::new() }
     }
 
-    fn cut(&mut self, len: usize) -> &'t str {
+    fn advance(&mut self, len: usize) -> &'t str {
         let (taken, rest) = self.rest.split_at(len);
         (self.rest, self.line) = (rest, self.line + taken.matches('\n').count());
         taken
     }
 
     fn comment(&mut self) {
-        let text = self.cut(self.rest.find('\n').unwrap_or(self.rest.len())).trim_start_matches('#');
+        let text = self.advance(self.rest.find('\n').unwrap_or(self.rest.len())).trim_start_matches('#');
         self.comments.push(text.strip_prefix(' ').unwrap_or(text).to_owned());
     }
 
-    /// The next character that is no white space and no comment.
+    /// Skips whitespace and comments, and returns the next character.
     fn peek(&mut self) -> Option<char> {
         loop {
-            self.cut(self.rest.len() - self.rest.trim_start().len());
+            self.advance(self.rest.len() - self.rest.trim_start().len());
             if !self.rest.starts_with('#') {
                 return self.rest.chars().next();
             }
@@ -145,18 +145,18 @@ impl<'t> Reader<'t> {
     }
 
     fn text(&mut self) -> Result<Token, &'static str> {
-        let (octets, mut text, mut at) = (self.rest.as_bytes(), Vec::new(), 1);
+        let (bytes, mut text, mut at) = (self.rest.as_bytes(), Vec::new(), 1);
         loop {
             let number =
                 |from: usize, len, radix| u8::from_str_radix(self.rest.get(from..from + len)?, radix).ok();
-            let (octet, len) = match octets[at..] {
+            let (byte, len) = match bytes[at..] {
                 [] | [b'\\'] => return Err("unterminated string"),
                 [b'"', ..] => break,
                 [b'\\', b'x', ..] => {
                     (number(at + 2, 2, 16).ok_or("expected two hexadecimal digits after \\x")?, 4)
                 }
                 [b'\\', b'0'..=b'3', ..] => {
-                    let len = octets[at + 1..]
+                    let len = bytes[at + 1..]
                         .iter()
                         .take(3)
                         .take_while(|digit| (b'0'..=b'7').contains(digit))
@@ -167,19 +167,19 @@ impl<'t> Reader<'t> {
                     b"trnb".iter().position(|known| *known == letter).map_or(letter, |at| b"\t\r\n\x08"[at]),
                     2,
                 ),
-                [octet, ..] => (octet, 1),
+                [byte, ..] => (byte, 1),
             };
-            text.push(octet);
+            text.push(byte);
             at += len;
         }
-        self.cut(at + 1);
+        self.advance(at + 1);
         Ok(Token::Text(text))
     }
 
     /// The next statement. `None` at the end of the block or of the file.
     pub(super) fn statement(&mut self, depth: usize) -> Result<Option<Statement>, &'static str> {
         while self.peek() == Some(';') {
-            self.cut(1);
+            self.advance(1);
         }
         match (self.peek(), depth) {
             (None, 0) | (Some('}'), 1..) => return Ok(None),
@@ -195,7 +195,7 @@ impl<'t> Reader<'t> {
             let token = match self.peek().ok_or("unexpected end of file; check for a missing `;` or `}`")? {
                 ';' => break Vec::new(),
                 '{' if !is_type => {
-                    self.cut(1);
+                    self.advance(1);
                     let (before, mut block) = (std::mem::take(&mut self.comments), Vec::new());
                     while let Some(inner) = self.statement(depth + 1)? {
                         block.push(inner);
@@ -207,16 +207,17 @@ impl<'t> Reader<'t> {
                     return Err("unexpected `}`; check for a missing `;` or an extra `}`");
                 }
                 '"' => self.text()?,
-                sign if SIGNS.contains(sign) => Token::Word(self.cut(1).to_owned()),
+                punctuation if PUNCTUATION.contains(punctuation) => Token::Word(self.advance(1).to_owned()),
                 _ => {
-                    let end =
-                        self.rest.find(|c: char| c.is_whitespace() || SIGNS.contains(c) || "\"#".contains(c));
-                    Token::Word(self.cut(end.unwrap_or(self.rest.len())).to_owned())
+                    let end = self
+                        .rest
+                        .find(|c: char| c.is_whitespace() || PUNCTUATION.contains(c) || "\"#".contains(c));
+                    Token::Word(self.advance(end.unwrap_or(self.rest.len())).to_owned())
                 }
             };
             statement.tokens.push(token);
         };
-        self.cut(1);
+        self.advance(1);
         self.rest = self.rest.trim_start_matches([' ', '\t']);
         if self.rest.starts_with('#') {
             self.comment();
@@ -226,54 +227,55 @@ impl<'t> Reader<'t> {
     }
 }
 
-/// Reads a configuration with its includes. The result has the statements inside it, and the comments at the end.
+/// Parses a configuration and its includes. The returned root holds the top-level statements and any trailing
+/// comments.
 pub(super) fn read(path: &Path) -> Result<Statement, String> {
     read_file(path, 0, &mut 0)
 }
 
-fn read_file(path: &Path, depth: usize, octets: &mut usize) -> Result<Statement, String> {
+fn read_file(path: &Path, depth: usize, bytes: &mut usize) -> Result<Statement, String> {
     let source = Source::read(path).map_err(|errors| errors.to_string())?;
-    *octets += source.text.len().max(FILE_LEN_MIN);
-    if depth > DEPTH_MAX || *octets > OCTETS_MAX {
+    *bytes += source.text.len().max(FILE_LEN_MIN);
+    if depth > DEPTH_MAX || *bytes > BYTES_MAX {
         return Err(format!(
             "{}: includes are circular or exceed {} MiB in total",
             path.display(),
-            OCTETS_MAX >> 20
+            BYTES_MAX >> 20
         ));
     }
-    let (mut reader, mut block) = (Reader::new(path, &source.text), Vec::new());
+    let (mut parser, mut block) = (Parser::new(path, &source.text), Vec::new());
     while let Some(statement) =
-        reader.statement(0).map_err(|why| format!("{}:{}: {why}", path.display(), reader.line))?
+        parser.statement(0).map_err(|reason| format!("{}:{}: {reason}", path.display(), parser.line))?
     {
         block.push(statement);
     }
-    let block = Some(with_includes(block, &source, depth, octets)?);
-    Ok(Statement { block, comments: RefCell::new(reader.comments), ..Statement::default() })
+    let block = Some(expand_includes(block, &source, depth, bytes)?);
+    Ok(Statement { block, comments: RefCell::new(parser.comments), ..Statement::default() })
 }
 
-fn with_includes(
+fn expand_includes(
     block: Vec<Statement>,
     source: &Source,
     depth: usize,
-    octets: &mut usize,
+    bytes: &mut usize,
 ) -> Result<Vec<Statement>, String> {
     let mut all = Vec::new();
     for mut statement in block {
         if let Some(inner) = statement.block.take() {
-            statement.block = Some(with_includes(inner, source, depth + 1, octets)?);
+            statement.block = Some(expand_includes(inner, source, depth + 1, bytes)?);
         }
         let mut included = Vec::new();
         if statement.is("include") {
-            // A copy of the files may lie in one folder, on another machine.
-            let named = source.resolve(&statement.joined(1));
-            let beside = named.file_name().map(|name| source.resolve(&name.to_string_lossy()));
-            let path = beside.filter(|path| !named.exists() && path.exists()).unwrap_or(named);
-            let file = read_file(&path, depth + 1, octets);
-            let file = file.map_err(|why| {
-                if depth == 0 { format!("{}:{}: {why}", statement.file, statement.line) } else { why }
+            // The files may have been copied from another machine into a single directory.
+            let specified = source.resolve(&statement.joined(1));
+            let sibling = specified.file_name().map(|name| source.resolve(&name.to_string_lossy()));
+            let path = sibling.filter(|path| !specified.exists() && path.exists()).unwrap_or(specified);
+            let file = read_file(&path, depth + 1, bytes);
+            let file = file.map_err(|reason| {
+                if depth == 0 { format!("{}:{}: {reason}", statement.file, statement.line) } else { reason }
             })?;
             statement.comments.borrow_mut().append(&mut file.comments.take());
-            statement.take();
+            statement.mark_converted();
             included = file.block.unwrap_or_default();
         }
         all.push(statement);

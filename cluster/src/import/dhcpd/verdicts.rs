@@ -1,13 +1,13 @@
-//! Collects the verdicts on dhcpd's statements, and has the reasons for those that a network file has no place for.
+//! Collects the verdicts on dhcpd's statements and explains those with no equivalent in a network file.
 
 use super::syntax::Statement;
 use crate::import::report::{Entry, Verdict};
 
-/// The most characters of a statement that the report shows.
+/// Maximum number of characters of a statement shown in the report.
 const SHOWN_MAX: usize = 70;
 
-/// Keywords, and why they are left out. A `*` stands for any end.
-const LEFT_OUT: &[(&str, &str)] = &[
+/// Keywords and the reason they are skipped. A trailing `*` matches any suffix.
+const SKIP_REASONS: &[(&str, &str)] = &[
     (
         "subnet pool range fixed-address filename next-server server-name server-identifier bootp dynamic-bootp*",
         "DHCPv4 is not supported",
@@ -69,17 +69,21 @@ const LEFT_OUT: &[(&str, &str)] = &[
 
 /// Appends the verdict on each statement of a block.
 pub(super) fn collect(block: &Statement, entries: &mut Vec<Entry>) {
-    for statement in block.inside() {
+    for statement in block.children() {
         let verdict =
-            statement.verdict.take().unwrap_or_else(|| Verdict::LeftOut(reason(statement).to_owned()));
-        let is_left_out = matches!(verdict, Verdict::LeftOut(_));
-        // A password must not get into the report.
+            statement.verdict.take().unwrap_or_else(|| Verdict::Skipped(reason(statement).to_owned()));
+        let is_skipped = matches!(verdict, Verdict::Skipped(_));
+        // Keep the password out of the report.
         let shown = if statement.is("ldap-password") { 1 } else { SHOWN_MAX };
         let text = statement.tokens.iter().take(shown).map(ToString::to_string).collect::<Vec<_>>().join(" ");
-        let cut = if text.chars().count() > SHOWN_MAX { "…" } else { "" };
-        let parameter = text.chars().take(SHOWN_MAX).collect::<String>() + cut;
-        entries.push(Entry { place: format!("{}:{}", statement.file, statement.line), parameter, verdict });
-        if !is_left_out {
+        let ellipsis = if text.chars().count() > SHOWN_MAX { "…" } else { "" };
+        let parameter = text.chars().take(SHOWN_MAX).collect::<String>() + ellipsis;
+        entries.push(Entry {
+            location: format!("{}:{}", statement.file, statement.line),
+            parameter,
+            verdict,
+        });
+        if !is_skipped {
             collect(statement, entries);
         }
     }
@@ -89,7 +93,8 @@ fn reason(statement: &Statement) -> &'static str {
     let words = statement.words();
     let is_switch = ["allow", "deny", "ignore"].iter().any(|word| statement.is(word));
     let key = words.get(usize::from(is_switch)).map_or("", String::as_str);
-    let is = |name: &str| name.strip_suffix('*').map_or(name == key, |begin| key.starts_with(begin));
-    let known = LEFT_OUT.iter().find(|(names, _)| names.split(' ').any(is));
+    let matches_key =
+        |name: &str| name.strip_suffix('*').map_or(name == key, |prefix| key.starts_with(prefix));
+    let known = SKIP_REASONS.iter().find(|(names, _)| names.split(' ').any(matches_key));
     known.map_or("unknown statement, or not supported in this scope", |(_, why)| why)
 }

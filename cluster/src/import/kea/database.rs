@@ -1,12 +1,11 @@
-//! Reads Kea's tables through `psql` or `mysql`, as `kea-admin` does. So every way to log in
-//! works that these know.
+//! Reads Kea's tables through `psql` or `mysql`, like `kea-admin`, so all their authentication methods work.
 
 use std::io::ErrorKind;
 use std::process::{Command, Stdio};
 
 use super::node::Node;
 
-/// Kea's keys, each with the option or variable that takes its value.
+/// Maps Kea's keys to command-line options or environment variables.
 type Keys = &'static [(&'static str, &'static str)];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -21,7 +20,7 @@ pub(super) struct Database<'k> {
 }
 
 impl Dialect {
-    /// The octets of a column in hexadecimal.
+    /// SQL that hex-encodes a binary column.
     pub(super) fn hex(self, column: &str) -> String {
         match self {
             Self::PostgreSql => format!("COALESCE(encode({column}, 'hex'), '')"),
@@ -29,7 +28,7 @@ impl Dialect {
         }
     }
 
-    /// The same for a text, which may have tabs and line ends.
+    /// SQL that hex-encodes a text column, which may contain tabs and newlines.
     pub(super) fn hex_of_text(self, column: &str) -> String {
         self.hex(&if self == Self::PostgreSql {
             format!("convert_to({column}, 'UTF8')")
@@ -38,11 +37,11 @@ impl Dialect {
         })
     }
 
-    /// The column `address` of a table as text. Its type has changed with Kea 2.4.
+    /// SQL that renders the `address` column as text. Its type changed in Kea 2.4.
     pub(super) fn address(self, table: &str) -> String {
         match self {
             Self::PostgreSql => "host(address::inet)".to_owned(),
-            // The two may differ in their collations.
+            // The two branches may have different collations.
             Self::MySql => format!(
                 "IF({}, CONVERT(INET6_NTOA(address) USING ascii), CONVERT(address USING ascii))",
                 has_binary_address(table)
@@ -51,7 +50,7 @@ impl Dialect {
     }
 }
 
-/// MySQL's test for whether a table has its addresses as octets.
+/// A MySQL expression that tests whether `table` stores addresses in binary.
 pub(crate) fn has_binary_address(table: &str) -> String {
     format!(
         "(SELECT DATA_TYPE = 'binary' FROM information_schema.COLUMNS WHERE TABLE_SCHEMA = DATABASE() AND \
@@ -60,8 +59,8 @@ pub(crate) fn has_binary_address(table: &str) -> String {
 }
 
 impl<'k> Database<'k> {
-    /// The database that a `lease-database` or `hosts-database` names, if it is one of these two kinds.
-    pub(super) fn of(node: &'k Node) -> Option<Self> {
+    /// Returns the database that a `lease-database` or `hosts-database` configures, if it is PostgreSQL or MySQL.
+    pub(super) fn from_node(node: &'k Node) -> Option<Self> {
         let dialect = match node.text("type")? {
             "postgresql" => Dialect::PostgreSql,
             "mysql" => Dialect::MySql,
@@ -78,7 +77,7 @@ impl<'k> Database<'k> {
         let port = self.node.number("port").filter(|port| *port > 0).map(|port| port.to_string());
         let value = |key| if key == "port" { port.as_deref() } else { self.node.text(key) };
         let mut command = Command::new(program);
-        // A password goes by the environment, which other users cannot read.
+        // Pass the password in the environment, which other users cannot read.
         let (password, options, variables): (_, Keys, Keys) = match self.dialect {
             Dialect::PostgreSql => {
                 command.args(["-XAtwq", "-F", "\t", "-c", query]).env("PGCONNECT_TIMEOUT", "10");
@@ -95,7 +94,7 @@ impl<'k> Database<'k> {
                 ("PGPASSWORD", &[], tls)
             }
             Dialect::MySql => {
-                // Kea reads no option files, and a password in ~/.my.cnf would go before its own.
+                // Kea reads no option files, and a password in ~/.my.cnf would override the configured one.
                 command.args(["--no-defaults", "-BN", "--connect-timeout=10", "-e", query]);
                 let options = &[
                     ("host", "host"),
@@ -116,22 +115,24 @@ impl<'k> Database<'k> {
         command
     }
 
-    /// The rows of a query, a line each, with tabs between the columns.
-    pub(super) fn ask(&self, query: &str) -> Result<String, String> {
+    /// Runs a query and returns one tab-separated line per row.
+    pub(super) fn query(&self, query: &str) -> Result<String, String> {
         let (programs, package): (&[&str], _) = match self.dialect {
             Dialect::PostgreSql => (&["psql"], "postgresql-client"),
             Dialect::MySql => (&["mariadb", "mysql"], "mariadb-client"),
         };
-        let wrong =
-            |why: &str| format!("{}:{}: cannot read {}: {why}", self.node.file, self.node.line, self.name());
-        let mut tried = programs.iter().map(|program| self.command(program, query).output());
+        let read_error = |reason: &str| {
+            format!("{}:{}: cannot read {}: {reason}", self.node.file, self.node.line, self.name())
+        };
+        let mut attempts = programs.iter().map(|program| self.command(program, query).output());
         let found =
-            tried.find(|output| !output.as_ref().is_err_and(|error| error.kind() == ErrorKind::NotFound));
-        let output = found.ok_or_else(|| wrong(&format!("{} not found; install {package}", programs[0])))?;
-        let output = output.map_err(|error| wrong(&error.to_string()))?;
+            attempts.find(|output| !output.as_ref().is_err_and(|error| error.kind() == ErrorKind::NotFound));
+        let output =
+            found.ok_or_else(|| read_error(&format!("{} not found; install {package}", programs[0])))?;
+        let output = output.map_err(|error| read_error(&error.to_string()))?;
         if !output.status.success() {
-            return Err(wrong(String::from_utf8_lossy(&output.stderr).trim()));
+            return Err(read_error(String::from_utf8_lossy(&output.stderr).trim()));
         }
-        String::from_utf8(output.stdout).map_err(|_| wrong("the query result is not valid UTF-8"))
+        String::from_utf8(output.stdout).map_err(|_| read_error("the query result is not valid UTF-8"))
     }
 }

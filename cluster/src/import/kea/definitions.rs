@@ -1,4 +1,4 @@
-//! The options that Kea knows by itself, and those that its file defines.
+//! Kea's built-in and user-defined option definitions.
 
 use leasehold_proto::expression::kea_names;
 use leasehold_proto::options::{Dictionary, catalogue};
@@ -6,12 +6,12 @@ use leasehold_proto::v1;
 
 use super::node::Node;
 use crate::import::draft::Table;
-use crate::import::report::Judged;
+use crate::import::report::HasVerdict;
 use crate::import::values;
 
-pub(super) const TOP: &str = "dhcp6";
+pub(super) const DHCP6_SPACE: &str = "dhcp6";
 
-/// Codes of Kea's own options by their types. `+` makes an array, and `>` names the space of the options inside.
+/// Built-in option codes, grouped by type. `+` denotes an array, and `>` introduces the encapsulated space.
 const TYPES: &[(&str, &[u16])] = &[
     ("ipv6-address+", &[22, 23, 27, 28, 31, 34, 40, 52, 88, 143]),
     ("fqdn+", &[21, 24, 29, 30, 33, 58]),
@@ -32,8 +32,8 @@ const TYPES: &[(&str, &[u16])] = &[
     ("empty>s46-cont-lw-options", &[96]),
 ];
 
-/// Kea's own options inside others: spaces, code, name, type.
-const INSIDE: &[(&str, u16, &str, &str)] = &[
+/// Built-in suboptions: spaces, code, name, type.
+const SUBOPTIONS: &[(&str, u16, &str, &str)] = &[
     ("v6-ntp-server-suboptions", 1, "ntp-server-address", "ipv6-address"),
     ("v6-ntp-server-suboptions", 2, "ntp-server-multicast", "ipv6-address"),
     ("v6-ntp-server-suboptions", 3, "ntp-server-fqdn", "fqdn"),
@@ -66,19 +66,19 @@ pub(super) struct Definition<'k> {
     name: &'k str,
     pub(super) types: Vec<&'k str>,
     pub(super) is_array: bool,
-    /// The space of the options inside it.
-    pub(super) encloses: Option<&'k str>,
+    /// The option space of its suboptions.
+    pub(super) encapsulates: Option<&'k str>,
 }
 
 pub(super) struct Definitions<'k> {
     all: Vec<Definition<'k>>,
-    /// Those that the network file has, too.
+    /// The definitions that are also written to the network file.
     pub(super) dictionary: Dictionary,
 }
 
-/// The space of an option or a definition, by one name of those that it has.
+/// The canonical space name of an option or definition.
 pub(super) fn space(node: &Node) -> &str {
-    match node.text("space").unwrap_or(TOP) {
+    match node.text("space").unwrap_or(DHCP6_SPACE) {
         "docsis3-v6" => "vendor-4491",
         space => space,
     }
@@ -91,51 +91,57 @@ pub(super) fn enterprise(space: &str) -> Option<u32> {
 impl<'k> Definitions<'k> {
     /// Reads `option-def`, and adds an `[[option]]` for each one that the network file can describe.
     pub(super) fn read(server: &'k Node, tables: &mut Vec<Table>) -> Self {
-        let (mut all, mut ours) = (Vec::new(), Vec::new());
+        let (mut all, mut converted) = (Vec::new(), Vec::new());
         for node in server.list("option-def") {
             let Some(definition) = Definition::read(node) else { continue };
-            let is_known = definition.space == TOP && catalogue::by_code(definition.code).is_some();
-            let fits = |wire: &v1::OptionDefinition| {
-                Dictionary::new(&[&ours[..], std::slice::from_ref(wire)].concat()).is_ok()
+            let is_known = definition.space == DHCP6_SPACE && catalogue::by_code(definition.code).is_some();
+            let is_valid = |wire: &v1::OptionDefinition| {
+                Dictionary::new(&[&converted[..], std::slice::from_ref(wire)].concat()).is_ok()
             };
-            match definition.ours().filter(fits) {
+            match definition.to_wire().filter(is_valid) {
                 Some(wire) => {
                     tables.push(Table::definition(&wire, node.take_comments()));
-                    ours.push(wire);
+                    converted.push(wire);
                 }
-                None if is_known => node.change("the option is built in and needs no definition"),
-                None => node
-                    .change("the definition is omitted, and the option's values are converted to raw bytes"),
+                None if is_known => node.mark_changed("the option is built in and needs no definition"),
+                None => node.mark_changed(
+                    "the definition is omitted, and the option's values are converted to raw bytes",
+                ),
             }
             all.push(definition);
         }
         let kind =
             |code| TYPES.iter().find(|(_, codes)| codes.contains(&code)).map_or("binary", |(kind, _)| kind);
-        all.extend(kea_names().map(|(name, code)| Definition::of(TOP, code, name, kind(code))));
-        for (spaces, code, name, kind) in INSIDE {
-            all.extend(spaces.split(' ').map(|space| Definition::of(space, *code, name, kind)));
+        all.extend(kea_names().map(|(name, code)| Definition::new(DHCP6_SPACE, code, name, kind(code))));
+        for (spaces, code, name, kind) in SUBOPTIONS {
+            all.extend(spaces.split(' ').map(|space| Definition::new(space, *code, name, kind)));
         }
-        Self { all, dictionary: Dictionary::new(&ours).unwrap_or_default() }
+        Self { all, dictionary: Dictionary::new(&converted).unwrap_or_default() }
     }
 
-    /// The definition of an entry of `option-data`. One that has only a code is of octets.
-    pub(super) fn of(&self, option: &'k Node) -> Result<Definition<'k>, String> {
+    /// Finds the definition of an `option-data` entry. An unknown code is treated as binary.
+    pub(super) fn resolve(&self, option: &'k Node) -> Result<Definition<'k>, String> {
         let (space, name) = (space(option), option.text("name"));
         let code = option.number("code").filter(|code| *code > 0).and_then(|code| u16::try_from(code).ok());
-        let is_it = |known: &&Definition<'_>| {
+        let is_match = |known: &&Definition<'_>| {
             known.space == space && code.map_or(name == Some(known.name), |code| code == known.code)
         };
-        let found =
-            self.all.iter().find(is_it).cloned().or_else(|| Some(Definition::of(space, code?, "", "binary")));
+        let found = self
+            .all
+            .iter()
+            .find(is_match)
+            .cloned()
+            .or_else(|| Some(Definition::new(space, code?, "", "binary")));
         found.ok_or_else(|| format!("unknown option `{}` in space {space}", name.unwrap_or_default()))
     }
 }
 
 impl<'k> Definition<'k> {
-    fn of(space: &'k str, code: u16, name: &'k str, kind: &'k str) -> Self {
-        let (kind, encloses) = kind.split_once('>').map_or((kind, None), |(kind, space)| (kind, Some(space)));
+    fn new(space: &'k str, code: u16, name: &'k str, kind: &'k str) -> Self {
+        let (kind, encapsulates) =
+            kind.split_once('>').map_or((kind, None), |(kind, space)| (kind, Some(space)));
         let types = kind.trim_end_matches('+').split(',').collect();
-        Self { space, code, name, types, is_array: kind.ends_with('+'), encloses }
+        Self { space, code, name, types, is_array: kind.ends_with('+'), encapsulates }
     }
 
     fn read(node: &'k Node) -> Option<Self> {
@@ -145,20 +151,20 @@ impl<'k> Definition<'k> {
         };
         let types =
             node.text("record-types").filter(|_| kind == "record").unwrap_or(kind).split(',').map(str::trim);
-        let (is_array, encloses) = (node.flag("array").unwrap_or(false), node.text("encapsulate"));
-        Some(Self { space: space(node), code, name, types: types.collect(), is_array, encloses })
+        let (is_array, encapsulates) = (node.flag("array").unwrap_or(false), node.text("encapsulate"));
+        Some(Self { space: space(node), code, name, types: types.collect(), is_array, encapsulates })
     }
 
-    fn ours(&self) -> Option<v1::OptionDefinition> {
+    fn to_wire(&self) -> Option<v1::OptionDefinition> {
         let enterprise = enterprise(self.space);
-        if self.encloses.is_some() || self.space != TOP && enterprise.is_none() {
+        if self.encapsulates.is_some() || self.space != DHCP6_SPACE && enterprise.is_none() {
             return None;
         }
         Some(v1::OptionDefinition {
             name: self.name.to_ascii_lowercase().replace('-', "_"),
             enterprise,
             code: self.code.into(),
-            r#type: values::our_type(&self.types, self.is_array)?,
+            r#type: values::native_type(&self.types, self.is_array)?,
         })
     }
 }

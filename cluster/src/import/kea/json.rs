@@ -1,5 +1,5 @@
-//! Reads Kea's JSON, which has three kinds of comments, commas to spare, and `<?include "FILE"?>` anywhere. No library
-//! keeps the comments and follows the includes, so only single values are left to one.
+//! Parses Kea's JSON dialect, which allows three comment styles, extra commas and `<?include "FILE"?>` anywhere. No
+//! library both preserves comments and follows includes, so `serde_json` is used only for scalars.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -9,92 +9,92 @@ use std::rc::Rc;
 use super::node::{Json, Node};
 use crate::config::Source;
 
-/// As in Kea.
-const INCLUDES_DEEP_MAX: usize = 10;
+/// Same limit as Kea.
+const INCLUDE_DEPTH_MAX: usize = 10;
 const DEPTH_MAX: usize = 64;
-/// The most octets of all files together. Each file counts as at least [`FILE_LEN_MIN`].
-const OCTETS_MAX: usize = 64 << 20;
+/// Maximum total size of all files. Each file counts as at least [`FILE_LEN_MIN`] bytes.
+const BYTES_MAX: usize = 64 << 20;
 const FILE_LEN_MIN: usize = 1 << 10;
 
-struct Open {
+struct OpenFile {
     source: Source,
     name: Rc<str>,
-    at: usize,
+    offset: usize,
     line: usize,
 }
 
 #[derive(Default)]
-struct Reader {
-    /// The file, and those that it includes at this point.
-    files: Vec<Open>,
-    octets: usize,
-    /// Those that were passed since the last value.
+struct Parser {
+    /// The include stack.
+    files: Vec<OpenFile>,
+    bytes: usize,
+    /// Comments seen since the last value.
     comments: Vec<String>,
-    /// Whether the first of them stands in the line of that value.
+    /// Whether the first of `comments` is on the same line as the last value.
     is_trailing: bool,
-    is_line_begun: bool,
+    line_has_token: bool,
 }
 
 pub(super) fn read(path: &Path) -> Result<Node, String> {
-    let mut reader = Reader::default();
-    reader.open(path)?;
-    let root = reader.value(0)?;
-    if reader.peek()?.is_some() {
-        return Err(reader.error("unexpected text after the final `}`; check for an extra `}` above"));
+    let mut parser = Parser::default();
+    parser.open(path)?;
+    let root = parser.value(0)?;
+    if parser.peek()?.is_some() {
+        return Err(parser.error("unexpected text after the final `}`; check for an extra `}` above"));
     }
-    root.comments.borrow_mut().append(&mut reader.comments);
+    root.comments.borrow_mut().append(&mut parser.comments);
     Ok(root)
 }
 
-impl Reader {
+impl Parser {
     fn open(&mut self, path: &Path) -> Result<(), String> {
         let source = Source::read(path).map_err(|errors| errors.to_string())?;
-        self.octets += source.text.len().max(FILE_LEN_MIN);
-        if self.files.len() > INCLUDES_DEEP_MAX || self.octets > OCTETS_MAX {
+        self.bytes += source.text.len().max(FILE_LEN_MIN);
+        if self.files.len() > INCLUDE_DEPTH_MAX || self.bytes > BYTES_MAX {
             return Err(format!(
-                "includes are limited to {INCLUDES_DEEP_MAX} levels and {} MiB in total",
-                OCTETS_MAX >> 20
+                "includes are limited to {INCLUDE_DEPTH_MAX} levels and {} MiB in total",
+                BYTES_MAX >> 20
             ));
         }
-        self.files.push(Open { source, name: path.display().to_string().into(), at: 0, line: 1 });
+        self.files.push(OpenFile { source, name: path.display().to_string().into(), offset: 0, line: 1 });
         Ok(())
     }
 
     fn rest(&self) -> &str {
-        self.files.last().map_or("", |file| &file.source.text[file.at..])
+        self.files.last().map_or("", |file| &file.source.text[file.offset..])
     }
 
-    fn take(&mut self, len: usize) -> String {
+    fn advance(&mut self, len: usize) -> String {
         let taken = self.rest()[..len].to_owned();
         if let Some(file) = self.files.last_mut() {
-            file.at += len;
+            file.offset += len;
             file.line += taken.matches('\n').count();
         }
-        self.is_line_begun &= !taken.contains('\n');
+        self.line_has_token &= !taken.contains('\n');
         taken
     }
 
-    fn place(&self) -> (Rc<str>, usize) {
+    fn location(&self) -> (Rc<str>, usize) {
         self.files.last().map(|file| (Rc::clone(&file.name), file.line)).unwrap_or_default()
     }
 
     fn error(&self, message: &str) -> String {
-        let (file, line) = self.place();
+        let (file, line) = self.location();
         format!("{file}:{line}: {message}")
     }
 
-    /// The next character that is no white space, comment or include.
+    /// Skips whitespace and comments, follows includes, and returns the next character.
     fn peek(&mut self) -> Result<Option<char>, String> {
         loop {
-            self.take(self.rest().len() - self.rest().trim_start().len());
-            let (rest, is_trailing) = (self.rest(), self.is_line_begun);
+            self.advance(self.rest().len() - self.rest().trim_start().len());
+            let (rest, is_trailing) = (self.rest(), self.line_has_token);
             let comment = if rest.starts_with('#') || rest.starts_with("//") {
-                let line = self.take(rest.find('\n').unwrap_or(rest.len()));
+                let line = self.advance(rest.find('\n').unwrap_or(rest.len()));
                 let text = line.trim_start_matches(['#', '/']);
                 text.strip_prefix(' ').unwrap_or(text).to_owned()
             } else if let Some(inside) = rest.strip_prefix("/*") {
                 let len = inside.find("*/").ok_or_else(|| self.error("unterminated comment"))?;
-                let block = self.take(len + 4);
+                let block = self.advance(len + 4);
                 block[2..len + 2].trim().lines().map(str::trim).collect::<Vec<_>>().join("\n")
             } else if rest.starts_with("<?") {
                 self.include()?;
@@ -112,23 +112,24 @@ impl Reader {
         }
     }
 
-    /// Kea looks in the folder in which it runs. That of the including file is tried first.
+    /// Tries the including file's directory first, then the working directory, which is what Kea uses.
     fn include(&mut self) -> Result<(), String> {
-        let wrong = |reader: &Self| reader.error("invalid include: expected <?include \"FILE\"?>");
-        let whole = self.take(self.rest().find("?>").ok_or_else(|| wrong(self))? + 2);
-        let name = whole.get(2..whole.len() - 2).and_then(|inside| inside.trim().strip_prefix("include"));
+        let invalid = |parser: &Self| parser.error("invalid include: expected <?include \"FILE\"?>");
+        let directive = self.advance(self.rest().find("?>").ok_or_else(|| invalid(self))? + 2);
+        let name =
+            directive.get(2..directive.len() - 2).and_then(|inside| inside.trim().strip_prefix("include"));
         let name = name
             .and_then(|name| name.trim().strip_prefix('"')?.strip_suffix('"'))
-            .ok_or_else(|| wrong(self))?;
-        let beside = self.files.last().map(|file| file.source.resolve(name)).filter(|path| path.exists());
-        self.open(beside.as_deref().unwrap_or(Path::new(name))).map_err(|why| self.error(&why))
+            .ok_or_else(|| invalid(self))?;
+        let sibling = self.files.last().map(|file| file.source.resolve(name)).filter(|path| path.exists());
+        self.open(sibling.as_deref().unwrap_or(Path::new(name))).map_err(|reason| self.error(&reason))
     }
 
-    fn eat(&mut self, sign: char) -> Result<bool, String> {
-        let is_next = self.peek()? == Some(sign);
+    fn eat(&mut self, expected: char) -> Result<bool, String> {
+        let is_next = self.peek()? == Some(expected);
         if is_next {
-            self.take(1);
-            self.is_line_begun = true;
+            self.advance(1);
+            self.line_has_token = true;
         }
         Ok(is_next)
     }
@@ -138,7 +139,7 @@ impl Reader {
             return Err(self.error(&format!("brackets are nested more than {DEPTH_MAX} levels deep")));
         }
         self.peek()?;
-        let ((file, line), mut comments) = (self.place(), std::mem::take(&mut self.comments));
+        let ((file, line), mut comments) = (self.location(), std::mem::take(&mut self.comments));
         let value = if self.eat('[')? {
             Json::List(self.members(']', depth)?.into_iter().map(|(_, node)| node).collect())
         } else if self.eat('{')? {
@@ -201,14 +202,14 @@ impl Reader {
         } else {
             rest.find(|c: char| !c.is_ascii_alphanumeric() && !"+-.".contains(c)).unwrap_or(rest.len())
         };
-        let word = &rest[..len];
-        if word.contains('\u{fffd}') {
+        let token = &rest[..len];
+        if token.contains('\u{fffd}') {
             return Err(self.error("invalid UTF-8 in string; save the file as UTF-8"));
         }
-        // Kea also reads numbers such as .5 and 010.
+        // Kea also accepts numbers such as .5 and 010.
         let number =
-            || word.parse::<u64>().map(Into::into).or_else(|_| word.parse::<f64>().map(Into::into)).ok();
-        let value = serde_json::from_str(word).ok().or_else(number).ok_or_else(|| {
+            || token.parse::<u64>().map(Into::into).or_else(|_| token.parse::<f64>().map(Into::into)).ok();
+        let value = serde_json::from_str(token).ok().or_else(number).ok_or_else(|| {
             let near: String = rest.lines().next().unwrap_or_default().chars().take(30).collect();
             self.error(&match near.as_str() {
                 "" => "unexpected end of file; check for an unclosed bracket".to_owned(),
@@ -218,8 +219,8 @@ impl Reader {
                 ),
             })
         })?;
-        self.take(len);
-        self.is_line_begun = true;
+        self.advance(len);
+        self.line_has_token = true;
         Ok(value)
     }
 }

@@ -1,18 +1,18 @@
-//! Reads Kea's leases: kea-leases6.csv with its companions, or the table `lease6`.
+//! Reads Kea's leases from kea-leases6.csv and its kea-lfc files, or from the `lease6` table.
 
 use std::net::Ipv6Addr;
 use std::path::{Path, PathBuf};
 
-use leasehold_proto::words::{IaKind, Prefix};
+use leasehold_proto::types::{IaKind, Prefix};
 
 use super::database::{Database, Dialect};
 use super::{json, server_of};
-use crate::import::leases::{Found, Lease, State, read_text};
+use crate::import::leases::{Lease, LeaseSet, State, read_text};
 use crate::import::values;
 
-const DATA_FOLDER: &str = "/var/lib/kea";
+const DATA_DIR: &str = "/var/lib/kea";
 const SERVER_ID: &str = "kea-dhcp6-serverid";
-/// The columns that are read. Files of Kea 1.0 lack the last two.
+/// The columns to read. Kea 1.0 files do not have the last two.
 const COLUMNS: [&str; 10] = [
     "address",
     "duid",
@@ -26,15 +26,15 @@ const COLUMNS: [&str; 10] = [
     "hwaddr",
 ];
 
-/// Reads the leases from where a configuration has them.
-pub(in crate::import) fn of_configuration(file: &Path, found: &mut Found) -> Result<(), String> {
+/// Reads the leases from the backend that a Kea configuration specifies.
+pub(in crate::import) fn load_from_config(file: &Path, set: &mut LeaseSet) -> Result<(), String> {
     let root = json::read(file)?;
     let server = server_of(&root)?;
-    let folder = Path::new(server.text("data-directory").unwrap_or(DATA_FOLDER));
-    let place = server.get("lease-database");
-    match place.and_then(Database::of) {
-        Some(database) => of_database(&database, found)?,
-        None if place.and_then(|place| place.flag("persist")) == Some(false) => {
+    let dir = Path::new(server.text("data-directory").unwrap_or(DATA_DIR));
+    let backend = server.get("lease-database");
+    match backend.and_then(Database::from_node) {
+        Some(database) => load_database(&database, set)?,
+        None if backend.and_then(|backend| backend.flag("persist")) == Some(false) => {
             return Err(format!(
                 "{}: Kea keeps its leases only in memory; save them with Kea's `lease6-write` command and \
                  import that file",
@@ -42,27 +42,30 @@ pub(in crate::import) fn of_configuration(file: &Path, found: &mut Found) -> Res
             ));
         }
         None => {
-            let file = folder.join(place.and_then(|place| place.text("name")).unwrap_or("kea-leases6.csv"));
-            of_file(&file, &text_of(&file)?, found)?;
+            let file =
+                dir.join(backend.and_then(|backend| backend.text("name")).unwrap_or("kea-leases6.csv"));
+            load_memfile(&file, &read_memfile_text(&file)?, set)?;
         }
     }
-    // A DUID that the configuration has need not be that of a file.
-    found.server_duid = server_id(folder).filter(|_| server.get("server-id").is_none());
+    // A configured DUID may differ from the one in the server ID file.
+    set.server_duid = server_id(dir).filter(|_| server.get("server-id").is_none());
     Ok(())
 }
 
-fn server_id(folder: &Path) -> Option<Vec<u8>> {
-    values::binary(&read_text(&folder.join(SERVER_ID)).ok()?)
+fn server_id(dir: &Path) -> Option<Vec<u8>> {
+    values::parse_binary(&read_text(&dir.join(SERVER_ID)).ok()?)
 }
 
-/// The text of a file. As for Kea, it may be missing if it has companions.
-pub(in crate::import) fn text_of(file: &Path) -> Result<String, String> {
+/// Reads a file's text. As in Kea, the file may be missing if its kea-lfc files exist.
+pub(in crate::import) fn read_memfile_text(file: &Path) -> Result<String, String> {
     if file.exists()
-        || !["1", "2", "completed"].iter().any(|end| Path::new(&format!("{}.{end}", file.display())).exists())
+        || !["1", "2", "completed"]
+            .iter()
+            .any(|suffix| Path::new(&format!("{}.{suffix}", file.display())).exists())
     {
         return read_text(file);
     }
-    crate::output::tell(format_args!(
+    crate::output::eprint(format_args!(
         "warning: {} does not exist, so only its kea-lfc files are imported; the newest leases may be \
          missing",
         file.display()
@@ -70,40 +73,42 @@ pub(in crate::import) fn text_of(file: &Path) -> Result<String, String> {
     Ok(String::new())
 }
 
-/// Reads a file and those that kea-lfc has made of it, in Kea's order. Later rows replace earlier ones.
-pub(in crate::import) fn of_file(file: &Path, text: &str, found: &mut Found) -> Result<(), String> {
-    let companion =
-        |end: &str| Some(PathBuf::from(format!("{}.{end}", file.display()))).filter(|path| path.exists());
+/// Reads a lease file and its kea-lfc files in Kea's order. Later rows replace earlier ones.
+pub(in crate::import) fn load_memfile(file: &Path, text: &str, set: &mut LeaseSet) -> Result<(), String> {
+    let lfc_file = |suffix: &str| {
+        Some(PathBuf::from(format!("{}.{suffix}", file.display()))).filter(|path| path.exists())
+    };
     let earlier =
-        companion("completed").map_or_else(|| [companion("2"), companion("1")], |all| [Some(all), None]);
+        lfc_file("completed").map_or_else(|| [lfc_file("2"), lfc_file("1")], |all| [Some(all), None]);
     for path in earlier.into_iter().flatten() {
-        of_csv(&path, &read_text(&path)?, found)?;
+        load_csv(&path, &read_text(&path)?, set)?;
     }
-    found.server_duid = file.parent().and_then(server_id);
-    if file.exists() { of_csv(file, text, found) } else { Ok(()) }
+    set.server_duid = file.parent().and_then(server_id);
+    if file.exists() { load_csv(file, text, set) } else { Ok(()) }
 }
 
-/// Kea quotes nothing and escapes its commas, and a client's name may begin with a quotation mark. So a row is one line.
+/// Splits a line without interpreting CSV quoting: Kea escapes commas instead, and a client's name may start with a
+/// quotation mark.
 fn cells(line: &str, separator: char) -> Vec<&str> {
     line.split(separator)
         .map(|cell| cell.trim_matches(|c: char| c.is_whitespace() || "\"'=".contains(c)))
         .collect()
 }
 
-fn of_csv(file: &Path, text: &str, found: &mut Found) -> Result<(), String> {
-    found.begin(file.display().to_string());
+fn load_csv(file: &Path, text: &str, set: &mut LeaseSet) -> Result<(), String> {
+    set.start_source(file.display().to_string());
     let is_row = |(_, line): &(usize, &str)| {
         line.contains(char::is_alphanumeric)
             && !line.starts_with('#')
             && !line.trim_matches('"').starts_with("sep=")
     };
     let mut lines = (1..).zip(text.lines()).filter(is_row);
-    // Kea leaves an empty companion if it stops at the wrong moment.
+    // An interrupted Kea can leave an empty kea-lfc file.
     let Some((_, header)) = lines.next() else { return Ok(()) };
     let separator = header.chars().find(|c| ",;\t|".contains(*c)).unwrap_or(',');
     let titles = cells(header, separator);
-    let places = COLUMNS.map(|column| titles.iter().position(|title| title.eq_ignore_ascii_case(column)));
-    if let Some(at) = places[..COLUMNS.len() - 2].iter().position(Option::is_none) {
+    let indexes = COLUMNS.map(|column| titles.iter().position(|title| title.eq_ignore_ascii_case(column)));
+    if let Some(at) = indexes[..COLUMNS.len() - 2].iter().position(Option::is_none) {
         return Err(format!(
             "{}: missing column `{}`; expected kea-leases6.csv, dhcpd6.leases or kea-dhcp6.conf",
             file.display(),
@@ -112,31 +117,31 @@ fn of_csv(file: &Path, text: &str, found: &mut Found) -> Result<(), String> {
     }
     for (number, line) in lines.filter(|(_, line)| *line != header) {
         let cells = cells(line, separator);
-        found.add(number, lease(places.map(|at| at.map_or("0", |at| cells.get(at).unwrap_or(&"")))));
+        set.add(number, parse_lease(indexes.map(|at| at.map_or("0", |at| cells.get(at).unwrap_or(&"")))));
     }
     Ok(())
 }
 
-fn of_database(database: &Database<'_>, found: &mut Found) -> Result<(), String> {
+fn load_database(database: &Database<'_>, set: &mut LeaseSet) -> Result<(), String> {
     let sql = database.dialect;
     let expire = if sql == Dialect::MySql {
         "UNIX_TIMESTAMP(expire)"
     } else {
         "floor(extract(epoch FROM expire))::bigint"
     };
-    let rows = database.ask(&format!(
+    let rows = database.query(&format!(
         "SELECT {}, {}, valid_lifetime, {expire}, pref_lifetime, lease_type, iaid, prefix_len, state, {} FROM lease6", sql.address("lease6"), sql.hex("duid"), sql.hex("hwaddr")
     ))?;
-    found.begin(format!("{}, row", database.name()));
+    set.start_source(format!("{}, row", database.name()));
     for (number, row) in (1..).zip(rows.lines()) {
         let mut cells = row.split('\t');
-        found.add(number, lease(COLUMNS.map(|_| cells.next().unwrap_or_default())));
+        set.add(number, parse_lease(COLUMNS.map(|_| cells.next().unwrap_or_default())));
     }
     Ok(())
 }
 
-fn lease(cells: [&str; COLUMNS.len()]) -> Result<Lease, String> {
-    let wrong = |at: usize| match cells[at] {
+fn parse_lease(cells: [&str; COLUMNS.len()]) -> Result<Lease, String> {
+    let invalid = |at: usize| match cells[at] {
         "" => format!("missing `{}`; the row may be truncated", COLUMNS[at]),
         cell => format!(
             "invalid value `{}` for {}; use the file exactly as Kea wrote it",
@@ -145,34 +150,34 @@ fn lease(cells: [&str; COLUMNS.len()]) -> Result<Lease, String> {
         ),
     };
     let number =
-        |at: usize| cells[at].strip_suffix(".0").unwrap_or(cells[at]).parse::<i64>().map_err(|_| wrong(at));
-    // PostgreSQL has the upper half of the IAIDs as negative numbers.
-    let word = |at| {
+        |at: usize| cells[at].strip_suffix(".0").unwrap_or(cells[at]).parse::<i64>().map_err(|_| invalid(at));
+    // PostgreSQL stores the upper half of the IAID range as negative numbers.
+    let unsigned = |at| {
         let number = number(at)?;
         u32::try_from(number)
             .or_else(|_| i32::try_from(number).map(i32::cast_unsigned))
-            .map_err(|_| wrong(at))
+            .map_err(|_| invalid(at))
     };
-    let address = cells[0].parse::<Ipv6Addr>().map_err(|_| wrong(0))?;
-    let (kind, length) = if number(5)? == 2 { (IaKind::Pd, word(7)?) } else { (IaKind::Na, 128) };
-    let valid_secs = word(2)?;
+    let address = cells[0].parse::<Ipv6Addr>().map_err(|_| invalid(0))?;
+    let (kind, length) = if number(5)? == 2 { (IaKind::Pd, unsigned(7)?) } else { (IaKind::Na, 128) };
+    let valid_secs = unsigned(2)?;
     let state = match (number(5)?, number(8)?) {
-        // This is how Kea notes that a lease is gone.
+        // Kea records a deleted lease with a zero valid lifetime.
         _ if valid_secs == 0 => State::Ended,
         (1, 0) | (_, 4) => State::NotLeased,
         (0 | 2, 0) => State::Active,
         (0..=2, 1) => State::Declined,
         (0..=2, 2 | 3) => State::Ended,
-        (0..=2, _) => return Err(wrong(8)),
-        _ => return Err(wrong(5)),
+        (0..=2, _) => return Err(invalid(8)),
+        _ => return Err(invalid(5)),
     };
     Ok(Lease {
-        prefix: Prefix::new(address.to_bits(), length).map_err(|_| wrong(7))?,
+        prefix: Prefix::new(address.to_bits(), length).map_err(|_| invalid(7))?,
         kind,
-        duid: values::binary(cells[1]).ok_or_else(|| wrong(1))?,
-        hardware_address: values::binary(cells[9]).filter(|octets| octets.len() == 6).unwrap_or_default(),
-        iaid: word(6)?,
-        preferred_secs: word(4)?,
+        duid: values::parse_binary(cells[1]).ok_or_else(|| invalid(1))?,
+        hardware_address: values::parse_binary(cells[9]).filter(|bytes| bytes.len() == 6).unwrap_or_default(),
+        iaid: unsigned(6)?,
+        preferred_secs: unsigned(4)?,
         valid_secs,
         ends_unix: if valid_secs == u32::MAX { i64::MAX } else { number(3)? },
         state,

@@ -1,19 +1,19 @@
-//! Makes links of Kea's subnets and shared networks.
+//! Converts Kea's subnets and shared networks to links.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv6Addr;
 
-use leasehold_proto::words::Prefix;
+use leasehold_proto::types::Prefix;
 
 use super::Conversion;
-use super::chosen::Chosen;
 use super::classes::is_guarded;
-use super::hosts::Home;
+use super::hosts::SubnetContext;
 use super::lifetimes::Lifetimes;
 use super::names;
 use super::node::{Node, inherited};
+use super::selection::LinkSelection;
 use crate::import::draft::Table;
-use crate::import::report::Judged;
+use crate::import::report::HasVerdict;
 use crate::import::values;
 
 pub(super) struct Subnet<'k> {
@@ -22,7 +22,7 @@ pub(super) struct Subnet<'k> {
     pub(super) prefix: Prefix,
 }
 
-/// What Kea chooses a subnet by, beside its prefix: a key and its value.
+/// A key and value, other than the prefix, by which Kea selects a subnet.
 pub(super) type Selector<'k> = (&'static str, &'k str);
 
 impl<'k> Subnet<'k> {
@@ -35,29 +35,32 @@ impl<'k> Subnet<'k> {
         })
     }
 
-    /// Its scopes without the server.
-    pub(super) fn own(&self) -> &[&'k Node] {
+    /// The scopes, excluding the global one.
+    pub(super) fn local_scopes(&self) -> &[&'k Node] {
         &self.scopes[..self.scopes.len() - 1]
     }
 
-    /// Each selector, and the parameter that has it.
+    /// Each selector with the node that sets it.
     pub(super) fn selectors(&self) -> Vec<(Selector<'k>, &'k Node)> {
         let mut selectors = Vec::new();
-        for scope in self.own() {
+        for scope in self.local_scopes() {
             for key in ["interface", "interface-id"] {
                 selectors
                     .extend(scope.text(key).zip(scope.get(key)).map(|(value, node)| ((key, value), node)));
             }
             if let Some(relay) = scope.get("relay") {
                 selectors.extend(
-                    relay.texts(&["ip-address", "ip-addresses"]).into_iter().map(|ip| (("relay", ip), relay)),
+                    relay
+                        .strings(&["ip-address", "ip-addresses"])
+                        .into_iter()
+                        .map(|ip| (("relay", ip), relay)),
                 );
             }
         }
         selectors
     }
 
-    /// The address of each `relay`, and that parameter.
+    /// Each relay address with its `relay` node.
     pub(super) fn relays(&self) -> impl Iterator<Item = (Prefix, &'k Node)> + use<'k> {
         let relays = self.selectors().into_iter().filter(|((key, _), _)| *key == "relay");
         relays.filter_map(|((_, value), node)| {
@@ -65,24 +68,25 @@ impl<'k> Subnet<'k> {
         })
     }
 
-    /// Its prefix without what is delegated, which Kea allows inside it. Here that would be on the link and behind a router.
-    /// Nor has it the link-addresses that choose other links.
+    /// Returns the subnet's prefix minus the delegated prefixes and the link-addresses that select other links. Kea
+    /// allows delegating from within a subnet, but in Leasehold such a prefix would be both on-link and behind a
+    /// router.
     pub(super) fn on_link(
         &self,
         delegated: &BTreeSet<Prefix>,
-        relays_of_others: &BTreeSet<Prefix>,
+        foreign_relays: &BTreeSet<Prefix>,
     ) -> Vec<String> {
         if values::is_link_local(self.prefix) {
-            self.scopes[0].change_key("subnet", values::LINK_LOCAL);
+            self.scopes[0].mark_key_changed("subnet", values::LINK_LOCAL);
             return Vec::new();
         }
-        let parts = values::without(self.prefix, delegated);
+        let parts = values::subtract(self.prefix, delegated);
         if parts != [self.prefix] {
-            self.scopes[0].change_key("subnet", values::DELEGATED);
+            self.scopes[0].mark_key_changed("subnet", values::DELEGATED);
         }
         parts
             .into_iter()
-            .flat_map(|part| values::without(part, relays_of_others))
+            .flat_map(|part| values::subtract(part, foreign_relays))
             .map(|part| format!("{}/{}", part.ip(), part.len_bits()))
             .collect()
     }
@@ -93,8 +97,8 @@ impl<'k> Subnet<'k> {
     }
 }
 
-/// The subnets of each link. Those of a shared network are one link. So are subnets with the same selector among which
-/// Kea chooses by class: the earlier one has a guard.
+/// Groups subnets into links. A shared network becomes one link. So do subnets with the same selector if the earlier
+/// one has a class guard, because Kea then chooses between them by class.
 pub(super) fn group(server: &Node) -> Vec<Vec<Subnet<'_>>> {
     let plain = server.list("subnet6").iter().map(|subnet| vec![vec![subnet, server]]);
     let shared = server.list("shared-networks").iter().map(|network| {
@@ -111,7 +115,7 @@ pub(super) fn group(server: &Node) -> Vec<Vec<Subnet<'_>>> {
         let selectors: Vec<_> = subnets.iter().flat_map(Subnet::selectors).collect();
         let earlier = selectors.iter().find_map(|(selector, node)| Some((*guarded.get(selector)?, node)));
         let at = earlier.map_or(links.len(), |(at, node)| {
-            node.change(
+            node.mark_changed(
                 "an earlier class-restricted subnet has the same value, so the two subnets are merged into \
                  one link",
             );
@@ -119,29 +123,32 @@ pub(super) fn group(server: &Node) -> Vec<Vec<Subnet<'_>>> {
         });
         for (selector, _) in selectors {
             guarded.remove(&selector);
-            guarded.extend(subnets.iter().all(|subnet| is_guarded(subnet.own())).then_some((selector, at)));
+            guarded.extend(
+                subnets.iter().all(|subnet| is_guarded(subnet.local_scopes())).then_some((selector, at)),
+            );
         }
         links.resize_with(links.len().max(at + 1), Vec::new);
         links[at].extend(subnets);
     }
-    join_by_relays(&mut links);
+    merge_by_relays(&mut links);
     links.retain(|subnets| !subnets.is_empty());
     links
 }
 
-/// Joins a link to the one in which the address of its `relay` lies, if Kea chooses between the two by class. Where the
-/// relays of several links have addresses in one subnet, that is the way to them and no link of their clients.
-fn join_by_relays(links: &mut [Vec<Subnet<'_>>]) {
-    let mut chosen = Chosen::of(links);
+/// Merges a link into the one that contains its `relay` address, if Kea chooses between the two by class. A subnet
+/// that contains the relay addresses of several links is a transit network and is not merged.
+fn merge_by_relays(links: &mut [Vec<Subnet<'_>>]) {
+    let mut selection = LinkSelection::new(links);
     let mut relayed: BTreeMap<usize, BTreeSet<usize>> = BTreeMap::new();
     for (at, subnets) in links.iter().enumerate() {
-        let around = subnets.iter().flat_map(Subnet::relays).filter_map(|(relay, _)| chosen.link_of(relay));
-        for other in around.filter(|other| *other != at) {
+        let containing =
+            subnets.iter().flat_map(Subnet::relays).filter_map(|(relay, _)| selection.link_of(relay));
+        for other in containing.filter(|other| *other != at) {
             relayed.entry(other).or_default().insert(at);
         }
     }
     for at in 0..links.len() {
-        let has_guard = |link: usize| links[link].iter().any(|subnet| is_guarded(subnet.own()));
+        let has_guard = |link: usize| links[link].iter().any(|subnet| is_guarded(subnet.local_scopes()));
         let is_one_link = |other: usize| {
             other != at
                 && relayed.get(&other).is_some_and(|all| all.len() == 1)
@@ -150,15 +157,15 @@ fn join_by_relays(links: &mut [Vec<Subnet<'_>>]) {
         let mut others = links[at]
             .iter()
             .flat_map(Subnet::relays)
-            .filter_map(|(relay, node)| Some((chosen.link_of(relay)?, node)));
+            .filter_map(|(relay, node)| Some((selection.link_of(relay)?, node)));
         if let Some((other, node)) = others.find(|(other, _)| is_one_link(*other)) {
-            node.change(
+            node.mark_changed(
                 "the relay address is in another subnet and a class selects between the two, so they are \
                  merged into one link",
             );
-            let joining = std::mem::take(&mut links[at]);
-            chosen.add(other, &joining);
-            links[other].extend(joining);
+            let merged = std::mem::take(&mut links[at]);
+            selection.add(other, &merged);
+            links[other].extend(merged);
         }
     }
 }
@@ -166,44 +173,52 @@ fn join_by_relays(links: &mut [Vec<Subnet<'_>>]) {
 impl<'k> Conversion<'k> {
     /// Converts all links, with their pools and hosts.
     pub(super) fn links(&mut self, links: &[Vec<Subnet<'k>>]) {
-        let mut chosen = Chosen::of(links);
+        let mut selection = LinkSelection::new(links);
         for (at, subnets) in links.iter().enumerate() {
-            self.link(at, subnets, links.len() == 1, &mut chosen);
+            self.link(at, subnets, links.len() == 1, &mut selection);
         }
     }
 
-    fn link(&mut self, at: usize, subnets: &[Subnet<'k>], is_only_link: bool, chosen: &mut Chosen<'k>) {
+    fn link(
+        &mut self,
+        at: usize,
+        subnets: &[Subnet<'k>],
+        is_only_link: bool,
+        selection: &mut LinkSelection<'k>,
+    ) {
         let first = &subnets[0];
-        let network =
-            subnets.iter().filter_map(|subnet| subnet.own().get(1)?.text("name")).reduce(|first, _| first);
-        let name = self.link_names.give(&network.map_or_else(|| first.name(), str::to_owned));
-        // What holds for all subnets stands in the link, and the rest in the pools.
+        let network = subnets
+            .iter()
+            .filter_map(|subnet| subnet.local_scopes().get(1)?.text("name"))
+            .reduce(|first, _| first);
+        let name = self.link_names.allocate(&network.map_or_else(|| first.name(), str::to_owned));
+        // Settings common to all subnets go in the link, and the rest in the pools.
         let is_one_network = subnets.iter().all(|subnet| std::ptr::eq(subnet.scopes[1], first.scopes[1]));
-        let of_pools = if subnets.len() == 1 {
+        let pool_scope_count = if subnets.len() == 1 {
             0
         } else if is_one_network {
             1
         } else {
             2
         };
-        let common = first.own().get(of_pools..).unwrap_or_default();
+        let common = first.local_scopes().get(pool_scope_count..).unwrap_or_default();
         let mut table = Table::new("[[link]]");
         table.comments = subnets
             .iter()
-            .flat_map(|subnet| subnet.own().iter().rev())
+            .flat_map(|subnet| subnet.local_scopes().iter().rev())
             .flat_map(|scope| scope.comments.take())
             .collect();
         table.set("name", name.as_str());
-        chosen.write(at, &name, subnets, &mut table);
-        let says =
+        selection.write(at, &name, subnets, &mut table);
+        let flags =
             |key| subnets.iter().map(|subnet| inherited(&subnet.scopes, key, Node::flag)).collect::<Vec<_>>();
-        let rapid = says("rapid-commit");
-        if rapid.iter().all(|said| said.is_some_and(|(is_on, _)| is_on)) {
+        let rapid = flags("rapid-commit");
+        if rapid.iter().all(|flag| flag.is_some_and(|(is_on, _)| is_on)) {
             table.set("rapid_commit", true);
         } else {
             let on = rapid.iter().flatten().filter(|(is_on, _)| *is_on);
             on.for_each(|(_, scope)| {
-                scope.change_key(
+                scope.mark_key_changed(
                     "rapid-commit",
                     format!("disabled on link {name} because not all of its subnets enable it"),
                 )
@@ -214,38 +229,41 @@ impl<'k> Conversion<'k> {
         }
         table.set("classes", self.classes.guard(common));
         let options = self.definitions.options(&[common, &[self.server]].concat(), common.len());
-        self.classes.note_place(&format!("link('{name}')"), common, &options);
+        self.classes.record_scope(&format!("link('{name}')"), common, &options);
         self.definitions.write(options, common, &mut table);
-        let place = self.tables.len();
+        let table_index = self.tables.len();
         self.tables.push(table);
-        self.tables.extend(names::of_link(subnets));
-        if subnets.len() > 1 && subnets.iter().any(|subnet| is_guarded(&subnet.own()[..1])) {
-            first.scopes[0].change(
+        self.tables.extend(names::link_table(subnets));
+        if subnets.len() > 1 && subnets.iter().any(|subnet| is_guarded(&subnet.local_scopes()[..1])) {
+            first.scopes[0].mark_changed(
                 "a client rejected by one subnet on this link is served from the others, which Kea does \
                  only if `relay` or `interface` selects them",
             );
         }
-        // Fixed leases have these where the link has no pool of their kind.
-        let times = Lifetimes::of(&first.scopes);
+        // Fixed leases use these lifetimes if the link has no pool of their kind.
+        let times = Lifetimes::from_scopes(&first.scopes);
         if times != self.lifetimes {
             let mut table = Table::new("[link.lifetimes]");
             times.write(["preferred", "valid"], first.scopes[0], &mut table);
             self.tables.push(table);
         }
-        let has_own_times = subnets.iter().any(|subnet| Lifetimes::of(&subnet.scopes) != times);
+        let lifetimes_differ = subnets.iter().any(|subnet| Lifetimes::from_scopes(&subnet.scopes) != times);
         let is_only_subnet = is_only_link && subnets.len() == 1;
         let pools = self.pools.len();
         for subnet in subnets {
-            let inherited_len = of_pools.min(subnet.own().len());
-            let home = Home { link: &name, subnet, inherited_len, has_own_times, is_only_subnet };
-            self.pools(home);
-            self.hosts(home);
+            let inherited_len = pool_scope_count.min(subnet.local_scopes().len());
+            let context =
+                SubnetContext { link: &name, subnet, inherited_len, lifetimes_differ, is_only_subnet };
+            self.pools(context);
+            self.hosts(context);
         }
         if self.pools.len() == pools {
-            self.idle_pool(&name, first, at);
+            self.placeholder_pool(&name, first, at);
         }
-        let rest =
-            subnets.iter().flat_map(|subnet| subnet.own().last()).flat_map(|scope| scope.take_comments());
-        self.tables[place].comments.extend(rest);
+        let rest = subnets
+            .iter()
+            .flat_map(|subnet| subnet.local_scopes().last())
+            .flat_map(|scope| scope.take_comments());
+        self.tables[table_index].comments.extend(rest);
     }
 }

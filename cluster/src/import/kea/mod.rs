@@ -1,9 +1,8 @@
-//! Converts Kea's configuration for DHCPv6 (docs/guides/migration.md).
+//! Converts a Kea DHCPv6 configuration (docs/guides/migration.md).
 //!
-//! `json` reads the file into `node`s. Whoever reads a parameter from a node counts it as taken, and may say that it is
-//! changed or left out. At the end `verdicts` goes through all nodes, so that none is passed over in silence.
+//! `json` parses the file into `node`s. Reading a parameter marks it as converted, and the caller can then mark it as
+//! changed or skipped. `verdicts` finally visits every node, so that none is silently ignored.
 
-mod chosen;
 mod classes;
 pub(crate) mod database;
 mod definitions;
@@ -16,6 +15,7 @@ mod names;
 mod node;
 mod options;
 mod pools;
+mod selection;
 mod stored_hosts;
 pub(crate) mod subnets;
 mod verdicts;
@@ -24,21 +24,21 @@ use std::collections::BTreeSet;
 
 use leasehold_proto::expression::kea_names;
 use leasehold_proto::options::catalogue;
-use leasehold_proto::words::Prefix;
+use leasehold_proto::types::Prefix;
 
-use super::draft::{Names, Table, comment};
+use super::draft::{NameAllocator, Table, comment};
 use super::report::Report;
 use super::{Arguments, Imported, finish, values};
-use crate::import::report::Judged;
+use crate::import::report::HasVerdict;
 use classes::Classes;
 use definitions::Definitions;
 use lifetimes::Lifetimes;
 use node::Node;
 
-/// The option that Kea always takes from relays.
+/// The option that Kea always accepts from relays.
 const ERP_LOCAL_DOMAIN: u16 = 65;
 
-const BY_HARDWARE: &str = "Leasehold reads a client's hardware address from relay option 79, falling back to the link-local \
+const HW_ADDRESS_NOTE: &str = "Leasehold reads a client's hardware address from relay option 79, falling back to the link-local \
      address or the DUID. Kea checks the DUID first, and also checks Remote-Id and DOCSIS options. Run \
      `leasehold shadow` to find affected clients, and identify them by `duid` or `remote_id` instead";
 
@@ -46,18 +46,18 @@ struct Conversion<'k> {
     server: &'k Node,
     definitions: Definitions<'k>,
     classes: Classes<'k>,
-    /// Those of the server.
+    /// The global lifetimes.
     lifetimes: Lifetimes,
     /// Links, pools and hosts.
     tables: Vec<Table>,
-    link_names: Names,
-    pool_names: Names,
-    host_names: Names,
-    /// Whether a pool is open to all, and its name.
+    link_names: NameAllocator,
+    pool_names: NameAllocator,
+    host_names: NameAllocator,
+    /// For each pool, whether it is open to all clients, and its name.
     pools: Vec<(bool, String)>,
-    /// The reservation of each host among the tables.
+    /// The source reservation of each host in `tables`.
     hosts: Vec<&'k Node>,
-    /// For each subnet, whether global reservations count in it.
+    /// For each subnet, whether global reservations are enabled.
     global_hosts: Vec<bool>,
     global_by_address: BTreeSet<(Prefix, usize)>,
 }
@@ -74,11 +74,11 @@ pub(super) fn import(arguments: &Arguments) -> Result<Imported, String> {
         server,
         definitions: Definitions::read(server, &mut head),
         classes: Classes::new(server),
-        lifetimes: Lifetimes::of(&[server]),
+        lifetimes: Lifetimes::from_scopes(&[server]),
         tables: Vec::new(),
-        link_names: Names::default(),
-        pool_names: Names::default(),
-        host_names: Names::default(),
+        link_names: NameAllocator::default(),
+        pool_names: NameAllocator::default(),
+        host_names: NameAllocator::default(),
         pools: Vec::new(),
         hosts: Vec::new(),
         global_hosts: Vec::new(),
@@ -90,7 +90,7 @@ pub(super) fn import(arguments: &Arguments) -> Result<Imported, String> {
     conversion.links(&links);
     conversion.other_global_hosts();
     if conversion.hosts.iter().any(|host| host.get("hw-address").is_some()) {
-        report.notes.push(BY_HARDWARE.to_owned());
+        report.notes.push(HW_ADDRESS_NOTE.to_owned());
     }
     let relationship = conversion.relationship(arguments, preference, &mut report);
     let Conversion { classes, definitions, mut tables, hosts, .. } = conversion;
@@ -101,7 +101,8 @@ pub(super) fn import(arguments: &Arguments) -> Result<Imported, String> {
         .unwrap_or_default();
     head.append(&mut tables);
     head.push(relationship);
-    let (text, hosts) = finish::texts(arguments, [&first, &rest], head, |at, why| hosts[at].leave_out(why));
+    let (text, hosts) =
+        finish::render(arguments, [&first, &rest], head, |at, reason| hosts[at].mark_skipped(reason));
     verdicts::collect(server, "", "", &mut report.entries);
     if let node::Json::Map(members) = &root.value {
         for (key, node) in members.iter().filter(|(key, _)| key != "Dhcp6" && root.get("Dhcp6").is_some()) {
@@ -111,10 +112,10 @@ pub(super) fn import(arguments: &Arguments) -> Result<Imported, String> {
     Ok(Imported { text, hosts, report })
 }
 
-/// The server's configuration, in a file or in the answer to `config-get`.
+/// Finds the `Dhcp6` object in a configuration file or a `config-get` response.
 fn server_of(root: &Node) -> Result<&Node, String> {
     let top =
-        if let node::Json::List(answers) = &root.value { answers.first().unwrap_or(root) } else { root };
+        if let node::Json::List(responses) = &root.value { responses.first().unwrap_or(root) } else { root };
     let server = top.get("arguments").unwrap_or(top).get("Dhcp6");
     server.ok_or_else(|| {
         format!(
@@ -133,44 +134,44 @@ impl Conversion<'_> {
             let code = text.parse().ok().or_else(|| Some(kea_names().find(|(name, _)| name == text)?.1));
             code.or_else(|| self.server.get(key)?.refuse(format!("unknown option `{text}`")))
         };
-        let codes: Option<Vec<u16>> = self.server.texts(&[key]).iter().map(code).collect();
+        let codes: Option<Vec<u16>> = self.server.strings(&[key]).iter().map(code).collect();
         if let Some(codes) = codes.filter(|codes| !codes.is_empty()) {
-            let (codes, barred): (Vec<u16>, Vec<u16>) = codes.iter().partition(|code| {
-                catalogue::reserved(**code).or_else(|| catalogue::reserved_since(**code)).is_none()
+            let (codes, reserved): (Vec<u16>, Vec<u16>) = codes.iter().partition(|code| {
+                catalogue::reserved(**code).or_else(|| catalogue::newly_reserved(**code)).is_none()
             });
-            if !barred.is_empty() {
-                self.server.change_key(
+            if !reserved.is_empty() {
+                self.server.mark_key_changed(
                     key,
-                    format!("relays cannot supply options {barred:?}, which are reserved by the protocol"),
+                    format!("relays cannot supply options {reserved:?}, which are reserved by the protocol"),
                 );
             }
             let codes: BTreeSet<u32> = codes.into_iter().chain([ERP_LOCAL_DOMAIN]).map(u32::from).collect();
-            server.set_with("relay_supplied", Vec::from_iter(codes), self.server.comments_of(key));
+            server.set_with_comments("relay_supplied", Vec::from_iter(codes), self.server.comments_of(key));
         }
         self.lifetimes.write(["preferred", "valid"], self.server, &mut lifetimes);
-        let of_subnets = links.iter().flatten().map(|subnet| Lifetimes::of(&subnet.scopes));
+        let subnet_lifetimes = links.iter().flatten().map(|subnet| Lifetimes::from_scopes(&subnet.scopes));
         lifetimes::write_bounds(
             self.server,
-            &Vec::from_iter(of_subnets.chain([self.lifetimes])),
+            &Vec::from_iter(subnet_lifetimes.chain([self.lifetimes])),
             &mut lifetimes,
         );
         self.definitions.write(self.definitions.options(&[self.server], 1), &[self.server], &mut options);
-        [server, lifetimes, names::of_server(self.server), options]
+        [server, lifetimes, names::global_table(self.server), options]
     }
 
     fn relationship(&mut self, arguments: &Arguments, preference: Option<u8>, report: &mut Report) -> Table {
-        // A pool for some clients must be tried before one for all.
+        // Class-restricted pools must be tried before open ones.
         self.pools.sort_by_key(|(is_open, _)| *is_open);
         let pools = self.pools.iter().map(|(_, name)| name.clone()).collect();
         let duid = match &arguments.server_duid {
             Some(duid) => {
-                self.server.refuse_key("server-id", "overridden by --server-duid");
+                self.server.mark_key_skipped("server-id", "overridden by --server-duid");
                 Some(duid.as_bytes().to_vec())
             }
             None => self.server.get("server-id").and_then(server_duid),
         };
         if duid.is_none() {
-            report.notes.push(finish::no_duid("Kea", "/var/lib/kea/kea-dhcp6-serverid"));
+            report.notes.push(finish::missing_duid_note("Kea", "/var/lib/kea/kea-dhcp6-serverid"));
         }
         let mut table = finish::relationship("kea", arguments, pools, preference, duid.as_deref());
         table.comments = self.server.comments_of("server-id");
@@ -178,7 +179,7 @@ impl Conversion<'_> {
     }
 }
 
-/// The DUID, if `server-id` leaves nothing of it to Kea. Source: RFC 9915 §11.
+/// Returns the DUID (RFC 9915 §11) if `server-id` specifies all of it.
 fn server_duid(node: &Node) -> Option<Vec<u8>> {
     let number = |key| node.number(key).filter(|number| *number > 0).map(u32::to_be_bytes);
     let (hardware, time, enterprise) =
@@ -190,7 +191,8 @@ fn server_duid(node: &Node) -> Option<Vec<u8>> {
         Some("LL") => Some([&[0, 3], &hardware[2..]].concat()),
         _ => None,
     };
-    let whole =
-        head.zip(node.text("identifier").and_then(values::binary)).map(|(head, rest)| [head, rest].concat());
-    whole.or_else(|| node.refuse("Kea generated part of the DUID; pass the complete DUID with --server-duid"))
+    let duid = head
+        .zip(node.text("identifier").and_then(values::parse_binary))
+        .map(|(head, rest)| [head, rest].concat());
+    duid.or_else(|| node.refuse("Kea generated part of the DUID; pass the complete DUID with --server-duid"))
 }

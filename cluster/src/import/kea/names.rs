@@ -1,34 +1,34 @@
-//! Converts what Kea's file says of the names that clients are told. Kea tells them also without DNS updates.
+//! Converts Kea's settings for the DNS names sent to clients. Kea sends names even when DNS updates are disabled.
 
 use super::links::Subnet;
 use super::node::{Node, Scopes, inherited};
 use crate::import::draft::Table;
-use crate::import::report::Judged;
+use crate::import::report::HasVerdict;
 
 #[derive(PartialEq)]
-struct Names<'k> {
+struct NameSettings<'k> {
     domain: Option<&'k str>,
     prefix: &'k str,
     replace: bool,
 }
 
-impl<'k> Names<'k> {
-    fn of(scopes: &Scopes<'k>) -> Self {
+impl<'k> NameSettings<'k> {
+    fn from_scopes(scopes: &Scopes<'k>) -> Self {
         let text = |key| inherited(scopes, key, Node::text);
         let prefix = text("ddns-generated-prefix").filter(|(prefix, scope)| {
-            let fits = prefix.len() <= 23
-                && prefix.bytes().all(|octet| octet.is_ascii_alphanumeric() || octet == b'-');
-            if !fits {
-                scope.refuse_key(
+            let is_valid =
+                prefix.len() <= 23 && prefix.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-');
+            if !is_valid {
+                scope.mark_key_skipped(
                     "ddns-generated-prefix",
                     "the prefix is limited to 23 letters, digits and hyphens; `myhost` is used instead",
                 );
             }
-            fits
+            is_valid
         });
         let mode = text("ddns-replace-client-name");
         if let Some(("always" | "when-not-present", scope)) = mode {
-            scope.change_key(
+            scope.mark_key_changed(
                 "ddns-replace-client-name",
                 "a client receives a name only if it sends the Client FQDN option",
             );
@@ -40,8 +40,8 @@ impl<'k> Names<'k> {
         }
     }
 
-    fn table(&self, head: &'static str) -> Table {
-        let mut table = Table::new(head);
+    fn table(&self, header: &'static str) -> Table {
+        let mut table = Table::new(header);
         self.domain.into_iter().for_each(|domain| table.set("domain", domain));
         table.set("prefix", self.prefix);
         if self.replace {
@@ -51,23 +51,24 @@ impl<'k> Names<'k> {
     }
 }
 
-pub(super) fn of_server(server: &Node) -> Table {
-    Names::of(&[server]).table("[names]")
+pub(super) fn global_table(server: &Node) -> Table {
+    NameSettings::from_scopes(&[server]).table("[names]")
 }
 
-/// The table of a link, if its first subnet says something else than the server.
-pub(super) fn of_link(subnets: &[Subnet<'_>]) -> Option<Table> {
+/// Returns a table if the settings of the link's first subnet differ from the global ones.
+pub(super) fn link_table(subnets: &[Subnet<'_>]) -> Option<Table> {
     let (first, others) = subnets.split_first()?;
-    let names = Names::of(&first.scopes);
-    for other in others.iter().filter(|other| Names::of(&other.scopes) != names) {
-        other.scopes[0].change("the DNS name settings of the link's first subnet are used instead");
+    let names = NameSettings::from_scopes(&first.scopes);
+    for other in others.iter().filter(|other| NameSettings::from_scopes(&other.scopes) != names) {
+        other.scopes[0].mark_changed("the DNS name settings of the link's first subnet are used instead");
     }
-    (names != Names::of(&first.scopes[first.own().len()..])).then(|| names.table("[link.names]"))
+    (names != NameSettings::from_scopes(&first.scopes[first.local_scopes().len()..]))
+        .then(|| names.table("[link.names]"))
 }
 
-/// Kea completes a reserved name unless it ends in a dot, or in the domain.
-pub(super) fn of_host(name: &str, scopes: &Scopes<'_>) -> String {
-    match Names::of(scopes).domain {
+/// Kea appends the domain to a reserved name unless it ends in a dot or in that domain.
+pub(super) fn qualify_hostname(name: &str, scopes: &Scopes<'_>) -> String {
+    match NameSettings::from_scopes(scopes).domain {
         Some(domain) if !name.ends_with('.') && !name.ends_with(&format!(".{domain}")) => {
             format!("{name}.{domain}")
         }

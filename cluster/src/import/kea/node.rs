@@ -1,16 +1,16 @@
-//! A value of Kea's file, with its place, its comments, and the verdict on it.
+//! A value in Kea's configuration, with its location, comments and verdict.
 
 use std::cell::RefCell;
 use std::rc::Rc;
 
-use crate::import::report::{Judged, Verdict};
+use crate::import::report::{HasVerdict, Verdict};
 
 #[derive(Debug)]
 pub(super) struct Node {
     pub(super) file: Rc<str>,
     pub(super) line: usize,
     pub(super) value: Json,
-    /// Those that are not in the network file yet.
+    /// Comments not yet written to the network file.
     pub(super) comments: RefCell<Vec<String>>,
     pub(super) verdict: RefCell<Option<Verdict>>,
 }
@@ -22,7 +22,7 @@ pub(super) enum Json {
     Map(Vec<(String, Node)>),
 }
 
-impl Judged for Node {
+impl HasVerdict for Node {
     fn verdict_cell(&self) -> &RefCell<Option<Verdict>> {
         &self.verdict
     }
@@ -34,7 +34,7 @@ impl Node {
         members.iter().find(|(name, _)| name == key).map(|(_, node)| node)
     }
 
-    /// Whether it is this text. It does not count as taken.
+    /// Compares with a string, without marking the node as converted.
     pub(super) fn is(&self, text: &str) -> bool {
         matches!(&self.value, Json::Scalar(value) if value == text)
     }
@@ -48,17 +48,21 @@ impl Node {
         }
     }
 
-    fn scalar<'n, T>(&'n self, what: &str, read: impl Fn(&'n serde_json::Value) -> Option<T>) -> Option<T> {
+    fn scalar<'n, T>(
+        &'n self,
+        expected: &str,
+        read: impl Fn(&'n serde_json::Value) -> Option<T>,
+    ) -> Option<T> {
         let found = if let Json::Scalar(value) = &self.value { read(value) } else { None };
-        self.judge(if found.is_some() {
-            Verdict::Taken
+        self.add_verdict(if found.is_some() {
+            Verdict::Converted
         } else {
-            Verdict::LeftOut(format!("expected {what}"))
+            Verdict::Skipped(format!("expected {expected}"))
         });
         found
     }
 
-    /// The text under a key, unless it is empty. Like all that follow, it counts the parameter as taken.
+    /// Returns the non-empty string under `key`. Like the accessors below, marks the parameter as converted.
     pub(super) fn text(&self, key: &str) -> Option<&str> {
         self.get(key)?.scalar("a string", serde_json::Value::as_str).filter(|text| !text.is_empty())
     }
@@ -67,7 +71,7 @@ impl Node {
         self.get(key)?.scalar("an integer from 0 to 4294967295", |value| value.as_u64()?.try_into().ok())
     }
 
-    pub(super) fn real(&self, key: &str) -> Option<f64> {
+    pub(super) fn float(&self, key: &str) -> Option<f64> {
         self.get(key)?.scalar("a number", serde_json::Value::as_f64)
     }
 
@@ -75,33 +79,33 @@ impl Node {
         self.get(key)?.scalar("true or false", serde_json::Value::as_bool)
     }
 
-    /// The texts under these keys, each of which has one or a list.
-    pub(super) fn texts(&self, keys: &[&str]) -> Vec<&str> {
-        let mut texts = Vec::new();
+    /// Collects the strings under `keys`. Each key may hold a string or a list.
+    pub(super) fn strings(&self, keys: &[&str]) -> Vec<&str> {
+        let mut strings = Vec::new();
         for node in keys.iter().filter_map(|key| self.get(key)) {
             let items = if let Json::List(items) = &node.value { items } else { std::slice::from_ref(node) };
             for item in items {
                 let text = item.scalar("a string", serde_json::Value::as_str);
-                node.judge(item.verdict().unwrap_or(Verdict::Taken));
-                texts.extend(text.filter(|text| !text.is_empty()));
+                node.add_verdict(item.verdict().unwrap_or(Verdict::Converted));
+                strings.extend(text.filter(|text| !text.is_empty()));
             }
         }
-        texts
+        strings
     }
 
-    /// Notes a change of the parameter under a key, if there is one.
-    pub(super) fn change_key(&self, key: &str, how: impl Into<String>) {
+    /// Marks the parameter under `key` as changed, if present.
+    pub(super) fn mark_key_changed(&self, key: &str, description: impl Into<String>) {
         if let Some(node) = self.get(key) {
-            node.change(how);
+            node.mark_changed(description);
         }
     }
 
-    /// Leaves out the parameter under a key, if there is one.
-    pub(super) fn refuse_key(&self, key: &str, why: impl Into<String>) {
-        self.get(key).and_then(|node| node.refuse::<()>(why));
+    /// Marks the parameter under `key` as skipped, if present.
+    pub(super) fn mark_key_skipped(&self, key: &str, reason: impl Into<String>) {
+        self.get(key).and_then(|node| node.refuse::<()>(reason));
     }
 
-    /// Takes its comments, and those inside it.
+    /// Takes the comments of this node and its descendants.
     pub(super) fn take_comments(&self) -> Vec<String> {
         let mut comments = self.comments.take();
         match &self.value {
@@ -117,16 +121,16 @@ impl Node {
     }
 }
 
-/// The places from which an item inherits, beginning with itself.
+/// An item's inheritance chain, starting with the item itself.
 pub(super) type Scopes<'k> = [&'k Node];
 
-/// The innermost value of a key, and the place that has it.
+/// Returns the innermost value of `key` and the scope that sets it.
 pub(super) fn inherited<'k, T>(
     scopes: &Scopes<'k>,
     key: &str,
     read: fn(&'k Node, &str) -> Option<T>,
 ) -> Option<(T, &'k Node)> {
-    // All are read, since those that are overridden are taken too.
+    // Read every scope, so that overridden values are also marked as converted.
     scopes
         .iter()
         .rev()

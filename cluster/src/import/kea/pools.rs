@@ -2,24 +2,27 @@
 
 use std::net::Ipv6Addr;
 
-use leasehold_proto::words::Prefix;
+use leasehold_proto::types::Prefix;
 
 use super::Conversion;
-use super::hosts::Home;
+use super::hosts::SubnetContext;
 use super::lifetimes::Lifetimes;
 use super::links::Subnet;
 use super::node::{Node, inherited};
 use crate::import::draft::{Table, lifetime};
-use crate::import::report::Judged;
+use crate::import::report::HasVerdict;
 use crate::import::values;
 
-/// Kea's default, and ours.
-const QUARANTINE_SECS: u32 = 86_400;
+/// The default in both Kea and Leasehold.
+const DEFAULT_QUARANTINE_SECS: u32 = 86_400;
 
 impl<'k> Conversion<'k> {
-    pub(super) fn pools(&mut self, Home { link, subnet, inherited_len, has_own_times, .. }: Home<'_, 'k>) {
-        let (node, lifetimes) = (subnet.scopes[0], Lifetimes::of(&subnet.scopes));
-        // Its options are judged even if no pool and no host gets them.
+    pub(super) fn pools(
+        &mut self,
+        SubnetContext { link, subnet, inherited_len, lifetimes_differ, .. }: SubnetContext<'_, 'k>,
+    ) {
+        let (node, lifetimes) = (subnet.scopes[0], Lifetimes::from_scopes(&subnet.scopes));
+        // Record verdicts on the subnet's options even if no pool or host inherits them.
         self.definitions.options(&subnet.scopes, inherited_len);
         for (list, allocator) in [("pools", "allocator"), ("pd-pools", "pd-allocator")] {
             let allocator = inherited(&subnet.scopes, allocator, Node::text).map(|(name, _)| name);
@@ -27,7 +30,7 @@ impl<'k> Conversion<'k> {
                 let is_delegated = list == "pd-pools";
                 let name = self
                     .pool_names
-                    .give(&(subnet.name() + if is_delegated { "-prefixes" } else { "-addresses" }));
+                    .allocate(&(subnet.name() + if is_delegated { "-prefixes" } else { "-addresses" }));
                 let mut table = Table::new("[[pool]]");
                 table.comments = [node.get(list), Some(pool)]
                     .into_iter()
@@ -36,13 +39,15 @@ impl<'k> Conversion<'k> {
                     .collect();
                 table.set("name", name.as_str());
                 table.set("link", link);
-                if let Err(why) =
-                    if is_delegated { prefixes(pool, &mut table) } else { addresses(pool, &mut table) }
-                {
-                    pool.leave_out(why);
+                if let Err(reason) = if is_delegated {
+                    write_prefixes(pool, &mut table)
+                } else {
+                    write_addresses(pool, &mut table)
+                } {
+                    pool.mark_skipped(reason);
                     continue;
                 }
-                if has_own_times {
+                if lifetimes_differ {
                     lifetimes.write(["preferred_lifetime", "valid_lifetime"], node, &mut table);
                 }
                 lifetimes
@@ -52,8 +57,10 @@ impl<'k> Conversion<'k> {
                 if allocator == Some("iterative") {
                     table.set("allocator", "in-order");
                 }
-                if let Some(secs) =
-                    self.server.number("decline-probation-period").filter(|secs| *secs != QUARANTINE_SECS)
+                if let Some(secs) = self
+                    .server
+                    .number("decline-probation-period")
+                    .filter(|secs| *secs != DEFAULT_QUARANTINE_SECS)
                 {
                     table.set("decline_quarantine", lifetime(secs));
                 }
@@ -63,7 +70,7 @@ impl<'k> Conversion<'k> {
                 self.pools.push((classes.is_empty(), name.clone()));
                 table.set("classes", classes);
                 let options = self.definitions.options(&scopes, own.len());
-                self.classes.note_place(&format!("pool('{name}')"), own, &options);
+                self.classes.record_scope(&format!("pool('{name}')"), own, &options);
                 self.definitions.write(options, own, &mut table);
                 table.comments.extend(pool.take_comments());
                 self.tables.push(table);
@@ -72,17 +79,17 @@ impl<'k> Conversion<'k> {
         for scope in
             subnet.scopes[..inherited_len].iter().filter(|scope| !scope.list("option-data").is_empty())
         {
-            scope.change(
+            scope.mark_changed(
                 "the link has several subnets, so this subnet's options are sent only to its reserved hosts \
                  and to clients with a lease from its pools",
             );
         }
     }
 
-    pub(super) fn idle_pool(&mut self, link: &str, subnet: &Subnet<'k>, place: usize) {
-        let name = self.pool_names.give(&format!("{link}-idle"));
-        let table = Table::idle_pool(&name, link, subnet.prefix, place);
-        subnet.scopes[0].change(format!(
+    pub(super) fn placeholder_pool(&mut self, link: &str, subnet: &Subnet<'k>, link_index: usize) {
+        let name = self.pool_names.allocate(&format!("{link}-idle"));
+        let table = Table::placeholder_pool(&name, link, subnet.prefix, link_index);
+        subnet.scopes[0].mark_changed(format!(
             "the subnet has no pool; added placeholder pool {name}, which assigns no leases"
         ));
         self.tables.push(table);
@@ -90,7 +97,7 @@ impl<'k> Conversion<'k> {
     }
 }
 
-fn prefix_under(pool: &Node, address: &str, length: &str) -> Option<Prefix> {
+fn read_prefix(pool: &Node, address: &str, length: &str) -> Option<Prefix> {
     let (address, length) = (pool.text(address), pool.number(length));
     Prefix::containing(address?.trim().parse::<Ipv6Addr>().ok()?.to_bits(), length?).ok()
 }
@@ -100,49 +107,52 @@ pub(super) fn delegated_in(subnet: &Node) -> impl Iterator<Item = Prefix> {
     let reserved = subnet
         .list("reservations")
         .iter()
-        .flat_map(|host| host.texts(&["prefixes"]))
+        .flat_map(|host| host.strings(&["prefixes"]))
         .filter_map(values::prefix);
     subnet
         .list("pd-pools")
         .iter()
-        .filter_map(|pool| prefix_under(pool, "prefix", "prefix-len"))
+        .filter_map(|pool| read_prefix(pool, "prefix", "prefix-len"))
         .chain(reserved)
 }
 
-fn addresses(pool: &Node, table: &mut Table) -> Result<(), &'static str> {
+fn write_addresses(pool: &Node, table: &mut Table) -> Result<(), &'static str> {
     let text = pool.text("pool").unwrap_or_default();
     let address = |text: &str| text.trim().parse::<Ipv6Addr>().ok();
-    let span = text
+    let range = text
         .split_once('-')
         .and_then(|(first, last)| Some(format!("{}-{}", address(first)?, address(last)?)));
-    let ours = span.or_else(|| Some(values::prefix(text)?.to_string()));
-    table.set_with(
+    let converted = range.or_else(|| Some(values::prefix(text)?.to_string()));
+    table.set_with_comments(
         "addresses",
-        ours.ok_or("invalid `pool`: expected a prefix or FIRST - LAST")?,
+        converted.ok_or("invalid `pool`: expected a prefix or FIRST - LAST")?,
         pool.comments_of("pool"),
     );
     Ok(())
 }
 
-fn prefixes(pool: &Node, table: &mut Table) -> Result<(), &'static str> {
+fn write_prefixes(pool: &Node, table: &mut Table) -> Result<(), &'static str> {
     let prefix =
-        prefix_under(pool, "prefix", "prefix-len").ok_or("missing or invalid `prefix` or `prefix-len`")?;
+        read_prefix(pool, "prefix", "prefix-len").ok_or("missing or invalid `prefix` or `prefix-len`")?;
     let length = pool
         .number("delegated-len")
         .filter(|bits| *bits <= 128)
         .ok_or("`delegated-len` is missing or exceeds 128")?;
-    table.set_with("prefixes", prefix.to_string(), pool.comments_of("prefix"));
-    table.set_with("delegated_length", length, pool.comments_of("delegated-len"));
+    table.set_with_comments("prefixes", prefix.to_string(), pool.comments_of("prefix"));
+    table.set_with_comments("delegated_length", length, pool.comments_of("delegated-len"));
     if let Some(excluded) =
-        prefix_under(pool, "excluded-prefix", "excluded-prefix-len").filter(|part| part.len_bits() > 0)
+        read_prefix(pool, "excluded-prefix", "excluded-prefix-len").filter(|part| part.len_bits() > 0)
     {
-        // Kea too takes only the bits that follow the delegated prefix.
+        // Like Kea, use only the bits after the delegated prefix.
         let inside = excluded.bits() & u128::MAX.checked_shr(length).unwrap_or(0);
         let number = i64::try_from(inside >> (128 - excluded.len_bits()))
             .map_err(|_| "the excluded prefix is too long")?;
-        table.set_with("exclude_length", excluded.len_bits(), pool.comments_of("excluded-prefix"));
+        table.set_with_comments("exclude_length", excluded.len_bits(), pool.comments_of("excluded-prefix"));
         table.set("exclude_subnet", number);
-        pool.change_key("excluded-prefix", "only clients that request option 67 get prefixes from this pool");
+        pool.mark_key_changed(
+            "excluded-prefix",
+            "only clients that request option 67 get prefixes from this pool",
+        );
     }
     Ok(())
 }

@@ -1,10 +1,10 @@
-//! Collects the verdicts on Kea's parameters, and has the reasons for those that a network file has no place for.
+//! Collects the verdicts on Kea's parameters and explains those with no equivalent in a network file.
 
 use super::node::{Json, Node};
-use crate::import::report::{Entry, Judged, Verdict};
+use crate::import::report::{Entry, HasVerdict, Verdict};
 
-/// Parameters, and why they are left out. A `*` stands for any end.
-const LEFT_OUT: &[(&str, &str)] = &[
+/// Parameters and the reason they are skipped. A trailing `*` matches any suffix.
+const SKIP_REASONS: &[(&str, &str)] = &[
     (
         "interfaces-config",
         "list the interfaces in each frontend's node file, with `relays = true` on those that receive \
@@ -60,7 +60,7 @@ const LEFT_OUT: &[(&str, &str)] = &[
     ("user-context", "only `comment` is kept; copy any settings for Kea's limits hook to [limits] manually"),
 ];
 
-/// Parts of the file names of hook libraries, and what stands in their place.
+/// Substrings of hook library file names, and what to use instead.
 const HOOKS: &[(&str, &str)] = &[
     ("libdhcp_ha", "failover between the relationship's two frontends is built in"),
     ("_cmds", "use the equivalent `leasehold admin` commands"),
@@ -75,7 +75,7 @@ const HOOKS: &[(&str, &str)] = &[
 pub(super) fn collect(node: &Node, key: &str, path: &str, entries: &mut Vec<Entry>) {
     let mut add = |verdict| {
         entries.push(Entry {
-            place: format!("{}:{}", node.file, node.line),
+            location: format!("{}:{}", node.file, node.line),
             parameter: path.to_owned(),
             verdict,
         });
@@ -83,12 +83,12 @@ pub(super) fn collect(node: &Node, key: &str, path: &str, entries: &mut Vec<Entr
     let is_only_comment =
         matches!(&node.value, Json::Map(members) if members.iter().all(|(key, _)| key == "comment"));
     let verdict = node.verdict().or_else(|| match &node.value {
-        Json::List(items) if items.is_empty() => Some(Verdict::Taken),
-        _ if is_only_comment => Some(Verdict::Taken),
-        _ => reason(node, key).map(|why| Verdict::LeftOut(why.to_owned())),
+        Json::List(items) if items.is_empty() => Some(Verdict::Converted),
+        _ if is_only_comment => Some(Verdict::Converted),
+        _ => reason(node, key).map(|why| Verdict::Skipped(why.to_owned())),
     });
-    let inside: Vec<(&str, String, &Node)> = match &node.value {
-        _ if is_only_comment || matches!(verdict, Some(Verdict::LeftOut(_))) => Vec::new(),
+    let children: Vec<(&str, String, &Node)> = match &node.value {
+        _ if is_only_comment || matches!(verdict, Some(Verdict::Skipped(_))) => Vec::new(),
         Json::Map(members) => {
             let dot = if path.is_empty() { "" } else { "." };
             members.iter().map(|(key, node)| (key.as_str(), format!("{path}{dot}{key}"), node)).collect()
@@ -99,11 +99,11 @@ pub(super) fn collect(node: &Node, key: &str, path: &str, entries: &mut Vec<Entr
         _ => Vec::new(),
     };
     match verdict {
-        Some(Verdict::Taken) | None if !inside.is_empty() => {}
+        Some(Verdict::Converted) | None if !children.is_empty() => {}
         Some(verdict) => add(verdict),
-        None => add(Verdict::LeftOut("unknown parameter, or not supported in this scope".to_owned())),
+        None => add(Verdict::Skipped("unknown parameter, or not supported in this scope".to_owned())),
     }
-    for (key, path, node) in inside {
+    for (key, path, node) in children {
         collect(node, key, &path, entries);
     }
 }
@@ -114,6 +114,7 @@ fn reason(node: &Node, key: &str) -> Option<&'static str> {
         let known = HOOKS.iter().find(|(part, _)| library.contains(part));
         return Some(known.map_or("hook libraries are not supported", |(_, instead)| instead));
     }
-    let is = |name: &str| name.strip_suffix('*').map_or(name == key, |begin| key.starts_with(begin));
-    LEFT_OUT.iter().find(|(names, _)| names.split(' ').any(is)).map(|(_, why)| *why)
+    let matches_key =
+        |name: &str| name.strip_suffix('*').map_or(name == key, |prefix| key.starts_with(prefix));
+    SKIP_REASONS.iter().find(|(names, _)| names.split(' ').any(matches_key)).map(|(_, why)| *why)
 }

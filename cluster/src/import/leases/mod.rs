@@ -1,6 +1,6 @@
-//! `leasehold import leases`: sends another server's leases to the store, and tells what became of them.
+//! `leasehold import leases`: sends another server's leases to the store and reports the outcome.
 
-mod found;
+mod lease_set;
 #[cfg(test)]
 mod tests;
 
@@ -9,20 +9,20 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use indicatif::{ProgressBar, ProgressFinish};
+use leasehold_proto::types::Duid;
 use leasehold_proto::v1::{self, ImportChange};
-use leasehold_proto::words::Duid;
-use leasehold_store_core::machine::HOSTS_AT_ONCE;
+use leasehold_store_core::machine::HOSTS_PER_COMMAND;
 use serde::Serialize;
 
 use crate::admin::connect::StoreAccess;
 use crate::admin::{Output, StoreArguments, parse_duid};
 use crate::exit::{ExitKind, Failure};
 use crate::output;
-use found::Place;
-pub(super) use found::{Found, Lease, State, read_text};
+use lease_set::Location;
+pub(super) use lease_set::{Lease, LeaseSet, State, read_text};
 
-/// Of the leases that are refused for one reason, this many are printed as text.
-const TOLD_MAX: usize = 10;
+/// Maximum number of refused leases printed per reason in text output.
+const PRINTED_MAX: usize = 10;
 
 #[derive(Args, Debug)]
 pub(super) struct Arguments {
@@ -66,13 +66,14 @@ struct Refusal {
     reason: String,
 }
 
-/// Reads a DUID, or the file that has it.
+/// Parses a DUID, or reads it from the file of that name.
 pub(super) fn server_duid(text: &str) -> Result<Duid, String> {
     if !Path::new(text).exists() {
-        return parse_duid(text).map_err(|why| format!("neither an existing file nor a valid DUID: {why}"));
+        return parse_duid(text)
+            .map_err(|reason| format!("neither an existing file nor a valid DUID: {reason}"));
     }
     parse_duid(&read_text(Path::new(text))?).or_else(|_| {
-        let duid = Found::read(Path::new(text)).ok().and_then(|found| Duid::new(&found.server_duid?).ok());
+        let duid = LeaseSet::read(Path::new(text)).ok().and_then(|set| Duid::new(&set.server_duid?).ok());
         duid.ok_or_else(|| {
             "no server DUID found in the file; specify kea-dhcp6-serverid or dhcpd6.leases".to_owned()
         })
@@ -80,11 +81,12 @@ pub(super) fn server_duid(text: &str) -> Result<Duid, String> {
 }
 
 pub(super) fn run(arguments: &Arguments) -> Result<(), Failure> {
-    let access = arguments.store.access()?.staying();
-    arguments.store.tell_context();
-    let found = Found::read(&arguments.file).map_err(|why| Failure::new(ExitKind::Configuration, why))?;
-    let summary = crate::cli::runtime()?.block_on(send(arguments, &access, &found))?;
-    output::print(arguments.output.whole(&summary, Summary::text)?)?;
+    let access = arguments.store.access()?.sticky();
+    arguments.store.print_context();
+    let set =
+        LeaseSet::read(&arguments.file).map_err(|reason| Failure::new(ExitKind::Configuration, reason))?;
+    let summary = crate::cli::runtime()?.block_on(send(arguments, &access, &set))?;
+    output::print(arguments.output.render(&summary, Summary::text)?)?;
     if summary.refused.is_empty() {
         Ok(())
     } else {
@@ -92,33 +94,36 @@ pub(super) fn run(arguments: &Arguments) -> Result<(), Failure> {
     }
 }
 
-async fn send(arguments: &Arguments, access: &StoreAccess, found: &Found) -> Result<Summary, Failure> {
+async fn send(arguments: &Arguments, access: &StoreAccess, set: &LeaseSet) -> Result<Summary, Failure> {
     let network =
         access.call(async |mut store| store.show_network(v1::ShowNetworkRequest::default()).await).await?;
     let is_ours = |duid: &&Vec<u8>| network.relationships.iter().any(|ours| ours.server_duid == **duid);
-    if let Some(duid) = found.server_duid.as_ref().filter(|duid| !is_ours(duid)) {
-        output::tell(format_args!(
+    if let Some(duid) = set.server_duid.as_ref().filter(|duid| !is_ours(duid)) {
+        output::eprint(format_args!(
             "warning: these leases were assigned under a different server DUID, so their clients will get \
              no response until they rebind; set server_duid = \"{}\" in the [[relationship]]",
             crate::admin::hex(duid)
         ));
     }
     let (dry_run, replace) = (arguments.dry_run, arguments.replace);
-    let mut summary = Summary { sources: found.sources.clone(), dry_run, ..Summary::default() };
-    let place = |(source, line): Place| format!("{}:{line}", found.sources[source]);
-    let unread =
-        |(at, why): &(Place, String)| Refusal { place: place(*at), lease: None, reason: why.clone() };
-    summary.refused.extend(found.unread.iter().map(unread));
-    let bar = ProgressBar::new(found.leases.len() as u64).with_finish(ProgressFinish::AndClear);
-    let mut all = found.leases.values().inspect(|_| bar.inc(1));
-    // The last piece is not full, even if that makes it empty. So the store knows when to note the import.
+    let mut summary = Summary { sources: set.sources.clone(), dry_run, ..Summary::default() };
+    let location = |(source, line): Location| format!("{}:{line}", set.sources[source]);
+    let to_refusal = |(at, reason): &(Location, String)| Refusal {
+        place: location(*at),
+        lease: None,
+        reason: reason.clone(),
+    };
+    summary.refused.extend(set.errors.iter().map(to_refusal));
+    let bar = ProgressBar::new(set.leases.len() as u64).with_finish(ProgressFinish::AndClear);
+    let mut all = set.leases.values().inspect(|_| bar.inc(1));
+    // The last chunk is never full, and may be empty. This signals the store to record the import.
     loop {
         let now = jiff::Timestamp::now().as_second();
         let (mut leases, mut origins) = (Vec::new(), Vec::new());
-        while leases.len() < HOSTS_AT_ONCE
+        while leases.len() < HOSTS_PER_COMMAND
             && let Some(origin @ (_, lease)) = all.next()
         {
-            match lease.at(now) {
+            match lease.to_wire(now) {
                 Some(lease) => {
                     leases.push(lease);
                     origins.push(origin);
@@ -128,14 +133,14 @@ async fn send(arguments: &Arguments, access: &StoreAccess, found: &Found) -> Res
             }
         }
         let request = v1::ImportLeasesRequest { leases, replace, dry_run };
-        let answer = access.call(async |mut store| store.import_leases(request.clone()).await).await;
-        if answer.is_err() && summary.taken > 0 && !dry_run {
-            output::tell(format_args!(
+        let response = access.call(async |mut store| store.import_leases(request.clone()).await).await;
+        if response.is_err() && summary.taken > 0 && !dry_run {
+            output::eprint(format_args!(
                 "{} leases were imported before the error. Run the import again to add the rest.",
                 summary.taken
             ));
         }
-        for ((at, lease), result) in origins.iter().zip(answer?.results) {
+        for ((at, lease), result) in origins.iter().zip(response?.results) {
             match result.change() {
                 ImportChange::Taken => summary.taken += 1,
                 ImportChange::Known => summary.known += 1,
@@ -145,11 +150,11 @@ async fn send(arguments: &Arguments, access: &StoreAccess, found: &Found) -> Res
                 ImportChange::Ended => summary.ended += 1,
                 ImportChange::Refused | ImportChange::Unspecified => {
                     let lease = Some(lease.prefix.to_string());
-                    summary.refused.push(Refusal { place: place(*at), lease, reason: result.refusal });
+                    summary.refused.push(Refusal { place: location(*at), lease, reason: result.refusal });
                 }
             }
         }
-        if origins.len() < HOSTS_AT_ONCE {
+        if origins.len() < HOSTS_PER_COMMAND {
             return Ok(summary);
         }
     }
@@ -172,23 +177,23 @@ impl Summary {
         let others: String = others
             .iter()
             .filter(|(count, _)| *count > 0)
-            .map(|(count, what)| format!(", {count} {what}"))
+            .map(|(count, label)| format!(", {count} {label}"))
             .collect();
         let sources: Vec<&str> = self.sources.iter().map(|source| source.trim_end_matches(", row")).collect();
-        let taken = if self.dry_run { "would be imported" } else { "imported" };
-        format!("Read {}.\nLeases: {} {taken}{others}.", sources.join(", "), self.taken)
+        let verb = if self.dry_run { "would be imported" } else { "imported" };
+        format!("Read {}.\nLeases: {} {verb}{others}.", sources.join(", "), self.taken)
     }
 
     fn refusals(&self) -> String {
         let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
         let mut lines = Vec::new();
         for Refusal { place, lease, reason } in &self.refused {
-            // Rows that cannot be read count as of one reason.
+            // Unparsable rows share one limit.
             let count = counts.entry(if lease.is_some() { reason } else { "" }).or_default();
             *count += 1;
-            if *count <= TOLD_MAX {
+            if *count <= PRINTED_MAX {
                 let lease = lease.as_ref().map(|lease| format!("{lease}: ")).unwrap_or_default();
-                lines.push(output::harmless(&format!("{place}: {lease}{reason}")));
+                lines.push(output::sanitize(&format!("{place}: {lease}{reason}")));
             }
         }
         if lines.len() < self.refused.len() {

@@ -1,12 +1,12 @@
-//! A DHCPv6 client as a pure state machine: when it sends which message, and what it does with an answer.
+//! A DHCPv6 client as a pure state machine (RFC 9915 §15, §18.2).
 //!
-//! Time is an argument and randomness comes from a seed, so both the simulation and the load generator can run it.
-//! [`Client::poll`] is called when its deadline has come, [`Client::handle`] with each message from a server. It
-//! returns what happened, and what was promised to the client. The client takes the first Advertise that offers
-//! something, which RFC 9915 §18.2.9 allows only for preference 255. Otherwise the load generator would measure the
-//! client's own patience. Source: RFC 9915 §15, §18.2.
+//! Time is passed in and randomness is seeded, so both the simulation and the load generator can run it. Call
+//! [`Client::poll`] at its deadline and [`Client::handle`] for each server message.
+//!
+//! The client accepts the first Advertise that offers a lease, which RFC 9915 §18.2.9 allows only for preference 255.
+//! Otherwise the load generator would measure the client's own delay.
 
-mod answer;
+mod response;
 
 use std::time::Duration;
 
@@ -14,18 +14,18 @@ use leasehold_frontend::codec::encode::{EncodeError, Writer};
 use leasehold_frontend::codec::ia::IaKind;
 use leasehold_frontend::codec::message::{MessageKind, TransactionId};
 use leasehold_proto::time::LocalTime;
-use leasehold_proto::words::Prefix;
+use leasehold_proto::types::Prefix;
 
-use super::judge::Fault;
-use super::message::{ClientDuid, IaToWrite, Message, write};
+use super::message::{ClientDuid, Message, OutgoingIa, write};
 use super::retransmit::{REBIND, RELEASE, RENEW, REQUEST, Rand, Retransmission, SOLICIT, Schedule};
+use super::validation::Fault;
 
 /// How all clients of a run behave.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Behaviour {
-    /// Whether clients ask for an address.
+    /// Whether clients request an address.
     pub addresses: bool,
-    /// Whether clients ask for a delegated prefix.
+    /// Whether clients request a delegated prefix.
     pub prefixes: bool,
     /// Whether clients accept a Reply to a Solicit.
     pub rapid_commit: bool,
@@ -36,26 +36,21 @@ pub struct Behaviour {
 /// The state of a client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Phase {
-    /// It has no leases and asks for none.
+    /// No leases and no request outstanding.
     Idle,
-    /// It looks for servers.
     Soliciting,
-    /// It requests what a server offered.
     Requesting,
-    /// It has leases and waits for T1.
+    /// Holding leases and waiting for T1.
     Bound,
-    /// It extends its leases at the server that gave them.
     Renewing,
-    /// It extends its leases at any server.
     Rebinding,
-    /// It gives its leases back.
     Releasing,
 }
 
 impl Phase {
-    /// Whether the client waits for an answer.
+    /// Whether the client is awaiting a response.
     #[must_use]
-    pub fn is_asking(self) -> bool {
+    pub fn is_waiting(self) -> bool {
         !matches!(self, Self::Idle | Self::Bound)
     }
 
@@ -74,7 +69,6 @@ impl Phase {
 /// A lease that a client holds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct HeldLease {
-    /// Address or prefix.
     pub prefix: Prefix,
     /// When the client must stop using it.
     pub valid_until: LocalTime,
@@ -82,66 +76,61 @@ pub struct HeldLease {
 
 /// A message that [`Client::poll`] has written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Sent {
-    /// Its kind.
+pub struct Transmission {
     pub kind: MessageKind,
-    /// Whether it is a retransmission.
-    pub again: bool,
+    pub is_retransmission: bool,
 }
 
-/// What happened when [`Client::poll`] was called.
+/// The result of [`Client::poll`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Polled {
+pub struct PollOutcome {
     /// The message written, if there is one to send.
-    pub sent: Option<Sent>,
-    /// Leases that expired, because nobody extended them.
+    pub sent: Option<Transmission>,
+    /// Leases that expired without being extended.
     pub expired: u32,
 }
 
-/// What a client did with an answer.
+/// The result of [`Client::handle`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Handled {
-    /// An offer was accepted. [`Client::poll`] has the Request at once.
+pub enum ResponseOutcome {
+    /// An offer was accepted. The next [`Client::poll`] produces the Request immediately.
     Offered {
         /// Time since the Solicit was first sent.
-        after: Duration,
+        latency: Duration,
     },
-    /// Leases were given or extended.
+    /// Leases were assigned or extended.
     Bound {
         /// The kind of message that was answered.
-        by: MessageKind,
+        request: MessageKind,
         /// Time since that message was first sent.
-        after: Duration,
-        /// Time since the client began to wait: since its first Solicit, or since its first Renew.
+        latency: Duration,
+        /// Time since the client's first Solicit or first Renew.
         waited: Duration,
-        /// Leases that the client held, and that the server took back or does not know.
+        /// Previously held leases that the server revoked or did not recognise.
         lost: u32,
     },
-    /// The server knows none of the leases, or took all back. The client starts again.
+    /// The server revoked or did not recognise every lease. The client starts over.
     Lost {
         /// How many leases the client held.
         leases: u32,
         /// The kind of message that was answered.
-        by: MessageKind,
+        request: MessageKind,
         /// Time since that message was first sent.
-        after: Duration,
+        latency: Duration,
     },
     /// A Release was answered.
     Released {
         /// Time since the Release was first sent.
-        after: Duration,
+        latency: Duration,
     },
     /// The server refused with a status code. The client tries again.
-    Refused {
-        /// The status code.
-        status: u16,
-    },
-    /// Another answer to a message that has been answered already.
+    Refused { status: u16 },
+    /// A further response to a message that was already answered.
     Late,
-    /// Not an answer to anything that this client waits for.
-    Unasked,
-    /// An answer that no correct server gives. The client ignores it.
-    Wrong(Fault),
+    /// The response matches no outstanding transaction.
+    Unexpected,
+    /// The response violates the protocol and is ignored.
+    Invalid(Fault),
 }
 
 #[derive(Clone, Debug)]
@@ -156,11 +145,11 @@ pub struct Client {
     duid: ClientDuid,
     iaid: u32,
     phase: Phase,
-    /// The time at which [`Client::poll`] has something to do.
+    /// When [`Client::poll`] is next due.
     deadline: LocalTime,
     transaction: TransactionId,
     answered_transaction: Option<TransactionId>,
-    /// The message that waits for an answer. `None`: the message has yet to be sent for the first time.
+    /// Retransmission state of the outstanding message. `None` until its first transmission.
     retry: Option<Retransmission>,
     waiting_since: LocalTime,
     server: Vec<u8>,
@@ -170,13 +159,13 @@ pub struct Client {
 }
 
 impl Client {
-    /// A new client. It does nothing until it is started.
+    /// Creates an idle client.
     #[must_use]
     pub fn new(duid: ClientDuid, iaid: u32, behaviour: &Behaviour, seed: u64) -> Self {
         let kinds = [(behaviour.addresses, IaKind::Na), (behaviour.prefixes, IaKind::Pd)];
         let associations = kinds
             .into_iter()
-            .filter(|(wanted, _)| *wanted)
+            .filter(|(enabled, _)| *enabled)
             .map(|(_, kind)| Association { kind, leases: Vec::new() })
             .collect();
         Self {
@@ -195,13 +184,11 @@ impl Client {
         }
     }
 
-    /// The client's state.
     #[must_use]
     pub fn phase(&self) -> Phase {
         self.phase
     }
 
-    /// The client's DUID.
     #[must_use]
     pub fn duid(&self) -> &ClientDuid {
         &self.duid
@@ -213,16 +200,16 @@ impl Client {
         self.iaid
     }
 
-    /// When [`Client::poll`] must be called. `NEVER` if the client waits for nothing.
+    /// When to call [`Client::poll`] next, or `NEVER`.
     #[must_use]
     pub fn next_deadline(&self) -> LocalTime {
         self.deadline
     }
 
-    /// Since when the client has been waiting for new leases, or for their extension.
+    /// When the client started waiting for new leases or an extension.
     #[must_use]
     pub fn waiting_since(&self) -> Option<LocalTime> {
-        (self.phase.is_asking() && self.phase != Phase::Releasing).then_some(self.waiting_since)
+        (self.phase.is_waiting() && self.phase != Phase::Releasing).then_some(self.waiting_since)
     }
 
     /// The leases that the client holds. Expired ones are included until the next poll.
@@ -230,33 +217,33 @@ impl Client {
         self.associations.iter().flat_map(|ia| ia.leases.iter().map(|lease| (ia.kind, *lease)))
     }
 
-    /// Starts to look for leases, whatever the client was doing.
+    /// Starts soliciting, from any state.
     pub fn start(&mut self, now: LocalTime) {
-        self.begin(now, Phase::Soliciting);
+        self.enter(now, Phase::Soliciting);
         self.waiting_since = now;
     }
 
-    /// Starts to give the leases back. The client stops using them now.
+    /// Starts releasing the leases. The client stops using them immediately.
     pub fn release(&mut self, now: LocalTime) {
-        self.begin(now, Phase::Releasing);
+        self.enter(now, Phase::Releasing);
     }
 
-    /// Extends the leases now, whatever T1 and T2 say, as clients do after an outage: at their own server, or at any.
-    /// Does nothing unless the client is bound.
-    pub fn extend(&mut self, now: LocalTime, at_any_server: bool) {
+    /// Starts a Renew or Rebind regardless of T1 and T2, as clients do after an outage. Does nothing unless the
+    /// client is bound.
+    pub fn extend(&mut self, now: LocalTime, rebind: bool) {
         if self.phase == Phase::Bound {
             self.waiting_since = now;
-            self.begin(now, if at_any_server { Phase::Rebinding } else { Phase::Renewing });
+            self.enter(now, if rebind { Phase::Rebinding } else { Phase::Renewing });
         }
     }
 
-    fn begin(&mut self, now: LocalTime, phase: Phase) {
+    fn enter(&mut self, now: LocalTime, phase: Phase) {
         self.phase = phase;
         self.retry = None;
         self.deadline = now;
     }
 
-    fn rest(&mut self) {
+    fn reset(&mut self) {
         self.phase = Phase::Idle;
         self.retry = None;
         self.deadline = LocalTime::NEVER;
@@ -281,30 +268,31 @@ impl Client {
         z ^ (z >> 31)
     }
 
-    /// Does what is due, and writes the message to send, if there is one, into `out`.
+    /// Runs due timers and writes any message to send into `out`.
     ///
     /// # Errors
-    /// When the message does not fit into the writer's limit.
+    ///
+    /// Fails if the message exceeds the writer's limit.
     pub fn poll(
         &mut self,
         now: LocalTime,
         behaviour: &Behaviour,
         out: &mut Writer<'_>,
-    ) -> Result<Polled, EncodeError> {
-        let mut polled = Polled::default();
+    ) -> Result<PollOutcome, EncodeError> {
+        let mut polled = PollOutcome::default();
         if now < self.deadline {
             return Ok(polled);
         }
         self.advance(now, &mut polled);
         let Some(kind) = self.phase.message_kind() else { return Ok(polled) };
-        let again = match self.retry {
+        let is_retransmission = match self.retry {
             None => {
                 self.send_first(now, kind);
                 false
             }
             Some(mut retry) => {
                 let rand = Rand::new(self.rand());
-                if !retry.again(now, rand) {
+                if !retry.on_timeout(now, rand) {
                     self.give_up(now);
                     return Ok(polled);
                 }
@@ -314,12 +302,12 @@ impl Client {
         };
         self.deadline = self.wake_at();
         self.write(now, kind, behaviour, out)?;
-        polled.sent = Some(Sent { kind, again });
+        polled.sent = Some(Transmission { kind, is_retransmission });
         Ok(polled)
     }
 
-    /// Changes the state if T1, T2 or the end of leases has come.
-    fn advance(&mut self, now: LocalTime, polled: &mut Polled) {
+    /// Applies the state transitions for T1, T2 and lease expiry.
+    fn advance(&mut self, now: LocalTime, polled: &mut PollOutcome) {
         if !matches!(self.phase, Phase::Bound | Phase::Renewing | Phase::Rebinding) {
             return;
         }
@@ -332,9 +320,9 @@ impl Client {
             self.start(now);
         } else if self.phase == Phase::Bound {
             self.waiting_since = now;
-            self.begin(now, if now >= self.t2_at { Phase::Rebinding } else { Phase::Renewing });
+            self.enter(now, if now >= self.t2_at { Phase::Rebinding } else { Phase::Renewing });
         } else if self.phase == Phase::Renewing && now >= self.t2_at {
-            self.begin(now, Phase::Rebinding);
+            self.enter(now, Phase::Rebinding);
         }
     }
 
@@ -359,13 +347,13 @@ impl Client {
             // The client's wait still counts from its first Solicit.
             Phase::Requesting => {
                 self.drop_leases();
-                self.begin(now, Phase::Soliciting);
+                self.enter(now, Phase::Soliciting);
             }
-            _ => self.rest(),
+            _ => self.reset(),
         }
     }
 
-    /// When the client must act next, while it waits for an answer.
+    /// The next deadline while awaiting a response.
     fn wake_at(&self) -> LocalTime {
         let resend = self.retry.map_or(LocalTime::NEVER, |retry| retry.next_at());
         match self.phase {
@@ -395,21 +383,21 @@ impl Client {
             elapsed_centisecs: self.retry.map_or(0, |retry| retry.elapsed_centisecs(now)),
             rapid_commit: self.phase == Phase::Soliciting && behaviour.rapid_commit,
         };
-        let mut names = Vec::new();
+        let mut prefixes = Vec::new();
         let ranges: Vec<_> = self
             .associations
             .iter()
             .filter(|ia| self.phase != Phase::Releasing || !ia.leases.is_empty())
             .map(|ia| {
-                let start = names.len();
-                names.extend(ia.leases.iter().map(|lease| lease.prefix));
-                (ia.kind, start..names.len())
+                let start = prefixes.len();
+                prefixes.extend(ia.leases.iter().map(|lease| lease.prefix));
+                (ia.kind, start..prefixes.len())
             })
             .collect();
-        let ias = ranges.into_iter().map(|(kind, range)| IaToWrite {
+        let ias = ranges.into_iter().map(|(kind, range)| OutgoingIa {
             kind,
             iaid: self.iaid,
-            leases: &names[range],
+            leases: &prefixes[range],
         });
         write(out, &message, ias)
     }

@@ -1,9 +1,9 @@
-//! Runs all clients of a load on the packet thread: who starts when, and what is sent.
+//! Schedules the clients of a load run on the packet thread.
 //!
-//! It is a [`PacketHandler`] of the frontend's packet loop, which reads the clock, and receives and sends in batches.
-//! At most `in_flight` clients wait for an answer at a time.
+//! The generator is a [`PacketHandler`] for the frontend's packet loop, which provides the clock and batched I/O. At
+//! most `in_flight` clients await a response at a time.
 
-mod answers;
+mod responses;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::SocketAddrV6;
@@ -16,40 +16,46 @@ use leasehold_frontend::io::receive::Received;
 use leasehold_frontend::io::{Outbox, PacketHandler, ReplyPath, SendLimit, Waker};
 use leasehold_proto::time::LocalTime;
 
-use super::avalanche::{Avalanche, AvalancheReport, AvalancheTally, Part};
-use super::client::{Client, Phase, Polled};
-use super::judge::AnsweredLease;
+use super::avalanche::{Avalanche, AvalancheReport, AvalancheTally, Cohort};
+use super::client::{Client, Phase, PollOutcome};
 use super::message::{ClientDuid, MESSAGE_LEN_MAX};
 use super::oracle::{ClientNumber, Oracle};
 use super::plan::Plan;
 use super::stats::{Exchange, Progress, Snapshot, Stats};
+use super::validation::ReceivedLease;
 
-/// How many datagrams are sent in one turn. Then answers are read.
-const SENT_PER_TURN_MAX: usize = 256;
+/// Maximum datagrams sent per tick before responses are read.
+const SENT_PER_TICK_MAX: usize = 256;
 
-/// How far the generator may catch up if it falls behind the pace.
+/// Maximum backlog that the generator makes up after falling behind the target rate.
 const CATCH_UP_MAX: Duration = Duration::from_millis(100);
 
-/// How long clients may take to get the leases with which they return in an avalanche.
-const PREPARING_MAX: Duration = Duration::from_secs(300);
+/// Time limit for returning clients to obtain their leases before an avalanche.
+const WARM_UP_TIMEOUT: Duration = Duration::from_secs(300);
 
-/// The pause between the last of these leases and the avalanche.
-const SETTLING: Duration = Duration::from_secs(2);
+/// Pause between the warm-up and the avalanche.
+const SETTLE_TIME: Duration = Duration::from_secs(2);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Stage {
-    /// The run has yet to begin.
-    Fresh,
-    /// Clients of an avalanche get the leases with which they return. Ends when all have them, or at this time.
-    Preparing { until: LocalTime },
-    /// The servers have until this time to finish their work on these leases.
-    Settling { until: LocalTime },
-    /// Exchanges are begun until this time.
-    Running { until: LocalTime },
-    /// Leases are released and answers are awaited, until this time at the latest.
-    Ending { until: LocalTime },
-    /// The run has ended.
-    Over,
+    NotStarted,
+    /// An avalanche's returning clients obtain their leases. Ends early once all have them.
+    WarmingUp {
+        until: LocalTime,
+    },
+    /// The servers finish processing the warm-up leases.
+    Settling {
+        until: LocalTime,
+    },
+    /// The measurement period, during which exchanges are started.
+    Running {
+        until: LocalTime,
+    },
+    /// Releasing leases and waiting for outstanding responses.
+    Draining {
+        until: LocalTime,
+    },
+    Finished,
 }
 
 /// All clients of a run.
@@ -58,36 +64,36 @@ pub(super) struct Generator {
     pub(super) plan: Plan,
     pub(super) clients: Vec<Client>,
     pub(super) stats: Stats,
-    pub(super) began: LocalTime,
-    /// When the last exchange could begin. This is the end of the measurement.
+    pub(super) started: LocalTime,
+    /// The end of the measurement period.
     pub(super) ended: LocalTime,
-    /// Exchanges and new leases completed until then.
+    /// Exchanges and new leases completed by `ended`.
     pub(super) done_in_time: (u64, u64),
-    /// The longest waits of clients without an answer at that time: for a new lease, and for a renewal.
+    /// The longest outstanding waits at `ended`, for a new lease and for a renewal.
     pub(super) still_waiting: (Duration, Duration),
     paths: Vec<ReplyPath>,
-    /// For each client, when its timer is due. `NEVER` if none is set.
+    /// Each client's timer deadline, or `NEVER`.
     scheduled: Vec<LocalTime>,
-    /// The same, in the order in which they are due.
+    /// The same timers, ordered by deadline.
     timers: BTreeSet<(LocalTime, ClientNumber)>,
-    /// Clients that are ready to begin an exchange, in the order in which they became ready.
+    /// Queue of clients that are ready to start an exchange.
     ready: VecDeque<ClientNumber>,
     in_flight: u32,
     bound: u32,
     next_start: LocalTime,
-    /// The time between the starts of two exchanges. `None`: no limit.
+    /// Time between exchange starts. `None` means no rate limit.
     interval: Option<Duration>,
     in_flight_max: Option<u32>,
     stage: Stage,
     avalanche: Option<AvalancheTally>,
     oracle: Oracle,
-    /// Clients in the order in which they began to wait for a new lease or a renewal. Some have their answer already.
+    /// Clients waiting for a new lease or a renewal, oldest first. Answered entries are removed lazily.
     waiting_new: VecDeque<(LocalTime, ClientNumber)>,
     waiting_renewal: VecDeque<(LocalTime, ClientNumber)>,
     progress: Arc<Progress>,
     waker: Waker,
     message: Vec<u8>,
-    promises: Vec<AnsweredLease>,
+    promises: Vec<ReceivedLease>,
 }
 
 impl Generator {
@@ -95,7 +101,7 @@ impl Generator {
         let clients = (0..plan.clients)
             .map(|n| {
                 let seed = plan.seed ^ (u64::from(n) * 0x1_0000_0001);
-                Client::new(ClientDuid::new(plan.run(), n), n, &plan.behaviour, seed)
+                Client::new(ClientDuid::new(plan.run_number(), n), n, &plan.behaviour, seed)
             })
             .collect();
         Self {
@@ -105,7 +111,7 @@ impl Generator {
             ready: (0..plan.clients).collect(),
             clients,
             stats: Stats::new(),
-            began: LocalTime::ZERO,
+            started: LocalTime::ZERO,
             ended: LocalTime::ZERO,
             done_in_time: (0, 0),
             still_waiting: (Duration::ZERO, Duration::ZERO),
@@ -114,7 +120,7 @@ impl Generator {
             in_flight: 0,
             bound: 0,
             next_start: LocalTime::ZERO,
-            stage: Stage::Fresh,
+            stage: Stage::NotStarted,
             avalanche: None,
             oracle: Oracle::new(),
             waiting_new: VecDeque::new(),
@@ -127,13 +133,11 @@ impl Generator {
         }
     }
 
-    /// How many clients wait for an answer.
     pub(super) fn clients_waiting(&self) -> u64 {
         self.in_flight.into()
     }
 
-    /// The number of answers from each server.
-    pub(super) fn answers_by_server(&self) -> BTreeMap<SocketAddrV6, u64> {
+    pub(super) fn responses_by_server(&self) -> BTreeMap<SocketAddrV6, u64> {
         self.progress.shares.by_server()
     }
 
@@ -143,13 +147,13 @@ impl Generator {
     }
 
     /// Changes one client, and updates the counters, the queues and the timer that depend on its state.
-    fn change<T>(&mut self, number: ClientNumber, change: impl FnOnce(&mut Self) -> T) -> T {
+    fn update_client<T>(&mut self, number: ClientNumber, change: impl FnOnce(&mut Self) -> T) -> T {
         let index = number as usize;
         let before = self.clients[index].phase();
         let outcome = change(self);
         let client = &self.clients[index];
         let after = client.phase();
-        self.in_flight = self.in_flight + u32::from(after.is_asking()) - u32::from(before.is_asking());
+        self.in_flight = self.in_flight + u32::from(after.is_waiting()) - u32::from(before.is_waiting());
         self.bound = self.bound + u32::from(after == Phase::Bound) - u32::from(before == Phase::Bound);
         if before != after
             && let Some(since) = client.waiting_since()
@@ -164,9 +168,9 @@ impl Generator {
         outcome
     }
 
-    /// Sets a client's timer in place of the one before.
+    /// Sets or replaces a client's timer.
     fn schedule(&mut self, number: ClientNumber, at: LocalTime) {
-        // Nobody renews after the run, and a timer for each client would slow the generator.
+        // Skip renewal timers that fall after the run, because a timer per client would slow the generator.
         let is_needless = matches!(self.stage, Stage::Running { until } if at > until)
             && self.clients[number as usize].phase() == Phase::Bound;
         let at = if is_needless { LocalTime::NEVER } else { at };
@@ -177,29 +181,29 @@ impl Generator {
         }
     }
 
-    /// Lets a client do what is due, and sends its message to every server.
+    /// Polls a client and sends its message to every server.
     fn poll(&mut self, now: LocalTime, number: ClientNumber, out: &mut Outbox) {
-        let polled = self.change(number, |all| {
-            let client = &mut all.clients[number as usize];
-            let mut writer = Writer::new(&mut all.message, MESSAGE_LEN_MAX);
-            let mut polled = Polled::default();
-            let behaviour = &all.plan.behaviour;
-            let written = all.plan.target.wrap(number, &mut writer, |writer| {
+        let polled = self.update_client(number, |this| {
+            let client = &mut this.clients[number as usize];
+            let mut writer = Writer::new(&mut this.message, MESSAGE_LEN_MAX);
+            let mut polled = PollOutcome::default();
+            let behaviour = &this.plan.behaviour;
+            let written = this.plan.target.wrap(number, &mut writer, |writer| {
                 polled = client.poll(now, behaviour, writer)?;
                 Ok(())
             });
             if written.is_err() {
-                // A binding with many leases may not fit into a datagram. Then it is not sent, and its timers go on.
-                all.stats.discard("own_message_too_long");
+                // A binding with many leases may not fit in a datagram. Drop the message but keep the timers running.
+                this.stats.discard("own_message_too_long");
                 polled.sent = None;
             }
             polled
         });
         self.stats.expired += u64::from(polled.expired);
         let Some(sent) = polled.sent else { return };
-        if sent.again {
-            *self.stats.sent_again.entry(sent.kind.name()).or_default() += 1;
-            // The source address may be gone.
+        if sent.is_retransmission {
+            *self.stats.retransmissions.entry(sent.kind.name()).or_default() += 1;
+            // The cached source address may have been removed.
             self.paths.iter_mut().for_each(|path| path.source = None);
         }
         for path in &self.paths {
@@ -208,9 +212,9 @@ impl Generator {
         }
     }
 
-    /// Handles timers that have run out. Bound clients that have reached T1 join the queue; others act at once.
+    /// Fires due timers. Bound clients that have reached T1 are queued; others are polled immediately.
     fn fire_timers(&mut self, now: LocalTime, out: &mut Outbox) {
-        while out.len() < SENT_PER_TURN_MAX
+        while out.len() < SENT_PER_TICK_MAX
             && let Some((at, number)) = self.timers.first().copied()
             && at <= now
         {
@@ -227,33 +231,33 @@ impl Generator {
         }
     }
 
-    /// Begins exchanges of clients that are ready, as far as pace and limit allow.
-    fn begin_exchanges(&mut self, now: LocalTime, out: &mut Outbox) {
+    /// Starts exchanges for ready clients, within the rate and in-flight limits.
+    fn start_exchanges(&mut self, now: LocalTime, out: &mut Outbox) {
         if let Some(interval) = self.interval {
             // An avalanche must reach its full size, so it may catch up over its whole window.
             let catch_up_max = self.plan.avalanche.map_or(CATCH_UP_MAX, |avalanche| avalanche.window);
             self.next_start = self.next_start.max(now - catch_up_max.max(interval));
         }
-        while out.len() < SENT_PER_TURN_MAX && self.may_begin(now) {
+        while out.len() < SENT_PER_TICK_MAX && self.can_start(now) {
             let Some(number) = self.ready.pop_front() else { break };
             if let Some(interval) = self.interval {
                 self.next_start = self.next_start + interval;
             }
             match (self.clients[number as usize].phase(), self.stage) {
                 (Phase::Bound, Stage::Running { .. }) if self.avalanche.is_some() => {
-                    self.come_back(now, number, out);
+                    self.start_returning(now, number, out);
                 }
-                (Phase::Idle, Stage::Running { .. } | Stage::Preparing { .. }) => {
+                (Phase::Idle, Stage::Running { .. } | Stage::WarmingUp { .. }) => {
                     if let Some(tally) = &mut self.avalanche {
-                        tally.begin(now);
+                        tally.record_start(now);
                     }
-                    self.change(number, |all| all.clients[number as usize].start(now));
+                    self.update_client(number, |this| this.clients[number as usize].start(now));
                     self.poll(now, number, out);
                 }
                 (Phase::Bound, Stage::Running { .. }) if !self.plan.cycle => self.poll(now, number, out),
-                (Phase::Bound, Stage::Ending { .. }) if self.plan.release_at_end => {
-                    // The time for answers counts from the last Release, however many there are.
-                    self.stage = Stage::Ending { until: now.max(self.next_start) + self.plan.grace };
+                (Phase::Bound, Stage::Draining { .. }) if self.plan.release_at_end => {
+                    // The grace period runs from the last Release, however many there are.
+                    self.stage = Stage::Draining { until: now.max(self.next_start) + self.plan.grace };
                     self.release(now, number, out);
                 }
                 (Phase::Bound, _) => self.release(now, number, out),
@@ -262,63 +266,65 @@ impl Generator {
         }
     }
 
-    fn may_begin(&self, now: LocalTime) -> bool {
+    fn can_start(&self, now: LocalTime) -> bool {
         let paced = self.interval.is_none() || self.next_start <= now;
-        paced && self.in_flight_max.is_none_or(|most| self.in_flight < most)
+        paced && self.in_flight_max.is_none_or(|max| self.in_flight < max)
     }
 
-    /// A returning client of the avalanche extends its leases.
-    fn come_back(&mut self, now: LocalTime, number: ClientNumber, out: &mut Outbox) {
+    /// Starts the Renew or Rebind of a returning avalanche client.
+    fn start_returning(&mut self, now: LocalTime, number: ClientNumber, out: &mut Outbox) {
         let Some(tally) = &mut self.avalanche else { return };
-        tally.begin(now);
-        let at_any_server = tally.part(number) == Part::Rebind;
-        self.change(number, |all| all.clients[number as usize].extend(now, at_any_server));
+        tally.record_start(now);
+        let rebind = tally.cohort(number) == Cohort::Rebind;
+        self.update_client(number, |this| this.clients[number as usize].extend(now, rebind));
         self.poll(now, number, out);
     }
 
     fn release(&mut self, now: LocalTime, number: ClientNumber, out: &mut Outbox) {
         for (_, lease) in self.clients[number as usize].leases() {
-            self.oracle.released(number, lease.prefix);
+            self.oracle.record_release(number, lease.prefix);
         }
-        self.change(number, |all| all.clients[number as usize].release(now));
+        self.update_client(number, |this| this.clients[number as usize].release(now));
         self.poll(now, number, out);
     }
 
-    fn move_stage(&mut self, now: LocalTime) {
+    fn advance_stage(&mut self, now: LocalTime) {
         match self.stage {
-            Stage::Fresh => {
-                self.began = now;
+            Stage::NotStarted => {
+                self.started = now;
                 self.next_start = now;
                 self.stage = match &self.plan.avalanche {
                     None => Stage::Running { until: now + self.plan.duration },
                     Some(avalanche) => {
-                        self.ready.retain(|number| avalanche.part(*number) != Part::Solicit);
-                        Stage::Preparing { until: now + PREPARING_MAX }
+                        self.ready.retain(|number| avalanche.cohort(*number) != Cohort::Solicit);
+                        Stage::WarmingUp { until: now + WARM_UP_TIMEOUT }
                     }
                 };
             }
-            Stage::Preparing { until } if now >= until || self.is_told_to_stop() || self.is_idle() => {
+            Stage::WarmingUp { until } if now >= until || self.stop_requested() || self.is_idle() => {
                 self.ready.clear();
-                self.stage = Stage::Settling { until: now + SETTLING };
+                self.stage = Stage::Settling { until: now + SETTLE_TIME };
             }
-            Stage::Settling { until } if now >= until || self.is_told_to_stop() => self.start_avalanche(now),
-            Stage::Running { until } if now >= until || self.is_told_to_stop() || self.all_are_back() => {
+            Stage::Settling { until } if now >= until || self.stop_requested() => self.start_avalanche(now),
+            Stage::Running { until }
+                if now >= until || self.stop_requested() || self.is_avalanche_complete() =>
+            {
                 self.ended = now;
                 self.done_in_time = (self.stats.exchanges_done(), self.stats.new_lease.histogram.len());
-                self.still_waiting = self.waits(now);
-                self.stage = Stage::Ending { until: now + self.plan.grace };
+                self.still_waiting = self.longest_waits(now);
+                self.stage = Stage::Draining { until: now + self.plan.grace };
                 self.next_start = self.next_start.min(now);
                 self.ready.clear();
                 if self.plan.release_at_end || self.plan.cycle {
-                    // Clients that get no lease keep their places among those in flight.
-                    self.in_flight_max = self.in_flight_max.map(|most| most.saturating_add(self.in_flight));
+                    // Clients that get no lease stay in flight, so raise the limit by their number.
+                    self.in_flight_max = self.in_flight_max.map(|max| max.saturating_add(self.in_flight));
                     let bound =
                         self.clients.iter().zip(0..).filter(|(client, _)| client.phase() == Phase::Bound);
                     self.ready = bound.map(|(_, number)| number).collect();
                 }
             }
-            Stage::Ending { until } if now >= until || self.is_idle() => {
-                self.stage = Stage::Over;
+            Stage::Draining { until } if now >= until || self.is_idle() => {
+                self.stage = Stage::Finished;
                 self.progress.finished.store(true, Ordering::Release);
                 self.waker.stop();
             }
@@ -326,40 +332,39 @@ impl Generator {
         }
     }
 
-    fn is_told_to_stop(&self) -> bool {
+    fn stop_requested(&self) -> bool {
         self.progress.stop.load(Ordering::Relaxed)
     }
 
-    /// Whether no client waits for an answer, or is ready to begin.
     fn is_idle(&self) -> bool {
         self.ready.is_empty() && self.in_flight == 0
     }
 
-    fn all_are_back(&self) -> bool {
-        self.avalanche.as_ref().is_some_and(AvalancheTally::is_over)
+    fn is_avalanche_complete(&self) -> bool {
+        self.avalanche.as_ref().is_some_and(AvalancheTally::is_complete)
     }
 
     /// Starts the avalanche, and resets all counters.
     fn start_avalanche(&mut self, now: LocalTime) {
-        let Some(shape) = self.plan.avalanche else { return };
+        let Some(avalanche) = self.plan.avalanche else { return };
         // A client that could not get a lease beforehand counts as new.
-        let part = |(client, number): (&Client, ClientNumber)| match client.phase() {
-            Phase::Bound => shape.part(number),
-            _ => Part::Solicit,
+        let cohort = |(client, number): (&Client, ClientNumber)| match client.phase() {
+            Phase::Bound => avalanche.cohort(number),
+            _ => Cohort::Solicit,
         };
-        let parts = self.clients.iter().zip(0..).map(part).collect();
-        self.avalanche = Some(AvalancheTally::new(now, parts));
+        let cohorts = self.clients.iter().zip(0..).map(cohort).collect();
+        self.avalanche = Some(AvalancheTally::new(now, cohorts));
         self.ready = Avalanche::order(self.plan.clients, self.plan.seed).into();
-        self.interval = Some(interval(shape.rate_per_sec(self.plan.clients)));
+        self.interval = Some(interval(avalanche.rate_per_sec(self.plan.clients)));
         self.in_flight_max = None;
         self.stats = Stats::new();
-        self.progress.shares.forget();
-        (self.began, self.next_start) = (now, now);
+        self.progress.shares.reset();
+        (self.started, self.next_start) = (now, now);
         self.stage = Stage::Running { until: now + self.plan.duration };
     }
 
-    /// The longest time that a client has been waiting so far: for a new lease, and for a renewal.
-    fn waits(&mut self, now: LocalTime) -> (Duration, Duration) {
+    /// The longest current waits, for a new lease and for a renewal.
+    fn longest_waits(&mut self, now: LocalTime) -> (Duration, Duration) {
         let clients = &self.clients;
         let longest = |queue: &mut VecDeque<(LocalTime, ClientNumber)>, is_new: bool| {
             // Each entry is removed only once, so this is cheap on average.
@@ -376,19 +381,19 @@ impl Generator {
         (longest(&mut self.waiting_new, true), longest(&mut self.waiting_renewal, false))
     }
 
-    fn show(&mut self, now: LocalTime) {
-        let (waiting_new, waiting_renewal) = self.waits(now);
+    fn publish_progress(&mut self, now: LocalTime) {
+        let (waiting_new, waiting_renewal) = self.longest_waits(now);
         let stats = &self.stats;
         let done = |exchange: Exchange| stats.exchanges[exchange as usize].histogram.len();
-        let ms = |span: Duration| u64::try_from(span.as_millis()).unwrap_or(u64::MAX);
+        let ms = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
         let end = if self.ended > LocalTime::ZERO { self.ended } else { now };
         self.progress.show(&Snapshot {
-            elapsed_ms: ms(end.saturating_since(self.began)),
+            elapsed_ms: ms(end.saturating_since(self.started)),
             exchanges: stats.exchanges_done(),
             leases_given: stats.new_lease.histogram.len(),
             renewals_answered: stats.renewal.histogram.len(),
             releases_answered: done(Exchange::Release),
-            retransmissions: stats.sent_again.values().sum(),
+            retransmissions: stats.retransmissions.values().sum(),
             clients_bound: self.bound.into(),
             clients_waiting: self.in_flight.into(),
             waiting_new_lease_ms: ms(waiting_new),
@@ -398,32 +403,32 @@ impl Generator {
             leases_lost: stats.lost,
             leases_expired: stats.expired,
             refusals: stats.refused.values().sum(),
-            wrong_answers: stats.wrong.values().sum(),
-            double_promises: stats.double_promises,
+            wrong_answers: stats.faults.values().sum(),
+            double_promises: stats.duplicates,
         });
     }
 }
 
-/// The time between two starts at this rate.
 fn interval(rate_per_sec: f64) -> Duration {
     Duration::from_secs_f64(1.0 / rate_per_sec)
 }
 
 impl PacketHandler for Generator {
     fn handle(&mut self, now: LocalTime, packet: &Received<'_>, out: &mut Outbox) {
-        // Otherwise the kernel chooses the same source address anew for each message, in a tenth of the generator's time.
+        // Cache the source address. Having the kernel select it for every message costs a tenth of the generator's
+        // time.
         if let Some(path) = self.paths.iter_mut().find(|path| path.destination == packet.source) {
-            path.source =
-                Some(packet.destination).filter(|own| !own.is_unicast_link_local() && !own.is_multicast());
+            path.source = Some(packet.destination)
+                .filter(|local| !local.is_unicast_link_local() && !local.is_multicast());
         }
-        self.answer(now, packet.bytes, packet.source, out);
+        self.handle_response(now, packet.bytes, packet.source, out);
     }
 
-    fn turn(&mut self, now: LocalTime, out: &mut Outbox) {
-        self.move_stage(now);
+    fn tick(&mut self, now: LocalTime, out: &mut Outbox) {
+        self.advance_stage(now);
         self.fire_timers(now, out);
-        self.begin_exchanges(now, out);
-        self.show(now);
+        self.start_exchanges(now, out);
+        self.publish_progress(now);
     }
 
     fn send_limit(&self) -> SendLimit {
@@ -432,19 +437,19 @@ impl PacketHandler for Generator {
 
     fn next_deadline(&self) -> Option<LocalTime> {
         let timer = self.timers.first().map_or(LocalTime::NEVER, |(at, _)| *at);
-        let below_limit = self.in_flight_max.is_none_or(|most| self.in_flight < most);
+        let below_limit = self.in_flight_max.is_none_or(|max| self.in_flight < max);
         let start = match (self.ready.is_empty() || !below_limit, self.interval) {
             (true, _) => LocalTime::NEVER,
             (false, None) => LocalTime::ZERO,
             (false, Some(_)) => self.next_start,
         };
         let stage = match self.stage {
-            Stage::Fresh => LocalTime::ZERO,
-            Stage::Preparing { until }
+            Stage::NotStarted => LocalTime::ZERO,
+            Stage::WarmingUp { until }
             | Stage::Settling { until }
             | Stage::Running { until }
-            | Stage::Ending { until } => until,
-            Stage::Over => LocalTime::NEVER,
+            | Stage::Draining { until } => until,
+            Stage::Finished => LocalTime::NEVER,
         };
         Some(timer.min(start).min(stage))
     }

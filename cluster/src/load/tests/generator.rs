@@ -1,4 +1,4 @@
-//! The generator in simulated time, with a server that answers at once.
+//! Tests the generator in simulated time, against a server that responds instantly.
 
 use std::collections::VecDeque;
 use std::net::Ipv6Addr;
@@ -15,7 +15,7 @@ use crate::load::{Plan, Progress};
 const SERVER: &str = "[::1]:547";
 
 #[test]
-fn clients_that_renew_before_a_renew_would_be_repeated_keep_their_pace() {
+fn rate_holds_when_renew_interval_is_below_retransmission_timeout() {
     const CLIENTS: u32 = 20;
     let servers = vec![SERVER.parse().unwrap()];
     let mut plan = Plan::relayed(servers, "2001:db8::1".parse().unwrap(), CLIENTS);
@@ -29,12 +29,12 @@ fn clients_that_renew_before_a_renew_would_be_repeated_keep_their_pace() {
     let (mut now, end) = (LocalTime::from_millis(1000), LocalTime::from_millis(101_000));
     let mut out = Outbox::new();
     while now < end {
-        generator.turn(now, &mut out);
-        let mut answers: VecDeque<Vec<u8>> = VecDeque::new();
+        generator.tick(now, &mut out);
+        let mut responses: VecDeque<Vec<u8>> = VecDeque::new();
         loop {
-            answers.extend(out.iter().filter_map(|(message, _)| server.answer(message)));
+            responses.extend(out.iter().filter_map(|(message, _)| server.respond(message)));
             out.clear();
-            let Some(bytes) = answers.pop_front() else { break };
+            let Some(bytes) = responses.pop_front() else { break };
             let received = Received {
                 bytes: &bytes,
                 source: SERVER.parse().unwrap(),

@@ -17,8 +17,8 @@ struct Responder {
 }
 
 impl Responder {
-    /// Ignores every `deaf_to`-th datagram, and answers all others. 0 ignores none.
-    fn start(server: Server, deaf_to: u64) -> Self {
+    /// Drops every `drop_every`-th datagram and answers the rest. 0 drops none.
+    fn start(server: Server, drop_every: u64) -> Self {
         let socket = UdpSocket::bind((Ipv6Addr::LOCALHOST, 0)).unwrap();
         socket.set_read_timeout(Some(Duration::from_millis(20))).unwrap();
         let SocketAddr::V6(address) = socket.local_addr().unwrap() else { panic!("it was bound to IPv6") };
@@ -26,15 +26,15 @@ impl Responder {
         let stopped = Arc::clone(&stop);
         let thread = std::thread::spawn(move || {
             let mut buffer = [0; 2048];
-            let mut heard = 0u64;
+            let mut received = 0u64;
             while !stopped.load(Ordering::Relaxed) {
                 let Ok((len, from)) = socket.recv_from(&mut buffer) else { continue };
-                heard += 1;
-                if deaf_to > 0 && heard.is_multiple_of(deaf_to) {
+                received += 1;
+                if drop_every > 0 && received.is_multiple_of(drop_every) {
                     continue;
                 }
-                if let Some(answer) = server.answer(&buffer[..len]) {
-                    socket.send_to(&answer, from).unwrap();
+                if let Some(response) = server.respond(&buffer[..len]) {
+                    socket.send_to(&response, from).unwrap();
                 }
             }
         });
@@ -60,10 +60,10 @@ fn plan(servers: &[&Responder], clients: u32) -> Plan {
     plan
 }
 
-/// Runs until `enough` returns `true`, then ends the run early.
-fn run(plan: Plan, enough: impl Fn(&crate::load::Snapshot) -> bool) -> Outcome {
+/// Runs until `is_done` returns `true`, then ends the run early.
+fn run(plan: Plan, is_done: impl Fn(&crate::load::Snapshot) -> bool) -> Outcome {
     let run = Run::start(plan).unwrap();
-    while !enough(&run.snapshot()) && !run.is_finished() {
+    while !is_done(&run.snapshot()) && !run.is_finished() {
         std::thread::sleep(Duration::from_millis(2));
     }
     run.finish_early();
@@ -71,7 +71,7 @@ fn run(plan: Plan, enough: impl Fn(&crate::load::Snapshot) -> bool) -> Outcome {
 }
 
 #[test]
-fn every_client_gets_its_leases_and_gives_them_back() {
+fn every_client_obtains_and_releases_its_leases() {
     let responder = Responder::start(Server::new(Quirk::None), 0);
     let outcome =
         run(Plan { release_at_end: true, grace: Duration::from_secs(30), ..plan(&[&responder], 500) }, |s| {
@@ -86,7 +86,7 @@ fn every_client_gets_its_leases_and_gives_them_back() {
 }
 
 #[test]
-fn all_leases_are_given_back_though_that_takes_longer_than_the_grace() {
+fn final_releases_may_outlast_the_grace_period() {
     let responder = Responder::start(Server::new(Quirk::None), 0);
     let (rate_per_sec, grace) = (Some(20.0), Duration::from_secs(1));
     let plan = Plan { release_at_end: true, rate_per_sec, grace, ..plan(&[&responder], 40) };
@@ -95,7 +95,7 @@ fn all_leases_are_given_back_though_that_takes_longer_than_the_grace() {
 }
 
 #[test]
-fn leases_held_at_the_end_are_told() {
+fn reports_leases_held_at_the_end() {
     let responder = Responder::start(Server { rapid_commit: true, ..Server::new(Quirk::None) }, 0);
     let mut plan = plan(&[&responder], 20);
     plan.behaviour.rapid_commit = true;
@@ -107,7 +107,7 @@ fn leases_held_at_the_end_are_told() {
 }
 
 #[test]
-fn two_servers_both_answer_and_no_harm_is_done() {
+fn responses_from_two_servers_are_tolerated() {
     let servers =
         [Responder::start(Server::new(Quirk::None), 0), Responder::start(Server::new(Quirk::None), 0)];
     let plan = plan(&[&servers[0], &servers[1]], 50);
@@ -117,18 +117,18 @@ fn two_servers_both_answer_and_no_harm_is_done() {
 }
 
 #[test]
-fn answers_are_counted_for_the_server_that_gave_them() {
+fn responses_are_counted_per_server() {
     let servers =
         [Responder::start(Server::new(Quirk::None), 0), Responder::start(Server::new(Quirk::None), 1)];
     let plan = plan(&[&servers[0], &servers[1]], 50);
     let report = run(plan, |s| s.clients_bound == 50).report;
-    let of = |server: &Responder| report.answers_by_server[&server.address.to_string()];
-    assert_eq!((of(&servers[0]), of(&servers[1])), (report.exchanges, 0), "{report}");
+    let count_for = |server: &Responder| report.answers_by_server[&server.address.to_string()];
+    assert_eq!((count_for(&servers[0]), count_for(&servers[1])), (report.exchanges, 0), "{report}");
     assert!(report.exchanges >= 100, "{report}");
 }
 
 #[test]
-fn renewals_go_on_and_lost_datagrams_are_sent_again() {
+fn renewals_continue_and_lost_datagrams_are_retransmitted() {
     let responder = Responder::start(Server::new(Quirk::None), 101);
     let mut plan = plan(&[&responder], 100);
     plan.behaviour.renew_after = Some(Duration::ZERO);
@@ -141,7 +141,7 @@ fn renewals_go_on_and_lost_datagrams_are_sent_again() {
 }
 
 #[test]
-fn who_renews_when_due_does_not_wait_for_newcomers() {
+fn due_renewals_do_not_queue_behind_new_clients() {
     let responder = Responder::start(Server::new(Quirk::None), 0);
     let mut plan = plan(&[&responder], 10_000);
     plan.behaviour.renew_after = Some(Duration::from_millis(100));
@@ -152,7 +152,7 @@ fn who_renews_when_due_does_not_wait_for_newcomers() {
 
 #[test]
 fn one_address_for_two_clients_is_a_failure() {
-    let responder = Responder::start(Server::new(Quirk::OneForAll), 0);
+    let responder = Responder::start(Server::new(Quirk::SameLease), 0);
     let report = run(plan(&[&responder], 2), |s| s.double_promises > 0).report;
     assert!(!report.passed);
     assert!(report.double_examples[0].contains("while client"), "{report}");
@@ -162,7 +162,7 @@ fn one_address_for_two_clients_is_a_failure() {
 }
 
 #[test]
-fn wrong_answers_are_a_failure() {
+fn invalid_responses_fail_the_run() {
     let responder = Responder::start(Server::new(Quirk::Timers), 0);
     let report = run(plan(&[&responder], 1), |s| s.wrong_answers > 0).report;
     assert!(!report.passed);
@@ -178,32 +178,35 @@ fn a_cycle_gives_each_client_many_leases() {
 }
 
 #[test]
-fn an_avalanche_begins_with_those_that_hold_leases_and_ends_when_all_are_bound() {
+fn avalanche_warms_up_returning_clients_and_ends_when_all_are_bound() {
     const CLIENTS: u32 = 400;
     let responder = Responder::start(Server::new(Quirk::None), 0);
-    let shape =
+    let config =
         Avalanche { window: Duration::from_millis(100), returning_percent: 50, rebinding_percent: 50 };
-    let report = run(Plan { avalanche: Some(shape), ..plan(&[&responder], CLIENTS) }, |_| false).report;
+    let report = run(Plan { avalanche: Some(config), ..plan(&[&responder], CLIENTS) }, |_| false).report;
     assert!(report.passed, "{report}");
     let avalanche = report.avalanche.as_ref().unwrap();
     assert_eq!((avalanche.unbound, avalanche.bound_after.count), (0, CLIENTS.into()), "{report}");
     let counts: Vec<_> =
-        avalanche.by_part.values().map(|part| (part.clients, part.bound_after.count)).collect();
+        avalanche.by_part.values().map(|cohort| (cohort.clients, cohort.bound_after.count)).collect();
     assert_eq!(counts, [(100, 100), (100, 100), (200, 200)], "by name: rebind, renew, solicit");
-    // The report leaves out the leases that returning clients got beforehand.
+    // The report excludes the warm-up leases.
     assert_eq!((report.leases_given, report.renewals_answered), (200, 200), "{report}");
     assert_eq!(report.latency["rebind_reply"].count, 100);
     assert!(report.to_string().contains("avalanche: all clients started within"));
 }
 
 #[test]
-fn in_an_avalanche_lost_messages_are_sent_again_until_all_are_bound() {
+fn avalanche_retransmits_until_all_are_bound() {
     let responder = Responder::start(Server::new(Quirk::None), 7);
-    let shape = Avalanche { window: Duration::from_millis(100), returning_percent: 0, rebinding_percent: 0 };
-    let report = run(Plan { avalanche: Some(shape), ..plan(&[&responder], 100) }, |_| false).report;
+    let config = Avalanche { window: Duration::from_millis(100), returning_percent: 0, rebinding_percent: 0 };
+    let report = run(Plan { avalanche: Some(config), ..plan(&[&responder], 100) }, |_| false).report;
     let avalanche = report.avalanche.as_ref().unwrap();
     assert!(report.passed && avalanche.unbound == 0, "{report}");
     assert!(report.retransmissions["solicit"] > 0, "{report}");
-    assert!(avalanche.bound_after.max_us >= 900_000, "a lost Solicit is sent again after a second: {report}");
+    assert!(
+        avalanche.bound_after.max_us >= 900_000,
+        "a lost Solicit is retransmitted after a second: {report}"
+    );
     assert_eq!(report.double_promises, 0);
 }

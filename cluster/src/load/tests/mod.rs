@@ -1,4 +1,4 @@
-//! The client against a small test server, first step by step, then over loopback.
+//! Tests the load generator against a small test server, step by step and over loopback.
 
 mod client;
 mod generator;

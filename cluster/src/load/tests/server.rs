@@ -1,21 +1,21 @@
-//! A small DHCPv6 server without sockets. It answers correctly, or with one chosen error.
+//! A minimal DHCPv6 server without sockets, which can inject one kind of fault.
 
 use leasehold_frontend::codec::encode::{EncodeError, Writer};
 use leasehold_frontend::codec::ia::{IaKind, LeaseTimes, Timers};
 use leasehold_frontend::codec::message::{ClientMessage, MessageKind};
 use leasehold_frontend::codec::wire::{msg, opt, status};
 use leasehold_frontend::codec::{decode, encode_relay_reply};
-use leasehold_proto::words::Prefix;
+use leasehold_proto::types::Prefix;
 
-/// The error that the server makes, or the way in which it refuses.
+/// The fault or refusal to inject.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Quirk {
     None,
     /// Every client gets the same lease.
-    OneForAll,
-    /// Each Reply has another Server Identifier.
+    SameLease,
+    /// Replies carry a different Server Identifier.
     OtherServer,
-    /// IAs are left out.
+    /// IAs are omitted.
     NoIas,
     /// T1 is above T2.
     Timers,
@@ -24,8 +24,8 @@ pub(super) enum Quirk {
     /// Renews are answered with NoBinding.
     NoBinding,
     /// There are no free leases.
-    Dry,
-    /// The Client Identifier is left out.
+    Exhausted,
+    /// The Client Identifier is omitted.
     NoClientId,
 }
 
@@ -43,25 +43,24 @@ impl Server {
         Self { quirk, valid_secs: 1000, rapid_commit: false }
     }
 
-    /// The answer to a datagram.
-    pub(super) fn answer(&self, datagram: &[u8]) -> Option<Vec<u8>> {
-        let decoded = decode(datagram).expect("clients send sound messages");
-        let mut octets = Vec::new();
-        let mut out = Writer::new(&mut octets, 1232);
+    pub(super) fn respond(&self, datagram: &[u8]) -> Option<Vec<u8>> {
+        let decoded = decode(datagram).expect("client messages are valid");
+        let mut bytes = Vec::new();
+        let mut out = Writer::new(&mut bytes, 1232);
         let message = &decoded.message;
         match &decoded.relay {
             None => self.write(message, &mut out),
             Some(chain) => encode_relay_reply(chain, &mut out, |out| self.write(message, out)),
         }
-        .expect("answers fit");
-        Some(octets)
+        .expect("the response fits");
+        Some(bytes)
     }
 
     fn write(&self, message: &ClientMessage<'_>, out: &mut Writer<'_>) -> Result<(), EncodeError> {
-        let client = message.client_id.expect("clients name themselves");
-        let [.., a, b, c, d] = *client else { panic!("a DUID is longer") };
+        let client = message.client_id.expect("clients send a Client Identifier");
+        let [.., a, b, c, d] = *client else { panic!("DUID too short") };
         let number = match self.quirk {
-            Quirk::OneForAll => 0,
+            Quirk::SameLease => 0,
             _ => u32::from_be_bytes([a, b, c, d]),
         };
         let rapid = message.rapid_commit && self.rapid_commit;
@@ -85,7 +84,7 @@ impl Server {
         for ia in &message.ias {
             let t1_secs = if self.quirk == Quirk::Timers { 900 } else { self.valid_secs / 2 };
             out.begin_ia(ia.kind, ia.iaid, Timers { t1_secs, t2_secs: self.valid_secs * 8 / 10 })?;
-            if self.quirk == Quirk::Dry {
+            if self.quirk == Quirk::Exhausted {
                 out.status_code(status::NO_ADDRS_AVAIL, "none left")?;
             } else if extends && self.quirk == Quirk::NoBinding {
                 out.status_code(status::NO_BINDING, "who are you?")?;

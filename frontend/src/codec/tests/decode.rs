@@ -1,24 +1,24 @@
-//! Rules of reading client messages, one test each, and the whole validation table.
+//! Decoding and validation of client messages.
 
-use super::super::told::ITEMS_MAX;
+use super::super::client_info::ITEMS_MAX;
 use super::super::wire::{IAS_MAX, OPTIONS_MAX, msg, opt};
 use super::super::{Discard, IaKind, MessageKind, decode, validate};
 use super::*;
 
-fn client(bytes: &[u8]) -> super::super::ClientMessage<'_> {
+fn decode_direct(bytes: &[u8]) -> super::super::ClientMessage<'_> {
     let decoded = decode(bytes).unwrap();
     assert!(decoded.relay.is_none(), "a direct message");
     decoded.message
 }
 
-fn discarded(bytes: &[u8]) -> Discard {
+fn discard_reason(bytes: &[u8]) -> Discard {
     decode(bytes).map(|_| ()).unwrap_err()
 }
 
 #[test]
-fn a_rich_solicit_is_read_once_into_its_fields() {
+fn decodes_all_solicit_fields() {
     let bytes = rich_solicit();
-    let message = client(&bytes);
+    let message = decode_direct(&bytes);
     assert_eq!(message.kind, MessageKind::Solicit);
     assert_eq!(message.transaction_id, XID);
     assert_eq!(message.client_id, Some(CLIENT_DUID));
@@ -43,12 +43,12 @@ fn a_rich_solicit_is_read_once_into_its_fields() {
 }
 
 #[test]
-fn sv_106_duid_is_opaque_and_3_to_130_octets() {
-    for (len, sound) in [(0, false), (2, false), (3, true), (130, true), (131, false), (500, false)] {
+fn sv_106_duid_is_opaque_and_3_to_130_bytes() {
+    for (len, valid) in [(0, false), (2, false), (3, true), (130, true), (131, false), (500, false)] {
         for code in [opt::CLIENT_ID, opt::SERVER_ID] {
             let bytes = message_of(msg::RENEW, &[tlv(code, &vec![0xff; len])]);
             let outcome = decode(&bytes).map(|_| ());
-            assert_eq!(outcome, if sound { Ok(()) } else { Err(Discard::BadDuidLength) }, "{code} {len}");
+            assert_eq!(outcome, if valid { Ok(()) } else { Err(Discard::BadDuidLength) }, "{code} {len}");
         }
     }
 }
@@ -56,14 +56,14 @@ fn sv_106_duid_is_opaque_and_3_to_130_octets() {
 #[test]
 fn sv_107_one_iaid_may_name_an_ia_na_and_an_ia_pd() {
     let bytes = message_of(msg::SOLICIT, &[ia(IaKind::Na, 5, &[]), ia(IaKind::Pd, 5, &[])]);
-    let message = client(&bytes);
+    let message = decode_direct(&bytes);
     assert_eq!((message.ias.len(), message.repeated_iaids), (2, 0));
 }
 
 #[test]
 fn sv_108_unknown_options_are_ignored_and_unknown_messages_dropped() {
     let bytes = message_of(msg::SOLICIT, &[tlv(0, &[]), tlv(40_000, &[1]), tlv(opt::CLIENT_ID, CLIENT_DUID)]);
-    assert_eq!(client(&bytes).client_id, Some(CLIENT_DUID));
+    assert_eq!(decode_direct(&bytes).client_id, Some(CLIENT_DUID));
     for kind in 0..=u8::MAX {
         let outcome = decode(&message_of(kind, &[])).map(|_| ());
         let expected = match kind {
@@ -95,7 +95,7 @@ fn sv_109_first_instance_of_a_singleton_counts() {
             tlv(opt::USER_CLASS, &[0, 0]),
         ],
     );
-    let message = client(&bytes);
+    let message = decode_direct(&bytes);
     assert_eq!(message.client_id, Some(CLIENT_DUID));
     assert_eq!(message.oro.iter().collect::<Vec<_>>(), [23]);
     assert_eq!(message.elapsed_centisecs, 1);
@@ -108,17 +108,17 @@ fn sv_110_first_ia_of_an_iaid_counts() {
         msg::SOLICIT,
         &[ia(IaKind::Na, 7, &[ia_addr(1)]), ia(IaKind::Na, 7, &[ia_addr(2)]), ia(IaKind::Na, 8, &[])],
     );
-    let message = client(&bytes);
+    let message = decode_direct(&bytes);
     assert_eq!(message.ias.iter().map(|ia| ia.iaid).collect::<Vec<_>>(), [7, 8]);
     assert_eq!(message.ias[0].leases().next().unwrap().bits, 1);
     assert_eq!(message.repeated_iaids, 1);
 }
 
 #[test]
-fn sv_111_a_message_cut_inside_an_option_that_is_read_is_dropped() {
+fn sv_111_truncated_known_option_drops_message() {
     let whole = rich_solicit();
     let boundaries: Vec<usize> = {
-        let message = client(&whole);
+        let message = decode_direct(&whole);
         let mut at = 4;
         let ends = message.options.iter().map(|option| {
             at += 4 + option.data.len();
@@ -126,33 +126,36 @@ fn sv_111_a_message_cut_inside_an_option_that_is_read_is_dropped() {
         });
         std::iter::once(4).chain(ends).collect()
     };
-    const UNREAD: u16 = 0xfff0;
+    const UNKNOWN: u16 = 0xfff0;
     for len in 0..=whole.len() {
         let outcome = decode(&whole[..len]).map(|_| ());
-        let begun = boundaries.iter().rfind(|start| **start <= len).map(|start| &whole[*start..len]);
-        let expected = match begun {
+        let partial_option = boundaries.iter().rfind(|start| **start <= len).map(|start| &whole[*start..len]);
+        let expected = match partial_option {
             None => Err(Discard::TruncatedHeader),
-            Some([a, b, _, _, ..]) if u16::from_be_bytes([*a, *b]) != UNREAD => Err(Discard::TruncatedOption),
+            Some([a, b, _, _, ..]) if u16::from_be_bytes([*a, *b]) != UNKNOWN => {
+                Err(Discard::TruncatedOption)
+            }
             Some(_) => Ok(()),
         };
         assert_eq!(outcome, expected, "cut at {len} of {}", whole.len());
     }
 }
 
-/// Dhcpcd 10.0.2 leaves up to three octets after its last option, later versions some twenty of old memory.
+/// dhcpcd 10.0.2 sends up to three bytes after its last option. Later versions send about twenty bytes of stale
+/// memory.
 #[test]
-fn sv_111_what_follows_the_last_whole_option_and_is_none_is_ignored() {
-    let sound = message_of(msg::REQUEST, &[tlv(opt::CLIENT_ID, CLIENT_DUID), ia(IaKind::Na, 7, &[])]);
+fn sv_111_trailing_garbage_is_ignored() {
+    let valid = message_of(msg::REQUEST, &[tlv(opt::CLIENT_ID, CLIENT_DUID), ia(IaKind::Na, 7, &[])]);
     for tail in [&[0][..], &[0, 3], &[0, 0, 0], &[0x20, 0x5b, 0x8c, 0x55, 0x55, 0x55, 0, 0], &[0; 7]] {
-        let bytes = [&sound, tail].concat();
-        let message = client(&bytes);
+        let bytes = [&valid, tail].concat();
+        let message = decode_direct(&bytes);
         assert_eq!((message.client_id, message.ias.len()), (Some(CLIENT_DUID), 1), "{tail:?}");
         let whole = message.options.iter().filter(|option| option.code != 0).count();
         assert_eq!(whole, 2, "{tail:?}");
     }
 }
 
-/// Which lengths of zero-filled data an option of a client message may have: by its definition, if it is used here.
+/// Whether `len` zero bytes are valid data for this option in a client message. Unused options accept any length.
 fn length_is_legal(code: u16, len: usize) -> bool {
     match code {
         1 | 2 => (3..=130).contains(&len),
@@ -173,7 +176,7 @@ fn sv_111_every_option_with_every_length_up_to_140() {
     for code in 0..=150u16 {
         for len in 0..=140usize {
             let bytes = message_of(msg::SOLICIT, &[tlv(code, &vec![0; len])]);
-            assert_eq!(decode(&bytes).is_ok(), length_is_legal(code, len), "option {code} of {len} octets");
+            assert_eq!(decode(&bytes).is_ok(), length_is_legal(code, len), "option {code} of {len} bytes");
         }
     }
 }
@@ -182,21 +185,21 @@ fn sv_111_every_option_with_every_length_up_to_140() {
 fn sv_111_lease_options_too_short_or_running_past_their_ia() {
     for len in 0..24 {
         let bytes = message_of(msg::SOLICIT, &[ia(IaKind::Na, 1, &[tlv(opt::IA_ADDR, &vec![0; len])])]);
-        assert_eq!(discarded(&bytes), Discard::BadOptionLength, "{len}");
+        assert_eq!(discard_reason(&bytes), Discard::BadOptionLength, "{len}");
     }
     for len in 0..25 {
         let bytes = message_of(msg::SOLICIT, &[ia(IaKind::Pd, 1, &[tlv(opt::IA_PREFIX, &vec![0; len])])]);
-        assert_eq!(discarded(&bytes), Discard::BadOptionLength, "{len}");
+        assert_eq!(discard_reason(&bytes), Discard::BadOptionLength, "{len}");
     }
-    // The inner option says 25 octets where its IA has 24 left, though the message goes on.
-    let mut lying = ia_addr(1);
-    lying[3] = 25;
-    let bytes = message_of(msg::SOLICIT, &[ia(IaKind::Na, 1, &[lying]), tlv(0xfff0, &[0; 8])]);
-    assert_eq!(discarded(&bytes), Discard::TruncatedOption);
+    // The inner option claims 25 bytes, but only 24 remain in its IA, although the message continues.
+    let mut overlong = ia_addr(1);
+    overlong[3] = 25;
+    let bytes = message_of(msg::SOLICIT, &[ia(IaKind::Na, 1, &[overlong]), tlv(0xfff0, &[0; 8])]);
+    assert_eq!(discard_reason(&bytes), Discard::TruncatedOption);
     // The same one level further down, inside the lease.
     let lease = tlv(opt::IA_ADDR, &[&[0; 24][..], &[0, 13, 0, 9, 0, 0]].concat());
     let bytes = message_of(msg::SOLICIT, &[ia(IaKind::Na, 1, &[lease])]);
-    assert_eq!(discarded(&bytes), Discard::TruncatedOption);
+    assert_eq!(discard_reason(&bytes), Discard::TruncatedOption);
 }
 
 #[test]
@@ -204,10 +207,10 @@ fn pd_02_prefix_length_is_at_most_128_and_host_bits_are_cleared() {
     for len_bits in 0..=u8::MAX {
         let bytes = message_of(msg::SOLICIT, &[ia(IaKind::Pd, 1, &[ia_prefix(u128::MAX, len_bits)])]);
         if len_bits > 128 {
-            assert_eq!(discarded(&bytes), Discard::BadPrefixLength, "{len_bits}");
+            assert_eq!(discard_reason(&bytes), Discard::BadPrefixLength, "{len_bits}");
             continue;
         }
-        let lease = client(&bytes).ias[0].leases().next().unwrap();
+        let lease = decode_direct(&bytes).ias[0].leases().next().unwrap();
         assert_eq!(lease.len_bits, len_bits);
         assert_eq!(lease.bits.leading_ones(), u32::from(len_bits));
         assert_eq!(lease.bits.count_ones(), u32::from(len_bits));
@@ -215,7 +218,7 @@ fn pd_02_prefix_length_is_at_most_128_and_host_bits_are_cleared() {
 }
 
 #[test]
-fn op_01_misplaced_options_are_passed_over() {
+fn op_01_misplaced_options_are_skipped() {
     let bytes = message_of(
         msg::REQUEST,
         &[
@@ -225,7 +228,7 @@ fn op_01_misplaced_options_are_passed_over() {
             ia(IaKind::Na, 1, &[ia_prefix(PREFIX, 200), ia(IaKind::Na, 2, &[ia_addr(3)]), ia_addr(4)]),
         ],
     );
-    let message = client(&bytes);
+    let message = decode_direct(&bytes);
     assert_eq!(message.ias.len(), 1);
     assert_eq!(message.ias[0].leases().map(|l| l.bits).collect::<Vec<_>>(), [4]);
 }
@@ -236,33 +239,35 @@ fn v_01_ia_ta_and_server_unicast_are_ignored_whatever_they_hold() {
         msg::INFORMATION_REQUEST,
         &[tlv(opt::IA_TA, &[1]), tlv(opt::SERVER_UNICAST, &[]), tlv(opt::IA_TA, &[0; 9])],
     );
-    let message = client(&bytes);
+    let message = decode_direct(&bytes);
     assert!(message.ias.is_empty());
     assert_eq!(validate(&message), Ok(()));
 }
 
 #[test]
-fn sec_06_options_per_datagram_are_bounded_wherever_they_stand() {
+fn sec_06_option_limit_includes_nested_options() {
     let many = |count: u16| vec![tlv(0xfff0, &[]); usize::from(count)];
     assert!(decode(&message_of(msg::SOLICIT, &many(OPTIONS_MAX))).is_ok());
-    assert_eq!(discarded(&message_of(msg::SOLICIT, &many(OPTIONS_MAX + 1))), Discard::TooManyOptions);
+    assert_eq!(discard_reason(&message_of(msg::SOLICIT, &many(OPTIONS_MAX + 1))), Discard::TooManyOptions);
     let in_ia = message_of(msg::SOLICIT, &[ia(IaKind::Na, 1, &many(OPTIONS_MAX))]);
-    assert_eq!(discarded(&in_ia), Discard::TooManyOptions);
+    assert_eq!(discard_reason(&in_ia), Discard::TooManyOptions);
 }
 
 /// User Class, Vendor Class and architectures, well formed and malformed in each way.
 #[test]
-fn sv_108_malformed_options_that_nobody_needs_count_as_absent() {
-    let of =
+fn sv_108_malformed_optional_options_count_as_absent() {
+    let with_option =
         |code, data: &[u8]| message_of(msg::SOLICIT, &[tlv(opt::CLIENT_ID, CLIENT_DUID), tlv(code, data)]);
-    let user_class = |data: &[u8]| client(&of(opt::USER_CLASS, data)).has_user_class(|item| item == b"ab");
+    let user_class =
+        |data: &[u8]| decode_direct(&with_option(opt::USER_CLASS, data)).has_user_class(|item| item == b"ab");
     assert!(user_class(b"\0\x01x\0\x02ab"));
     for data in [&b""[..], b"ab", b"\0\x02ab\0", b"\0\x02ab\0\x09x", b"\0\x02ab\xff"] {
         assert!(!user_class(data), "{data:?}");
     }
     let vendor_class = |data: &[u8]| {
-        let bytes = of(opt::VENDOR_CLASS, data);
-        client(&bytes).has_vendor_class(|enterprise, item| *enterprise == [0, 0, 0, 9] && item == b"ab")
+        let bytes = with_option(opt::VENDOR_CLASS, data);
+        decode_direct(&bytes)
+            .has_vendor_class(|enterprise, item| *enterprise == [0, 0, 0, 9] && item == b"ab")
     };
     assert!(vendor_class(b"\0\0\0\x09\0\x02ab"));
     for data in [&b""[..], b"\0\0\x09", b"\0\0\0\x09\0\x02ab\0", b"\0\0\0\x09\0\x02ab\0\x09x"] {
@@ -270,19 +275,23 @@ fn sv_108_malformed_options_that_nobody_needs_count_as_absent() {
     }
     // A malformed one does not hide another.
     let both = [tlv(opt::VENDOR_CLASS, b"\0\0"), tlv(opt::VENDOR_CLASS, b"\0\0\0\x09\0\x02ab")];
-    assert!(client(&message_of(msg::SOLICIT, &both)).has_vendor_class(|_, item| item == b"ab"));
-    assert_eq!(client(&of(opt::CLIENT_ARCH_TYPE, &[0, 7, 0, 9])).architectures(), [[0, 7], [0, 9]]);
-    assert!(client(&of(opt::CLIENT_ARCH_TYPE, &[0, 7, 0])).architectures().is_empty());
+    assert!(decode_direct(&message_of(msg::SOLICIT, &both)).has_vendor_class(|_, item| item == b"ab"));
+    assert_eq!(
+        decode_direct(&with_option(opt::CLIENT_ARCH_TYPE, &[0, 7, 0, 9])).architectures(),
+        [[0, 7], [0, 9]]
+    );
+    assert!(decode_direct(&with_option(opt::CLIENT_ARCH_TYPE, &[0, 7, 0])).architectures().is_empty());
     for data in [&[][..], &[0, 0], &[0, 0, 9, 191, 0, 1, 0, 9, 1]] {
-        assert_eq!(client(&of(opt::VENDOR_OPTS, data)).client_id, Some(CLIENT_DUID));
+        assert_eq!(decode_direct(&with_option(opt::VENDOR_OPTS, data)).client_id, Some(CLIENT_DUID));
     }
 }
 
 #[test]
-fn sec_06_items_looked_at_are_bounded() {
+fn sec_06_class_items_are_bounded() {
     let items = |count: usize| {
         let data = [b"\0\x02ab".as_slice(), &vec![0; 2 * (count - 1)]].concat();
-        client(&message_of(msg::SOLICIT, &[tlv(opt::USER_CLASS, &data)])).has_user_class(|item| item == b"ab")
+        decode_direct(&message_of(msg::SOLICIT, &[tlv(opt::USER_CLASS, &data)]))
+            .has_user_class(|item| item == b"ab")
     };
     assert!(items(ITEMS_MAX));
     assert!(!items(ITEMS_MAX + 1));
@@ -292,12 +301,12 @@ fn sec_06_items_looked_at_are_bounded() {
 fn sec_06_ias_and_code_lists_are_bounded() {
     let ias = |count: u32| (0..count).map(|iaid| ia(IaKind::Na, iaid, &[])).collect::<Vec<_>>();
     let most = u32::try_from(IAS_MAX).unwrap();
-    assert_eq!(client(&message_of(msg::SOLICIT, &ias(most))).ias.len(), IAS_MAX);
-    assert_eq!(discarded(&message_of(msg::SOLICIT, &ias(most + 1))), Discard::TooManyIas);
+    assert_eq!(decode_direct(&message_of(msg::SOLICIT, &ias(most))).ias.len(), IAS_MAX);
+    assert_eq!(discard_reason(&message_of(msg::SOLICIT, &ias(most + 1))), Discard::TooManyIas);
     let oro = |codes: usize| message_of(msg::SOLICIT, &[tlv(opt::ORO, &vec![0; codes * 2])]);
-    assert_eq!(client(&oro(256)).oro.len(), 256);
-    assert_eq!(discarded(&oro(257)), Discard::TooManyCodes);
-    assert_eq!(discarded(&vec![1; 65_536]), Discard::OversizedDatagram);
+    assert_eq!(decode_direct(&oro(256)).oro.len(), 256);
+    assert_eq!(discard_reason(&oro(257)), Discard::TooManyCodes);
+    assert_eq!(discard_reason(&vec![1; 65_536]), Discard::OversizedDatagram);
 }
 
 #[test]
@@ -309,7 +318,7 @@ fn sec_06_a_bomb_of_nested_ias_is_read_without_recursion() {
         bomb.splice(0..0, [&[0, 3][..], &len.to_be_bytes()[..], &[0; 12]].concat());
     }
     let bytes = message_of(msg::SOLICIT, &[bomb]);
-    assert_eq!(client(&bytes).ias.len(), 1);
+    assert_eq!(decode_direct(&bytes).ias.len(), 1);
 }
 
 #[test]
@@ -335,7 +344,7 @@ fn validation_table_of_requirements_3_2() {
                         (_, true, None) => Err(Discard::NoServerId),
                         (_, true, Some(_)) => Ok(()),
                     };
-                    let found = validate(&client(&bytes));
+                    let found = validate(&decode_direct(&bytes));
                     assert_eq!(found, expected, "{kind:?} {client_id} {server_id:?}");
                 }
             }

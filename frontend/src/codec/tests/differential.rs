@@ -1,10 +1,9 @@
-//! dhcproto 0.15 as a second opinion, on messages that it handles rightly.
+//! Differential tests against dhcproto 0.15, on the messages that it handles correctly.
 //!
-//! Left out, because it is wrong there: relayed messages (a Relay Message is always read as a relay level), User Class
-//! and Vendor Class (encoded with wrong lengths), malformed options (parsing ends silently with `Ok`), fixed-size
-//! options of another size (their length is ignored, so the next option is read at a wrong place), and the order of
-//! options (sorted by code, equal codes in reverse order). Its Elapsed Time is documented as milliseconds; the number
-//! is in 1/100 s.
+//! Excluded because of its defects: relayed messages (a Relay Message is always parsed as a relay level), User Class
+//! and Vendor Class (encoded with wrong lengths), malformed options (parsing stops with `Ok`), fixed-size options of
+//! the wrong size (the length is ignored, which misaligns the next option), and option order (sorted by code, equal
+//! codes reversed). It documents Elapsed Time as milliseconds, but the value is in 1/100 s.
 
 use std::collections::BTreeSet;
 
@@ -24,7 +23,7 @@ type Address = (u128, u32, u32);
 /// Prefix, its length in bits, preferred and valid lifetime in seconds.
 type Prefix = (u128, u8, u32, u32);
 
-/// What both sides must agree on, without order.
+/// The message contents that both codecs must agree on, ignoring order.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Content {
     kind: u8,
@@ -81,7 +80,7 @@ fn content() -> impl Strategy<Value = Content> {
         )
 }
 
-fn written_by_dhcproto(content: &Content) -> Vec<u8> {
+fn dhcproto_encode(content: &Content) -> Vec<u8> {
     let mut message = Message::new_with_id(MessageType::from(content.kind), content.xid);
     let options = message.opts_mut();
     options.extend_with(content.client_id.clone().map(DhcpOption::ClientId));
@@ -121,7 +120,7 @@ impl ExtendWith for DhcpOptions {
     }
 }
 
-fn read_by_dhcproto(bytes: &[u8]) -> Content {
+fn dhcproto_decode(bytes: &[u8]) -> Content {
     let message = Message::decode(&mut Decoder::new(bytes)).unwrap();
     let mut content = Content {
         kind: message.msg_type().into(),
@@ -168,7 +167,7 @@ fn read_by_dhcproto(bytes: &[u8]) -> Content {
     content
 }
 
-fn read_by_us(message: &ClientMessage<'_>) -> Content {
+fn to_content(message: &ClientMessage<'_>) -> Content {
     let leases_of = |kind| message.ias_of(kind).map(|ia| (ia.iaid, ia.leases()));
     let present = |code| message.options.first(code).is_some();
     Content {
@@ -191,7 +190,7 @@ fn read_by_us(message: &ClientMessage<'_>) -> Content {
     }
 }
 
-fn written_by_us(content: &Content) -> Vec<u8> {
+fn encode_content(content: &Content) -> Vec<u8> {
     let timers = Timers { t1_secs: 1, t2_secs: 2 };
     let mut out = Vec::new();
     let mut w = Writer::new(&mut out, 65_535);
@@ -234,24 +233,24 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 500, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn what_dhcproto_writes_we_read_alike(content in content()) {
-        let bytes = written_by_dhcproto(&content);
+    fn decodes_dhcproto_output(content in content()) {
+        let bytes = dhcproto_encode(&content);
         let decoded = decode(&bytes).unwrap();
         prop_assert!(decoded.relay.is_none());
-        prop_assert_eq!(read_by_us(&decoded.message), content);
+        prop_assert_eq!(to_content(&decoded.message), content);
     }
 
     #[test]
-    fn what_we_write_dhcproto_reads_alike(content in content()) {
-        let bytes = written_by_us(&content);
-        prop_assert_eq!(read_by_dhcproto(&bytes), content.clone());
-        prop_assert_eq!(read_by_us(&decode(&bytes).unwrap().message), content);
+    fn dhcproto_decodes_our_output(content in content()) {
+        let bytes = encode_content(&content);
+        prop_assert_eq!(dhcproto_decode(&bytes), content.clone());
+        prop_assert_eq!(to_content(&decode(&bytes).unwrap().message), content);
     }
 
     #[test]
-    fn the_view_of_the_client_agrees_too(content in content()) {
+    fn decodes_dhcproto_replies(content in content()) {
         let content = Content { kind: msg::REPLY, elapsed: None, reconfigure_accept: false, oro: None, ..content };
-        let bytes = written_by_dhcproto(&content);
+        let bytes = dhcproto_encode(&content);
         let reply = ServerMessage::decode(&bytes).unwrap();
         let na = reply.ias.iter().filter(|ia| ia.kind == IaKind::Na).map(|ia| {
             (ia.iaid, ia.leases().map(|l| (l.bits, l.preferred_secs, l.valid_secs)).collect())

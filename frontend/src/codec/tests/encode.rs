@@ -1,4 +1,4 @@
-//! Rules of the writer: octets, nesting, limits.
+//! The writer's wire format, nesting and limits.
 
 use super::super::encode::EncodeError;
 use super::super::wire::{msg, opt, status};
@@ -9,7 +9,7 @@ fn options_of(fill: impl FnOnce(&mut Writer<'_>) -> Result<(), EncodeError>) -> 
 }
 
 #[test]
-fn header_and_simple_options_have_the_octets_of_the_rfc() {
+fn header_and_simple_options_match_rfc() {
     let bytes = build(msg::REPLY, |w| {
         w.option_u8(opt::PREFERENCE, 255)?;
         w.option_u16(opt::ELAPSED_TIME, 3_600)?;
@@ -45,13 +45,13 @@ fn pd_02_prefix_is_written_without_host_bits_and_never_longer_than_128() {
 }
 
 #[test]
-fn a_list_of_codes_has_the_octets_of_the_rfc() {
+fn code_list_matches_rfc() {
     let bytes = options_of(|w| w.code_list(opt::ORO, &[23, 0x1234]));
     assert_eq!(bytes, tlv(6, &[0, 23, 0x12, 0x34]));
 }
 
 #[test]
-fn limit_is_kept_at_every_value() {
+fn size_limit_is_never_exceeded() {
     let whole = rich_solicit();
     for limit in 0..=whole.len() {
         let mut out = vec![1, 2, 3];

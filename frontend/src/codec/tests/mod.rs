@@ -1,8 +1,6 @@
-//! Tests of the codec. One file each for decoding, relays, writing, the client's view, properties, and dhcproto 0.15
-//! as a second opinion. Names begin with the requirement that a test shows.
+//! Codec tests and their message builders. Test names start with the requirement that they cover.
 //!
-//! This file owns the builders that the others share: messages written by the codec's own writer where they are well
-//! formed, and by hand, octet by octet, where they must not be.
+//! Well-formed messages use the codec's writer. Malformed ones are assembled from raw bytes.
 
 mod decode;
 mod differential;
@@ -24,7 +22,7 @@ const ADDRESS: u128 = 0x2001_0db8_0000_0001_0000_0000_0000_00aa;
 const PREFIX: u128 = 0x2001_0db8_1234_5600_0000_0000_0000_0000;
 const TIMES: LeaseTimes = LeaseTimes { preferred_secs: 3_600, valid_secs: 7_200 };
 
-/// A message of any type with what `fill` writes.
+/// Encodes a message whose options are written by `fill`.
 fn build(kind: u8, fill: impl FnOnce(&mut Writer<'_>) -> Result<(), EncodeError>) -> Vec<u8> {
     let mut out = Vec::new();
     let mut writer = Writer::new(&mut out, 65_535);
@@ -34,33 +32,31 @@ fn build(kind: u8, fill: impl FnOnce(&mut Writer<'_>) -> Result<(), EncodeError>
     out
 }
 
-/// One option by hand; the length is that of `data`.
+/// A raw option.
 fn tlv(code: u16, data: &[u8]) -> Vec<u8> {
     let len = u16::try_from(data.len()).unwrap();
     [&code.to_be_bytes()[..], &len.to_be_bytes()[..], data].concat()
 }
 
-/// A message by hand from whole options.
+/// A raw message made of encoded options.
 fn message_of(kind: u8, options: &[Vec<u8>]) -> Vec<u8> {
     [&[kind][..], &XID.0[..], &options.concat()[..]].concat()
 }
 
-/// An IA option by hand.
+/// A raw IA option.
 fn ia(kind: IaKind, iaid: u32, options: &[Vec<u8>]) -> Vec<u8> {
     tlv(ia_option_code(kind), &[&iaid.to_be_bytes()[..], &[0; 8], &options.concat()[..]].concat())
 }
 
-/// An IA Address by hand.
 fn ia_addr(address: u128) -> Vec<u8> {
     tlv(opt::IA_ADDR, &[&address.to_be_bytes()[..], &[0; 8]].concat())
 }
 
-/// An IA Prefix by hand.
 fn ia_prefix(prefix: u128, len_bits: u8) -> Vec<u8> {
     tlv(opt::IA_PREFIX, &[&[0; 8][..], &[len_bits], &prefix.to_be_bytes()].concat())
 }
 
-/// A relay header whose addresses show the level.
+/// A relay header whose addresses are derived from `hop_count`.
 fn relay_header(hop_count: u8) -> RelayHeader {
     RelayHeader {
         hop_count,
@@ -69,7 +65,7 @@ fn relay_header(hop_count: u8) -> RelayHeader {
     }
 }
 
-/// A Relay-forward level by hand around `inner`.
+/// Wraps `inner` in a raw Relay-forward.
 fn forward(header: RelayHeader, options: &[Vec<u8>], inner: &[u8]) -> Vec<u8> {
     let mut out = vec![12, header.hop_count];
     out.extend(header.link_address.octets());
@@ -84,7 +80,7 @@ fn nest(levels: u8, inner: &[u8]) -> Vec<u8> {
     (0..levels).fold(inner.to_vec(), |inner, hop_count| forward(relay_header(hop_count), &[], &inner))
 }
 
-/// A valid Solicit with every option that has a rule.
+/// A valid Solicit that exercises the decoder's option rules.
 fn rich_solicit() -> Vec<u8> {
     build(1, |w| {
         w.option(opt::CLIENT_ID, CLIENT_DUID)?;
@@ -112,7 +108,7 @@ fn rich_solicit() -> Vec<u8> {
     })
 }
 
-/// A valid Relay-forward of two levels with every relay option that is read, around `inner`.
+/// Wraps `inner` in two valid Relay-forward levels with the supported relay options.
 fn rich_relayed(inner: &[u8]) -> Vec<u8> {
     let innermost = forward(
         relay_header(0),

@@ -1,4 +1,4 @@
-//! Properties of the decoders over octets that nobody would send on purpose (SV-111, SEC-06).
+//! Property tests of the decoders with random and corrupted input (SV-111, SEC-06).
 
 use proptest::prelude::*;
 
@@ -7,7 +7,7 @@ use super::super::wire::{IAS_MAX, OPTIONS_MAX, RELAY_LEVELS_MAX};
 use super::super::{Options, decode, encode_relay_reply, validate};
 use super::*;
 
-/// Counts all options that can be reached, and checks that each view lies inside the datagram.
+/// Counts the options and asserts that each lies inside the datagram.
 fn check_within(bytes: &[u8], options: &Options<'_>, count: &mut usize) {
     let whole = bytes.as_ptr_range();
     for option in options.iter() {
@@ -17,7 +17,7 @@ fn check_within(bytes: &[u8], options: &Options<'_>, count: &mut usize) {
     }
 }
 
-/// Decodes with every decoder, goes through all results, and answers relayed messages.
+/// Runs every decoder, iterates over the results, and encodes a Relay-reply if the message was relayed.
 fn exercise(bytes: &[u8]) {
     if let Ok(decoded) = decode(bytes) {
         let message = &decoded.message;
@@ -40,7 +40,8 @@ fn exercise(bytes: &[u8]) {
             }
             let mut out = Vec::new();
             let mut writer = Writer::new(&mut out, 65_535);
-            encode_relay_reply(chain, &mut writer, |w| w.raw(b"reply")).expect("never longer than what came");
+            encode_relay_reply(chain, &mut writer, |w| w.raw(b"reply"))
+                .expect("never longer than the request");
             let out = writer.finish().unwrap();
             let reply = unwrap_relay_reply(out).unwrap();
             assert_eq!(reply.payload, b"reply");
@@ -58,17 +59,18 @@ fn exercise(bytes: &[u8]) {
     let _ = unwrap_relay_reply(bytes);
 }
 
-/// Octets that look like a message: a likely type, then options with likely codes and mostly right lengths.
+/// Plausible messages: common types and option codes, with mostly correct lengths.
 fn likely_message() -> impl Strategy<Value = Vec<u8>> {
     let code = prop_oneof![4 => 0u16..=150, 1 => any::<u16>()];
     let data = prop::collection::vec(prop_oneof![3 => Just(0u8), 1 => any::<u8>()], 0..64);
-    let option = (code, data, prop::option::weighted(0.05, any::<u16>())).prop_map(|(code, data, lie)| {
-        let mut option = tlv(code, &data);
-        if let Some(lie) = lie {
-            option[2..4].copy_from_slice(&lie.to_be_bytes());
-        }
-        option
-    });
+    let option =
+        (code, data, prop::option::weighted(0.05, any::<u16>())).prop_map(|(code, data, bad_length)| {
+            let mut option = tlv(code, &data);
+            if let Some(bad_length) = bad_length {
+                option[2..4].copy_from_slice(&bad_length.to_be_bytes());
+            }
+            option
+        });
     let ia = (any::<bool>(), 0u32..4, prop::collection::vec(option.clone(), 0..4), 0u8..140).prop_map(
         |(na, iaid, mut inner, len_bits)| {
             inner.push(if na { ia_addr(ADDRESS) } else { ia_prefix(PREFIX, len_bits) });
@@ -83,7 +85,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 2_000, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn sv_111_arbitrary_octets_never_panic(bytes in prop::collection::vec(any::<u8>(), 0..600)) {
+    fn sv_111_arbitrary_bytes_never_panic(bytes in prop::collection::vec(any::<u8>(), 0..600)) {
         exercise(&bytes);
     }
 
@@ -97,14 +99,14 @@ proptest! {
         relayed in any::<bool>(),
         changes in prop::collection::vec((any::<prop::sample::Index>(), any::<u8>()), 1..8),
         cut in any::<prop::sample::Index>(),
-        cuts in any::<bool>(),
+        truncate in any::<bool>(),
     ) {
         let mut bytes = if relayed { rich_relayed(&rich_solicit()) } else { rich_solicit() };
         for (at, value) in changes {
             let at = at.index(bytes.len());
             bytes[at] = value;
         }
-        if cuts {
+        if truncate {
             bytes.truncate(cut.index(bytes.len() + 1));
         }
         exercise(&bytes);
@@ -127,7 +129,7 @@ proptest! {
 }
 
 #[test]
-fn sec_06_relay_bomb_of_64_kib_is_cut_at_the_bound() {
+fn sec_06_relay_bomb_of_64_kib_hits_depth_limit() {
     let mut bytes = rich_solicit();
     let mut level = 0u8;
     while bytes.len() + 38 <= 65_535 {
@@ -139,7 +141,7 @@ fn sec_06_relay_bomb_of_64_kib_is_cut_at_the_bound() {
 }
 
 #[test]
-fn sv_111_every_single_octet_of_a_rich_message_set_to_every_value() {
+fn sv_111_every_single_byte_of_a_rich_message_set_to_every_value() {
     for whole in [rich_solicit(), rich_relayed(&rich_solicit())] {
         for at in 0..whole.len() {
             let mut bytes = whole.clone();

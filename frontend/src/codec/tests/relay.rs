@@ -1,4 +1,4 @@
-//! Rules of unwrapping Relay-forwards and of wrapping Relay-replies.
+//! Decoding Relay-forwards and encoding Relay-replies.
 
 use super::super::relay_encode::ForwardLevel;
 use super::super::reply::unwrap_relay_reply;
@@ -12,7 +12,7 @@ fn relayed(bytes: &[u8]) -> RelayChain<'_> {
     decode(bytes).unwrap().relay.expect("a relayed message")
 }
 
-fn discarded(bytes: &[u8]) -> Discard {
+fn discard_reason(bytes: &[u8]) -> Discard {
     decode(bytes).map(|_| ()).unwrap_err()
 }
 
@@ -31,7 +31,7 @@ fn sv_175_zero_to_forty_levels_are_unwrapped_up_to_the_bound() {
     for levels in 0..=40u8 {
         let bytes = nest(levels, &solicit);
         if usize::from(levels) > RELAY_LEVELS_MAX {
-            assert_eq!(discarded(&bytes), Discard::RelayTooDeep, "{levels}");
+            assert_eq!(discard_reason(&bytes), Discard::RelayTooDeep, "{levels}");
             continue;
         }
         let decoded = decode(&bytes).unwrap();
@@ -62,7 +62,7 @@ fn sv_171_relay_reply_mirrors_every_level() {
 }
 
 #[test]
-fn sv_171_relay_reply_octets_of_one_level() {
+fn sv_171_relay_reply_bytes_of_one_level() {
     let bytes = forward(relay_header(3), &[tlv(opt::INTERFACE_ID, b"if")], &rich_solicit());
     let mut expected = vec![13, 3];
     expected.extend(relay_header(3).link_address.octets());
@@ -85,7 +85,7 @@ fn sv_172_sv_173_interface_id_and_source_port_are_copied_at_each_level_that_had_
 }
 
 #[test]
-fn sv_174_echo_request_copies_what_was_sent_and_is_not_there_yet() {
+fn sv_174_echo_request_copies_options_without_duplicates() {
     let bytes = rich_relayed(&rich_solicit());
     let chain = relayed(&bytes);
     let reply = answer(&chain, b"x");
@@ -167,13 +167,13 @@ fn sv_111_relay_options_of_wrong_length() {
         for len in 0..10 {
             let bytes = forward(relay_header(0), &[tlv(code, &vec![0; len])], &rich_solicit());
             let expected = if good(len) { Ok(()) } else { Err(Discard::BadOptionLength) };
-            assert_eq!(decode(&bytes).map(|_| ()), expected, "option {code} of {len} octets");
+            assert_eq!(decode(&bytes).map(|_| ()), expected, "option {code} of {len} bytes");
         }
     }
 }
 
 #[test]
-fn sv_108_what_a_relay_tells_of_the_client_counts_as_absent_where_it_is_malformed() {
+fn sv_108_malformed_client_identifying_options_count_as_absent() {
     let level = [
         tlv(opt::REMOTE_ID, &[0, 0, 9]),
         tlv(opt::REMOTE_ID, &[0, 0, 0, 9, 1]),
@@ -187,17 +187,17 @@ fn sv_108_what_a_relay_tells_of_the_client_counts_as_absent_where_it_is_malforme
 }
 
 #[test]
-fn relay_forward_without_a_message_or_with_one_for_clients_is_dropped() {
+fn relay_forward_without_client_message_is_dropped() {
     let bytes = &forward(relay_header(0), &[], &[])[..34];
-    assert_eq!(discarded(bytes), Discard::RelayWithoutMessage);
-    assert_eq!(discarded(&forward(relay_header(0), &[], &[])), Discard::TruncatedHeader);
-    assert_eq!(discarded(&nest(2, &message_of(msg::REPLY, &[]))), Discard::ServerMessage);
-    assert_eq!(discarded(&nest(1, &message_of(msg::RELAY_REPLY, &[]))), Discard::ServerMessage);
-    assert_eq!(discarded(&nest(1, &message_of(200, &[]))), Discard::UnknownMessage);
+    assert_eq!(discard_reason(bytes), Discard::RelayWithoutMessage);
+    assert_eq!(discard_reason(&forward(relay_header(0), &[], &[])), Discard::TruncatedHeader);
+    assert_eq!(discard_reason(&nest(2, &message_of(msg::REPLY, &[]))), Discard::ServerMessage);
+    assert_eq!(discard_reason(&nest(1, &message_of(msg::RELAY_REPLY, &[]))), Discard::ServerMessage);
+    assert_eq!(discard_reason(&nest(1, &message_of(200, &[]))), Discard::UnknownMessage);
 }
 
 #[test]
-fn sv_111_truncation_of_a_relayed_message_at_every_octet_is_an_error() {
+fn sv_111_truncation_of_a_relayed_message_at_every_byte_is_an_error() {
     let whole = rich_relayed(&rich_solicit());
     for len in 0..whole.len() {
         let outcome = decode(&whole[..len]).map(|_| ());

@@ -1,4 +1,4 @@
-//! The client's view of Advertise, Reply and Relay-reply.
+//! Decoding of Advertise, Reply and Relay-reply.
 
 use super::super::Discard;
 use super::super::reply::{ServerMessage, ServerMessageKind, unwrap_relay_reply};
@@ -43,7 +43,7 @@ fn a_rich_reply_is_read_as_sent() {
 }
 
 #[test]
-fn a_judge_sees_host_bits_and_repeated_ias() {
+fn preserves_host_bits_and_duplicate_ias() {
     let bytes = message_of(
         msg::ADVERTISE,
         &[ia(IaKind::Pd, 1, &[ia_prefix(PREFIX | 1, 56)]), ia(IaKind::Pd, 1, &[])],
@@ -71,7 +71,7 @@ fn malformed_server_messages_are_errors() {
 }
 
 #[test]
-fn sv_111_truncation_of_a_reply_at_every_octet_never_panics() {
+fn sv_111_truncation_of_a_reply_at_every_byte_never_panics() {
     let whole = rich_reply();
     for len in 0..whole.len() {
         let _ = ServerMessage::decode(&whole[..len]);

@@ -1,29 +1,25 @@
-//! The waiting datagrams of one class: a queue for each source, served in turn.
+//! Round-robin queues, one per source, for a single priority class. The datagrams themselves are stored in [`Slots`].
 //!
-//! Owns the order among the sources: one datagram each in turn, whatever its size, since the work is per message. Also
-//! finds the longest queue. Knows nothing of contents and classes; the datagrams themselves are in [`Slots`].
-//! Invariants: a source's datagrams keep their order. A waiting source is served after at most one datagram of each
-//! other source. The number of queues is fixed, so made-up sources cost no memory; they only share the queues with real
+//! Each source gets one datagram per round regardless of size, because the cost is per message. A source's datagrams
+//! stay in order. The number of queues is fixed, so spoofed sources cost no memory; they only share queues with real
 //! ones.
 
 use super::slots::{NO_SLOT, SlotIndex, Slots};
 
-/// Queues in one class. Why 256: a server has dozens of relays, seldom hundreds, and relays whose hashes collide share
-/// a queue.
+/// Queues per class. A server has dozens of relays, rarely hundreds. Relays whose hashes collide share a queue.
 pub(super) const SOURCE_QUEUES: usize = 256;
 
 const WORD_BITS: usize = 64;
 
-/// The waiting datagrams of one class.
 #[derive(Debug)]
 pub(super) struct ClassQueue {
     heads: [SlotIndex; SOURCE_QUEUES],
     tails: [SlotIndex; SOURCE_QUEUES],
     lens: [u32; SOURCE_QUEUES],
-    /// A bit for each queue that is not empty.
-    waiting: [u64; SOURCE_QUEUES / WORD_BITS],
-    /// The queue to serve next, if a datagram waits in it.
-    turn: usize,
+    /// Bitmap of the non-empty queues.
+    nonempty: [u64; SOURCE_QUEUES / WORD_BITS],
+    /// The round-robin position.
+    cursor: usize,
     len: u32,
 }
 
@@ -33,8 +29,8 @@ impl ClassQueue {
             heads: [NO_SLOT; SOURCE_QUEUES],
             tails: [NO_SLOT; SOURCE_QUEUES],
             lens: [0; SOURCE_QUEUES],
-            waiting: [0; SOURCE_QUEUES / WORD_BITS],
-            turn: 0,
+            nonempty: [0; SOURCE_QUEUES / WORD_BITS],
+            cursor: 0,
             len: 0,
         }
     }
@@ -47,7 +43,7 @@ impl ClassQueue {
     pub(super) fn push<E: Copy>(&mut self, queue: usize, slot: SlotIndex, slots: &mut Slots<E>) {
         if self.lens[queue] == 0 {
             self.heads[queue] = slot;
-            self.waiting[queue / WORD_BITS] |= 1 << (queue % WORD_BITS);
+            self.nonempty[queue / WORD_BITS] |= 1 << (queue % WORD_BITS);
         } else {
             slots.link(self.tails[queue], slot);
         }
@@ -56,16 +52,15 @@ impl ClassQueue {
         self.len += 1;
     }
 
-    /// Takes the oldest datagram of the source whose turn it is.
-    pub(super) fn pop_in_turn<E: Copy>(&mut self, slots: &mut Slots<E>) -> Option<SlotIndex> {
-        let queue = self.next_waiting()?;
-        self.turn = (queue + 1) % SOURCE_QUEUES;
+    /// Pops the oldest datagram of the next source in round-robin order.
+    pub(super) fn pop_next<E: Copy>(&mut self, slots: &mut Slots<E>) -> Option<SlotIndex> {
+        let queue = self.next_nonempty()?;
+        self.cursor = (queue + 1) % SOURCE_QUEUES;
         Some(self.pop(queue, slots))
     }
 
-    /// Takes the oldest datagram of the longest queue. Among those in the queue, its client is the first to send
-    /// again.
-    pub(super) fn pop_of_longest<E: Copy>(&mut self, slots: &mut Slots<E>) -> Option<SlotIndex> {
+    /// Pops the oldest datagram of the longest queue. Its client will be the first to retransmit.
+    pub(super) fn pop_from_longest<E: Copy>(&mut self, slots: &mut Slots<E>) -> Option<SlotIndex> {
         let (queue, len) = self.lens.iter().enumerate().max_by_key(|(_, len)| **len)?;
         if *len == 0 { None } else { Some(self.pop(queue, slots)) }
     }
@@ -76,15 +71,15 @@ impl ClassQueue {
         self.lens[queue] -= 1;
         self.len -= 1;
         if self.lens[queue] == 0 {
-            self.waiting[queue / WORD_BITS] &= !(1 << (queue % WORD_BITS));
+            self.nonempty[queue / WORD_BITS] &= !(1 << (queue % WORD_BITS));
         }
         slot
     }
 
-    /// The first queue at or after `turn` that is not empty; after the end the search goes on at 0.
-    fn next_waiting(&self) -> Option<usize> {
-        let words = self.waiting.len();
-        let (first, bit) = (self.turn / WORD_BITS, self.turn % WORD_BITS);
+    /// The first non-empty queue at or after `cursor`, wrapping around.
+    fn next_nonempty(&self) -> Option<usize> {
+        let words = self.nonempty.len();
+        let (first, bit) = (self.cursor / WORD_BITS, self.cursor % WORD_BITS);
         let at_or_after = u64::MAX << bit;
         for step in 0..=words {
             let word = (first + step) % words;
@@ -93,7 +88,7 @@ impl ClassQueue {
                 step if step == words => !at_or_after,
                 _ => u64::MAX,
             };
-            let found = self.waiting[word] & mask;
+            let found = self.nonempty[word] & mask;
             if found != 0 {
                 return Some(word * WORD_BITS + found.trailing_zeros() as usize);
             }

@@ -1,16 +1,14 @@
-//! Datagrams that wait to be handled when more come in than can be answered, and who goes first.
+//! The priority queue that orders and sheds datagrams under overload.
 //!
-//! Owns the order in which waiting datagrams are handled, and the choice of those that are dropped. Messages that
-//! extend leases go before Requests, and Requests before everything else ([`Class`]). Within a class relays take turns,
-//! so a relay that floods delays only itself. Knows nothing of sockets and clocks. Does not decode datagrams: it only
-//! reads the message type, and the decoder checks everything later. In: datagrams with the time of their arrival. Out:
-//! the same datagrams in another order; counts of those dropped, by reason.
+//! Renewals come first, then Requests, then everything else ([`Class`]). Within a class, relays are served
+//! round-robin, so a flooding relay delays only itself. Only the message type is inspected; the decoder validates the
+//! rest later.
 //!
-//! Why this exists: after an outage all clients of a network come back at once. A lost Renew costs its client ten
-//! seconds, a lost Solicit one (RFC 9915 §7.6). If a Request gets no answer, the answer to its Solicit was wasted.
+//! After an outage, all clients return at once. A lost Renew delays its client by ten seconds and a lost Solicit by
+//! one (RFC 9915 §7.6), while a lost Request wastes the work spent on its Solicit.
 //!
-//! Invariants: never more than [`Bounds`] waits; below these limits nothing is lost; of one message only the latest
-//! copy waits, in the place of the first; no class is locked out for ever; in steady state nothing is allocated.
+//! Invariants: the queue never exceeds [`Bounds`] and sheds nothing for lack of space below them. A retransmission
+//! replaces its queued original in place. No class starves. Nothing is allocated in steady state.
 //!
 //! Limitations: while the packet thread gets no CPU time, the kernel drops datagrams regardless of class. If an
 //! overload outlasts `takeover_after`, both partners answer retransmissions, which duplicates work.
@@ -37,12 +35,12 @@ pub use peek::{Class, class_of, type_of};
 pub use slots::BUFFER_KEPT_LEN;
 use slots::{SlotIndex, Slots};
 
-/// Limits on what waits.
+/// Queue capacity.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Bounds {
-    /// The largest number of datagrams. Each place that was once used keeps a buffer of [`BUFFER_KEPT_LEN`] bytes.
+    /// Maximum datagrams. Every slot ever used keeps a buffer of [`BUFFER_KEPT_LEN`] bytes.
     pub messages_max: u32,
-    /// The largest number of bytes in all datagrams together.
+    /// Maximum total payload size.
     pub bytes_max: usize,
 }
 
@@ -53,58 +51,58 @@ impl Default for Bounds {
     }
 }
 
-/// One message in this many is taken from a lower class although a higher one waits. Why: a faulty relay that repeats
-/// Renews without end must not keep new clients out for ever. An honest rush of Renews is delayed by only a sixteenth.
-const LOWER_CLASS_EACH: u64 = 16;
+/// Every Nth message is taken from a lower class, so that a faulty relay that floods Renews cannot starve new
+/// clients. This slows a legitimate burst of Renews by only a sixteenth.
+const LOWER_CLASS_PERIOD: u64 = 16;
 
-/// A datagram that has waited longer in the socket is dropped: this process did not run, and the client has sent again
-/// or was answered by the partner. An old Release could end a lease that its client has been given again since.
+/// Maximum time in the socket buffer. An older datagram means that the process stalled, and the client has since
+/// retransmitted or been answered by the partner. A stale Release could end the client's newer lease.
 const AGE_MAX: Duration = Duration::from_secs(2);
 
-/// Whether a datagram has waited too long in the socket to be looked at.
+/// Whether a datagram spent too long in the socket buffer to be handled.
 #[must_use]
 pub fn is_too_old(age: Duration) -> bool {
     age > AGE_MAX
 }
 
-/// A datagram as received.
+/// A received datagram.
 #[derive(Debug, Clone, Copy)]
 pub struct Arrival<'a> {
     /// The UDP payload.
     pub bytes: &'a [u8],
-    /// Who sent it: a relay, or a client on the interface's link.
+    /// A relay, or a client on the interface's link.
     pub sender: Ipv6Addr,
     /// The interface that received it.
     pub interface_index: u32,
 }
 
-/// Datagrams that were dropped or replaced since the start, by reason.
+/// Cumulative counts of dropped and replaced datagrams.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct ShedCounts {
-    /// There was no room. Either the new datagram was dropped, or one of a lower class or a longer queue.
+    /// The queue was full, so the new datagram or one from a lower class or longer queue was dropped.
     pub full: u64,
-    /// It had waited longer than [`Class::wait_max`].
+    /// Queued for longer than [`Class::wait_max`].
     pub stale: u64,
-    /// A newer copy of the same message took its place.
+    /// Replaced by a retransmission.
     pub superseded: u64,
 }
 
-/// The waiting datagrams. With each one the caller stores an envelope and gets it back.
+/// The admission queue. `E` is caller metadata that is returned with each datagram.
 #[derive(Debug)]
 pub struct Admission<E> {
     key: [u8; 16],
     bounds: Bounds,
     slots: Slots<E>,
     classes: [ClassQueue; Class::ALL.len()],
-    /// Waiting messages by the hash of their exchange, so that a repeated message replaces its earlier copy.
+    /// Queued messages by exchange hash, to detect retransmissions.
     exchanges: HashTable<SlotIndex>,
-    /// How many datagrams were taken so far, modulo twice [`LOWER_CLASS_EACH`].
+    /// Datagrams taken so far, modulo twice [`LOWER_CLASS_PERIOD`].
     taken: u64,
     shed: ShedCounts,
 }
 
 impl<E: Copy> Admission<E> {
-    /// Begins without waiting datagrams. Because of the key, nobody outside can choose to share another relay's queue.
+    /// Creates an empty queue. `key` keeps attackers from choosing a hash collision with another relay's queue.
     #[must_use]
     pub fn new(key: [u8; 16], bounds: Bounds) -> Self {
         Self {
@@ -118,44 +116,40 @@ impl<E: Copy> Admission<E> {
         }
     }
 
-    /// Whether nothing waits.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.slots.len() == 0
     }
 
-    /// How many datagrams wait.
     #[must_use]
     pub fn len(&self) -> u32 {
         self.slots.len()
     }
 
-    /// How many bytes wait.
+    /// The total size of the queued datagrams.
     #[must_use]
     pub fn bytes(&self) -> usize {
         self.slots.bytes()
     }
 
-    /// How many datagrams of a class wait.
+    /// The number of queued datagrams in `class`.
     #[must_use]
-    pub fn waiting(&self, class: Class) -> u32 {
+    pub fn class_len(&self, class: Class) -> u32 {
         self.classes[class.index()].len()
     }
 
-    /// What was dropped so far.
     #[must_use]
     pub fn shed(&self) -> ShedCounts {
         self.shed
     }
 
-    /// Adds a datagram. If an earlier copy of the message waits, the new one takes its place. If there is no room, the
-    /// oldest datagram of the longest queue in the lowest class is dropped. If all others rank higher, that is the new
-    /// one.
+    /// Enqueues a datagram, or replaces its queued original if it is a retransmission. When full, drops the oldest
+    /// datagram of the longest queue in the lowest class, or the new one if all others outrank it.
     pub fn offer(&mut self, now: LocalTime, arrival: &Arrival<'_>, envelope: E) {
         let peeked = peek(arrival.bytes);
         let exchange = peeked.message.map(|_| self.exchange_hash(arrival, &peeked));
         if let Some(slot) = exchange.and_then(|hash| self.find(hash)) {
-            // The length is part of the hash, so the copy is as long as the old one and no limit is exceeded.
+            // The hash covers the length, so the replacement cannot exceed a limit.
             self.slots.replace(slot, arrival.bytes, envelope, now);
             self.shed.superseded += 1;
             return;
@@ -165,7 +159,7 @@ impl<E: Copy> Admission<E> {
             return;
         }
         let source = self.source_queue(arrival, &peeked);
-        let slot = self.slots.fill(arrival.bytes, envelope, now, exchange);
+        let slot = self.slots.insert(arrival.bytes, envelope, now, exchange);
         self.classes[peeked.class.index()].push(source, slot, &mut self.slots);
         if let Some(hash) = exchange {
             let slots = &self.slots;
@@ -173,55 +167,55 @@ impl<E: Copy> Admission<E> {
         }
     }
 
-    /// Takes the next datagram to handle. Drops those that have waited too long.
+    /// Dequeues the next datagram, dropping stale ones.
     pub fn take(&mut self, now: LocalTime) -> Option<(&[u8], &E)> {
-        // The loop ends, since each pass takes one datagram out.
+        // Terminates because each iteration removes a datagram.
         loop {
             let class = self.next_class()?;
-            let slot = self.classes[class.index()].pop_in_turn(&mut self.slots)?;
-            let arrived = self.forget(slot);
+            let slot = self.classes[class.index()].pop_next(&mut self.slots)?;
+            let arrived = self.free_slot(slot);
             if now.saturating_since(arrived) > class.wait_max() {
                 self.shed.stale += 1;
                 continue;
             }
-            self.taken = (self.taken + 1) % (2 * LOWER_CLASS_EACH);
+            self.taken = (self.taken + 1) % (2 * LOWER_CLASS_PERIOD);
             return Some(self.slots.released(slot));
         }
     }
 
-    /// The class whose turn it is; `None` if nothing waits.
+    /// The class to serve next, or `None` if the queue is empty.
     fn next_class(&self) -> Option<Class> {
-        let waits = |class: &Class| self.waiting(*class) > 0;
-        let lower = match (self.taken + 1) % (2 * LOWER_CLASS_EACH) {
-            LOWER_CLASS_EACH => Some(Class::Requesting),
+        let is_nonempty = |class: &Class| self.class_len(*class) > 0;
+        let lower = match (self.taken + 1) % (2 * LOWER_CLASS_PERIOD) {
+            LOWER_CLASS_PERIOD => Some(Class::Requesting),
             0 => Some(Class::Soliciting),
             _ => None,
         };
-        lower.filter(waits).or_else(|| Class::ALL.into_iter().find(waits))
+        lower.filter(is_nonempty).or_else(|| Class::ALL.into_iter().find(is_nonempty))
     }
 
-    /// Makes room for a datagram by dropping others that do not rank above it. Returns whether there is room.
+    /// Drops datagrams of the same or lower priority until `len` bytes fit. Returns whether they do.
     fn make_room(&mut self, class: Class, len: usize) -> bool {
-        // The loop ends, since each pass drops one datagram.
+        // Terminates because each iteration drops a datagram.
         while self.slots.len() >= self.bounds.messages_max || self.slots.bytes() + len > self.bounds.bytes_max
         {
-            let Some(lowest) = Class::ALL.into_iter().rev().find(|class| self.waiting(*class) > 0) else {
+            let Some(lowest) = Class::ALL.into_iter().rev().find(|class| self.class_len(*class) > 0) else {
                 return false;
             };
             if lowest < class {
                 return false;
             }
-            let Some(slot) = self.classes[lowest.index()].pop_of_longest(&mut self.slots) else {
+            let Some(slot) = self.classes[lowest.index()].pop_from_longest(&mut self.slots) else {
                 return false;
             };
-            self.forget(slot);
+            self.free_slot(slot);
             self.shed.full += 1;
         }
         true
     }
 
-    /// Frees the place of a datagram that was taken out of its queue. Returns when the datagram arrived.
-    fn forget(&mut self, slot: SlotIndex) -> LocalTime {
+    /// Frees a dequeued datagram's slot and returns its arrival time.
+    fn free_slot(&mut self, slot: SlotIndex) -> LocalTime {
         if let Some(hash) = self.slots.exchange(slot)
             && let Ok(entry) = self.exchanges.find_entry(hash, |other| *other == slot)
         {
@@ -234,8 +228,7 @@ impl<E: Copy> Admission<E> {
         self.exchanges.find(hash, |slot| self.slots.exchange(*slot) == Some(hash)).copied()
     }
 
-    /// The queue of a datagram's source. Each relay has its own queue, except where hashes collide. All clients on the
-    /// link of one interface share one.
+    /// Selects the source queue: one per relay, barring hash collisions, and one per interface for direct clients.
     fn source_queue(&self, arrival: &Arrival<'_>, peeked: &Peeked<'_>) -> usize {
         let mut hasher = SipHasher13::new_with_key(&self.key);
         if peeked.innermost_relay.is_some() {
@@ -246,10 +239,11 @@ impl<E: Copy> Admission<E> {
         usize::try_from(hasher.finish() % SOURCE_QUEUES as u64).unwrap_or(0)
     }
 
-    /// A hash that is the same for copies of one message, and different for messages of different clients. It covers
-    /// the sender, the innermost relay's header (with the client's address), message type, transaction id and length.
-    /// (The client's options would also tell clients apart that share address, link and transaction id. But the
-    /// options would have to be walked.)
+    /// Identifies a message across retransmissions. Covers the sender, the innermost relay header (which has the
+    /// client's address), the message type, the transaction ID and the length.
+    ///
+    /// Clients that share an address, link and transaction ID can collide. Distinguishing them would require parsing
+    /// options.
     fn exchange_hash(&self, arrival: &Arrival<'_>, peeked: &Peeked<'_>) -> u64 {
         let mut hasher = SipHasher13::new_with_key(&self.key);
         hasher.write(&arrival.sender.octets());

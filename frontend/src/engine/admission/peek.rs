@@ -1,26 +1,25 @@
-//! Finds the class of a datagram from the type of its client's message, without decoding it.
+//! Classifies a datagram by its client message type, without decoding it (RFC 9915 §8, §9).
 //!
-//! Owns the classes, and the way through Relay-forward levels to the message type. Does not judge whether a message is
-//! valid. A datagram in which no client's message can be found has the lowest class, and the decoder discards it later.
-//! Bounded like the decoder, in levels and options; allocates nothing; never panics. Source: RFC 9915 §8, §9.
+//! A datagram with no recognisable client message gets the lowest class, and the decoder discards it later. Peeking
+//! has the decoder's limits on levels and options, and never allocates or panics.
 
 use std::time::Duration;
 
 use crate::codec::wire::{CLIENT_HEADER_LEN, OPTIONS_MAX, RELAY_HEADER_LEN, RELAY_LEVELS_MAX, msg, opt};
 
-/// The classes of messages, in the order in which they are served.
+/// Priority classes, highest first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Class {
-    /// The client holds a lease: Renew and Rebind, and also Confirm, Release and Decline, which cost little.
+    /// Renew and Rebind, plus Confirm, Release and Decline, which are cheap.
     Extending,
-    /// The client was offered a lease: Request.
+    /// Request.
     Requesting,
     /// Everything else: Solicit, Information-request, and datagrams without a client's message.
     Soliciting,
 }
 
 impl Class {
-    /// Every class, the first served first.
+    /// All classes, highest priority first.
     pub const ALL: [Self; 3] = [Self::Extending, Self::Requesting, Self::Soliciting];
 
     /// Position in [`Class::ALL`].
@@ -29,10 +28,9 @@ impl Class {
         self as usize
     }
 
-    /// How long a message may wait before an answer is useless. A client sends again after 1, 2 and 4 s (Renew and
-    /// Rebind: after 10 s), with the same transaction id, and the new copy replaces the waiting one. So if a message
-    /// has waited longer than that, another server has answered it, or its copies were lost and more will come.
-    /// Source: RFC 9915 §7.6, §15.
+    /// How long a queued message remains worth answering. Clients retransmit after 1, 2 and 4 s (Renew and Rebind
+    /// after 10 s), which replaces the queued copy (RFC 9915 §7.6, §15). If a message is older, either another server
+    /// has answered it, or its retransmissions were lost and more will follow.
     #[must_use]
     pub const fn wait_max(self) -> Duration {
         match self {
@@ -56,11 +54,10 @@ pub(in crate::engine) struct Peeked<'a> {
     pub(super) class: Class,
     /// Type and transaction id of the client's message; `None` if no such header was found.
     pub(in crate::engine) message: Option<[u8; CLIENT_HEADER_LEN]>,
-    /// The fixed part of the relay level nearest the client; `None` for a datagram that came directly from a client.
+    /// The innermost relay header, or `None` for a direct message.
     pub(in crate::engine) innermost_relay: Option<&'a [u8]>,
 }
 
-/// The class of a datagram.
 #[must_use]
 pub fn class_of(bytes: &[u8]) -> Class {
     peek(bytes).class
@@ -91,10 +88,10 @@ pub(in crate::engine) fn peek(bytes: &[u8]) -> Peeked<'_> {
     Peeked { class: Class::Soliciting, message: None, innermost_relay }
 }
 
-/// The first Relay Message option, as the decoder takes it.
-fn relay_message<'a>(mut options: &'a [u8], left: &mut u16) -> Option<&'a [u8]> {
+/// The first Relay Message option, which is the one that the decoder uses.
+fn relay_message<'a>(mut options: &'a [u8], budget: &mut u16) -> Option<&'a [u8]> {
     loop {
-        *left = left.checked_sub(1)?;
+        *budget = budget.checked_sub(1)?;
         let (header, rest) = options.split_first_chunk::<4>()?;
         let [code_high, code_low, len_high, len_low] = *header;
         let (data, rest) = rest.split_at_checked(usize::from(u16::from_be_bytes([len_high, len_low])))?;

@@ -1,19 +1,15 @@
-//! Places for waiting datagrams. The places and their buffers are reused.
+//! A slab of reusable datagram buffers, linked into queues by index. The caller enforces the capacity limits.
 //!
-//! Owns the bytes, their total, and the link from each datagram to the next in its queue. Knows nothing of queues and
-//! limits: its caller asks for a place only if there is room. Invariants: a free place keeps a buffer of at most
-//! [`BUFFER_KEPT_LEN`] bytes, so a rare long datagram does not hold memory for ever. The datagram released last stays
-//! readable until the next release.
+//! A free slot retains at most [`BUFFER_KEPT_LEN`] bytes, so an occasional large datagram does not pin memory. The
+//! most recently released datagram stays readable until the next release.
 
 use leasehold_proto::time::LocalTime;
 
-/// The number of a place.
 pub(super) type SlotIndex = u32;
 
-/// No place.
 pub(super) const NO_SLOT: SlotIndex = SlotIndex::MAX;
 
-/// Bytes of buffer that a free place keeps: room for a relayed message of an ordinary client.
+/// The capacity that a free slot retains, in bytes. Enough for a typical relayed message.
 pub const BUFFER_KEPT_LEN: usize = 512;
 
 #[derive(Debug)]
@@ -21,18 +17,17 @@ struct Slot<E> {
     bytes: Vec<u8>,
     envelope: E,
     arrived: LocalTime,
-    /// Hash of the exchange to which the datagram belongs, if it could be computed.
+    /// The exchange hash, if the datagram has a client message header.
     exchange: Option<u64>,
-    /// The next place in the same queue, or the next free place.
+    /// The next slot in the same queue or in the free list.
     next: SlotIndex,
 }
 
-/// All places.
 #[derive(Debug)]
 pub(super) struct Slots<E> {
     slots: Vec<Slot<E>>,
     free: SlotIndex,
-    /// The bytes of the datagram released last. Each release swaps this buffer with that of the freed place.
+    /// The most recently released datagram. Each release swaps this buffer with the freed slot's.
     released: Vec<u8>,
     len: u32,
     bytes: usize,
@@ -44,18 +39,18 @@ impl<E: Copy> Slots<E> {
         Self { slots: Vec::new(), free: NO_SLOT, released, len: 0, bytes: 0 }
     }
 
-    /// How many places are in use.
+    /// The number of slots in use.
     pub(super) fn len(&self) -> u32 {
         self.len
     }
 
-    /// How many bytes the places in use hold.
+    /// The total size of the stored datagrams.
     pub(super) fn bytes(&self) -> usize {
         self.bytes
     }
 
-    /// Takes a free place, or a new one, and fills it.
-    pub(super) fn fill(
+    /// Stores a datagram in a free or new slot.
+    pub(super) fn insert(
         &mut self,
         bytes: &[u8],
         envelope: E,
@@ -81,7 +76,7 @@ impl<E: Copy> Slots<E> {
         index
     }
 
-    /// Replaces the datagram in a place by a newer copy.
+    /// Overwrites a slot with a retransmission.
     pub(super) fn replace(&mut self, index: SlotIndex, bytes: &[u8], envelope: E, arrived: LocalTime) {
         let slot = &mut self.slots[index as usize];
         self.bytes = self.bytes - slot.bytes.len() + bytes.len();
@@ -90,7 +85,7 @@ impl<E: Copy> Slots<E> {
         (slot.envelope, slot.arrived) = (envelope, arrived);
     }
 
-    /// Frees a place; returns when its datagram arrived.
+    /// Frees a slot and returns its arrival time.
     pub(super) fn release(&mut self, index: SlotIndex) -> LocalTime {
         let slot = &mut self.slots[index as usize];
         std::mem::swap(&mut self.released, &mut slot.bytes);
@@ -103,7 +98,7 @@ impl<E: Copy> Slots<E> {
         slot.arrived
     }
 
-    /// The datagram that was released last, from this place.
+    /// The most recently released datagram. `index` must be the slot that held it.
     pub(super) fn released(&self, index: SlotIndex) -> (&[u8], &E) {
         (&self.released, &self.slots[index as usize].envelope)
     }

@@ -1,106 +1,96 @@
-//! The survival budget: how long this frontend can go on without the store, and how many new clients and prefixes of
-//! each pool it can serve.
+//! The survival budget: how long this frontend can serve without the store, and how many new leases it can assign
+//! from each pool (FO-904, FO-911, FO-409).
 //!
-//! Owns the figures and what follows from them: who can still be served, when that ends, and what comes after. Does not
-//! decide about leases; it only says what [`super::leases`] would do. In: [`Leases`] and a time. Out:
-//! [`SurvivalBudget`], its text ([`words`]), and when a line in the log is due ([`notices`]).
+//! [`SurvivalBudget`] is a read-only projection of [`Leases`], whose cost depends on the number of pools and not of
+//! leases. [`summary`] formats it, and [`notices`] decides when to log it.
 //!
-//! Invariants: reading the budget changes nothing, and its cost depends on the number of pools, never on that of
-//! leases. While the store is out of reach, free slots and acknowledged time only fall. The reason is that no range is
-//! granted, no ended lease can go to another client (R2), and nothing is acknowledged (FO-409). Source: FO-904,
-//! FO-911, FO-409.
+//! While the store is unreachable, free slots and acknowledged time can only decrease: no range is granted, no ended
+//! lease can be reassigned (R2), and nothing is acknowledged (FO-409).
 
 pub mod notices;
-mod reach;
-pub mod words;
+mod reachability;
+pub mod summary;
 
 #[cfg(test)]
 mod tests;
 
-pub use reach::{Reach, StoreReach};
+pub use reachability::{ReachabilityTracker, StoreReachability};
 
-use super::leases::{CrowdedLink, LeaseTotals, Leases, Pace, PoolStatus};
+use super::leases::{CrowdedLink, LeaseRate, LeaseTotals, Leases, PoolStatus};
 use leasehold_proto::pool::Pool;
 use leasehold_proto::time::{Lifetime, LocalTime};
-use leasehold_proto::words::{FrontendId, IaKind, PoolId};
+use leasehold_proto::types::{FrontendId, IaKind, PoolId};
 use std::time::Duration;
 
-/// What this frontend can do without the store, at one moment.
+/// A snapshot of what this frontend can do without the store.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SurvivalBudget {
-    /// The frontend.
     pub frontend: FrontendId,
-    /// The time for which the budget holds.
     pub as_of: LocalTime,
-    /// Whether the store is in reach.
-    pub store: StoreReach,
-    /// What went wrong recently at each store node, while none has the session. The shell, which makes the
-    /// connections, fills it in.
+    pub store: StoreReachability,
+    /// The latest error from each store node while there is no session. Set by the shell, which owns the connections.
     pub store_problem: Option<String>,
     /// A newer session of this frontend exists (R6): no new client is served.
     pub is_superseded: bool,
-    /// A clean stop has begun: no client is served.
+    /// A graceful shutdown has started: no client is served.
     pub is_stopping: bool,
     /// The frontend is drained: its partners serve the clients, and it has no ranges.
     pub is_draining: bool,
-    /// Warnings about this frontend's interfaces, one sentence each: the link is missing in the network configuration,
-    /// or clients can pose as a relay. They are shown whether the store is in reach or not.
+    /// Interface warnings (unknown link, or clients can pose as a relay). Shown even while the store is reachable.
     pub warnings: Vec<String>,
     /// Promised leases that the store has not acknowledged.
-    pub untold_leases: u64,
-    /// Each pool of this frontend's relationships, by id.
+    pub unreported_leases: u64,
+    /// The pools of this frontend's relationships, ordered by ID.
     pub pools: Vec<PoolBudget>,
-    /// Links whose leases come near their limit, whether the store is in reach or not.
+    /// Links near their lease limit. Shown even while the store is reachable.
     pub crowded: Vec<CrowdedLink>,
 }
 
 /// The budget of one pool.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PoolBudget {
-    /// The pool.
     pub pool: PoolId,
-    /// Its name.
     pub name: String,
     /// The name of the link that it serves.
     pub link: String,
-    /// Addresses or delegated prefixes.
     pub kind: IaKind,
-    /// Length of what is leased, in bits: 128 for an address.
+    /// The prefix length of a lease; 128 for addresses.
     pub length_bits: u8,
     /// Addresses or prefixes in the ranges granted to this session.
     pub slots_owned: u64,
     /// How many of these are free; an estimate for ranges of more than 2^16 slots.
     pub slots_free: u64,
-    /// How many new leases can be given now without the store: the number of free slots, or zero if no new lease may
-    /// be given.
+    /// How many leases can be assigned without the store: `slots_free`, or zero if assignment is not allowed.
     pub new_leases: u64,
-    /// How fast new leases were given recently.
-    pub pace: Pace,
-    /// How long a session may give and extend leases without the store (R4); `Duration::MAX` if there is no limit.
+    /// The recent rate of new leases.
+    pub rate: LeaseRate,
+    /// How long a session may assign and extend leases without the store (R4). `Duration::MAX` if unlimited.
     pub autonomy: Duration,
-    /// How much of the autonomy is left. Until it ends, new clients get leases, and known leases are extended by up to
-    /// MCLT past `acked_until`. `Duration::MAX` if there is no limit.
+    /// Remaining autonomy, or `Duration::MAX` if unlimited. Until it ends, new clients get leases and existing leases
+    /// are extended by up to one MCLT past `acked_until`.
     pub autonomy_left: Duration,
     /// The MCLT until autonomy ends (R3).
     pub mclt: Lifetime,
-    /// Known leases, and how long they last past autonomy; `None` before they were first counted.
+    /// Existing leases and how long they last past autonomy. `None` until the first scan completes.
     pub known: Option<LeaseTotals>,
 }
 
 impl PoolBudget {
-    /// How long new clients can be served at the recent pace, until the free slots are used up or autonomy ends.
-    /// `Duration::MAX` if neither will happen at this pace.
+    /// How long new clients can be served at the recent rate before free slots or autonomy run out. `Duration::MAX`
+    /// if neither does.
     #[must_use]
-    pub fn lasts(&self) -> Duration {
+    pub fn time_left(&self) -> Duration {
         if self.new_leases == 0 {
             return Duration::ZERO;
         }
-        self.pace.lasts(self.new_leases).map_or(self.autonomy_left, |span| span.min(self.autonomy_left))
+        self.rate
+            .time_to_exhaust(self.new_leases)
+            .map_or(self.autonomy_left, |duration| duration.min(self.autonomy_left))
     }
 
-    fn new(now: LocalTime, leases: &Leases, pool: &Pool, status: &PoolStatus, may_give: bool) -> Self {
+    fn new(now: LocalTime, leases: &Leases, pool: &Pool, status: &PoolStatus, may_assign: bool) -> Self {
         let link = leases.network().and_then(|network| network.link(pool.link));
-        let may_give = may_give && !status.autonomy_left.is_zero();
+        let may_assign = may_assign && !status.autonomy_left.is_zero();
         Self {
             pool: pool.id,
             name: pool.name.clone(),
@@ -109,47 +99,45 @@ impl PoolBudget {
             length_bits: pool.geometry.length_bits(),
             slots_owned: status.slots_owned,
             slots_free: status.slots_free,
-            new_leases: if may_give { status.slots_free } else { 0 },
-            pace: leases.pace(now, pool.id),
+            new_leases: if may_assign { status.slots_free } else { 0 },
+            rate: leases.lease_rate(now, pool.id),
             autonomy: pool.autonomy,
             autonomy_left: status.autonomy_left,
             mclt: pool.mclt,
-            known: leases.known_leases(now, pool.id),
+            known: leases.lease_totals(now, pool.id),
         }
     }
 }
 
 impl SurvivalBudget {
-    /// The budget at the time `now`. `reach`: whether the store is in reach.
     #[must_use]
-    pub fn new(now: LocalTime, reach: &Reach, leases: &Leases) -> Self {
+    pub fn new(now: LocalTime, reachability: &ReachabilityTracker, leases: &Leases) -> Self {
         let status = leases.status(now);
-        let named = |id| leases.network().and_then(|network| network.pool(id));
-        let pools = status
-            .pools
-            .iter()
-            .filter_map(|of| Some(PoolBudget::new(now, leases, named(of.pool)?, of, leases.may_give())));
+        let find_pool = |id| leases.network().and_then(|network| network.pool(id));
+        let pools = status.pools.iter().filter_map(|pool_status| {
+            Some(PoolBudget::new(now, leases, find_pool(pool_status.pool)?, pool_status, leases.may_assign()))
+        });
         Self {
             frontend: leases.frontend().clone(),
             as_of: now,
-            store: reach.state(),
+            store: reachability.state(),
             store_problem: None,
             is_superseded: status.is_superseded,
             is_stopping: status.is_stopping,
             is_draining: status.is_draining,
             warnings: Vec::new(),
-            untold_leases: status.dirty_leases.saturating_add(status.updates_in_flight),
+            unreported_leases: status.dirty_leases.saturating_add(status.updates_in_flight),
             pools: pools.collect(),
             crowded: leases.crowded_links(),
         }
     }
 
-    /// How long the store has been out of reach; `None` while it is in reach.
+    /// How long the store has been unreachable, or `None` if it is reachable.
     #[must_use]
-    pub fn out_of_reach_for(&self) -> Option<Duration> {
+    pub fn unreachable_for(&self) -> Option<Duration> {
         match self.store {
-            StoreReach::InReach => None,
-            StoreReach::OutOfReach { since, .. } => Some(self.as_of.saturating_since(since)),
+            StoreReachability::Reachable => None,
+            StoreReachability::Unreachable { since, .. } => Some(self.as_of.saturating_since(since)),
         }
     }
 }

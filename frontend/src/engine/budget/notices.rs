@@ -1,55 +1,48 @@
-//! When the log gets a line about the budget: when the store is lost, each minute without it, when a threshold is
-//! crossed, and when the store is back.
+//! Decides when to log the budget: when the store becomes unreachable, every minute after that, when a threshold is
+//! crossed, and on recovery. The shell formats the resulting [`Notice`]s.
 //!
-//! Owns what was logged last. Does not write to the log: the shell puts [`Notice`]s into words. In: budgets, each with
-//! its time. Out: notices. Invariants: there are no notices while the store is in reach, and none about interruptions
-//! shorter than [`GRACE`]. Each threshold is reported once in an outage. If it was crossed before the loss, the notice
-//! of the loss covers it.
+//! Outages shorter than [`GRACE`] are not reported. Each threshold is reported once per outage. Thresholds crossed
+//! before the outage are covered by its first notice.
 
-use super::{PoolBudget, StoreReach, SurvivalBudget};
+use super::{PoolBudget, StoreReachability, SurvivalBudget};
 use leasehold_proto::time::LocalTime;
-use leasehold_proto::words::PoolId;
+use leasehold_proto::types::PoolId;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// Shorter interruptions are not reported: they happen whenever the store elects a leader.
 pub const GRACE: Duration = Duration::from_secs(2);
-/// Time between lines with the whole budget.
-pub const TELL_EVERY: Duration = Duration::from_secs(60);
-/// A line is due when a pool has less than one of these parts of its autonomy left, in percent.
+/// How often the full budget is logged during an outage.
+pub const LOG_INTERVAL: Duration = Duration::from_secs(60);
+/// Log thresholds for a pool's remaining autonomy.
 pub const AUTONOMY_BELOW_PERCENT: [u8; 3] = [50, 20, 5];
-/// A line is due when less than one of these parts of the owned slots is free, in percent, and again when no slot is
-/// free.
+/// Log thresholds for the free share of owned slots. Reaching zero is also logged.
 pub const FREE_BELOW_PERCENT: [u8; 2] = [25, 5];
 
-/// A reason for a line in the log.
+/// An event to log.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Notice {
-    /// The store was lost: tell the whole budget.
-    Lost,
-    /// It is still out of reach: tell the whole budget.
-    StillLost,
+    /// The store became unreachable. Log the full budget.
+    Unreachable,
+    /// The store is still unreachable. Log the full budget.
+    StillUnreachable,
     /// The autonomy left for a pool has fallen below a threshold.
     AutonomyBelow {
-        /// The pool's name.
         pool: String,
-        /// The threshold, in percent.
+        /// The threshold.
         percent: u8,
-        /// The time that is left.
         left: Duration,
     },
     /// The free slots of a pool have fallen below a threshold.
     FreeBelow {
-        /// The pool's name.
         pool: String,
         /// The threshold, in percent of the owned slots; 0 if none is free.
         percent: u8,
-        /// How many slots are free.
         free: u64,
     },
-    /// The store is in reach again.
-    Back {
-        /// How long it was out of reach.
+    /// The store is reachable again.
+    Recovered {
+        /// The length of the outage.
         lasted: Duration,
     },
 }
@@ -87,7 +80,7 @@ fn is_below(part: u128, whole: u128, percent: u8) -> bool {
 #[derive(Debug)]
 struct Outage {
     since: LocalTime,
-    told_at: LocalTime,
+    reported_at: LocalTime,
     levels: BTreeMap<PoolId, Levels>,
 }
 
@@ -98,52 +91,54 @@ pub struct Notices {
 }
 
 impl Notices {
-    /// The notices that are due for this budget, in order. To be called about once a second.
-    pub fn look(&mut self, budget: &SurvivalBudget) -> Vec<Notice> {
+    /// Returns the notices that are due, in order. Call about once per second.
+    pub fn poll(&mut self, budget: &SurvivalBudget) -> Vec<Notice> {
         let mut notices = Vec::new();
         let now = budget.as_of;
-        let lost = match budget.store {
-            StoreReach::InReach => None,
-            StoreReach::OutOfReach { since, .. } => Some(since),
+        let outage_start = match budget.store {
+            StoreReachability::Reachable => None,
+            StoreReachability::Unreachable { since, .. } => Some(since),
         };
-        if let Some(outage) = self.outage.take_if(|outage| lost != Some(outage.since)) {
-            // The store may have come back and been lost again since the last call.
-            let end = lost.unwrap_or(now);
-            notices.push(Notice::Back { lasted: end.saturating_since(outage.since) });
+        if let Some(outage) = self.outage.take_if(|outage| outage_start != Some(outage.since)) {
+            // The store may have recovered and failed again since the last call.
+            let end = outage_start.unwrap_or(now);
+            notices.push(Notice::Recovered { lasted: end.saturating_since(outage.since) });
         }
-        let Some(since) = lost.filter(|since| now.saturating_since(*since) >= GRACE) else { return notices };
+        let Some(since) = outage_start.filter(|since| now.saturating_since(*since) >= GRACE) else {
+            return notices;
+        };
         let levels = budget.pools.iter().map(|pool| (pool.pool, Levels::of(pool))).collect();
         let Some(outage) = &mut self.outage else {
-            self.outage = Some(Outage { since, told_at: now, levels });
-            notices.push(Notice::Lost);
+            self.outage = Some(Outage { since, reported_at: now, levels });
+            notices.push(Notice::Unreachable);
             return notices;
         };
         let before = std::mem::replace(&mut outage.levels, levels);
         for pool in &budget.pools {
-            // A new pool has not been reported yet, so all thresholds that it is below are new.
-            let told = before.get(&pool.pool).copied().unwrap_or_default();
+            // For a new pool, every crossed threshold is reported.
+            let reported = before.get(&pool.pool).copied().unwrap_or_default();
             let levels = outage.levels.entry(pool.pool).or_default();
-            notices.extend(crossed(pool, told, *levels));
-            // A threshold that was reported is not reported again if the value rises and falls once more.
-            levels.autonomy = levels.autonomy.max(told.autonomy);
-            levels.free = levels.free.max(told.free);
+            notices.extend(crossed(pool, reported, *levels));
+            // Keep the worst level, so that a fluctuating value is reported only once.
+            levels.autonomy = levels.autonomy.max(reported.autonomy);
+            levels.free = levels.free.max(reported.free);
         }
-        if now.saturating_since(outage.told_at) >= TELL_EVERY {
-            outage.told_at = now;
-            notices.push(Notice::StillLost);
+        if now.saturating_since(outage.reported_at) >= LOG_INTERVAL {
+            outage.reported_at = now;
+            notices.push(Notice::StillUnreachable);
         }
         notices
     }
 }
 
-fn crossed(pool: &PoolBudget, told: Levels, now: Levels) -> impl Iterator<Item = Notice> {
+fn crossed(pool: &PoolBudget, reported: Levels, now: Levels) -> impl Iterator<Item = Notice> {
     let lowest = |shares: &[u8], level: usize| shares.get(level.wrapping_sub(1)).copied().unwrap_or(0);
-    let autonomy = (now.autonomy > told.autonomy).then(|| Notice::AutonomyBelow {
+    let autonomy = (now.autonomy > reported.autonomy).then(|| Notice::AutonomyBelow {
         pool: pool.name.clone(),
         percent: lowest(&AUTONOMY_BELOW_PERCENT, now.autonomy),
         left: pool.autonomy_left,
     });
-    let free = (now.free > told.free).then(|| Notice::FreeBelow {
+    let free = (now.free > reported.free).then(|| Notice::FreeBelow {
         pool: pool.name.clone(),
         percent: lowest(&FREE_BELOW_PERCENT, now.free),
         free: pool.slots_free,

@@ -1,7 +1,6 @@
-//! The text of a budget, and when it is logged, for budgets made by hand. `leases/tests/budget` tests the budgets of
-//! real leases.
+//! Formatting and log notices for synthetic budgets. `leases/tests/budget` covers budgets computed from real leases.
 
-use super::notices::{GRACE, Notice, Notices, TELL_EVERY};
+use super::notices::{GRACE, LOG_INTERVAL, Notice, Notices};
 use super::*;
 
 const HOUR: Duration = Duration::from_secs(3600);
@@ -20,7 +19,7 @@ fn pool(id: u32, name: &str, free: u64, autonomy_left: Duration) -> PoolBudget {
         slots_owned: 100,
         slots_free: free,
         new_leases: if autonomy_left.is_zero() { 0 } else { free },
-        pace: Pace::default(),
+        rate: LeaseRate::default(),
         autonomy: HOUR * 24,
         autonomy_left,
         mclt: Lifetime::from_wire(3600),
@@ -29,8 +28,10 @@ fn pool(id: u32, name: &str, free: u64, autonomy_left: Duration) -> PoolBudget {
 }
 
 fn budget(as_of: u64, lost_at: Option<u64>, pools: Vec<PoolBudget>) -> SurvivalBudget {
-    let store = lost_at
-        .map_or(StoreReach::InReach, |lost| StoreReach::OutOfReach { since: at(lost), was_reached: true });
+    let store = lost_at.map_or(StoreReachability::Reachable, |lost| StoreReachability::Unreachable {
+        since: at(lost),
+        was_reached: true,
+    });
     SurvivalBudget {
         frontend: FrontendId::new("fe-a").unwrap(),
         as_of: at(as_of),
@@ -40,25 +41,25 @@ fn budget(as_of: u64, lost_at: Option<u64>, pools: Vec<PoolBudget>) -> SurvivalB
         is_stopping: false,
         is_draining: false,
         warnings: Vec::new(),
-        untold_leases: 0,
+        unreported_leases: 0,
         pools,
         crowded: Vec::new(),
     }
 }
 
-/// A pool this many hours after the store was lost, with this many free slots.
-fn falling(hours: u32, free: u64) -> Vec<PoolBudget> {
+/// One pool, `hours` into an outage, with `free` slots left.
+fn pools_after(hours: u32, free: u64) -> Vec<PoolBudget> {
     vec![pool(1, "lan", free, (HOUR * 24).saturating_sub(HOUR * hours))]
 }
 
 #[test]
-fn fo_904_the_sentence_says_who_is_served_for_how_long_and_where_room_runs_out_first() {
+fn fo_904_summary_shows_time_left_and_lowest_reserve() {
     let mut busy = pool(2, "homes", 30, HOUR * 4);
-    busy.pace = Pace { leases: 60, over: Duration::from_secs(600) };
+    busy.rate = LeaseRate { leases: 60, period: Duration::from_secs(600) };
     let mut budget = budget(1000, Some(280), vec![pool(1, "lan", 90, HOUR * 23), busy]);
-    budget.untold_leases = 7;
+    budget.unreported_leases = 7;
     assert_eq!(
-        budget.sentence(),
+        budget.summary(),
         "This frontend has been disconnected from the store for 12m. New clients can be served from 2 of 2 \
          pools for at least 4h; pool homes has the lowest reserve, 30 free (enough for 5m at the current \
          rate). Existing leases in homes can be extended for another 4h; after that, renewals are limited \
@@ -66,154 +67,154 @@ fn fo_904_the_sentence_says_who_is_served_for_how_long_and_where_room_runs_out_f
          reported to the store yet."
     );
     assert_eq!(
-        budget.pool_words(),
+        budget.pool_summary(),
         "homes: 30 addresses available, autonomy for 4h; lan: 90 addresses available, autonomy for 23h"
     );
 }
 
 #[test]
-fn fo_904_with_the_store_in_reach_it_says_what_would_be_without() {
+fn fo_904_summary_is_hypothetical_while_store_is_reachable() {
     let budget = budget(1000, None, vec![pool(1, "lan", 100, Duration::MAX)]);
     assert_eq!(
-        budget.sentence(),
+        budget.summary(),
         "The store is reachable. New clients could be served without the store from 1 of 1 pool for an \
          unlimited time; pool lan has the lowest reserve, 100 free."
     );
-    assert_eq!(budget.out_of_reach_for(), None);
+    assert_eq!(budget.unreachable_for(), None);
 }
 
 #[test]
-fn fo_911_past_autonomy_it_says_what_known_leases_still_get_and_why_nobody_else_is_served() {
+fn fo_911_summary_explains_expired_autonomy() {
     let mut budget = budget(100_000, Some(10_000), vec![pool(1, "lan", 90, Duration::ZERO)]);
     assert_eq!(
-        budget.sentence(),
+        budget.summary(),
         "This frontend has been disconnected from the store for 1d 1h. New clients cannot be served: this \
          frontend's `autonomy` has expired. Existing leases cannot be extended: renewals are limited to the \
          remaining lifetime acknowledged by the store (at most 1d 6h)."
     );
     budget.is_superseded = true;
-    assert!(budget.sentence().contains("a newer process is running"), "{}", budget.sentence());
+    assert!(budget.summary().contains("a newer process is running"), "{}", budget.summary());
     budget.pools[0].known = Some(LeaseTotals { active: 3, acknowledged_left: Duration::ZERO });
-    assert!(budget.sentence().contains("have run out"), "{}", budget.sentence());
+    assert!(budget.summary().contains("have run out"), "{}", budget.summary());
 }
 
 #[test]
-fn a_drained_frontend_is_said_to_be_drained_and_what_ends_it() {
+fn summary_explains_how_to_undrain() {
     let mut budget = budget(10, None, vec![pool(1, "lan", 0, HOUR)]);
     budget.is_draining = true;
-    let words = budget.sentence();
+    let text = budget.summary();
     assert!(
-        words.contains("fe-a is drained; run `leasehold admin frontend undrain fe-a` to resume."),
-        "{words}"
+        text.contains("fe-a is drained; run `leasehold admin frontend undrain fe-a` to resume."),
+        "{text}"
     );
-    assert!(!words.contains("exhausted"), "{words}");
+    assert!(!text.contains("exhausted"), "{text}");
 }
 
 #[test]
-fn fo_904_a_frontend_that_never_had_a_store_says_so() {
+fn fo_904_summary_shows_store_was_never_reached() {
     let mut budget = budget(70, Some(10), vec![]);
-    budget.store = StoreReach::OutOfReach { since: at(10), was_reached: false };
+    budget.store = StoreReachability::Unreachable { since: at(10), was_reached: false };
     assert_eq!(
-        budget.sentence(),
+        budget.summary(),
         "The store has not been reached since this frontend started 1m ago. This frontend has no pools and \
          cannot serve clients."
     );
     budget.store_problem = Some("s1:7547: session refused: fe-a is not named".to_owned());
     assert!(
-        budget.sentence().starts_with(
+        budget.summary().starts_with(
             "This frontend has had no store session since it started 1m ago: s1:7547: session refused: fe-a \
              is not named. This frontend has no pools"
         ),
         "{}",
-        budget.sentence()
+        budget.summary()
     );
 }
 
 #[test]
-fn fo_904_many_pools_do_not_make_a_long_line() {
+fn fo_904_pool_summary_is_truncated() {
     let pools = (0..1000).map(|n| pool(n, "p", 50, HOUR)).collect();
-    let words = budget(10, Some(1), pools).pool_words();
-    assert!(words.ends_with("; 984 more") && words.matches("addresses available").count() == 16, "{words}");
+    let text = budget(10, Some(1), pools).pool_summary();
+    assert!(text.ends_with("; 984 more") && text.matches("addresses available").count() == 16, "{text}");
 }
 
 #[test]
-fn fo_904_a_lost_store_is_told_at_once_then_each_minute_and_its_return_with_how_long_it_lasted() {
+fn fo_904_outage_is_reported_at_start_every_minute_and_at_end() {
     let mut notices = Notices::default();
-    let mut told = Vec::new();
+    let mut reported = Vec::new();
     for second in 0..400 {
         let lost_at = (100..300).contains(&second).then_some(100);
-        let told_now = notices.look(&budget(second, lost_at, falling(0, 90)));
-        told.extend(told_now.into_iter().map(|notice| (second, notice)));
+        let due = notices.poll(&budget(second, lost_at, pools_after(0, 90)));
+        reported.extend(due.into_iter().map(|notice| (second, notice)));
     }
     let lasted = Duration::from_secs(200);
     assert_eq!(
-        told,
+        reported,
         [
-            (102, Notice::Lost),
-            (162, Notice::StillLost),
-            (222, Notice::StillLost),
-            (282, Notice::StillLost),
-            (300, Notice::Back { lasted }),
+            (102, Notice::Unreachable),
+            (162, Notice::StillUnreachable),
+            (222, Notice::StillUnreachable),
+            (282, Notice::StillUnreachable),
+            (300, Notice::Recovered { lasted }),
         ]
     );
-    assert_eq!((GRACE.as_secs(), TELL_EVERY.as_secs()), (2, 60));
+    assert_eq!((GRACE.as_secs(), LOG_INTERVAL.as_secs()), (2, 60));
 }
 
 #[test]
-fn an_interruption_within_the_grace_is_not_told() {
+fn outage_within_grace_period_is_not_reported() {
     let mut notices = Notices::default();
     for (second, lost_at) in [(0, None), (1, Some(1)), (2, Some(1)), (3, None), (4, Some(4)), (5, None)] {
-        assert_eq!(notices.look(&budget(second, lost_at, falling(0, 90))), []);
+        assert_eq!(notices.poll(&budget(second, lost_at, pools_after(0, 90))), []);
     }
 }
 
 #[test]
-fn an_outage_that_ends_and_begins_between_two_looks_is_told_as_two() {
+fn recovery_between_polls_is_reported() {
     let mut notices = Notices::default();
-    assert_eq!(notices.look(&budget(10, Some(1), falling(0, 90))), [Notice::Lost]);
-    let back = Notice::Back { lasted: Duration::from_secs(19) };
-    assert_eq!(notices.look(&budget(21, Some(20), falling(0, 90))), [back]);
-    assert_eq!(notices.look(&budget(22, Some(20), falling(0, 90))), [Notice::Lost]);
+    assert_eq!(notices.poll(&budget(10, Some(1), pools_after(0, 90))), [Notice::Unreachable]);
+    let back = Notice::Recovered { lasted: Duration::from_secs(19) };
+    assert_eq!(notices.poll(&budget(21, Some(20), pools_after(0, 90))), [back]);
+    assert_eq!(notices.poll(&budget(22, Some(20), pools_after(0, 90))), [Notice::Unreachable]);
 }
 
 #[test]
-fn fo_904_each_share_of_autonomy_is_told_once_when_it_is_crossed() {
+fn fo_904_each_autonomy_threshold_is_reported_once() {
     let mut notices = Notices::default();
-    let mut told = Vec::new();
+    let mut reported = Vec::new();
     for hour in 0..30 {
         for second in [0, 1] {
-            let budget = budget(u64::from(hour) * 3600 + second + 10, Some(0), falling(hour, 90));
-            for notice in notices.look(&budget) {
+            let budget = budget(u64::from(hour) * 3600 + second + 10, Some(0), pools_after(hour, 90));
+            for notice in notices.poll(&budget) {
                 if let Notice::AutonomyBelow { percent, left, .. } = notice {
-                    told.push((hour, percent, left));
+                    reported.push((hour, percent, left));
                 }
             }
         }
     }
-    assert_eq!(told, [(13, 50, HOUR * 11), (20, 20, HOUR * 4), (23, 5, HOUR)]);
+    assert_eq!(reported, [(13, 50, HOUR * 11), (20, 20, HOUR * 4), (23, 5, HOUR)]);
 }
 
 #[test]
-fn fo_904_free_slots_are_told_below_each_share_and_when_none_is_left() {
+fn fo_904_free_slot_thresholds_and_exhaustion_are_reported() {
     let mut notices = Notices::default();
-    assert_eq!(notices.look(&budget(10, Some(0), falling(0, 26))), [Notice::Lost]);
-    let mut told = Vec::new();
+    assert_eq!(notices.poll(&budget(10, Some(0), pools_after(0, 26))), [Notice::Unreachable]);
+    let mut reported = Vec::new();
     for free in [26, 25, 24, 25, 24, 10, 5, 4, 1, 0, 0] {
-        for notice in notices.look(&budget(20, Some(0), falling(0, free))) {
+        for notice in notices.poll(&budget(20, Some(0), pools_after(0, free))) {
             let Notice::FreeBelow { percent, free, .. } = notice else { panic!("{notice:?}") };
-            told.push((percent, free));
+            reported.push((percent, free));
         }
     }
-    assert_eq!(told, [(25, 24), (5, 4), (0, 0)]);
+    assert_eq!(reported, [(25, 24), (5, 4), (0, 0)]);
 }
 
 #[test]
-fn fo_904_one_look_that_crosses_several_shares_tells_the_lowest() {
+fn fo_904_only_lowest_crossed_threshold_is_reported() {
     let mut notices = Notices::default();
-    notices.look(&budget(10, Some(0), falling(0, 90)));
+    notices.poll(&budget(10, Some(0), pools_after(0, 90)));
     let (pool, left) = ("lan".to_owned(), Duration::ZERO);
     assert_eq!(
-        notices.look(&budget(11, Some(0), falling(24, 0))),
+        notices.poll(&budget(11, Some(0), pools_after(24, 0))),
         [
             Notice::AutonomyBelow { pool: pool.clone(), percent: 5, left },
             Notice::FreeBelow { pool, percent: 0, free: 0 }
@@ -222,10 +223,10 @@ fn fo_904_one_look_that_crosses_several_shares_tells_the_lowest() {
 }
 
 #[test]
-fn what_was_low_when_the_store_was_lost_is_told_with_the_loss_alone() {
+fn thresholds_crossed_before_outage_get_no_extra_notice() {
     let mut notices = Notices::default();
-    assert_eq!(notices.look(&budget(10, Some(0), falling(20, 3))), [Notice::Lost]);
-    assert_eq!(notices.look(&budget(11, Some(0), falling(20, 3))), []);
+    assert_eq!(notices.poll(&budget(10, Some(0), pools_after(20, 3))), [Notice::Unreachable]);
+    assert_eq!(notices.poll(&budget(11, Some(0), pools_after(20, 3))), []);
 }
 
 #[test]
@@ -233,20 +234,20 @@ fn unlimited_autonomy_crosses_nothing() {
     let mut unlimited = pool(1, "lan", 90, Duration::MAX);
     unlimited.autonomy = Duration::MAX;
     let mut notices = Notices::default();
-    assert_eq!(notices.look(&budget(10, Some(0), vec![unlimited.clone()])), [Notice::Lost]);
-    assert_eq!(notices.look(&budget(11, Some(0), vec![unlimited])), []);
+    assert_eq!(notices.poll(&budget(10, Some(0), vec![unlimited.clone()])), [Notice::Unreachable]);
+    assert_eq!(notices.poll(&budget(11, Some(0), vec![unlimited])), []);
 }
 
 #[test]
-fn the_loss_dates_from_when_it_was_noted_and_only_a_store_once_reached_is_lost() {
-    let mut reach = Reach::default();
-    assert!(!reach.note(at(5), false));
-    assert_eq!(reach.state(), StoreReach::OutOfReach { since: at(5), was_reached: false });
-    assert!(!reach.note(at(6), false));
-    assert_eq!(reach.state(), StoreReach::OutOfReach { since: at(5), was_reached: false });
-    assert!(!reach.note(at(7), true));
-    assert_eq!(reach.state(), StoreReach::InReach);
-    assert!(reach.note(at(8), false));
-    assert!(!reach.note(at(9), false));
-    assert_eq!(reach.state(), StoreReach::OutOfReach { since: at(8), was_reached: true });
+fn tracker_records_outage_start_and_prior_reachability() {
+    let mut tracker = ReachabilityTracker::default();
+    assert!(!tracker.update(at(5), false));
+    assert_eq!(tracker.state(), StoreReachability::Unreachable { since: at(5), was_reached: false });
+    assert!(!tracker.update(at(6), false));
+    assert_eq!(tracker.state(), StoreReachability::Unreachable { since: at(5), was_reached: false });
+    assert!(!tracker.update(at(7), true));
+    assert_eq!(tracker.state(), StoreReachability::Reachable);
+    assert!(tracker.update(at(8), false));
+    assert!(!tracker.update(at(9), false));
+    assert_eq!(tracker.state(), StoreReachability::Unreachable { since: at(8), was_reached: true });
 }

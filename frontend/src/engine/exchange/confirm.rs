@@ -1,24 +1,24 @@
-//! Confirm: do these addresses fit this link?
+//! Confirm: checks whether addresses are appropriate for the link (RFC 9915 §18.3.3).
 //!
-//! Owns the answer, which follows from the configuration alone. It does not matter whether anybody holds the addresses
-//! (SV-323), so a frontend past its autonomy answers too (FO-911). An IA_PD is ignored (SV-324). There is no answer to
-//! a Confirm without an address, or on a link whose prefixes are not known (SV-322). Source: RFC 9915 §18.3.3.
+//! The result depends only on the configuration, not on any lease (SV-323), so a frontend answers even after its
+//! autonomy has ended (FO-911). IA_PDs are ignored (SV-324). A Confirm without addresses, or on a link with unknown
+//! prefixes, gets no response (SV-322).
 
-use super::context::{Context, names};
+use super::context::{Context, listed_prefixes};
 use super::legacy;
+use super::partial::defer_first_copy;
 use super::plan::{Plan, Status};
-use super::second_best::leave_first_copy;
 use crate::codec::{Discard, IaKind};
 
-/// Plans the answer to a Confirm.
 pub(super) fn answer(cx: &Context<'_, '_>) -> Result<Plan, Discard> {
     if cx.link.prefixes.is_empty() {
         return Err(Discard::UnknownLinkConfirm);
     }
     let mut status = None;
-    for prefix in cx.message.ias_of(IaKind::Na).flat_map(names).chain(legacy::named(cx)) {
+    for prefix in cx.message.ias_of(IaKind::Na).flat_map(listed_prefixes).chain(legacy::listed_addresses(cx))
+    {
         if cx.is_off_link(prefix) {
-            leave_first_copy(cx)?;
+            defer_first_copy(cx)?;
             status = Some(Status::NOT_ON_LINK);
             break;
         }

@@ -1,9 +1,9 @@
-//! Decline: the client found addresses in use by somebody else.
+//! Decline: removes addresses that the client found in use from its binding, and quarantines them (RFC 9915 §18.3.8).
 //!
-//! Owns the answer: Success at top level, NoBinding for each unknown IA_NA (SV-371); the addresses leave the binding
-//! and are quarantined. An IA_PD in a Decline is ignored, since prefixes are not probed. Source: RFC 9915 §18.3.8.
+//! The Reply has Success at top level and NoBinding for each unknown IA_NA (SV-371). IA_PDs are ignored, because
+//! prefixes are not probed.
 
-use super::context::{Context, all_named};
+use super::context::{Context, distinct_prefixes};
 use super::fixed;
 use super::plan::{IaAnswer, Plan, Status};
 use super::release::bound_leases;
@@ -20,7 +20,7 @@ pub(super) fn answer(cx: &Context<'_, '_>, leases: &mut Leases) -> Result<Plan, 
         if bound.is_empty() && !has_fixed {
             plan.ias.push(IaAnswer::with_status(ia, Status::NO_BINDING));
         }
-        for prefix in all_named(ia).into_iter().filter(|prefix| bound.contains(prefix)) {
+        for prefix in distinct_prefixes(ia).into_iter().filter(|prefix| bound.contains(prefix)) {
             leases.decline(cx.now, cx.ia_ref(ia), prefix);
         }
     }

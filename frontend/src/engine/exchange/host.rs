@@ -1,7 +1,7 @@
-//! Finds which host a client is.
+//! Matches a client to a host reservation.
 //!
-//! If several relays say something of the client, the relay nearest to it counts. Source: RFC 9915 §11, RFC 6939, RFC
-//! 4291 appendix A.
+//! If several relays supply a field, the one nearest the client wins. See RFC 9915 §11, RFC 6939 and RFC 4291
+//! appendix A.
 
 use super::classes::Sender;
 use crate::codec::{Discard, RelayChain, RelayLevel};
@@ -11,7 +11,7 @@ use leasehold_proto::network::Link;
 use smallvec::SmallVec;
 use std::sync::Arc;
 
-/// The host that sent a message. Errors: the hosts are not loaded yet.
+/// Finds the host that sent a message. Fails if hosts are not loaded yet.
 #[inline]
 pub(super) fn find(
     leases: &Leases,
@@ -22,12 +22,12 @@ pub(super) fn find(
     let Sender { message, relay, packet } = sender;
     let Some(duid) = message.client_id.filter(|_| !hosts.is_empty()) else { return Ok(None) };
     let levels = relay.map(RelayChain::levels).unwrap_or_default();
-    let innermost = |said: for<'l> fn(&RelayLevel<'l>) -> Option<&'l [u8]>| {
-        levels.iter().rev().find_map(said).unwrap_or_default()
+    let innermost = |key: for<'l> fn(&RelayLevel<'l>) -> Option<&'l [u8]>| {
+        levels.iter().rev().find_map(key).unwrap_or_default()
     };
-    let said = [
+    let key = [
         link.name.as_bytes(),
-        // An empty value must not hide what an outer relay says. A Remote-Id begins with an enterprise number.
+        // An empty value must not hide an outer relay's value. A Remote-Id starts with an enterprise number.
         innermost(|level| level.interface_id.filter(|id| !id.is_empty())),
         innermost(|level| level.remote_id.filter(|id| id.len() > 4)),
         innermost(|level| level.subscriber_id.filter(|id| !id.is_empty())),
@@ -35,11 +35,12 @@ pub(super) fn find(
         duid,
     ];
     // A DUID may hold the address of another interface, or of the machine from which this one was cloned.
-    if let Some(of_relay @ [high, low, _, ..]) = relay.and_then(RelayChain::client_link_layer) {
-        return Ok(hosts.find(said, &[of_relay, &link_layer([*high, *low], &of_relay[2..])]).cloned());
+    if let Some(from_relay @ [high, low, _, ..]) = relay.and_then(RelayChain::client_link_layer) {
+        return Ok(hosts.find(key, &[from_relay, &link_layer([*high, *low], &from_relay[2..])]).cloned());
     }
-    let of_address = link_layer_in_address(relay.map_or(packet.source, RelayChain::client_address).octets());
-    Ok(hosts.find(said, &[&of_address, &link_layer_in_duid(duid)]).cloned())
+    let from_address =
+        link_layer_in_address(relay.map_or(packet.source, RelayChain::client_address).octets());
+    Ok(hosts.find(key, &[&from_address, &link_layer_in_duid(duid)]).cloned())
 }
 
 /// Hardware type and address; empty if there are none.

@@ -1,21 +1,17 @@
-//! RFC 8415's answers to what RFC 9915 has made obsolete: IA_TA, and messages sent to the server's own address
-//! (SV-135).
+//! RFC 8415 responses (§16, §18.3, §18.4) to features that RFC 9915 made obsolete: IA_TA and unicast (SV-135).
 //!
-//! Owns these answers, which are given only if the configuration asks for them (`legacy`). No temporary address is
-//! ever leased, and a client may not use unicast without being told to. Without `legacy`, IA_TAs and unicast messages
-//! are ignored (V-01, SV-134). Source: RFC 8415 §16, §18.3, §18.4.
+//! They are sent only if `legacy` is configured; otherwise IA_TAs and unicast messages are ignored (V-01, SV-134).
+//! Temporary addresses are never leased, and clients may not use unicast without the server's permission.
 
 use super::context::Context;
 use super::plan::Status;
-use super::pools::Topology;
+use super::topology::Topology;
 use crate::codec::wire::{msg, opt};
 use crate::codec::{ClientMessage, Discard, EncodeError, IaKind, MessageKind, TemporaryIa, Writer, validate};
-use leasehold_proto::words::Prefix;
+use leasehold_proto::types::Prefix;
 use smallvec::SmallVec;
 
-/// The IA_TAs of a message, to be answered.
-///
-/// Errors: a malformed IA_TA, for which the message is dropped.
+/// The IA_TAs to answer. Fails if one is malformed, which drops the message.
 pub(super) fn temporary_ias<'m>(
     message: &ClientMessage<'m>,
 ) -> Result<SmallVec<[TemporaryIa<'m>; 2]>, Discard> {
@@ -26,8 +22,8 @@ pub(super) fn temporary_ias<'m>(
     Ok(ias)
 }
 
-/// The addresses that a client named in IA_TAs, `::` left out.
-pub(super) fn named<'c>(cx: &'c Context<'_, '_>) -> impl Iterator<Item = Prefix> + 'c {
+/// The addresses listed in IA_TAs, except `::`.
+pub(super) fn listed_addresses<'c>(cx: &'c Context<'_, '_>) -> impl Iterator<Item = Prefix> + 'c {
     cx.temporary.iter().flat_map(TemporaryIa::addresses).filter(|bits| *bits != 0).map(Prefix::address)
 }
 
@@ -47,10 +43,8 @@ pub(super) fn write(cx: &Context<'_, '_>, out: &mut Writer<'_>) -> Result<(), En
     Ok(())
 }
 
-/// The server DUID for the UseMulticast answer to a message that was sent to this machine's own address.
-///
-/// Errors: why the message is dropped instead.
-pub(super) fn told_to_use_multicast<'t>(
+/// The server DUID for answering a unicast message with UseMulticast, or the reason to drop the message.
+pub(super) fn unicast_server_duid<'t>(
     topology: &'t Topology,
     message: &ClientMessage<'_>,
 ) -> Result<&'t [u8], Discard> {
@@ -61,11 +55,11 @@ pub(super) fn told_to_use_multicast<'t>(
     }
     validate(message)?;
     let server =
-        message.server_id.and_then(|duid| topology.mine_with_duid(duid)).ok_or(Discard::OtherServer)?;
+        message.server_id.and_then(|duid| topology.own_server_with_duid(duid)).ok_or(Discard::OtherServer)?;
     Ok(topology.relationship(server).server_duid.as_bytes())
 }
 
-/// Writes the Reply that holds nothing but identifiers and UseMulticast.
+/// Writes a Reply with only the identifiers and UseMulticast.
 pub(super) fn write_use_multicast(
     message: &ClientMessage<'_>,
     server_duid: &[u8],

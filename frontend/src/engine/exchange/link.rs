@@ -1,41 +1,40 @@
-//! Finds the link on which a client sits (SV-151 to SV-157), and counts the messages from each link.
+//! Selects a client's link from the receiving interface, link-addresses and Interface-Ids (SV-151 to SV-157). A
+//! neighbour is always on the receiving interface's link, whatever its source address.
 //!
-//! Owns the choice among receiving interface, link-addresses and Interface-Ids, and the counts by link for the next
-//! heartbeat (RFC 7031 §4.7). Does not judge whether anything is leased there. Nor does it judge whether a partner
-//! serves: the store's leader does, since it hears both partners. Invariant: a neighbour is on the link of the
-//! interface that heard it, whatever source address it writes. Source: RFC 9915 §13.1, RFC 6221 §5.1 (bridging relays
-//! send `::`), RFC 7969 §3.2.
+//! Also counts messages per link for heartbeats (RFC 7031 §4.7). The store's leader compares both partners' counts to
+//! decide whether each is serving.
+//!
+//! See RFC 9915 §13.1, RFC 6221 §5.1 (bridging relays send `::`) and RFC 7969 §3.2.
 
-use super::pools::{LinkAt, Topology};
+use super::topology::{LinkAt, Topology};
 use crate::codec::RelayChain;
 use crate::engine::{Interface, Packet};
 use leasehold_proto::network::{Link, Network};
 use leasehold_proto::session::LinkReport;
-use leasehold_proto::words::{FrontendId, LinkId};
+use leasehold_proto::types::{FrontendId, LinkId};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// The scope of a multicast address that stays on its link. Source: RFC 4291 §2.7.
+/// Link-local multicast scope (RFC 4291 §2.7).
 const LINK_LOCAL_SCOPE: u8 = 2;
 
-/// The network as this machine sees it: its interfaces, and the configuration with an index.
+/// This machine's interfaces and the indexed configuration.
 #[derive(Debug, Default)]
 pub(in crate::engine) struct LocalNetwork {
     interfaces: Vec<Interface>,
-    /// `None` before the first configuration came.
+    /// `None` until the first configuration arrives.
     topology: Option<Topology>,
     /// The link that each interface serves, by kernel index.
     served: Vec<(u32, LinkAt)>,
 }
 
 impl LocalNetwork {
-    /// Replaces the list of interfaces.
     pub(in crate::engine) fn set_interfaces(&mut self, interfaces: Vec<Interface>) {
         self.interfaces = interfaces;
         self.pair_interfaces();
     }
 
-    /// Replaces the configuration. Returns the one before.
+    /// Replaces the configuration and returns the previous one.
     pub(in crate::engine) fn set_network(
         &mut self,
         network: Arc<Network>,
@@ -46,19 +45,19 @@ impl LocalNetwork {
         before
     }
 
-    /// Pairs interfaces with the links of the configuration; an interface of an unknown link has none.
+    /// Maps interfaces to configured links, skipping those whose link is unknown.
     fn pair_interfaces(&mut self) {
         let Some(topology) = &self.topology else { return };
         let pair = |i: &Interface| Some((i.index, topology.link_named(i.link.as_deref()?)?));
         self.served = self.interfaces.iter().filter(|i| i.is_present()).filter_map(pair).collect();
     }
 
-    /// The interfaces of the frontend's file.
+    /// The interfaces in the node file.
     pub(in crate::engine) fn interfaces(&self) -> &[Interface] {
         &self.interfaces
     }
 
-    /// The configuration; `None` before the first one came.
+    /// `None` until the first configuration arrives.
     pub(super) fn topology(&self) -> Option<&Topology> {
         self.topology.as_ref()
     }
@@ -74,7 +73,7 @@ impl LocalNetwork {
     }
 }
 
-/// Where a client sits.
+/// A client's link within a topology.
 #[derive(Clone, Copy)]
 pub(super) struct Location<'t> {
     pub(super) topology: &'t Topology,
@@ -87,21 +86,21 @@ impl<'t> Location<'t> {
     }
 }
 
-/// By what a link was chosen, as shown to people.
+/// How a link was selected, for traces.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in crate::engine) enum LinkBy {
-    /// The interface that heard the message.
+pub(in crate::engine) enum LinkSource {
+    /// The receiving interface.
     Interface,
     /// The source address of a direct message.
     SourceAddress,
     /// A relay's link-address.
     LinkAddress,
-    /// Something else that a relay says and that the configuration assigns to a link.
+    /// Another relay field that the configuration maps to a link.
     Selector,
 }
 
-impl LinkBy {
-    /// The name shown to people; it does not change between versions.
+impl LinkSource {
+    /// The displayed name, which is stable across versions.
     pub(in crate::engine) const fn name(self) -> &'static str {
         match self {
             Self::Interface => "interface",
@@ -112,81 +111,77 @@ impl LinkBy {
     }
 }
 
-/// A link, and by what it was chosen.
-type Chosen = (LinkAt, LinkBy);
+type LinkMatch = (LinkAt, LinkSource);
 
-/// The link that a message comes from. `None` if no configured link matches (SV-155). `received_on`: the link of the
-/// interface that heard it.
+/// Selects a message's link; `None` if none matches (SV-155). `received_on` is the receiving interface's link.
 pub(super) fn choose(
     topology: &Topology,
     received_on: Option<LinkAt>,
     packet: &Packet<'_>,
     relay: Option<&RelayChain<'_>>,
-) -> Option<Chosen> {
-    let received_on = received_on.map(|link| (link, LinkBy::Interface));
+) -> Option<LinkMatch> {
+    let received_on = received_on.map(|link| (link, LinkSource::Interface));
     match relay {
         Some(chain) => choose_relayed(topology, packet, chain, received_on),
         None if comes_from_neighbour(packet) => received_on,
-        // The multicast group has a wider scope than the link. So the message may have come from afar, and its sender
-        // can write any source address.
+        // The group's scope is wider than the link, so the sender may be remote and its source address forged.
         None if packet.destination.is_multicast() => None,
-        // Unicast gets at most a UseMulticast answer. The client's address says on which link it is.
+        // Unicast gets at most a UseMulticast response. The source address determines the link.
         None => {
             let by_source = topology.link_of_address(packet.source.to_bits());
-            by_source.map(|link| (link, LinkBy::SourceAddress)).or(received_on)
+            by_source.map(|link| (link, LinkSource::SourceAddress)).or(received_on)
         }
     }
 }
 
-/// Whether a datagram was sent on the link of the interface that heard it: by link-scoped multicast, or from a
-/// link-local address. Routers forward neither.
+/// Whether a datagram originated on the receiving link: it has a link-scoped multicast destination or a link-local
+/// source. Routers forward neither.
 pub(super) fn comes_from_neighbour(packet: &Packet<'_>) -> bool {
     let [first, flags_and_scope, ..] = packet.destination.octets();
     (first == 0xff && flags_and_scope & 0x0f == LINK_LOCAL_SCOPE) || packet.source.is_unicast_link_local()
 }
 
-/// Looks at the innermost level first; the first level that names a link decides (SV-152). If all levels say `::`,
-/// they are bridges on the link of the interface that heard them.
+/// The innermost level that identifies a link decides (SV-152). If every link-address is `::`, the relays are bridges
+/// on the receiving link.
 fn choose_relayed(
     topology: &Topology,
     packet: &Packet<'_>,
     chain: &RelayChain<'_>,
-    received_on: Option<Chosen>,
-) -> Option<Chosen> {
+    received_on: Option<LinkMatch>,
+) -> Option<LinkMatch> {
     let levels = chain.levels();
     for (at, level) in levels.iter().enumerate().rev() {
         let address = level.header.link_address;
         let is_global = !address.is_unspecified() && !address.is_unicast_link_local();
         if is_global && let Some(link) = topology.link_of_address(address.to_bits()) {
-            return Some((link, LinkBy::LinkAddress));
+            return Some((link, LinkSource::LinkAddress));
         }
-        // If the link-address does not name a link, other fields of the relay may, by configuration (SV-153). The
-        // relay's own address is known from the level around it, or from the datagram.
-        let heard_by = at.checked_sub(1).and_then(|outer| levels.get(outer));
-        let relay = heard_by.map_or(packet.source, |outer| outer.header.peer_address);
-        let selected = topology.link_selected(level, relay.to_bits());
+        // Fall back to the configured selectors (SV-153). The relay's own address comes from the enclosing level or
+        // the datagram.
+        let enclosing = at.checked_sub(1).and_then(|outer| levels.get(outer));
+        let relay = enclosing.map_or(packet.source, |outer| outer.header.peer_address);
+        let selected = topology.link_by_selector(level, relay.to_bits());
         if selected.is_some() || !address.is_unspecified() {
-            return selected.map(|link| (link, LinkBy::Selector));
+            return selected.map(|link| (link, LinkSource::Selector));
         }
     }
     received_on
 }
 
-/// How many client messages were heard on each link since the last heartbeat, and how many the partner left
-/// unanswered. Bounded by the links of the configuration.
+/// Per-link counts, since the last heartbeat, of messages received and of those that the partner failed to answer.
+/// Bounded by the number of configured links.
 #[derive(Debug, Default)]
-pub(super) struct HeardOnLinks(BTreeMap<LinkId, LinkReport>);
+pub(super) struct LinkTraffic(BTreeMap<LinkId, LinkReport>);
 
-impl HeardOnLinks {
-    /// Counts a client's message that came from a link.
-    pub(super) fn heard(&mut self, link: LinkId) {
-        self.of(link).heard += 1;
+impl LinkTraffic {
+    pub(super) fn count_received(&mut self, link: LinkId) {
+        self.report_mut(link).received += 1;
     }
 
-    /// Counts a message that the partner should have answered: it came again, or nothing came of it, and this frontend
-    /// answered.
-    pub(super) fn unanswered(&mut self, link: LinkId) {
-        self.of(link).unanswered += 1;
+    /// Counts a message that this frontend answered because the partner apparently did not: it was retransmitted or
+    /// had no effect.
+    pub(super) fn count_unanswered(&mut self, link: LinkId) {
+        self.report_mut(link).unanswered += 1;
     }
 
     /// The counts since the last call, by link.
@@ -194,7 +189,7 @@ impl HeardOnLinks {
         std::mem::take(&mut self.0).into_values().collect()
     }
 
-    fn of(&mut self, link: LinkId) -> &mut LinkReport {
-        self.0.entry(link).or_insert(LinkReport { link, heard: 0, unanswered: 0 })
+    fn report_mut(&mut self, link: LinkId) -> &mut LinkReport {
+        self.0.entry(link).or_insert(LinkReport { link, received: 0, unanswered: 0 })
     }
 }

@@ -1,11 +1,10 @@
-//! Which pools of a relationship on one link may serve an IA, and in which order they are tried.
+//! Filters and orders a relationship's pools on a link by the client's classes, hint and requested length.
 //!
-//! Owns the choice by the client's classes, by a hint and by a length. Pools that exclude a part of their prefixes
-//! serve only clients that ask for the Prefix Exclude option (PD-08). Knows nothing of leases, ranges and packets.
+//! Pools with an excluded prefix serve only clients that request the Prefix Exclude option (PD-08).
 
 use super::classes::Audience;
 use leasehold_proto::pool::Pool;
-use leasehold_proto::words::{IaKind, PoolId};
+use leasehold_proto::types::{IaKind, PoolId};
 use smallvec::SmallVec;
 
 #[derive(Debug, Clone)]
@@ -14,9 +13,9 @@ struct Entry {
     /// Prefix length of the leases of this pool.
     length: u8,
     audience: Audience,
-    /// A part of each prefix stays with the delegating side.
+    /// The pool uses Prefix Exclude.
     excludes: bool,
-    /// The pool gives no new leases.
+    /// The pool assigns no new leases.
     renew_only: bool,
 }
 
@@ -25,12 +24,12 @@ struct Entry {
 pub(in crate::engine) struct LinkPools {
     addresses: Vec<Entry>,
     prefixes: Vec<Entry>,
-    /// At least one of the pools excludes a part.
+    /// At least one pool uses Prefix Exclude.
     has_excluding: bool,
 }
 
 impl LinkPools {
-    /// Adds a pool; `audience`: who may have new leases of it.
+    /// Adds a pool that assigns new leases to `audience`.
     pub(super) fn push(&mut self, pool: &Pool, audience: Audience) {
         let excludes = pool.exclude.is_some();
         self.has_excluding |= excludes;
@@ -48,14 +47,14 @@ impl LinkPools {
         .push(entry);
     }
 
-    /// The pools from which a client of these classes may have new leases. `knows_exclusion`: whether the client asks
-    /// for Prefix Exclude; called only if a pool excludes a part.
+    /// The pools available to a client of these classes. `supports_exclude` is called only if a pool uses Prefix
+    /// Exclude.
     pub(super) fn open_to<'a>(
         &'a self,
         classes: &'a [usize],
-        knows_exclusion: impl FnOnce() -> bool,
+        supports_exclude: impl FnOnce() -> bool,
     ) -> OpenPools<'a> {
-        OpenPools { pools: self, classes, with_excluding: self.has_excluding && knows_exclusion() }
+        OpenPools { pools: self, classes, with_excluding: self.has_excluding && supports_exclude() }
     }
 }
 
@@ -77,9 +76,8 @@ impl<'a> OpenPools<'a> {
         entry.audience.includes(self.classes) && (self.with_excluding || !entry.excludes)
     }
 
-    /// Whether a lease from this pool is to be replaced: the pool belongs to this server, but is not open to the
-    /// client.
-    pub(super) fn shut_out(self, pool: PoolId) -> bool {
+    /// Whether the pool belongs to this server but is closed to the client, so that its lease should be replaced.
+    pub(super) fn is_closed(self, pool: PoolId) -> bool {
         let mut all = [IaKind::Na, IaKind::Pd].into_iter().flat_map(|kind| self.all(kind));
         all.any(|entry| entry.id == pool && !self.admits(entry))
     }
@@ -91,7 +89,6 @@ impl<'a> OpenPools<'a> {
         }
     }
 
-    /// Whether a pool is one of these.
     pub(super) fn contains(self, pool: PoolId) -> bool {
         [IaKind::Na, IaKind::Pd].into_iter().any(|kind| self.of(kind).any(|entry| entry.id == pool))
     }
@@ -101,13 +98,13 @@ impl<'a> OpenPools<'a> {
         self.of(IaKind::Pd).filter(|entry| entry.length == length).map(|entry| entry.id).collect()
     }
 
-    /// The lengths of the prefixes in these pools, from this one down to the shortest. This is the order in which they
-    /// serve a client that asks for this length (PD-04).
+    /// The available prefix lengths from `wanted` down to the shortest, which is the order of preference for that
+    /// hint (PD-04).
     pub(super) fn lengths_from(self, wanted: u8) -> impl Iterator<Item = u8> {
         // One bit for each possible length: 128 lengths fit 128 bits.
         let bit = |length: u8| 1u128.checked_shl(u32::from(length).saturating_sub(1)).unwrap_or(0);
-        let fitting = self.of(IaKind::Pd).filter(|entry| entry.length <= wanted);
-        let mut lengths = fitting.fold(0, |lengths, entry| lengths | bit(entry.length));
+        let candidates = self.of(IaKind::Pd).filter(|entry| entry.length <= wanted);
+        let mut lengths = candidates.fold(0, |lengths, entry| lengths | bit(entry.length));
         std::iter::from_fn(move || {
             let length = u8::try_from(lengths.checked_ilog2()? + 1).ok()?;
             lengths &= !bit(length);
@@ -115,16 +112,15 @@ impl<'a> OpenPools<'a> {
         })
     }
 
-    /// The pools for an IA in the order in which they are tried: `first` before all others. For prefixes with a length
-    /// hint, pools of exactly that length follow, then those with shorter lengths beginning with the longest, then the
-    /// rest (PD-04).
+    /// The pools to try for an IA, starting with `first`. With a length hint, exact matches come next, then shorter
+    /// lengths in descending order, then the rest (PD-04).
     pub(super) fn in_order(
         self,
         kind: IaKind,
         length_hint: Option<u8>,
         first: Option<PoolId>,
     ) -> SmallVec<[PoolId; 4]> {
-        // Reserves room for all pools at once, so that a link with many pools costs one allocation.
+        // Reserve up front, so that a link with many pools costs one allocation.
         let mut order: SmallVec<[PoolId; 4]> = SmallVec::with_capacity(self.all(kind).len());
         match (kind, length_hint) {
             (IaKind::Pd, Some(wanted)) => {
@@ -180,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn pd_04_exact_length_then_the_longest_that_is_shorter() {
+    fn pd_04_prefers_exact_length_then_next_shorter() {
         assert_eq!(order(IaKind::Pd, Some(56), None), [4, 5, 3]);
         assert_eq!(order(IaKind::Pd, Some(60), None), [4, 5, 3]);
         assert_eq!(order(IaKind::Pd, Some(64), None), [3, 4, 5]);
@@ -196,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn sv_157_a_pool_for_classes_is_open_to_their_members_alone() {
+    fn sv_157_class_pool_is_open_only_to_members() {
         let pools = pools();
         let member = pools.open_to(&[2, 7], || false);
         assert_eq!(member.of_length(56).as_slice(), [PoolId(4), PoolId(6)]);
@@ -206,17 +202,17 @@ mod tests {
         assert!(!other.contains(PoolId(6)) && other.contains(PoolId(1)));
     }
     #[test]
-    fn pd_08_a_pool_that_excludes_a_part_is_open_to_those_who_know_of_it_alone() {
+    fn pd_08_excluding_pool_requires_prefix_exclude_support() {
         let pools = pools();
         assert!(!pools.open_to(&[], || false).contains(PoolId(7)));
-        let knows = pools.open_to(&[], || true);
-        assert!(knows.contains(PoolId(7)) && knows.contains(PoolId(3)));
+        let with_exclude = pools.open_to(&[], || true);
+        assert!(with_exclude.contains(PoolId(7)) && with_exclude.contains(PoolId(3)));
         let without = LinkPools { has_excluding: false, ..LinkPools::default() };
-        without.open_to(&[], || panic!("asked where nothing is excluded"));
+        without.open_to(&[], || panic!("called although no pool uses Prefix Exclude"));
     }
 
     #[test]
-    fn pd_04_lengths_go_down_from_the_one_that_is_wanted() {
+    fn pd_04_lengths_descend_from_hint() {
         let pools = pools();
         let lengths = |from| pools.open_to(&[7], || false).lengths_from(from).collect::<Vec<_>>();
         assert_eq!(lengths(64), [64, 56, 48]);

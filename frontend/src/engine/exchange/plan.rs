@@ -1,8 +1,7 @@
-//! What is going to be answered: a [`Plan`], filled by one exchange, judged as a whole, then written by `reply`.
+//! The [`Plan`] of a response, which a message type's module fills and `reply` encodes.
 //!
-//! Owns the parts of an answer that exchanges decide on, and the rules that look at all IAs at once: when a message
-//! gets no answer, and that T1 and T2 are equal in the whole message (SV-207). Knows nothing of bindings, links and
-//! octets. Nothing is allocated for up to two IAs of two leases, which is what most clients have.
+//! Also implements the rules that span all IAs: when to send no response, and using the same T1 and T2 throughout
+//! (SV-207). A plan does not allocate for up to two IAs of two leases each, which covers most clients.
 
 use crate::codec::wire::{msg, status};
 use crate::codec::{Discard, Ia, IaKind, Timers};
@@ -10,25 +9,24 @@ use crate::engine::leases::NoLease;
 use leasehold_proto::lifetimes::t1_t2;
 use leasehold_proto::pool;
 use leasehold_proto::time::Lifetime;
-use leasehold_proto::words::Prefix;
+use leasehold_proto::types::Prefix;
 use smallvec::SmallVec;
 
-/// Upper limit of T1 for a client with an IA that got nothing yet but may soon. Why a minute: until then a site may
-/// have no prefix. Even if a million such clients asked once a minute, their answers would be a small part of what a
-/// frontend can give.
-const SOON: Lifetime = Lifetime::from_wire(60);
+/// Maximum T1 if an IA got nothing but may soon, since a site may have no prefix until then. Even a million clients
+/// retrying every minute would use only a small part of a frontend's capacity.
+const RETRY_T1: Lifetime = Lifetime::from_wire(60);
 /// Upper limit of T1 when a prefix replaces one of another length at the same address. Dhcpcd 9 confuses the two
 /// prefixes, and has neither until it renews.
-const AFTER_RESIZE: Lifetime = Lifetime::from_wire(5);
+const RESIZE_T1: Lifetime = Lifetime::from_wire(5);
 
-/// Upper limit of T1 for a client with an IA for which the pools have nothing left. Why half an hour: the operator may
-/// make the pool larger, and a site without a prefix should not wait for half a day to hear of it.
-const LATER: Lifetime = Lifetime::from_wire(1800);
+/// Maximum T1 if an IA's pools are exhausted. The operator may enlarge them, and a site without a prefix should not
+/// have to wait half a day.
+const EXHAUSTED_T1: Lifetime = Lifetime::from_wire(1800);
 
-/// A lease that runs out and has no successor stays with its client until it has less time left than this.
-const NEARLY_OVER: Lifetime = Lifetime::from_wire(120);
+/// An orphaned lease without a replacement is withdrawn once it has no more than this left.
+const WITHDRAW_THRESHOLD: Lifetime = Lifetime::from_wire(120);
 
-/// A status code with its text for people.
+/// A status code and its message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Status {
     /// One of [`status`].
@@ -52,22 +50,22 @@ impl Status {
     }
 }
 
-/// One lease as the answer lists it.
+/// One lease in a response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct AnswerLine {
+pub(super) struct LeaseEntry {
     pub(super) prefix: Prefix,
     pub(super) preferred: Lifetime,
     pub(super) valid: Lifetime,
-    /// The lease was given or extended now, so it counts for T1 and T2.
+    /// The lease was just assigned or extended, so it counts for T1 and T2.
     pub(super) extended: bool,
     /// Its pool is not configured, so it is not extended (PD-14).
-    pub(super) runs_out: bool,
-    /// T1 and T2 as parts of the preferred lifetime.
+    pub(super) orphaned: bool,
+    /// T1 and T2 as fractions of the preferred lifetime.
     pub(super) timers: pool::Timers,
 }
 
-impl AnswerLine {
-    /// A lease that its client is to stop using.
+impl LeaseEntry {
+    /// A lease that the client must stop using.
     pub(super) fn withdrawn(prefix: Prefix) -> Self {
         let timers = pool::Timers::default();
         Self {
@@ -75,21 +73,21 @@ impl AnswerLine {
             preferred: Lifetime::ZERO,
             valid: Lifetime::ZERO,
             extended: false,
-            runs_out: false,
+            orphaned: false,
             timers,
         }
     }
 }
 
-/// What the answer says about one IA.
+/// How the response treats an IA.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum IaOutcome {
     /// The IA is listed, with its leases and its status.
     Listed,
-    /// No lease can be given now, but the store has not said that the pools are used up.
-    NotNow,
-    /// This server must not speak about the IA. The reason is used if the whole message gets no answer.
-    LeftAlone(Discard),
+    /// No lease is available now, but the pools are not known to be exhausted.
+    Unavailable,
+    /// This server must not answer for the IA. The reason is used if the whole message is discarded.
+    Omitted(Discard),
 }
 
 /// One IA of the answer.
@@ -97,20 +95,20 @@ pub(super) enum IaOutcome {
 pub(super) struct IaAnswer {
     pub(super) kind: IaKind,
     pub(super) iaid: u32,
-    pub(super) lines: SmallVec<[AnswerLine; 2]>,
+    pub(super) entries: SmallVec<[LeaseEntry; 2]>,
     pub(super) status: Option<Status>,
     pub(super) outcome: IaOutcome,
-    /// Why no lease could be given, for traces.
+    /// Why no lease could be assigned, for traces.
     pub(super) refusal: Option<NoLease>,
 }
 
 impl IaAnswer {
     /// An answer without leases and without a status.
-    pub(super) fn to(ia: &Ia<'_>) -> Self {
+    pub(super) fn new(ia: &Ia<'_>) -> Self {
         Self {
             kind: ia.kind,
             iaid: ia.iaid,
-            lines: SmallVec::new(),
+            entries: SmallVec::new(),
             status: None,
             outcome: IaOutcome::Listed,
             refusal: None,
@@ -118,46 +116,46 @@ impl IaAnswer {
     }
 
     fn resizes(&self) -> bool {
-        let replaces = |new: &AnswerLine, old: &AnswerLine| {
+        let replaces = |new: &LeaseEntry, old: &LeaseEntry| {
             old.prefix.bits() == new.prefix.bits() && old.prefix != new.prefix && old.valid == Lifetime::ZERO
         };
-        // Few lines are extended, however many a client names.
-        let mut extended = self.lines.iter().filter(|line| line.extended);
-        self.kind == IaKind::Pd && extended.any(|new| self.lines.iter().any(|old| replaces(new, old)))
+        // Few entries are extended, however many the client lists.
+        let mut extended = self.entries.iter().filter(|entry| entry.extended);
+        self.kind == IaKind::Pd && extended.any(|new| self.entries.iter().any(|old| replaces(new, old)))
     }
 
     /// An IA with a status and nothing else (SV-215).
     pub(super) fn with_status(ia: &Ia<'_>, status: Status) -> Self {
-        Self { status: Some(status), ..Self::to(ia) }
+        Self { status: Some(status), ..Self::new(ia) }
     }
 
     /// Tells the client to stop using a lease (SV-332).
     pub(super) fn withdraw(&mut self, prefix: Prefix) {
-        self.lines.push(AnswerLine::withdrawn(prefix));
+        self.entries.push(LeaseEntry::withdrawn(prefix));
     }
 
-    /// Puts leases for use before leases to drop: dibbler-client stops reading at the first lease that it is to drop.
-    /// An IA that lists a lease gets no status: dhclient, dhcpcd and odhcp6c read nothing else of an IA that has one,
-    /// and would go on using a lease that they are to drop.
+    /// Puts usable leases first, because dibbler-client stops reading at the first withdrawn one. Removes the status
+    /// from an IA with leases, because dhclient, dhcpcd and odhcp6c would read nothing else and keep using a
+    /// withdrawn lease.
     ///
-    /// If a lease was extended, others that cannot be extended now are left out. They end by the lifetimes that the
-    /// client knows (SV-333).
-    fn put_in_order(&mut self) {
+    /// If any lease was extended, omits those that cannot be extended now. They expire by the lifetimes that the
+    /// client already has (SV-333).
+    fn normalise(&mut self) {
         if self.has_extended() {
-            self.lines.retain(|line| line.extended || line.runs_out || line.valid == Lifetime::ZERO);
+            self.entries.retain(|entry| entry.extended || entry.orphaned || entry.valid == Lifetime::ZERO);
         }
-        self.lines.sort_by_key(|line| (line.valid == Lifetime::ZERO, !line.extended));
-        self.status = self.status.filter(|_| self.lines.is_empty());
+        self.entries.sort_by_key(|entry| (entry.valid == Lifetime::ZERO, !entry.extended));
+        self.status = self.status.filter(|_| self.entries.is_empty());
     }
 
-    /// Whether a lease is listed that the client may go on using.
+    /// Whether any listed lease is still valid.
     pub(super) fn has_live(&self) -> bool {
-        self.lines.iter().any(|line| line.valid > Lifetime::ZERO)
+        self.entries.iter().any(|entry| entry.valid > Lifetime::ZERO)
     }
 
-    /// Whether a lease is listed as given or extended.
+    /// Whether any listed lease was assigned or extended.
     pub(super) fn has_extended(&self) -> bool {
-        self.lines.iter().any(|line| line.extended)
+        self.entries.iter().any(|entry| entry.extended)
     }
 }
 
@@ -165,12 +163,12 @@ impl IaAnswer {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Body {
     /// IAs and options.
-    Usual,
+    Standard,
     /// The address that the client registered.
     Registration,
 }
 
-/// An answer in the making.
+/// A response under construction.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Plan {
     /// Advertise, Reply or Addr-reg-reply.
@@ -181,8 +179,8 @@ pub(super) struct Plan {
     /// The status at the top level of the message.
     pub(super) status: Option<Status>,
     pub(super) ias: SmallVec<[IaAnswer; 2]>,
-    /// An IA gets nothing now but may get a lease soon, so the client is to come back soon.
-    pub(super) is_to_ask_soon: bool,
+    /// An IA gets nothing now but may soon, so the client should renew early.
+    pub(super) retry_soon: bool,
 }
 
 impl Plan {
@@ -190,11 +188,11 @@ impl Plan {
     pub(super) fn reply() -> Self {
         Self {
             message_type: msg::REPLY,
-            body: Body::Usual,
+            body: Body::Standard,
             rapid_commit: false,
             status: None,
             ias: SmallVec::new(),
-            is_to_ask_soon: false,
+            retry_soon: false,
         }
     }
 
@@ -204,137 +202,134 @@ impl Plan {
     }
 
     /// Whether the client has asked for leases and would get none.
-    pub(super) fn gives_nothing(&self) -> bool {
+    pub(super) fn assigns_nothing(&self) -> bool {
         !self.ias.is_empty() && !self.ias.iter().any(IaAnswer::has_live)
     }
 
-    /// Errors: one IA has to wait for the store. Then the whole message waits, since the client would treat an IA that
-    /// is missing from the answer as refused.
+    /// Fails if any IA is waiting for the store. The whole message must wait, because the client would treat a
+    /// missing IA as refused.
     pub(super) fn wait_for_store(&self) -> Result<(), Discard> {
-        let waits = self.ias.iter().any(|ia| ia.outcome == IaOutcome::LeftAlone(Discard::AdoptionPending));
+        let waits = self.ias.iter().any(|ia| ia.outcome == IaOutcome::Omitted(Discard::AdoptionPending));
         if waits { Err(Discard::AdoptionPending) } else { Ok(()) }
     }
 
-    /// Leaves out the last half of the leases that the client is to drop or that run out, and then IAs without content.
-    /// Returns false if there were no such leases.
+    /// Omits the second half of the withdrawn and orphaned leases, and any IA that is then empty. Returns false if
+    /// there were no such leases.
     pub(super) fn halve_withdrawn(&mut self) -> bool {
-        let is_withdrawn = |line: &AnswerLine| line.runs_out || line.valid == Lifetime::ZERO;
-        let withdrawn = self.ias.iter().flat_map(|ia| &ia.lines).filter(|line| is_withdrawn(line)).count();
+        let is_withdrawn = |entry: &LeaseEntry| entry.orphaned || entry.valid == Lifetime::ZERO;
+        let withdrawn =
+            self.ias.iter().flat_map(|ia| &ia.entries).filter(|entry| is_withdrawn(entry)).count();
         let mut kept = 0;
         for ia in &mut self.ias {
-            ia.lines.retain(|line| {
-                kept += usize::from(is_withdrawn(line));
-                !is_withdrawn(line) || kept <= withdrawn / 2
+            ia.entries.retain(|entry| {
+                kept += usize::from(is_withdrawn(entry));
+                !is_withdrawn(entry) || kept <= withdrawn / 2
             });
         }
-        self.ias.retain(|ia| !ia.lines.is_empty() || ia.status.is_some());
+        self.ias.retain(|ia| !ia.entries.is_empty() || ia.status.is_some());
         withdrawn > 0
     }
 
-    /// Judges all IAs together:
+    /// Resolves all IAs together, or returns the reason to discard the message:
     ///
-    /// - If an IA cannot get a lease now and the client gets something else, the IA is refused.
-    /// - If the client would get nothing else, the whole message gets no answer.
-    /// - IAs about which this server must not speak are left out.
-    ///
-    /// Errors: the reason for the silence.
+    /// - An IA that cannot get a lease now is refused if the client gets something else.
+    /// - If the client would get nothing else, the message is discarded.
+    /// - IAs for which this server must not answer are removed.
     pub(super) fn settle(&mut self) -> Result<(), Discard> {
         // Most answers have one lease for each IA.
         if self
             .ias
             .iter()
-            .all(|ia| ia.outcome == IaOutcome::Listed && ia.lines.len() == 1 && ia.status.is_none())
+            .all(|ia| ia.outcome == IaOutcome::Listed && ia.entries.len() == 1 && ia.status.is_none())
         {
             return Ok(());
         }
-        let said = |ia: &IaAnswer| {
-            let withdraws = ia.lines.iter().any(|line| line.valid == Lifetime::ZERO);
+        let has_content = |ia: &IaAnswer| {
+            let withdraws = ia.entries.iter().any(|entry| entry.valid == Lifetime::ZERO);
             match ia.outcome {
-                IaOutcome::Listed => !ia.lines.is_empty() || ia.status == Some(Status::NOT_ON_LINK),
-                IaOutcome::NotNow => withdraws,
-                IaOutcome::LeftAlone(_) => false,
+                IaOutcome::Listed => !ia.entries.is_empty() || ia.status == Some(Status::NOT_ON_LINK),
+                IaOutcome::Unavailable => withdraws,
+                IaOutcome::Omitted(_) => false,
             }
         };
-        if self.ias.iter().any(|ia| ia.outcome == IaOutcome::NotNow) && !self.ias.iter().any(said) {
+        if self.ias.iter().any(|ia| ia.outcome == IaOutcome::Unavailable) && !self.ias.iter().any(has_content)
+        {
             return Err(Discard::RangesDry);
         }
         let mut reasons = self.ias.iter().filter_map(|ia| match ia.outcome {
-            IaOutcome::LeftAlone(reason) => Some(reason),
+            IaOutcome::Omitted(reason) => Some(reason),
             _ => None,
         });
-        // If one lease is being adopted, the client is to wait for it, whatever the reasons of the other IAs.
+        // A pending adoption takes priority over the reasons of other IAs.
         let pending = reasons.clone().find(|reason| *reason == Discard::AdoptionPending);
-        let left_alone = pending.or_else(|| reasons.next());
-        self.ias.retain(|ia| !matches!(ia.outcome, IaOutcome::LeftAlone(_)));
-        if let (true, Some(reason)) = (self.ias.is_empty(), left_alone) {
+        let omitted = pending.or_else(|| reasons.next());
+        self.ias.retain(|ia| !matches!(ia.outcome, IaOutcome::Omitted(_)));
+        if let (true, Some(reason)) = (self.ias.is_empty(), omitted) {
             return Err(reason);
         }
-        self.ias.iter_mut().for_each(IaAnswer::put_in_order);
+        self.ias.iter_mut().for_each(IaAnswer::normalise);
         for ia in &mut self.ias {
-            if ia.outcome == IaOutcome::NotNow {
+            if ia.outcome == IaOutcome::Unavailable {
                 ia.outcome = IaOutcome::Listed;
-                // The client has other leases from this answer. It asks for the rest in its Renew (RFC 9915
-                // §18.2.10.1), which is to come soon. An IA that lists old leases running out needs no status: their
-                // lifetimes say enough.
-                ia.status = ia.lines.is_empty().then(|| Status::none_available(ia.kind));
-                self.is_to_ask_soon |= !ia.has_extended();
+                // The client gets other leases now, and asks for the rest in an early Renew (RFC 9915 §18.2.10.1). An
+                // IA that lists expiring leases needs no status.
+                ia.status = ia.entries.is_empty().then(|| Status::none_available(ia.kind));
+                self.retry_soon |= !ia.has_extended();
             }
         }
         Ok(())
     }
 
-    /// At a renewal, withdraws leases that run out and would end before the client has to renew its other leases
-    /// (PD-14). Why: when one lease ends, systemd-networkd gives up all others too, and odhcp6c does so when one is
-    /// past its T1.
-    pub(super) fn withdraw_what_ends(&mut self) {
-        if !self.ias.iter().flat_map(|ia| &ia.lines).any(|line| line.runs_out) {
+    /// On renewal, withdraws orphaned leases that would expire before the client must renew the others (PD-14).
+    /// systemd-networkd drops all its leases when one expires, and odhcp6c when one passes its T1.
+    pub(super) fn withdraw_expiring(&mut self) {
+        if !self.ias.iter().flat_map(|ia| &ia.entries).any(|entry| entry.orphaned) {
             return;
         }
         let Some((_, t2)) = self.earliest_timers() else { return };
-        // If a successor is expected, the client keeps its lease and asks again soon. If none is expected, the client
-        // renews before the lease ends (`timers`), and there may be a successor by then.
-        for ia in self.ias.iter_mut().filter(|ia| ia.outcome != IaOutcome::NotNow) {
+        // If a replacement is expected, the client keeps its lease and retries soon. Otherwise it renews before the
+        // lease ends (`timers`), when one may be available.
+        for ia in self.ias.iter_mut().filter(|ia| ia.outcome != IaOutcome::Unavailable) {
             let has_successor = ia.has_extended();
-            let until = if has_successor { t2 } else { NEARLY_OVER.min(t2) };
-            for line in ia.lines.iter_mut().filter(|line| line.runs_out && line.valid <= until) {
-                *line = AnswerLine::withdrawn(line.prefix);
-                ia.refusal = ia.refusal.or((!has_successor).then_some(NoLease::Dry));
+            let until = if has_successor { t2 } else { WITHDRAW_THRESHOLD.min(t2) };
+            for entry in ia.entries.iter_mut().filter(|entry| entry.orphaned && entry.valid <= until) {
+                *entry = LeaseEntry::withdrawn(entry.prefix);
+                ia.refusal = ia.refusal.or((!has_successor).then_some(NoLease::Exhausted));
             }
         }
     }
 
     /// The earliest T1 and T2 of all leases that are extended.
     fn earliest_timers(&self) -> Option<(Lifetime, Lifetime)> {
-        let lines = self.ias.iter().flat_map(|ia| &ia.lines).filter(|line| line.extended);
-        let timers = lines.map(|line| t1_t2(line.preferred, line.timers));
+        let entries = self.ias.iter().flat_map(|ia| &ia.entries).filter(|entry| entry.extended);
+        let timers = entries.map(|entry| t1_t2(entry.preferred, entry.timers));
         timers.reduce(|a, b| (a.0.min(b.0), a.1.min(b.1)))
     }
 
     /// T1 and T2 for every IA that lists a lease: the earliest of all leases extended in the message (SV-207, SV-208).
     /// If none was extended, both are the shortest remaining valid lifetime (SV-210).
     pub(super) fn timers(&self) -> Timers {
-        let lines = || self.ias.iter().flat_map(|ia| &ia.lines);
+        let entries = || self.ias.iter().flat_map(|ia| &ia.entries);
         let (t1, t2) = match self.earliest_timers() {
             Some(earliest) => earliest,
             None => {
-                let left = lines().map(|line| line.valid).filter(|valid| *valid > Lifetime::ZERO).min();
+                let left = entries().map(|entry| entry.valid).filter(|valid| *valid > Lifetime::ZERO).min();
                 let left = left.unwrap_or(Lifetime::ZERO);
                 (left, left)
             }
         };
-        // The client must come back before any listed lease ends. Dhcpcd and systemd-networkd ignore a T1 later than
-        // that; systemd-networkd then uses a T1 of its own, which becomes shorter and shorter.
-        let ends = lines().map(|line| line.valid).filter(|valid| *valid > Lifetime::ZERO).min();
+        // The client must renew before any listed lease ends. dhcpcd and systemd-networkd ignore a later T1, and
+        // systemd-networkd then substitutes an ever shorter one.
+        let ends = entries().map(|entry| entry.valid).filter(|valid| *valid > Lifetime::ZERO).min();
         let (t1, t2) = match ends {
-            // T1 at half of the time leaves the client time to ask again: systemd-networkd gives up all its leases when
-            // one ends.
+            // T1 at the halfway point leaves time to retry: systemd-networkd drops all its leases when one ends.
             Some(ends) if ends < t2 => (t1.min(Lifetime::from_wire(ends.to_wire().div_ceil(2))), ends),
             _ => (t1, t2),
         };
-        let has_none = |ia: &IaAnswer| ia.refusal == Some(NoLease::Dry) && !ia.has_live();
-        let t1 = if self.ias.iter().any(has_none) { t1.min(LATER) } else { t1 };
-        let t1 = if self.is_to_ask_soon { t1.min(SOON) } else { t1 };
-        let t1 = if self.ias.iter().any(IaAnswer::resizes) { t1.min(AFTER_RESIZE) } else { t1 };
+        let has_none = |ia: &IaAnswer| ia.refusal == Some(NoLease::Exhausted) && !ia.has_live();
+        let t1 = if self.ias.iter().any(has_none) { t1.min(EXHAUSTED_T1) } else { t1 };
+        let t1 = if self.retry_soon { t1.min(RETRY_T1) } else { t1 };
+        let t1 = if self.ias.iter().any(IaAnswer::resizes) { t1.min(RESIZE_T1) } else { t1 };
         Timers { t1_secs: t1.to_wire(), t2_secs: t2.to_wire() }
     }
 }
@@ -343,22 +338,22 @@ impl Plan {
 mod tests {
     use super::*;
 
-    fn line(preferred: u32, valid: u32, extended: bool) -> AnswerLine {
-        AnswerLine {
+    fn entry(preferred: u32, valid: u32, extended: bool) -> LeaseEntry {
+        LeaseEntry {
             prefix: Prefix::address(1),
             preferred: Lifetime::from_wire(preferred),
             valid: Lifetime::from_wire(valid),
             extended,
-            runs_out: false,
+            orphaned: false,
             timers: pool::Timers::default(),
         }
     }
 
-    fn ia(kind: IaKind, lines: &[AnswerLine], outcome: IaOutcome) -> IaAnswer {
+    fn ia(kind: IaKind, entries: &[LeaseEntry], outcome: IaOutcome) -> IaAnswer {
         IaAnswer {
             kind,
             iaid: 1,
-            lines: lines.iter().copied().collect(),
+            entries: entries.iter().copied().collect(),
             status: None,
             outcome,
             refusal: None,
@@ -372,17 +367,17 @@ mod tests {
     #[test]
     fn sv_207_sv_208_timers_follow_the_shortest_preferred_of_all_ias() {
         let p = plan(vec![
-            ia(IaKind::Na, &[line(1000, 2000, true)], IaOutcome::Listed),
-            ia(IaKind::Pd, &[line(400, 2000, true), line(0, 0, false)], IaOutcome::Listed),
+            ia(IaKind::Na, &[entry(1000, 2000, true)], IaOutcome::Listed),
+            ia(IaKind::Pd, &[entry(400, 2000, true), entry(0, 0, false)], IaOutcome::Listed),
         ]);
         assert_eq!(p.timers(), Timers { t1_secs: 200, t2_secs: 320 });
     }
 
     #[test]
-    fn sv_207_sv_208_of_leases_with_other_parts_the_earliest_t1_and_t2_count() {
-        let with = |preferred, t1_permille, t2_permille| AnswerLine {
+    fn sv_207_sv_208_earliest_timers_win_across_different_fractions() {
+        let with = |preferred, t1_permille, t2_permille| LeaseEntry {
             timers: pool::Timers { t1_permille, t2_permille },
-            ..line(preferred, 2000, true)
+            ..entry(preferred, 2000, true)
         };
         // The lease with the shorter lifetime has the later T1.
         let p = plan(vec![
@@ -393,84 +388,84 @@ mod tests {
     }
 
     #[test]
-    fn sv_210_nothing_extended_then_timers_are_the_valid_lifetime_left() {
-        let p = plan(vec![ia(IaKind::Na, &[line(0, 700, false), line(0, 0, false)], IaOutcome::Listed)]);
+    fn sv_210_timers_equal_remaining_lifetime_if_nothing_is_extended() {
+        let p = plan(vec![ia(IaKind::Na, &[entry(0, 700, false), entry(0, 0, false)], IaOutcome::Listed)]);
         assert_eq!(p.timers(), Timers { t1_secs: 700, t2_secs: 700 });
         assert_eq!(
-            plan(vec![ia(IaKind::Na, &[line(0, 0, false)], IaOutcome::Listed)]).timers(),
+            plan(vec![ia(IaKind::Na, &[entry(0, 0, false)], IaOutcome::Listed)]).timers(),
             Timers::default()
         );
     }
 
     #[test]
-    fn sv_209_no_client_is_to_come_after_one_of_its_leases_has_ended() {
+    fn sv_209_timers_never_exceed_shortest_valid_lifetime() {
         let p = plan(vec![
-            ia(IaKind::Na, &[line(1000, 2000, true)], IaOutcome::Listed),
-            ia(IaKind::Pd, &[line(0, 600, false), line(0, 0, false)], IaOutcome::Listed),
+            ia(IaKind::Na, &[entry(1000, 2000, true)], IaOutcome::Listed),
+            ia(IaKind::Pd, &[entry(0, 600, false), entry(0, 0, false)], IaOutcome::Listed),
         ]);
         assert_eq!(p.timers(), Timers { t1_secs: 300, t2_secs: 600 });
     }
 
     #[test]
-    fn silence_until_the_store_has_said_that_the_pool_is_dry() {
-        assert_eq!(plan(vec![ia(IaKind::Na, &[], IaOutcome::NotNow)]).settle(), Err(Discard::RangesDry));
+    fn no_response_until_store_reports_exhaustion() {
+        assert_eq!(plan(vec![ia(IaKind::Na, &[], IaOutcome::Unavailable)]).settle(), Err(Discard::RangesDry));
         let mut p = plan(vec![
-            ia(IaKind::Na, &[line(1000, 2000, true)], IaOutcome::Listed),
-            ia(IaKind::Pd, &[], IaOutcome::NotNow),
+            ia(IaKind::Na, &[entry(1000, 2000, true)], IaOutcome::Listed),
+            ia(IaKind::Pd, &[], IaOutcome::Unavailable),
         ]);
         assert_eq!(p.settle(), Ok(()));
         assert_eq!(p.ias[1].status, Some(Status::none_available(IaKind::Pd)));
-        assert_eq!(p.timers(), Timers { t1_secs: 60, t2_secs: 800 }, "the rest is asked for soon");
+        assert_eq!(p.timers(), Timers { t1_secs: 60, t2_secs: 800 }, "the client retries soon");
     }
 
     #[test]
-    fn sv_333_what_an_ia_gets_stands_first_and_without_what_runs_out() {
-        let all = [line(0, 0, false), line(0, 700, false), line(1000, 2000, true)];
+    fn sv_333_extended_leases_come_first_and_hide_unextended_ones() {
+        let all = [entry(0, 0, false), entry(0, 700, false), entry(1000, 2000, true)];
         let mut p =
             plan(vec![ia(IaKind::Na, &all, IaOutcome::Listed), ia(IaKind::Na, &all[..2], IaOutcome::Listed)]);
         assert_eq!(p.settle(), Ok(()));
-        let valid = |ia: &IaAnswer| ia.lines.iter().map(|line| line.valid.to_wire()).collect::<Vec<_>>();
+        let valid = |ia: &IaAnswer| ia.entries.iter().map(|entry| entry.valid.to_wire()).collect::<Vec<_>>();
         assert_eq!((valid(&p.ias[0]), valid(&p.ias[1])), (vec![2000, 0], vec![700, 0]));
     }
 
     #[test]
-    fn pd_14_what_runs_out_is_listed_until_it_would_end_before_the_client_comes_back() {
-        // Without a successor, and beside one.
-        for (left, alone, told) in
+    fn pd_14_orphaned_lease_is_withdrawn_if_it_expires_before_next_renewal() {
+        // Expected lifetimes without and with a replacement.
+        for (left, alone, with_replacement) in
             [(2000, 2000, 2000), (801, 801, 801), (800, 800, 0), (121, 121, 0), (120, 0, 0), (1, 0, 0)]
         {
-            let old = AnswerLine { runs_out: true, ..line(0, left, false) };
-            let extended = ia(IaKind::Pd, &[line(1000, 2000, true)], IaOutcome::Listed);
-            let mut p = plan(vec![ia(IaKind::Na, &[old, line(0, 900, false)], IaOutcome::Listed), extended]);
-            p.withdraw_what_ends();
+            let old = LeaseEntry { orphaned: true, ..entry(0, left, false) };
+            let extended = ia(IaKind::Pd, &[entry(1000, 2000, true)], IaOutcome::Listed);
+            let mut p = plan(vec![ia(IaKind::Na, &[old, entry(0, 900, false)], IaOutcome::Listed), extended]);
+            p.withdraw_expiring();
             assert_eq!(p.settle(), Ok(()));
-            let valid: Vec<u32> = p.ias[0].lines.iter().map(|line| line.valid.to_wire()).collect();
+            let valid: Vec<u32> = p.ias[0].entries.iter().map(|line| line.valid.to_wire()).collect();
             assert!(valid.contains(&alone), "{left}: {valid:?}");
-            let mut p = plan(vec![ia(IaKind::Na, &[old, line(1000, 2000, true)], IaOutcome::Listed)]);
-            p.withdraw_what_ends();
+            let mut p = plan(vec![ia(IaKind::Na, &[old, entry(1000, 2000, true)], IaOutcome::Listed)]);
+            p.withdraw_expiring();
             assert_eq!(p.settle(), Ok(()));
-            let valid: Vec<u32> = p.ias[0].lines.iter().map(|line| line.valid.to_wire()).collect();
-            assert_eq!(valid, [2000, told], "{left}");
+            let valid: Vec<u32> = p.ias[0].entries.iter().map(|line| line.valid.to_wire()).collect();
+            assert_eq!(valid, [2000, with_replacement], "{left}");
             assert_eq!(p.timers(), Timers { t1_secs: 500, t2_secs: 800 });
         }
     }
 
     #[test]
-    fn pd_14_while_the_successor_is_still_to_come_the_old_lease_stays_and_is_asked_for_soon() {
-        let old = AnswerLine { runs_out: true, ..line(0, 700, false) };
-        let extended = ia(IaKind::Pd, &[line(1000, 2000, true)], IaOutcome::Listed);
-        let mut p = plan(vec![ia(IaKind::Na, &[old], IaOutcome::NotNow), extended]);
-        p.withdraw_what_ends();
+    fn pd_14_orphaned_lease_stays_with_short_t1_while_replacement_is_pending() {
+        let old = LeaseEntry { orphaned: true, ..entry(0, 700, false) };
+        let extended = ia(IaKind::Pd, &[entry(1000, 2000, true)], IaOutcome::Listed);
+        let mut p = plan(vec![ia(IaKind::Na, &[old], IaOutcome::Unavailable), extended]);
+        p.withdraw_expiring();
         assert_eq!(p.settle(), Ok(()));
-        assert_eq!((p.ias[0].lines[0].valid.to_wire(), p.ias[0].status), (700, None));
+        assert_eq!((p.ias[0].entries[0].valid.to_wire(), p.ias[0].status), (700, None));
         assert_eq!(p.timers(), Timers { t1_secs: 60, t2_secs: 700 });
     }
 
     #[test]
-    fn an_ia_left_alone_is_not_mentioned() {
-        let alone = || ia(IaKind::Na, &[], IaOutcome::LeftAlone(Discard::UnrecordedLease));
+    fn omitted_ia_is_removed_from_plan() {
+        let alone = || ia(IaKind::Na, &[], IaOutcome::Omitted(Discard::UnrecordedLease));
         assert_eq!(plan(vec![alone()]).settle(), Err(Discard::UnrecordedLease));
-        let mut p = plan(vec![alone(), ia(IaKind::Pd, &[line(1, 2, true)], IaOutcome::Listed)]);
+        let mut p = plan(vec![alone(), ia(IaKind::Pd, &[entry(1, 2, true)], IaOutcome::Listed)]);
         assert_eq!(p.settle(), Ok(()));
         assert_eq!(p.ias.len(), 1);
     }

@@ -1,17 +1,17 @@
-//! A bounded table of what was noted of late, by a hash. When it is full, the older half is forgotten.
+//! A bounded map of recent entries, keyed by hash. When full, it drops the older half.
 
 use hashbrown::HashMap;
 
-/// An entry is kept until at least this many others were noted. The table has at most twice as many.
-const KEPT_AT_LEAST: usize = 16_384;
+/// An entry survives at least this many further insertions. The map holds at most twice as many entries.
+const GENERATION_LEN: usize = 16_384;
 
 #[derive(Debug, Default)]
-pub(super) struct Recent<V> {
+pub(super) struct RecentMap<V> {
     newer: HashMap<u64, V>,
     older: HashMap<u64, V>,
 }
 
-impl<V> Recent<V> {
+impl<V> RecentMap<V> {
     pub(super) fn get(&self, key: u64) -> Option<&V> {
         self.newer.get(&key).or_else(|| self.older.get(&key))
     }
@@ -20,8 +20,8 @@ impl<V> Recent<V> {
         self.newer.get_mut(&key).or_else(|| self.older.get_mut(&key))
     }
 
-    pub(super) fn note(&mut self, key: u64, value: V) {
-        if self.newer.len() >= KEPT_AT_LEAST {
+    pub(super) fn insert(&mut self, key: u64, value: V) {
+        if self.newer.len() >= GENERATION_LEN {
             self.older = std::mem::take(&mut self.newer);
         }
         self.newer.insert(key, value);
@@ -33,10 +33,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_oldest_are_forgotten() {
-        let (mut recent, half) = (Recent::default(), KEPT_AT_LEAST as u64);
-        (0..3 * half).for_each(|key| recent.note(key, ()));
-        assert_eq!(recent.newer.len() + recent.older.len(), 2 * KEPT_AT_LEAST);
+    fn oldest_entries_are_evicted() {
+        let (mut recent, half) = (RecentMap::default(), GENERATION_LEN as u64);
+        (0..3 * half).for_each(|key| recent.insert(key, ()));
+        assert_eq!(recent.newer.len() + recent.older.len(), 2 * GENERATION_LEN);
         assert!(recent.get(half - 1).is_none() && recent.get(half).is_some());
     }
 }

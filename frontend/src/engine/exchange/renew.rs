@@ -1,41 +1,43 @@
-//! Renew, and the treatment of one IA that Renew and Rebind share.
+//! Renew (RFC 9915 §18.3.4), and the per-IA logic that it shares with Rebind.
 //!
-//! What the client lists decides ([`ListedLease`]): its own leases are extended (R5), others are withdrawn or left
-//! alone, or the message waits until it is known whose they are (R7). Leases of the binding that the client does not
-//! list are released (R9). A lease whose pool was removed runs out beside its successor (PD-14). If a client names a
-//! prefix and also asks for a length, the length is ignored: the prefix is extended, since another one would renumber a
-//! working site (PD-06, RFC 8168 §3.5). Source: RFC 9915 §18.3.4.
+//! Each listed lease is extended (R5), withdrawn or ignored according to its [`ListedLease`] classification, or the
+//! message waits until ownership is known (R7). Unlisted leases of the binding are released (R9). A lease from a
+//! removed pool expires alongside its replacement (PD-14).
+//!
+//! A length hint next to a listed prefix is ignored, because changing the prefix would renumber a working site
+//! (PD-06, RFC 8168 §3.5).
 
-use super::context::{Context, Prefixes, all_named};
-use super::fixed::{self, Giving};
-use super::giving::{
-    Wishes, adopt, extend_held, extended, gone, held, is_held, known_leases, leave_alone, look_once, refuse,
+use super::assignment::{
+    Hints, adopt, count_unusable, extend_held, extended, held, is_held, known_leases, omit, refuse,
+    search_once,
 };
-use super::listed::{ListedLease, extend_recorded, judge};
-use super::plan::{AnswerLine, IaAnswer, IaOutcome, Plan, Status};
-use super::second_best::leave_first_copy;
+use super::context::{Context, Prefixes, distinct_prefixes};
+use super::fixed::{self, AssignMode};
+use super::listed::{ListedLease, classify, extend_recorded};
+use super::partial::defer_first_copy;
+use super::plan::{IaAnswer, IaOutcome, LeaseEntry, Plan, Status};
 use crate::codec::{Discard, Ia};
-use crate::engine::leases::{IaRef, KnownLease, Leases, NoLease, Wanted};
+use crate::engine::leases::{IaRef, KnownLease, LeaseRequest, Leases, NoLease};
 use leasehold_proto::lease::LeaseState;
 use leasehold_proto::time::Lifetime;
-use leasehold_proto::words::Prefix;
+use leasehold_proto::types::Prefix;
 
-/// Plans the answer to a Renew. New bindings may be made (SV-334, SV-335).
+/// Plans the Reply to a Renew, which may create bindings (SV-334, SV-335).
 pub(super) fn answer(cx: &Context<'_, '_>, leases: &mut Leases) -> Result<Plan, Discard> {
-    let policy = RenewPolicy { when_unknown: WhenUnknown::Create, not_found: NotFound::Withdrawn };
+    let policy = RenewPolicy { when_unknown: WhenUnknown::Create, not_found: NotFound::Withdraw };
     let mut plan = extend_all(cx, leases, policy)?;
-    // If one IA is left to the partner, all are. After any Reply the client would not send this Renew again.
-    if plan.ias.iter().any(|ia| ia.outcome == IaOutcome::LeftAlone(Discard::NotOurs)) {
+    // If one IA is deferred to the partner, defer all: any Reply would stop the client from retransmitting.
+    if plan.ias.iter().any(|ia| ia.outcome == IaOutcome::Omitted(Discard::NotOurs)) {
         return Err(Discard::NotOurs);
     }
     plan.settle()?;
     Ok(plan)
 }
 
-/// Goes through all IAs of a Renew or Rebind. The caller still has to settle the plan.
+/// Processes all IAs of a Renew or Rebind. The caller must settle the plan.
 ///
-/// Errors: an answer about a lease in one of the IAs is still to come. The whole message waits for it, because many
-/// clients take an IA that is missing from a Reply for refused.
+/// Fails if a claim is pending for any IA. The whole message waits, because many clients treat an IA missing from a
+/// Reply as refused.
 pub(super) fn extend_all(
     cx: &Context<'_, '_>,
     leases: &mut Leases,
@@ -44,11 +46,11 @@ pub(super) fn extend_all(
     let mut plan = Plan::reply();
     plan.ias.extend(cx.message.ias.iter().map(|ia| extend_ia(cx, leases, ia, policy)));
     plan.wait_for_store()?;
-    // Dhcpcd takes the first Reply, and forgets any IA that is missing from it.
-    if plan.ias.iter().any(|ia| ia.outcome == IaOutcome::LeftAlone(Discard::UnrecordedLease)) {
-        leave_first_copy(cx)?;
+    // dhcpcd accepts the first Reply and drops any IA that is missing from it.
+    if plan.ias.iter().any(|ia| ia.outcome == IaOutcome::Omitted(Discard::UnrecordedLease)) {
+        defer_first_copy(cx)?;
     }
-    plan.withdraw_what_ends();
+    plan.withdraw_expiring();
     Ok(plan)
 }
 
@@ -59,114 +61,112 @@ pub(super) struct RenewPolicy {
     pub(super) not_found: NotFound,
 }
 
-/// What becomes of a lease that fits the link but that this service certainly did not give.
+/// How to treat an on-link lease that this service certainly did not assign.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum NotFound {
-    /// The client says that this server gave it, so it is told to stop using it.
-    Withdrawn,
-    /// The answer does not mention it, and the client may get another lease beside it.
-    PassedOver,
-    /// The answer does not mention it. If the lease is in none of our pools, it is another server's, and that server
-    /// answers the client.
-    LeftToOthers,
+    /// Withdraw it, because the client attributes it to this server.
+    Withdraw,
+    /// Omit it. The client may get another lease in addition.
+    Skip,
+    /// Omit it. If it is outside this service's pools, it belongs to another server, which will answer.
+    Defer,
 }
 
-/// What to do for an IA without a binding that lists no doubtful lease.
+/// How to treat an IA that has no binding and lists no undecided lease.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum WhenUnknown {
-    /// Make a binding.
+    /// Create a binding.
     Create,
-    /// Say NoBinding.
+    /// Send NoBinding.
     NoBinding,
-    /// Leave the IA out of the answer.
-    Silence,
+    /// Omit the IA.
+    Omit,
 }
 
-/// Extends, withdraws and gives leases of one IA.
+/// Extends, withdraws and assigns the leases of one IA.
 fn extend_ia(cx: &Context<'_, '_>, leases: &mut Leases, ia: &Ia<'_>, policy: RenewPolicy) -> IaAnswer {
-    if let Some(answer) = fixed::answer(cx, leases, ia, Giving::Promise) {
+    if let Some(answer) = fixed::answer(cx, leases, ia, AssignMode::Promise) {
         return answer;
     }
     let ia_ref = cx.ia_ref(ia);
-    let listed = all_named(ia);
+    let listed = distinct_prefixes(ia);
     let known = known_leases(leases, ia_ref);
-    if let Some(answer) = moved(cx, leases, ia, (&known, &listed)) {
+    if let Some(answer) = move_between_classes(cx, leases, ia, (&known, &listed)) {
         return answer;
     }
-    let mut answer = IaAnswer::to(ia);
+    let mut answer = IaAnswer::new(ia);
     let mut unclaimed = Prefixes::new();
     let mut adoptable = Prefixes::new();
     let mut inquirable = Prefixes::new();
-    let mut doubt = None;
+    let mut discard = None;
     for prefix in &listed {
-        let mut judged = judge(cx, leases, ia, &known, *prefix);
-        if judged == ListedLease::Recorded {
-            judged = extend_recorded(cx, leases, ia_ref, &known, *prefix, &mut answer);
+        let mut verdict = classify(cx, leases, ia, &known, *prefix);
+        if verdict == ListedLease::Recorded {
+            verdict = extend_recorded(cx, leases, ia_ref, &known, *prefix, &mut answer);
         }
-        match judged {
-            ListedLease::Recorded | ListedLease::OfAnotherIa | ListedLease::PassedOver => {}
+        match verdict {
+            ListedLease::Recorded | ListedLease::OtherIa | ListedLease::Skipped => {}
             ListedLease::NotTheirs => answer.withdraw(*prefix),
             ListedLease::Unclaimed => unclaimed.push(*prefix),
-            ListedLease::Doubtful(reason) => doubt = Some(reason),
+            ListedLease::Unknown(reason) => discard = Some(reason),
             ListedLease::InNoPool => match policy.not_found {
-                NotFound::Withdrawn => answer.withdraw(*prefix),
-                NotFound::PassedOver => {}
-                NotFound::LeftToOthers => doubt = Some(Discard::AnothersLease),
+                NotFound::Withdraw => answer.withdraw(*prefix),
+                NotFound::Skip => {}
+                NotFound::Defer => discard = Some(Discard::AnothersLease),
             },
             ListedLease::Inquirable => {
-                doubt = Some(Discard::UnrecordedLease);
+                discard = Some(Discard::UnrecordedLease);
                 inquirable.push(*prefix);
             }
             ListedLease::Adoptable => {
-                doubt = Some(Discard::UnrecordedLease);
+                discard = Some(Discard::UnrecordedLease);
                 adoptable.push(*prefix);
             }
         }
     }
     if answer.has_extended() {
-        // The client also lists a lease without a record. Ask whether somebody has promised it to the client;
-        // otherwise the address may go to another client next.
-        if policy.not_found != NotFound::LeftToOthers && inquire(cx, leases, ia_ref, &inquirable, false) {
-            return leave_alone(answer, Discard::AdoptionPending);
+        // If the client also lists an unrecorded lease, check whether it was promised; otherwise the address may be
+        // assigned to another client.
+        if policy.not_found != NotFound::Defer && inquire(cx, leases, ia_ref, &inquirable, false) {
+            return omit(answer, Discard::AdoptionPending);
         }
-        // The client has shown which of its leases it uses (R9), so the others are released. A message that was parked
-        // does not count: the client may have got another lease since, and its next Renew will list it.
-        if !cx.was_parked {
+        // The client has shown which leases it uses, so release the others (R9). A held message does not count: the
+        // client may have obtained another lease since, which its next Renew will list.
+        if !cx.was_held {
             leases.release_unused(cx.now, ia_ref, &listed);
         }
     } else if !answer.has_live() {
-        if let Some(reason) = doubt {
+        if let Some(reason) = discard {
             let is_adopted = adopt(cx, leases, ia_ref, &adoptable);
-            // An IA that has a lease on record gets no new one.
-            let may_give = policy.when_unknown == WhenUnknown::Create && held(cx, &known).next().is_none();
-            let is_pending = inquire(cx, leases, ia_ref, &inquirable, may_give) || is_adopted;
-            return leave_alone(answer, if is_pending { Discard::AdoptionPending } else { reason });
+            // An IA with a recorded lease gets no new one.
+            let may_assign = policy.when_unknown == WhenUnknown::Create && held(cx, &known).next().is_none();
+            let is_pending = inquire(cx, leases, ia_ref, &inquirable, may_assign) || is_adopted;
+            return omit(answer, if is_pending { Discard::AdoptionPending } else { reason });
         }
         for prefix in held(cx, &known).filter(|prefix| !listed.contains(prefix)) {
             extend_held(cx, leases, ia_ref, prefix, &mut answer);
         }
         if !answer.has_live() {
-            make_binding(cx, leases, ia, (&known, &unclaimed), policy.when_unknown, &mut answer);
+            create_binding(cx, leases, ia, (&known, &unclaimed), policy.when_unknown, &mut answer);
         }
     }
-    if let Some(old) = ending(leases, &answer) {
+    if let Some(old) = find_orphaned(leases, &answer) {
         replace(cx, leases, ia, &known, old, &mut answer);
-        if answer.outcome == IaOutcome::NotNow {
+        if answer.outcome == IaOutcome::Unavailable {
             return answer;
         }
     }
     for prefix in unclaimed {
-        // An address that is not found is not withdrawn for that reason alone (SV-344), except if the client says that
-        // this server gave it. But if the client got another lease in its place, it would use both, and the old
-        // address will go to another client some day.
+        // An unknown address is not withdrawn (SV-344) unless the client attributes it to this server or gets a
+        // replacement. In the latter case it would use both, and the old address will eventually be reassigned.
         let is_withdrawn = match policy.not_found {
-            NotFound::Withdrawn => true,
-            NotFound::PassedOver => answer.has_extended(),
-            NotFound::LeftToOthers => false,
+            NotFound::Withdraw => true,
+            NotFound::Skip => answer.has_extended(),
+            NotFound::Defer => false,
         };
         if answer.outcome == IaOutcome::Listed
             && is_withdrawn
-            && !answer.lines.iter().any(|line| line.prefix == prefix)
+            && !answer.entries.iter().any(|entry| entry.prefix == prefix)
         {
             answer.withdraw(prefix);
         }
@@ -174,64 +174,69 @@ fn extend_ia(cx: &Context<'_, '_>, leases: &mut Leases, ia: &Ia<'_>, policy: Ren
     answer
 }
 
-/// The answer to a client that renews or rebinds a lease from a pool for classes that it has left (SV-157). For
-/// example, a host goes from quarantine into service. Classes follow from what a message and its relays say and from
-/// the configuration, so a client leaves a class when it says something else, or when the configuration changes.
+/// Moves a client out of a pool whose classes it has left (SV-157), for example from quarantine into service. This
+/// happens when its message, its relay data or the configuration changes.
 ///
-/// The client gets a lease from a pool that is open to it, and its old one with lifetimes 0. If it was given such a
-/// lease before, it gets the same one again.
+/// The client gets a lease from an open pool, reusing any that it already has, and its old lease with zero lifetimes.
+/// The old lease is not ended here, because the Reply may be lost; the next renewal shows which one is in use (R9).
 ///
-/// `None` if the client has left no class, or if no other lease is to be had now. Then it keeps what it has until the
-/// next renewal: a change of class must not leave a client without a lease.
-///
-/// The old lease is not ended here, because the client may never get this answer. Its next renewal says what it uses
-/// (R9).
-fn moved(
+/// Returns `None` if the client has left no class or no replacement is available. It then keeps its lease until the
+/// next renewal, because a class change must not leave it without one.
+fn move_between_classes(
     cx: &Context<'_, '_>,
     leases: &mut Leases,
     ia: &Ia<'_>,
     (known, listed): (&[KnownLease], &Prefixes),
 ) -> Option<IaAnswer> {
     // The pool may have moved to another logical server of this frontend, while the client still addresses the old one.
-    let is_its = |lease: &KnownLease| {
+    let is_in_use = |lease: &KnownLease| {
         let is_listed = lease.state == LeaseState::Active && listed.contains(&lease.prefix);
-        is_held(cx, lease) || is_listed && cx.answers_for_named(lease) && !cx.is_off_link(lease.prefix)
+        is_held(cx, lease) || is_listed && cx.answers_for_listed(lease) && !cx.is_off_link(lease.prefix)
     };
-    let has_left = |lease: &&KnownLease| {
-        cx.is_shut_out_of(lease.pool) && is_its(lease) && leases.offers(lease.pool, lease.prefix)
+    let is_disallowed = |lease: &&KnownLease| {
+        cx.is_excluded_from(lease.pool) && is_in_use(lease) && leases.pool_contains(lease.pool, lease.prefix)
     };
-    let old = known.iter().find(has_left)?.prefix;
-    let left: Prefixes = known.iter().filter(has_left).map(|lease| lease.prefix).collect();
+    let old = known.iter().find(is_disallowed)?.prefix;
+    let disallowed: Prefixes = known.iter().filter(is_disallowed).map(|lease| lease.prefix).collect();
     let ia_ref = cx.ia_ref(ia);
-    let mut answer = IaAnswer::to(ia);
-    for prefix in held(cx, known).filter(|prefix| !left.contains(prefix)) {
-        if !leases.runs_out(prefix) {
+    let mut answer = IaAnswer::new(ia);
+    for prefix in held(cx, known).filter(|prefix| !disallowed.contains(prefix)) {
+        if !leases.is_orphaned(prefix) {
             extend_held(cx, leases, ia_ref, prefix, &mut answer);
         }
     }
     if !answer.has_extended() {
-        let wishes = Wishes::instead_of(cx, ia, old);
+        let hints = Hints::replacing(cx, ia, old);
         let extra = cx.extra();
-        let wanted = wishes.wanted(cx, extra.as_ref(), left.len());
-        let given = look_once(cx, ia, || leases.create(cx.now, ia_ref, &wanted)).ok()?;
-        answer.lines.push(extended(given));
-    } else if !cx.was_parked && answer.lines.iter().any(|line| line.extended && listed.contains(&line.prefix))
+        let wanted = hints.to_request(cx, extra.as_ref(), disallowed.len());
+        let terms = search_once(cx, ia, || leases.create(cx.now, ia_ref, &wanted)).ok()?;
+        answer.entries.push(extended(terms));
+    } else if !cx.was_held
+        && answer.entries.iter().any(|entry| entry.extended && listed.contains(&entry.prefix))
     {
         leases.release_unused(cx.now, ia_ref, listed);
     }
-    left.into_iter().filter(|prefix| listed.contains(prefix)).for_each(|prefix| answer.withdraw(prefix));
+    disallowed
+        .into_iter()
+        .filter(|prefix| listed.contains(prefix))
+        .for_each(|prefix| answer.withdraw(prefix));
     Some(answer)
 }
 
-/// PD-14: a listed lease that runs out, if the answer extends none.
-fn ending(leases: &Leases, answer: &IaAnswer) -> Option<Prefix> {
-    let is_ending = |line: &&AnswerLine| line.valid > Lifetime::ZERO && leases.runs_out(line.prefix);
-    if answer.has_extended() { None } else { answer.lines.iter().find(is_ending).map(|line| line.prefix) }
+/// PD-14: an orphaned lease in the response, if no lease is extended.
+fn find_orphaned(leases: &Leases, answer: &IaAnswer) -> Option<Prefix> {
+    let is_orphaned = |entry: &&LeaseEntry| entry.valid > Lifetime::ZERO && leases.is_orphaned(entry.prefix);
+    if answer.has_extended() {
+        None
+    } else {
+        answer.entries.iter().find(is_orphaned).map(|entry| entry.prefix)
+    }
 }
 
-/// PD-14: gives the client of a lease that runs out another one in the same IA. If it was given another before, it is
-/// told of that one again. If there is none now but may be soon, the IA gets no answer, so that the client asks again.
-/// If it were told the remaining lifetime of the old lease, it would not ask before that has ended.
+/// PD-14: adds a replacement for an orphaned lease to the same IA, reusing any earlier replacement.
+///
+/// If one may be available soon, the IA is left unanswered so that the client retries. Sent the old lease's remaining
+/// lifetime, it would not ask again before expiry.
 fn replace(
     cx: &Context<'_, '_>,
     leases: &mut Leases,
@@ -240,52 +245,53 @@ fn replace(
     old: Prefix,
     answer: &mut IaAnswer,
 ) {
-    let mut ends = 0;
+    let mut orphans = 0;
     for prefix in held(cx, known) {
-        if leases.runs_out(prefix) {
-            ends += 1;
-        } else if !answer.lines.iter().any(|line| line.prefix == prefix) {
+        if leases.is_orphaned(prefix) {
+            orphans += 1;
+        } else if !answer.entries.iter().any(|entry| entry.prefix == prefix) {
             extend_held(cx, leases, cx.ia_ref(ia), prefix, answer);
         }
     }
     if answer.has_extended() {
         return;
     }
-    let wishes = Wishes::instead_of(cx, ia, old);
+    let hints = Hints::replacing(cx, ia, old);
     let extra = cx.extra();
-    let wanted = wishes.wanted(cx, extra.as_ref(), ends);
-    match look_once(cx, ia, || leases.create(cx.now, cx.ia_ref(ia), &wanted)) {
-        Ok(given) => answer.lines.push(extended(given)),
-        Err(NoLease::NotNow) => answer.outcome = IaOutcome::NotNow,
-        // The client goes on using the old lease until it ends.
-        Err(NoLease::Dry | NoLease::NoPool | NoLease::TooMany) => {}
+    let wanted = hints.to_request(cx, extra.as_ref(), orphans);
+    match search_once(cx, ia, || leases.create(cx.now, cx.ia_ref(ia), &wanted)) {
+        Ok(terms) => answer.entries.push(extended(terms)),
+        Err(NoLease::Unavailable) => answer.outcome = IaOutcome::Unavailable,
+        // The client keeps the old lease until it expires.
+        Err(NoLease::Exhausted | NoLease::NoPool | NoLease::TooMany) => {}
     }
 }
 
-/// R7: asks those who can have promised these leases. Returns whether an answer is to be expected for any of them.
+/// R7: sends inquiries about these leases. Returns whether any is pending.
 fn inquire(
     cx: &Context<'_, '_>,
     leases: &mut Leases,
     ia: IaRef<'_>,
     inquirable: &[Prefix],
-    may_give: bool,
+    may_assign: bool,
 ) -> bool {
     let mut is_pending = false;
     for prefix in inquirable {
-        if !cx.may_ask(false) {
+        if !cx.try_claim(false) {
             break;
         }
         let pool = leases.pool_of(*prefix).map(|pool| pool.id);
-        let open = pool.filter(|pool| may_give && cx.pools.contains(*pool));
+        let open = pool.filter(|pool| may_assign && cx.pools.contains(*pool));
         let extra = cx.extra();
-        let wanted = Wanted { extra: extra.as_ref(), ias: &cx.message.ias, ..Wanted::of(open.as_slice()) };
+        let wanted =
+            LeaseRequest { extra: extra.as_ref(), ias: &cx.message.ias, ..LeaseRequest::of(open.as_slice()) };
         is_pending |= leases.inquire(cx.now, ia, *prefix, open.map(|_| &wanted));
     }
     is_pending
 }
 
-/// Makes a binding for an IA that has none, if that is allowed.
-fn make_binding(
+/// Creates a binding for an IA that has none, if the policy allows.
+fn create_binding(
     cx: &Context<'_, '_>,
     leases: &mut Leases,
     ia: &Ia<'_>,
@@ -295,17 +301,17 @@ fn make_binding(
 ) {
     match when_unknown {
         WhenUnknown::Create => {
-            let wishes = Wishes::among(cx, leases, ia, unclaimed.iter().copied());
+            let hints = Hints::among(cx, leases, ia, unclaimed.iter().copied());
             let extra = cx.extra();
-            let wanted = wishes.wanted(cx, extra.as_ref(), gone(cx, known));
-            match look_once(cx, ia, || leases.create(cx.now, cx.ia_ref(ia), &wanted)) {
-                Ok(given) => answer.lines.push(extended(given)),
+            let wanted = hints.to_request(cx, extra.as_ref(), count_unusable(cx, known));
+            match search_once(cx, ia, || leases.create(cx.now, cx.ia_ref(ia), &wanted)) {
+                Ok(terms) => answer.entries.push(extended(terms)),
                 Err(refusal) => refuse(answer, refusal),
             }
         }
-        // The lease that is withdrawn is answer enough.
-        WhenUnknown::NoBinding | WhenUnknown::Silence if !answer.lines.is_empty() => {}
+        // The withdrawn lease is a sufficient response.
+        WhenUnknown::NoBinding | WhenUnknown::Omit if !answer.entries.is_empty() => {}
         WhenUnknown::NoBinding => answer.status = Some(Status::NO_BINDING),
-        WhenUnknown::Silence => answer.outcome = IaOutcome::LeftAlone(Discard::NothingToSay),
+        WhenUnknown::Omit => answer.outcome = IaOutcome::Omitted(Discard::NothingToSay),
     }
 }

@@ -1,26 +1,24 @@
-//! Solicit: an Advertise of what a Request would get, or at once the leases by Rapid Commit.
+//! Solicit: advertises what a Request would get, or assigns it with Rapid Commit (RFC 9915 §18.3.1, §18.3.9).
 //!
-//! Owns the choice between the two, and that two IAs are never offered the same lease. An Advertise records nothing
-//! (SV-303, SEC-03); its lifetimes obey R3 like those of a Reply (FO-411). It never says NotOnLink (SV-304): a hint
-//! that does not fit is ignored. Source: RFC 9915 §18.3.1, §18.3.9.
+//! An Advertise records nothing (SV-303, SEC-03) and never offers one lease to two IAs. Its lifetimes obey R3 like
+//! those of a Reply (FO-411). Unusable hints are ignored rather than answered with NotOnLink (SV-304).
 //!
 //! Known issue, cause unknown: when 300 clients start within a second, one message may go unanswered until it is
 //! retransmitted. So may a Request that arrives just after a restart, for an offer made before it.
 
+use super::assignment::{Hints, extended, remaining_entry, search_once};
 use super::context::{Context, Prefixes};
-use super::fixed::{self, Giving};
-use super::giving::{Wishes, extended, look_once, rest_of};
+use super::fixed::{self, AssignMode};
 use super::plan::{IaAnswer, Plan};
-use super::request::{self, Holdings};
+use super::request::{self, IaLeases};
 use crate::codec::{Discard, Ia};
-use crate::engine::leases::{Given, Leases, LimitCorrection, NoLease, Wanted};
+use crate::engine::leases::{LeaseRequest, LeaseTerms, Leases, LimitCorrection, NoLease};
 use leasehold_proto::network::Answering;
-use leasehold_proto::words::Prefix;
+use leasehold_proto::types::Prefix;
 use std::cell::Cell;
 
-/// Plans the answer to a Solicit.
 pub(super) fn answer(cx: &Context<'_, '_>, leases: &mut Leases) -> Result<Plan, Discard> {
-    if cx.message.rapid_commit && cx.link.rapid_commit && commits_at_once(cx, leases) {
+    if cx.message.rapid_commit && cx.link.rapid_commit && may_rapid_commit(cx, leases) {
         let mut plan = request::answer(cx, leases)?;
         plan.rapid_commit = true;
         return Ok(plan);
@@ -31,24 +29,24 @@ pub(super) fn answer(cx: &Context<'_, '_>, leases: &mut Leases) -> Result<Plan, 
     let mut offered = Prefixes::new();
     let mut new = 0;
     for ia in &cx.message.ias {
-        if let Some(answer) = fixed::answer(cx, leases, ia, Giving::Offer) {
+        if let Some(answer) = fixed::answer(cx, leases, ia, AssignMode::Offer) {
             plan.ias.push(answer);
             continue;
         }
         let is_new = Cell::new(false);
         let answer = offer(cx, leases, ia, |wanted, scope| {
-            let wanted = Wanted {
-                limit_correction: LimitCorrection { besides: new, ..wanted.limit_correction },
+            let wanted = LeaseRequest {
+                limit_correction: LimitCorrection { unrecorded: new, ..wanted.limit_correction },
                 offered: &offered,
                 ..*wanted
             };
-            let look = || leases.offer(cx.now, cx.ia_ref(ia), &wanted);
-            let given = if scope == Scope::AllPools { look_once(cx, ia, look) } else { look() };
-            is_new.set(is_new.get() || given.is_ok());
-            given
+            let search = || leases.offer(cx.now, cx.ia_ref(ia), &wanted);
+            let terms = if scope == Scope::AllPools { search_once(cx, ia, search) } else { search() };
+            is_new.set(is_new.get() || terms.is_ok());
+            terms
         });
         new += u32::from(is_new.get());
-        offered.extend(answer.lines.iter().map(|line| line.prefix));
+        offered.extend(answer.entries.iter().map(|entry| entry.prefix));
         plan.ias.push(answer);
     }
     plan.wait_for_store()?;
@@ -56,55 +54,55 @@ pub(super) fn answer(cx: &Context<'_, '_>, leases: &mut Leases) -> Result<Plan, 
     Ok(plan)
 }
 
-/// Whether a Solicit may be answered with Rapid Commit. While this frontend is cut off from the store, its partner
-/// answers the same clients, and each client would get two leases. Of two Advertises a client chooses one.
-fn commits_at_once(cx: &Context<'_, '_>, leases: &Leases) -> bool {
+/// Whether Rapid Commit is safe. While this frontend is disconnected, its partner answers the same clients, and each
+/// would get two leases. Given two Advertises, a client chooses one.
+fn may_rapid_commit(cx: &Context<'_, '_>, leases: &Leases) -> bool {
     leases.is_connected()
         || cx.relationship.answering == Answering::Any
         || cx.relationship.partner_of(leases.frontend()).is_none()
 }
 
-/// Offers an IA what a Request would give it, and records nothing. `offer` searches for a new lease.
+/// Offers what a Request would assign, without recording it. `offer` searches for a new lease.
 fn offer(
     cx: &Context<'_, '_>,
     leases: &Leases,
     ia: &Ia<'_>,
-    offer: impl Fn(&Wanted<'_>, Scope) -> Result<Given, NoLease>,
+    offer: impl Fn(&LeaseRequest<'_>, Scope) -> Result<LeaseTerms, NoLease>,
 ) -> IaAnswer {
-    let mut answer = IaAnswer::to(ia);
+    let mut answer = IaAnswer::new(ia);
     let ia_ref = cx.ia_ref(ia);
-    let holdings = Holdings::of(cx, leases, ia);
+    let existing = IaLeases::of(cx, leases, ia);
     let extra = cx.extra_if_bounded();
-    for wished in &holdings.wished {
-        let wishes = Wishes::exactly(wished.length, cx, leases, ia);
-        let wanted = wishes.wanted(cx, extra.as_ref(), holdings.kept.len());
-        if let Ok(given) = offer(&wanted, Scope::OneLength)
-            && wished.is_met_by(&given)
+    for alternative in &existing.alternatives {
+        let hints = Hints::with_length(alternative.length, cx, leases, ia);
+        let wanted = hints.to_request(cx, extra.as_ref(), existing.kept.len());
+        if let Ok(terms) = offer(&wanted, Scope::OneLength)
+            && alternative.is_met_by(&terms)
         {
-            answer.lines.push(extended(given));
+            answer.entries.push(extended(terms));
             return answer;
         }
     }
-    let rest_of = |prefix| rest_of(cx, leases, ia_ref, prefix);
+    let remaining = |prefix| remaining_entry(cx, leases, ia_ref, prefix);
     let extension_of = |prefix: &Prefix| {
         let extension = leases.offer_extension(cx.now, ia_ref, *prefix, cx.lifetimes).map(extended);
-        extension.or_else(|| rest_of(*prefix))
+        extension.or_else(|| remaining(*prefix))
     };
-    answer.lines.extend(holdings.kept.iter().filter_map(extension_of));
-    if answer.lines.is_empty()
-        && let Some(prefix) = holdings.returning
-        && let Some(given) = leases.offer_adoption(cx.now, ia_ref, prefix, cx.lifetimes, extra.clone())
+    answer.entries.extend(existing.kept.iter().filter_map(extension_of));
+    if answer.entries.is_empty()
+        && let Some(prefix) = existing.revivable
+        && let Some(terms) = leases.offer_adoption(cx.now, ia_ref, prefix, cx.lifetimes, extra.clone())
     {
-        answer.lines.push(extended(given));
+        answer.entries.push(extended(terms));
     }
-    if answer.lines.is_empty() {
-        let wishes = Wishes::of(cx, leases, ia);
-        match offer(&wishes.wanted(cx, extra.as_ref(), holdings.gives_way), Scope::AllPools) {
-            Ok(given) => answer.lines.push(extended(given)),
+    if answer.entries.is_empty() {
+        let hints = Hints::of(cx, leases, ia);
+        match offer(&hints.to_request(cx, extra.as_ref(), existing.replaces), Scope::AllPools) {
+            Ok(terms) => answer.entries.push(extended(terms)),
             Err(refusal) => {
-                answer.lines.extend(holdings.left.iter().filter_map(extension_of));
-                if answer.lines.is_empty() {
-                    holdings.refused(refusal, &mut answer, rest_of);
+                answer.entries.extend(existing.disallowed.iter().filter_map(extension_of));
+                if answer.entries.is_empty() {
+                    existing.apply_refusal(refusal, &mut answer, remaining);
                 }
             }
         }
@@ -112,7 +110,7 @@ fn offer(
     answer
 }
 
-/// In which of the pools that are open to a client a new lease is searched.
+/// Which of the client's pools a search covers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Scope {
     /// All pools of the IA's kind.

@@ -1,47 +1,41 @@
-//! Leases whose clients accepted Reconfigure and were given a key (SV-401), and how these clients are reached.
-//!
-//! Owns only this look-up. Does not decide who is sent a Reconfigure, and when.
+//! Lookup of leases whose clients accept Reconfigure and have a key (SV-401).
 
 use super::Leases;
 use super::records::Record;
 use leasehold_proto::host::Reservation;
 use leasehold_proto::lease::{LeaseExtra, LeaseState, RelayData};
 use leasehold_proto::time::ClusterTime;
-use leasehold_proto::words::{BindingKey, Epoch, PoolId, Prefix};
+use leasehold_proto::types::{BindingKey, Epoch, PoolId, Prefix};
 
 /// An Active lease whose client can be sent a Reconfigure.
 #[derive(Debug, Clone, Copy)]
 pub struct Acceptor<'a> {
-    /// What is leased.
     pub prefix: Prefix,
     /// The pool generation of the lease; 0 for a fixed lease.
     pub pool: PoolId,
-    /// The binding that holds the lease.
     pub binding: &'a BindingKey,
-    /// How its client was last reached.
+    /// The relay path of the client's last message.
     pub relay: RelayData<'a>,
-    /// When the client was last heard about this lease.
+    /// The client's last contact about this lease.
     pub contact: ClusterTime,
-    /// The store does not know the latest promise of this lease yet. If Replies of the pool wait for the commit, that
-    /// Reply may still be waiting.
-    pub is_untold: bool,
+    /// The store has not acknowledged the latest promise. With `commit_wait`, its Reply may still be pending.
+    pub is_unreported: bool,
 }
 
 impl Leases {
-    /// The session in which the records have their present numbers. In another session the same leases have other
-    /// numbers.
+    /// The session for which record indexes are valid. They change between sessions.
     #[must_use]
     pub fn records_epoch(&self) -> Epoch {
         self.session.epoch()
     }
 
-    /// One above the highest number of a record, for [`Leases::acceptor_at`]. Fixed leases come last.
+    /// Exclusive upper bound of the indexes for [`Leases::acceptor_at`]. Fixed leases come last.
     #[must_use]
     pub fn records_end(&self) -> u32 {
         self.records.end() + self.records.reservations.end()
     }
 
-    /// The record with this number, if its client can be sent a Reconfigure.
+    /// The lease at this index, if its client can be sent a Reconfigure.
     #[must_use]
     pub fn acceptor_at(&self, at: u32) -> Option<Acceptor<'_>> {
         if let Some(at) = at.checked_sub(self.records.end()) {
@@ -58,28 +52,27 @@ impl Leases {
             binding: self.records.binding_of(at)?,
             relay: extra.relay()?,
             contact: record.contact(),
-            is_untold: self.has_own_promise(at),
+            is_unreported: self.has_pending_promise(at),
         })
     }
 
-    /// As [`Leases::acceptor_at`], for a lease by its address or prefix.
+    /// Like [`Leases::acceptor_at`], but by address or prefix.
     #[must_use]
     pub fn acceptor(&self, prefix: Prefix) -> Option<Acceptor<'_>> {
         let fixed = self.records.reservations.get(prefix).and_then(fixed_acceptor);
         fixed.or_else(|| self.acceptor_at(self.records.find(prefix)?))
     }
 
-    /// The rare fields of a lease, if it has any.
     #[must_use]
     pub fn extra_of(&self, prefix: Prefix) -> Option<&LeaseExtra> {
         self.extra_of_fixed(prefix).or_else(|| self.records.of(prefix)?.extra())
     }
 
-    /// Whether this process is to send Reconfigures: it knows all leases, and no newer session of its frontend sends
-    /// them.
+    /// Whether this process should send Reconfigures: all leases are loaded, and no newer session of this frontend is
+    /// sending them.
     #[must_use]
-    pub fn asks_clients(&self) -> bool {
-        self.is_loaded() && self.session.may_ask_clients()
+    pub fn sends_reconfigures(&self) -> bool {
+        self.is_loaded() && self.session.may_reconfigure()
     }
 }
 
@@ -92,6 +85,6 @@ fn fixed_acceptor(reservation: &Reservation) -> Option<Acceptor<'_>> {
         binding: &lease.binding,
         relay,
         contact: lease.client_last_contact,
-        is_untold: false,
+        is_unreported: false,
     })
 }

@@ -1,24 +1,24 @@
-//! R7 in the frontend: asks the store to adopt a lease that its client renews and of which nobody has a record.
+//! R7: requests that the store adopt an unrecorded lease that a client is renewing.
 //!
-//! Owns the adoptions that are queued or in flight, and their limits: one for each address at a time,
-//! [`OUTSTANDING_MAX`] in all, and a token bucket over all clients. An adoption is sent in the session's batches like
-//! an update. But it is no promise, since no client has a Reply yet. So a session that ends forgets its adoptions, and
-//! an adoption in flight has no record here before the store has taken it. Knows nothing of messages: [`News::Decided`]
-//! tells that an adoption was decided. Nothing is asked while cut off. If the owner of the range is live, or the
-//! range has no owner, `inquiry` asks instead.
+//! Adoptions are limited to one per address, [`OUTSTANDING_MAX`] in total, and by a token bucket shared by all
+//! clients. They travel in the session's batches but are not promises, because no Reply has been sent. They are
+//! therefore dropped when the session ends, and have no local record until the store accepts them.
+//! [`Notification::Decided`] signals the result.
+//!
+//! Nothing is requested while disconnected. `inquiry` handles ranges that are unowned or have a live owner.
 
-use super::{Given, IaRef, Leases, LimitCorrection, News, Owner, Wanted};
+use super::{IaRef, LeaseRequest, LeaseTerms, Leases, LimitCorrection, Notification, Owner};
 use leasehold_proto::lease::{LeaseExtra, LeaseUpdate, UpdateKind};
-use leasehold_proto::lifetimes::LifetimeWish;
+use leasehold_proto::lifetimes::LifetimeHint;
 use leasehold_proto::sabotage::{Mechanism, is_off};
 use leasehold_proto::time::{ClusterTime, LocalTime};
-use leasehold_proto::words::{BindingKey, LinkId, LogIndex, Prefix};
+use leasehold_proto::types::{BindingKey, LinkId, LogIndex, Prefix};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// At most this many adoptions are queued or in flight.
 const OUTSTANDING_MAX: usize = 256;
-/// Adoptions per second in the long run, and the largest burst. Why 200: a crash leaves the leases that were promised
-/// within one round trip to the store, which are hundreds. More claims than that are an attack on the log.
+/// Sustained rate and burst size. A crash loses the leases promised within one round trip to the store, which is a
+/// few hundred. More claims than that are an attack on the log.
 const PER_SECOND: u64 = 200;
 const BURST: u64 = 400;
 /// Tokens are counted in thousandths, so that each millisecond adds a whole number of them.
@@ -27,7 +27,7 @@ const TOKEN: u64 = 1000;
 /// The adoptions that are queued or in flight.
 pub(super) struct Adoptions {
     queue: VecDeque<LeaseUpdate>,
-    /// Each of them with the binding that claims it.
+    /// The claiming binding of each queued or in-flight adoption.
     outstanding: BTreeMap<Prefix, BindingKey>,
     credit: u64,
     credited_at: LocalTime,
@@ -45,7 +45,7 @@ impl Default for Adoptions {
 }
 
 impl Adoptions {
-    /// Whether an adoption waits for the next batch.
+    /// Whether an adoption is waiting for the next batch.
     pub(super) fn is_queued(&self) -> bool {
         !self.queue.is_empty()
     }
@@ -61,91 +61,89 @@ impl Adoptions {
         self.outstanding.iter().filter(move |(_, binding)| is_theirs(binding)).map(|(prefix, _)| *prefix)
     }
 
-    /// Drops the queued adoptions.
-    pub(super) fn forget_queued(&mut self) {
+    pub(super) fn clear_queued(&mut self) {
         for update in self.queue.drain(..) {
             self.outstanding.remove(&update.prefix);
         }
     }
 
-    /// The session has ended: drops all adoptions. The token bucket keeps its level.
-    pub(super) fn forget(&mut self) {
+    /// Drops all adoptions at the end of a session. The token bucket is not reset.
+    pub(super) fn clear(&mut self) {
         self.queue.clear();
         self.outstanding.clear();
     }
 
-    fn has_room(&mut self, now: LocalTime, besides: usize) -> bool {
+    fn has_room(&mut self, now: LocalTime, inquiries: usize) -> bool {
         let ms = u64::try_from(now.saturating_since(self.credited_at).as_millis()).unwrap_or(u64::MAX);
         if ms > 0 {
             self.credit = self.credit.saturating_add(ms.saturating_mul(PER_SECOND)).min(BURST * TOKEN);
             self.credited_at = now;
         }
-        self.credit >= TOKEN && self.outstanding.len() + besides < OUTSTANDING_MAX
+        self.credit >= TOKEN && self.outstanding.len() + inquiries < OUTSTANDING_MAX
     }
 
-    fn ask(&mut self, update: LeaseUpdate) {
+    fn enqueue(&mut self, update: LeaseUpdate) {
         self.outstanding.insert(update.prefix, update.binding.clone());
         self.queue.push_back(update);
     }
 }
 
 impl Leases {
-    /// R7: asks the store to adopt a lease that this IA claims. There are two cases:
+    /// R7: requests adoption of a lease that this IA claims, in either of two cases:
     ///
-    /// - Nobody has a record of the lease, and its range is another session's or closed. Another session may have
-    ///   promised the lease and never told the store.
-    /// - The lease is on record for this IA and has ended, but is not free yet. It expired, but another session may
-    ///   have extended it before it knew of that. Or its client released it and has come back.
+    /// - The lease has no record, and its range is closed or owned by another session, which may have promised the
+    ///   lease without reporting it.
+    /// - This IA's lease has ended but is not free yet. Either it expired, and another session may have extended it
+    ///   before seeing the expiry, or the client released it and has come back.
     ///
-    /// Returns whether an answer is to be expected: the store is asked now, or was asked before for the same IA. The
-    /// answer is [`News::Decided`].
+    /// Returns whether a request for this IA is now outstanding. The result arrives as [`Notification::Decided`].
     pub fn adopt(
         &mut self,
         now: LocalTime,
         ia: IaRef<'_>,
         prefix: Prefix,
-        lifetimes: LifetimeWish,
+        lifetimes: LifetimeHint,
         extra: Option<LeaseExtra>,
     ) -> bool {
         if let Some(claimant) = self.adoptions.outstanding.get(&prefix) {
             return IaRef::of(claimant) == ia;
         }
-        let besides = self.inquiries.outstanding();
-        if !self.adoptions.has_room(now, besides) || is_off(Mechanism::Adoption) {
+        let inquiries = self.inquiries.outstanding();
+        if !self.adoptions.has_room(now, inquiries) || is_off(Mechanism::Adoption) {
             return false;
         }
         let Some(update) = self.adoption(now, ia, prefix, lifetimes, extra) else { return false };
         self.adoptions.credit = self.adoptions.credit.saturating_sub(TOKEN);
-        self.adoptions.ask(update);
-        // The partner that was asked about this lease is not live.
-        self.inquiries.forget(prefix);
+        self.adoptions.enqueue(update);
+        // Any earlier inquiry went to a partner that is now down.
+        self.inquiries.cancel(prefix);
         true
     }
 
-    /// Whether one more claim may be sent. If so, counts it.
-    pub(super) fn may_claim(&mut self, now: LocalTime) -> bool {
-        let besides = self.inquiries.outstanding();
-        let may = self.adoptions.has_room(now, besides) && !is_off(Mechanism::Adoption);
-        if may {
+    /// Consumes a token if the limits allow another claim.
+    pub(super) fn try_claim(&mut self, now: LocalTime) -> bool {
+        let inquiries = self.inquiries.outstanding();
+        let allowed = self.adoptions.has_room(now, inquiries) && !is_off(Mechanism::Adoption);
+        if allowed {
             self.adoptions.credit = self.adoptions.credit.saturating_sub(TOKEN);
         }
-        may
+        allowed
     }
 
-    /// What a client would be promised if [`Leases::adopt`] asked for this lease. Asks nothing.
+    /// What the client would be promised after [`Leases::adopt`]. Sends no request.
     #[must_use]
     pub fn offer_adoption(
         &self,
         now: LocalTime,
         ia: IaRef<'_>,
         prefix: Prefix,
-        lifetimes: LifetimeWish,
+        lifetimes: LifetimeHint,
         extra: Option<LeaseExtra>,
-    ) -> Option<Given> {
+    ) -> Option<LeaseTerms> {
         let update = self.adoption(now, ia, prefix, lifetimes, extra)?;
         let pool = self.network.pool(update.pool)?;
-        let timers = pool.timers.of(update.valid, pool.desired(lifetimes).1);
-        Some(Given { prefix, preferred: update.preferred, valid: update.valid, timers })
+        let timers = pool.timers.for_lifetime(update.valid, pool.desired(lifetimes).1);
+        Some(LeaseTerms { prefix, preferred: update.preferred, valid: update.valid, timers })
     }
 
     fn adoption(
@@ -153,7 +151,7 @@ impl Leases {
         now: LocalTime,
         ia: IaRef<'_>,
         prefix: Prefix,
-        lifetimes: LifetimeWish,
+        lifetimes: LifetimeHint,
         extra: Option<LeaseExtra>,
     ) -> Option<LeaseUpdate> {
         if !self.session.is_in_service() || !self.is_loaded() || !self.connection.is_welcomed() {
@@ -162,22 +160,23 @@ impl Leases {
         let pool = self.network.pool_of(prefix).filter(|p| p.kind == ia.kind && p.link == ia.link)?;
         let may_be_promised = matches!(self.owner_of(prefix), Owner::Closed | Owner::Partner(_))
             && self.records.of(prefix).is_none();
-        let may_ask = may_be_promised || self.has_ended(ia, prefix) || is_off(Mechanism::AdoptionConditions);
-        if !may_ask || self.is_reserved(prefix) || !self.is_autonomous(now, pool.id) {
+        let is_eligible =
+            may_be_promised || self.has_ended(ia, prefix) || is_off(Mechanism::AdoptionConditions);
+        if !is_eligible || self.is_reserved(prefix) || !self.is_autonomous(now, pool.id) {
             return None;
         }
-        // Adoptions that the store has not answered yet are not on record, but count against the limits.
-        let asked_for = self.adoptions.claimed_by(ia.link, ia.duid).count();
+        // Outstanding adoptions have no record yet, but count against the limits.
+        let outstanding = self.adoptions.claimed_by(ia.link, ia.duid).count();
         let limit_correction = LimitCorrection {
-            besides: u32::try_from(asked_for).unwrap_or(u32::MAX),
+            unrecorded: u32::try_from(outstanding).unwrap_or(u32::MAX),
             ..LimitCorrection::default()
         };
         let pools = [pool.id];
-        let wanted = Wanted { extra: extra.as_ref(), limit_correction, ..Wanted::of(&pools) };
-        if self.has_too_many(ia, &wanted) {
+        let wanted = LeaseRequest { extra: extra.as_ref(), limit_correction, ..LeaseRequest::of(&pools) };
+        if self.claim_exceeds_limits(ia, &wanted) {
             return None;
         }
-        let promise = self.bounded(now, pool, ClusterTime::ZERO, lifetimes)?;
+        let promise = self.bounded_promise(now, pool, ClusterTime::ZERO, lifetimes)?;
         Some(LeaseUpdate {
             kind: UpdateKind::Adopt,
             prefix,
@@ -200,27 +199,28 @@ impl Leases {
         at.and_then(|at| self.records.get(at)).is_some_and(|r| r.state().is_revivable())
     }
 
-    /// The adoptions for the batch that is being made, at most `room`. `told`: the updates already in this batch. A
-    /// batch has only one update for each lease, so an adoption waits until the store was told of the end that it
-    /// undoes. An adoption is dropped if another client got the lease meanwhile.
-    pub(super) fn next_adoptions(&mut self, room: usize, told: &[LeaseUpdate]) -> Vec<LeaseUpdate> {
+    /// Takes up to `room` adoptions for a batch that already contains `batched`.
+    ///
+    /// A batch carries one update per lease, so an adoption waits until the end that it reverses has been sent. It is
+    /// dropped if the lease has meanwhile gone to another client.
+    pub(super) fn next_adoptions(&mut self, room: usize, batched: &[LeaseUpdate]) -> Vec<LeaseUpdate> {
         if !self.session.is_in_service() {
-            self.adoptions.forget_queued();
+            self.adoptions.clear_queued();
         }
         if self.adoptions.queue.is_empty() {
             return Vec::new();
         }
-        let told: BTreeSet<Prefix> = told.iter().map(|update| update.prefix).collect();
+        let batched: BTreeSet<Prefix> = batched.iter().map(|update| update.prefix).collect();
         let mut updates = Vec::new();
         for _ in 0..self.adoptions.queue.len() {
             let Some(update) = self.adoptions.queue.pop_front() else { break };
-            let of_another = self.records.of(update.prefix).is_some()
+            let is_reassigned = self.records.of(update.prefix).is_some()
                 && !self.has_ended(IaRef::of(&update.binding), update.prefix);
-            let is_untold = self.records.of(update.prefix).is_some_and(|record| record.dirty_at() != 0)
-                || told.contains(&update.prefix);
-            if of_another && !is_off(Mechanism::AdoptionConditions) {
+            let is_unreported = self.records.of(update.prefix).is_some_and(|record| record.dirty_at() != 0)
+                || batched.contains(&update.prefix);
+            if is_reassigned && !is_off(Mechanism::AdoptionConditions) {
                 self.adoptions.outstanding.remove(&update.prefix);
-            } else if is_untold || updates.len() == room {
+            } else if is_unreported || updates.len() == room {
                 self.adoptions.queue.push_back(update);
             } else {
                 updates.push(update);
@@ -229,21 +229,21 @@ impl Leases {
         updates
     }
 
-    /// The store has decided an adoption. `taken`: the log index of the lease's record, if the store adopted it.
-    pub(super) fn adoption_settled(
+    /// Applies the store's decision. `accepted` is the log index of the lease's record if it was adopted.
+    pub(super) fn settle_adoption(
         &mut self,
         update: &LeaseUpdate,
-        taken: Option<LogIndex>,
-        news: &mut Vec<News>,
+        accepted: Option<LogIndex>,
+        notifications: &mut Vec<Notification>,
     ) {
         self.adoptions.outstanding.remove(&update.prefix);
-        if let Some(index) = taken {
+        if let Some(index) = accepted {
             self.counts.adopted += 1;
             let before = self.records.vacancy(update.prefix);
-            if self.records.adopted(update, index) {
-                self.note_vacancy(update.prefix, before);
+            if self.records.apply_adoption(update, index) {
+                self.sync_vacancy(update.prefix, before);
             }
         }
-        self.note_decided(&update.binding, news);
+        self.notify_if_decided(&update.binding, notifications);
     }
 }

@@ -1,29 +1,26 @@
-//! The types by which the rest of the engine talks with [`Leases`](super::Leases).
+//! Argument and result types of [`Leases`](super::Leases).
 
 use crate::codec::Ia;
 use leasehold_proto::lease::{LeaseExtra, LeaseState};
-use leasehold_proto::lifetimes::LifetimeWish;
+use leasehold_proto::lifetimes::LifetimeHint;
 use leasehold_proto::pool::Timers;
-use leasehold_proto::reconfigure::{ReconfigureOrder, ReconfigureSecret};
+use leasehold_proto::reconfigure::{ReconfigureCommand, ReconfigureSecret};
 use leasehold_proto::session::Refused;
 use leasehold_proto::time::{ClusterTime, Lifetime};
-use leasehold_proto::words::{Duid, FrontendId, IaKind, Iaid, LinkId, PoolId, Prefix};
+use leasehold_proto::types::{Duid, FrontendId, IaKind, Iaid, LinkId, PoolId, Prefix};
 use std::sync::Arc;
 
-/// Names one IA of one client. It borrows the DUID's octets, so that a look-up allocates nothing.
+/// Identifies one IA of a client. Borrows the DUID so that lookups do not allocate.
 #[derive(Debug, Clone, Copy)]
 pub struct IaRef<'a> {
-    /// The link of the client.
     pub link: LinkId,
-    /// The DUID of the client.
     pub duid: &'a [u8],
     /// Addresses or prefixes: each kind has its own IAIDs.
     pub kind: IaKind,
-    /// The client's number for the IA.
     pub iaid: Iaid,
-    /// The client's hash, if it was computed before ([`Leases::client_hash`](super::Leases::client_hash)).
+    /// Cached result of [`Leases::client_hash`](super::Leases::client_hash).
     pub client_hash: Option<u64>,
-    /// The client's limits, if they are not those of its link.
+    /// Overrides the link's limits for this client.
     pub limits: Option<&'a leasehold_proto::network::Limits>,
 }
 
@@ -35,74 +32,71 @@ impl PartialEq for IaRef<'_> {
 
 impl Eq for IaRef<'_> {}
 
-/// One lease of a binding as this frontend knows it.
+/// This frontend's view of a lease.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct KnownLease {
-    /// What is leased.
     pub prefix: Prefix,
     /// The pool generation of the lease.
     pub pool: PoolId,
-    /// The state of the lease. Only an Active one can be extended.
+    /// Only an Active lease can be extended.
     pub state: LeaseState,
-    /// The latest end that the client was promised.
+    /// The latest expiry time promised to the client.
     pub valid_until: ClusterTime,
-    /// Preferred lifetime last given.
+    /// Preferred lifetime last sent.
     pub preferred: Lifetime,
-    /// Valid lifetime last given.
+    /// The longest valid lifetime promised in this assignment.
     pub valid: Lifetime,
-    /// Up to when the store has acknowledged the lease.
+    /// The expiry time that the store has acknowledged.
     pub acked_until: ClusterTime,
-    /// It has been reserved for a host since it was given, so it is not extended (R10). Set by `leases_of` alone.
+    /// Reserved for a host after it was assigned, so it cannot be extended (R10). Set only by `leases_of`.
     pub is_reserved: bool,
 }
 
-/// What is wanted for an IA that gets a new lease.
+/// Parameters for assigning a new lease to an IA.
 #[derive(Debug, Clone, Copy)]
-pub struct Wanted<'a> {
-    /// The pools from which the lease may come, in the order in which to try them.
+pub struct LeaseRequest<'a> {
+    /// Candidate pools, in order of preference.
     pub pools: &'a [PoolId],
-    /// The client asked for a prefix length. A pool of the next length is tried only when all earlier pools have
-    /// nothing, not even what the IA had there before (PD-04).
+    /// The client sent a prefix length hint. Pools of the next length are tried only if the earlier pools have
+    /// nothing, even if the IA previously had a lease there (PD-04).
     pub by_length: bool,
-    /// The address or prefix that the client would like to have.
+    /// The address or prefix that the client asked for.
     pub hint: Option<Prefix>,
-    /// The leases offered to other IAs of the message. They are not on record.
+    /// Leases offered to other IAs of the message. Offers are not recorded.
     pub offered: &'a [Prefix],
-    /// The lifetimes that the client's classes ask for.
-    pub lifetimes: LifetimeWish,
-    /// How the client was reached, and other rare fields. They are kept with the lease; the limit for each port
-    /// depends on them (SEC-02).
+    /// Lifetime overrides from the client's classes.
+    pub lifetimes: LifetimeHint,
+    /// The relay path and other optional fields to store with the lease. Per-port limits depend on them (SEC-02).
     pub extra: Option<&'a LeaseExtra>,
     /// The link-address of the relay through which a prefix is delegated. Prefixes behind one relay come from the same
     /// ranges where possible, so that the relay's routes aggregate.
     pub relay: Option<u128>,
-    /// Corrections when the limits on leases are checked.
     pub limit_correction: LimitCorrection,
-    /// If the store may soon grant a range of one pool, no lease is taken from the pools after it
+    /// Wait for a pool that may soon be granted a range, instead of trying later pools
     /// ([`Leases::awaited_ranges`](super::Leases::awaited_ranges)).
     pub may_wait: bool,
-    /// All IAs of the message. The client uses the leases of these IAs, whether it has renewed them or not (SEC-02).
+    /// All IAs of the message. Their leases count as in use even if they were never renewed (SEC-02).
     pub ias: &'a [Ia<'a>],
 }
 
-/// Corrections of the recorded number of leases when the limits are checked for a new one.
+/// Adjustments to the recorded lease count when checking the limits for a new lease.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct LimitCorrection {
-    /// How many leases of the client the new one replaces. They do not count (PD-14).
+    /// Leases that the new one replaces, which do not count (PD-14).
     pub replaces: u32,
-    /// How many other leases the same message has been offered. They are not on record, but count (SV-303).
-    pub besides: u32,
+    /// Other leases offered for the same message, which count although they have no record (SV-303).
+    pub unrecorded: u32,
 }
 
 impl LimitCorrection {
-    /// How many leases may be on record if `max` are allowed.
-    pub(super) fn of(self, max: u32) -> u32 {
-        max.saturating_add(self.replaces).saturating_sub(self.besides)
+    /// Converts the limit `max` into a limit on recorded leases.
+    pub(super) fn apply(self, max: u32) -> u32 {
+        max.saturating_add(self.replaces).saturating_sub(self.unrecorded)
     }
 }
 
-impl<'a> Wanted<'a> {
-    /// Any lease of these pools.
+impl<'a> LeaseRequest<'a> {
+    /// A request for any lease from these pools.
     #[must_use]
     pub fn of(pools: &'a [PoolId]) -> Self {
         Self {
@@ -110,7 +104,7 @@ impl<'a> Wanted<'a> {
             by_length: false,
             hint: None,
             offered: &[],
-            lifetimes: LifetimeWish::default(),
+            lifetimes: LifetimeHint::default(),
             extra: None,
             relay: None,
             limit_correction: LimitCorrection::default(),
@@ -120,32 +114,30 @@ impl<'a> Wanted<'a> {
     }
 }
 
-/// The lease that a client may be told of. It is recorded and dirty, unless it is an offer.
+/// A lease that may be sent to a client. Unless it is an offer, it has been recorded and queued for the store.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Given {
-    /// What is leased.
+pub struct LeaseTerms {
     pub prefix: Prefix,
-    /// Preferred lifetime.
     pub preferred: Lifetime,
-    /// Valid lifetime, above zero.
+    /// Never zero.
     pub valid: Lifetime,
-    /// T1 and T2, if the lease was given or extended.
+    /// T1 and T2, if the lease was assigned or extended.
     pub timers: Timers,
 }
 
-/// Why no new lease can be given.
+/// Why no new lease can be assigned.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum NoLease {
-    /// The store has said that all these pools are used up. The client may be told NoAddrsAvail or NoPrefixAvail.
+    /// The store reports all candidate pools as exhausted. The client may be sent NoAddrsAvail or NoPrefixAvail.
     #[error("all pools on the link are exhausted")]
-    Dry,
-    /// Nothing can be given now, but the store has not said that the pools are used up. The client gets no answer.
+    Exhausted,
+    /// Nothing is available now, but the pools are not known to be exhausted. The client gets no response.
     #[error("this frontend is temporarily unable to assign leases")]
-    NotNow,
-    /// None of these pools is of the IA's kind, on its link, and in one of this frontend's relationships.
+    Unavailable,
+    /// No candidate pool matches the IA's kind and link and belongs to this frontend's relationships.
     #[error("this frontend has no pool of that type on the link")]
     NoPool,
-    /// The client, its port, or the link has as many leases as the limits allow (SEC-02).
+    /// The client, its port or its link has reached the lease limit (SEC-02).
     #[error("the client, its port or its link has reached the lease limit")]
     TooMany,
 }
@@ -156,12 +148,12 @@ pub enum NoRegistration {
     /// It is leased, or its lease has ended and it is not free yet.
     #[error("the address is leased")]
     Leased,
-    /// The client has as many registrations as the limits allow, or all clients together have.
+    /// The per-client or global registration limit has been reached.
     #[error("too many addresses are registered")]
     TooMany,
     /// The leases or cluster time are not known yet, or the session has ended.
     #[error("registration is temporarily unavailable")]
-    NotNow,
+    Unavailable,
 }
 
 /// Who owns the range of an address.
@@ -169,92 +161,68 @@ pub enum NoRegistration {
 pub enum Owner<'a> {
     /// This session.
     Me,
-    /// The present session of another frontend.
+    /// The current session of another frontend.
     Partner(&'a FrontendId),
-    /// A session that is gone but not dead for certain. Nobody gives new leases from the range.
+    /// A session that has terminated but not fully expired. No new leases are assigned from the range.
     Closed,
-    /// Nobody; or the address is in no pool of this frontend.
+    /// The range is unowned, or the address is outside this frontend's pools.
     Nobody,
 }
 
-/// News from the store for those who wait for it.
+/// A change, caused by a message from the store, that the rest of the engine may need to act on.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum News {
-    /// Another configuration is in force.
+pub enum Notification {
+    /// A new configuration is active.
     Network,
-    /// The leader has changed its judgement whether a frontend, perhaps this one, is live.
-    Liveness {
-        /// The frontend.
-        frontend: FrontendId,
-        /// Whether the leader hears it.
-        live: bool,
-    },
-    /// The links that a frontend serves have changed (RFC 7031 §4.7). It may be this frontend.
+    /// The leader marked a frontend, possibly this one, as live or down.
+    Liveness { frontend: FrontendId, live: bool },
+    /// The set of links served by a frontend, possibly this one, has changed (RFC 7031 §4.7).
     Links {
-        /// The frontend.
         frontend: FrontendId,
         /// Links that it has stopped serving.
         down: Vec<LinkId>,
-        /// Those that it serves again.
+        /// Links that it has resumed serving.
         up: Vec<LinkId>,
     },
-    /// The relays that a frontend hears have changed. It may be this frontend.
-    Relays {
-        /// The frontend.
-        frontend: FrontendId,
-    },
-    /// The store has answered on a new connection.
+    /// The set of relays seen by a frontend, possibly this one, has changed.
+    Relays { frontend: FrontendId },
+    /// The store has accepted a new connection.
     Welcomed {
         /// An earlier process of this frontend did not stop cleanly.
         after_crash: bool,
     },
     /// All leases are loaded.
     Loaded,
-    /// A look-up was answered.
-    LookedUp {
-        /// The link of the client.
-        link: LinkId,
-        /// The client.
-        duid: Duid,
-    },
-    /// The store has said whether a pool is used up.
-    PoolWord(PoolId),
-    /// A newer session of this frontend exists (R6). This session gives no new leases.
+    /// A client lookup has completed.
+    LookedUp { link: LinkId, duid: Duid },
+    /// The store reported whether a pool is exhausted.
+    PoolStatus(PoolId),
+    /// A newer session of this frontend exists (R6). This session assigns no new leases.
     Superseded,
-    /// The session can never be extended again and has told the store everything. Drop the connection and make
-    /// another; a new session is opened on it.
+    /// The session can never be extended again and has reported everything. The caller must reconnect, which opens a
+    /// new session.
     SessionOver,
-    /// More time has passed than this machine's clocks have counted. Nothing is promised until the store has answered
-    /// once more.
-    ClocksStoodStill,
-    /// Everything has been read that the partner had committed when this frontend began to catch up.
+    /// More time has passed than the local clocks measured. Nothing is promised until the store responds again.
+    ClocksStalled,
+    /// Everything that the partner had committed when the catch-up started has been applied.
     CaughtUp,
-    /// The session was resumed, and has read the events that it missed.
-    ReadWhatWasMissed,
+    /// The resumed session has applied the events that it missed.
+    ReplayComplete,
     /// The store refused or ended the connection.
     ConnectionRefused(Refused),
-    /// All questions about leases without a record that this client claims (R7) are decided. If a lease is the
-    /// client's, it is on record now.
-    Decided {
-        /// The link of the client.
-        link: LinkId,
-        /// The client.
-        duid: Duid,
-    },
-    /// An operator has drained this frontend, or has ended the draining.
-    Draining {
-        /// Whether the frontend is drained.
-        on: bool,
-    },
-    /// The secret from which clients' reconfigure keys are derived is known.
+    /// All of this client's claims to unrecorded leases (R7) are decided. The successful ones now have records.
+    Decided { link: LinkId, duid: Duid },
+    /// An operator has started or stopped draining this frontend.
+    Draining { on: bool },
+    /// The secret for deriving clients' Reconfigure keys has arrived.
     ReconfigureSecret {
-        /// The secret; never shown (SEC-07).
+        /// Must never be displayed (SEC-07).
         secret: ReconfigureSecret,
-        /// How many orders to reconfigure clients were given so far.
-        orders: u64,
+        /// Number of Reconfigure requests issued so far.
+        requests: u64,
     },
-    /// An order to send clients a Reconfigure.
-    Reconfigure(Arc<ReconfigureOrder>),
+    /// A request to send Reconfigure messages.
+    Reconfigure(Arc<ReconfigureCommand>),
     /// A range of this pool was granted. It can be used now, or once its leases are known.
     RangeGranted(PoolId),
 }

@@ -1,119 +1,131 @@
-//! Reading the store's messages, in the order in which they come.
+//! Applies messages from the store in order of arrival.
 
-use super::{Leases, News};
+use super::{Leases, Notification};
 use leasehold_proto::lease::LeaseState;
 use leasehold_proto::network::Network;
 use leasehold_proto::session::{FromStore, RangeRecord, StoreEvent, StreamEntry};
 use leasehold_proto::time::LocalTime;
-use leasehold_proto::words::{PoolId, RelationshipId};
+use leasehold_proto::types::{PoolId, RelationshipId};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 impl Leases {
-    /// Takes one message of the store. Appends to `news` what others wait for.
-    pub fn apply(&mut self, now: LocalTime, message: FromStore, news: &mut Vec<News>) {
+    /// Applies one message from the store and appends the resulting notifications.
+    pub fn apply(&mut self, now: LocalTime, message: FromStore, notifications: &mut Vec<Notification>) {
         match message {
-            FromStore::Welcome(welcome) => self.take_welcome(now, &welcome, news),
-            FromStore::Refused(refused) => self.take_refusal(&refused, news),
-            // A late message of a connection that is gone.
+            FromStore::Welcome(welcome) => self.handle_welcome(now, &welcome, notifications),
+            FromStore::Refused(refused) => self.handle_refusal(&refused, notifications),
+            // A late message from a closed connection.
             _ if !self.connection.is_welcomed() => {}
-            FromStore::Load(chunk) => self.take_chunk(now, &chunk, news),
-            FromStore::Entry(entry) => self.take_entry(now, &entry, news),
-            FromStore::HeartbeatAnswer { successor_ended, .. } => {
-                self.note_successor(now, successor_ended);
-                self.note_session_over(now, news);
+            FromStore::Load(chunk) => self.apply_chunk(now, &chunk, notifications),
+            FromStore::Entry(entry) => self.apply_entry(now, &entry, notifications),
+            FromStore::HeartbeatAck { successor_ended, .. } => {
+                self.update_successor(now, successor_ended);
+                self.check_session_over(now, notifications);
             }
             FromStore::Traces(_) => {}
-            FromStore::Liveness(word) => {
-                // The partner may take over clients now, and must know what they were given here.
+            FromStore::Liveness(liveness) => {
+                // The partner may take over clients now, so it needs their latest leases.
                 self.session.stop_gathering();
-                self.partners.take(now, word, news);
+                self.partners.apply(now, liveness, notifications);
             }
             FromStore::Lookup { link, duid, leases, index: _ } => {
-                self.take_lookup(link, &duid, &leases);
-                news.push(News::LookedUp { link, duid });
+                self.apply_lookup(link, &duid, &leases);
+                notifications.push(Notification::LookedUp { link, duid });
             }
             FromStore::Inquire(inquiry) => {
-                // The partner's Reply may wait for a record that is not told yet.
+                // The partner's Reply may be waiting for an unreported lease.
                 self.session.stop_gathering();
                 self.answer_inquiry(now, inquiry);
             }
-            FromStore::Denied(inquiry) => self.take_denial(now, &inquiry, news),
+            FromStore::Denied(inquiry) => self.apply_denial(now, &inquiry, notifications),
         }
         self.work();
     }
 
-    fn take_entry(&mut self, now: LocalTime, entry: &StreamEntry, news: &mut Vec<News>) {
+    fn apply_entry(&mut self, now: LocalTime, entry: &StreamEntry, notifications: &mut Vec<Notification>) {
         if entry.index <= self.session.events_read() {
             return;
         }
-        let mut is_waited_for = false;
+        let mut needs_ack = false;
         for event in &entry.events {
             match event {
-                StoreEvent::Batch(outcome) => self.take_outcome(now, entry.index, outcome, news),
+                StoreEvent::Batch(outcome) => self.apply_outcome(now, entry.index, outcome, notifications),
                 StoreEvent::Lease(lease) => {
-                    is_waited_for |= lease.state.awaits_freeing();
-                    self.take_lease(lease);
+                    needs_ack |= lease.state.awaits_freeing();
+                    self.apply_lease(lease);
                     if lease.state == LeaseState::Free {
-                        self.bound_free_records(lease, entry.index);
+                        self.trim_free_records(lease, entry.index);
                     }
                     if lease.state == LeaseState::Active {
-                        self.note_recorded(lease.prefix, news);
+                        self.resolve_inquiry(lease.prefix, notifications);
                     }
                 }
                 StoreEvent::Forgotten(lease) => self.forget_free(lease.prefix, entry.index),
                 StoreEvent::Range(range) => {
-                    is_waited_for = true;
-                    self.take_range(now, range, news);
+                    needs_ack = true;
+                    self.apply_range(now, range, notifications);
                 }
-                StoreEvent::PoolDry { pool, dry } => {
+                StoreEvent::PoolExhausted { pool, exhausted } => {
                     if let Some(ranges) = self.ranges.pool_mut(*pool) {
-                        ranges.demand.note_dry(now, *dry);
+                        ranges.demand.set_exhausted(now, *exhausted);
                     }
-                    news.push(News::PoolWord(*pool));
+                    notifications.push(Notification::PoolStatus(*pool));
                 }
                 StoreEvent::Network(network) => {
-                    is_waited_for = true;
-                    self.take_network(now, network, news);
+                    needs_ack = true;
+                    self.apply_network(now, network, notifications);
                 }
-                StoreEvent::Superseded { at, .. } => self.superseded(*at, news),
-                StoreEvent::GiveBack { pool, ranges } => self.ranges.wish_back(now, *pool, *ranges),
-                StoreEvent::Registration(word) => self.take_registration(word),
+                StoreEvent::Superseded { at, .. } => self.mark_superseded(*at, notifications),
+                StoreEvent::ReturnRanges { pool, ranges } => self.ranges.request_return(now, *pool, *ranges),
+                StoreEvent::Registration(registration) => self.apply_registration(registration),
                 StoreEvent::Host(event) => {
-                    is_waited_for = true;
-                    self.take_host_event(event, news);
+                    needs_ack = true;
+                    self.apply_host_event(event, notifications);
                 }
                 StoreEvent::Draining { on } => {
                     self.set_draining(*on);
-                    news.push(News::Draining { on: *on });
+                    notifications.push(Notification::Draining { on: *on });
                 }
-                // No order to reconfigure clients comes before the secret.
+                // No Reconfigure request precedes the secret.
                 StoreEvent::ReconfigureSecret(secret) => {
-                    news.push(News::ReconfigureSecret { secret: secret.clone(), orders: 0 });
+                    notifications
+                        .push(Notification::ReconfigureSecret { secret: secret.clone(), requests: 0 });
                 }
-                StoreEvent::Reconfigure(order) => news.push(News::Reconfigure(Arc::clone(order))),
+                StoreEvent::Reconfigure(order) => {
+                    notifications.push(Notification::Reconfigure(Arc::clone(order)))
+                }
             }
         }
-        // The store does not wait for entries that bring only answers. If these were acknowledged, the acknowledgement
-        // would be answered in turn, and so on.
-        self.entry_read(entry.index, is_waited_for);
-        self.note_session_over(now, news);
+        // The store does not wait for entries that contain only batch outcomes. Acknowledging them would produce
+        // another outcome, in an endless loop.
+        self.mark_entry_read(entry.index, needs_ack);
+        self.check_session_over(now, notifications);
     }
 
-    pub(super) fn take_range(&mut self, now: LocalTime, range: &RangeRecord, news: &mut Vec<News>) {
-        if self.ranges.take(now, range, self.session.epoch(), self.is_loaded()) {
-            self.take_registered_places(range.range);
-            // One log entry may grant dozens of ranges. Messages that wait for a range are checked only once.
-            let granted = News::RangeGranted(range.range.pool);
-            if news.last() != Some(&granted) {
-                news.push(granted);
+    pub(super) fn apply_range(
+        &mut self,
+        now: LocalTime,
+        range: &RangeRecord,
+        notifications: &mut Vec<Notification>,
+    ) {
+        if self.ranges.apply(now, range, self.session.epoch(), self.is_loaded()) {
+            self.mark_registered_slots(range.range);
+            // One entry may grant dozens of ranges. Notify once, so that waiting messages are rechecked only once.
+            let granted = Notification::RangeGranted(range.range.pool);
+            if notifications.last() != Some(&granted) {
+                notifications.push(granted);
             }
         }
     }
 
-    pub(super) fn take_network(&mut self, now: LocalTime, network: &Arc<Network>, news: &mut Vec<News>) {
-        // R4: the store may have judged by the old autonomy. So a deadline that has passed stays passed, even if the
-        // new autonomy is longer.
+    pub(super) fn apply_network(
+        &mut self,
+        now: LocalTime,
+        network: &Arc<Network>,
+        notifications: &mut Vec<Notification>,
+    ) {
+        // R4: the store may have acted on the old autonomy, so a longer one must not revive an expired deadline.
         let is_new = self.network.version() != network.version;
         if is_new && self.network.pools().any(|p| self.time.deadline(p).is_some_and(|d| d <= now)) {
             self.time.end_autonomy();
@@ -129,32 +141,32 @@ impl Leases {
             self.is_loaded(),
         );
         if !self.is_loaded() {
-            self.forget_leases_of_joined(&relationships_before);
+            self.drop_stale_joined_leases(&relationships_before);
         }
         if self.pool_shapes() != pools_before {
-            self.find_heirs(&pools_before);
+            self.move_all_to_successors(&pools_before);
         }
-        news.push(News::Network);
+        notifications.push(Notification::Network);
     }
 
-    /// Drops what is known of leases in relationships that this frontend has joined since. Others may have got their
-    /// addresses while it was no partner. The load, or a look-up of the client, brings them anew.
-    fn forget_leases_of_joined(&mut self, before: &BTreeSet<RelationshipId>) {
+    /// Drops stale records of newly joined relationships. Their addresses may have been reassigned while this
+    /// frontend was not a partner. The load or a client lookup fetches them again.
+    fn drop_stale_joined_leases(&mut self, before: &BTreeSet<RelationshipId>) {
         let joined = self.network.pools().filter(|pool| !before.contains(&pool.relationship));
         let joined: BTreeSet<PoolId> = joined.map(|pool| pool.id).collect();
         if joined.is_empty() {
             return;
         }
-        let mut has_forgotten = false;
+        let mut dropped_any = false;
         for at in 0..self.records.end() {
-            let is_of_joined = self.records.get(at).is_some_and(|record| joined.contains(&record.pool()));
-            if is_of_joined && self.records.is_unconfirmed(at) {
+            let in_joined_pool = self.records.get(at).is_some_and(|record| joined.contains(&record.pool()));
+            if in_joined_pool && self.records.is_unconfirmed(at) {
                 self.drop_record(at);
-                has_forgotten = true;
+                dropped_any = true;
             }
         }
-        if has_forgotten {
-            self.load.has_forgotten();
+        if dropped_any {
+            self.load.mark_incomplete();
         }
     }
 }

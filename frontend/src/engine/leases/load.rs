@@ -1,50 +1,50 @@
-//! The load: reading every lease of this frontend's relationships when the stream cannot be resumed.
+//! Loads all leases of this frontend's relationships when the event stream cannot be resumed.
 //!
-//! Parts of the load and entries of the stream come interleaved. If both tell of one record, the higher version
-//! counts. The store sends the last part after every entry up to the index that it names. Afterwards old records are
-//! dropped piece by piece, unless the load has named them or they have an unacknowledged update. Until the load is
-//! complete, nothing is acknowledged, and no range that had other owners is used.
+//! Load chunks are interleaved with stream entries, and the higher version of a record wins. The store sends the last
+//! chunk after all entries up to that chunk's index. Old records are then dropped incrementally, unless the load
+//! confirmed them or they have an unacknowledged update. Until the load completes, no event is acknowledged and no
+//! previously owned range is used.
 
-use super::{Leases, News};
+use super::{Leases, Notification};
 use leasehold_proto::session::LoadChunk;
 use leasehold_proto::time::LocalTime;
-use leasehold_proto::words::LogIndex;
+use leasehold_proto::types::LogIndex;
 
-/// How many records one call goes through.
+/// Records examined per call.
 const SWEEP_BUDGET: u32 = 8192;
 
-/// How far the load has come.
+/// Progress of the load.
 #[derive(Debug, Default)]
 pub(super) struct Load {
     /// The load is complete.
     pub(super) loaded: bool,
-    /// There were records before this load began.
-    is_again: bool,
-    /// A load of this session was completed, and nothing that it named was dropped since for being in doubt.
+    /// Records existed before this load started.
+    is_reload: bool,
+    /// This session has completed a load, and has not dropped any records as stale since.
     knows_all: bool,
     /// The next record to check for dropping.
     sweep_from: Option<u32>,
 }
 
 impl Load {
-    pub(super) fn begin(&mut self, has_records: bool) {
+    pub(super) fn start(&mut self, has_records: bool) {
         self.loaded = false;
-        self.is_again = has_records;
+        self.is_reload = has_records;
         self.sweep_from = None;
     }
 
-    /// The session is over, so what was loaded is of no use.
-    pub(super) fn forget(&mut self) {
+    /// Invalidates the load at the end of a session.
+    pub(super) fn reset(&mut self) {
         (self.loaded, self.knows_all) = (false, false);
         self.sweep_from = None;
     }
 
-    /// Leases were dropped about which nothing can be said before a load names them.
-    pub(super) fn has_forgotten(&mut self) {
+    /// Records that leases were dropped whose state is unknown until they are loaded again.
+    pub(super) fn mark_incomplete(&mut self) {
         self.knows_all = false;
     }
 
-    /// Whether a client that has a record has no other leases than those on record.
+    /// Whether all leases of every known client have records.
     pub(super) fn knows_all(&self) -> bool {
         self.knows_all
     }
@@ -55,43 +55,47 @@ impl Load {
 }
 
 impl Leases {
-    pub(super) fn take_chunk(&mut self, now: LocalTime, chunk: &LoadChunk, news: &mut Vec<News>) {
+    pub(super) fn apply_chunk(
+        &mut self,
+        now: LocalTime,
+        chunk: &LoadChunk,
+        notifications: &mut Vec<Notification>,
+    ) {
         for event in &chunk.hosts {
-            self.take_host_event(event, news);
+            self.apply_host_event(event, notifications);
         }
         if chunk.hosts_done {
-            self.hosts_loaded();
+            self.finish_host_load();
         }
         for lease in &chunk.leases {
-            self.take_lease(lease);
+            self.apply_lease(lease);
         }
         for range in &chunk.ranges {
-            self.take_range(now, range, news);
+            self.apply_range(now, range, notifications);
         }
-        for word in &chunk.registrations {
-            self.take_registration(word);
+        for registration in &chunk.registrations {
+            self.apply_registration(registration);
         }
         if let Some(index) = chunk.done {
-            self.load_done(index, news);
+            self.finish_load(index, notifications);
         }
     }
 
-    fn load_done(&mut self, index: LogIndex, news: &mut Vec<News>) {
+    fn finish_load(&mut self, index: LogIndex, notifications: &mut Vec<Notification>) {
         if self.load.loaded {
             return;
         }
         (self.load.loaded, self.load.knows_all) = (true, true);
-        self.load.sweep_from = self.load.is_again.then_some(0);
-        self.load_read(index);
+        self.load.sweep_from = self.load.is_reload.then_some(0);
+        self.mark_load_read(index);
         self.drop_unconfirmed_registrations();
-        self.ranges.loaded();
+        self.ranges.finish_load();
         self.lookups.clear();
-        news.push(News::Loaded);
+        notifications.push(Notification::Loaded);
     }
 
-    /// Does one piece of the background work: dropping records that the load did not confirm, freeing the memory of an
-    /// old session, counting leases at their ports, and going through ranges that had other owners. Returns whether
-    /// there is more.
+    /// Runs one step of background work: dropping unconfirmed records, freeing an old session's memory, counting
+    /// leases per port, and scanning previously owned ranges. Returns whether work remains.
     pub(super) fn work(&mut self) -> bool {
         self.sweep();
         self.records.free_more();

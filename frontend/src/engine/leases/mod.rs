@@ -1,53 +1,56 @@
-//! What this frontend knows, owns, has promised and must still tell the store.
+//! The frontend's lease state.
 //!
-//! One value, [`Leases`], holds the lease records of this frontend's relationships, the ranges granted to its session,
-//! the session's one sequence of batches, and the time limits under which it may promise. It knows nothing of DHCPv6
-//! messages, of interfaces, or of who answers: [`super::exchange`] asks it.
+//! [`Leases`] holds the lease records of this frontend's relationships, the ranges granted to its session, the
+//! sequence of update batches, and the time limits on promises. DHCPv6 messages, interfaces and responder selection
+//! belong to its caller, [`super::exchange`].
 //!
-//! Which function keeps which of the rules R1 to R9: ARCHITECTURE.md#where-the-rules-are-enforced.
+//! For the functions that enforce R1 to R9, see ARCHITECTURE.md#where-the-rules-are-enforced.
 
 mod acceptors;
 mod adoption;
 mod api;
-mod bounds;
-mod ending;
 mod events;
 mod fixed;
-mod fullness;
-mod heirs;
 mod inquiry;
+mod limits;
 mod load;
 mod lookup;
 mod merge;
 mod new_lease;
-mod noted;
 mod own_network;
 mod partners;
 mod promise;
 mod ranges;
 mod records;
+mod registration_log;
 mod relays;
+mod release;
+mod scan;
 mod session;
 mod status;
-mod survey;
+mod successors;
 mod time;
+mod usage;
 
 #[cfg(test)]
 mod tests;
 
 pub use acceptors::Acceptor;
-pub use api::{Given, IaRef, KnownLease, LimitCorrection, News, NoLease, NoRegistration, Owner, Wanted};
-pub use bounds::{ClientAtLimit, CrowdedLink};
+pub use api::{
+    IaRef, KnownLease, LeaseRequest, LeaseTerms, LimitCorrection, NoLease, NoRegistration, Notification,
+    Owner,
+};
 pub use fixed::NoFixed;
-pub use fullness::Fullness;
-pub use noted::{RegistrationNote, RegistrationOutcome};
+pub use limits::{ClientAtLimit, CrowdedLink};
 pub(super) use own_network::PoolIndex;
-pub use partners::Service;
+pub use partners::ServiceStatus;
 pub(super) use records::{path_to_port, write_path};
-pub(super) use session::CATCH_UP_WITHIN;
+pub use registration_log::{RegistrationLogEntry, RegistrationOutcome};
+pub use scan::{LeaseRate, LeaseTotals};
+pub(super) use session::CATCH_UP_TIMEOUT;
 pub use status::{LeasesStatus, PoolStatus};
-pub use survey::{LeaseTotals, Pace};
 pub use time::CommitWait;
+pub use usage::PoolUsage;
 
 use super::Limits;
 use leasehold_proto::lease::LeaseState;
@@ -56,7 +59,7 @@ use leasehold_proto::network::Network;
 use leasehold_proto::pool::Pool;
 use leasehold_proto::session::HostProof;
 use leasehold_proto::time::{ClusterTime, Lifetime, LocalTime};
-use leasehold_proto::words::{BindingKey, FrontendId, LinkId, LogIndex, PoolId, Prefix};
+use leasehold_proto::types::{BindingKey, FrontendId, LinkId, LogIndex, PoolId, Prefix};
 use smallvec::SmallVec;
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -65,7 +68,7 @@ use std::sync::Arc;
 /// The leases, ranges and promises of one frontend.
 pub struct Leases {
     frontend: FrontendId,
-    /// The proof from the lock on this machine, shown with each Hello (R6).
+    /// Proof of holding this machine's lock, sent with each Hello (R6).
     host: Option<HostProof>,
     limits: Limits,
     network: own_network::OwnNetwork,
@@ -73,7 +76,7 @@ pub struct Leases {
     connection: session::Connection,
     session: session::Session,
     dirty: session::DirtyQueue,
-    old_knowledge: Option<session::OldKnowledge>,
+    handover: Option<session::HandoverState>,
     ranges: ranges::Ranges,
     fixed: fixed::Fixed,
     load: load::Load,
@@ -82,21 +85,21 @@ pub struct Leases {
     inquiries: inquiry::Inquiries,
     time: time::SessionTime,
     partners: partners::Partners,
-    /// What the Reply being computed has to wait for.
+    /// The commit that the current Reply must wait for.
     commit_wait: Option<CommitWait>,
-    /// The pools for whose ranges the present message has to wait: one for addresses, one for prefixes.
+    /// The address pool and prefix pool from which the current message awaits a range.
     awaited: Cell<[Option<PoolId>; 2]>,
-    /// For the present message, a pool had no free lease here, and the store could not be asked for a range.
-    passed_pool: Cell<bool>,
+    /// The current message skipped a pool that had no free slot locally while the store was unreachable.
+    skipped_pool: Cell<bool>,
     counts: status::Counts,
-    survey: survey::Survey,
-    registration_notes: noted::RegistrationNotes,
-    relays_on_record: relays::RelaysOnRecord,
+    scanner: scan::Scanner,
+    registration_log: registration_log::RegistrationLog,
+    known_relays: relays::KnownRelays,
     clients_at_limit: BTreeMap<LinkId, ClientAtLimit>,
 }
 
 impl Leases {
-    /// Begins without any leases. `hash_key` is the key for the choice of addresses (SV-214) and for the tables.
+    /// `hash_key` keys the hashes for address selection (SV-214) and for the tables.
     #[must_use]
     pub fn new(frontend: FrontendId, hash_key: [u8; 16], limits: Limits) -> Self {
         Self {
@@ -108,7 +111,7 @@ impl Leases {
             connection: session::Connection::default(),
             session: session::Session::default(),
             dirty: session::DirtyQueue::default(),
-            old_knowledge: None,
+            handover: None,
             ranges: ranges::Ranges::default(),
             fixed: fixed::Fixed::default(),
             load: load::Load::default(),
@@ -119,27 +122,27 @@ impl Leases {
             partners: partners::Partners::default(),
             commit_wait: None,
             awaited: Cell::default(),
-            passed_pool: Cell::default(),
+            skipped_pool: Cell::default(),
             counts: status::Counts::default(),
-            survey: survey::Survey::default(),
-            registration_notes: noted::RegistrationNotes::default(),
-            relays_on_record: relays::RelaysOnRecord::default(),
+            scanner: scan::Scanner::default(),
+            registration_log: registration_log::RegistrationLog::default(),
+            known_relays: relays::KnownRelays::default(),
             clients_at_limit: BTreeMap::new(),
         }
     }
 
-    /// Sets the proof that the session shows to the store (R6).
+    /// Sets the proof sent to the store with each Hello (R6).
     pub fn set_host_proof(&mut self, proof: Option<HostProof>) {
         self.host = proof;
     }
 
-    /// The configured `flight`, `send` and rho (R4).
+    /// The configured packet delay, send time and clock drift (R4).
     fn timing(&self) -> Timing {
         self.network.timing()
     }
 }
 
-/// Questions about leases and configuration. None of them changes anything.
+/// Read-only queries.
 impl Leases {
     /// The configuration in use; `None` before the store has sent one.
     #[must_use]
@@ -147,19 +150,18 @@ impl Leases {
         self.network.network()
     }
 
-    /// This frontend's name.
     #[must_use]
     pub fn frontend(&self) -> &FrontendId {
         &self.frontend
     }
 
-    /// Whether the load is complete. It stays so while the frontend is cut off, though its knowledge grows old.
+    /// Whether the load is complete. Stays true while disconnected, although the records become stale.
     #[must_use]
     pub fn is_loaded(&self) -> bool {
         self.load.loaded
     }
 
-    /// Whether the store answers on a connection.
+    /// Whether the store has accepted the current connection.
     #[must_use]
     pub fn is_connected(&self) -> bool {
         self.connection.is_welcomed()
@@ -169,7 +171,7 @@ impl Leases {
     /// lease that it knows as Active can have been freed.
     #[must_use]
     pub fn is_autonomous(&self, now: LocalTime, pool: PoolId) -> bool {
-        self.network.pool(pool).is_some_and(|pool| self.time.lead(now, pool) > Lifetime::ZERO)
+        self.network.pool(pool).is_some_and(|pool| self.time.lead_time(now, pool) > Lifetime::ZERO)
     }
 
     /// Whether there is any record of a client on a link.
@@ -178,16 +180,14 @@ impl Leases {
         self.records.has_client(link, duid)
     }
 
-    /// The hash of a client on a link, for [`IaRef`]s and parked messages. It is keyed by a secret, and stays the same
-    /// as long as this process lives.
+    /// A keyed hash of a client on a link, for [`IaRef`]s and held messages. Stable for the life of the process.
     #[must_use]
     pub fn client_hash(&self, link: LinkId, duid: &[u8]) -> u64 {
         self.records.key().client(link, duid)
     }
 
-    /// Puts every lease of an IA's binding into `out`, which is cleared first, in the order of prefixes. Free leases
-    /// are those that the IA had last; they may go to somebody else at any moment. At most 64 held and 16 free leases
-    /// are given.
+    /// Replaces the contents of `out` with the IA's leases, sorted by prefix: at most 64 held and 16 free ones. A
+    /// free lease was last held by this IA and may be reassigned at any time.
     pub fn leases_of(&self, ia: IaRef<'_>, out: &mut SmallVec<[KnownLease; 2]>) {
         out.clear();
         let (held, free) = self.records.held_and_free(ia);
@@ -200,8 +200,8 @@ impl Leases {
         out.sort_unstable_by_key(|known| known.prefix);
     }
 
-    /// The Active leases that a client holds on a link in all its IAs, each with its binding. `client_hash`: from
-    /// [`Leases::client_hash`]. At most 64 are read, those of the newest IAs first.
+    /// A client's Active leases on a link, with their bindings. Reads at most 64, newest IA first. `client_hash`
+    /// comes from [`Leases::client_hash`].
     pub fn leases_of_client(
         &self,
         link: LinkId,
@@ -213,25 +213,25 @@ impl Leases {
             .map(|(key, record)| (key, record.known()))
     }
 
-    /// Who holds an address or prefix, or held it last, and the state of its lease. `None` if it has no record.
+    /// The current or most recent binding of an address or prefix, and the state of its lease.
     #[must_use]
-    pub fn holder_of(&self, prefix: Prefix) -> Option<(&BindingKey, LeaseState)> {
+    pub fn binding_and_state(&self, prefix: Prefix) -> Option<(&BindingKey, LeaseState)> {
         let at = self.records.find(prefix)?;
         let record = self.records.get(at)?;
         let state = match record.state() {
-            // The store has already ended the lease. This session's Decline, which is still on its way, does not
-            // prevent its being freed: once the earlier end is acknowledged, another client may get the address.
+            // The store has already ended the lease, and this session's pending Decline does not stop it from being
+            // freed. Once the earlier end is acknowledged, another client may get the address.
             LeaseState::Abandoned if record.store_state().awaits_freeing() => record.store_state(),
             state => state,
         };
         Some((self.records.binding_of(at)?, state))
     }
 
-    /// R2, R6: whether the address stays with the known holder until this session has read that its lease ended. This
-    /// is not so for leases that were created after this session was superseded.
+    /// R2, R6: whether the address cannot be reassigned until this session has seen its lease end. False for leases
+    /// created after this session was superseded.
     #[must_use]
-    pub fn reads_of_its_end(&self, prefix: Prefix) -> bool {
-        self.records.of(prefix).is_some_and(|record| self.is_waited_for(record))
+    pub fn blocks_reuse_of(&self, prefix: Prefix) -> bool {
+        self.records.of(prefix).is_some_and(|record| self.blocks_reuse(record))
     }
 
     /// Whether a lease of one of these IAs has changed after log index `read`.
@@ -240,19 +240,19 @@ impl Leases {
         ias.any(|ia| self.records.held(ia).any(|record| record.version() > read))
     }
 
-    /// Whether updates of this frontend about leases of these IAs are on their way to the store.
+    /// Whether any lease of these IAs has a queued or in-flight update.
     #[must_use]
-    pub fn is_telling_of<'a>(&self, mut ias: impl Iterator<Item = IaRef<'a>>) -> bool {
-        ias.any(|ia| self.records.held(ia).any(|record| !record.is_told()))
+    pub fn has_pending_updates<'a>(&self, mut ias: impl Iterator<Item = IaRef<'a>>) -> bool {
+        ias.any(|ia| self.records.held(ia).any(|record| !record.is_synced()))
     }
 
-    /// How far the store's events were read.
+    /// The log index up to which the store's events have been applied.
     #[must_use]
     pub fn events_read(&self) -> LogIndex {
         self.session.events_read()
     }
 
-    /// Whether this address or prefix has a record, and the IA is the one that had it last.
+    /// Whether the IA is the current or most recent owner of this address or prefix.
     #[must_use]
     pub fn has_record_of(&self, ia: IaRef<'_>, prefix: Prefix) -> bool {
         self.records.find(prefix).is_some_and(|at| self.records.belongs(at, ia))
@@ -264,15 +264,14 @@ impl Leases {
         self.records.held(ia).any(|record| record.state() == LeaseState::Active)
     }
 
-    /// The pools for whose ranges the message has to wait, as found by the searches since [`Leases::reply_begin`].
+    /// The pools from which the message awaits a range, as found since [`Leases::start_reply`].
     #[must_use]
     pub fn awaited_ranges(&self) -> [Option<PoolId>; 2] {
         self.awaited.get()
     }
 
-    /// The version of the store's record of a lease, together with the last change made here. If two answers are
-    /// equal, nothing has happened to the lease in between, as far as this frontend knows. `None` if it is not an
-    /// Active lease of this IA.
+    /// The store's version of a lease and its local expiry time. Equal results mean that this frontend saw no change
+    /// in between. `None` unless it is an Active lease of this IA.
     #[must_use]
     pub fn version_of(&self, ia: IaRef<'_>, prefix: Prefix) -> Option<(LogIndex, ClusterTime)> {
         let at = self.records.find(prefix).filter(|at| self.records.belongs(*at, ia))?;
@@ -286,16 +285,16 @@ impl Leases {
         self.network.pool_of(prefix)
     }
 
-    /// PD-14: whether a lease is in no configured pool, because its pool was removed or cut. Such a lease runs out, and
-    /// its client is to get another.
+    /// PD-14: whether a lease is outside all pools because its pool was removed or shrunk. Such a lease is left to
+    /// expire, and its client gets a new one.
     #[must_use]
-    pub fn runs_out(&self, prefix: Prefix) -> bool {
-        self.records.of(prefix).is_some_and(|record| !self.offers(record.pool(), prefix))
+    pub fn is_orphaned(&self, prefix: Prefix) -> bool {
+        self.records.of(prefix).is_some_and(|record| !self.pool_contains(record.pool(), prefix))
     }
 
     /// Whether this pool is configured and includes this prefix.
     #[must_use]
-    pub fn offers(&self, pool: PoolId, prefix: Prefix) -> bool {
+    pub fn pool_contains(&self, pool: PoolId, prefix: Prefix) -> bool {
         self.network.pool(pool).is_some_and(|pool| pool.range_of(prefix).is_some())
     }
 

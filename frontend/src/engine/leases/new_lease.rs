@@ -1,18 +1,16 @@
-//! Finds the address or prefix for a new lease: the hint, what the IA had last, or one that the pool's allocator
-//! picks.
+//! Chooses the address or prefix for a new lease: the hint, the IA's previous lease, or the allocator's pick.
 //!
-//! Owns the order of the search. Slots that are kept for another client (affinity) come last. If the client asked for a
-//! length, each length is searched to the end before the next one (PD-04). The search ends at a pool that has nothing
-//! now but may get a range soon, because operators list the pools in order of preference. Changes nothing. Keeps R1,
-//! R2, R4 and R6: it finds only leases that this session may give now.
+//! Slots kept for another client (affinity) come last. With a length hint, each length is exhausted before the next
+//! (PD-04). The search stops at an empty pool that may soon get a range, because operators list pools in order of
+//! preference. It changes no lease, and finds only those that this session may assign now (R1, R2, R4, R6).
 
 use super::ranges::{SearchStart, SlotCheck, SlotKind, Vacancy};
-use super::{IaRef, Leases, NoLease, Owner, Wanted};
+use super::{IaRef, LeaseRequest, Leases, NoLease, Owner};
 use leasehold_proto::lifetimes::Promise;
 use leasehold_proto::pool::Pool;
 use leasehold_proto::sabotage::{Mechanism, is_off};
 use leasehold_proto::time::{ClusterTime, LocalTime};
-use leasehold_proto::words::{IaKind, PoolId, Prefix};
+use leasehold_proto::types::{IaKind, PoolId, Prefix};
 use smallvec::SmallVec;
 
 /// An address or prefix for a new lease, and the lifetimes that may be promised.
@@ -22,165 +20,174 @@ pub(super) struct NewLease {
     pub(super) promise: Promise,
 }
 
-/// The IA that needs a lease, and what it wants.
+/// The inputs of one search.
 #[derive(Clone, Copy)]
-struct Ask<'a> {
+struct Search<'a> {
     now: LocalTime,
     ia: IaRef<'a>,
-    wanted: &'a Wanted<'a>,
+    wanted: &'a LeaseRequest<'a>,
 }
 
 impl Leases {
-    /// R1, R2, R4, R6: finds a new lease that this session may give now.
+    /// R1, R2, R4, R6: finds a new lease that this session may assign now.
     pub(super) fn new_lease(
         &self,
         now: LocalTime,
         ia: IaRef<'_>,
-        wanted: &Wanted<'_>,
+        wanted: &LeaseRequest<'_>,
     ) -> Result<NewLease, NoLease> {
-        if !wanted.pools.iter().any(|id| self.fitting(ia, *id).is_some()) {
+        if !wanted.pools.iter().any(|id| self.matching_pool(ia, *id).is_some()) {
             return Err(NoLease::NoPool);
         }
-        if self.has_no_room(ia, wanted) {
+        if self.new_lease_exceeds_limits(ia, wanted) {
             return Err(NoLease::TooMany);
         }
-        let ask = Ask { now, ia, wanted };
-        if !self.session.may_give() || !self.knows_reservations() || self.awaits(ask) {
-            return Err(NoLease::NotNow);
+        let search = Search { now, ia, wanted };
+        if !self.session.may_assign() || !self.knows_reservations() || self.is_awaiting_range(search) {
+            return Err(NoLease::Unavailable);
         }
-        let found = self.hinted(ask).or_else(|| {
+        let found = self.try_hint(search).or_else(|| {
             let length = |id: &PoolId| self.network.pool(*id).map(|pool| pool.geometry.length_bits());
-            let is_near = |a: &PoolId, b: &PoolId| !wanted.by_length || length(a) == length(b);
-            let mut groups = wanted.pools.chunk_by(is_near);
+            let same_group = |a: &PoolId, b: &PoolId| !wanted.by_length || length(a) == length(b);
+            let mut groups = wanted.pools.chunk_by(same_group);
             groups.find_map(|pools| {
-                if self.awaits(ask) {
+                if self.is_awaiting_range(search) {
                     None
                 } else {
-                    self.last_held(ask, pools).or_else(|| self.picked(ask, pools))
+                    self.try_previous(search, pools).or_else(|| self.allocate(search, pools))
                 }
             })
         });
-        found.ok_or_else(|| self.why_none(ask))
+        found.ok_or_else(|| self.failure_reason(search))
     }
 
-    /// The pool with this id, if it is of the IA's kind and on its link.
-    fn fitting(&self, ia: IaRef<'_>, id: PoolId) -> Option<&Pool> {
+    /// The pool with this id, if it matches the IA's kind and link.
+    fn matching_pool(&self, ia: IaRef<'_>, id: PoolId) -> Option<&Pool> {
         self.network.pool(id).filter(|pool| pool.kind == ia.kind && pool.link == ia.link)
     }
 
-    /// The pool with this id, if it can promise a lease now, together with the promise. Each pool is checked only when
-    /// it is tried, since a link may have hundreds.
-    fn usable(&self, Ask { now, ia, wanted }: Ask<'_>, id: PoolId) -> Option<(&Pool, Promise)> {
-        let pool = self.fitting(ia, id)?;
-        // A new lease has no acknowledged time. So only MCLT can be promised, and only before the deadline.
-        let promise = self.bounded(now, pool, ClusterTime::ZERO, wanted.lifetimes)?;
+    /// The pool with this id and what it can promise now, if anything. Pools are checked lazily because a link may
+    /// have hundreds.
+    fn usable_pool(&self, Search { now, ia, wanted }: Search<'_>, id: PoolId) -> Option<(&Pool, Promise)> {
+        let pool = self.matching_pool(ia, id)?;
+        // A new lease has no acknowledged time, so it gets at most MCLT, and only before the autonomy deadline.
+        let promise = self.bounded_promise(now, pool, ClusterTime::ZERO, wanted.lifetimes)?;
         Some((pool, promise))
     }
 
-    /// Why no lease was found: the store has said that all pools are used up, or there may be one soon.
-    fn why_none(&self, ask: Ask<'_>) -> NoLease {
-        let is_usable = |id: &PoolId| self.usable(ask, *id).is_some();
-        let is_dry = |id: &PoolId| {
-            self.fitting(ask.ia, *id)
-                .is_none_or(|pool| self.ranges.pool(pool.id).is_some_and(|ranges| ranges.demand.is_dry()))
+    /// Distinguishes exhausted pools from a temporary shortage.
+    fn failure_reason(&self, search: Search<'_>) -> NoLease {
+        let is_usable = |id: &PoolId| self.usable_pool(search, *id).is_some();
+        let is_exhausted = |id: &PoolId| {
+            self.matching_pool(search.ia, *id).is_none_or(|pool| {
+                self.ranges.pool(pool.id).is_some_and(|ranges| ranges.demand.is_exhausted())
+            })
         };
-        let pools = ask.wanted.pools;
-        if pools.iter().any(is_usable) && pools.iter().all(is_dry) { NoLease::Dry } else { NoLease::NotNow }
+        let pools = search.wanted.pools;
+        if pools.iter().any(is_usable) && pools.iter().all(is_exhausted) {
+            NoLease::Exhausted
+        } else {
+            NoLease::Unavailable
+        }
     }
 
     /// The hinted lease, unless it is kept for another client.
-    fn hinted(&self, ask: Ask<'_>) -> Option<NewLease> {
-        let hint = ask.wanted.hint?;
-        let Some(new) = self.if_free(ask, ask.wanted.pools, hint) else {
-            self.ask_for_range_of(ask, hint);
+    fn try_hint(&self, search: Search<'_>) -> Option<NewLease> {
+        let hint = search.wanted.hint?;
+        let Some(new) = self.try_prefix(search, search.wanted.pools, hint) else {
+            self.request_range_of(search, hint);
             return None;
         };
         let vacancy = self.records.vacancy(new.prefix);
-        let is_kept = self.network.pool(new.pool).is_some_and(|pool| self.is_kept_on(ask.now, pool, vacancy));
-        let is_own = || self.records.find(new.prefix).is_some_and(|at| self.records.belongs(at, ask.ia));
+        let is_kept =
+            self.network.pool(new.pool).is_some_and(|pool| self.has_affinity(search.now, pool, vacancy));
+        let is_own = || self.records.find(new.prefix).is_some_and(|at| self.records.belongs(at, search.ia));
         (!is_kept || is_own()).then_some(new)
     }
 
-    /// If a client names a free address whose range has no owner, asks the store for exactly this range. So clients of
-    /// a service that was replaced keep their addresses.
-    fn ask_for_range_of(&self, ask: Ask<'_>, hint: Prefix) {
-        let pool = self.network.pool_of(hint).filter(|pool| ask.wanted.pools.contains(&pool.id));
+    /// Requests the unowned range that contains a free hinted address, so that clients of a replaced server keep
+    /// their addresses.
+    fn request_range_of(&self, search: Search<'_>, hint: Prefix) {
+        let pool = self.network.pool_of(hint).filter(|pool| search.wanted.pools.contains(&pool.id));
         let Some((pool, range)) = pool.and_then(|pool| Some((pool, pool.range_of(hint)?))) else { return };
-        if ask.wanted.may_wait
+        if search.wanted.may_wait
             && self.records.is_free(hint)
             && self.owner_of(hint) == Owner::Nobody
-            && self.usable(ask, pool.id).is_some()
-            && self.may_be_granted(ask.now, pool.id)
-            && self.ranges.pool(pool.id).is_some_and(|ranges| ranges.demand.name(ask.now, range.slice))
+            && self.usable_pool(search, pool.id).is_some()
+            && self.may_be_granted(search.now, pool.id)
+            && self
+                .ranges
+                .pool(pool.id)
+                .is_some_and(|ranges| ranges.demand.request_hinted(search.now, range.index))
         {
-            self.await_range(ask, pool.id);
+            self.await_range(search, pool.id);
         }
     }
 
-    /// The lease that the IA had last, if it is free.
-    fn last_held(&self, ask: Ask<'_>, pools: &[PoolId]) -> Option<NewLease> {
-        let mut had = self.records.free(ask.ia).map(|record| record.prefix());
-        had.find_map(|prefix| self.if_free(ask, pools, prefix))
+    /// The IA's previous lease, if it is free.
+    fn try_previous(&self, search: Search<'_>, pools: &[PoolId]) -> Option<NewLease> {
+        let mut previous = self.records.free(search.ia).map(|record| record.prefix());
+        previous.find_map(|prefix| self.try_prefix(search, pools, prefix))
     }
 
-    /// Exactly this lease, if this session may give it.
-    fn if_free(&self, ask: Ask<'_>, pools: &[PoolId], prefix: Prefix) -> Option<NewLease> {
+    /// A lease on exactly this prefix, if this session may assign it.
+    fn try_prefix(&self, search: Search<'_>, pools: &[PoolId], prefix: Prefix) -> Option<NewLease> {
         let pool = self.network.pool_of(prefix).filter(|pool| pools.contains(&pool.id))?;
-        let (pool, promise) = self.usable(ask, pool.id)?;
+        let (pool, promise) = self.usable_pool(search, pool.id)?;
         let ranges = self.ranges.pool(pool.id)?;
         let is_ours = ranges.may_create(prefix) || is_off(Mechanism::ExclusiveRanges);
-        let is_free = self.records.is_free(prefix) && !ask.wanted.offered.contains(&prefix);
+        let is_free = self.records.is_free(prefix) && !search.wanted.offered.contains(&prefix);
         if !is_ours || !is_free {
             return None;
         }
-        ranges.found(ask.now, prefix);
+        ranges.record_offer(search.now, prefix);
         Some(NewLease { pool: pool.id, prefix, promise })
     }
 
-    /// Lets the allocators pick a lease. Slots that may go to anybody come first. If there is none, notes the demand
-    /// for more ranges.
-    fn picked(&self, ask: Ask<'_>, pools: &[PoolId]) -> Option<NewLease> {
-        let Ask { ia, wanted, .. } = ask;
+    /// Allocates a slot, preferring those without affinity. Records demand for more ranges if there is none.
+    fn allocate(&self, search: Search<'_>, pools: &[PoolId]) -> Option<NewLease> {
+        let Search { ia, wanted, .. } = search;
         let relay =
             wanted.relay.filter(|_| ia.kind == IaKind::Pd).map(|relay| self.records.key().relay(relay));
         let leases = if ia.kind == IaKind::Na { self.records.counts_of_client(ia) } else { None };
-        // Each address that was found in use lets the search begin at another place.
-        let found_taken = leases.map_or(0, |leases| leases.found_taken());
-        let client = self.records.search_start(ia, found_taken);
-        let start = SearchStart { client, relay, elsewhere: found_taken > 0 };
+        // Each declined address moves the start of the search.
+        let declines = leases.map_or(0, |leases| leases.total_declined());
+        let client = self.records.search_start(ia, declines);
+        let start = SearchStart { client, relay, has_declined: declines > 0 };
         let mut tried: SmallVec<[(&Pool, Promise); 8]> = SmallVec::new();
-        for (pool, promise) in pools.iter().filter_map(|id| self.usable(ask, *id)) {
-            if let Some(new) = self.pick(ask, SlotKind::Common, start, (pool, promise)) {
+        for (pool, promise) in pools.iter().filter_map(|id| self.usable_pool(search, *id)) {
+            if let Some(new) = self.pick(search, SlotKind::Common, start, (pool, promise)) {
                 return Some(new);
             }
-            if wanted.may_wait && self.may_be_granted(ask.now, pool.id) {
-                self.await_range(ask, pool.id);
+            if wanted.may_wait && self.may_be_granted(search.now, pool.id) {
+                self.await_range(search, pool.id);
                 if let Some(ranges) = self.ranges.pool(pool.id) {
-                    ranges.demand.missed(ask.now);
-                    // Slots that are kept for other clients may be left. They do not count here.
+                    ranges.demand.missed(search.now);
+                    // Request more even if slots kept for other clients remain.
                     ranges.demand.starved();
                 }
                 return None;
             }
-            if !self.is_connected() && self.ranges.pool(pool.id).is_some_and(|ranges| !ranges.demand.is_dry())
+            if !self.is_connected()
+                && self.ranges.pool(pool.id).is_some_and(|ranges| !ranges.demand.is_exhausted())
             {
-                self.passed_pool.set(true);
+                self.skipped_pool.set(true);
             }
             tried.push((pool, promise));
         }
-        let kept = tried.iter().find_map(|pool| self.pick(ask, SlotKind::Kept, start, *pool));
+        let kept = tried.iter().find_map(|pool| self.pick(search, SlotKind::Kept, start, *pool));
         if kept.is_none() {
             for ranges in tried.iter().filter_map(|(pool, _)| self.ranges.pool(pool.id)) {
-                ranges.demand.missed(ask.now);
+                ranges.demand.missed(search.now);
             }
         }
         kept
     }
 
-    /// Whether a search since [`Leases::reply_begin`] has passed over a pool of which the partner may have a reserve.
+    /// Whether a search since [`Leases::start_reply`] skipped a pool in which the partner may have a reserve.
     #[must_use]
-    pub fn has_passed_pool(&self) -> bool {
-        self.passed_pool.get()
+    pub fn has_skipped_pool(&self) -> bool {
+        self.skipped_pool.get()
     }
 
     /// Whether a range of this pool may be granted soon.
@@ -190,33 +197,33 @@ impl Leases {
             && self.ranges.pool(pool).is_some_and(|ranges| ranges.demand.may_be_granted(now))
     }
 
-    fn await_range(&self, Ask { ia, .. }: Ask<'_>, pool: PoolId) {
+    fn await_range(&self, Search { ia, .. }: Search<'_>, pool: PoolId) {
         let mut awaited = self.awaited.get();
         awaited[usize::from(ia.kind == IaKind::Pd)] = Some(pool);
         self.awaited.set(awaited);
     }
 
-    /// Whether the message already waits for a range. Until that comes, it gets no other lease of this kind.
-    fn awaits(&self, Ask { ia, wanted, .. }: Ask<'_>) -> bool {
+    /// Whether the message is already waiting for a range, in which case it gets no other lease of this kind.
+    fn is_awaiting_range(&self, Search { ia, wanted, .. }: Search<'_>) -> bool {
         wanted.may_wait && self.awaited.get()[usize::from(ia.kind == IaKind::Pd)].is_some()
     }
 
     fn pick(
         &self,
-        ask: Ask<'_>,
+        search: Search<'_>,
         kind: SlotKind,
         start: SearchStart,
         (pool, promise): (&Pool, Promise),
     ) -> Option<NewLease> {
         let vacancy = |prefix| match self.records.vacancy(prefix) {
-            _ if start.elsewhere && self.records.is_refused_by(ask.ia, prefix) => Vacancy::Taken,
-            _ if ask.wanted.offered.contains(&prefix) => Vacancy::Taken,
+            _ if start.has_declined && self.records.is_refused_by(search.ia, prefix) => Vacancy::Taken,
+            _ if search.wanted.offered.contains(&prefix) => Vacancy::Taken,
             vacancy => vacancy,
         };
         let check =
-            SlotCheck { vacancy: &vacancy, is_kept: &|vacancy| self.is_kept_on(ask.now, pool, vacancy) };
+            SlotCheck { vacancy: &vacancy, is_kept: &|vacancy| self.has_affinity(search.now, pool, vacancy) };
         let ranges = self.ranges.pool(pool.id)?;
-        let prefix = ranges.pick(ask.now, kind, start, &check);
+        let prefix = ranges.pick(search.now, kind, start, &check);
         if prefix.is_none() && (kind == SlotKind::Kept || ranges.next_due().is_none()) {
             ranges.demand.starved();
         }
@@ -224,12 +231,12 @@ impl Leases {
     }
 
     /// Whether a free lease of a pool is still kept for its last client.
-    fn is_kept_on(&self, now: LocalTime, pool: &Pool, vacancy: Vacancy) -> bool {
+    fn has_affinity(&self, now: LocalTime, pool: &Pool, vacancy: Vacancy) -> bool {
         let until = vacancy.kept_until(pool.affinity);
         until.is_some_and(|until| self.cluster_time_at_most(now).is_some_and(|now| now < until))
     }
 
-    /// Frees kept slots for anybody once their time is over. If none is due, this costs next to nothing.
+    /// Releases kept slots whose affinity has expired. Cheap if none is due.
     pub(super) fn release_kept(&mut self, now: LocalTime, budget: u32) {
         if !self.ranges.keeps_any() {
             return;

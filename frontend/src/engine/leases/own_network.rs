@@ -1,19 +1,19 @@
-//! The network configuration as one frontend sees it: the pools of its relationships, found by id and by address
-//! ([`PoolIndex`], which the exchange uses for all pools).
+//! One frontend's view of the network configuration: the pools of its relationships, indexed by id and address. The
+//! exchange also uses [`PoolIndex`], for all pools.
 
 use super::ranges::SpecialAddresses;
 use leasehold_proto::lifetimes::Timing;
 use leasehold_proto::network::{Limits, Network};
 use leasehold_proto::pool::Pool;
-use leasehold_proto::words::{FrontendId, LinkId, PoolId, Prefix, RelationshipId};
+use leasehold_proto::types::{FrontendId, LinkId, PoolId, Prefix, RelationshipId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// An empty batch is sent after this fraction (1/20) of the shortest autonomy ...
-const EXTEND_SHARE: u32 = 20;
-/// ... but at the latest after this time.
-const EXTEND_AT_MOST: Duration = Duration::from_secs(10);
+/// An idle session sends an empty batch after the shortest autonomy divided by this.
+const EXTEND_DIVISOR: u32 = 20;
+/// Upper bound on the interval between session extensions.
+const EXTEND_INTERVAL_MAX: Duration = Duration::from_secs(10);
 
 /// The configuration, with indexes into it.
 pub(super) struct OwnNetwork {
@@ -22,9 +22,9 @@ pub(super) struct OwnNetwork {
     own: PoolIndex,
     /// The limits of each link (SEC-02).
     limits: BTreeMap<LinkId, Limits>,
-    /// What classes say in their place, with the defaults for the rest.
-    of_classes: Vec<Limits>,
-    extend_every: Duration,
+    /// The limits set by classes, with defaults for unset fields.
+    class_limits: Vec<Limits>,
+    extend_interval: Duration,
 }
 
 impl Default for OwnNetwork {
@@ -33,8 +33,8 @@ impl Default for OwnNetwork {
             network: None,
             own: PoolIndex::default(),
             limits: BTreeMap::new(),
-            of_classes: Vec::new(),
-            extend_every: EXTEND_AT_MOST,
+            class_limits: Vec::new(),
+            extend_interval: EXTEND_INTERVAL_MAX,
         }
     }
 }
@@ -46,9 +46,9 @@ impl OwnNetwork {
         });
         let shortest = self.own.pools(&network).map(|pool| pool.autonomy).min().unwrap_or(Duration::MAX);
         self.limits = network.links.iter().map(|link| (link.id, link.limits)).collect();
-        let said = network.classes.iter().filter_map(|class| class.limits.as_ref());
-        self.of_classes = said.map(|said| Limits::default().with(Some(said))).collect();
-        self.extend_every = (shortest / EXTEND_SHARE).min(EXTEND_AT_MOST);
+        let overrides = network.classes.iter().filter_map(|class| class.limits.as_ref());
+        self.class_limits = overrides.map(|overrides| Limits::default().with(Some(overrides))).collect();
+        self.extend_interval = (shortest / EXTEND_DIVISOR).min(EXTEND_INTERVAL_MAX);
         self.network = Some(network);
     }
 
@@ -65,9 +65,9 @@ impl OwnNetwork {
         self.network.as_ref().map_or(0, |n| n.version)
     }
 
-    /// How often to ask the store to extend the session.
-    pub(super) fn extend_every(&self) -> Duration {
-        self.extend_every
+    /// How often to request a session extension.
+    pub(super) fn extend_interval(&self) -> Duration {
+        self.extend_interval
     }
 
     /// A pool of this frontend's relationships.
@@ -85,14 +85,14 @@ impl OwnNetwork {
         self.limits.get(&link).copied().unwrap_or_default()
     }
 
-    /// The limits of the client that has this IA.
+    /// The limits that apply to this IA's client.
     pub(super) fn limits_of(&self, ia: super::IaRef<'_>) -> Limits {
         ia.limits.copied().unwrap_or_else(|| self.limits(ia.link))
     }
 
     /// The limits of all links and classes.
     pub(super) fn all_limits(&self) -> impl Iterator<Item = &Limits> {
-        self.limits.values().chain(&self.of_classes)
+        self.limits.values().chain(&self.class_limits)
     }
 
     /// The relationships in which this frontend is a partner and that have pools.
@@ -117,8 +117,8 @@ impl OwnNetwork {
     }
 }
 
-/// The index of some of a network's pools. Each look-up must pass the network for which the index was made. Look-ups
-/// allocate nothing.
+/// An index over a subset of a network's pools. Lookups must pass the network that it was built from, and do not
+/// allocate.
 #[derive(Debug, Default)]
 pub(in crate::engine) struct PoolIndex {
     by_id: BTreeMap<PoolId, usize>,
@@ -130,15 +130,14 @@ impl PoolIndex {
     /// Indexes the pools for which `is_wanted` returns true.
     pub(in crate::engine) fn new(network: &Network, is_wanted: impl Fn(&Pool) -> bool) -> Self {
         let mut index = Self::default();
-        for (place, pool) in network.pools.iter().enumerate().filter(|(_, pool)| is_wanted(pool)) {
-            index.by_id.insert(pool.id, place);
-            index.by_address.push((pool.geometry.first_bits(), place));
+        for (position, pool) in network.pools.iter().enumerate().filter(|(_, pool)| is_wanted(pool)) {
+            index.by_id.insert(pool.id, position);
+            index.by_address.push((pool.geometry.first_bits(), position));
         }
         index.by_address.sort_unstable();
         index
     }
 
-    /// A pool by its number.
     pub(in crate::engine) fn pool<'n>(&self, network: &'n Network, id: PoolId) -> Option<&'n Pool> {
         network.pools.get(*self.by_id.get(&id)?)
     }
@@ -146,15 +145,15 @@ impl PoolIndex {
     /// The pool that leases exactly this address or prefix.
     pub(in crate::engine) fn pool_of<'n>(&self, network: &'n Network, prefix: Prefix) -> Option<&'n Pool> {
         let after = self.by_address.partition_point(|(first, _)| *first <= prefix.bits());
-        let (_, place) = self.by_address.get(after.checked_sub(1)?)?;
-        network.pools.get(*place).filter(|pool| pool.geometry.slot_of(prefix).is_some())
+        let (_, position) = self.by_address.get(after.checked_sub(1)?)?;
+        network.pools.get(*position).filter(|pool| pool.geometry.slot_of(prefix).is_some())
     }
 
-    /// All indexed pools, by number.
+    /// All indexed pools, in id order.
     pub(in crate::engine) fn pools<'n>(
         &self,
         network: &'n Network,
     ) -> impl Iterator<Item = &'n Pool> + use<'n, '_> {
-        self.by_id.values().filter_map(|place| network.pools.get(*place))
+        self.by_id.values().filter_map(|position| network.pools.get(*position))
     }
 }

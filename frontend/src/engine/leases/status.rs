@@ -1,10 +1,10 @@
-//! Figures for metrics and for the status command.
+//! Statistics for metrics and the status command.
 
 use super::Leases;
 use leasehold_proto::histogram::Histogram;
 use leasehold_proto::session::UpdateRefusal;
 use leasehold_proto::time::LocalTime;
-use leasehold_proto::words::{Epoch, LogIndex, PoolId};
+use leasehold_proto::types::{Epoch, LogIndex, PoolId};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -18,70 +18,64 @@ pub(super) struct Counts {
     pub(super) acknowledgements: Histogram,
 }
 
-/// The present figures, and counters since the process started.
+/// Current state, and counters since the process started.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LeasesStatus {
     /// The session; `Epoch::NONE` before the first.
     pub epoch: Epoch,
-    /// The store has answered Hello on the present connection.
+    /// The store has accepted the current connection.
     pub is_connected: bool,
     /// All leases are loaded.
     pub is_loaded: bool,
     /// A newer session of this frontend exists (R6).
     pub is_superseded: bool,
-    /// A clean stop has begun. Nothing new is promised.
+    /// A clean shutdown has started. Nothing new is promised.
     pub is_stopping: bool,
-    /// The frontend is drained: it gives its ranges back and leaves its clients to its partners.
+    /// The frontend is returning its ranges and deferring its clients to its partners.
     pub is_draining: bool,
     /// Position in the store's stream: all events up to here were applied.
     pub log_index: LogIndex,
     /// Lease records in memory, free ones included.
     pub known_leases: u64,
-    /// Updates that were not sent yet.
+    /// Updates not yet sent.
     pub dirty_leases: u64,
-    /// Updates that were sent and not answered.
+    /// Updates sent but not yet answered.
     pub updates_in_flight: u64,
-    /// The position that the next queued update gets.
+    /// The queue position of the next update.
     pub updates_queued: u64,
     /// The store has decided all updates below this position.
     pub updates_decided: u64,
-    /// The times from sending a batch until its answer.
+    /// Round-trip times of batches.
     pub acknowledgements: Histogram,
     /// Updates that the store refused, by reason.
     pub refused: Vec<(UpdateRefusal, u64)>,
-    /// Leases promised here that another client holds by the store's record (R8).
+    /// Leases promised here that the store has recorded for another client (R8).
     pub conflicts: u64,
-    /// Leases that the store adopted because this frontend asked (R7).
+    /// Leases adopted at this frontend's request (R7).
     pub adopted: u64,
-    /// Declined addresses that were not put into quarantine, because their client has as many there as its limit
-    /// allows (SEC-02).
+    /// Declined addresses that were not quarantined because the client had reached its decline limit (SEC-02).
     pub declines_over_limit: u64,
-    /// Adoptions that were asked for and not answered.
-    pub adoptions_under_way: u64,
+    /// Adoptions that are queued or awaiting a decision.
+    pub adoptions_in_flight: u64,
     /// Each of this frontend's pools, by id.
     pub pools: Vec<PoolStatus>,
 }
 
-/// Figures of one pool.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct PoolStatus {
-    /// The pool.
     pub pool: PoolId,
-    /// Ranges owned.
     pub ranges_owned: u64,
-    /// Slots in them.
     pub slots_owned: u64,
-    /// Free slots in those that can be used.
+    /// Free slots in usable ranges.
     pub slots_free: u64,
-    /// The store's last answer was that it has no range to grant.
-    pub is_dry: bool,
+    /// The store last reported that it has no range to grant.
+    pub is_exhausted: bool,
     /// Time until the autonomy deadline. Zero past it or before the session was first extended; `Duration::MAX` if
     /// autonomy is unlimited.
     pub autonomy_left: Duration,
 }
 
 impl Leases {
-    /// The figures at the time `now`.
     #[must_use]
     pub fn status(&self, now: LocalTime) -> LeasesStatus {
         let autonomy_left = |id: PoolId| match self.network.pool(id).and_then(|p| self.time.deadline(p)) {
@@ -94,7 +88,7 @@ impl Leases {
             ranges_owned: ranges.count(),
             slots_owned: ranges.slots(),
             slots_free: ranges.free(),
-            is_dry: ranges.demand.is_dry(),
+            is_exhausted: ranges.demand.is_exhausted(),
             autonomy_left: autonomy_left(id),
         });
         LeasesStatus {
@@ -115,7 +109,7 @@ impl Leases {
             conflicts: self.counts.conflicts,
             adopted: self.counts.adopted,
             declines_over_limit: self.counts.declines_over_limit,
-            adoptions_under_way: self.adoptions.outstanding(),
+            adoptions_in_flight: self.adoptions.outstanding(),
             pools: pools.collect(),
         }
     }

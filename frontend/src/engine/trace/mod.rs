@@ -1,16 +1,14 @@
-//! Traces for `admin trace`: each message of a traced client, what was decided about it, and why.
+//! Client tracing for `admin trace`: one event per message, with the decision and its reason.
 //!
-//! Owns the list of traced clients, the event that is being written, and the bounded buffer that the shell empties
-//! after each round. Decides nothing, and stores nothing that nobody asked for. Without a trace, a message costs a few
-//! branches that are not taken. The steps of `exchange` fill the event in, by [`TraceLog::note`] and
-//! [`TraceLog::tell`]; `exchange/traced` has the texts. Neither call affects how a message is answered. Bounds:
-//! [`EVENTS_MAX`] events in a round and [`EVENTS_PER_SEC`] in a second; further ones are only counted. An event never
-//! contains a secret (SEC-07).
+//! `exchange` fills in the current event through [`TraceLog::note`] and [`TraceLog::update`], and the shell drains
+//! the buffer after each round. Tracing never affects an answer, and costs only a few untaken branches when off.
+//! Events beyond [`EVENTS_MAX`] per round or [`EVENTS_PER_SEC`] are only counted. Events never contain secrets
+//! (SEC-07).
 //!
 //! Traces omit messages dropped under overload, Replies discarded after a pause, and the replacement of a held
 //! message by a retransmission. Malformed messages match by source address only.
 
-mod seen;
+mod capture;
 
 use super::{Cause, Interface, Packet};
 use crate::codec::Discard;
@@ -22,14 +20,13 @@ use leasehold_proto::v1;
 use std::collections::VecDeque;
 use std::time::Duration;
 
-/// At most this many events wait for the shell. Why 128: a round takes a millisecond or two.
+/// Maximum buffered events. The shell drains them every round, which takes a millisecond or two.
 const EVENTS_MAX: usize = 128;
-/// At most this many events are kept in one second. Why 100: a client sends a few messages a minute. If one sends
-/// more, the first hundred show enough.
+/// Rate limit. A normal client sends a few messages per minute, and 100 are enough to diagnose a flood.
 const EVENTS_PER_SEC: u32 = 100;
-/// At most this many notes in one event.
+/// Maximum notes per event.
 const NOTES_MAX: usize = 32;
-/// How many messages that wait are remembered, so that a later event can refer to the first one.
+/// Maximum held messages remembered, so that later events can refer to their first event.
 const WAITING_MAX: usize = 32;
 
 /// Links a later event to the message that it belongs to.
@@ -41,7 +38,7 @@ pub(in crate::engine) struct TraceMark {
     transaction_id: Vec<u8>,
 }
 
-/// A message that waits, or whose Reply does, recognized by kind, transaction id and sender.
+/// Identifies a held message or pending reply by type, transaction ID and sender.
 #[derive(Debug, PartialEq, Eq)]
 struct WaitingMessage {
     message: String,
@@ -65,17 +62,17 @@ impl WaitingMessage {
 #[derive(Debug, Default)]
 pub(in crate::engine) struct TraceLog {
     filters: Vec<TraceFilter>,
-    /// Whether the list of traces has changed and must be reported.
-    is_news: bool,
+    /// Whether the filters have changed since the last report.
+    filters_changed: bool,
     /// The event of the message that is being handled, if its client is traced.
     current: Option<Box<v1::TraceEvent>>,
     events: Vec<v1::TraceEvent>,
     dropped: u64,
-    /// How many events there were so far.
+    /// The last event number used.
     number: u64,
     waiting: VecDeque<(WaitingMessage, u64)>,
-    /// The start of the present second, and how many events it has had.
-    second: (LocalTime, u32),
+    /// The start of the current one-second window and its event count.
+    rate_window: (LocalTime, u32),
 }
 
 impl TraceLog {
@@ -83,35 +80,35 @@ impl TraceLog {
     pub(in crate::engine) fn set(&mut self, mut filters: Vec<TraceFilter>) {
         filters.truncate(TRACES_MAX);
         self.filters = filters;
-        self.is_news = true;
-        self.second.1 = 0;
+        self.filters_changed = true;
+        self.rate_window.1 = 0;
         if self.filters.is_empty() {
             self.clear();
         }
     }
 
-    /// Ends all traces, because the connection by which they were ordered is gone.
+    /// Ends all traces, for example when the connection that requested them closes.
     pub(in crate::engine) fn clear(&mut self) {
         *self = Self { number: self.number, ..Self::default() };
     }
 
     /// Whether any client is traced.
     #[inline]
-    pub(in crate::engine) fn is_on(&self) -> bool {
+    pub(in crate::engine) fn is_enabled(&self) -> bool {
         !self.filters.is_empty()
     }
 
-    /// Begins an event for a message, if its client is traced.
+    /// Starts an event for a message, if its client is traced.
     pub(in crate::engine) fn begin(&mut self, message: TracedMessage<'_, '_>) {
         self.current = None;
-        let Some(mut event) = seen::event(&self.filters, message.packet) else { return };
+        let Some(mut event) = capture::event(&self.filters, message.packet) else { return };
         let Some(number) = self.next_number(message.now) else { return };
         let interface = message.interfaces.iter().find(|i| i.index == message.packet.interface_index);
         event.number = number;
         event.interface = interface.map(|i| i.name.clone()).unwrap_or_default();
         event.cluster_ms_at_most = message.cluster_at_most.map_or(0, ClusterTime::as_millis);
-        event.occasion = message.occasion.to_owned();
-        if message.occasion != ARRIVED {
+        event.occasion = message.trigger.to_owned();
+        if message.trigger != ARRIVED {
             let known = WaitingMessage::of(&event);
             let earlier = self.waiting.iter().rev().find(|(waiting, _)| *waiting == known);
             event.follows = earlier.map_or(0, |(_, number)| *number);
@@ -119,16 +116,16 @@ impl TraceLog {
         self.current = Some(Box::new(event));
     }
 
-    /// The number for one more event; `None` if there is no room for it.
+    /// Allocates an event number, or returns `None` if a limit has been reached.
     fn next_number(&mut self, now: LocalTime) -> Option<u64> {
-        if now.saturating_since(self.second.0) >= Duration::from_secs(1) {
-            self.second = (now, 0);
+        if now.saturating_since(self.rate_window.0) >= Duration::from_secs(1) {
+            self.rate_window = (now, 0);
         }
-        if self.events.len() >= EVENTS_MAX || self.second.1 >= EVENTS_PER_SEC {
+        if self.events.len() >= EVENTS_MAX || self.rate_window.1 >= EVENTS_PER_SEC {
             self.dropped += 1;
             return None;
         }
-        self.second.1 += 1;
+        self.rate_window.1 += 1;
         self.number += 1;
         Some(self.number)
     }
@@ -139,44 +136,44 @@ impl TraceLog {
         self.current.as_deref_mut()
     }
 
-    /// Calls `tell` with the event of the message that is being handled, if its client is traced.
+    /// Calls `f` with the current event, if the client is traced.
     #[inline]
-    pub(in crate::engine) fn tell(&mut self, tell: impl FnOnce(&mut v1::TraceEvent)) {
+    pub(in crate::engine) fn update(&mut self, f: impl FnOnce(&mut v1::TraceEvent)) {
         if let Some(event) = self.event() {
-            tell(event);
+            f(event);
         }
     }
 
-    /// Adds a note on what decided something about the present message: a rule, a class, a limit. The text is made
-    /// only if the client is traced.
+    /// Adds a note about a rule, class or limit that affected the current message. `text` is called only if the
+    /// client is traced.
     #[inline]
-    pub(in crate::engine) fn note(&mut self, words: impl FnOnce() -> String) {
-        self.tell(|event| add_note(event, words()));
+    pub(in crate::engine) fn note(&mut self, text: impl FnOnce() -> String) {
+        self.update(|event| add_note(event, text()));
     }
 
-    /// Notes that the message is answered now.
+    /// Finishes the current event as answered.
     pub(in crate::engine) fn answered(&mut self, message_type: u8, cause: Option<Cause>) {
         let Some(event) = self.event() else { return };
         "answered".clone_into(&mut event.decision);
         answer_name(message_type).clone_into(&mut event.answer);
         if let Some(cause) = cause {
             cause.name().clone_into(&mut event.reason);
-            cause_words(cause).clone_into(&mut event.text);
+            explain_cause(cause).clone_into(&mut event.text);
         }
         self.end();
     }
 
-    /// Notes that the message was discarded and will get no answer.
+    /// Finishes the current event as discarded.
     pub(in crate::engine) fn discarded(&mut self, reason: Discard) {
         let Some(event) = self.event() else { return };
         "discarded".clone_into(&mut event.decision);
         reason.name().clone_into(&mut event.reason);
         event.text = reason.to_string();
-        event.notes.extend(rule_of(reason).map(str::to_owned));
+        event.notes.extend(explain_discard(reason).map(str::to_owned));
         self.end();
     }
 
-    /// Notes that the message or its answer is kept.
+    /// Finishes the current event as a held message or pending reply.
     pub(in crate::engine) fn waiting(&mut self) {
         let Some(event) = self.current.as_deref_mut() else { return };
         "kept".clone_into(&mut event.decision);
@@ -195,7 +192,7 @@ impl TraceLog {
         self.events.extend(self.current.take().map(|event| *event));
     }
 
-    /// The mark by which a later event can refer to the present message.
+    /// A reference to the current event, for use by a later one.
     pub(in crate::engine) fn mark(&self) -> Option<Box<TraceMark>> {
         self.current.as_ref().map(|event| {
             Box::new(TraceMark {
@@ -207,16 +204,16 @@ impl TraceLog {
         })
     }
 
-    /// Reports what became of an answer that was held.
-    pub(in crate::engine) fn fate(
+    /// Records the outcome of a pending reply.
+    pub(in crate::engine) fn record_outcome(
         &mut self,
         now: LocalTime,
         mark: Option<&TraceMark>,
-        fate: Result<(&str, &str), Discard>,
+        outcome: Result<(&str, &str), Discard>,
     ) {
         let Some(mark) = mark.filter(|_| !self.filters.is_empty()) else { return };
         let Some(number) = self.next_number(now) else { return };
-        let (decision, reason, text) = match fate {
+        let (decision, reason, text) = match outcome {
             Ok((reason, text)) => ("sent", reason, text.to_owned()),
             Err(reason) => ("not-sent", reason.name(), reason.to_string()),
         };
@@ -230,17 +227,17 @@ impl TraceLog {
             decision: decision.to_owned(),
             reason: reason.to_owned(),
             text,
-            notes: fate.err().and_then(rule_of).map(str::to_owned).into_iter().collect(),
+            notes: outcome.err().and_then(explain_discard).map(str::to_owned).into_iter().collect(),
             ..v1::TraceEvent::default()
         });
     }
 
-    /// Moves the waiting events to `out`.
+    /// Moves the buffered events to `out`.
     pub(in crate::engine) fn drain(&mut self, out: &mut Vec<ToStore>) {
-        if !self.is_news && self.events.is_empty() && self.dropped == 0 {
+        if !self.filters_changed && self.events.is_empty() && self.dropped == 0 {
             return;
         }
-        self.is_news = false;
+        self.filters_changed = false;
         out.push(ToStore::Trace(TraceReport {
             in_force: self.filters.iter().map(|filter| filter.id).collect(),
             dropped: std::mem::take(&mut self.dropped),
@@ -250,32 +247,32 @@ impl TraceLog {
 }
 
 /// Adds a note to an event, if there is room.
-pub(in crate::engine) fn add_note(event: &mut v1::TraceEvent, words: String) {
+pub(in crate::engine) fn add_note(event: &mut v1::TraceEvent, text: String) {
     if event.notes.len() < NOTES_MAX {
-        event.notes.push(words);
+        event.notes.push(text);
     }
 }
 
-/// The occasion of a message that is handled for the first time.
+/// The trigger of a message that is handled for the first time.
 pub(in crate::engine) const ARRIVED: &str = "arrived";
 
-/// A message that is being handled, and why now.
+/// A message being handled, with its context.
 #[derive(Debug, Clone, Copy)]
 pub(in crate::engine) struct TracedMessage<'p, 'b> {
     pub(in crate::engine) now: LocalTime,
     pub(in crate::engine) packet: &'p Packet<'b>,
     pub(in crate::engine) interfaces: &'p [Interface],
     pub(in crate::engine) cluster_at_most: Option<ClusterTime>,
-    /// Why it is handled now: [`ARRIVED`], or what has happened since.
-    pub(in crate::engine) occasion: &'static str,
+    /// [`ARRIVED`], or the event that caused the message to be re-evaluated.
+    pub(in crate::engine) trigger: &'static str,
 }
 
 fn answer_name(message_type: u8) -> &'static str {
     if message_type == msg::ADVERTISE { "advertise" } else { "reply" }
 }
 
-/// The design rule that demands silence for this reason, if there is one.
-fn rule_of(reason: Discard) -> Option<&'static str> {
+/// Explains the safety rule behind a discard, if any.
+fn explain_discard(reason: Discard) -> Option<&'static str> {
     match reason {
         Discard::AutonomyEnded | Discard::SentTooLate => {
             Some("a frontend cannot assign or extend leases after its autonomy expires")
@@ -291,7 +288,7 @@ fn rule_of(reason: Discard) -> Option<&'static str> {
     }
 }
 
-fn cause_words(cause: Cause) -> &'static str {
+fn explain_cause(cause: Cause) -> &'static str {
     match cause {
         Cause::Bucket => "the client's hash bucket belongs to this frontend",
         Cause::RangeOwner => "the requested address is in this frontend's range",
@@ -300,9 +297,9 @@ fn cause_words(cause: Cause) -> &'static str {
         Cause::PartnerDown => "the partner is down",
         Cause::NewPartner => "the partner has just joined and sent no binding update",
         Cause::PartnerLinkDown => "the partner is not serving this link",
-        Cause::RelayUnheard => "the partner is not receiving messages from this relay",
+        Cause::RelayUnseen => "the partner is not receiving messages from this relay",
         Cause::Elapsed => "the client has waited longer than takeover_after",
-        Cause::SeenAgain => "the client retransmitted a message that was deferred to the partner",
+        Cause::Retransmitted => "the client retransmitted a message that was deferred to the partner",
         Cause::Unhandled => "the message was deferred to the partner, which did not handle it",
     }
 }

@@ -1,4 +1,4 @@
-//! The packet thread over loopback with ports of the kernel's choice: no root, no multicast.
+//! The packet thread on ephemeral loopback ports. Needs neither root nor multicast.
 
 use std::collections::BTreeSet;
 
@@ -11,13 +11,13 @@ use super::super::socket::SocketError;
 use super::*;
 
 #[test]
-fn sv_102_an_answer_goes_back_to_the_source_with_packet_info_right() {
+fn sv_102_answer_returns_to_source_with_correct_packet_info() {
     let (handler, seen, _) = echo();
     let server = serve(&loopback_any_port(), handler);
     let client = client(Ipv6Addr::LOCALHOST);
     client.send_to(b"solicit", server.address).unwrap();
     assert_eq!(receive(&client), (b"solicit".to_vec(), server.address));
-    let seen = seen.recv_timeout(PATIENCE).unwrap();
+    let seen = seen.recv_timeout(TIMEOUT).unwrap();
     assert_eq!(seen.bytes, b"solicit");
     assert_eq!(std::net::SocketAddr::V6(seen.source), client.local_addr().unwrap());
     assert_eq!(seen.destination, Ipv6Addr::LOCALHOST);
@@ -64,7 +64,7 @@ fn sec_06_an_oversize_datagram_is_dropped_and_counted() {
 }
 
 #[test]
-fn r4_replies_are_withheld_while_the_handler_says_no() {
+fn r4_replies_past_send_deadline_are_withheld() {
     let (handler, _seen, may_send) = echo();
     may_send.store(false, Ordering::SeqCst);
     let server = serve(&loopback_any_port(), handler);
@@ -91,7 +91,7 @@ impl PacketHandler for Misaddressed {
         out.push(b"no such interface", ReplyPath { interface_index: 1 << 30, ..path });
     }
 
-    fn turn(&mut self, _: LocalTime, _: &mut Outbox) {}
+    fn tick(&mut self, _: LocalTime, _: &mut Outbox) {}
 
     fn send_limit(&self) -> SendLimit {
         SendLimit::NONE
@@ -103,7 +103,7 @@ impl PacketHandler for Misaddressed {
 }
 
 #[test]
-fn a_reply_that_cannot_leave_does_not_hold_up_the_others() {
+fn failed_reply_does_not_block_others() {
     let server = serve(&loopback_any_port(), Misaddressed);
     let client = client(Ipv6Addr::LOCALHOST);
     for _ in 0..10 {
@@ -114,12 +114,12 @@ fn a_reply_that_cannot_leave_does_not_hold_up_the_others() {
     server.thread.stop().unwrap();
     assert_eq!(server.stats.counts().replies_sent, 10);
     let failures = server.stats.send_failures();
-    let reasons: Vec<_> = failures.iter().map(|f| (f.errno, f.from_chosen_address, f.count)).collect();
+    let reasons: Vec<_> = failures.iter().map(|f| (f.errno, f.explicit_source, f.count)).collect();
     assert_eq!(reasons, [(Errno::ENODEV, true, 10), (Errno::EINVAL, true, 10)]);
 }
 
-/// Handles no packets. Its turns pass on numbers that the test hands over, and report when they reach a deadline.
-struct Turns {
+/// Ignores packets. Each tick forwards the numbers sent by the test and reports any deadline reached.
+struct Ticker {
     inbox: Receiver<u32>,
     outbox: Sender<u32>,
     deadlines_left: u32,
@@ -127,10 +127,10 @@ struct Turns {
     reached: Sender<Reached>,
 }
 
-impl PacketHandler for Turns {
+impl PacketHandler for Ticker {
     fn handle(&mut self, _: LocalTime, _: &Received<'_>, _: &mut Outbox) {}
 
-    fn turn(&mut self, now: LocalTime, _: &mut Outbox) {
+    fn tick(&mut self, now: LocalTime, _: &mut Outbox) {
         self.inbox.try_iter().for_each(|number| self.outbox.send(number).unwrap());
         if self.deadlines_left > 0 && now >= self.deadline {
             self.reached.send((self.deadline, now)).unwrap();
@@ -148,38 +148,38 @@ impl PacketHandler for Turns {
     }
 }
 
-/// A deadline, and when its turn came.
+/// A deadline and the time at which it fired.
 type Reached = (LocalTime, LocalTime);
 
-fn turns(deadlines_left: u32) -> (Turns, Sender<u32>, Receiver<u32>, Receiver<Reached>) {
-    let ((give, inbox), (outbox, take), (reached, moments)) = (channel(), channel(), channel());
-    (Turns { inbox, outbox, deadlines_left, deadline: clock::now(), reached }, give, take, moments)
+fn ticker(deadlines_left: u32) -> (Ticker, Sender<u32>, Receiver<u32>, Receiver<Reached>) {
+    let ((tx, inbox), (outbox, rx), (reached, fired)) = (channel(), channel(), channel());
+    (Ticker { inbox, outbox, deadlines_left, deadline: clock::now(), reached }, tx, rx, fired)
 }
 
 #[test]
-fn a_wake_brings_a_turn_that_sees_what_was_put_before_it() {
-    let (handler, give, take, _moments) = turns(0);
+fn wake_triggers_tick_that_sees_prior_writes() {
+    let (handler, tx, rx, _fired) = ticker(0);
     let server = serve(&loopback_any_port(), handler);
     for number in 0..50 {
         let wakeups = server.stats.counts().wakeups;
-        give.send(number).unwrap();
+        tx.send(number).unwrap();
         server.waker.wake();
-        assert_eq!(take.recv_timeout(PATIENCE), Ok(number));
-        // A turn without cause might have brought it, so the wake-up itself must be seen as well.
+        assert_eq!(rx.recv_timeout(TIMEOUT), Ok(number));
+        // A spurious tick could have delivered the number, so check the wake-up count too.
         wait_until("the wake-up is taken", || server.stats.counts().wakeups > wakeups);
     }
     server.thread.stop().unwrap();
 }
 
 #[test]
-fn a_deadline_brings_a_turn_without_any_packet() {
-    // Without deadlines there is one turn a second. Then this many would take ten times as long as the test waits.
+fn deadline_triggers_tick_without_packets() {
+    // If deadlines were ignored, one tick per second would take ten times the test's timeout.
     const COUNT: usize = 100;
-    let (handler, _give, _take, moments) = turns(100);
+    let (handler, _tx, _rx, fired) = ticker(100);
     let server = serve(&loopback_any_port(), handler);
     let mut reached = Vec::new();
     wait_until("all deadlines are reached", || {
-        reached.extend(moments.try_iter());
+        reached.extend(fired.try_iter());
         reached.len() == COUNT
     });
     assert!(reached.iter().all(|(deadline, now)| now >= deadline));
@@ -187,9 +187,9 @@ fn a_deadline_brings_a_turn_without_any_packet() {
 }
 
 #[test]
-fn stop_ends_an_idle_thread_and_gives_the_handler_back() {
-    let (handler, _give, _take, _moments) = turns(7);
-    let server = serve(&loopback_any_port(), Turns { deadline: LocalTime::NEVER, ..handler });
+fn stop_ends_idle_thread_and_returns_handler() {
+    let (handler, _tx, _rx, _fired) = ticker(7);
+    let server = serve(&loopback_any_port(), Ticker { deadline: LocalTime::NEVER, ..handler });
     assert!(!server.thread.is_finished());
     assert_eq!(server.thread.stop().unwrap().deadlines_left, 7);
 }
@@ -199,7 +199,7 @@ struct Panics;
 impl PacketHandler for Panics {
     fn handle(&mut self, _: LocalTime, _: &Received<'_>, _: &mut Outbox) {}
 
-    fn turn(&mut self, _: LocalTime, _: &mut Outbox) {
+    fn tick(&mut self, _: LocalTime, _: &mut Outbox) {
         panic!("a bug of the handler");
     }
 
@@ -213,7 +213,7 @@ impl PacketHandler for Panics {
 }
 
 #[test]
-fn a_panic_of_the_handler_is_reported_in_its_words() {
+fn handler_panic_is_reported_with_its_message() {
     let server = serve(&loopback_any_port(), Panics);
     wait_until("the thread has ended", || server.thread.is_finished());
     assert_eq!(
@@ -236,18 +236,18 @@ fn a_second_server_on_the_port_is_refused_with_the_reason() {
 }
 
 #[test]
-fn an_address_that_the_host_lacks_is_refused_with_the_reason() {
+fn binding_non_local_address_fails() {
     let local = SocketAddrV6::new("2001:db8::1".parse().unwrap(), 0, 0, 0);
     let config = SocketConfig { local, ..SocketConfig::default() };
     assert_eq!(ServerSocket::open(&config).unwrap_err(), SocketError::NoSuchAddress { local });
 }
 
 #[test]
-fn multicast_on_a_socket_of_one_address_is_refused_and_mere_watching_is_not() {
+fn unicast_socket_allows_monitoring_but_not_multicast() {
     let socket = Arc::new(ServerSocket::open(&loopback_any_port()).unwrap());
     let start = |clients| {
         let interface = InterfaceConfig { name: "lo".to_owned(), clients, site: false };
-        InterfaceWatch::start(Arc::clone(&socket), vec![interface], Waker::new().unwrap())
+        InterfaceMonitor::start(Arc::clone(&socket), vec![interface], Waker::new().unwrap())
     };
     let (interface, local) = ("lo".to_owned(), socket.local_addr());
     assert_eq!(start(true).unwrap_err(), SocketError::MulticastNeedsAnyAddress { interface, local });
@@ -264,7 +264,7 @@ fn the_receive_buffer_is_enlarged_as_far_as_allowed() {
 }
 
 #[test]
-fn what_waited_while_the_process_did_not_run_is_dropped() {
+fn datagrams_queued_during_stall_are_dropped() {
     let socket = Arc::new(ServerSocket::open(&loopback_any_port()).unwrap());
     let client = client(Ipv6Addr::LOCALHOST);
     client.send_to(b"an old Release", socket.local_addr()).unwrap();

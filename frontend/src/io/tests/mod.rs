@@ -1,13 +1,12 @@
-//! Tests of the packet I/O: values alone, real sockets over loopback, and multicast in network namespaces.
+//! Packet I/O tests (unit, loopback, and multicast in network namespaces) and their shared helpers.
 //!
-//! Owns the handler and the small helpers that they share. Tests wait for conditions, up to a limit. None measures
-//! time.
+//! Tests wait for conditions with a timeout and never assert on timing.
 
 mod loopback;
 mod namespace;
 mod overload;
 mod senders;
-mod values;
+mod unit;
 
 use std::net::{Ipv6Addr, SocketAddrV6, UdpSocket};
 use std::sync::Arc;
@@ -23,24 +22,23 @@ use super::receive::Received;
 use super::socket::{ServerSocket, SocketConfig};
 use super::stats::{PacketCounts, PacketStats};
 use super::waker::Waker;
-use super::{InterfaceConfig, InterfaceTable, InterfaceWatch, SendLimit};
+use super::{InterfaceConfig, InterfaceMonitor, InterfaceTable, SendLimit};
 use crate::engine::admission::Bounds;
 
-/// A condition that takes longer than this counts as failed.
-const PATIENCE: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 
-/// What the handler was given with one datagram.
+/// A datagram as the handler received it.
 #[derive(Debug)]
-struct Seen {
+struct SeenPacket {
     bytes: Vec<u8>,
     source: SocketAddrV6,
     destination: Ipv6Addr,
     interface_index: u32,
 }
 
-/// Sends each datagram back the way it came, and reports it to the test.
+/// Echoes each datagram to its sender and reports it to the test.
 struct Echo {
-    seen: Sender<Seen>,
+    seen: Sender<SeenPacket>,
     may_send: Arc<AtomicBool>,
 }
 
@@ -58,7 +56,7 @@ impl PacketHandler for Echo {
         };
         out.begin().extend_from_slice(packet.bytes);
         assert!(out.commit(path));
-        let seen = Seen {
+        let seen = SeenPacket {
             bytes: packet.bytes.to_vec(),
             source: packet.source,
             destination: packet.destination,
@@ -68,7 +66,7 @@ impl PacketHandler for Echo {
         let _ = self.seen.send(seen);
     }
 
-    fn turn(&mut self, _: LocalTime, _: &mut Outbox) {}
+    fn tick(&mut self, _: LocalTime, _: &mut Outbox) {}
 
     fn send_limit(&self) -> SendLimit {
         let before = if self.may_send.load(Ordering::SeqCst) { LocalTime::NEVER } else { LocalTime::ZERO };
@@ -80,7 +78,7 @@ impl PacketHandler for Echo {
     }
 }
 
-/// A running packet thread and what a test needs around it.
+/// A running packet thread with its handles.
 struct Server<H> {
     address: SocketAddrV6,
     stats: Arc<PacketStats>,
@@ -127,33 +125,33 @@ fn serve_with<H: PacketHandler + 'static>(
     Server { address, stats, waker, thread: parts.spawn(handler).unwrap() }
 }
 
-fn echo() -> (Echo, Receiver<Seen>, Arc<AtomicBool>) {
-    let (seen, told) = channel();
+fn echo() -> (Echo, Receiver<SeenPacket>, Arc<AtomicBool>) {
+    let (seen, seen_rx) = channel();
     let may_send = Arc::new(AtomicBool::new(true));
-    (Echo { seen, may_send: Arc::clone(&may_send) }, told, may_send)
+    (Echo { seen, may_send: Arc::clone(&may_send) }, seen_rx, may_send)
 }
 
 fn client(local: Ipv6Addr) -> UdpSocket {
     let socket = UdpSocket::bind((local, 0)).unwrap();
-    socket.set_read_timeout(Some(PATIENCE)).unwrap();
+    socket.set_read_timeout(Some(TIMEOUT)).unwrap();
     socket
 }
 
-/// Receives one datagram: its bytes and where it came from.
+/// Receives one datagram and returns its payload and source.
 fn receive(socket: &UdpSocket) -> (Vec<u8>, SocketAddrV6) {
     let mut buffer = [0; 65_536];
-    let (len, from) = socket.recv_from(&mut buffer).expect("an answer within the test's patience");
+    let (len, from) = socket.recv_from(&mut buffer).expect("an answer before the timeout");
     let std::net::SocketAddr::V6(from) = from else { panic!("an IPv6 socket") };
     (buffer[..len].to_vec(), from)
 }
 
 fn wait_until(what: &str, mut condition: impl FnMut() -> bool) {
     let pause = Duration::from_millis(5);
-    for _ in 0..PATIENCE.as_millis() / pause.as_millis() {
+    for _ in 0..TIMEOUT.as_millis() / pause.as_millis() {
         if condition() {
             return;
         }
         std::thread::sleep(pause);
     }
-    panic!("never came true: {what}");
+    panic!("timed out waiting until {what}");
 }

@@ -1,5 +1,5 @@
-//! The packet thread with more in its socket than it can handle at once, over loopback. At most 500 datagrams wait,
-//! since these fit into the receive buffer that an unprivileged process gets.
+//! The packet thread with a socket backlog, over loopback. Tests queue at most 500 datagrams, to fit an unprivileged
+//! receive buffer.
 
 use std::collections::BTreeSet;
 
@@ -10,7 +10,7 @@ use crate::engine::admission::{Class, class_of};
 /// Records what it handles, by round. After the first datagram it waits until the test opens the gate.
 struct Recorder {
     gate: Receiver<()>,
-    held: bool,
+    gated: bool,
     round: Vec<Vec<u8>>,
     rounds: Sender<Vec<Vec<u8>>>,
 }
@@ -20,14 +20,14 @@ impl PacketHandler for Recorder {
         self.round.push(packet.bytes.to_vec());
     }
 
-    fn turn(&mut self, _: LocalTime, _: &mut Outbox) {
+    fn tick(&mut self, _: LocalTime, _: &mut Outbox) {
         if !self.round.is_empty() {
             // The test may have ended.
             let _ = self.rounds.send(std::mem::take(&mut self.round));
         }
-        if std::mem::take(&mut self.held) {
+        if std::mem::take(&mut self.gated) {
             // Meanwhile the socket fills up.
-            self.gate.recv_timeout(PATIENCE).expect("the test opens the gate");
+            self.gate.recv_timeout(TIMEOUT).expect("the test opens the gate");
         }
     }
 
@@ -40,36 +40,36 @@ impl PacketHandler for Recorder {
     }
 }
 
-/// A message of a type, numbered by its transaction id.
+/// A message with `number` as its transaction ID.
 fn message(kind: u8, number: u32) -> Vec<u8> {
     let [_, a, b, c] = number.to_be_bytes();
     vec![kind, a, b, c]
 }
 
-/// Lets datagrams wait in the socket until all are sent. Returns what was handled, round by round.
-fn handled(admission: bool, datagrams: &[Vec<u8>]) -> (Vec<Vec<Vec<u8>>>, PacketCounts) {
-    let ((open, gate), (rounds, taken)) = (channel(), channel());
-    let handler = Recorder { gate, held: true, round: Vec::new(), rounds };
+/// Queues all datagrams in the socket, then returns them grouped by the round that handled them.
+fn run_backlog(admission: bool, datagrams: &[Vec<u8>]) -> (Vec<Vec<Vec<u8>>>, PacketCounts) {
+    let ((open, gate), (rounds, rounds_rx)) = (channel(), channel());
+    let handler = Recorder { gate, gated: true, round: Vec::new(), rounds };
     let socket = Arc::new(ServerSocket::open(&loopback_any_port()).unwrap());
     let table = Arc::new(InterfaceTable::new(Vec::new()).unwrap());
     let waker = Waker::new().unwrap();
     let admission = admission.then(|| ([7; 16], Bounds::default()));
     let server = serve_with(socket, table, waker, handler, admission);
     let client = client(Ipv6Addr::LOCALHOST);
-    // The turn after the first datagram waits for the gate.
+    // The tick after the first datagram blocks on the gate.
     client.send_to(b"first", server.address).unwrap();
-    assert_eq!(taken.recv_timeout(PATIENCE).unwrap(), [b"first".to_vec()]);
+    assert_eq!(rounds_rx.recv_timeout(TIMEOUT).unwrap(), [b"first".to_vec()]);
     datagrams
         .iter()
         .for_each(|bytes| assert_eq!(client.send_to(bytes, server.address).unwrap(), bytes.len()));
     open.send(()).unwrap();
     let sent = datagrams.len() as u64 + 1;
-    wait_until("each datagram is handled, or its newer copy is", || {
+    wait_until("each datagram is handled, or superseded", || {
         let counts = server.stats.counts();
         counts.datagrams_handled + counts.datagrams_superseded == sent
     });
     server.thread.stop().unwrap();
-    (taken.try_iter().collect(), server.stats.counts())
+    (rounds_rx.try_iter().collect(), server.stats.counts())
 }
 
 /// Solicits, then as many Requests, then as many Renews.
@@ -79,10 +79,10 @@ fn three_classes(each: u32) -> Vec<Vec<u8>> {
 }
 
 #[test]
-fn sec_01_overload_what_waits_in_the_socket_is_handled_by_rank_in_bounded_rounds() {
+fn sec_01_overload_backlog_is_handled_by_priority_in_bounded_rounds() {
     const EACH: u32 = 150;
     let datagrams = three_classes(EACH);
-    let (rounds, counts) = handled(true, &datagrams);
+    let (rounds, counts) = run_backlog(true, &datagrams);
     let all: Vec<Vec<u8>> = rounds.concat();
     assert_eq!(all.iter().collect::<BTreeSet<_>>(), datagrams.iter().collect(), "each once, none lost");
     // Renews were sent last, behind 300 others, and all are received before any is handled. Except for the sixteenth
@@ -106,9 +106,9 @@ fn sec_01_overload_what_waits_in_the_socket_is_handled_by_rank_in_bounded_rounds
 }
 
 #[test]
-fn sec_01_overload_without_admission_the_order_is_that_of_arrival() {
+fn sec_01_overload_without_admission_keeps_arrival_order() {
     let datagrams = three_classes(100);
-    let (rounds, counts) = handled(false, &datagrams);
+    let (rounds, counts) = run_backlog(false, &datagrams);
     assert_eq!(rounds.concat(), datagrams);
     assert_eq!(counts.datagrams_queued, 0);
 }
@@ -118,17 +118,17 @@ fn sec_01_overload_copies_of_one_message_are_handled_once() {
     let mut datagrams = three_classes(80);
     let distinct = datagrams.len();
     datagrams.extend(three_classes(80));
-    let (rounds, counts) = handled(true, &datagrams);
+    let (rounds, counts) = run_backlog(true, &datagrams);
     let all = rounds.concat();
     assert_eq!(all.iter().collect::<BTreeSet<_>>().len(), distinct);
-    // All are received before any is handled: a round takes more than were sent.
+    // One round receives everything before any of it is handled.
     assert_eq!((all.len(), counts.datagrams_superseded), (distinct, distinct as u64));
 }
 
 #[test]
 fn a_few_datagrams_are_handled_without_the_queue() {
     let datagrams: Vec<_> = (0..40).map(|number| message(msg::SOLICIT, number)).collect();
-    let (rounds, counts) = handled(true, &datagrams);
+    let (rounds, counts) = run_backlog(true, &datagrams);
     assert_eq!(rounds.concat(), datagrams);
     assert_eq!(counts.datagrams_queued, 0);
 }

@@ -1,22 +1,22 @@
-//! Replies that other threads send, over loopback.
+//! Sending on worker threads, over loopback.
 
 use std::collections::BTreeSet;
 
 use super::super::clock::{self, ClockPair};
 use super::*;
 
-/// More than one round takes, and few enough for the receive buffer that an unprivileged process gets.
+/// More than one round, but small enough for an unprivileged receive buffer.
 const COUNT: u16 = 400;
 
-/// Echoes, with this limit for sending.
-struct Limited(Echo, SendLimit);
+/// An echo handler with a fixed send limit.
+struct LimitedEcho(Echo, SendLimit);
 
-impl PacketHandler for Limited {
+impl PacketHandler for LimitedEcho {
     fn handle(&mut self, now: LocalTime, packet: &Received<'_>, out: &mut Outbox) {
         self.0.handle(now, packet, out);
     }
 
-    fn turn(&mut self, _: LocalTime, _: &mut Outbox) {}
+    fn tick(&mut self, _: LocalTime, _: &mut Outbox) {}
 
     fn send_limit(&self) -> SendLimit {
         self.1
@@ -27,8 +27,8 @@ impl PacketHandler for Limited {
     }
 }
 
-/// Fills a socket before its thread starts, and stops the thread once it has handled all. Returns the client, and what was counted.
-fn rush(limit: SendLimit) -> (UdpSocket, PacketCounts) {
+/// Fills the socket, then runs the packet thread until everything is handled. Returns the client and the counters.
+fn run_burst(limit: SendLimit) -> (UdpSocket, PacketCounts) {
     let socket = Arc::new(ServerSocket::open(&loopback_any_port()).unwrap());
     let client = client(Ipv6Addr::LOCALHOST);
     socket2::SockRef::from(&client).set_recv_buffer_size(1 << 20).unwrap();
@@ -36,7 +36,7 @@ fn rush(limit: SendLimit) -> (UdpSocket, PacketCounts) {
         client.send_to(&number.to_be_bytes(), socket.local_addr()).unwrap();
     }
     let interfaces = Arc::new(InterfaceTable::new(Vec::new()).unwrap());
-    let server = serve_with(socket, interfaces, Waker::new().unwrap(), Limited(echo().0, limit), None);
+    let server = serve_with(socket, interfaces, Waker::new().unwrap(), LimitedEcho(echo().0, limit), None);
     wait_until("all are handled", || server.stats.counts().datagrams_handled == u64::from(COUNT));
     server.thread.stop().unwrap();
     let counts = server.stats.counts();
@@ -45,28 +45,29 @@ fn rush(limit: SendLimit) -> (UdpSocket, PacketCounts) {
 }
 
 #[test]
-fn in_an_overload_other_threads_send_and_each_reply_leaves_once_before_the_stop() {
-    let (client, counts) = rush(SendLimit { before: LocalTime::NEVER, clocks: Some(ClockPair::sample()) });
+fn workers_send_each_reply_once_before_stop() {
+    let (client, counts) =
+        run_burst(SendLimit { before: LocalTime::NEVER, clocks: Some(ClockPair::sample()) });
     assert_eq!(counts.replies_sent, u64::from(COUNT));
     let answered: BTreeSet<_> = (0..COUNT).map(|_| receive(&client).0).collect();
     assert_eq!(answered, (0..COUNT).map(|number| number.to_be_bytes().to_vec()).collect());
 }
 
 #[test]
-fn r4_no_thread_sends_after_the_limit_or_after_a_pause_of_the_machine() {
+fn r4_no_thread_sends_after_deadline_or_machine_pause() {
     let now = ClockPair::sample();
     let before_a_pause = ClockPair { wall: now.wall - Duration::from_secs(5), ..now };
     for limit in [
         SendLimit { before: clock::now(), clocks: Some(now) },
         SendLimit { before: LocalTime::NEVER, clocks: Some(before_a_pause) },
     ] {
-        let (_, counts) = rush(limit);
+        let (_, counts) = run_burst(limit);
         assert_eq!((counts.replies_sent, counts.replies_withheld), (0, u64::from(COUNT)), "{limit:?}");
     }
 }
 
 #[test]
-fn without_an_overload_the_packet_thread_sends_by_itself() {
+fn packet_thread_sends_inline_without_backlog() {
     let (handler, _seen, _) = echo();
     let server = serve(&loopback_any_port(), handler);
     let client = client(Ipv6Addr::LOCALHOST);

@@ -1,13 +1,11 @@
-//! The local status socket: it shows the state of a frontend that has lost its store.
+//! The local status socket, which works even when the store is unreachable.
 //!
-//! Owns a Unix stream socket that only the user who runs the process can open (mode 0600), and the protocol on it.
-//! Changes nothing, and does not ask the packet thread: it answers with the last budget that this thread published,
-//! which is at most a second old. In: one line, `budget`. Out: one line of JSON, an [`Answer`]; then the connection is
-//! closed.
+//! It is a read-only Unix stream socket with mode 0600. The client sends the line `budget` and receives an
+//! [`StatusResponse`] as one line of JSON, after which the connection closes. The data is the packet thread's last
+//! published budget, at most one second old.
 //!
-//! Invariants: at most eight connections are open, each for at most two seconds, and at most 64 octets of each are
-//! kept. Others wait in the kernel's bounded queue. A file that is not a socket, or a socket on which somebody
-//! answers, is never removed.
+//! Invariants: at most eight connections are open, each for at most two seconds and with at most 64 request bytes.
+//! Others wait in the listen backlog. A non-socket file, or a socket with a listener, is never removed.
 
 mod bind;
 mod serve;
@@ -18,11 +16,11 @@ mod tests;
 
 pub use bind::StatusSocketError;
 pub(super) use bind::{SocketFile, open};
-pub(super) use serve::{Published, serve};
-pub use view::{Answer, BudgetView, KnownView, PoolView, StoreView};
+pub(super) use serve::{LatestBudget, serve};
+pub use view::{BudgetView, KnownLeasesView, PoolView, StatusResponse, StoreView};
 
-/// The version of requests and answers. New fields may be added without a new version.
+/// The protocol version. Adding fields does not change it.
 pub const VERSION: u32 = 1;
 
-/// The request for the survival budget, without its line end.
+/// The request for the survival budget, without its newline.
 pub const BUDGET_REQUEST: &str = "budget";

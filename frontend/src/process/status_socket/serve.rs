@@ -1,4 +1,4 @@
-//! Takes connections on the status socket and answers each within limits.
+//! The status socket's accept loop and request handling.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,51 +8,50 @@ use tokio::net::{UnixListener, UnixStream};
 use tokio::sync::{Semaphore, watch};
 
 use super::BUDGET_REQUEST;
-use super::view::{Answer, BudgetView};
+use super::view::{BudgetView, StatusResponse};
 use crate::engine::budget::SurvivalBudget;
 use crate::io::clock;
 
-/// How many connections are open at once.
+/// Maximum concurrent connections.
 pub(super) const CONNECTIONS_MAX: usize = 8;
-/// How long one connection may take for its request and its answer.
-pub(super) const ANSWER_WITHIN: Duration = Duration::from_secs(2);
-/// Octets of a request that are read, its line end included.
+/// Covers both the request and the response.
+pub(super) const CONNECTION_TIMEOUT: Duration = Duration::from_secs(2);
+/// Maximum request size in bytes, including the newline.
 pub(super) const REQUEST_MAX: usize = 64;
-/// Pause after the kernel refused a connection. If the process has no descriptors left, this loop must not run without
-/// a pause.
-const AFTER_REFUSAL: Duration = Duration::from_millis(100);
+/// The delay after a failed accept, to avoid a busy loop when out of file descriptors.
+const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// The last budget that the packet thread published; `None` before the first.
-pub(in crate::process) type Published = Option<Arc<SurvivalBudget>>;
+pub(in crate::process) type LatestBudget = Option<Arc<SurvivalBudget>>;
 
-/// Serves for as long as the runtime runs.
-pub(in crate::process) async fn serve(listener: UnixListener, published: watch::Receiver<Published>) {
-    let places = Arc::new(Semaphore::new(CONNECTIONS_MAX));
+/// Serves until the runtime shuts down.
+pub(in crate::process) async fn serve(listener: UnixListener, published: watch::Receiver<LatestBudget>) {
+    let permits = Arc::new(Semaphore::new(CONNECTIONS_MAX));
     loop {
         // The semaphore is never closed.
-        let Ok(place) = Arc::clone(&places).acquire_owned().await else { return };
+        let Ok(permit) = Arc::clone(&permits).acquire_owned().await else { return };
         match listener.accept().await {
             Ok((stream, _)) => {
                 let published = published.borrow().clone();
                 tokio::spawn(async move {
-                    // If the caller does not read the answer in time, there is nobody to tell.
-                    let _ = tokio::time::timeout(ANSWER_WITHIN, answer(stream, published)).await;
-                    drop(place);
+                    // Errors and timeouts affect only this caller.
+                    let _ = tokio::time::timeout(CONNECTION_TIMEOUT, answer(stream, published)).await;
+                    drop(permit);
                 });
             }
             Err(error) => {
                 tracing::debug!(%error, "failed to accept a connection on the status socket");
-                tokio::time::sleep(AFTER_REFUSAL).await;
+                tokio::time::sleep(ACCEPT_RETRY_DELAY).await;
             }
         }
     }
 }
 
-async fn answer(mut stream: UnixStream, published: Published) -> std::io::Result<()> {
+async fn answer(mut stream: UnixStream, published: LatestBudget) -> std::io::Result<()> {
     let mut request = [0; REQUEST_MAX];
     let mut len = 0;
     let line = loop {
-        if let Some(end) = request[..len].iter().position(|octet| *octet == b'\n') {
+        if let Some(end) = request[..len].iter().position(|byte| *byte == b'\n') {
             break request[..end].trim_ascii();
         }
         let read = if len < REQUEST_MAX { stream.read(&mut request[len..]).await? } else { 0 };
@@ -63,13 +62,13 @@ async fn answer(mut stream: UnixStream, published: Published) -> std::io::Result
         len += read;
     };
     let answer = match published {
-        _ if line != BUDGET_REQUEST.as_bytes() => {
-            Answer::error(format!("invalid request: expected `{BUDGET_REQUEST}` followed by a newline"))
-        }
-        None => Answer::error("this frontend is still starting; try again".to_owned()),
+        _ if line != BUDGET_REQUEST.as_bytes() => StatusResponse::error(format!(
+            "invalid request: expected `{BUDGET_REQUEST}` followed by a newline"
+        )),
+        None => StatusResponse::error("this frontend is still starting; try again".to_owned()),
         Some(budget) => {
             let age = clock::now().saturating_since(budget.as_of);
-            Answer::budget(BudgetView::of(&budget, age))
+            StatusResponse::budget(BudgetView::new(&budget, age))
         }
     };
     let mut text = serde_json::to_vec(&answer)?;

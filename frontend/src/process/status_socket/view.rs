@@ -1,25 +1,23 @@
-//! The answers of the status socket as data. Field names are stable, and the program at the other end uses the same
-//! types to read them.
+//! Response types of the status socket, shared with its client. Field names are stable.
 //!
-//! Times are whole milliseconds, as they were `age_ms` ago. `null` stands for a time without end.
+//! Durations are in milliseconds, as of `age_ms` ago. `null` means unlimited.
 
 use std::time::Duration;
 
-use leasehold_proto::words::IaKind;
+use leasehold_proto::types::IaKind;
 use serde::{Deserialize, Serialize};
 
 use super::VERSION;
-use crate::engine::budget::{PoolBudget, StoreReach, SurvivalBudget};
+use crate::engine::budget::{PoolBudget, StoreReachability, SurvivalBudget};
 
-/// One answer: a budget, or why there is none.
+/// A response: either a budget or an error.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Answer {
-    /// The version of the protocol, [`VERSION`] here.
+pub struct StatusResponse {
+    /// The protocol version; this build sends [`VERSION`].
     pub version: u32,
-    /// The budget that was asked for.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub budget: Option<BudgetView>,
-    /// Why there is no budget, as text.
+    /// Why no budget is available.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
 }
@@ -29,15 +27,14 @@ pub struct Answer {
 pub struct BudgetView {
     /// The frontend's name.
     pub frontend: String,
-    /// How long ago it was made.
+    /// Time since the budget was computed.
     pub age_ms: u64,
-    /// Whether the store is in reach.
     pub store: StoreView,
     /// A summary in a sentence or two.
     pub summary: String,
     /// A newer process with this frontend's name exists, so this one serves no new clients.
     pub superseded: bool,
-    /// The frontend is stopping cleanly, and serves nobody.
+    /// The frontend is shutting down cleanly and serves no clients.
     pub stopping: bool,
     /// The frontend is drained: its partners serve its clients.
     #[serde(default)]
@@ -47,21 +44,19 @@ pub struct BudgetView {
     pub warnings: Vec<String>,
     /// Promised leases that the store has not acknowledged.
     pub untold_leases: u64,
-    /// The budget of each pool.
     pub pools: Vec<PoolView>,
 }
 
-/// Whether the store is in reach.
+/// The state of the connection to the store.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StoreView {
-    /// Whether the store's leader has the session.
+    /// Whether the session is connected to the leader.
     pub in_reach: bool,
-    /// Whether a leader had the session before; true while the store is in reach.
+    /// Whether the session has ever been connected.
     pub was_reached: bool,
-    /// For how long no leader has had the session; `null` while the store is in reach.
+    /// How long the store has been unreachable; `null` while connected.
     pub out_of_reach_ms: Option<u64>,
-    /// What went wrong recently at each store node; `null` while the store is in reach, and before the first node was
-    /// asked.
+    /// The latest error for each store node; `null` while connected and before the first attempt.
     #[serde(default)]
     pub problem: Option<String>,
 }
@@ -69,47 +64,45 @@ pub struct StoreView {
 /// The budget of one pool.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PoolView {
-    /// Its name.
     pub name: String,
     /// The link's name.
     pub link: String,
     /// `addresses` or `prefixes`.
     pub kind: String,
-    /// Length of what is leased, in bits: 128 for addresses.
+    /// Prefix length of a lease: 128 for addresses.
     pub length_bits: u8,
     /// Addresses or prefixes in the ranges granted to this session.
     pub slots_owned: u64,
     /// How many of these are free.
     pub slots_free: u64,
-    /// New leases that can be given now without the store.
+    /// New leases that can be assigned without the store.
     pub new_leases: u64,
-    /// New leases given in the time `of_late_ms`.
+    /// New leases assigned in the last `of_late_ms`.
     pub new_leases_of_late: u64,
-    /// The time over which `new_leases_of_late` counts: at most ten minutes.
+    /// The window for `new_leases_of_late`: at most ten minutes.
     pub of_late_ms: u64,
-    /// How long new clients can be served at this pace; `null` if the pace sets no end.
+    /// How long new clients can be served at this rate; `null` = indefinitely.
     pub lasts_ms: Option<u64>,
-    /// How long this frontend may give and extend leases without the store; `null` = unlimited.
+    /// How long this frontend may assign and extend leases without the store; `null` = unlimited.
     pub autonomy_ms: Option<u64>,
     /// How much of this time is left; `null` = unlimited.
     pub autonomy_left_ms: Option<u64>,
-    /// How far past the acknowledged time a lease may be extended until then, in seconds; `null` = without limit.
+    /// How far past its acknowledged time a lease may be extended while autonomy lasts; `null` = unlimited.
     pub mclt_secs: Option<u32>,
     /// Known leases; `null` before they were first counted.
-    pub known: Option<KnownView>,
+    pub known: Option<KnownLeasesView>,
 }
 
-/// The known leases of a pool, whoever gave them.
+/// The known leases of a pool, assigned by any frontend.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct KnownView {
-    /// How many are active.
+pub struct KnownLeasesView {
     pub active: u64,
-    /// Time until the latest acknowledged end of a lease. This is the most that a client can get past autonomy; `null`
-    /// = for ever.
+    /// Time until the latest acknowledged lease expiry, which is the most a client can get once autonomy has run out;
+    /// `null` = unlimited.
     pub acknowledged_left_ms: Option<u64>,
 }
 
-impl Answer {
+impl StatusResponse {
     pub(super) fn budget(budget: BudgetView) -> Self {
         Self { version: VERSION, budget: Some(budget), error: None }
     }
@@ -120,29 +113,32 @@ impl Answer {
 }
 
 impl BudgetView {
-    pub(super) fn of(budget: &SurvivalBudget, age: Duration) -> Self {
+    pub(super) fn new(budget: &SurvivalBudget, age: Duration) -> Self {
         Self {
             frontend: budget.frontend.to_string(),
-            age_ms: whole_ms(age),
+            age_ms: saturating_ms(age),
             store: StoreView {
-                in_reach: budget.store == StoreReach::InReach,
-                was_reached: !matches!(budget.store, StoreReach::OutOfReach { was_reached: false, .. }),
-                out_of_reach_ms: budget.out_of_reach_for().map(whole_ms),
+                in_reach: budget.store == StoreReachability::Reachable,
+                was_reached: !matches!(
+                    budget.store,
+                    StoreReachability::Unreachable { was_reached: false, .. }
+                ),
+                out_of_reach_ms: budget.unreachable_for().map(saturating_ms),
                 problem: budget.store_problem.clone(),
             },
-            summary: budget.sentence(),
+            summary: budget.summary(),
             superseded: budget.is_superseded,
             stopping: budget.is_stopping,
             drained: budget.is_draining,
             warnings: budget.warnings.clone(),
-            untold_leases: budget.untold_leases,
-            pools: budget.pools.iter().map(PoolView::of).collect(),
+            untold_leases: budget.unreported_leases,
+            pools: budget.pools.iter().map(PoolView::new).collect(),
         }
     }
 }
 
 impl PoolView {
-    fn of(pool: &PoolBudget) -> Self {
+    fn new(pool: &PoolBudget) -> Self {
         Self {
             name: pool.name.clone(),
             link: pool.link.clone(),
@@ -155,24 +151,24 @@ impl PoolView {
             slots_owned: pool.slots_owned,
             slots_free: pool.slots_free,
             new_leases: pool.new_leases,
-            new_leases_of_late: pool.pace.leases,
-            of_late_ms: whole_ms(pool.pace.over),
-            lasts_ms: ending_ms(pool.lasts()),
-            autonomy_ms: ending_ms(pool.autonomy),
-            autonomy_left_ms: ending_ms(pool.autonomy_left),
+            new_leases_of_late: pool.rate.leases,
+            of_late_ms: saturating_ms(pool.rate.period),
+            lasts_ms: finite_ms(pool.time_left()),
+            autonomy_ms: finite_ms(pool.autonomy),
+            autonomy_left_ms: finite_ms(pool.autonomy_left),
             mclt_secs: pool.mclt.finite_secs(),
-            known: pool.known.map(|known| KnownView {
+            known: pool.known.map(|known| KnownLeasesView {
                 active: known.active,
-                acknowledged_left_ms: ending_ms(known.acknowledged_left),
+                acknowledged_left_ms: finite_ms(known.acknowledged_left),
             }),
         }
     }
 }
 
-fn whole_ms(span: Duration) -> u64 {
-    u64::try_from(span.as_millis()).unwrap_or(u64::MAX)
+fn saturating_ms(duration: Duration) -> u64 {
+    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 
-fn ending_ms(span: Duration) -> Option<u64> {
-    (span != Duration::MAX).then(|| whole_ms(span))
+fn finite_ms(duration: Duration) -> Option<u64> {
+    (duration != Duration::MAX).then(|| saturating_ms(duration))
 }

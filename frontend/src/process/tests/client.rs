@@ -1,5 +1,5 @@
-//! A DHCPv6 client behind a relay on loopback. The relay asks for answers at its own port (option 135), since a test
-//! may not use port 547. Source: RFC 8357.
+//! A DHCPv6 client behind a relay on loopback. Tests cannot bind port 547, so the relay sends the Relay Source Port
+//! option (135, RFC 8357).
 
 use std::net::{Ipv6Addr, SocketAddrV6};
 use std::time::Duration;
@@ -8,7 +8,7 @@ use tokio::net::UdpSocket;
 
 use crate::codec::reply::{ServerMessage, ServerMessageKind, unwrap_relay_reply};
 use crate::codec::wire::{msg, opt};
-use crate::session::tests::soon;
+use crate::session::tests::with_timeout;
 
 /// One client and its relay.
 pub(super) struct Client {
@@ -16,9 +16,9 @@ pub(super) struct Client {
     duid: [u8; 10],
 }
 
-/// What a client reads.
+/// A decoded Advertise or Reply.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Answer {
+pub(super) struct Response {
     pub(super) kind: ServerMessageKind,
     pub(super) server_id: Vec<u8>,
     pub(super) address: Ipv6Addr,
@@ -26,35 +26,35 @@ pub(super) struct Answer {
 }
 
 impl Client {
-    pub(super) async fn of(server: SocketAddrV6, number: u8) -> Self {
+    pub(super) async fn new(server: SocketAddrV6, number: u8) -> Self {
         let socket = UdpSocket::bind((Ipv6Addr::LOCALHOST, 0)).await.unwrap();
         socket.connect(server).await.unwrap();
         Self { socket, duid: [0, 3, 0, 1, 2, 0, 0, 0, 0, number] }
     }
 
-    pub(super) async fn solicit(&self) -> Answer {
+    pub(super) async fn solicit(&self) -> Response {
         self.send(msg::SOLICIT, None).await;
         self.answer().await
     }
 
-    pub(super) async fn request(&self, offer: &Answer) -> Answer {
+    pub(super) async fn request(&self, offer: &Response) -> Response {
         self.send(msg::REQUEST, Some(offer)).await;
         self.answer().await
     }
 
-    pub(super) async fn renew(&self, lease: &Answer) -> Answer {
+    pub(super) async fn renew(&self, lease: &Response) -> Response {
         self.send(msg::RENEW, Some(lease)).await;
         self.answer().await
     }
 
-    /// Sends a Solicit again and again until it is answered.
-    pub(super) async fn solicit_until_answered(&self) -> Answer {
-        soon("an answer to a Solicit", async {
+    /// Retransmits a Solicit until it is answered.
+    pub(super) async fn solicit_until_answered(&self) -> Response {
+        with_timeout("an answer to a Solicit", async {
             loop {
                 self.send(msg::SOLICIT, None).await;
-                // If nobody listens at the other end, reading fails. That counts as no answer.
-                let waited = tokio::time::timeout(Duration::from_millis(100), self.read()).await;
-                if let Ok(Some(answer)) = waited {
+                // The read fails if nothing is listening yet. Treat that as no response.
+                let result = tokio::time::timeout(Duration::from_millis(100), self.read()).await;
+                if let Ok(Some(answer)) = result {
                     return answer;
                 }
             }
@@ -62,16 +62,16 @@ impl Client {
         .await
     }
 
-    pub(super) async fn send(&self, kind: u8, about: Option<&Answer>) {
+    pub(super) async fn send(&self, kind: u8, previous: Option<&Response>) {
         let mut inner = vec![kind, 1, 2, 3];
         option(&mut inner, opt::CLIENT_ID, &self.duid);
-        if let Some(about) = about {
-            option(&mut inner, opt::SERVER_ID, &about.server_id);
+        if let Some(previous) = previous {
+            option(&mut inner, opt::SERVER_ID, &previous.server_id);
         }
         option(&mut inner, opt::ELAPSED_TIME, &[0, 0]);
         let mut ia = vec![0, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0, 0];
-        if let Some(about) = about {
-            let lease = [about.address.octets().as_slice(), &[0; 8]].concat();
+        if let Some(previous) = previous {
+            let lease = [previous.address.octets().as_slice(), &[0; 8]].concat();
             option(&mut ia, opt::IA_ADDR, &lease);
         }
         option(&mut inner, opt::IA_NA, &ia);
@@ -83,17 +83,17 @@ impl Client {
         let _ = self.socket.send(&outer).await;
     }
 
-    async fn answer(&self) -> Answer {
-        soon("an answer", self.read()).await.expect("a readable answer")
+    async fn answer(&self) -> Response {
+        with_timeout("an answer", self.read()).await.expect("a readable answer")
     }
 
-    async fn read(&self) -> Option<Answer> {
+    async fn read(&self) -> Option<Response> {
         let mut buffer = [0; 2048];
         let len = self.socket.recv(&mut buffer).await.ok()?;
         let relay = unwrap_relay_reply(&buffer[..len]).unwrap();
         let message = ServerMessage::decode(relay.payload).unwrap();
         let lease = message.ias.first().and_then(|ia| ia.leases().next()).expect("an IA with an address");
-        Some(Answer {
+        Some(Response {
             kind: message.kind,
             server_id: message.server_id.unwrap().to_vec(),
             address: Ipv6Addr::from_bits(lease.bits),

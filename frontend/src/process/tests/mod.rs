@@ -1,9 +1,8 @@
-//! Whole frontends over loopback, with the real engine, against a scripted store. Tests wait for conditions, up to a
-//! limit.
+//! Tests of a complete frontend on loopback, with the real engine and a scripted store.
 
 mod client;
 mod serving;
-mod starting;
+mod startup;
 pub(in crate::process) mod store;
 mod survival;
 
@@ -11,10 +10,10 @@ use std::net::{Ipv6Addr, SocketAddrV6};
 use std::time::Duration;
 
 use leasehold_proto::tls::Security;
-use leasehold_proto::words::FrontendId;
+use leasehold_proto::types::FrontendId;
 
-use super::{FrontendConfig, FrontendProcess, FrontendStatus, LockFile, Overload, Running};
-use crate::session::tests::PATIENCE;
+use super::{FrontendConfig, FrontendHandle, FrontendProcess, FrontendStatus, LockFile, Overload};
+use crate::session::tests::TIMEOUT;
 
 fn config(stores: &[&str]) -> FrontendConfig {
     let stores = stores.iter().map(|address| (*address).to_owned());
@@ -33,15 +32,19 @@ fn config(stores: &[&str]) -> FrontendConfig {
     }
 }
 
-fn start(store: &str) -> Running {
+fn start(store: &str) -> FrontendHandle {
     FrontendProcess::start(config(&[store])).unwrap()
 }
 
 /// Waits until the frontend's status meets the condition.
-async fn until(what: &str, running: &Running, condition: impl Fn(&FrontendStatus) -> bool) -> FrontendStatus {
+async fn until(
+    what: &str,
+    running: &FrontendHandle,
+    condition: impl Fn(&FrontendStatus) -> bool,
+) -> FrontendStatus {
     let pause = Duration::from_millis(10);
     let mut last = None;
-    for _ in 0..PATIENCE.as_millis() / pause.as_millis() {
+    for _ in 0..TIMEOUT.as_millis() / pause.as_millis() {
         let status = running.status().expect("the packet thread runs");
         if condition(&status) {
             return status;
@@ -49,11 +52,11 @@ async fn until(what: &str, running: &Running, condition: impl Fn(&FrontendStatus
         last = Some(status);
         tokio::time::sleep(pause).await;
     }
-    panic!("never came true: {what}; last seen: {last:?}");
+    panic!("timed out waiting for: {what}; last seen: {last:?}");
 }
 
-/// Waits until the frontend may lease on its own.
-async fn until_serving(running: &Running) {
+/// Waits until the frontend can assign leases.
+async fn until_serving(running: &FrontendHandle) {
     until("the frontend may lease", running, |status| {
         let leases = &status.engine.leases;
         leases.is_loaded && leases.pools.iter().any(|p| p.slots_free > 0 && !p.autonomy_left.is_zero())

@@ -1,4 +1,4 @@
-//! A store that takes every batch, grants what is asked for, and remembers its stream for those who come back.
+//! A scripted store that accepts every batch, grants every range request and replays its stream to resumed sessions.
 
 use std::net::Ipv6Addr;
 use std::sync::Arc;
@@ -10,32 +10,32 @@ use leasehold_proto::session::{
     StreamEntry, ToStore, Welcome,
 };
 use leasehold_proto::time::ClusterTime;
+use leasehold_proto::types::{Epoch, FrontendId, LogIndex, RangeId, UpdateSeq};
 use leasehold_proto::v1;
-use leasehold_proto::words::{Epoch, FrontendId, LogIndex, RangeId, UpdateSeq};
 use tokio::sync::{Mutex, mpsc};
 use tokio::task::JoinHandle;
 
 use crate::session::tests::fake_store::{Call, FakeStore};
-use crate::session::tests::soon;
+use crate::session::tests::with_timeout;
 
-/// The first session of a store that was started by [`Script::start`].
+/// The epoch of the first session after [`ScriptedStore::start`].
 pub(super) const FIRST_EPOCH: Epoch = Epoch(101);
 
-/// A running script. Dropping it ends the store as a crash would.
-pub(super) struct Script {
+/// A running store. Dropping it simulates a crash.
+pub(super) struct ScriptedStore {
     pub(super) address: String,
-    /// If a test clears it, the answers to batches do not extend the session.
+    /// Whether batch outcomes extend the session.
     pub(super) extends: Arc<AtomicBool>,
-    heard: mpsc::UnboundedReceiver<ToStore>,
-    say: mpsc::UnboundedSender<Act>,
+    received: mpsc::UnboundedReceiver<ToStore>,
+    emit: mpsc::UnboundedSender<Command>,
     ledger: Arc<Mutex<Ledger>>,
     task: JoinHandle<()>,
 }
 
-/// What a test makes the store do.
-enum Act {
-    Say(StoreEvent),
-    HangUp,
+/// A command from the test to the store task.
+enum Command {
+    Emit(StoreEvent),
+    Disconnect,
 }
 
 /// The state of the store, which outlives connections.
@@ -43,50 +43,50 @@ pub(super) struct Ledger {
     epoch: Epoch,
     applied: UpdateSeq,
     index: LogIndex,
-    next_slice: u64,
+    next_range_index: u64,
     history: Vec<StreamEntry>,
     extends: Arc<AtomicBool>,
 }
 
-impl Script {
+impl ScriptedStore {
     pub(super) async fn start() -> Self {
         Self::start_on(FakeStore::start().await, FIRST_EPOCH.0)
     }
 
-    /// A store that knows no session. The first one that it opens has this epoch.
+    /// Starts an empty store whose first session gets `first_epoch`.
     pub(super) fn start_on(store: FakeStore, first_epoch: u64) -> Self {
         let ledger = Ledger {
             epoch: Epoch(first_epoch - 1),
             applied: UpdateSeq(0),
             index: LogIndex(10),
-            next_slice: 0,
+            next_range_index: 0,
             history: Vec::new(),
             extends: Arc::new(AtomicBool::new(true)),
         };
         Self::start_with(store, ledger)
     }
 
-    /// A store that knows what another one knew.
+    /// Starts a store with existing state.
     pub(super) fn start_with(mut store: FakeStore, ledger: Ledger) -> Self {
-        let (tell, heard) = mpsc::unbounded_channel();
-        let (say, mut to_say) = mpsc::unbounded_channel();
+        let (received_tx, received) = mpsc::unbounded_channel();
+        let (emit, mut commands) = mpsc::unbounded_channel();
         let (address, extends) = (store.address.clone(), Arc::clone(&ledger.extends));
         let ledger = Arc::new(Mutex::new(ledger));
-        let kept = Arc::clone(&ledger);
+        let shared = Arc::clone(&ledger);
         let task = tokio::spawn(async move {
             while let Some(call) = store.next_call().await {
-                kept.lock().await.serve(call, &tell, &mut to_say).await;
+                shared.lock().await.serve(call, &received_tx, &mut commands).await;
             }
         });
-        Self { address, extends, heard, say, ledger, task }
+        Self { address, extends, received, emit, ledger, task }
     }
 
-    /// Ends the store as a crash would. Returns what was on its disk.
+    /// Simulates a crash and returns the persistent state.
     pub(super) async fn crash(self) -> Ledger {
         let ledger = Arc::clone(&self.ledger);
         drop(self);
-        // The task lets go of it when it has ended.
-        let free = soon("the end of the script", async {
+        // Wait for the aborted task to drop its reference.
+        let free = with_timeout("the end of the script", async {
             loop {
                 match Arc::strong_count(&ledger) {
                     1 => break,
@@ -98,12 +98,12 @@ impl Script {
         Arc::into_inner(ledger).expect("the only holder, as just counted").into_inner()
     }
 
-    /// The next message for which `fits` returns something. Others are skipped.
-    pub(super) async fn hear<T>(&mut self, what: &str, fits: impl Fn(&ToStore) -> Option<T>) -> T {
-        soon(what, async {
+    /// Receives messages until `filter` returns `Some`.
+    pub(super) async fn wait_for<T>(&mut self, what: &str, filter: impl Fn(&ToStore) -> Option<T>) -> T {
+        with_timeout(what, async {
             loop {
-                let message = self.heard.recv().await.expect("the script runs");
-                if let Some(found) = fits(&message) {
+                let message = self.received.recv().await.expect("the script runs");
+                if let Some(found) = filter(&message) {
                     return found;
                 }
             }
@@ -111,18 +111,17 @@ impl Script {
         .await
     }
 
-    /// Puts an event into the stream.
-    pub(super) fn say(&self, event: StoreEvent) {
-        self.say.send(Act::Say(event)).unwrap();
+    /// Appends an event to the stream.
+    pub(super) fn emit(&self, event: StoreEvent) {
+        self.emit.send(Command::Emit(event)).unwrap();
     }
 
-    /// Breaks the present connection.
     pub(super) fn break_connection(&self) {
-        self.say.send(Act::HangUp).unwrap();
+        self.emit.send(Command::Disconnect).unwrap();
     }
 }
 
-impl Drop for Script {
+impl Drop for ScriptedStore {
     fn drop(&mut self) {
         self.task.abort();
     }
@@ -132,16 +131,16 @@ impl Ledger {
     async fn serve(
         &mut self,
         mut call: Call,
-        tell: &mpsc::UnboundedSender<ToStore>,
-        to_say: &mut mpsc::UnboundedReceiver<Act>,
+        received_tx: &mpsc::UnboundedSender<ToStore>,
+        commands: &mut mpsc::UnboundedReceiver<Command>,
     ) {
         loop {
             let message = tokio::select! {
-                message = call.listen() => message,
-                act = to_say.recv() => {
-                    let Some(Act::Say(event)) = act else { return };
-                    let entry = self.enter(vec![event]);
-                    call.say(FromStore::Entry(entry)).await;
+                message = call.recv_no_timeout() => message,
+                command = commands.recv() => {
+                    let Some(Command::Emit(event)) = command else { return };
+                    let entry = self.append(vec![event]);
+                    call.send(FromStore::Entry(entry)).await;
                     continue;
                 }
             };
@@ -151,21 +150,21 @@ impl Ledger {
                     if hello.resume_epoch != Epoch::NONE && hello.resume_epoch != self.epoch =>
                 {
                     let (reason, detail) = (RefusalReason::UnknownSession, "never heard of it".to_owned());
-                    call.say(FromStore::Refused(Refused { reason, detail, leader_address: None })).await;
+                    call.send(FromStore::Refused(Refused { reason, detail, leader_address: None })).await;
                 }
                 ToStore::Hello(hello) => {
                     let resumed = hello.resume_epoch == self.epoch && hello.loaded;
                     if hello.resume_epoch == Epoch::NONE {
                         self.open();
                     }
-                    call.say(self.welcome(resumed, hello.resume_index)).await;
+                    call.send(self.welcome(resumed, hello.resume_index)).await;
                     if resumed {
                         for entry in self.history.iter().filter(|e| e.index > hello.resume_index) {
-                            call.say(FromStore::Entry(entry.clone())).await;
+                            call.send(FromStore::Entry(entry.clone())).await;
                         }
                     } else {
                         let done = Some(self.index);
-                        call.say(FromStore::Load(LoadChunk {
+                        call.send(FromStore::Load(LoadChunk {
                             leases: vec![],
                             ranges: vec![],
                             registrations: vec![],
@@ -176,22 +175,22 @@ impl Ledger {
                     }
                 }
                 ToStore::Batch(batch) if batch.sequence == self.applied.next() => {
-                    let entry = self.take(batch);
-                    call.say(FromStore::Entry(entry)).await;
+                    let entry = self.apply(batch);
+                    call.send(FromStore::Entry(entry)).await;
                 }
                 ToStore::Batch(_) => {}
                 ToStore::Heartbeat(_) => {
-                    call.say(FromStore::HeartbeatAnswer { log_index: self.index, successor_ended: false })
+                    call.send(FromStore::HeartbeatAck { log_index: self.index, successor_ended: false })
                         .await;
                 }
                 ToStore::Trace(_) | ToStore::Inquire(_) | ToStore::Denied(_) => {}
                 ToStore::Lookup { link, duid } => {
                     let (link, duid) = (*link, duid.clone());
-                    call.say(FromStore::Lookup { link, duid, leases: vec![], index: self.index }).await;
+                    call.send(FromStore::Lookup { link, duid, leases: vec![], index: self.index }).await;
                 }
             }
             // The test may have stopped listening.
-            let _ = tell.send(message);
+            let _ = received_tx.send(message);
         }
     }
 
@@ -212,18 +211,18 @@ impl Ledger {
             supersedes: Epoch::NONE,
             draining: false,
             reconfigure_secret: None,
-            reconfigure_orders: 0,
+            reconfigure_commands: 0,
             hosts_follow: false,
         })
     }
 
-    fn take(&mut self, batch: &SessionBatch) -> StreamEntry {
+    fn apply(&mut self, batch: &SessionBatch) -> StreamEntry {
         self.applied = batch.sequence;
         let mut events = Vec::new();
         for request in &batch.requests {
             for _ in 0..request.ranges {
-                let range = RangeId { pool: request.pool, slice: self.next_slice };
-                self.next_slice += 1;
+                let range = RangeId { pool: request.pool, index: self.next_range_index };
+                self.next_range_index += 1;
                 let frontend = Some(FrontendId::new("fe-a").unwrap());
                 let record = RangeRecord {
                     range,
@@ -242,10 +241,10 @@ impl Ledger {
             extended: self.extends.load(Ordering::SeqCst),
             refused: vec![],
         }));
-        self.enter(events)
+        self.append(events)
     }
 
-    fn enter(&mut self, events: Vec<StoreEvent>) -> StreamEntry {
+    fn append(&mut self, events: Vec<StoreEvent>) -> StreamEntry {
         self.index = LogIndex(self.index.0 + 1);
         let entry = StreamEntry { index: self.index, events };
         self.history.push(entry.clone());
@@ -255,20 +254,20 @@ impl Ledger {
 
 /// One link, one pool of 4,096 addresses, one relationship of `fe-a` alone.
 pub(in crate::process) fn network() -> Arc<Network> {
-    let octets = |text: &str| text.parse::<Ipv6Addr>().unwrap().octets().to_vec();
+    let bytes = |text: &str| text.parse::<Ipv6Addr>().unwrap().octets().to_vec();
     let mut wire = v1::Network {
         version: 1,
         links: vec![v1::Link {
             name: "lan".to_owned(),
-            prefixes: vec![v1::Prefix { address: octets("2001:db8:1::"), length_bits: 64 }],
+            prefixes: vec![v1::Prefix { address: bytes("2001:db8:1::"), length_bits: 64 }],
             ..v1::Link::default()
         }],
         pools: vec![v1::Pool {
             name: "addresses".to_owned(),
             link: "lan".to_owned(),
             kind: v1::IaKind::Na.into(),
-            first: octets("2001:db8:1::1000"),
-            last: octets("2001:db8:1::1fff"),
+            first: bytes("2001:db8:1::1000"),
+            last: bytes("2001:db8:1::1fff"),
             length_bits: 128,
             range_bits: Some(6),
             preferred_lifetime_secs: 3000,

@@ -1,4 +1,4 @@
-//! The survival budget of a whole frontend, as its status socket tells it.
+//! Tests of the survival budget reported on a running frontend's status socket.
 
 use std::path::{Path, PathBuf};
 
@@ -7,30 +7,30 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::UnixStream;
 
 use super::client::Client;
-use super::store::Script;
+use super::store::ScriptedStore;
 use super::*;
-use crate::process::status_socket::{Answer, BudgetView};
+use crate::process::status_socket::{BudgetView, StatusResponse};
 use crate::session::tests::fake_store::FakeStore;
-use crate::session::tests::soon;
+use crate::session::tests::with_timeout;
 
 fn socket(name: &str) -> PathBuf {
     std::env::temp_dir().join(format!("leasehold-{}-{name}.sock", std::process::id()))
 }
 
-async fn ask(path: &Path) -> Option<BudgetView> {
+async fn query(path: &Path) -> Option<BudgetView> {
     let mut stream = UnixStream::connect(path).await.unwrap();
     stream.write_all(b"budget\n").await.unwrap();
     let mut answer = Vec::new();
     stream.read_to_end(&mut answer).await.unwrap();
-    serde_json::from_slice::<Answer>(&answer).unwrap().budget
+    serde_json::from_slice::<StatusResponse>(&answer).unwrap().budget
 }
 
-/// Asks until the budget meets the condition. A new one is made once a second.
-async fn budget(what: &str, path: &Path, fits: impl Fn(&BudgetView) -> bool) -> BudgetView {
-    soon(what, async {
+/// Polls until the budget meets the condition. It is recomputed once a second.
+async fn budget(what: &str, path: &Path, condition: impl Fn(&BudgetView) -> bool) -> BudgetView {
+    with_timeout(what, async {
         loop {
-            match ask(path).await {
-                Some(view) if fits(&view) => return view,
+            match query(path).await {
+                Some(view) if condition(&view) => return view,
                 _ => tokio::time::sleep(Duration::from_millis(20)).await,
             }
         }
@@ -39,16 +39,16 @@ async fn budget(what: &str, path: &Path, fits: impl Fn(&BudgetView) -> bool) -> 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 3)]
-async fn fo_904_the_socket_tells_of_the_stores_loss_of_each_new_client_and_of_its_return() {
-    let store = Script::start().await;
+async fn fo_904_socket_reports_outage_new_leases_and_recovery() {
+    let store = ScriptedStore::start().await;
     let address = store.address.clone();
     let path = socket("survival");
     let config = FrontendConfig { status_socket: Some(path.clone()), ..config(&[&address]) };
     let running = FrontendProcess::start(config).unwrap();
     until_serving(&running).await;
-    let client = Client::of(running.local_addr(), 1).await;
+    let client = Client::new(running.local_addr(), 1).await;
     let _ = client.request(&client.solicit().await).await;
-    let with_store = budget("the store in reach", &path, |view| {
+    let with_store = budget("a store connection", &path, |view| {
         let counted = |pool: &crate::process::status_socket::PoolView| {
             pool.new_leases > 0 && pool.known.as_ref().is_some()
         };
@@ -58,7 +58,7 @@ async fn fo_904_the_socket_tells_of_the_stores_loss_of_each_new_client_and_of_it
     assert_eq!(with_store.store.out_of_reach_ms, None);
 
     let ledger = store.crash().await;
-    // When the store is lost, the leases are counted again at once, which finds this one.
+    // Losing the store triggers an immediate recount, which includes this lease.
     let lost = budget("the loss", &path, |view| {
         !view.store.in_reach && view.pools[0].known.as_ref().is_some_and(|known| known.active == 1)
     })
@@ -67,7 +67,7 @@ async fn fo_904_the_socket_tells_of_the_stores_loss_of_each_new_client_and_of_it
     let before = &lost.pools[0];
     assert!(before.autonomy_left_ms < before.autonomy_ms);
     for number in 2..=4 {
-        let new = Client::of(running.local_addr(), number).await;
+        let new = Client::new(running.local_addr(), number).await;
         let _ = new.request(&new.solicit().await).await;
     }
     let spent = budget("three more clients", &path, |view| {
@@ -77,15 +77,15 @@ async fn fo_904_the_socket_tells_of_the_stores_loss_of_each_new_client_and_of_it
     assert!(spent.pools[0].autonomy_left_ms < before.autonomy_left_ms);
     assert!(spent.store.out_of_reach_ms > lost.store.out_of_reach_ms);
 
-    let _back = Script::start_with(FakeStore::start_at(address.parse().unwrap()).await, ledger);
+    let _back = ScriptedStore::start_with(FakeStore::start_at(address.parse().unwrap()).await, ledger);
     let back = budget("the return", &path, |view| view.store.in_reach && view.untold_leases == 0).await;
     assert!(back.pools[0].autonomy_left_ms > spent.pools[0].autonomy_left_ms);
     drop(running);
-    assert!(!path.exists(), "the socket goes with the process");
+    assert!(!path.exists(), "the socket is removed on exit");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 3)]
-async fn a_frontend_that_the_store_refuses_tells_the_stores_reason() {
+async fn refused_frontend_reports_the_reason() {
     let mut store = FakeStore::start().await;
     let path = socket("refused");
     let config = FrontendConfig { status_socket: Some(path.clone()), ..config(&[&store.address]) };
@@ -94,17 +94,20 @@ async fn a_frontend_that_the_store_refuses_tells_the_stores_reason() {
         while let Some(call) = store.next_call().await {
             let detail = "the network configuration does not name it".to_owned();
             let refused = Refused { reason: RefusalReason::Forbidden, leader_address: None, detail };
-            call.say(FromStore::Refused(refused)).await;
+            call.send(FromStore::Refused(refused)).await;
         }
     });
-    let told = budget("the reason", &path, |view| view.summary.contains("does not name it")).await;
-    assert!(told.summary.contains("has had no store session") && told.store.problem.is_some(), "{told:?}");
+    let report = budget("the reason", &path, |view| view.summary.contains("does not name it")).await;
+    assert!(
+        report.summary.contains("has had no store session") && report.store.problem.is_some(),
+        "{report:?}"
+    );
     refusing.abort();
     drop(running);
 }
 
 #[test]
-fn a_status_socket_that_cannot_be_had_is_refused_with_the_reason() {
+fn unusable_socket_path_fails_startup() {
     let path = socket("occupied");
     std::fs::write(&path, "something else").unwrap();
     let config = FrontendConfig { status_socket: Some(path.clone()), ..config(&["127.0.0.1:9"]) };

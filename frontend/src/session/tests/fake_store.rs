@@ -1,4 +1,4 @@
-//! A store node that is nothing but its gRPC service: each call is handed to the test, which plays the store.
+//! A fake store node that hands each session RPC to the test.
 
 use std::net::SocketAddr;
 
@@ -12,12 +12,11 @@ use tokio::task::JoinHandle;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
 
-use super::soon;
+use super::with_timeout;
 
-/// Messages that a fake store sends ahead of its connection: one, so that a test sees backpressure.
-const AHEAD: usize = 1;
+/// Buffers a single message, so that tests can observe backpressure.
+const SEND_BUFFER: usize = 1;
 
-/// A running fake.
 pub(crate) struct FakeStore {
     pub(crate) address: String,
     calls: mpsc::Receiver<Call>,
@@ -42,7 +41,7 @@ impl FrontendSession for Service {
         &self,
         request: Request<Streaming<v1::FrontendMessage>>,
     ) -> Result<Response<Self::SessionStream>, Status> {
-        let (to_frontend, answers) = mpsc::channel(AHEAD);
+        let (to_frontend, answers) = mpsc::channel(SEND_BUFFER);
         let call = Call { from_frontend: request.into_inner(), to_frontend };
         self.calls.send(call).await.map_err(|_| Status::unavailable("the test is over"))?;
         Ok(Response::new(ReceiverStream::new(answers)))
@@ -50,15 +49,14 @@ impl FrontendSession for Service {
 }
 
 impl FakeStore {
-    /// Starts on a free port of loopback.
+    /// Starts on a free loopback port.
     pub(crate) async fn start() -> Self {
         Self::start_at("127.0.0.1:0".parse().unwrap()).await
     }
 
-    /// Starts at an address.
     pub(crate) async fn start_at(address: SocketAddr) -> Self {
         // An earlier listener may still hold the address.
-        let listener = soon("a free port", async {
+        let listener = with_timeout("a free port", async {
             loop {
                 match TcpListener::bind(address).await {
                     Ok(listener) => break listener,
@@ -76,17 +74,17 @@ impl FakeStore {
         Self { address, calls, task }
     }
 
-    /// The next call.
+    /// Waits for the next call, with a timeout.
     pub(crate) async fn call(&mut self) -> Call {
-        soon("a call at the store", self.calls.recv()).await.expect("the server runs")
+        with_timeout("a call at the store", self.calls.recv()).await.expect("the server runs")
     }
 
-    /// The next call, however long it takes; `None` when the server has ended.
+    /// Waits for the next call without a timeout; `None` once the server has stopped.
     pub(crate) async fn next_call(&mut self) -> Option<Call> {
         self.calls.recv().await
     }
 
-    /// Whether nobody has called since the last [`FakeStore::call`].
+    /// Whether no call has arrived since the last [`FakeStore::call`].
     pub(crate) fn is_quiet(&mut self) -> bool {
         self.calls.try_recv().is_err()
     }
@@ -99,31 +97,32 @@ impl Drop for FakeStore {
 }
 
 impl Call {
-    /// The next message of the frontend; `None` when its stream has ended.
-    pub(crate) async fn hear(&mut self) -> Option<ToStore> {
-        let raw = soon("a message of the frontend", self.from_frontend.message()).await.ok().flatten()?;
+    /// Receives the frontend's next message; `None` at the end of the stream.
+    pub(crate) async fn recv(&mut self) -> Option<ToStore> {
+        let raw =
+            with_timeout("a message of the frontend", self.from_frontend.message()).await.ok().flatten()?;
         Some(ToStore::try_from(&raw).unwrap())
     }
 
-    /// The next message, however long it takes. Cancel-safe.
-    pub(crate) async fn listen(&mut self) -> Option<ToStore> {
+    /// Like `recv`, but without a timeout. Cancel-safe.
+    pub(crate) async fn recv_no_timeout(&mut self) -> Option<ToStore> {
         let raw = self.from_frontend.message().await.ok().flatten()?;
         Some(ToStore::try_from(&raw).unwrap())
     }
 
-    /// Hears messages until the stream ends.
-    pub(crate) async fn hear_the_end(&mut self) {
-        while self.hear().await.is_some() {}
+    /// Discards messages until the stream ends.
+    pub(crate) async fn drain(&mut self) {
+        while self.recv().await.is_some() {}
     }
 
     /// Sends a message. Returns whether the frontend is still connected.
-    pub(crate) async fn say(&self, message: FromStore) -> bool {
-        self.say_raw(v1::StoreMessage::from(&message)).await
+    pub(crate) async fn send(&self, message: FromStore) -> bool {
+        self.send_raw(v1::StoreMessage::from(&message)).await
     }
 
     /// Sends a message that may be invalid.
-    pub(crate) async fn say_raw(&self, message: v1::StoreMessage) -> bool {
-        soon("room for a message", self.to_frontend.send(Ok(message))).await.is_ok()
+    pub(crate) async fn send_raw(&self, message: v1::StoreMessage) -> bool {
+        with_timeout("room for a message", self.to_frontend.send(Ok(message))).await.is_ok()
     }
 
     /// Ends the stream with an error.

@@ -1,40 +1,37 @@
-//! Tests of the session over loopback against a fake store that does what the test says.
-//!
-//! Owns the harness: the packet thread's end of the inbox, and waits for conditions, up to a limit.
+//! Harness for testing the session on loopback against a fake store.
 
-mod ending;
+mod delivery;
 pub(crate) mod fake_store;
-mod keeping;
+mod reconnect;
 mod windows;
 
 use std::time::Duration;
 
 use leasehold_proto::session::{FromStore, Hello, ToStore, Welcome};
 use leasehold_proto::tls::Security;
-use leasehold_proto::words::{Epoch, FrontendId, LogIndex, UpdateSeq};
+use leasehold_proto::types::{Epoch, FrontendId, LogIndex, UpdateSeq};
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 
-use super::{FromSession, Inbox, Line, SessionConfig, SessionState, inbox, keep};
+use super::{FromSession, Inbox, SessionConfig, SessionState, StoreSender, inbox, maintain};
 use crate::io::Waker;
 use fake_store::{Call, FakeStore};
 
-/// A condition that takes longer than this counts as failed.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(15);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(15);
 
-/// Waits for a future, for at most [`PATIENCE`].
-pub(crate) async fn soon<F: Future>(what: &str, future: F) -> F::Output {
-    tokio::time::timeout(PATIENCE, future).await.unwrap_or_else(|_| panic!("never came: {what}"))
+/// Waits for a future, for at most [`TIMEOUT`].
+pub(crate) async fn with_timeout<F: Future>(what: &str, future: F) -> F::Output {
+    tokio::time::timeout(TIMEOUT, future).await.unwrap_or_else(|_| panic!("timed out waiting for: {what}"))
 }
 
 /// A session under test, and the packet thread's end of its inbox.
-struct Kept {
+struct TestSession {
     from_session: mpsc::Receiver<FromSession>,
     state: watch::Receiver<SessionState>,
     task: JoinHandle<()>,
 }
 
-fn keep_with(stores: &[String]) -> Kept {
+fn start_session(stores: &[String]) -> TestSession {
     let (inbox, from_session): (Inbox, _) = inbox(Waker::new().unwrap());
     let (sender, state) = watch::channel(SessionState::Searching { problem: None });
     let config = SessionConfig {
@@ -43,18 +40,20 @@ fn keep_with(stores: &[String]) -> Kept {
         security: Security::InsecureLoopback,
         report: watch::channel(Default::default()).1,
     };
-    Kept { from_session, state, task: tokio::spawn(keep(config, inbox, sender)) }
+    TestSession { from_session, state, task: tokio::spawn(maintain(config, inbox, sender)) }
 }
 
-impl Kept {
+impl TestSession {
     async fn next(&mut self) -> FromSession {
-        soon("something from the session", self.from_session.recv()).await.expect("the session's task runs")
+        with_timeout("something from the session", self.from_session.recv())
+            .await
+            .expect("the session's task runs")
     }
 
-    /// The next connection's line.
-    async fn line(&mut self) -> Line {
+    /// Waits for the next connection and returns its sender.
+    async fn sender(&mut self) -> StoreSender {
         match self.next().await {
-            FromSession::Connected(line) => line,
+            FromSession::Connected(sender) => sender,
             other => panic!("not a connection: {other:?}"),
         }
     }
@@ -66,7 +65,7 @@ impl Kept {
         }
     }
 
-    /// All messages until the present connection ends.
+    /// Collects messages until the current connection ends.
     async fn until_disconnected(&mut self) -> Vec<FromStore> {
         let mut messages = Vec::new();
         loop {
@@ -86,7 +85,7 @@ fn hello() -> ToStore {
         resume_index: LogIndex(0),
         loaded: false,
         host: None,
-        knows_hosts: true,
+        supports_hosts: true,
     })
 }
 
@@ -100,22 +99,22 @@ fn welcome(epoch: u64) -> FromStore {
         supersedes: Epoch::NONE,
         draining: false,
         reconfigure_secret: None,
-        reconfigure_orders: 0,
+        reconfigure_commands: 0,
         hosts_follow: false,
     })
 }
 
 fn answer(log_index: u64) -> FromStore {
-    FromStore::HeartbeatAnswer { log_index: LogIndex(log_index), successor_ended: false }
+    FromStore::HeartbeatAck { log_index: LogIndex(log_index), successor_ended: false }
 }
 
-/// Sends Hello on the next line, and answers with Welcome.
-async fn open(kept: &mut Kept, store: &mut FakeStore, epoch: u64) -> (Line, Call) {
-    let line = kept.line().await;
-    line.send(hello()).unwrap();
+/// Performs the Hello/Welcome handshake on the next connection.
+async fn open(session: &mut TestSession, store: &mut FakeStore, epoch: u64) -> (StoreSender, Call) {
+    let sender = session.sender().await;
+    sender.send(hello()).unwrap();
     let mut call = store.call().await;
-    assert_eq!(call.hear().await, Some(hello()));
-    call.say(welcome(epoch)).await;
-    assert_eq!(kept.message().await, welcome(epoch));
-    (line, call)
+    assert_eq!(call.recv().await, Some(hello()));
+    call.send(welcome(epoch)).await;
+    assert_eq!(session.message().await, welcome(epoch));
+    (sender, call)
 }

@@ -1,33 +1,33 @@
-//! How much the store may send ahead on a connection with a long delay, where acknowledgements come late.
+//! Tests the HTTP/2 window size for high-latency connections.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use leasehold_proto::session::{LoadChunk, RangeRecord};
-use leasehold_proto::words::{PoolId, RangeId};
+use leasehold_proto::types::{PoolId, RangeId};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 
 use super::*;
 
-/// Octets on their way at 1 Gbit/s over 100 ms.
-const ON_THE_WAY: usize = 12_500_000;
-/// Ranges in one message, and octets of one range on the wire. Few, so that no message takes long on a busy machine.
-/// Otherwise the store would count as silent.
+/// Bytes in flight at 1 Gbit/s and 100 ms.
+const BYTES_IN_FLIGHT: usize = 12_500_000;
+/// Ranges per message; each takes `RANGE_LEN` bytes. Messages are small so that a busy machine does not hit the idle
+/// timeout.
 const RANGES: u64 = 750;
 const RANGE_LEN: usize = 68;
 
-/// A connection to the store. Once `silent` is set, nothing from this side arrives there.
-async fn long_way(store: SocketAddr, silent: Arc<AtomicBool>) -> SocketAddr {
+/// Starts a proxy that drops all traffic towards the store once `silent` is set.
+async fn start_proxy(store: SocketAddr, silent: Arc<AtomicBool>) -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     tokio::spawn(async move {
-        let (mut from_here, mut to_here) = listener.accept().await.unwrap().0.into_split();
+        let (mut from_client, mut to_client) = listener.accept().await.unwrap().0.into_split();
         let (mut from_store, mut to_store) = TcpStream::connect(store).await.unwrap().into_split();
-        tokio::spawn(async move { tokio::io::copy(&mut from_store, &mut to_here).await });
+        tokio::spawn(async move { tokio::io::copy(&mut from_store, &mut to_client).await });
         let mut buffer = [0; 4096];
-        while let Ok(len @ 1..) = from_here.read(&mut buffer).await {
+        while let Ok(len @ 1..) = from_client.read(&mut buffer).await {
             if !silent.load(Ordering::SeqCst) {
                 to_store.write_all(&buffer[..len]).await.unwrap();
             }
@@ -37,15 +37,15 @@ async fn long_way(store: SocketAddr, silent: Arc<AtomicBool>) -> SocketAddr {
 }
 
 #[tokio::test]
-async fn a_load_over_a_long_way_does_not_wait_for_word_from_here() {
+async fn load_does_not_wait_for_window_updates() {
     let mut store = FakeStore::start().await;
     let silent = Arc::new(AtomicBool::new(false));
-    let way = long_way(store.address.parse().unwrap(), Arc::clone(&silent)).await;
-    let mut kept = keep_with(&[way.to_string()]);
-    let (_line, call) = open(&mut kept, &mut store, 7).await;
+    let proxy = start_proxy(store.address.parse().unwrap(), Arc::clone(&silent)).await;
+    let mut session = start_session(&[proxy.to_string()]);
+    let (_sender, call) = open(&mut session, &mut store, 7).await;
     silent.store(true, Ordering::SeqCst);
-    let range = |slice| RangeRecord {
-        range: RangeId { pool: PoolId(u32::MAX), slice: u64::MAX - slice },
+    let range = |index| RangeRecord {
+        range: RangeId { pool: PoolId(u32::MAX), index: u64::MAX - index },
         owner: Epoch(u64::MAX),
         frontend: Some(FrontendId::new("a-frontend-with-a-rather-long-name").unwrap()),
         closed: false,
@@ -61,8 +61,8 @@ async fn a_load_over_a_long_way_does_not_wait_for_word_from_here() {
         done: None,
         ..Default::default()
     });
-    for _ in 0..ON_THE_WAY / message_len {
-        call.say(chunk.clone()).await;
-        assert!(kept.message().await == chunk);
+    for _ in 0..BYTES_IN_FLIGHT / message_len {
+        call.send(chunk.clone()).await;
+        assert!(session.message().await == chunk);
     }
 }

@@ -1,8 +1,8 @@
-//! The fields that leases and updates have in common, written and read in the order of their numbers.
+//! Reads and writes the fields common to leases and updates, in field number order.
 
 use crate::lease::{LeaseExtra, RelayData};
+use crate::types::{BindingKey, Duid, Iaid, LinkId, Prefix};
 use crate::v1;
-use crate::words::{BindingKey, Duid, Iaid, LinkId, Prefix};
 use prost::Message;
 use prost::encoding::{WireType, decode_varint};
 use std::net::Ipv6Addr;
@@ -34,30 +34,30 @@ impl Writer<'_> {
     }
 
     #[inline]
-    fn octets(&mut self, field: u8, octets: &[u8]) {
+    fn bytes(&mut self, field: u8, bytes: &[u8]) {
         self.varint(key(field, WireType::LengthDelimited));
-        self.varint(octets.len() as u64);
-        self.0.extend_from_slice(octets);
+        self.varint(bytes.len() as u64);
+        self.0.extend_from_slice(bytes);
     }
 
-    /// Leaves one octet for the length, and makes more room afterwards if the message is longer than that can say.
+    /// Writes a nested message. Reserves one byte for the length, and shifts the body if the length needs more.
     #[inline]
     fn message(&mut self, field: u8, write: impl FnOnce(&mut Self)) {
-        self.octets(field, &[]);
+        self.bytes(field, &[]);
         let start = self.0.len();
         write(self);
         let end = self.0.len();
         self.varint((end - start) as u64);
-        let further = self.0.len() - end - 1;
+        let extra_len = self.0.len() - end - 1;
         self.0[start - 1] = self.0.remove(end);
-        if further > 0 {
-            self.0[start..].rotate_right(further);
+        if extra_len > 0 {
+            self.0[start..].rotate_right(extra_len);
         }
     }
 
     pub(super) fn prefix(&mut self, field: u8, prefix: Prefix) {
         self.message(field, |out| {
-            out.octets(1, &prefix.bits().to_be_bytes());
+            out.bytes(1, &prefix.bits().to_be_bytes());
             out.number(2, prefix.len_bits());
         });
     }
@@ -65,7 +65,7 @@ impl Writer<'_> {
     pub(super) fn binding(&mut self, field: u8, binding: &BindingKey) {
         self.message(field, |out| {
             out.number(1, binding.link.0);
-            out.octets(2, binding.duid.as_bytes());
+            out.bytes(2, binding.duid.as_bytes());
             out.number(3, v1::IaKind::from(binding.kind) as u64);
             out.number(4, binding.iaid.0);
         });
@@ -76,42 +76,42 @@ impl Writer<'_> {
         let Some(extra) = extra else { return };
         if let Some(relay) = extra.relay() {
             self.message(first_field, |out| {
-                out.octets(1, &relay.peer_address.octets());
+                out.bytes(1, &relay.peer_address.octets());
                 if !relay.relay_chain.is_empty() {
-                    out.octets(2, relay.relay_chain);
+                    out.bytes(2, relay.relay_chain);
                 }
                 if let Some((address, port)) = relay.relay_source {
-                    out.octets(3, &address.octets());
+                    out.bytes(3, &address.octets());
                     out.number(4, port);
                 }
             });
         }
         self.number(first_field + 1, extra.reconfigure());
         if let Some(name) = extra.encoded_name() {
-            self.octets(first_field + 2, name);
+            self.bytes(first_field + 2, name);
         }
     }
 }
 
-/// What is not the field that is asked for stays unread, and so [`Reader::end`] fails.
+/// Unexpected fields are left unread, which makes [`Reader::end`] fail.
 pub(super) struct Reader<'a>(pub(super) &'a [u8]);
 
-fn address(octets: &[u8]) -> Option<Ipv6Addr> {
-    <[u8; 16]>::try_from(octets).ok().map(Ipv6Addr::from)
+fn address(bytes: &[u8]) -> Option<Ipv6Addr> {
+    <[u8; 16]>::try_from(bytes).ok().map(Ipv6Addr::from)
 }
 
 impl<'a> Reader<'a> {
-    /// If this field comes next: the number after its key, and the octets after that.
+    /// If `field` is next, returns the varint after its key and the remaining input.
     #[inline]
     fn peek(&self, field: u8, kind: WireType) -> Option<(u64, &'a [u8])> {
-        // The key of the fields from 16 to 31 has a second octet.
+        // Fields 16 to 31 have a two-byte key.
         let first = key(field, kind).to_le_bytes()[0];
         let mut rest =
             if field < 16 { self.0.strip_prefix(&[first]) } else { self.0.strip_prefix(&[first, 1]) }?;
         Some((decode_varint(&mut rest).ok()?, rest))
     }
 
-    /// 0 if the field is left out. `None` if the number does not fit.
+    /// Returns 0 if the field is absent, or `None` if the value does not fit in `N`.
     #[inline]
     pub(super) fn number<N: TryFrom<u64>>(&mut self, field: u8) -> Option<N> {
         let (value, rest) = self.peek(field, WireType::Varint).unwrap_or((0, self.0));
@@ -120,52 +120,52 @@ impl<'a> Reader<'a> {
     }
 
     #[inline]
-    fn octets(&mut self, field: u8) -> Option<&'a [u8]> {
+    fn bytes(&mut self, field: u8) -> Option<&'a [u8]> {
         let (len, rest) = self.peek(field, WireType::LengthDelimited)?;
-        let (octets, rest) = rest.split_at_checked(len.try_into().ok()?)?;
+        let (bytes, rest) = rest.split_at_checked(len.try_into().ok()?)?;
         self.0 = rest;
-        Some(octets)
+        Some(bytes)
     }
 
     #[inline]
-    pub(super) fn end<T>(self, read: T) -> Option<T> {
-        self.0.is_empty().then_some(read)
+    pub(super) fn end<T>(self, value: T) -> Option<T> {
+        self.0.is_empty().then_some(value)
     }
 
     pub(super) fn prefix(&mut self, field: u8) -> Option<Prefix> {
-        let mut from = Self(self.octets(field)?);
-        let prefix = Prefix::new(address(from.octets(1)?)?.to_bits(), from.number(2)?).ok()?;
-        from.end(prefix)
+        let mut reader = Self(self.bytes(field)?);
+        let prefix = Prefix::new(address(reader.bytes(1)?)?.to_bits(), reader.number(2)?).ok()?;
+        reader.end(prefix)
     }
 
     pub(super) fn binding(&mut self, field: u8) -> Option<BindingKey> {
-        let mut from = Self(self.octets(field)?);
+        let mut reader = Self(self.bytes(field)?);
         let binding = BindingKey {
-            link: LinkId(from.number(1)?),
-            duid: Duid::new(from.octets(2)?).ok()?,
-            kind: from.number::<i32>(3)?.try_into().ok()?,
-            iaid: Iaid(from.number(4)?),
+            link: LinkId(reader.number(1)?),
+            duid: Duid::new(reader.bytes(2)?).ok()?,
+            kind: reader.number::<i32>(3)?.try_into().ok()?,
+            iaid: Iaid(reader.number(4)?),
         };
-        from.end(binding)
+        reader.end(binding)
     }
 
-    /// The three fields `relay`, `reconfigure` and `name`. `Some(None)` if all are left out.
+    /// Reads `relay`, `reconfigure` and `name`. Returns `Some(None)` if all are absent.
     pub(super) fn extra(&mut self, first_field: u8) -> Option<Option<LeaseExtra>> {
-        let relay = match self.octets(first_field) {
-            Some(octets) => Some(Self(octets).relay()?),
+        let relay = match self.bytes(first_field) {
+            Some(bytes) => Some(Self(bytes).relay()?),
             None => None,
         };
         let reconfigure = self.number::<u64>(first_field + 1)? != 0;
-        let name = self.octets(first_field + 2).map(v1::NameState::decode).transpose().ok()?;
+        let name = self.bytes(first_field + 2).map(v1::NameState::decode).transpose().ok()?;
         let has_any = relay.is_some() || reconfigure || name.is_some();
         Some(has_any.then(|| LeaseExtra::new(relay, reconfigure, name.as_ref())))
     }
 
     fn relay(mut self) -> Option<RelayData<'a>> {
         let relay = RelayData {
-            peer_address: address(self.octets(1)?)?,
-            relay_chain: self.octets(2).unwrap_or_default(),
-            relay_source: match self.octets(3) {
+            peer_address: address(self.bytes(1)?)?,
+            relay_chain: self.bytes(2).unwrap_or_default(),
+            relay_source: match self.bytes(3) {
                 Some(source) => Some((address(source)?, self.number(4)?)),
                 None => None,
             },

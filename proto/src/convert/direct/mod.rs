@@ -1,9 +1,9 @@
-//! Leases and updates as Protobuf octets, without the generated types between.
+//! Fast Protobuf codec for leases and updates that bypasses the generated types.
 //!
-//! Each update is encoded or decoded a dozen times on its way through a cluster, and in the generated types it is five
-//! allocations each time. This module writes the very octets that prost writes, and reads octets of that form. Any
-//! other form, as one with a field of a newer program, goes to prost, and so does every error. `lease.proto` has the
-//! numbers of the fields; the tests fail if it gets a field that is missing here.
+//! An update is encoded or decoded a dozen times on its way through a cluster, and the generated types allocate five
+//! times for each. This module writes exactly the bytes that prost writes, and reads only that form. Anything else,
+//! such as unknown fields or invalid input, falls back to prost. Field numbers come from `lease.proto`; the tests
+//! fail if a field is missing here.
 
 mod fields;
 #[cfg(test)]
@@ -12,19 +12,19 @@ mod tests;
 use super::ConvertError;
 use crate::lease::{Lease, LeaseUpdate};
 use crate::time::{ClusterTime, Lifetime};
+use crate::types::{Epoch, LogIndex, PoolId};
 use crate::v1;
-use crate::words::{Epoch, LogIndex, PoolId};
 use fields::{Reader, Writer};
 use prost::Message;
 use prost::bytes::Bytes;
 
-/// Room for the octets of most leases and updates.
-pub const USUAL_LEASE_LEN: usize = 224;
+/// Buffer capacity that fits most encoded leases and updates.
+pub const TYPICAL_LEASE_LEN: usize = 224;
 
 impl Lease {
-    /// Appends the octets of a [`v1::Lease`].
-    pub fn encode(&self, octets: &mut Vec<u8>) {
-        let mut out = Writer(octets);
+    /// Appends the [`v1::Lease`] encoding.
+    pub fn encode(&self, bytes: &mut Vec<u8>) {
+        let mut out = Writer(bytes);
         out.prefix(1, self.prefix);
         out.number(2, self.pool.0);
         out.binding(3, &self.binding);
@@ -39,51 +39,49 @@ impl Lease {
         out.number(12, self.version.0);
         out.extra(13, self.extra.as_ref());
         out.number(16, self.others_version.0);
-        out.number(17, self.born.0);
+        out.number(17, self.created.0);
     }
 
-    /// The octets of a [`v1::Lease`].
+    /// Returns the [`v1::Lease`] encoding.
     #[must_use]
     pub fn encode_to_vec(&self) -> Vec<u8> {
-        let mut octets = Vec::with_capacity(USUAL_LEASE_LEN);
-        self.encode(&mut octets);
-        octets
+        let mut bytes = Vec::with_capacity(TYPICAL_LEASE_LEN);
+        self.encode(&mut bytes);
+        bytes
     }
 
-    /// Reads the octets of a [`v1::Lease`].
-    ///
-    /// # Errors
-    /// They are not such a message, or it breaks the rules of a lease.
-    pub fn decode(octets: &[u8]) -> Result<Self, ConvertError> {
-        Self::read(octets).map_or_else(|| Self::try_from(&generated::<v1::Lease>(octets, "lease")?), Ok)
+    /// Decodes and validates a [`v1::Lease`].
+    pub fn decode(bytes: &[u8]) -> Result<Self, ConvertError> {
+        Self::decode_fast(bytes)
+            .map_or_else(|| Self::try_from(&decode_with_prost::<v1::Lease>(bytes, "lease")?), Ok)
     }
 
-    fn read(octets: &[u8]) -> Option<Self> {
-        let mut from = Reader(octets);
+    fn decode_fast(bytes: &[u8]) -> Option<Self> {
+        let mut reader = Reader(bytes);
         let lease = Self {
-            prefix: from.prefix(1)?,
-            pool: PoolId(from.number(2)?),
-            binding: from.binding(3)?,
-            state: from.number::<i32>(4)?.try_into().ok()?,
-            state_since: ClusterTime::from_millis(from.number(5)?),
-            valid_until: ClusterTime::from_millis(from.number(6)?),
-            preferred: Lifetime::from_wire(from.number(7)?),
-            valid: Lifetime::from_wire(from.number(8)?),
-            acked_until: ClusterTime::from_millis(from.number(9)?),
-            client_last_contact: ClusterTime::from_millis(from.number(10)?),
-            epoch: Epoch(from.number(11)?),
-            version: LogIndex(from.number(12)?),
-            extra: from.extra(13)?,
-            others_version: LogIndex(from.number(16)?),
-            born: LogIndex(from.number(17)?),
+            prefix: reader.prefix(1)?,
+            pool: PoolId(reader.number(2)?),
+            binding: reader.binding(3)?,
+            state: reader.number::<i32>(4)?.try_into().ok()?,
+            state_since: ClusterTime::from_millis(reader.number(5)?),
+            valid_until: ClusterTime::from_millis(reader.number(6)?),
+            preferred: Lifetime::from_wire(reader.number(7)?),
+            valid: Lifetime::from_wire(reader.number(8)?),
+            acked_until: ClusterTime::from_millis(reader.number(9)?),
+            client_last_contact: ClusterTime::from_millis(reader.number(10)?),
+            epoch: Epoch(reader.number(11)?),
+            version: LogIndex(reader.number(12)?),
+            extra: reader.extra(13)?,
+            others_version: LogIndex(reader.number(16)?),
+            created: LogIndex(reader.number(17)?),
         };
-        from.end(lease)
+        reader.end(lease)
     }
 }
 
 impl LeaseUpdate {
-    pub(super) fn encode(&self, octets: &mut Vec<u8>) {
-        let mut out = Writer(octets);
+    pub(super) fn encode(&self, bytes: &mut Vec<u8>) {
+        let mut out = Writer(bytes);
         out.number(1, v1::UpdateKind::from(self.kind) as u64);
         out.prefix(2, self.prefix);
         out.number(3, self.pool.0);
@@ -97,56 +95,56 @@ impl LeaseUpdate {
         out.extra(11, self.extra.as_ref());
     }
 
-    pub(super) fn decode(octets: &[u8]) -> Result<Self, ConvertError> {
-        Self::read(octets)
-            .map_or_else(|| Self::try_from(&generated::<v1::LeaseUpdate>(octets, "update")?), Ok)
+    pub(super) fn decode(bytes: &[u8]) -> Result<Self, ConvertError> {
+        Self::decode_fast(bytes)
+            .map_or_else(|| Self::try_from(&decode_with_prost::<v1::LeaseUpdate>(bytes, "update")?), Ok)
     }
 
-    fn read(octets: &[u8]) -> Option<Self> {
-        let mut from = Reader(octets);
+    fn decode_fast(bytes: &[u8]) -> Option<Self> {
+        let mut reader = Reader(bytes);
         let update = Self {
-            kind: from.number::<i32>(1)?.try_into().ok()?,
-            prefix: from.prefix(2)?,
-            pool: PoolId(from.number(3)?),
-            binding: from.binding(4)?,
-            valid_until: ClusterTime::from_millis(from.number(5)?),
-            preferred: Lifetime::from_wire(from.number(6)?),
-            valid: Lifetime::from_wire(from.number(7)?),
-            ack_until: ClusterTime::from_millis(from.number(8)?),
-            client_last_contact: ClusterTime::from_millis(from.number(9)?),
-            base_version: LogIndex(from.number(10)?),
-            extra: from.extra(11)?,
+            kind: reader.number::<i32>(1)?.try_into().ok()?,
+            prefix: reader.prefix(2)?,
+            pool: PoolId(reader.number(3)?),
+            binding: reader.binding(4)?,
+            valid_until: ClusterTime::from_millis(reader.number(5)?),
+            preferred: Lifetime::from_wire(reader.number(6)?),
+            valid: Lifetime::from_wire(reader.number(7)?),
+            ack_until: ClusterTime::from_millis(reader.number(8)?),
+            client_last_contact: ClusterTime::from_millis(reader.number(9)?),
+            base_version: LogIndex(reader.number(10)?),
+            extra: reader.extra(11)?,
         };
-        from.end(update)
+        reader.end(update)
     }
 }
 
-fn generated<M: Message + Default>(octets: &[u8], name: &'static str) -> Result<M, ConvertError> {
-    M::decode(octets).map_err(|error| ConvertError::Undecodable(name, error))
+fn decode_with_prost<M: Message + Default>(bytes: &[u8], name: &'static str) -> Result<M, ConvertError> {
+    M::decode(bytes).map_err(|error| ConvertError::Undecodable(name, error))
 }
 
-/// The octets of each item, all in one allocation.
+/// Encodes all items into one shared allocation.
 pub(super) fn encode_each<T>(items: &[T], encode: impl Fn(&T, &mut Vec<u8>)) -> Vec<Bytes> {
-    let mut octets = Vec::with_capacity(items.len() * USUAL_LEASE_LEN);
+    let mut bytes = Vec::with_capacity(items.len() * TYPICAL_LEASE_LEN);
     let mut lengths = Vec::with_capacity(items.len());
     for item in items {
-        let before = octets.len();
-        encode(item, &mut octets);
-        lengths.push(octets.len() - before);
+        let before = bytes.len();
+        encode(item, &mut bytes);
+        lengths.push(bytes.len() - before);
     }
-    let mut octets = Bytes::from(octets);
-    lengths.into_iter().map(|len| octets.split_to(len)).collect()
+    let mut bytes = Bytes::from(bytes);
+    lengths.into_iter().map(|len| bytes.split_to(len)).collect()
 }
 
 pub(super) fn decode_each<T>(
     encoded: &[Bytes],
     decode: impl Fn(&[u8]) -> Result<T, ConvertError>,
 ) -> Result<Vec<T>, ConvertError> {
-    /// A list of empty items must not reserve much memory before the first one is refused.
+    /// Caps preallocation, so that a long list of empty items cannot reserve much memory before it is rejected.
     const RESERVED_MAX: usize = 16 << 10;
-    let mut checked = Vec::with_capacity(encoded.len().min(RESERVED_MAX));
-    for octets in encoded {
-        checked.push(decode(octets)?);
+    let mut decoded = Vec::with_capacity(encoded.len().min(RESERVED_MAX));
+    for bytes in encoded {
+        decoded.push(decode(bytes)?);
     }
-    Ok(checked)
+    Ok(decoded)
 }

@@ -1,14 +1,14 @@
-//! Prost is the judge of what is written and read directly.
+//! Differential tests of the direct codec against prost.
 
 use super::*;
-use crate::words::Prefix;
+use crate::types::Prefix;
 use proptest::collection::vec;
 use proptest::option;
 use proptest::prelude::*;
 use proptest::sample::{Index, select};
 use proptest::test_runner::RngSeed;
 
-/// Numbers of every length, and often 0.
+/// Numbers of every bit length, biased towards 0.
 fn number() -> impl Strategy<Value = u64> {
     (any::<u64>(), 0..80u32).prop_map(|(bits, shift)| bits.checked_shr(shift).unwrap_or(0))
 }
@@ -29,7 +29,7 @@ prop_compose! {
 }
 
 prop_compose! {
-    // Every field is named, so that a new one does not compile until it is here.
+    // Lists every field, so that adding one causes a compile error here.
     fn messages()(
         long in vec(number(), 8), short in vec(short(), 5), bits: u128, len in 0..=128u32,
         duid in vec(any::<u8>(), 3..=130), (ia, state, kind) in (1..=2, 1..=8, 1..=4),
@@ -57,36 +57,36 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 2000, rng_seed: RngSeed::Fixed(18), ..ProptestConfig::default() })]
 
     #[test]
-    fn the_octets_are_those_of_prost((raw_lease, raw_update) in messages()) {
-        let (lease, octets) = (Lease::try_from(&raw_lease).unwrap(), raw_lease.encode_to_vec());
-        prop_assert_eq!(&lease.encode_to_vec(), &octets);
-        prop_assert_eq!(Lease::read(&octets), Some(lease));
-        let (update, octets) = (LeaseUpdate::try_from(&raw_update).unwrap(), raw_update.encode_to_vec());
-        prop_assert_eq!(encode_each(&[update.clone(), update.clone()], LeaseUpdate::encode), vec![octets.clone(); 2]);
-        prop_assert_eq!(LeaseUpdate::read(&octets), Some(update));
+    fn encoding_matches_prost((raw_lease, raw_update) in messages()) {
+        let (lease, bytes) = (Lease::try_from(&raw_lease).unwrap(), raw_lease.encode_to_vec());
+        prop_assert_eq!(&lease.encode_to_vec(), &bytes);
+        prop_assert_eq!(Lease::decode_fast(&bytes), Some(lease));
+        let (update, bytes) = (LeaseUpdate::try_from(&raw_update).unwrap(), raw_update.encode_to_vec());
+        prop_assert_eq!(encode_each(&[update.clone(), update.clone()], LeaseUpdate::encode), vec![bytes.clone(); 2]);
+        prop_assert_eq!(LeaseUpdate::decode_fast(&bytes), Some(update));
     }
 
     #[test]
-    fn fo_110_other_octets_are_read_as_prost_reads_them(
+    fn fo_110_mutated_input_decodes_like_prost(
         (lease, update) in messages(),
         places in vec(any::<(Index, u8)>(), 8),
     ) {
         let changed = |whole: Vec<u8>| {
-            // Each field twice; and field 1000 of a newer program.
+            // Duplicated fields, and the unknown field 1000.
             let mut all = vec![whole.repeat(2), [&whole[..], &[0xc0, 0x3e, 7]].concat()];
-            for (place, octet) in &places {
+            for (place, byte) in &places {
                 let (before, after) = whole.split_at(place.index(whole.len()));
-                all.extend([before.to_vec(), [after, before].concat(), [before, &[*octet], &after[1..]].concat()]);
+                all.extend([before.to_vec(), [after, before].concat(), [before, &[*byte], &after[1..]].concat()]);
             }
             all
         };
-        for octets in changed(lease.encode_to_vec()) {
-            let judged = generated::<v1::Lease>(&octets, "lease").and_then(|raw| Lease::try_from(&raw));
-            prop_assert_eq!(Lease::decode(&octets), judged);
+        for bytes in changed(lease.encode_to_vec()) {
+            let expected = decode_with_prost::<v1::Lease>(&bytes, "lease").and_then(|raw| Lease::try_from(&raw));
+            prop_assert_eq!(Lease::decode(&bytes), expected);
         }
-        for octets in changed(update.encode_to_vec()) {
-            let judged = generated::<v1::LeaseUpdate>(&octets, "update").and_then(|raw| LeaseUpdate::try_from(&raw));
-            prop_assert_eq!(LeaseUpdate::decode(&octets), judged);
+        for bytes in changed(update.encode_to_vec()) {
+            let expected = decode_with_prost::<v1::LeaseUpdate>(&bytes, "update").and_then(|raw| LeaseUpdate::try_from(&raw));
+            prop_assert_eq!(LeaseUpdate::decode(&bytes), expected);
         }
     }
 }

@@ -1,16 +1,16 @@
-//! Reads the words, signs and literals of an expression.
+//! Scanner for the words, operators and literals of an expression.
 
 use std::net::IpAddr;
 use std::str::FromStr;
 
 use super::ParseError;
 
-/// A place in the text. After each step it stands behind the white space that follows.
+/// A position in the source. Skips whitespace after each token.
 #[derive(Clone, Copy)]
 pub(super) struct Cursor<'t> {
     text: &'t str,
     pub(super) at: usize,
-    /// Where the last thing that was read ends.
+    /// End of the last consumed token.
     pub(super) end: usize,
 }
 
@@ -30,49 +30,49 @@ impl<'t> Cursor<'t> {
         self.at = self.text.len() - self.text[self.end..].trim_start().len();
     }
 
-    /// The characters that come next and are of one kind.
-    pub(super) fn run(&self, is: impl Fn(char) -> bool) -> &'t str {
-        self.rest().split(|c| !is(c)).next().unwrap_or_default()
+    /// Peeks at the leading characters that satisfy `predicate`.
+    pub(super) fn peek_while(&self, predicate: impl Fn(char) -> bool) -> &'t str {
+        self.rest().split(|c| !predicate(c)).next().unwrap_or_default()
     }
 
-    /// The word that comes next.
+    /// Peeks at the next word.
     pub(super) fn word(&self) -> &'t str {
-        self.run(|c| c.is_ascii_alphanumeric() || c == '-' || c == '_')
+        self.peek_while(|c| c.is_ascii_alphanumeric() || c == '-' || c == '_')
     }
 
-    /// Takes this word or sign, if it comes next.
-    pub(super) fn eat(&mut self, wanted: &str) -> bool {
-        let is_word = wanted.starts_with(char::is_alphabetic);
-        let is_next = if is_word { self.word() == wanted } else { self.rest().starts_with(wanted) };
+    /// Consumes `token` if it is next.
+    pub(super) fn eat(&mut self, token: &str) -> bool {
+        let is_word = token.starts_with(char::is_alphabetic);
+        let is_next = if is_word { self.word() == token } else { self.rest().starts_with(token) };
         if is_next {
-            self.advance(wanted.len());
+            self.advance(token.len());
         }
         is_next
     }
 
-    pub(super) fn expect(&mut self, wanted: &str) -> Result<(), ParseError> {
-        if self.eat(wanted) { Ok(()) } else { Err(self.expected(&format!("`{wanted}`"))) }
+    pub(super) fn expect(&mut self, token: &str) -> Result<(), ParseError> {
+        if self.eat(token) { Ok(()) } else { Err(self.expected(&format!("`{token}`"))) }
     }
 
-    /// Takes the one of these words or signs that comes next.
+    /// Consumes the first matching token and returns its value.
     pub(super) fn one_of<T: Clone>(&mut self, choices: &[(&str, T)]) -> Option<T> {
-        choices.iter().find(|(word, _)| self.eat(word)).map(|(_, meaning)| meaning.clone())
+        choices.iter().find(|(word, _)| self.eat(word)).map(|(_, value)| value.clone())
     }
 
-    /// Takes a dot and one of these words.
+    /// Consumes a dot followed by one of `choices`.
     pub(super) fn field<T: Clone>(&mut self, choices: &[(&str, T)]) -> Result<T, ParseError> {
         let found = if self.eat(".") { self.one_of(choices) } else { None };
         found.ok_or_else(|| {
-            let words: Vec<String> = choices.iter().map(|(word, _)| format!("`.{word}`")).collect();
-            self.expected(&words.join(" or "))
+            let names: Vec<String> = choices.iter().map(|(word, _)| format!("`.{word}`")).collect();
+            self.expected(&names.join(" or "))
         })
     }
 
-    /// Takes this text, if it has a meaning.
-    pub(super) fn take<T>(&mut self, text: &str, meaning: Option<T>, what: &str) -> Result<T, ParseError> {
-        let meaning = meaning.ok_or_else(|| self.expected(what))?;
+    /// Consumes `text` if `value` is `Some`, and otherwise fails with "expected `what`".
+    pub(super) fn take<T>(&mut self, text: &str, value: Option<T>, what: &str) -> Result<T, ParseError> {
+        let value = value.ok_or_else(|| self.expected(what))?;
         self.advance(text.len());
-        Ok(meaning)
+        Ok(value)
     }
 
     pub(super) fn number<T: FromStr>(&mut self, what: &str) -> Result<T, ParseError> {
@@ -80,7 +80,7 @@ impl<'t> Cursor<'t> {
         self.take(word, word.parse().ok(), what)
     }
 
-    /// Takes text between single quotes.
+    /// Consumes a single-quoted string.
     pub(super) fn quoted(&mut self) -> Result<&'t str, ParseError> {
         let Some(inside) = self.rest().strip_prefix('\'') else {
             return Err(self.expected("a string in single quotes"));
@@ -90,9 +90,10 @@ impl<'t> Cursor<'t> {
         Ok(text)
     }
 
-    /// Takes text, hexadecimal octets, an address or a number, if one comes next.
+    /// Consumes a string, hex, address or number literal, if one is next.
     pub(super) fn literal(&mut self) -> Result<Option<Vec<u8>>, ParseError> {
-        let (word, address) = (self.word(), self.run(|c| c.is_ascii_hexdigit() || c == ':' || c == '.'));
+        let (word, address) =
+            (self.word(), self.peek_while(|c| c.is_ascii_hexdigit() || c == ':' || c == '.'));
         Ok(Some(if self.rest().starts_with('\'') {
             self.quoted()?.as_bytes().to_vec()
         } else if let Some(digits) = word.strip_prefix("0x").or_else(|| word.strip_prefix("0X")) {
@@ -129,9 +130,9 @@ impl<'t> Cursor<'t> {
     }
 }
 
-/// An odd number of digits has a zero before it.
+/// Pads an odd number of digits with a leading zero.
 fn hex(digits: &str) -> Option<Vec<u8>> {
     let digits: Vec<u32> = digits.chars().map(|digit| digit.to_digit(16)).collect::<Option<_>>()?;
-    let octets = digits.rchunks(2).rev().map(|pair| pair.iter().fold(0, |octet, digit| octet << 4 | digit));
-    octets.map(|octet| u8::try_from(octet).ok()).collect::<Option<_>>().filter(|_| !digits.is_empty())
+    let bytes = digits.rchunks(2).rev().map(|pair| pair.iter().fold(0, |byte, digit| byte << 4 | digit));
+    bytes.map(|byte| u8::try_from(byte).ok()).collect::<Option<_>>().filter(|_| !digits.is_empty())
 }

@@ -1,12 +1,12 @@
-//! Reads what an expression asks of a message: options, relays, the DUID and the datagram.
+//! Parses message field accessors: options, relays, the DUID and the datagram.
 
+use super::super::ast::{Atom, DuidPart, Function, PacketField, Part, Path, Root, Step, Value};
 use super::super::names::{self, CLIENT_FQDN, CLIENT_ID, USER_CLASS, VENDOR_CLASS, VENDOR_OPTS};
-use super::super::tree::{Atom, DuidPart, Function, PacketField, Part, Path, Root, Step, Value};
 use super::ParseError;
 use super::cursor::Cursor;
-use crate::words::did_you_mean;
+use crate::types::did_you_mean;
 
-/// The most options inside each other.
+/// Maximum option nesting depth.
 const STEPS_MAX: usize = 8;
 
 pub(super) enum Field {
@@ -15,7 +15,7 @@ pub(super) enum Field {
 }
 
 #[derive(Clone, Copy, PartialEq)]
-enum Then {
+enum Accessor {
     Option,
     Exists,
     Hex,
@@ -23,12 +23,16 @@ enum Then {
     Part(Part),
 }
 
-const AFTER_OPTION: [(&str, Then); 4] =
-    [("hex", Then::Hex), ("text", Then::Text), ("exists", Then::Exists), ("option", Then::Option)];
+const OPTION_ACCESSORS: [(&str, Accessor); 4] = [
+    ("hex", Accessor::Hex),
+    ("text", Accessor::Text),
+    ("exists", Accessor::Exists),
+    ("option", Accessor::Option),
+];
 
-/// Reads a field, if one begins here.
+/// Parses a field accessor, if one is next.
 pub(super) fn field(c: &mut Cursor<'_>) -> Result<Option<Field>, ParseError> {
-    let of = |code, part| Path { root: Root::Message, steps: vec![Step::first(code)], part };
+    let path_to = |code, part| Path { root: Root::Message, steps: vec![Step::first(code)], part };
     let (word, start) = (c.word(), *c);
     c.eat(word);
     let value = match word {
@@ -37,12 +41,12 @@ pub(super) fn field(c: &mut Cursor<'_>) -> Result<Option<Field>, ParseError> {
         }
         "relay6" => return relay(c).map(Some),
         "vendor" | "vendor-class" => {
-            return vendor(c, of(if word == "vendor" { VENDOR_OPTS } else { VENDOR_CLASS }, Part::Data))
+            return vendor(c, path_to(if word == "vendor" { VENDOR_OPTS } else { VENDOR_CLASS }, Part::Data))
                 .map(Some);
         }
-        "user-class" => return items(c, of(USER_CLASS, Part::Data), 0).map(Some),
-        "fqdn" => Value::call(Function::NameText, Value::Found(of(CLIENT_FQDN, Part::Name))),
-        "duid" if !c.rest().starts_with('.') => Value::Found(of(CLIENT_ID, Part::Data)),
+        "user-class" => return items(c, path_to(USER_CLASS, Part::Data), 0).map(Some),
+        "fqdn" => Value::call(Function::NameText, Value::Path(path_to(CLIENT_FQDN, Part::Name))),
+        "duid" if !c.rest().starts_with('.') => Value::Path(path_to(CLIENT_ID, Part::Data)),
         "duid" => {
             let part = c.field(&[
                 ("type", DuidPart::Type),
@@ -52,7 +56,7 @@ pub(super) fn field(c: &mut Cursor<'_>) -> Result<Option<Field>, ParseError> {
                 ("enterprise", DuidPart::Enterprise),
                 ("id", DuidPart::Identifier),
             ])?;
-            let value = Value::Found(of(CLIENT_ID, Part::Duid(part)));
+            let value = Value::Path(path_to(CLIENT_ID, Part::Duid(part)));
             let is_short = matches!(part, DuidPart::Type | DuidPart::HardwareType);
             if is_short { Value::call(Function::Widen, value) } else { value }
         }
@@ -77,7 +81,7 @@ pub(super) fn field(c: &mut Cursor<'_>) -> Result<Option<Field>, ParseError> {
 }
 
 /// Reads `[NUMBER]`, or `[*]` as `None`.
-fn number_or_each<T: std::str::FromStr>(c: &mut Cursor<'_>, what: &str) -> Result<Option<T>, ParseError> {
+fn index_or_wildcard<T: std::str::FromStr>(c: &mut Cursor<'_>, what: &str) -> Result<Option<T>, ParseError> {
     c.expect("[")?;
     let number = if c.eat("*") { None } else { Some(c.number(what)?) };
     c.expect("]")?;
@@ -85,27 +89,28 @@ fn number_or_each<T: std::str::FromStr>(c: &mut Cursor<'_>, what: &str) -> Resul
 }
 
 fn relay(c: &mut Cursor<'_>) -> Result<Field, ParseError> {
-    let level = number_or_each(c, "a relay level (0 is closest to the server, -1 is closest to the client)")?;
+    let level =
+        index_or_wildcard(c, "a relay level (0 is closest to the server, -1 is closest to the client)")?;
     let path = Path { root: level.map_or(Root::EachRelay, Root::Relay), steps: Vec::new(), part: Part::Data };
     match c.field(&[
-        ("option", Then::Option),
-        ("linkaddr", Then::Part(Part::LinkAddress)),
-        ("peeraddr", Then::Part(Part::PeerAddress)),
-        ("exists", Then::Exists),
+        ("option", Accessor::Option),
+        ("linkaddr", Accessor::Part(Part::LinkAddress)),
+        ("peeraddr", Accessor::Part(Part::PeerAddress)),
+        ("exists", Accessor::Exists),
     ])? {
-        Then::Option => options(c, path),
-        Then::Part(part) => Ok(Field::Value(Value::Found(Path { part, ..path }))),
+        Accessor::Option => options(c, path),
+        Accessor::Part(part) => Ok(Field::Value(Value::Path(Path { part, ..path }))),
         _ => Ok(Field::Exists(Atom::Exists(path))),
     }
 }
 
-/// As in Kea, `*` and 0 stand for the first instance, whatever its enterprise.
+/// As in Kea, `*` and 0 select the first instance, regardless of enterprise.
 fn vendor(c: &mut Cursor<'_>, mut path: Path) -> Result<Field, ParseError> {
     if c.rest().starts_with('.') {
         let part = c.field(&[("enterprise", Part::Enterprise)])?;
-        return Ok(Field::Value(Value::Found(Path { part, ..path })));
+        return Ok(Field::Value(Value::Path(Path { part, ..path })));
     }
-    path.steps[0].enterprise = number_or_each(c, "an enterprise number")?.filter(|number| *number != 0);
+    path.steps[0].enterprise = index_or_wildcard(c, "an enterprise number")?.filter(|number| *number != 0);
     if path.steps[0].code == VENDOR_CLASS {
         items(c, path, 4)
     } else if c.field(&[("option", true), ("exists", false)])? {
@@ -120,18 +125,18 @@ fn items(c: &mut Cursor<'_>, path: Path, skip: usize) -> Result<Field, ParseErro
         return Ok(Field::Exists(Atom::Exists(path)));
     }
     let index =
-        if c.rest().starts_with('[') { number_or_each(c, "a number from 0 to 255")? } else { Some(0) };
-    Ok(Field::Value(Value::Found(Path { part: Part::Item { skip, index }, ..path })))
+        if c.rest().starts_with('[') { index_or_wildcard(c, "a number from 0 to 255")? } else { Some(0) };
+    Ok(Field::Value(Value::Path(Path { part: Part::Item { skip, index }, ..path })))
 }
 
 /// Reads what follows the word `option`.
 fn options(c: &mut Cursor<'_>, mut path: Path) -> Result<Field, ParseError> {
     loop {
-        // Codes inside these options are not those of DHCPv6.
+        // Only these options contain sub-options from the standard DHCPv6 code space.
         let is_standard = |steps: &[Step]| steps.iter().all(|step| matches!(step.code, 3..=5 | 25 | 26 | 66));
         let skip = match path.steps.split_last() {
             Some((outer, above)) if is_standard(above) => {
-                names::before_options(outer.code).ok_or_else(|| {
+                names::suboption_offset(outer.code).ok_or_else(|| {
                     c.error(format!(
                         "option {} has no sub-options; use substring() to extract part of it",
                         outer.code
@@ -145,22 +150,22 @@ fn options(c: &mut Cursor<'_>, mut path: Path) -> Result<Field, ParseError> {
         }
         let is_standard = is_standard(&path.steps);
         let code = code(c, is_standard)?;
-        let is_each = c.eat("[");
-        if is_each {
+        let is_wildcard = c.eat("[");
+        if is_wildcard {
             c.expect("*")?;
             c.expect("]")?;
         }
-        path.steps.push(Step { skip, code, enterprise: None, is_each });
+        path.steps.push(Step { skip, code, enterprise: None, is_wildcard });
         let before = *c;
-        match c.field(&AFTER_OPTION)? {
-            Then::Option => {}
-            Then::Exists => return Ok(Field::Exists(Atom::Exists(path))),
-            Then::Text if is_standard && names::is_no_text(code) => {
+        match c.field(&OPTION_ACCESSORS)? {
+            Accessor::Option => {}
+            Accessor::Exists => return Ok(Field::Exists(Atom::Exists(path))),
+            Accessor::Text if is_standard && names::is_non_text(code) => {
                 let instead =
                     if code == CLIENT_FQDN { "`fqdn` for the name" } else { "`.hex` for the raw bytes" };
                 return Err(before.error(format!("option {code} is not a string; use {instead}")));
             }
-            _ => return Ok(Field::Value(Value::Found(path))),
+            _ => return Ok(Field::Value(Value::Path(path))),
         }
     }
 }
@@ -169,8 +174,9 @@ fn code(c: &mut Cursor<'_>, has_names: bool) -> Result<u16, ParseError> {
     c.expect("[")?;
     let word = c.word();
     let code = if has_names && word.starts_with(char::is_alphabetic) {
-        let meant = || did_you_mean(word, names::kea_names().map(|(name, _)| name));
-        let unknown = || c.error(format!("`{word}` is not a known option name or a numeric code{}", meant()));
+        let suggestion = || did_you_mean(word, names::kea_names().map(|(name, _)| name));
+        let unknown =
+            || c.error(format!("`{word}` is not a known option name or a numeric code{}", suggestion()));
         let code = names::code(word).ok_or_else(unknown)?;
         c.eat(word);
         code

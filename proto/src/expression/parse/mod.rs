@@ -1,32 +1,31 @@
-//! Reads the text of an expression, by recursive descent of bounded depth.
+//! Recursive descent parser for expressions, with bounded depth.
 //!
-//! A parenthesis may begin a test or a value, so each rule returns either, and its caller asks for the one it needs.
+//! A parenthesis can start a test or a value, so each rule returns either and the caller checks the kind.
 
 mod cursor;
 mod fields;
 
 use std::cmp::Ordering::{Equal, Greater, Less};
 
+use super::ast::{Atom, Comparison, Function, Part, Path, Root, Step, Test, Value};
 use super::names::VENDOR_CLASS;
 use super::pattern::Pattern;
-use super::tree::{Atom, Comparison, Function, Part, Path, Root, Step, Test, Value};
 use super::{SIZE_MAX, Uses};
-use crate::words::did_you_mean;
+use crate::types::did_you_mean;
 use cursor::Cursor;
 use fields::Field;
 
-/// The most parentheses, calls and `not`s inside each other.
+/// Maximum nesting of parentheses, calls and `not`.
 const DEPTH_MAX: usize = 32;
-/// The longest text, in octets.
+/// Maximum expression length in bytes.
 const LEN_MAX: usize = 256 << 10;
-/// What a pattern counts as in the size of an expression, beside its states. It bounds the memory of all patterns.
+/// Size charged per pattern in addition to its states, which bounds the total memory of patterns.
 const PATTERN_SIZE: usize = 40;
 
-const WORDS: &str = "option relay6 vendor vendor-class user-class duid fqdn pkt pkt6 member known unknown link pool match \
+const KEYWORDS: &str = "option relay6 vendor vendor-class user-class duid fqdn pkt pkt6 member known unknown link pool match \
     substring split concat ifelse hexstring lcase ucase addrtotext int8totext int16totext int32totext uint8totext \
     uint16totext uint32totext not";
 
-/// Why a text is no expression.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{place}: {message}")]
 pub struct ParseError {
@@ -39,7 +38,7 @@ enum Node {
     Value(Value),
 }
 
-type Parsed<T> = Result<T, ParseError>;
+type ParseResult<T> = Result<T, ParseError>;
 
 struct Parser<'t> {
     c: Cursor<'t>,
@@ -48,75 +47,77 @@ struct Parser<'t> {
     depth: usize,
 }
 
-pub(super) fn parse(text: &str, earlier: &[&str]) -> Parsed<(Test, Uses)> {
-    whole(text, earlier, "`and`, `or` or the end of the expression", |parser| parser.test(Parser::any))
+pub(super) fn parse(text: &str, earlier: &[&str]) -> ParseResult<(Test, Uses)> {
+    parse_all(text, earlier, "`and`, `or` or the end of the expression", |parser| {
+        parser.test(Parser::disjunction)
+    })
 }
 
-pub(super) fn parse_value(text: &str, classes: &[&str]) -> Parsed<(Value, Uses)> {
-    whole(text, classes, "the end of the expression", |parser| parser.value(Parser::any))
+pub(super) fn parse_value(text: &str, classes: &[&str]) -> ParseResult<(Value, Uses)> {
+    parse_all(text, classes, "the end of the expression", |parser| parser.value(Parser::disjunction))
 }
 
-fn whole<T>(
+fn parse_all<T>(
     text: &str,
     earlier: &[&str],
     end: &str,
-    rule: fn(&mut Parser<'_>) -> Parsed<T>,
-) -> Parsed<(T, Uses)> {
+    rule: fn(&mut Parser<'_>) -> ParseResult<T>,
+) -> ParseResult<(T, Uses)> {
     let mut parser = Parser { c: Cursor::new(text), earlier, uses: Uses::default(), depth: 0 };
     if text.len() > LEN_MAX {
         return Err(parser.c.error(format!("the expression exceeds {LEN_MAX} bytes")));
     }
-    let read = rule(&mut parser)?;
+    let parsed = rule(&mut parser)?;
     if !parser.c.rest().is_empty() {
         return Err(parser.c.expected(end));
     }
-    Ok((read, parser.uses))
+    Ok((parsed, parser.uses))
 }
 
 impl Parser<'_> {
-    fn test(&mut self, rule: fn(&mut Self) -> Parsed<Node>) -> Parsed<Test> {
+    fn test(&mut self, rule: fn(&mut Self) -> ParseResult<Node>) -> ParseResult<Test> {
         let node = rule(self)?;
         self.as_test(node)
     }
 
-    fn as_test(&self, node: Node) -> Parsed<Test> {
+    fn as_test(&self, node: Node) -> ParseResult<Test> {
         match node {
             Node::Test(test) => Ok(test),
             Node::Value(_) => Err(self.c.expected("`==` or another comparison")),
         }
     }
 
-    fn value(&mut self, rule: fn(&mut Self) -> Parsed<Node>) -> Parsed<Value> {
+    fn value(&mut self, rule: fn(&mut Self) -> ParseResult<Node>) -> ParseResult<Value> {
         let start = self.c;
         as_value(rule(self)?, start)
     }
 
-    fn any(&mut self) -> Parsed<Node> {
-        self.chain(["or", "sor"], Self::all, Test::Or)
+    fn disjunction(&mut self) -> ParseResult<Node> {
+        self.chain(["or", "sor"], Self::conjunction, Test::Or)
     }
 
-    fn all(&mut self) -> Parsed<Node> {
+    fn conjunction(&mut self) -> ParseResult<Node> {
         self.chain(["and", "sand"], Self::negation, Test::And)
     }
 
     fn chain(
         &mut self,
-        words: [&str; 2],
-        rule: fn(&mut Self) -> Parsed<Node>,
+        keywords: [&str; 2],
+        rule: fn(&mut Self) -> ParseResult<Node>,
         join: fn(Vec<Test>) -> Test,
-    ) -> Parsed<Node> {
+    ) -> ParseResult<Node> {
         let first = rule(self)?;
-        if !words.contains(&self.c.word()) {
+        if !keywords.contains(&self.c.word()) {
             return Ok(first);
         }
         let mut tests = vec![self.as_test(first)?];
-        while words.iter().any(|word| self.c.eat(word)) {
+        while keywords.iter().any(|word| self.c.eat(word)) {
             tests.push(self.test(rule)?);
         }
         Ok(Node::Test(join(tests)))
     }
 
-    fn negation(&mut self) -> Parsed<Node> {
+    fn negation(&mut self) -> ParseResult<Node> {
         if self.c.eat("not") {
             self.nested(|parser| Ok(Node::Test(Test::Not(Box::new(parser.test(Self::negation)?)))))
         } else {
@@ -124,7 +125,7 @@ impl Parser<'_> {
         }
     }
 
-    fn nested(&mut self, rule: fn(&mut Self) -> Parsed<Node>) -> Parsed<Node> {
+    fn nested(&mut self, rule: fn(&mut Self) -> ParseResult<Node>) -> ParseResult<Node> {
         self.uses.size += 1;
         if self.depth == DEPTH_MAX {
             return Err(self.c.error(format!("the expression is nested more than {DEPTH_MAX} levels deep")));
@@ -138,7 +139,7 @@ impl Parser<'_> {
         node
     }
 
-    fn comparison(&mut self) -> Parsed<Node> {
+    fn comparison(&mut self) -> ParseResult<Node> {
         let start = self.c;
         let left = self.sum()?;
         let orders = [("<=", [Less, Equal]), (">=", [Greater, Equal]), ("<", [Less; 2]), (">", [Greater; 2])];
@@ -149,7 +150,7 @@ impl Parser<'_> {
         } else if let Some(orders) = self.c.one_of(&orders) {
             Comparison::Order(orders, self.value(Self::sum)?)
         } else if self.c.eat("in") {
-            let prefix = self.c.run(|c| c.is_ascii_hexdigit() || c == ':' || c == '/');
+            let prefix = self.c.peek_while(|c| c.is_ascii_hexdigit() || c == ':' || c == '/');
             Comparison::Within(self.c.take(prefix, prefix.parse().ok(), "a prefix such as 2001:db8::/48")?)
         } else {
             return Ok(left);
@@ -161,7 +162,7 @@ impl Parser<'_> {
         Node::Test(Test::Atom(Box::new(atom), start.at..self.c.end))
     }
 
-    fn sum(&mut self) -> Parsed<Node> {
+    fn sum(&mut self) -> ParseResult<Node> {
         let start = self.c;
         let first = self.nested(Self::primary)?;
         if !self.c.rest().starts_with('+') {
@@ -174,14 +175,14 @@ impl Parser<'_> {
         Ok(Node::Value(Value::Concat(values)))
     }
 
-    fn primary(&mut self) -> Parsed<Node> {
+    fn primary(&mut self) -> ParseResult<Node> {
         let (start, word) = (self.c, self.c.word());
         if self.c.eat("(") {
-            let inside = self.any()?;
+            let inside = self.disjunction()?;
             return self.c.expect(")").map(|()| inside);
         }
-        if let Some(octets) = self.c.literal()? {
-            return Ok(Node::Value(Value::Constant(octets)));
+        if let Some(bytes) = self.c.literal()? {
+            return Ok(Node::Value(Value::Constant(bytes)));
         }
         if let Some(is_known) = self.c.one_of(&[("known", true), ("unknown", false)]) {
             return Ok(self.atom(Atom::Known(is_known), start));
@@ -194,9 +195,11 @@ impl Parser<'_> {
             }
             None => {}
         }
-        if !WORDS.split(' ').any(|known| known == word) && word != "sifelse" {
-            let meant = did_you_mean(word, WORDS.split(' '));
-            return Err(start.error(format!("unknown keyword `{word}` (strings need single quotes){meant}")));
+        if !KEYWORDS.split(' ').any(|known| known == word) && word != "sifelse" {
+            let suggestion = did_you_mean(word, KEYWORDS.split(' '));
+            return Err(
+                start.error(format!("unknown keyword `{word}` (strings need single quotes){suggestion}"))
+            );
         }
         self.c.eat(word);
         self.c.expect("(")?;
@@ -210,7 +213,7 @@ impl Parser<'_> {
         }
     }
 
-    fn predicate(&mut self, word: &str) -> Parsed<Atom> {
+    fn predicate(&mut self, word: &str) -> ParseResult<Atom> {
         let start = self.c;
         let text = self.c.quoted()?;
         match word {
@@ -232,7 +235,7 @@ impl Parser<'_> {
         }
     }
 
-    fn member(&mut self, name: &str, start: Cursor<'_>) -> Parsed<Atom> {
+    fn member(&mut self, name: &str, start: Cursor<'_>) -> ParseResult<Atom> {
         if let Some(at) = self.earlier.iter().position(|earlier| *earlier == name) {
             self.uses.classes.push(at);
             return Ok(Atom::Member(at));
@@ -243,35 +246,35 @@ impl Parser<'_> {
             (_, Some(item)) => {
                 let part = Part::Item { skip: 4, index: Some(0) };
                 let first =
-                    Value::Found(Path { root: Root::Message, steps: vec![Step::first(VENDOR_CLASS)], part });
+                    Value::Path(Path { root: Root::Message, steps: vec![Step::first(VENDOR_CLASS)], part });
                 compare(first, Comparison::Equal(Value::Constant(item.into())), start)
             }
             _ => {
-                let meant = did_you_mean(name, self.earlier.iter().copied());
-                Err(start.error(format!("no class `{name}` is defined before this one{meant}")))
+                let suggestion = did_you_mean(name, self.earlier.iter().copied());
+                Err(start.error(format!("no class `{name}` is defined before this one{suggestion}")))
             }
         }
     }
 
-    fn next_value(&mut self) -> Parsed<Value> {
+    fn next_value(&mut self) -> ParseResult<Value> {
         self.c.expect(",")?;
-        self.value(Self::any)
+        self.value(Self::disjunction)
     }
 
-    fn next_number(&mut self, what: &str) -> Parsed<i32> {
+    fn next_number(&mut self, what: &str) -> ParseResult<i32> {
         self.c.expect(",")?;
         self.c.number(what)
     }
 
-    fn function(&mut self, word: &str, start: Cursor<'_>) -> Parsed<Value> {
+    fn function(&mut self, word: &str, start: Cursor<'_>) -> ParseResult<Value> {
         if matches!(word, "ifelse" | "sifelse") {
             return Ok(Value::IfElse(Box::new((
-                self.test(Self::any)?,
+                self.test(Self::disjunction)?,
                 self.next_value()?,
                 self.next_value()?,
             ))));
         }
-        let first = self.value(Self::any)?;
+        let first = self.value(Self::disjunction)?;
         let function = match word {
             "concat" => return Ok(Value::Concat(vec![first, self.next_value()?])),
             "hexstring" => {
@@ -297,14 +300,14 @@ impl Parser<'_> {
                     .and_then(|rest| rest.strip_suffix("totext"));
                 let bits: usize =
                     bits.and_then(|bits| bits.parse().ok()).ok_or_else(|| start.expected("a value"))?;
-                Function::NumberText { octets: bits / 8, is_signed: !word.starts_with('u') }
+                Function::NumberText { bytes: bits / 8, is_signed: !word.starts_with('u') }
             }
         };
         Ok(Value::call(function, first))
     }
 }
 
-fn as_value(node: Node, start: Cursor<'_>) -> Parsed<Value> {
+fn as_value(node: Node, start: Cursor<'_>) -> ParseResult<Value> {
     match node {
         Node::Value(value) => Ok(value),
         Node::Test(_) => {
@@ -313,30 +316,30 @@ fn as_value(node: Node, start: Cursor<'_>) -> Parsed<Value> {
     }
 }
 
-fn compare(mut value: Value, mut with: Comparison, start: Cursor<'_>) -> Parsed<Atom> {
-    let mut plural = Vec::new();
-    take_plural(&mut value, &mut plural);
+fn compare(mut value: Value, mut with: Comparison, start: Cursor<'_>) -> ParseResult<Atom> {
+    let mut wildcards = Vec::new();
+    extract_wildcards(&mut value, &mut wildcards);
     if let Comparison::Equal(other) | Comparison::Unequal(other) | Comparison::Order(_, other) = &mut with {
-        take_plural(other, &mut plural);
+        extract_wildcards(other, &mut wildcards);
     }
-    plural.dedup();
-    if plural.len() > 1 {
+    wildcards.dedup();
+    if wildcards.len() > 1 {
         return Err(start.error("a comparison cannot contain two different `[*]` values"));
     }
-    Ok(Atom::Compare { value, with, each: plural.pop() })
+    Ok(Atom::Compare { value, with, each: wildcards.pop() })
 }
 
-/// Moves the paths that may find several values out of a value.
-fn take_plural(value: &mut Value, plural: &mut Vec<Path>) {
+/// Replaces wildcard paths in `value` with [`Value::Instance`] and collects them.
+fn extract_wildcards(value: &mut Value, wildcards: &mut Vec<Path>) {
     match value {
-        Value::Found(path) if path.is_plural() => {
-            plural.push(path.clone());
+        Value::Path(path) if path.has_wildcard() => {
+            wildcards.push(path.clone());
             *value = Value::Instance;
         }
-        Value::Concat(values) => values.iter_mut().for_each(|value| take_plural(value, plural)),
-        Value::Call(_, values) => values.iter_mut().for_each(|value| take_plural(value, plural)),
+        Value::Concat(values) => values.iter_mut().for_each(|value| extract_wildcards(value, wildcards)),
+        Value::Call(_, values) => values.iter_mut().for_each(|value| extract_wildcards(value, wildcards)),
         Value::IfElse(parts) => {
-            [&mut parts.1, &mut parts.2].into_iter().for_each(|value| take_plural(value, plural))
+            [&mut parts.1, &mut parts.2].into_iter().for_each(|value| extract_wildcards(value, wildcards))
         }
         _ => {}
     }

@@ -1,20 +1,20 @@
-//! How a pool is divided among the logical servers.
+//! Divides a pool among the logical servers.
 //!
-//! Parts that are in force stay as they are, so that leases stay with their servers. New addresses go to the servers
-//! that have least. A pool is divided anew if there is nothing to keep, or if a server would have next to nothing.
+//! Existing parts are preserved, so that leases stay with their servers, and new addresses go to the servers with the
+//! fewest. A pool is repartitioned if there is nothing to preserve or a server would get too little.
 
-use super::{RANGES_PLENTY, server_name};
+use super::{AMPLE_RANGES, server_name};
 use crate::convert;
 use crate::pool::Geometry;
 use crate::v1;
 use std::collections::BTreeMap;
 
-/// A pool in more parts than this for each server is divided anew.
+/// Repartition a pool that has more than this many parts per server.
 const PARTS_MAX: usize = 4;
-/// A pool is also divided anew if a server would have less than its share divided by this number.
-const LEAST_SHARE: u128 = 4;
+/// Repartition a pool if a server would get less than its fair share divided by this.
+const MIN_SHARE_DIVISOR: u128 = 4;
 
-/// Some consecutive slots, and the shard that has them.
+/// A run of consecutive slots in one shard.
 #[derive(Clone, Copy)]
 struct Part {
     from: u128,
@@ -29,29 +29,29 @@ impl Part {
     }
 }
 
-/// The parts of a pool in the order of their addresses, each with the number of its shard.
-pub(super) fn divide(pool: &v1::Pool, shards: u32, before: &InForce<'_>) -> Vec<(usize, v1::Pool)> {
-    let Ok((first, last)) = convert::ends(pool) else { return Vec::new() };
+/// Returns a pool's parts in address order, each with its shard number.
+pub(super) fn divide(pool: &v1::Pool, shards: u32, before: &ActiveParts<'_>) -> Vec<(usize, v1::Pool)> {
+    let Ok((first, last)) = convert::pool_bounds(pool) else { return Vec::new() };
     let range_bits = pool.range_bits.unwrap_or(0);
     let Ok(geometry) = Geometry::new(first, last, pool.length_bits, range_bits) else { return Vec::new() };
     let slots = u128::from(geometry.last_slot()) + 1;
-    let plenty = (slots / u128::from(shards)) >> range_bits >= RANGES_PLENTY;
+    let has_ample_ranges = (slots / u128::from(shards)) >> range_bits >= AMPLE_RANGES;
     let smaller = range_bits.saturating_sub(shards.ilog2());
-    let range_bits = if plenty { range_bits } else { smaller };
+    let range_bits = if has_ample_ranges { range_bits } else { smaller };
     let servers = shards as usize;
     let sizes = [pool.range_bits.unwrap_or(0), smaller];
     let mut parts = before.parts_of(pool, &sizes);
     fill(&mut parts, slots, servers, range_bits);
     let share = |shard| parts.iter().filter(|p| p.shard == shard).map(Part::slots).sum::<u128>();
     let is_lopsided = || {
-        let least = (0..servers).map(share).min().unwrap_or(0);
-        least * LEAST_SHARE < slots / u128::from(shards)
+        let smallest = (0..servers).map(share).min().unwrap_or(0);
+        smallest * MIN_SHARE_DIVISOR < slots / u128::from(shards)
     };
     if parts.len() > PARTS_MAX * servers || is_lopsided() {
-        parts = evenly(slots, servers, range_bits);
+        parts = split_evenly(slots, servers, range_bits);
     }
     let unit = 128 - pool.length_bits;
-    let named = |(number, part): (usize, Part)| {
+    let to_pool = |(number, part): (usize, Part)| {
         let concrete = v1::Pool {
             id: 0,
             name: format!("{}#{number}", pool.name),
@@ -62,11 +62,11 @@ pub(super) fn divide(pool: &v1::Pool, shards: u32, before: &InForce<'_>) -> Vec<
         };
         (part.shard, concrete)
     };
-    parts.into_iter().enumerate().map(named).collect()
+    parts.into_iter().enumerate().map(to_pool).collect()
 }
 
-/// Equal parts, one for each server, as far as there are ranges.
-fn evenly(slots: u128, servers: usize, range_bits: u32) -> Vec<Part> {
+/// One equal part per server, or fewer if there are not enough ranges.
+fn split_evenly(slots: u128, servers: usize, range_bits: u32) -> Vec<Part> {
     let ranges = slots.div_ceil(1 << range_bits);
     let end = |shard: usize| ((shard as u128 * ranges / servers as u128) << range_bits).min(slots);
     let part = |shard| (end(shard) < end(shard + 1)).then(|| (end(shard), end(shard + 1) - 1, shard));
@@ -74,10 +74,10 @@ fn evenly(slots: u128, servers: usize, range_bits: u32) -> Vec<Part> {
     parts.map(|(from, to, shard)| Part { from, to, shard, range_bits }).collect()
 }
 
-/// The parts in force, by link, kind and length. Made once for all pools.
-pub(super) struct InForce<'n>(BTreeMap<(&'n str, i32, u32), Vec<OldPart>>);
+/// The active configuration's parts, by link, kind and prefix length. Built once for all pools.
+pub(super) struct ActiveParts<'n>(BTreeMap<(&'n str, i32, u32), Vec<OldPart>>);
 
-/// A part in force, by its first and last address.
+/// An active part, given by its first and last address.
 struct OldPart {
     first: u128,
     last: u128,
@@ -85,9 +85,9 @@ struct OldPart {
     range_bits: u32,
 }
 
-impl<'n> InForce<'n> {
+impl<'n> ActiveParts<'n> {
     /// Empty if the number of servers has changed.
-    pub(super) fn of(before: Option<&'n v1::Network>, servers: u32) -> Self {
+    pub(super) fn new(before: Option<&'n v1::Network>, servers: u32) -> Self {
         let relationships = before.map_or(&[][..], |network| &network.relationships);
         let names: BTreeMap<String, usize> = (0..servers).map(server_name).zip(0..).collect();
         let mut shards = BTreeMap::new();
@@ -97,7 +97,9 @@ impl<'n> InForce<'n> {
         let count = relationships.iter().filter(|r| super::is_server_name(&r.name)).count();
         let mut parts: BTreeMap<_, Vec<OldPart>> = BTreeMap::new();
         for old in before.filter(|_| count == names.len()).map_or(&[][..], |network| &network.pools) {
-            if let (Ok((first, last)), Some(shard)) = (convert::ends(old), shards.get(old.name.as_str())) {
+            if let (Ok((first, last)), Some(shard)) =
+                (convert::pool_bounds(old), shards.get(old.name.as_str()))
+            {
                 let range_bits = old.range_bits.unwrap_or(0);
                 let part = OldPart { first, last, shard: *shard, range_bits };
                 parts.entry((old.link.as_str(), old.kind, old.length_bits)).or_default().push(part);
@@ -106,10 +108,9 @@ impl<'n> InForce<'n> {
         Self(parts)
     }
 
-    /// The parts in force within the addresses of `pool`, in the order of addresses. A part whose range size is not in
-    /// `range_bits` is left out.
+    /// The active parts, clipped to `pool` and in address order. Skips those whose range size is not in `range_bits`.
     fn parts_of(&self, pool: &v1::Pool, range_bits: &[u32]) -> Vec<Part> {
-        let Ok((first, last)) = convert::ends(pool) else { return Vec::new() };
+        let Ok((first, last)) = convert::pool_bounds(pool) else { return Vec::new() };
         let unit = 128 - pool.length_bits;
         let part = |old: &OldPart| {
             let (from, to) = (old.first.max(first), old.last.min(last));
@@ -120,29 +121,30 @@ impl<'n> InForce<'n> {
                 range_bits: old.range_bits,
             })
         };
-        let alike = self.0.get(&(pool.link.as_str(), pool.kind, pool.length_bits));
-        let mut parts: Vec<Part> = alike.into_iter().flatten().filter_map(part).collect();
+        let compatible = self.0.get(&(pool.link.as_str(), pool.kind, pool.length_bits));
+        let mut parts: Vec<Part> = compatible.into_iter().flatten().filter_map(part).collect();
         parts.sort_unstable_by_key(|part| part.from);
         parts
     }
 }
 
-/// Gives the slots outside all parts to the servers that have least.
+/// Assigns uncovered slots to the servers that have the fewest.
 fn fill(parts: &mut Vec<Part>, slots: u128, servers: usize, range_bits: u32) {
-    let even = slots.div_ceil(servers as u128);
-    let mut have = vec![0; servers];
-    parts.iter().for_each(|part| have[part.shard] += part.slots());
+    let fair_share = slots.div_ceil(servers as u128);
+    let mut sizes = vec![0; servers];
+    parts.iter().for_each(|part| sizes[part.shard] += part.slots());
     let (mut all, mut next) = (Vec::new(), 0);
     let end = Part { from: slots, to: slots, shard: 0, range_bits };
     for part in parts.iter().copied().chain([end]) {
         while next < part.from {
-            // A part that grows at its end stays the same pool.
-            let before = all.last().map(|last: &Part| last.shard).filter(|shard| have[*shard] < even);
-            let least = || (0..servers).min_by_key(|shard| have[*shard]).unwrap_or(0);
-            let shard = before.unwrap_or_else(least);
-            let wanted = even.saturating_sub(have[shard]).max(1).div_ceil(1 << range_bits) << range_bits;
+            // Prefer extending the previous part, which preserves its pool generation.
+            let before = all.last().map(|last: &Part| last.shard).filter(|shard| sizes[*shard] < fair_share);
+            let smallest = || (0..servers).min_by_key(|shard| sizes[*shard]).unwrap_or(0);
+            let shard = before.unwrap_or_else(smallest);
+            let wanted =
+                fair_share.saturating_sub(sizes[shard]).max(1).div_ceil(1 << range_bits) << range_bits;
             let to = (next + wanted).min(part.from) - 1;
-            have[shard] += to - next + 1;
+            sizes[shard] += to - next + 1;
             match all.last_mut().filter(|last: &&mut Part| last.shard == shard) {
                 Some(last) => last.to = to,
                 None => all.push(Part { from: next, to, shard, range_bits }),

@@ -1,10 +1,10 @@
-//! Balance, minimal movement, one step at a time, and how pools are cut.
+//! Tests for pool sharding and incremental rebalancing.
 
 use super::*;
 use proptest::prelude::*;
 use std::collections::BTreeMap;
 
-fn written(frontends: &[String], shards: u32, last: u128) -> v1::Network {
+fn configured(frontends: &[String], shards: u32, last: u128) -> v1::Network {
     let link = v1::Link {
         name: "lan".into(),
         prefixes: vec![v1::Prefix {
@@ -34,9 +34,9 @@ fn names(count: usize) -> Vec<String> {
     (0..count).map(|n| format!("fe-{n}")).collect()
 }
 
-fn expanded(written: &v1::Network, before: Option<&v1::Network>, usable: &[String]) -> v1::Network {
+fn expanded(configured: &v1::Network, before: Option<&v1::Network>, usable: &[String]) -> v1::Network {
     let usable = usable.iter().cloned().collect();
-    expand(written, before, &Candidates { usable: &usable, up: &|_, _| true }, Division::Even)
+    expand(configured, before, &Candidates { usable: &usable, up: &|_, _| true }, Division::Even)
 }
 
 fn is_balanced(network: &v1::Network, usable: &[String]) -> bool {
@@ -72,16 +72,16 @@ fn shards_are_equal_and_cover_the_pool() {
         (0, 2, vec![1]),
         (u128::from(u64::MAX), 2, vec![1u128 << 63, 1 << 63]),
     ] {
-        let network = expanded(&written(&names(2), shards, last), None, &names(2));
-        let cut: Vec<u128> = network
+        let network = expanded(&configured(&names(2), shards, last), None, &names(2));
+        let actual: Vec<u128> = network
             .pools
             .iter()
             .map(|p| {
-                let bits = |octets: &[u8]| u128::from_be_bytes(octets.try_into().unwrap());
+                let bits = |bytes: &[u8]| u128::from_be_bytes(bytes.try_into().unwrap());
                 bits(&p.last) - bits(&p.first) + 1
             })
             .collect();
-        assert_eq!(cut, sizes);
+        assert_eq!(actual, sizes);
         assert_eq!(network.relationships.len(), shards as usize);
         let mut numbered = network.clone();
         numbered.version = 1;
@@ -89,9 +89,9 @@ fn shards_are_equal_and_cover_the_pool() {
     }
 }
 
-/// How many addresses of the first pool go to another server with the second one.
+/// Counts the addresses that changed server between `before` and `network`.
 fn moved(network: &v1::Network, before: &v1::Network) -> u128 {
-    let bits = |octets: &[u8]| u128::from_be_bytes(octets.try_into().unwrap());
+    let bits = |bytes: &[u8]| u128::from_be_bytes(bytes.try_into().unwrap());
     let owner = |network: &v1::Network, pool: &v1::Pool| {
         network.relationships.iter().find(|r| r.pools.contains(&pool.name)).unwrap().name.clone()
     };
@@ -110,9 +110,9 @@ fn moved(network: &v1::Network, before: &v1::Network) -> u128 {
 
 #[test]
 fn pd_14_a_pool_that_grows_or_shrinks_leaves_addresses_with_their_servers() {
-    // The store keeps the range size that is in force.
+    // The store preserves the active range size.
     let ending_at = |last| {
-        let mut network = written(&names(3), 4, last);
+        let mut network = configured(&names(3), 4, last);
         network.pools[0].range_bits = Some(4);
         network
     };
@@ -121,21 +121,21 @@ fn pd_14_a_pool_that_grows_or_shrinks_leaves_addresses_with_their_servers() {
         let now = expanded(&ending_at(last), Some(&before), &names(3));
         assert_eq!(moved(&now, &before), 0, "{last}");
         let again = expanded(&ending_at(last), Some(&now), &names(3));
-        assert_eq!(again.pools, now.pools, "applied again, it is the same");
+        assert_eq!(again.pools, now.pools, "expansion must be idempotent");
         before = now;
     }
     let sizes = |shard: usize| {
-        let bits = |octets: &[u8]| u128::from_be_bytes(octets.try_into().unwrap());
-        let its = before.pools.iter().filter(|p| before.relationships[shard].pools.contains(&p.name));
-        its.map(|p| bits(&p.last) - bits(&p.first) + 1).sum::<u128>()
+        let bits = |bytes: &[u8]| u128::from_be_bytes(bytes.try_into().unwrap());
+        let pools = before.pools.iter().filter(|p| before.relationships[shard].pools.contains(&p.name));
+        pools.map(|p| bits(&p.last) - bits(&p.first) + 1).sum::<u128>()
     };
     assert!((0..4).all(|shard| sizes(shard).abs_diff(16_384) < 1024), "{:?}", [0, 1, 2, 3].map(sizes));
 }
 
 #[test]
-fn fo_102_what_is_left_to_the_store_is_checked() {
+fn fo_102_auto_section_is_validated() {
     let wrong = |change: &dyn Fn(&mut v1::Network)| {
-        let mut network = written(&names(2), 4, 4095);
+        let mut network = configured(&names(2), 4, 4095);
         change(&mut network);
         let errors = crate::network::Network::from_wire(&network).unwrap_err();
         errors.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n")
@@ -155,15 +155,15 @@ fn the_default_is_twice_the_frontends_as_a_power_of_two() {
 }
 
 proptest! {
-    /// From any balanced assignment, for any change of who may serve: it becomes balanced in a few steps, in each of
-    /// which at most one partner of a server comes and one stays; then it is final.
+    /// After any change to the usable frontends, the assignment converges to a stable balance in a few steps. Each
+    /// step adds at most one partner per server and keeps one.
     #[test]
-    fn it_becomes_balanced_one_partner_at_a_time(
+    fn rebalances_one_partner_at_a_time(
         shards in prop::sample::select(vec![2u32, 4, 8, 16]),
         sets in prop::collection::vec(prop::collection::btree_set(0usize..7, 1..7), 1..5),
     ) {
         let all = names(7);
-        let network = written(&all, shards, 65_535);
+        let network = configured(&all, shards, 65_535);
         let mut concrete: Option<v1::Network> = None;
         for set in sets {
             let usable: Vec<String> = set.iter().map(|n| all[*n].clone()).collect();
@@ -184,7 +184,7 @@ proptest! {
                 }
                 now = next;
                 steps += 1;
-                prop_assert!(steps <= 6, "never final");
+                prop_assert!(steps <= 6, "did not converge");
             }
             prop_assert!(is_balanced(&now, &usable), "{:?}", now.relationships);
             prop_assert_eq!(
@@ -195,18 +195,18 @@ proptest! {
         }
     }
 
-    /// Adding one frontend to balanced ones moves no more than its share.
+    /// Adding a frontend to a balanced assignment moves no more than its share.
     #[test]
     fn adding_one_frontend_moves_its_share_only(count in 2usize..6, shards in prop::sample::select(vec![4u32, 8, 16])) {
         let all = names(count + 1);
-        let network = written(&all, shards, 65_535);
+        let network = configured(&all, shards, 65_535);
         let before = expanded(&network, None, &all[..count]);
         let usable: BTreeSet<String> = all.iter().cloned().collect();
         let candidates = Candidates { usable: &usable, up: &|_, _| true };
         let mut after = before.clone();
         while let Some(next) = next_step(&network, &after, &candidates) { after = next }
         let moved = before.relationships.iter().zip(&after.relationships);
-        let came = moved.filter(|(b, a)| b.primary != a.primary && b.secondary != a.primary).count();
-        prop_assert!(came <= (shards as usize).div_ceil(count + 1), "{came} primaries came anew");
+        let added = moved.filter(|(b, a)| b.primary != a.primary && b.secondary != a.primary).count();
+        prop_assert!(added <= (shards as usize).div_ceil(count + 1), "{added} new primaries");
     }
 }

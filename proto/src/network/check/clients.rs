@@ -1,20 +1,19 @@
-//! Rules for classes, and the selectors by which relays choose a link.
+//! Validates classes and link selectors.
 
 use super::options::options;
 use super::{Checker, Item, check_name, expressions};
 use crate::convert;
-use crate::lifetimes::LifetimeWish;
+use crate::lifetimes::LifetimeHint;
 use crate::network::{Class, ClientField, ClientTest, LinkSelector};
 use crate::time::Lifetime;
 use crate::v1;
 use std::collections::BTreeSet;
 
-/// The largest number of classes. Why 1024: every class is tested for every message.
+/// Limited because every class is evaluated for every message.
 pub(super) const CLASSES_MAX: usize = 1024;
-/// The largest number of tests in a class: one for each field that can be tested.
+/// One test per testable field.
 const TESTS_MAX: usize = 10;
 
-/// Checks the classes.
 pub(super) fn check_classes(c: &mut Checker, wire: &v1::Network) -> Vec<Class> {
     let mut names = BTreeSet::new();
     let mut out = Vec::new();
@@ -31,11 +30,14 @@ pub(super) fn check_classes(c: &mut Checker, wire: &v1::Network) -> Vec<Class> {
                 break;
             }
         }
-        let tests = class.tests.iter().filter_map(|raw| test(c, item, raw)).collect();
+        let tests = class.tests.iter().filter_map(|raw| check_test(c, item, raw)).collect();
         let options = options(c, item, class.options.as_ref());
-        let said = class.lifetimes.unwrap_or_default();
-        let wish = |secs: u32| (secs != 0).then(|| Lifetime::from_wire(secs));
-        let lifetimes = LifetimeWish { preferred: wish(said.preferred_secs), valid: wish(said.valid_secs) };
+        let configured = class.lifetimes.unwrap_or_default();
+        let lifetime = |secs: u32| (secs != 0).then(|| Lifetime::from_wire(secs));
+        let lifetimes = LifetimeHint {
+            preferred: lifetime(configured.preferred_secs),
+            valid: lifetime(configured.valid_secs),
+        };
         let preference = class.preference.and_then(|preference| u8::try_from(preference).ok());
         if preference.is_some() != class.preference.is_some() {
             c.fail(item, "preference", "must be from 0 to 255");
@@ -59,11 +61,11 @@ pub(super) fn check_classes(c: &mut Checker, wire: &v1::Network) -> Vec<Class> {
             limits: class.limits,
         });
     }
-    expressions::read(c, wire, &mut out);
+    expressions::parse_all(c, wire, &mut out);
     out
 }
 
-fn test(c: &mut Checker, item: Item, raw: &v1::ClientTest) -> Option<ClientTest> {
+fn check_test(c: &mut Checker, item: Item, raw: &v1::ClientTest) -> Option<ClientTest> {
     let Some(lengths) = lengths(raw.field()) else {
         c.fail(item, "name", "the class tests an unknown field");
         return None;
@@ -72,15 +74,15 @@ fn test(c: &mut Checker, item: Item, raw: &v1::ClientTest) -> Option<ClientTest>
         c.fail(item, "name", "the class has a test with no values, which can never match");
     }
     if raw.values.iter().any(|value| !lengths.contains(&value.len())) {
-        let (least, most) = lengths.into_inner();
-        let message = format!("a test value can never match: it must be {least} to {most} bytes long");
+        let (min, max) = lengths.into_inner();
+        let message = format!("a test value can never match: it must be {min} to {max} bytes long");
         c.fail(item, "name", message);
     }
     Some(ClientTest { field: raw.field(), values: raw.values.clone() })
 }
 
-/// The possible lengths, in octets, of what a client or a relay says. Identifiers: RFC 9915 §11.1. Numbers and
-/// addresses: as the fields are defined. Anything else: the possible lengths of an option. None for an unknown field.
+/// Valid lengths of a field in bytes, or `None` for an unknown field. DUID lengths are from RFC 9915 §11.1, and
+/// opaque values are limited only by the option size.
 fn lengths(field: ClientField) -> Option<std::ops::RangeInclusive<usize>> {
     const OPTION_MAX: usize = u16::MAX as usize;
     Some(match field {
@@ -94,8 +96,8 @@ fn lengths(field: ClientField) -> Option<std::ops::RangeInclusive<usize>> {
     })
 }
 
-/// Checks that each name is that of a class.
-pub(super) fn class_names(c: &mut Checker, item: Item, names: &[String]) {
+/// Checks that each named class exists.
+pub(super) fn check_class_names(c: &mut Checker, item: Item, names: &[String]) {
     if names.len() > CLASSES_MAX {
         c.fail(item, "classes", format!("too many classes (the limit is {CLASSES_MAX})"));
         return;
@@ -109,10 +111,9 @@ pub(super) fn class_names(c: &mut Checker, item: Item, names: &[String]) {
     }
 }
 
-/// Checks a link's selector, which is compared with what relays say.
 pub(super) fn selector(c: &mut Checker, item: Item, raw: &v1::LinkSelector) -> Option<LinkSelector> {
-    let given = |octets: &Vec<u8>| (!octets.is_empty()).then(|| octets.clone());
-    let relay = match given(&raw.relay).map(|octets| convert::address(&octets, "relay")).transpose() {
+    let non_empty = |bytes: &Vec<u8>| (!bytes.is_empty()).then(|| bytes.clone());
+    let relay = match non_empty(&raw.relay).map(|bytes| convert::address(&bytes, "relay")).transpose() {
         Ok(relay) => relay,
         Err(error) => {
             c.fail(item, "relay", error.to_string());
@@ -121,10 +122,10 @@ pub(super) fn selector(c: &mut Checker, item: Item, raw: &v1::LinkSelector) -> O
     };
     let selector = LinkSelector {
         relay,
-        relay_id: given(&raw.relay_id),
-        interface_id: given(&raw.interface_id),
-        remote_id: given(&raw.remote_id),
-        subscriber_id: given(&raw.subscriber_id),
+        relay_id: non_empty(&raw.relay_id),
+        interface_id: non_empty(&raw.interface_id),
+        remote_id: non_empty(&raw.remote_id),
+        subscriber_id: non_empty(&raw.subscriber_id),
     };
     if selector == LinkSelector::default() {
         c.fail(item, "relay", "an empty selector would match every relay");

@@ -1,16 +1,16 @@
-//! Rules for the expressions of classes.
+//! Validates class expressions.
 
 use std::collections::BTreeSet;
 
 use super::{Checker, Item, NetworkError};
 use crate::expression::{Expression, SIZE_MAX};
-use crate::lifetimes::LifetimeWish;
-use crate::network::auto::written_name;
+use crate::lifetimes::LifetimeHint;
+use crate::network::auto::configured_name;
 use crate::network::{Class, Network};
 use crate::v1;
 
-/// Gives the classes their expressions.
-pub(super) fn read(c: &mut Checker, wire: &v1::Network, classes: &mut [Class]) {
+/// Parses each class's expression into `classes`.
+pub(super) fn parse_all(c: &mut Checker, wire: &v1::Network, classes: &mut [Class]) {
     let names: Vec<&str> = wire.classes.iter().map(|class| class.name.as_str()).collect();
     let mut size = 0;
     for (i, raw) in
@@ -37,12 +37,12 @@ pub(super) fn read(c: &mut Checker, wire: &v1::Network, classes: &mut [Class]) {
     check_order(c, wire, classes);
 }
 
-/// A class that asks for a pool cannot decide what comes before a pool is chosen.
+/// Checks that classes depending on `pool()` affect nothing that is decided before pool selection.
 fn check_order(c: &mut Checker, wire: &v1::Network, classes: &[Class]) {
     let mut late = BTreeSet::new();
     for (i, class) in classes.iter().enumerate().filter(|(_, class)| class.needs_pools) {
         late.insert(&class.name);
-        if class.drop || class.limits.is_some() || class.lifetimes != LifetimeWish::default() {
+        if class.drop || class.limits.is_some() || class.lifetimes != LifetimeHint::default() {
             let message = "a class that depends on pool() is evaluated after leases are chosen, so it can \
              set only `options` and `preference`";
             c.fail(Item::Class(i), "test", message);
@@ -62,10 +62,10 @@ fn check_order(c: &mut Checker, wire: &v1::Network, classes: &[Class]) {
     }
 }
 
-/// Checks the names in `link()` and `pool()` of a configuration that is newly written.
+/// Checks that `link()` and `pool()` refer to existing items. Applies only to proposed configurations.
 pub(super) fn check_names(c: &mut Checker, network: &Network) {
     let links: BTreeSet<&str> = network.wire.links.iter().map(|link| link.name.as_str()).collect();
-    let pools: BTreeSet<&str> = network.wire.pools.iter().map(|pool| written_name(&pool.name)).collect();
+    let pools: BTreeSet<&str> = network.wire.pools.iter().map(|pool| configured_name(&pool.name)).collect();
     for (i, class) in network.classes.iter().enumerate() {
         let Some(expression) = &class.expression else { continue };
         for (what, names, known) in
@@ -78,17 +78,18 @@ pub(super) fn check_names(c: &mut Checker, network: &Network) {
     }
 }
 
-/// Warns of the expressions that no message can pass.
+/// Warns about expressions that can never match.
 pub(super) fn warnings(network: &Network) -> Vec<NetworkError> {
-    let of_hosts: BTreeSet<&String> =
+    let host_classes: BTreeSet<&String> =
         network.hosts.iter().flat_map(|host| &host.settings().classes).collect();
     let decisive: Vec<_> = network
         .classes
         .iter()
-        .map(|class| class.expression.as_ref().filter(|_| !of_hosts.contains(&class.name)))
+        .map(|class| class.expression.as_ref().filter(|_| !host_classes.contains(&class.name)))
         .collect();
     let warning = |(i, class): (usize, &Class)| {
-        let message = format!("can never match: {}", class.expression.as_ref()?.never_holds(&decisive[..i])?);
+        let message =
+            format!("can never match: {}", class.expression.as_ref()?.unsatisfiable_reason(&decisive[..i])?);
         Some(NetworkError { item: Item::Class(i), field: "test", option: None, message })
     };
     network.classes.iter().enumerate().filter_map(warning).collect()

@@ -1,20 +1,20 @@
-//! Rules for hosts, in the network file and in the store.
+//! Validates host reservations, both in the network file and in the store.
 
-use super::clients::class_names;
+use super::clients::check_class_names;
 use super::options::options;
 use super::{Checker, Item, NetworkError, check_name};
 use crate::convert;
 use crate::host::{Host, HostKey};
 use crate::network::{Link, Network};
 use crate::options::{Dictionary, encode_name};
+use crate::types::{Duid, Prefix};
 use crate::v1;
-use crate::words::{Duid, Prefix};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// The most addresses and prefixes of one host. Why 16: they fit into one answer, beside options and relays.
+/// Maximum addresses and prefixes per host, chosen to fit in one response along with options and relay headers.
 const FIXED_MAX: usize = 16;
-/// A reserved prefix takes at most 2^12 prefixes out of a pool, since frontends mark each of them.
+/// A reserved prefix may cover at most 2^12 of a pool's prefixes, because frontends mark each one.
 const COVERED_BITS_MAX: u8 = 12;
 
 /// Checks the hosts of a network file, and that they do not clash. `network` has no hosts yet.
@@ -28,7 +28,7 @@ pub(super) fn check_all(c: &mut Checker, network: &Network) -> Vec<Arc<Host>> {
         let Some(host) = check(c, item, network, raw) else { continue };
         if let Some(other) = keys.insert(host.key.clone(), &raw.name) {
             let field =
-                known_by(raw).find(|(_, value, _)| !value.is_empty()).map_or("duid", |(field, ..)| field);
+                identifiers(raw).find(|(_, value, _)| !value.is_empty()).map_or("duid", |(field, ..)| field);
             c.fail(item, field, format!("already used by host `{other}`; merge the two reservations"));
         }
         for prefix in &host.fixed {
@@ -48,20 +48,20 @@ pub(super) fn check_all(c: &mut Checker, network: &Network) -> Vec<Arc<Host>> {
     hosts
 }
 
-/// Checks hosts that are not in the file. Errors name no item.
+/// Validates hosts from outside the network file. Errors use `Item::Global`.
 pub(in crate::network) fn check_each(
     network: &Network,
     hosts: &[v1::Host],
 ) -> Vec<Result<Host, Vec<NetworkError>>> {
     let mut c = Checker::new(&network.wire);
     c.dictionary = Dictionary::new(&network.wire.definitions).unwrap_or_default();
-    let one = |raw: &v1::Host| {
+    let check_one = |raw: &v1::Host| {
         check_name(&mut c, Item::Global, &raw.name, &mut BTreeSet::new());
         let host = check(&mut c, Item::Global, network, raw);
         let errors = std::mem::take(&mut c.errors);
         host.filter(|_| errors.is_empty()).ok_or(errors)
     };
-    hosts.iter().map(one).collect()
+    hosts.iter().map(check_one).collect()
 }
 
 fn check(c: &mut Checker, item: Item, network: &Network, raw: &v1::Host) -> Option<Host> {
@@ -74,23 +74,23 @@ fn check(c: &mut Checker, item: Item, network: &Network, raw: &v1::Host) -> Opti
     }
     let fixed: Result<Vec<Prefix>, _> = raw.fixed.iter().map(convert::prefix).collect();
     let mut fixed = fixed.map_err(|error| c.fail(item, "prefixes", error.to_string())).ok()?;
-    // The file lists addresses and prefixes separately. Only this order survives writing a host and reading it back.
+    // The file lists addresses and prefixes separately, so only this order round-trips.
     fixed.sort_by_key(|prefix| !prefix.is_address());
     let link = link_of(c, item, network, raw, &fixed);
     for (at, prefix) in fixed.iter().enumerate() {
-        let twice = fixed[..at].iter().find(|other| other.overlaps(*prefix));
-        let twice = twice.map(|other| format!("overlaps {other} in the same reservation"));
-        if let Some(why) = twice.or_else(|| misfit(network, link?, *prefix)) {
-            c.fail(item, field_of(*prefix), format!("{prefix} {why}"));
+        let duplicate = fixed[..at].iter().find(|other| other.overlaps(*prefix));
+        let duplicate = duplicate.map(|other| format!("overlaps {other} in the same reservation"));
+        if let Some(reason) = duplicate.or_else(|| reservation_error(network, link?, *prefix)) {
+            c.fail(item, field_of(*prefix), format!("{prefix} {reason}"));
         }
     }
     let link = link.map(|link| link.name.clone()).unwrap_or_default();
-    let whole = v1::Host { link, fixed: fixed.into_iter().map(Into::into).collect(), ..raw.clone() };
-    Host::try_from(&whole).ok().filter(|_| c.errors.len() == before)
+    let resolved = v1::Host { link, fixed: fixed.into_iter().map(Into::into).collect(), ..raw.clone() };
+    Host::try_from(&resolved).ok().filter(|_| c.errors.len() == before)
 }
 
-/// The fields by which a host can be known: name, value, and least length.
-fn known_by(raw: &v1::Host) -> impl Iterator<Item = (&'static str, &Vec<u8>, usize)> {
+/// A host's identifier fields, as (name, value, minimum length).
+fn identifiers(raw: &v1::Host) -> impl Iterator<Item = (&'static str, &Vec<u8>, usize)> {
     [
         ("duid", &raw.duid, 1),
         ("link_layer", &raw.link_layer, 3),
@@ -102,7 +102,7 @@ fn known_by(raw: &v1::Host) -> impl Iterator<Item = (&'static str, &Vec<u8>, usi
 }
 
 fn check_key(c: &mut Checker, item: Item, raw: &v1::Host) {
-    if known_by(raw).all(|(_, value, _)| value.is_empty()) {
+    if identifiers(raw).all(|(_, value, _)| value.is_empty()) {
         let message = "missing host identifier; set `duid`, `link_layer`, `interface_id`, `remote_id` or `subscriber_id`";
         c.fail(item, "duid", message);
     }
@@ -118,12 +118,12 @@ fn check_key(c: &mut Checker, item: Item, raw: &v1::Host) {
             );
         }
     }
-    for (field, value, least) in known_by(raw).filter(|(_, value, _)| !value.is_empty()) {
-        if !(least..=HostKey::FIELD_LEN_MAX).contains(&value.len()) {
+    for (field, value, min_len) in identifiers(raw).filter(|(_, value, _)| !value.is_empty()) {
+        if !(min_len..=HostKey::FIELD_LEN_MAX).contains(&value.len()) {
             c.fail(
                 item,
                 field,
-                format!("is {} bytes long; expected {least} to {}", value.len(), HostKey::FIELD_LEN_MAX),
+                format!("is {} bytes long; expected {min_len} to {}", value.len(), HostKey::FIELD_LEN_MAX),
             );
         }
     }
@@ -131,18 +131,18 @@ fn check_key(c: &mut Checker, item: Item, raw: &v1::Host) {
 
 fn check_settings(c: &mut Checker, item: Item, raw: &v1::Host) {
     options(c, item, raw.options.as_ref());
-    class_names(c, item, &raw.classes);
+    check_class_names(c, item, &raw.classes);
     if !raw.hostname.is_empty()
-        && let Err(why) = encode_name(&raw.hostname)
+        && let Err(reason) = encode_name(&raw.hostname)
     {
-        c.fail(item, "hostname", why);
+        c.fail(item, "hostname", reason);
     }
     if raw.valid_lifetime_secs != 0 && raw.preferred_lifetime_secs > raw.valid_lifetime_secs {
         c.fail(item, "preferred_lifetime", "must not exceed `valid_lifetime`");
     }
 }
 
-/// The link that a host names, or that follows from what is reserved for it. `None` without an error: all links.
+/// The host's link, either explicit or inferred from its reservations. `None` without an error means all links.
 fn link_of<'n>(
     c: &mut Checker,
     item: Item,
@@ -158,8 +158,8 @@ fn link_of<'n>(
         return link;
     }
     let first = fixed.first()?;
-    let of_pool = |prefix| network.link(network.pools_at(prefix).next()?.link);
-    let link = fixed.iter().find_map(|prefix| of_pool(*prefix).or_else(|| network.link_at(*prefix)));
+    let pool_link = |prefix| network.link(network.pools_at(prefix).next()?.link);
+    let link = fixed.iter().find_map(|prefix| pool_link(*prefix).or_else(|| network.link_at(*prefix)));
     let link = link.or(network.links.first().filter(|_| network.links.len() == 1));
     if link.is_none() {
         c.fail(
@@ -171,8 +171,12 @@ fn link_of<'n>(
     link
 }
 
-/// Why a host of this link cannot have an address or prefix.
-pub(in crate::network) fn misfit(network: &Network, link: &Link, prefix: Prefix) -> Option<String> {
+/// Explains why `prefix` cannot be reserved on `link`, if it cannot.
+pub(in crate::network) fn reservation_error(
+    network: &Network,
+    link: &Link,
+    prefix: Prefix,
+) -> Option<String> {
     let special = [(0, 127), (0xfe80 << 112, 10), (0xff << 120, 8)];
     if special
         .into_iter()

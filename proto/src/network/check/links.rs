@@ -1,17 +1,17 @@
-//! Rules for links: their prefixes, their selectors, and which classes are served there.
+//! Validates links, including their prefixes, selectors and classes.
 
-use super::clients::{class_names, selector};
+use super::clients::{check_class_names, selector};
 use super::names::check_names;
 use super::options::options;
-use super::{Checker, Item, check_name, number};
+use super::{Checker, Item, check_name, id_or_position};
 use crate::convert;
 use crate::network::{Limits, Link};
+use crate::types::LinkId;
 use crate::v1;
-use crate::words::LinkId;
 use std::collections::BTreeSet;
 
 pub(super) fn check_links(c: &mut Checker, wire: &v1::Network) -> Vec<Link> {
-    let of_network = check_names(c, Item::Global, wire.names.as_ref(), wire);
+    let global_names = check_names(c, Item::Global, wire.names.as_ref(), wire);
     let mut names = BTreeSet::new();
     let mut links: Vec<Link> = Vec::new();
     for (i, link) in wire.links.iter().enumerate() {
@@ -36,10 +36,10 @@ pub(super) fn check_links(c: &mut Checker, wire: &v1::Network) -> Vec<Link> {
             );
         }
         let options = options(c, item, link.options.as_ref());
-        class_names(c, item, &link.classes);
-        let of_link = check_names(c, item, link.names.as_ref(), wire);
+        check_class_names(c, item, &link.classes);
+        let link_names = check_names(c, item, link.names.as_ref(), wire);
         links.push(Link {
-            id: LinkId(number(link.id, i)),
+            id: LinkId(id_or_position(link.id, i)),
             name: link.name.clone(),
             prefixes,
             rapid_commit: link.rapid_commit,
@@ -51,7 +51,7 @@ pub(super) fn check_links(c: &mut Checker, wire: &v1::Network) -> Vec<Link> {
             require_reconfigure_accept: link.require_reconfigure_accept,
             register_addresses: link.register_addresses,
             other_servers: link.other_servers,
-            names: of_link.or_else(|| of_network.clone()),
+            names: link_names.or_else(|| global_names.clone()),
         });
     }
     links

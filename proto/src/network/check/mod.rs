@@ -1,4 +1,4 @@
-//! The rules that a network configuration must keep, each with the item and field that breaks it.
+//! Network configuration validation. Each error identifies an item and a field.
 
 mod acceptance;
 mod clients;
@@ -8,10 +8,10 @@ mod lifetimes;
 mod links;
 mod names;
 mod options;
-mod options_since;
 mod overlaps;
 pub(super) mod pools;
 mod relationships;
+mod strict_options;
 
 #[cfg(test)]
 mod tests;
@@ -20,40 +20,34 @@ pub(crate) use options::values as option_values;
 pub(super) use pools::MCLT_SECS_MAX;
 pub use pools::stored_pool;
 
-use super::{Network, Positions};
+use super::{Indexes, Network};
 use crate::convert;
 use crate::lifetimes::Timing;
 use crate::options::{DefinitionError, Dictionary};
+use crate::types::{FrontendId, did_you_mean};
 use crate::v1;
-use crate::words::{FrontendId, did_you_mean};
 use prost::Message;
 use std::collections::BTreeSet;
 
-/// The item that an error is about. Items of a kind are counted from 0, in the order of the file.
+/// The item that an error refers to, with its zero-based position in the file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Item {
     /// The file as a whole, or a global setting.
     Global,
-    /// A link.
     Link(usize),
-    /// A pool.
     Pool(usize),
-    /// A relationship.
     Relationship(usize),
-    /// A class.
     Class(usize),
-    /// A host.
     Host(usize),
     /// An option that the operator defined.
     Definition(usize),
-    /// A DNS zone.
     Zone(usize),
-    /// The `auto` section: relationships left to the store.
+    /// The `[auto]` section.
     Auto,
 }
 
 impl std::fmt::Display for Item {
-    /// The item as files and errors name it: counted from 1, in front of a field's name.
+    /// Formats the item as a field prefix with a one-based index, such as `pool[1].`.
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let (table, index) = match self {
             Self::Global => return Ok(()),
@@ -70,15 +64,14 @@ impl std::fmt::Display for Item {
     }
 }
 
-/// One inconsistency.
+/// A validation error or warning.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{item}{field}: {message}")]
 pub struct NetworkError {
-    /// The item that it is about.
     pub item: Item,
-    /// Which field, as it is called in the file.
+    /// The key name in the network file.
     pub field: &'static str,
-    /// If the error is about one of the item's options: which one, from 0.
+    /// Zero-based index of the offending option, if any.
     pub option: Option<usize>,
     /// What is wrong and what to do.
     pub message: String,
@@ -109,30 +102,30 @@ impl Checker {
         (what, name): (&str, &str),
         known: impl IntoIterator<Item = &'k str>,
     ) {
-        // The comparison takes time, and nobody reads so many errors.
-        let meant = if self.errors.len() < MEANT_MAX { did_you_mean(name, known) } else { String::new() };
-        self.fail(item, field, format!("unknown {what} `{name}`{meant}"));
+        // Suggestions are expensive, so only the first errors get one.
+        let suggestion =
+            if self.errors.len() < SUGGESTIONS_MAX { did_you_mean(name, known) } else { String::new() };
+        self.fail(item, field, format!("unknown {what} `{name}`{suggestion}"));
     }
 
-    /// Reports an error of the n-th option of an item, from 0.
+    /// Reports an error in the item's option at `index`.
     fn fail_option(&mut self, item: Item, index: usize, message: String) {
         self.errors.push(NetworkError { item, field: "options", option: Some(index), message });
     }
 }
 
 /// The number of errors that may suggest a similar name.
-const MEANT_MAX: usize = 100;
-/// The largest configuration, in octets, with everything written out that it leaves to the store. Every node keeps the
-/// configuration, and every session begins with it. The bound is an eighth of the longest message that frontends
-/// accept.
-const OCTETS_MAX: usize = 8 << 20;
-/// The largest number of links. What a relay says may have to be compared with the selectors of each link.
+const SUGGESTIONS_MAX: usize = 100;
+/// Maximum encoded size of the expanded configuration, which every node stores and every session receives. One eighth
+/// of the largest message that frontends accept.
+const BYTES_MAX: usize = 8 << 20;
+/// Limited because relay data may be compared with every link's selectors.
 const LINKS_MAX: usize = 8192;
-/// The largest number of pools, where each shard counts as one. Every node and frontend keeps ranges of each.
+/// Each shard counts as a pool. Limited because every node and frontend tracks ranges per pool.
 const POOLS_MAX: usize = 32_768;
 
-/// The possible limits for the length of an answer, as an IPv6 packet with options (SV-113).
-const ANSWER_OCTETS: std::ops::RangeInclusive<u16> = 1280..=1500;
+/// Allowed values of the response size limit, measured as an IPv6 packet (SV-113).
+const ANSWER_BYTES: std::ops::RangeInclusive<u16> = 1280..=1500;
 
 pub(super) fn check(wire: &v1::Network) -> Result<Network, Vec<NetworkError>> {
     let mut c = Checker::new(wire);
@@ -158,14 +151,14 @@ pub(super) fn check(wire: &v1::Network) -> Result<Network, Vec<NetworkError>> {
     let options = options::options(&mut c, Item::Global, wire.options.as_ref());
     let relays = relays(&mut c, wire);
     let relay_supplied = relay_supplied(&mut c, wire);
-    let answer_octets = u16::try_from(wire.answer_octets).unwrap_or(u16::MAX);
-    if !ANSWER_OCTETS.contains(&answer_octets) {
+    let answer_bytes = u16::try_from(wire.answer_octets).unwrap_or(u16::MAX);
+    if !ANSWER_BYTES.contains(&answer_bytes) {
         let message = "must be from 1280 (the minimum IPv6 MTU) to 1500 (the minimum reassembly size)";
         c.fail(Item::Global, "answer_octets", message);
     }
     let timing = wire.timing.map_or_else(Timing::default, |t| Timing {
-        rho_ppm: t.rho_ppm,
-        flight_ms: t.flight_ms,
+        drift_ppm: t.rho_ppm,
+        packet_delay_ms: t.flight_ms,
         send_ms: t.send_ms,
     });
     for (i, pool) in pools.iter().filter(|(_, pool)| pool.commit_wait_ms > 0) {
@@ -177,14 +170,14 @@ pub(super) fn check(wire: &v1::Network) -> Result<Network, Vec<NetworkError>> {
             c.fail(Item::Pool(*i), "commit_wait", message);
         }
     }
-    if timing.rho_ppm > 100_000 {
+    if timing.drift_ppm > 100_000 {
         c.fail(Item::Global, "rho_ppm", "clock drift above 10% is not supported");
     }
     let pools: Vec<_> = pools.into_iter().map(|(_, p)| p).collect();
-    let mut positions = Positions::new(&links, &pools, &relationships);
-    positions.zone_names = wire.zones.iter().map(|zone| zone.name.clone()).zip(0..).collect();
+    let mut indexes = Indexes::new(&links, &pools, &relationships);
+    indexes.zone_names = wire.zones.iter().map(|zone| zone.name.clone()).zip(0..).collect();
     let mut network = Network {
-        positions,
+        indexes,
         version: wire.version,
         links,
         pools,
@@ -195,18 +188,17 @@ pub(super) fn check(wire: &v1::Network) -> Result<Network, Vec<NetworkError>> {
         relays,
         relay_supplied,
         legacy: wire.legacy,
-        answer_octets,
+        answer_bytes,
         timing,
         auto,
         wire: wire.clone(),
     };
     network.hosts = hosts::check_all(&mut c, &network);
-    network.positions.add_hosts(&network.hosts);
+    network.indexes.add_hosts(&network.hosts);
     if c.errors.is_empty() { Ok(network) } else { Err(c.errors) }
 }
 
-/// Checks a configuration that somebody wants to put in force. Finds everything that [`check`] finds, and also what is
-/// accepted only in configurations that are in force already.
+/// Validates a proposed configuration: [`check`] plus the rules from which active configurations are exempt.
 pub(super) fn check_new(wire: &v1::Network) -> Result<Network, Vec<NetworkError>> {
     let mut c = Checker::new(wire);
     check_size(&mut c, wire);
@@ -221,29 +213,30 @@ pub(super) fn check_new(wire: &v1::Network) -> Result<Network, Vec<NetworkError>
     match checked {
         Ok(network) if c.errors.is_empty() => Ok(network),
         checked => {
-            let others = lifetimes::without_followers(wire, &c.errors, checked.err().unwrap_or_default());
+            let others =
+                lifetimes::without_inherited_errors(wire, &c.errors, checked.err().unwrap_or_default());
             c.errors.extend(others);
             Err(c.errors)
         }
     }
 }
 
-/// What is accepted, and hardly meant.
+/// Settings that are valid but probably unintended.
 pub(super) fn warnings(network: &Network) -> Vec<NetworkError> {
-    options_since::warnings(&network.wire).into_iter().chain(expressions::warnings(network)).collect()
+    strict_options::warnings(&network.wire).into_iter().chain(expressions::warnings(network)).collect()
 }
 
-/// The number of an item. If it has none yet, its place in the file, counted from 1.
-fn number(id: u32, place: usize) -> u32 {
-    if id != 0 { id } else { u32::try_from(place + 1).unwrap_or(u32::MAX) }
+/// An item's id or, if it has none yet, its one-based position in the file.
+fn id_or_position(id: u32, index: usize) -> u32 {
+    if id != 0 { id } else { u32::try_from(index + 1).unwrap_or(u32::MAX) }
 }
 
 /// Checks the size of a configuration. If it is too large, nothing else is checked.
 fn check_size(c: &mut Checker, wire: &v1::Network) {
-    let octets = wire.encoded_len();
-    if octets > OCTETS_MAX {
+    let bytes = wire.encoded_len();
+    if bytes > BYTES_MAX {
         let message =
-            format!("is {octets} bytes after automatic settings are expanded; the limit is {OCTETS_MAX}");
+            format!("is {bytes} bytes after automatic settings are expanded; the limit is {BYTES_MAX}");
         c.fail(Item::Global, "network", message);
     }
     if wire.links.len() > LINKS_MAX {
@@ -266,7 +259,7 @@ fn relay_supplied(c: &mut Checker, wire: &v1::Network) -> Vec<u16> {
                     c.fail(
                         Item::Global,
                         "relay_supplied",
-                        format!("option {code} cannot be supplied by a relay: {}", reserved.what),
+                        format!("option {code} cannot be supplied by a relay: {}", reserved.description),
                     );
                 }
                 None => codes.push(code),
@@ -279,7 +272,7 @@ fn relay_supplied(c: &mut Checker, wire: &v1::Network) -> Vec<u16> {
 }
 
 /// SEC-04: the sources from which Relay-forwards are accepted.
-fn relays(c: &mut Checker, wire: &v1::Network) -> Vec<crate::words::Prefix> {
+fn relays(c: &mut Checker, wire: &v1::Network) -> Vec<crate::types::Prefix> {
     let mut relays = Vec::new();
     for raw in &wire.relays {
         match convert::prefix(raw) {
@@ -292,7 +285,7 @@ fn relays(c: &mut Checker, wire: &v1::Network) -> Vec<crate::words::Prefix> {
 
 fn check_name(c: &mut Checker, item: Item, name: &str, seen: &mut BTreeSet<String>) {
     if FrontendId::new(name).is_err() {
-        c.fail(item, "name", crate::words::InvalidName(name.to_owned()).to_string());
+        c.fail(item, "name", crate::types::InvalidName(name.to_owned()).to_string());
     }
     if !seen.insert(name.to_owned()) {
         c.fail(item, "name", format!("`{name}` is used twice; names must be unique"));

@@ -1,7 +1,7 @@
-//! Rules for the names of clients, and for DNS zones.
+//! Validates client naming settings and DNS zones.
 
 use super::{Checker, Item};
-use crate::expression::Formula;
+use crate::expression::ValueExpression;
 use crate::network::names::Names;
 use crate::options::encode_name;
 use crate::v1;
@@ -10,21 +10,21 @@ use std::sync::Arc;
 
 /// The longest prefix that leaves room in its label for a dash and any address.
 const PREFIX_LEN_MAX: usize = 63 - 1 - 39;
-/// The most parts of a rule. Each link may have one, and it is judged for every answer.
+/// Maximum terms in a naming rule. Each link may have one, which is evaluated for every response.
 const RULE_SIZE_MAX: usize = 200;
-/// Source: RFC 2181 §8.
+/// RFC 2181 §8.
 const TTL_SECS_MAX: u32 = i32::MAX.cast_unsigned();
 
 pub(super) fn check_names(
     c: &mut Checker,
     item: Item,
-    said: Option<&v1::Names>,
+    config: Option<&v1::Names>,
     wire: &v1::Network,
 ) -> Option<Arc<Names>> {
-    let said @ v1::Names { domain, prefix, .. } = said?;
+    let config @ v1::Names { domain, prefix, .. } = config?;
     for (field, text) in [("names.domain", domain), ("names.prefix", prefix)] {
-        if let Some(why) = encode_name(text).err().filter(|_| !text.is_empty()) {
-            c.fail(item, field, why);
+        if let Some(reason) = encode_name(text).err().filter(|_| !text.is_empty()) {
+            c.fail(item, field, reason);
         }
     }
     if prefix.contains('.') || prefix.len() > PREFIX_LEN_MAX {
@@ -35,11 +35,11 @@ pub(super) fn check_names(
         );
     }
     if let Some(label) =
-        said.forbidden.iter().find(|label| label.contains('.') || encode_name(label).is_err())
+        config.forbidden.iter().find(|label| label.contains('.') || encode_name(label).is_err())
     {
         c.fail(item, "names.forbidden", format!("`{label}` is not a single DNS label, such as \"www\""));
     }
-    let names = Names { said: said.clone(), rule: rule(c, item, &said.rule, wire) };
+    let names = Names { config: config.clone(), rule: rule(c, item, &config.rule, wire) };
     let (min, max) = names.ttl_bounds_secs();
     if min > max || max > TTL_SECS_MAX {
         c.fail(item, "names.ttl_max", "must be at least `ttl_min` and less than 68 years");
@@ -47,18 +47,18 @@ pub(super) fn check_names(
     if names.updates() && wire.zones.is_empty() {
         c.fail(item, "names.update", "requires a [[zone]] to send updates to");
     }
-    if said.unasked && !names.updates() {
+    if config.unasked && !names.updates() {
         c.fail(item, "names.unasked", "requires `update`, because it adds names to DNS");
     }
     Some(Arc::new(names))
 }
 
-fn rule(c: &mut Checker, item: Item, text: &str, wire: &v1::Network) -> Option<Formula> {
+fn rule(c: &mut Checker, item: Item, text: &str, wire: &v1::Network) -> Option<ValueExpression> {
     if text.is_empty() {
         return None;
     }
     let classes: Vec<&str> = wire.classes.iter().map(|class| class.name.as_str()).collect();
-    let why = match Formula::parse(text, &classes) {
+    let reason = match ValueExpression::parse(text, &classes) {
         Ok((_, uses)) if uses.size > RULE_SIZE_MAX => format!("has more than {RULE_SIZE_MAX} terms"),
         Ok((_, uses)) if !uses.pools.is_empty() => {
             "cannot use pool(); test the pool in a class and use member() here".to_owned()
@@ -66,7 +66,7 @@ fn rule(c: &mut Checker, item: Item, text: &str, wire: &v1::Network) -> Option<F
         Ok((rule, _)) => return Some(rule),
         Err(error) => error.to_string(),
     };
-    c.fail(item, "names.rule", why);
+    c.fail(item, "names.rule", reason);
     None
 }
 
@@ -74,9 +74,9 @@ pub(super) fn check_zones(c: &mut Checker, zones: &[v1::Zone]) {
     let mut names = BTreeSet::new();
     for (i, v1::Zone { name, servers, key }) in zones.iter().enumerate() {
         let item = Item::Zone(i);
-        if let Err(why) = encode_name(name) {
-            c.fail(item, "name", why);
-        } else if name.ends_with('.') || name.bytes().any(|octet| octet.is_ascii_uppercase()) {
+        if let Err(reason) = encode_name(name) {
+            c.fail(item, "name", reason);
+        } else if name.ends_with('.') || name.bytes().any(|byte| byte.is_ascii_uppercase()) {
             c.fail(item, "name", "must be lowercase, without a trailing dot");
         } else if !names.insert(name) {
             c.fail(item, "name", format!("duplicate zone `{name}`; list all its servers in one [[zone]]"));
@@ -91,7 +91,7 @@ pub(super) fn check_zones(c: &mut Checker, zones: &[v1::Zone]) {
             );
         }
         if !key.is_empty() && encode_name(key).is_err() {
-            // The text is not repeated, since it may be the secret.
+            // Do not echo the value, because it may be the secret.
             c.fail(
                 item,
                 "key",

@@ -1,17 +1,16 @@
-//! Rules for options: which may be configured, how often, and that a value has the form that its code demands.
+//! Validates option codes, multiplicity and formats.
 
 use super::{Checker, Item};
 use crate::network::{OptionValue, Options};
 use crate::options::{Instance, is_requestable};
 use crate::v1;
 
-/// The largest number of options in one place. Why 256: that is five times the number of option names, and more never
-/// fit into an answer.
-pub(super) const PLACE_MAX: usize = 256;
+/// Five times the number of named options. More would never fit in a response.
+pub(super) const OPTIONS_PER_SCOPE_MAX: usize = 256;
 
-/// Checks the options of one place.
+/// Validates the options of one scope.
 pub(super) fn options(c: &mut Checker, item: Item, raw: Option<&v1::DhcpOptions>) -> Options {
-    let mut sound: Options = Vec::new();
+    let mut valid: Options = Vec::new();
     if raw.is_some_and(|raw| !raw.dns_servers.is_empty() || !raw.domain_search.is_empty()) {
         c.fail(
             item,
@@ -19,25 +18,29 @@ pub(super) fn options(c: &mut Checker, item: Item, raw: Option<&v1::DhcpOptions>
             "uses the format of an older release; upgrade the tool that sent this configuration",
         );
     }
-    if raw.is_some_and(|raw| raw.options.len() > PLACE_MAX) {
-        c.fail(item, "options", format!("too many options in one scope (the limit is {PLACE_MAX})"));
-        return sound;
+    if raw.is_some_and(|raw| raw.options.len() > OPTIONS_PER_SCOPE_MAX) {
+        c.fail(
+            item,
+            "options",
+            format!("too many options in one scope (the limit is {OPTIONS_PER_SCOPE_MAX})"),
+        );
+        return valid;
     }
     for (i, option) in raw.map(|raw| raw.options.as_slice()).unwrap_or_default().iter().enumerate() {
         match (c.dictionary.check(option.code, &option.data), value(option)) {
             (Ok(()), Some(value)) => {
-                check_place(c, (item, i), &sound, &value);
-                sound.push(value);
+                check_in_scope(c, (item, i), &valid, &value);
+                valid.push(value);
             }
             (Err(error), _) => c.fail_option(item, i, error.to_string()),
             (Ok(()), None) => {}
         }
     }
-    sound
+    valid
 }
 
-/// Checks whether a value may stand beside the values before it, and whether it would ever be sent.
-fn check_place(c: &mut Checker, (item, i): (Item, usize), before: &Options, value: &OptionValue) {
+/// Checks that a value is compatible with earlier ones in its scope, and that it can ever be sent.
+fn check_in_scope(c: &mut Checker, (item, i): (Item, usize), before: &Options, value: &OptionValue) {
     let name = c.dictionary.name_of(&Instance { code: value.code, data: value.data.clone() });
     let before = before.iter().find(|before| before.key() == value.key());
     if before.is_some() && !c.dictionary.is_repeatable(value.code) {
@@ -52,7 +55,7 @@ fn check_place(c: &mut Checker, (item, i): (Item, usize), before: &Options, valu
     }
 }
 
-/// The options of one place, as the store has stored them.
+/// Converts a scope's stored options without validating them.
 pub(crate) fn values(raw: Option<&v1::DhcpOptions>) -> Options {
     raw.map(|raw| raw.options.as_slice()).unwrap_or_default().iter().filter_map(value).collect()
 }

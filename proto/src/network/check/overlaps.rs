@@ -1,18 +1,16 @@
-//! Checks that nothing overlaps. A prefix is on one link only, an address in one pool only, and delegated prefixes lie
-//! outside all on-link prefixes.
+//! Detects overlaps between link prefixes and pools.
 //!
-//! Owns the look-up that these rules share. Every node checks every configuration, and no rule limits the number of
-//! prefixes. So each span is compared with its neighbour and not with all others. If something overlaps an earlier item
-//! of the file, it is reported once and then ignored. So the spans that are kept never overlap.
+//! Every node validates every configuration and the number of prefixes is unlimited, so each span is compared only
+//! with its neighbour. An item that overlaps an earlier one is reported once and then ignored, which keeps the stored
+//! spans disjoint.
 
 use super::{Checker, Item};
 use crate::network::Link;
 use crate::pool::Pool;
-use crate::words::{IaKind, Prefix};
+use crate::types::{IaKind, Prefix};
 use std::collections::BTreeMap;
 
-/// Spans of addresses that do not overlap, each with the item to which it belongs. The key is the first address, and
-/// the value has the last.
+/// Disjoint address spans, as a map from first address to (last address, owner).
 struct Spans<T>(BTreeMap<u128, (u128, T)>);
 
 impl<T> Spans<T> {
@@ -20,26 +18,25 @@ impl<T> Spans<T> {
         Self(BTreeMap::new())
     }
 
-    /// A kept span that shares an address with the given one. Kept spans do not overlap, so only the last that begins
-    /// before the end of the given span needs to be compared.
+    /// Finds a span that overlaps `first..=last`. Spans are disjoint, so only the last one starting at or before
+    /// `last` needs checking.
     fn overlapping(&self, first: u128, last: u128) -> Option<&T> {
-        let (_, (end, of)) = self.0.range(..=last).next_back()?;
-        (*end >= first).then_some(of)
+        let (_, (end, owner)) = self.0.range(..=last).next_back()?;
+        (*end >= first).then_some(owner)
     }
 
-    /// All kept spans that share an address with the given one.
+    /// All spans that overlap `first..=last`.
     fn all_overlapping(&self, first: u128, last: u128) -> impl Iterator<Item = &T> {
         let before = self.0.range(..first).next_back().filter(|(_, (end, _))| *end >= first);
-        before.into_iter().chain(self.0.range(first..=last)).map(|(_, (_, of))| of)
+        before.into_iter().chain(self.0.range(first..=last)).map(|(_, (_, owner))| owner)
     }
 
-    fn add(&mut self, first: u128, last: u128, of: T) {
-        self.0.insert(first, (last, of));
+    fn add(&mut self, first: u128, last: u128, owner: T) {
+        self.0.insert(first, (last, owner));
     }
 }
 
-/// The prefixes of a link that do not lie in another one of the same link, sorted. A link may have one prefix inside
-/// another.
+/// Sorts a link's prefixes and removes nested ones, which are legal within a link.
 pub(super) fn outermost(prefixes: &[Prefix]) -> Vec<Prefix> {
     let mut sorted = prefixes.to_vec();
     sorted.sort_unstable();
@@ -47,7 +44,7 @@ pub(super) fn outermost(prefixes: &[Prefix]) -> Vec<Prefix> {
     sorted
 }
 
-/// Whether a span lies in one of the prefixes that [`outermost`] gave, or in several that adjoin.
+/// Whether `first..=last` is covered by one or more adjacent prefixes from [`outermost`].
 pub(super) fn any_contains(outermost: &[Prefix], first: u128, last: u128) -> bool {
     let after = outermost.partition_point(|prefix| prefix.bits() <= first);
     let Some(at) = after.checked_sub(1) else { return false };
@@ -89,7 +86,7 @@ pub(super) fn check_overlaps(c: &mut Checker, links: &[Link], pools: &[(usize, P
     }
 }
 
-/// The prefixes of all links. Reports a link that has a prefix of another link.
+/// Collects all on-link prefixes, and reports overlaps between links.
 fn on_link<'l>(c: &mut Checker, links: &'l [Link]) -> Spans<(Prefix, &'l str)> {
     let mut spans: Spans<(Prefix, &str)> = Spans::new();
     for (i, link) in links.iter().enumerate() {
@@ -126,7 +123,7 @@ fn is_excluded(pool: &Pool, on_link: Prefix) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::super::tests::{octets, wire};
+    use super::super::tests::{bytes, wire};
     use super::*;
     use crate::network::{Network, fill_defaults};
     use crate::v1;
@@ -161,7 +158,7 @@ mod tests {
         network
     }
 
-    /// Only a few bits after one common start vary, so that prefixes often overlap.
+    /// Prefixes vary in only a few bits from this base, so they often overlap.
     const BASE: u128 = 0x2001_0db8 << 96;
 
     fn prefix() -> impl Strategy<Value = Prefix> {
@@ -170,9 +167,9 @@ mod tests {
     }
 
     proptest! {
-        /// The check finds the same as a comparison of every item with every other one.
+        /// Compares the check with a brute-force pairwise search.
         #[test]
-        fn pd_11_fo_102_whatever_overlaps_is_found(
+        fn pd_11_fo_102_all_overlaps_are_detected(
             links in prop::collection::vec(prop::collection::vec(prefix(), 0..5), 1..5),
             delegated in prop::collection::vec((0u128..64, 0u128..4), 0..4),
         ) {
@@ -184,18 +181,18 @@ mod tests {
                 spans.iter().map(|(first, last)| (v1::IaKind::Pd, *first, last & !0xffff_ffff, 96)).collect();
             let found = errors(network(links.clone(), pools));
             let pairs = |n: usize| (0..n).flat_map(move |b| (0..b).map(move |a| (a, b)));
-            let links_meet = pairs(links.len())
+            let links_overlap = pairs(links.len())
                 .any(|(a, b)| links[a].iter().any(|x| links[b].iter().any(|y| x.overlaps(*y))));
-            let pools_meet = pairs(spans.len()).any(|(a, b)| spans[a].0 <= spans[b].1 && spans[b].0 <= spans[a].1);
+            let pools_overlap = pairs(spans.len()).any(|(a, b)| spans[a].0 <= spans[b].1 && spans[b].0 <= spans[a].1);
             let on_link = spans.iter().any(|(first, last)| {
                 links.iter().flatten().any(|link| link.bits() <= *last && *first <= link.last_bits())
             });
-            let of_links = found.iter().any(|(item, _)| matches!(item, Item::Link(_)));
-            let of_pools = found.iter().any(|(item, _)| matches!(item, Item::Pool(_)));
-            prop_assert_eq!(of_links, links_meet);
-            prop_assert_eq!(of_links || of_pools, links_meet || pools_meet || on_link);
+            let link_error = found.iter().any(|(item, _)| matches!(item, Item::Link(_)));
+            let pool_error = found.iter().any(|(item, _)| matches!(item, Item::Pool(_)));
+            prop_assert_eq!(link_error, links_overlap);
+            prop_assert_eq!(link_error || pool_error, links_overlap || pools_overlap || on_link);
             // A prefix that is refused for its link is not compared with pools.
-            prop_assert!(of_links || of_pools == (pools_meet || on_link));
+            prop_assert!(link_error || pool_error == (pools_overlap || on_link));
         }
 
         #[test]
@@ -211,11 +208,11 @@ mod tests {
     }
 
     #[test]
-    fn the_largest_networks_are_checked_without_comparing_all_with_all() {
+    fn largest_networks_are_checked_in_subquadratic_time() {
         let prefix = |n: u128| Prefix::new(BASE + (n << 32), 96).unwrap();
         let prefixes = |from: u128| (from..from + 100_000).map(prefix).collect::<Vec<_>>();
         let delegated = |n: u128| {
-            let first = u128::from_be_bytes(octets("2001:db9::").try_into().unwrap()) + (n << 64);
+            let first = u128::from_be_bytes(bytes("2001:db9::").try_into().unwrap()) + (n << 64);
             (v1::IaKind::Pd, first, first, 64)
         };
         let pools = || (0..super::super::POOLS_MAX as u128).map(delegated).collect::<Vec<_>>();

@@ -1,17 +1,17 @@
-//! Rules for pools: their shape, their lifetimes, and their addresses.
+//! Validates pool geometry, lifetimes and addresses.
 
-use super::clients::class_names;
+use super::clients::check_class_names;
 use super::options::options;
 use super::overlaps::{any_contains, outermost};
 use super::relationships::PoolOwner;
-use super::{Checker, Item, check_name, lifetimes, number};
+use super::{Checker, Item, check_name, id_or_position, lifetimes};
 use crate::convert;
 use crate::network::Link;
 use crate::network::defaults::IN_ORDER_RANGE_BITS_MAX;
 use crate::pool::{Exclude, Geometry, Pool, Timers};
 use crate::time::Lifetime;
+use crate::types::{FrontendId, IaKind, LinkId, PoolId, RelationshipId};
 use crate::v1;
-use crate::words::{FrontendId, IaKind, LinkId, PoolId, RelationshipId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -19,7 +19,7 @@ use std::time::Duration;
 pub(in crate::network) const MCLT_SECS_MAX: u32 = 366 * 86_400;
 
 /// Pools with at most this many addresses or prefixes have a reserve if none is configured.
-const RESERVED_UP_TO: u64 = 65_536;
+const DEFAULT_RESERVE_SLOTS_MAX: u64 = 65_536;
 /// A third for each of the two partners. The store keeps the last third for the partner that needs it.
 const RESERVE_PERMILLE: u16 = 333;
 
@@ -31,14 +31,14 @@ pub(super) fn check_pools(
 ) -> Vec<(usize, Pool)> {
     let mut names = BTreeSet::new();
     let mut pools = Vec::new();
-    let tables = lifetimes::Tables::of(wire);
+    let tables = lifetimes::Tables::new(wire);
     let mut by_name = BTreeMap::new();
     for link in links {
         by_name.entry(link.name.as_str()).or_insert_with(|| (link, outermost(&link.prefixes)));
     }
     for (i, p) in wire.pools.iter().enumerate() {
         let item = Item::Pool(i);
-        // When the store cuts a pool, each shard has the pool's name and a number.
+        // Shards created by the store are named `POOL#NUMBER`.
         let is_shard = |(pool, shard): &(&str, &str)| {
             wire.auto.is_none() && FrontendId::new(pool).is_ok() && shard.parse::<u8>().is_ok()
         };
@@ -50,8 +50,8 @@ pub(super) fn check_pools(
         if link.is_none() {
             c.unknown(item, "link", ("link", &p.link), by_name.keys().copied());
         }
-        let left_to_store = wire.auto.is_some().then_some(RelationshipId(0));
-        let relationship = owner.get(&p.name).copied().or(left_to_store);
+        let auto_assigned = wire.auto.is_some().then_some(RelationshipId(0));
+        let relationship = owner.get(&p.name).copied().or(auto_assigned);
         if relationship.is_none() {
             c.fail(
                 item,
@@ -86,15 +86,15 @@ pub(super) fn check_pools(
             );
         }
         options(c, item, p.options.as_ref());
-        class_names(c, item, &p.classes);
+        check_class_names(c, item, &p.classes);
         check_exclude(c, item, p, kind);
         if p.allocator() == v1::Allocator::InOrder
             && u32::from(geometry.range_bits()) > IN_ORDER_RANGE_BITS_MAX
         {
-            let most = 1u32 << IN_ORDER_RANGE_BITS_MAX;
-            c.fail(item, "range_size", format!("must be at most {most} with the `in-order` allocator"));
+            let max = 1u32 << IN_ORDER_RANGE_BITS_MAX;
+            c.fail(item, "range_size", format!("must be at most {max} with the `in-order` allocator"));
         }
-        pools.push((i, pool(p, number(p.id, i), link.id, relationship, kind, geometry)));
+        pools.push((i, pool(p, id_or_position(p.id, i), link.id, relationship, kind, geometry)));
     }
     pools
 }
@@ -108,7 +108,7 @@ fn pool(
     geometry: Geometry,
 ) -> Pool {
     let unlimited = wire.autonomy_ms == u64::MAX;
-    let said = wire.lifetimes.unwrap_or_default();
+    let lifetimes = wire.lifetimes.unwrap_or_default();
     Pool {
         id: PoolId(id),
         name: wire.name.clone(),
@@ -124,17 +124,17 @@ fn pool(
         decline_quarantine: Duration::from_secs(u64::from(wire.decline_quarantine_secs)),
         preferred_bounds: bounds(
             wire.preferred_lifetime_secs,
-            said.preferred_min_secs,
-            said.preferred_max_secs,
+            lifetimes.preferred_min_secs,
+            lifetimes.preferred_max_secs,
         ),
-        valid_bounds: bounds(wire.valid_lifetime_secs, said.valid_min_secs, said.valid_max_secs),
-        timers: Timers::from_permille(said.t1_permille, said.t2_permille),
+        valid_bounds: bounds(wire.valid_lifetime_secs, lifetimes.valid_min_secs, lifetimes.valid_max_secs),
+        timers: Timers::from_permille(lifetimes.t1_permille, lifetimes.t2_permille),
         options: super::options::values(wire.options.as_ref()),
         classes: wire.classes.clone(),
         reserve_permille: match wire.reserve_permille {
             _ if wire.renew_only => 0,
-            Some(part) => u16::try_from(part).unwrap_or(1000),
-            None if geometry.last_slot() < RESERVED_UP_TO => RESERVE_PERMILLE,
+            Some(permille) => u16::try_from(permille).unwrap_or(1000),
+            None if geometry.last_slot() < DEFAULT_RESERVE_SLOTS_MAX => RESERVE_PERMILLE,
             None => 0,
         },
         renew_only: wire.renew_only,
@@ -146,8 +146,7 @@ fn pool(
     }
 }
 
-/// The shortest and the longest lifetime that a class may ask for. If a bound is not configured, it is the default
-/// lifetime.
+/// The minimum and maximum lifetime that a class may request. An unset bound equals the default lifetime.
 pub(in crate::network) fn bounds(default_secs: u32, min_secs: u32, max_secs: u32) -> (Lifetime, Lifetime) {
     let or_default = |secs: u32| Lifetime::from_wire(if secs == 0 { default_secs } else { secs });
     (or_default(min_secs), or_default(max_secs))
@@ -158,17 +157,16 @@ fn exclude(wire: &v1::Pool) -> Option<Exclude> {
     Some(Exclude { len_bits: u8::try_from(raw.length_bits).ok()?, subnet: raw.subnet })
 }
 
-/// A pool generation as the store has stored it, with its link and relationship by number. The configuration may no
-/// longer have the pool.
+/// Converts a stored pool generation, which may no longer be in the configuration.
 ///
 /// # Errors
-/// When its bounds are not 16 octets, or its shape is not valid.
+/// Fails if its bounds, geometry or kind are invalid.
 pub fn stored_pool(
     wire: &v1::Pool,
     link: LinkId,
     relationship: RelationshipId,
 ) -> Result<Pool, convert::ConvertError> {
-    let (first, last) = convert::ends(wire)?;
+    let (first, last) = convert::pool_bounds(wire)?;
     let geometry = Geometry::new(first, last, wire.length_bits, wire.range_bits.unwrap_or(0))
         .map_err(|e| convert::ConvertError::Network(e.to_string()))?;
     Ok(pool(wire, wire.id, link, relationship, wire.kind.try_into()?, geometry))
@@ -178,7 +176,7 @@ fn check_times(c: &mut Checker, item: Item, p: &v1::Pool) {
     if p.mclt_secs == 0 || p.mclt_secs > MCLT_SECS_MAX {
         c.fail(item, "mclt", "must be from 1s to 366d");
     }
-    if p.reserve_permille.is_some_and(|part| part > 1000) {
+    if p.reserve_permille.is_some_and(|permille| permille > 1000) {
         c.fail(item, "reserve", "must be from 0 to 1 (the whole pool)");
     }
     if p.autonomy_ms == 0 {
@@ -209,7 +207,7 @@ fn check_exclude(c: &mut Checker, item: Item, p: &v1::Pool, kind: IaKind) {
 
 fn geometry(c: &mut Checker, item: Item, p: &v1::Pool) -> Option<Geometry> {
     let field = if p.kind == i32::from(v1::IaKind::Pd) { "prefixes" } else { "addresses" };
-    let Ok((first, last)) = convert::ends(p) else {
+    let Ok((first, last)) = convert::pool_bounds(p) else {
         c.fail(item, field, "is missing; expected a prefix or `first-last`");
         return None;
     };

@@ -1,12 +1,12 @@
-//! Rules for relationships: their partners, and that each pool belongs to one relationship.
+//! Validates relationships, their partners and pool membership.
 
-use super::{Checker, Item, check_name, number};
+use super::{Checker, Item, check_name, id_or_position};
 use crate::network::{Answering, BucketMode, Relationship};
+use crate::types::{Duid, FrontendId, PoolId, RelationshipId};
 use crate::v1;
-use crate::words::{Duid, FrontendId, PoolId, RelationshipId};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The relationship of each pool, by its name.
+/// Maps pool names to relationships.
 pub(super) type PoolOwner = BTreeMap<String, RelationshipId>;
 
 pub(super) fn check_relationships(c: &mut Checker, wire: &v1::Network) -> (Vec<Relationship>, PoolOwner) {
@@ -14,12 +14,12 @@ pub(super) fn check_relationships(c: &mut Checker, wire: &v1::Network) -> (Vec<R
     let mut duids = BTreeSet::new();
     let mut owner = PoolOwner::new();
     let ids: BTreeMap<&str, u32> =
-        wire.pools.iter().enumerate().map(|(i, p)| (p.name.as_str(), number(p.id, i))).collect();
+        wire.pools.iter().enumerate().map(|(i, p)| (p.name.as_str(), id_or_position(p.id, i))).collect();
     let mut out: Vec<Relationship> = Vec::new();
     for (i, r) in wire.relationships.iter().enumerate() {
         let item = Item::Relationship(i);
         check_name(c, item, &r.name, &mut names);
-        let id = RelationshipId(number(r.id, i));
+        let id = RelationshipId(id_or_position(r.id, i));
         let mut pools = Vec::new();
         for pool in &r.pools {
             match ids.get(pool.as_str()) {
@@ -63,9 +63,9 @@ pub(super) fn check_relationships(c: &mut Checker, wire: &v1::Network) -> (Vec<R
                 "already used by another relationship; each needs a unique server DUID",
             );
         }
-        // A file that was not applied yet has no server DUID. The store makes one and then checks again.
-        let duid_octets: &[u8] = if r.server_duid.is_empty() { &[0, 4, 0] } else { &r.server_duid };
-        match (primary, Duid::new(duid_octets)) {
+        // Use a placeholder if there is no server DUID yet. The store generates one and validates again.
+        let duid_bytes: &[u8] = if r.server_duid.is_empty() { &[0, 4, 0] } else { &r.server_duid };
+        match (primary, Duid::new(duid_bytes)) {
             (Some(primary), Ok(server_duid)) => out.push(Relationship {
                 id,
                 name: r.name.clone(),

@@ -1,20 +1,20 @@
-//! Tests of the rules for pools, links, classes and options, and of the bounds on their numbers.
+//! Validation tests for pools, links, classes, options and size limits.
 
 use super::Item;
-use crate::lifetimes::LifetimeWish;
+use crate::lifetimes::LifetimeHint;
 use crate::network::defaults::keep_range_sizes;
 use crate::network::{Network, fill_defaults};
 use crate::pool::Pool;
 use crate::time::Lifetime;
 use crate::v1;
 
-pub(super) fn octets(text: &str) -> Vec<u8> {
+pub(super) fn bytes(text: &str) -> Vec<u8> {
     text.parse::<std::net::Ipv6Addr>().unwrap().octets().to_vec()
 }
 
 fn on_link(text: &str) -> v1::Prefix {
     let (address, length) = text.split_once('/').unwrap();
-    v1::Prefix { address: octets(address), length_bits: length.parse().unwrap() }
+    v1::Prefix { address: bytes(address), length_bits: length.parse().unwrap() }
 }
 
 /// One link with an address pool and a pool of /56.
@@ -23,8 +23,8 @@ pub(super) fn wire() -> v1::Network {
         name: name.into(),
         link: "lan".into(),
         kind: kind.into(),
-        first: octets(first),
-        last: octets(last),
+        first: bytes(first),
+        last: bytes(last),
         length_bits,
         ..v1::Pool::default()
     };
@@ -56,12 +56,12 @@ fn checked(change: impl FnOnce(&mut v1::Network)) -> Result<Network, Vec<(Item, 
     Network::from_wire(&wire).map_err(|errors| errors.iter().map(|e| (e.item, e.field)).collect())
 }
 
-/// The errors of a newly written configuration. Where it is in force already, the same configuration must pass.
+/// Returns the errors for a proposed configuration, and asserts that it would be valid if already active.
 fn refused_when_new(change: impl FnOnce(&mut v1::Network)) -> Vec<(Item, &'static str)> {
     let mut wire = wire();
     change(&mut wire);
     fill_defaults(&mut wire);
-    assert_eq!(Network::from_wire(&wire).map(|_| ()), Ok(()), "what is in force stays");
+    assert_eq!(Network::from_wire(&wire).map(|_| ()), Ok(()), "an active configuration must stay valid");
     let errors = Network::accept(&wire).err().unwrap_or_default();
     errors.iter().map(|e| (e.item, e.field)).collect()
 }
@@ -99,7 +99,7 @@ fn defaults_outside_their_bounds_are_refused() {
 }
 
 #[test]
-fn what_a_class_asks_for_is_kept_within_the_bounds_of_the_pool() {
+fn class_lifetimes_are_clamped_to_pool_bounds() {
     let pool = pool(|pool| {
         pool.preferred_lifetime_secs = 1000;
         pool.valid_lifetime_secs = 2000;
@@ -112,7 +112,7 @@ fn what_a_class_asks_for_is_kept_within_the_bounds_of_the_pool() {
     })
     .unwrap();
     let desired = |preferred: Option<u32>, valid: Option<u32>| {
-        pool.desired(LifetimeWish { preferred: preferred.map(secs), valid: valid.map(secs) })
+        pool.desired(LifetimeHint { preferred: preferred.map(secs), valid: valid.map(secs) })
     };
     assert_eq!(desired(None, None), (secs(1000), secs(2000)));
     assert_eq!(desired(Some(700), Some(2500)), (secs(700), secs(2500)));
@@ -130,17 +130,17 @@ fn what_a_class_asks_for_is_kept_within_the_bounds_of_the_pool() {
 }
 
 #[test]
-fn a_pool_without_bounds_gives_its_defaults_whatever_a_class_asks_for() {
+fn pool_without_bounds_ignores_class_lifetimes() {
     let pool = pool(|_| {}).unwrap();
-    let wish = LifetimeWish { preferred: Some(secs(1)), valid: Some(secs(u32::MAX)) };
-    assert_eq!(pool.desired(wish), (pool.preferred, pool.valid));
+    let hint = LifetimeHint { preferred: Some(secs(1)), valid: Some(secs(u32::MAX)) };
+    assert_eq!(pool.desired(hint), (pool.preferred, pool.valid));
 }
 
 #[test]
-fn the_default_lead_of_a_large_pool_is_its_valid_lifetime_and_a_year_at_most() {
+fn large_pool_mclt_defaults_to_valid_lifetime_capped_at_a_year() {
     let with = |valid: u32| {
         pool(|pool| {
-            (pool.first, pool.last) = (octets("2001:db8:1::"), octets("2001:db8:1::ffff:ffff:ffff:ffff"));
+            (pool.first, pool.last) = (bytes("2001:db8:1::"), bytes("2001:db8:1::ffff:ffff:ffff:ffff"));
             pool.valid_lifetime_secs = valid;
         })
         .map(|pool| pool.mclt)
@@ -149,56 +149,56 @@ fn the_default_lead_of_a_large_pool_is_its_valid_lifetime_and_a_year_at_most() {
     assert_eq!(with(200_000), Ok(secs(200_000)));
     assert_eq!(with(year), Ok(secs(year)));
     assert_eq!(with(400 * 86_400), Ok(secs(year)));
-    assert_eq!(with(u32::MAX), Ok(secs(3600)), "for ever is given once it is acknowledged only (FO-410)");
+    assert_eq!(with(u32::MAX), Ok(secs(3600)), "infinity must be acknowledged first (FO-410)");
 }
 
 #[test]
 fn a_pool_that_grows_keeps_its_range_size_unless_there_would_be_too_many_ranges() {
     let with = |last: &str, range_bits| {
         let mut wire = wire();
-        (wire.pools[0].last, wire.pools[0].range_bits) = (octets(last), range_bits);
+        (wire.pools[0].last, wire.pools[0].range_bits) = (bytes(last), range_bits);
         wire
     };
-    let mut in_force = with("2001:db8:1::100", None);
-    fill_defaults(&mut in_force);
-    assert_eq!(in_force.pools[0].range_bits, Some(0));
+    let mut active = with("2001:db8:1::100", None);
+    fill_defaults(&mut active);
+    assert_eq!(active.pools[0].range_bits, Some(0));
     let kept = |mut grown: v1::Network| {
-        keep_range_sizes(&mut grown, Some(&in_force));
+        keep_range_sizes(&mut grown, Some(&active));
         fill_defaults(&mut grown);
         grown.pools[0].range_bits
     };
     assert_eq!(kept(with("2001:db8:1::200", None)), Some(0));
     assert_eq!(kept(with("2001:db8:1::ffff", None)), Some(0));
     assert_eq!(kept(with("2001:db8:1::1:ffff", None)), Some(9), "the default of its size");
-    assert_eq!(kept(with("2001:db8:1::200", Some(4))), Some(4), "as written");
+    assert_eq!(kept(with("2001:db8:1::200", Some(4))), Some(4), "explicit size");
     let mut another = with("2001:db8:1::200", None);
     another.pools[0].name = "another".into();
-    assert_eq!(kept(another), Some(0), "only its name is new");
-    assert_eq!(kept(with("2001:db8:1::4", None)), Some(0), "a shrunken one");
-    // A large pool is written anew as a small one.
-    let mut vast = with("2001:db8:1::ffff:ffff:ffff", None);
-    fill_defaults(&mut vast);
-    assert_eq!(vast.pools[0].range_bits, Some(32));
+    assert_eq!(kept(another), Some(0), "renamed pool");
+    assert_eq!(kept(with("2001:db8:1::4", None)), Some(0), "shrunken pool");
+    // Shrink a very large pool to a small one.
+    let mut huge = with("2001:db8:1::ffff:ffff:ffff", None);
+    fill_defaults(&mut huge);
+    assert_eq!(huge.pools[0].range_bits, Some(32));
     let mut small = with("2001:db8:1::fff", None);
-    keep_range_sizes(&mut small, Some(&vast));
+    keep_range_sizes(&mut small, Some(&huge));
     assert_eq!(small.pools[0].range_bits, None);
 }
 
 #[test]
-fn sv_208_t1_is_not_above_t2_nor_t2_above_the_whole() {
+fn sv_208_t1_must_not_exceed_t2() {
     let with = |t1_permille, t2_permille| {
-        let said = v1::Lifetimes { t1_permille, t2_permille, ..v1::Lifetimes::default() };
-        pool(|pool| pool.lifetimes = Some(said)).map(|_| ())
+        let lifetimes = v1::Lifetimes { t1_permille, t2_permille, ..v1::Lifetimes::default() };
+        pool(|pool| pool.lifetimes = Some(lifetimes)).map(|_| ())
     };
     assert_eq!((with(500, 500), with(0, 1000)), (Ok(()), Ok(())));
     let refused = Err(vec![(Item::Pool(0), "t1")]);
     assert_eq!(with(700, 600), refused);
-    // If one of the two is missing, its default counts: 0.8 for `t2`, 0.5 for `t1`.
+    // A missing value uses its default: 0.5 for `t1`, 0.8 for `t2`.
     assert_eq!((with(900, 0), with(0, 400)), (refused.clone(), refused));
 }
 
 #[test]
-fn leases_are_given_in_order_from_ranges_with_a_map() {
+fn in_order_allocator_limits_range_size() {
     let in_order = |range_bits| {
         pool(|pool| {
             pool.allocator = v1::Allocator::InOrder.into();
@@ -208,11 +208,11 @@ fn leases_are_given_in_order_from_ranges_with_a_map() {
     let by_default = in_order(None).unwrap();
     assert_eq!((by_default.in_order, by_default.geometry.range_bits()), (true, 16));
     assert_eq!(in_order(Some(17)).unwrap_err(), [(Item::Pool(0), "range_size")]);
-    assert_eq!(pool(|_| {}).unwrap().geometry.range_bits(), 32, "a hashed one has larger ones");
+    assert_eq!(pool(|_| {}).unwrap().geometry.range_bits(), 32, "hashed pools use larger ranges");
 }
 
 #[test]
-fn pd_11_an_on_link_prefix_lies_in_no_delegated_one_but_where_it_is_excluded() {
+fn pd_11_on_link_prefix_may_overlap_only_the_excluded_part() {
     let with = |prefix: &str, exclude: Option<(u32, u64)>| {
         let result = checked(|wire| {
             wire.links[0].prefixes.push(on_link(prefix));
@@ -224,16 +224,16 @@ fn pd_11_an_on_link_prefix_lies_in_no_delegated_one_but_where_it_is_excluded() {
     let clash = Err(vec![(Item::Pool(1), "prefixes")]);
     assert_eq!(with("2001:db8:8000:4ff::/64", None), clash);
     assert_eq!(with("2001:db8:8000:4ff::/64", Some((64, 0xff))), Ok(()));
-    assert_eq!(with("2001:db8:8000:4ff:8000::/65", Some((64, 0xff))), Ok(()), "a part of it");
-    assert_eq!(with("2001:db8:8000:4fe::/64", Some((64, 0xff))), clash, "beside it");
-    assert_eq!(with("2001:db8:8000:4fe::/63", Some((64, 0xff))), clash, "more than it");
+    assert_eq!(with("2001:db8:8000:4ff:8000::/65", Some((64, 0xff))), Ok(()), "inside the exclusion");
+    assert_eq!(with("2001:db8:8000:4fe::/64", Some((64, 0xff))), clash, "adjacent");
+    assert_eq!(with("2001:db8:8000:4fe::/63", Some((64, 0xff))), clash, "too large");
     assert_eq!(with("2001:db8:8000:400::/56", Some((64, 0xff))), clash);
     assert_eq!(with("2001:db8::/32", Some((64, 0xff))), clash);
     assert_eq!(with("2001:db8:8001::/64", None), Ok(()));
 }
 
 #[test]
-fn pd_08_what_is_excluded_lies_in_the_delegated_prefix_and_is_longer() {
+fn pd_08_excluded_prefix_must_be_a_subnet_of_the_delegated_one() {
     let with = |length_bits, subnet| {
         checked(|wire| wire.pools[1].exclude = Some(v1::PrefixExclude { length_bits, subnet })).map(|_| ())
     };
@@ -241,7 +241,7 @@ fn pd_08_what_is_excluded_lies_in_the_delegated_prefix_and_is_longer() {
     assert_eq!(with(64, 256), Err(vec![(Item::Pool(1), "exclude_subnet")]));
     assert_eq!(with(56, 0), Err(vec![(Item::Pool(1), "exclude_length")]));
     assert_eq!(with(129, 0), Err(vec![(Item::Pool(1), "exclude_length")]));
-    // The comparison with on-link prefixes must not calculate with an impossible length either.
+    // The overlap check must also cope with an invalid length.
     let errors = checked(|wire| {
         wire.links[0].prefixes.push(on_link("2001:db8:8000:4ff::/64"));
         wire.pools[1].exclude = Some(v1::PrefixExclude { length_bits: 136, subnet: 0 });
@@ -254,13 +254,13 @@ fn option(code: u32) -> v1::DhcpOption {
 }
 
 #[test]
-fn counts_are_bounded_so_that_a_check_is_short_on_every_node() {
+fn item_counts_are_limited() {
     let with_options = |count| {
         let options = Some(v1::DhcpOptions { options: vec![option(60_000); count], ..Default::default() });
         checked(|wire| wire.options = options).map(|_| ())
     };
-    assert_eq!(with_options(super::options::PLACE_MAX), Ok(()));
-    assert_eq!(with_options(super::options::PLACE_MAX + 1), Err(vec![(Item::Global, "options")]));
+    assert_eq!(with_options(super::options::OPTIONS_PER_SCOPE_MAX), Ok(()));
+    assert_eq!(with_options(super::options::OPTIONS_PER_SCOPE_MAX + 1), Err(vec![(Item::Global, "options")]));
     let class = |n: usize| v1::Class {
         name: format!("c{n}"),
         tests: vec![v1::ClientTest {
@@ -287,7 +287,7 @@ fn counts_are_bounded_so_that_a_check_is_short_on_every_node() {
 }
 
 #[test]
-fn a_configuration_that_no_frontend_could_be_sent_is_refused() {
+fn oversized_configuration_is_refused() {
     let with = |len| {
         let class = v1::Class {
             name: "c".into(),
@@ -299,12 +299,12 @@ fn a_configuration_that_no_frontend_could_be_sent_is_refused() {
         };
         checked(|wire| wire.classes = vec![class]).map(|_| ())
     };
-    assert_eq!(with(super::OCTETS_MAX - 10_000), Ok(()));
-    assert_eq!(with(super::OCTETS_MAX + 1003), Err(vec![(Item::Global, "network")]));
+    assert_eq!(with(super::BYTES_MAX - 10_000), Ok(()));
+    assert_eq!(with(super::BYTES_MAX + 1003), Err(vec![(Item::Global, "network")]));
 }
 
 #[test]
-fn sv_176_relays_supply_nothing_that_the_protocol_itself_uses() {
+fn sv_176_relays_cannot_supply_reserved_options() {
     let with = |codes: &[u32]| checked(|wire| wire.relay_supplied = codes.to_vec()).map(|_| ());
     assert_eq!(with(&[65, 23, 60_000]), Ok(()));
     for code in [1, 3, 13, 25, 66] {
@@ -320,7 +320,7 @@ fn sv_176_relays_supply_nothing_that_the_protocol_itself_uses() {
 }
 
 #[test]
-fn sv_157_a_class_tests_for_values_that_a_client_or_relay_can_send() {
+fn sv_157_class_test_values_must_have_valid_lengths() {
     use v1::ClientField as Field;
     let with = |field: Field, len| {
         let tests = vec![v1::ClientTest { field: field.into(), values: vec![vec![1; len]] }];
@@ -339,16 +339,16 @@ fn sv_157_a_class_tests_for_values_that_a_client_or_relay_can_send() {
         (Field::RemoteId, 4, 65_000),
         (Field::SubscriberId, 0, 65_000),
     ];
-    for (field, least, most) in lengths {
-        assert!(with(field, least) && with(field, most), "{field:?}");
-        assert!(least == 0 || !with(field, least - 1), "{field:?}");
-        assert!(!with(field, most + 1) || most == 65_000, "{field:?}");
+    for (field, min, max) in lengths {
+        assert!(with(field, min) && with(field, max), "{field:?}");
+        assert!(min == 0 || !with(field, min - 1), "{field:?}");
+        assert!(!with(field, max + 1) || max == 65_000, "{field:?}");
         assert!(!with(field, 65_536), "{field:?}");
     }
 }
 
 #[test]
-fn sv_153_no_two_links_have_the_same_selector_in_what_is_newly_written() {
+fn sv_153_new_configuration_refuses_duplicate_selectors() {
     let selector = |interface_id: &[u8], relay_id: &[u8]| v1::LinkSelector {
         interface_id: interface_id.to_vec(),
         relay_id: relay_id.to_vec(),
@@ -367,15 +367,11 @@ fn sv_153_no_two_links_have_the_same_selector_in_what_is_newly_written() {
         [(Item::Link(1), "select")]
     );
     assert_eq!(with(vec![one.clone(), one.clone()], vec![other.clone()]), [], "twice on one link");
-    assert_eq!(
-        with(vec![both], vec![one, other]),
-        [],
-        "the first that fits is chosen, the others still can be"
-    );
+    assert_eq!(with(vec![both], vec![one, other]), [], "broader selectors can still match");
 }
 
 #[test]
-fn no_pool_and_no_link_has_addresses_that_are_no_clients_own_in_what_is_newly_written() {
+fn new_configuration_refuses_special_purpose_addresses() {
     let link = |text: &str| {
         refused_when_new(|wire| {
             wire.links.push(v1::Link {
@@ -394,7 +390,7 @@ fn no_pool_and_no_link_has_addresses_that_are_no_clients_own_in_what_is_newly_wr
         assert_eq!(link(text), [], "{text}");
     }
     let delegated = |first: &str, last: &str| {
-        refused_when_new(|wire| (wire.pools[1].first, wire.pools[1].last) = (octets(first), octets(last)))
+        refused_when_new(|wire| (wire.pools[1].first, wire.pools[1].last) = (bytes(first), bytes(last)))
     };
     assert_eq!(delegated("ff00::", "ff00:0:0:ff00::"), [(Item::Pool(1), "prefixes")]);
     assert_eq!(delegated("fe7f:ffff:ffff:ff00::", "fe80::"), [(Item::Pool(1), "prefixes")]);
@@ -402,13 +398,13 @@ fn no_pool_and_no_link_has_addresses_that_are_no_clients_own_in_what_is_newly_wr
     assert_eq!(delegated("fe7f:ffff:ffff:ff00::", "fe7f:ffff:ffff:ff00::"), []);
     let addresses = refused_when_new(|wire| {
         wire.links[0].prefixes.push(on_link("fe80::/64"));
-        (wire.pools[0].first, wire.pools[0].last) = (octets("fe80::1"), octets("fe80::ffff"));
+        (wire.pools[0].first, wire.pools[0].last) = (bytes("fe80::1"), bytes("fe80::ffff"));
     });
     assert_eq!(addresses, [(Item::Link(0), "prefixes"), (Item::Pool(0), "addresses")]);
 }
 
 #[test]
-fn options_that_a_later_release_refuses_stay_in_force_and_are_not_accepted_anew() {
+fn newly_reserved_options_are_refused_only_in_new_configurations() {
     let option = |code, data: &[u8]| v1::DhcpOption { code, data: data.to_vec(), forced: false };
     let options =
         |options: Vec<v1::DhcpOption>| Some(v1::DhcpOptions { options, ..v1::DhcpOptions::default() });

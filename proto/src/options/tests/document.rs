@@ -1,21 +1,21 @@
-//! Checks that the tables in `docs/reference/options.md` are those of the catalogue.
+//! Checks that `docs/reference/options.md` matches the catalogue.
 
-use crate::options::catalogue::{CATALOGUE, Form, RESERVED, RESERVED_SINCE};
+use crate::options::catalogue::{CATALOGUE, Multiplicity, NEWLY_RESERVED, RESERVED};
 
 const DOCUMENT: &str = include_str!("../../../../docs/reference/options.md");
 
 #[test]
-fn the_table_in_the_documents_is_the_catalogue() {
+fn docs_table_matches_catalogue() {
     let row = |entry: &crate::options::catalogue::Entry| {
-        let often = match entry.form {
-            Form::Once => "",
-            Form::Repeated => " (repeatable)",
-            Form::ByEnterprise => " (per-enterprise)",
+        let multiplicity = match entry.multiplicity {
+            Multiplicity::Once => "",
+            Multiplicity::Repeated => " (repeatable)",
+            Multiplicity::ByEnterprise => " (per-enterprise)",
         };
-        let asked = if entry.requestable { "" } else { " (needs `force`)" };
+        let force = if entry.requestable { "" } else { " (needs `force`)" };
         let ty = entry.ty;
         let rfc = entry.source.trim_start_matches("RFC ");
-        format!("| {} | `{}`{often}{asked} | `{ty}` | {rfc} |", entry.code, entry.name)
+        format!("| {} | `{}`{multiplicity}{force} | `{ty}` | {rfc} |", entry.code, entry.name)
     };
     let expected: Vec<String> = CATALOGUE.iter().map(row).collect();
     let is_row = |line: &&str| {
@@ -28,10 +28,10 @@ fn the_table_in_the_documents_is_the_catalogue() {
 }
 
 #[test]
-fn the_codes_that_may_not_be_configured_are_told() {
+fn docs_list_all_reserved_codes() {
     let (_, rest) = DOCUMENT.split_once("even under `raw`:").expect("the list of reserved codes");
     let (listed, _) = rest.split_once('.').expect("the end of the list");
-    for row in RESERVED.iter().chain(RESERVED_SINCE).filter(|row| row.first > 0) {
+    for row in RESERVED.iter().chain(NEWLY_RESERVED).filter(|row| row.first > 0) {
         let codes =
             if row.first == row.last { row.first.to_string() } else { format!("{}-{}", row.first, row.last) };
         assert!(

@@ -1,16 +1,16 @@
-//! Types as operators write them.
+//! Tests for the option type grammar.
 
 use super::*;
-use crate::options::catalogue::{CATALOGUE, RESERVED, RESERVED_SINCE};
+use crate::options::catalogue::{CATALOGUE, NEWLY_RESERVED, RESERVED};
 use crate::options::grammar::Type;
 use proptest::prelude::*;
 
-fn octets(ty: &str, value: &Value) -> Result<Vec<u8>, ValueError> {
+fn encode_as(ty: &str, value: &Value) -> Result<Vec<u8>, ValueError> {
     encode(&Type::parse(ty).unwrap(), value)
 }
 
 #[test]
-fn every_type_of_the_catalogue_is_one() {
+fn catalogue_types_parse() {
     for entry in CATALOGUE {
         Type::parse(entry.ty).unwrap_or_else(|error| panic!("{}: {error}", entry.name));
     }
@@ -19,7 +19,7 @@ fn every_type_of_the_catalogue_is_one() {
 #[test]
 fn codes_and_names_of_the_catalogue_are_unique_and_in_order() {
     let ranges = CATALOGUE.iter().map(|entry| (entry.code, entry.code));
-    let reserved = RESERVED.iter().chain(RESERVED_SINCE).map(|row| (row.first, row.last));
+    let reserved = RESERVED.iter().chain(NEWLY_RESERVED).map(|row| (row.first, row.last));
     let mut all: Vec<_> = ranges.chain(reserved).collect();
     assert!(CATALOGUE.is_sorted_by(|a, b| a.code < b.code));
     assert!(RESERVED.is_sorted_by(|a, b| a.last < b.first));
@@ -31,7 +31,7 @@ fn codes_and_names_of_the_catalogue_are_unique_and_in_order() {
 }
 
 #[test]
-fn each_basic_type_has_its_octets() {
+fn basic_types_encode_correctly() {
     let cases = [
         ("u8", number(255), "ff"),
         ("u16", number(258), "0102"),
@@ -72,15 +72,15 @@ fn each_basic_type_has_its_octets() {
         ("{5 up: empty}", table([("up", Value::Bool(true))]), "0005 0000"),
     ];
     for (ty, value, expected) in cases {
-        let sent = octets(ty, &value).unwrap_or_else(|error| panic!("{ty}: {error}"));
+        let sent = encode_as(ty, &value).unwrap_or_else(|error| panic!("{ty}: {error}"));
         assert_eq!(sent, hex(expected), "{ty}");
-        let again = decode(&Type::parse(ty).unwrap(), &sent).unwrap();
-        assert_eq!(octets(ty, &again), Ok(sent), "{ty}");
+        let decoded = decode(&Type::parse(ty).unwrap(), &sent).unwrap();
+        assert_eq!(encode_as(ty, &decoded), Ok(sent), "{ty}");
     }
 }
 
 #[test]
-fn types_that_cannot_be_are_refused_with_a_reason() {
+fn invalid_types_are_refused_with_a_reason() {
     let cases = [
         ("", "unexpected end of type"),
         ("u64", "unknown type `u64`; the supported types are u8"),
@@ -112,25 +112,25 @@ fn types_that_cannot_be_are_refused_with_a_reason() {
 proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::default() })]
 
-    /// Reading a type never panics.
+    /// Parsing never panics.
     #[test]
     fn any_text_is_a_type_or_an_error(text in "[a-z0-9 ,:*+!(){}\\[\\].]{0,60}") {
         let _ = Type::parse(&text);
     }
 
-    /// Data that passes the check can be written to a file, read again, and encoded to the same octets.
+    /// Valid data survives a decode and encode round trip.
     #[test]
     fn any_data_is_refused_or_reads_back(code in 0u32..160, data in proptest::collection::vec(any::<u8>(), 0..60)) {
         let dictionary = Dictionary::default();
         if dictionary.check(code, &data).is_ok() {
             let instance = Instance { code: u16::try_from(code).unwrap(), data };
-            let Written { named, raw } = dictionary.decode(std::slice::from_ref(&instance));
-            let again = match (&named[..], &raw[..]) {
+            let DecodedOptions { named, raw } = dictionary.decode(std::slice::from_ref(&instance));
+            let reencoded = match (&named[..], &raw[..]) {
                 ([(name, value)], []) => dictionary.encode(name, value),
                 ([], [(code, value)]) => dictionary.encode_raw(code, value),
                 _ => panic!("{named:?} {raw:?}"),
             };
-            prop_assert_eq!(again, Ok(vec![instance]));
+            prop_assert_eq!(reencoded, Ok(vec![instance]));
         }
     }
 }

@@ -1,11 +1,11 @@
-//! Tests of options: the octets of each, the grammar, refused values, and a comparison with another implementation.
+//! Option tests: wire vectors, the type grammar, invalid values and differential tests.
 
 mod differential;
 mod document;
 mod grammar;
-mod refused;
 mod round_trip;
 mod rules;
+mod validation;
 mod vectors;
 
 use super::*;
@@ -30,13 +30,13 @@ fn table<const N: usize>(entries: [(&str, Value); N]) -> Value {
     Value::Table(entries.into_iter().map(|(name, value)| (name.to_owned(), value)).collect())
 }
 
-/// The octets that hexadecimal digits stand for. Spaces are ignored.
+/// Parses hex digits, ignoring whitespace.
 fn hex(digits: &str) -> Vec<u8> {
-    octets_of(&format!("0x{}", digits.replace(char::is_whitespace, ""))).unwrap()
+    parse_bytes(&format!("0x{}", digits.replace(char::is_whitespace, ""))).unwrap()
 }
 
 /// The data of all instances of a value.
-fn sent(name: &str, value: &Value) -> Vec<Vec<u8>> {
+fn encoded(name: &str, value: &Value) -> Vec<Vec<u8>> {
     let instances =
         Dictionary::default().encode(name, value).unwrap_or_else(|error| panic!("{name}: {error}"));
     instances.into_iter().map(|instance| instance.data).collect()

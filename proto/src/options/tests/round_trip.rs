@@ -1,11 +1,11 @@
-//! Values of random types are encoded, decoded, and encoded again to the same octets.
+//! Round-trip tests with randomly generated types and values.
 
 use super::*;
 use crate::options::grammar::{Field, SubOption, Type};
 use crate::v1::OptionDefinition;
 use proptest::prelude::*;
 
-/// A random type, as operators write it. Some are not valid.
+/// A random type expression, which may be invalid.
 fn type_text() -> impl Strategy<Value = String> {
     let plain = prop_oneof![
         Just("u8".to_owned()),
@@ -27,12 +27,12 @@ fn type_text() -> impl Strategy<Value = String> {
             (inner, 0usize..2).prop_map(|(inner, len)| format!("{}({inner})", ["len8", "len16"][len])),
             (fields, any::<bool>(), 0usize..4)
                 .prop_map(|(fields, named, required)| record(&fields, named, required)),
-            (sub_options, any::<bool>()).prop_map(|(subs, one)| braces(&subs, one)),
+            (sub_options, any::<bool>()).prop_map(|(subs, exactly_one)| braces(&subs, exactly_one)),
         ]
     })
 }
 
-/// A record whose fields are optional from the one at `required` on.
+/// A record with `required` mandatory fields, followed by optional ones.
 fn record(fields: &[String], named: bool, required: usize) -> String {
     let field = |(i, ty): (usize, &String)| if named { format!("f{i}: {ty}") } else { ty.clone() };
     let fields: Vec<String> = fields.iter().enumerate().map(field).collect();
@@ -43,15 +43,15 @@ fn record(fields: &[String], named: bool, required: usize) -> String {
     format!("({}{optional})", needed.join(", "))
 }
 
-fn braces(subs: &[(String, usize)], one: bool) -> String {
+fn braces(subs: &[(String, usize)], exactly_one: bool) -> String {
     let sub = |(i, (ty, count)): (usize, &(String, usize))| {
         format!("{} s{i}{}: {ty}", i + 1, ["", "!", "*", "+"][*count])
     };
     let subs: Vec<String> = subs.iter().enumerate().map(sub).collect();
-    format!("{}{{{}}}", if one { "one" } else { "" }, subs.join(", "))
+    format!("{}{{{}}}", if exactly_one { "one" } else { "" }, subs.join(", "))
 }
 
-/// Makes a random value by the numbers of the test case. Once they are used up, each choice is 0.
+/// Generates values from the test case's random bytes. Once they run out, every choice is 0.
 struct Chooser<'c>(std::slice::Iter<'c, u8>);
 
 impl Chooser<'_> {
@@ -59,12 +59,11 @@ impl Chooser<'_> {
         self.0.next().map_or(0, |choice| choice % bound)
     }
 
-    fn many(&mut self, least: u8, mut one: impl FnMut(&mut Self) -> Value) -> Value {
-        let count = least + self.below(3);
-        list((0..count).map(|_| one(self)).collect::<Vec<_>>())
+    fn many(&mut self, min: u8, mut item: impl FnMut(&mut Self) -> Value) -> Value {
+        let count = min + self.below(3);
+        list((0..count).map(|_| item(self)).collect::<Vec<_>>())
     }
 
-    /// A value of a type.
     fn value(&mut self, ty: &Type) -> Value {
         match ty {
             Type::Unsigned { min, .. } => number(u64::from(*min) + u64::from(self.below(100))),
@@ -77,10 +76,10 @@ impl Chooser<'_> {
             Type::Name => text(["a", "b.example"][usize::from(self.below(2))]),
             Type::String => text(["a", "0x"][usize::from(self.below(2))]),
             Type::Opaque => text(["", "0x3078", "0x00"][usize::from(self.below(3))]),
-            Type::List { item, some } => self.many(u8::from(*some), |chooser| chooser.value(item)),
+            Type::List { item, non_empty } => self.many(u8::from(*non_empty), |chooser| chooser.value(item)),
             Type::Sized { inner, .. } => self.value(inner),
             Type::Record { fields, required } => self.record(fields, *required),
-            Type::SubOptions { known, one } => self.sub_options(known, *one),
+            Type::SubOptions { known, exactly_one } => self.sub_options(known, *exactly_one),
         }
     }
 
@@ -96,22 +95,22 @@ impl Chooser<'_> {
         }
     }
 
-    fn sub_options(&mut self, known: &[SubOption], one: bool) -> Value {
+    fn sub_options(&mut self, known: &[SubOption], exactly_one: bool) -> Value {
         let chosen = usize::from(self.below(4));
         let mut entries = Vec::new();
         for (i, sub) in known.iter().enumerate() {
-            let wanted = if one { i == chosen % known.len() } else { self.below(2) == 1 };
+            let wanted = if exactly_one { i == chosen % known.len() } else { self.below(2) == 1 };
             if wanted || sub.count.is_required() {
-                let least = u8::from(sub.count.is_required() || one);
+                let min = u8::from(sub.count.is_required() || exactly_one);
                 let value = if sub.count.is_list() {
-                    self.many(least, |chooser| chooser.value(&sub.ty))
+                    self.many(min, |chooser| chooser.value(&sub.ty))
                 } else {
                     self.value(&sub.ty)
                 };
                 entries.push((sub.name.clone(), value));
             }
         }
-        if !one && self.below(2) == 1 {
+        if !exactly_one && self.below(2) == 1 {
             entries.push(("900".to_owned(), texts(["a", "0x00"])));
         }
         Value::Table(entries)
@@ -119,7 +118,7 @@ impl Chooser<'_> {
 }
 
 #[test]
-fn op_02_what_is_empty_inside_a_value_is_sent_and_read() {
+fn op_02_nested_empty_values_round_trip() {
     let cases = [
         ("labels: len8(u8*), id: u16", table([("labels", list([])), ("id", number(1))]), "00 0001"),
         ("id: u16, [labels: len8(u8*)]", table([("id", number(1)), ("labels", list([]))]), "0001 00"),
@@ -134,7 +133,7 @@ fn op_02_what_is_empty_inside_a_value_is_sent_and_read() {
         let instances = dictionary.encode("own", &value).unwrap();
         assert_eq!(instances[0].data, hex(expected), "{ty}");
         assert_eq!(dictionary.check(250, &instances[0].data), Ok(()), "{ty}");
-        let Written { named, raw } = dictionary.decode(&instances);
+        let DecodedOptions { named, raw } = dictionary.decode(&instances);
         assert_eq!((named.len(), raw.len()), (1, 0), "{ty}");
         assert_eq!(dictionary.encode("own", &named[0].1), Ok(instances), "{ty}");
     }
@@ -148,15 +147,15 @@ proptest! {
     })]
 
     #[test]
-    fn op_02_what_is_written_is_sent_read_and_sent_again_as_it_was(
+    fn op_02_random_values_round_trip(
         ty in type_text(),
         choices in proptest::collection::vec(any::<u8>(), 0..60),
     ) {
-        // Some texts are not valid types. Some values are not valid either: `one{}` allows a single sub-option, and a
-        // required one may be there beside the chosen one.
-        let Ok(ty) = Type::parse(&ty) else { return Err(TestCaseError::reject("no type")) };
+        // Skip invalid types and values. For example, `one{}` allows a single sub-option, but the generator may add a
+        // required one as well.
+        let Ok(ty) = Type::parse(&ty) else { return Err(TestCaseError::reject("invalid type")) };
         let value = Chooser(choices.iter()).value(&ty);
-        let Ok(sent) = encode(&ty, &value) else { return Err(TestCaseError::reject("no value")) };
+        let Ok(sent) = encode(&ty, &value) else { return Err(TestCaseError::reject("invalid value")) };
         let read = decode(&ty, &sent).map_err(|error| TestCaseError::fail(format!("{value:?}: {error}")))?;
         prop_assert_eq!(encode(&ty, &read), Ok(sent), "{:?} read as {:?}", value, read);
     }

@@ -1,4 +1,4 @@
-//! Compares the encoding of each option with octets that were worked out from the document that defines it.
+//! Checks each option's encoding against test vectors derived from its RFC.
 
 use super::*;
 use crate::options::catalogue::CATALOGUE;
@@ -207,43 +207,44 @@ fn vectors() -> Vec<(&'static str, Value, Vec<String>)> {
 }
 
 #[test]
-fn op_02_sv_114_every_option_is_sent_as_its_document_says() {
+fn op_02_sv_114_encodings_match_rfc_vectors() {
     for (name, value, expected) in vectors() {
         let expected: Vec<Vec<u8>> = expected.iter().map(|digits| hex(digits)).collect();
-        assert_eq!(sent(name, &value), expected, "{name}");
+        assert_eq!(encoded(name, &value), expected, "{name}");
     }
 }
 
 #[test]
 fn every_option_of_the_catalogue_has_a_vector() {
-    let shown: Vec<&str> = vectors().iter().map(|(name, ..)| *name).collect();
+    let covered: Vec<&str> = vectors().iter().map(|(name, ..)| *name).collect();
     let known: Vec<&str> = CATALOGUE.iter().map(|entry| entry.name).collect();
-    assert_eq!(shown, known);
+    assert_eq!(covered, known);
 }
 
 #[test]
-fn what_is_sent_reads_back_as_what_was_written() {
+fn vectors_round_trip() {
     let dictionary = Dictionary::default();
     for (name, value, _) in vectors() {
         let instances = dictionary.encode(name, &value).unwrap();
         for instance in &instances {
             assert_eq!(dictionary.check(instance.code.into(), &instance.data), Ok(()), "{name}");
         }
-        let expected = Written { named: vec![(name.to_owned(), value)], raw: Vec::new() };
+        let expected = DecodedOptions { named: vec![(name.to_owned(), value)], raw: Vec::new() };
         assert_eq!(dictionary.decode(&instances), expected);
     }
 }
 
 #[test]
-fn data_cut_short_anywhere_is_refused_or_has_a_shape_of_its_own() {
+fn truncated_data_is_refused_or_decodes() {
     let dictionary = Dictionary::default();
     for (name, value, _) in vectors() {
         for instance in dictionary.encode(name, &value).unwrap() {
             for len in 0..instance.data.len() {
-                let cut = &instance.data[..len];
-                if dictionary.check(instance.code.into(), cut).is_ok() {
-                    let again = dictionary.decode(&[Instance { code: instance.code, data: cut.to_vec() }]);
-                    assert!(again.raw.is_empty(), "{name} cut to {len} octets");
+                let truncated = &instance.data[..len];
+                if dictionary.check(instance.code.into(), truncated).is_ok() {
+                    let decoded =
+                        dictionary.decode(&[Instance { code: instance.code, data: truncated.to_vec() }]);
+                    assert!(decoded.raw.is_empty(), "{name} truncated to {len} bytes");
                 }
             }
         }

@@ -1,17 +1,17 @@
-//! What is refused when certificates are loaded, before any connection: every message names the file and the remedy.
+//! Tests for loading certificate files and for the resulting error messages.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 
-use super::authority::{Authority, DAY};
+use super::ca::{DAY, TestCa};
 use crate::identity::Role;
 use crate::tls::watch::expiry_warning;
 use crate::tls::{Material, MutualTls, Security, TlsError};
 
 #[test]
-fn good_files_tell_identity_and_expiry() {
-    let mut authority = Authority::new();
-    let files = authority.issue_until("berlin", Role::Frontend, "fe-a", 4_000_000_000).files;
+fn valid_files_provide_identity_and_expiry() {
+    let mut ca = TestCa::new();
+    let files = ca.issue_until("berlin", Role::Frontend, "fe-a", 4_000_000_000).files;
     let material = Material::load(&files).unwrap();
     assert_eq!(material.identity().to_string(), "leasehold://berlin/frontend/fe-a");
     assert_eq!(material.not_after_unix_secs(), 4_000_000_000);
@@ -19,30 +19,30 @@ fn good_files_tell_identity_and_expiry() {
 }
 
 #[test]
-fn an_expired_certificate_loads_because_its_peers_judge_the_date() {
-    let mut authority = Authority::new();
-    let files = authority.issue_until("berlin", Role::Store, "s", 1_000_000_000).files;
+fn expired_certificate_still_loads() {
+    let mut ca = TestCa::new();
+    let files = ca.issue_until("berlin", Role::Store, "s", 1_000_000_000).files;
     assert_eq!(Material::load(&files).unwrap().not_after_unix_secs(), 1_000_000_000);
 }
 
 #[test]
-fn our_certificates_end_is_told_of_long_before_and_with_the_remedy() {
-    let mut authority = Authority::new();
+fn expiry_warning_starts_early_and_suggests_renewal() {
+    let mut ca = TestCa::new();
     let until = 1_000_000_000;
-    let files = authority.issue_until("berlin", Role::Store, "s", until).files;
+    let files = ca.issue_until("berlin", Role::Store, "s", until).files;
     let material = Material::load(&files).unwrap();
-    let said = |days_left: i64| expiry_warning(&material, until - days_left * DAY);
+    let warning = |days_left: i64| expiry_warning(&material, until - days_left * DAY);
     // The certificate is valid for 60 days, so the warnings begin in the last 20.
-    assert_eq!(said(21), None);
-    assert!(said(20).unwrap().contains("expires in 20 days: renew it"));
-    assert!(said(1).unwrap().contains("expires in 24 hours"));
-    assert!(said(-1).unwrap().contains("has expired: existing connections stay open"));
+    assert_eq!(warning(21), None);
+    assert!(warning(20).unwrap().contains("expires in 20 days: renew it"));
+    assert!(warning(1).unwrap().contains("expires in 24 hours"));
+    assert!(warning(-1).unwrap().contains("has expired: existing connections stay open"));
 }
 
 #[test]
 fn a_key_that_everyone_can_read_is_refused() {
-    let mut authority = Authority::new();
-    let files = authority.issue("berlin", Role::Store, "s").files;
+    let mut ca = TestCa::new();
+    let files = ca.issue("berlin", Role::Store, "s").files;
     fs::set_permissions(&files.key, fs::Permissions::from_mode(0o644)).unwrap();
     let error = Material::load(&files).unwrap_err();
     assert!(matches!(error, TlsError::KeyExposed { mode: 0o644, .. }), "{error}");
@@ -51,16 +51,16 @@ fn a_key_that_everyone_can_read_is_refused() {
 
 #[test]
 fn a_key_of_another_certificate_is_refused() {
-    let mut authority = Authority::new();
-    let mut files = authority.issue("berlin", Role::Store, "s").files;
-    files.key = authority.issue("berlin", Role::Store, "t").files.key;
+    let mut ca = TestCa::new();
+    let mut files = ca.issue("berlin", Role::Store, "s").files;
+    files.key = ca.issue("berlin", Role::Store, "t").files.key;
     assert!(matches!(Material::load(&files), Err(TlsError::KeyMismatch { .. })));
 }
 
 #[test]
-fn a_certificate_of_another_authority_is_refused() {
-    let mut files = Authority::new().issue("berlin", Role::Store, "gone").files;
-    let (mut ours, mut theirs) = (Authority::new(), Authority::new());
+fn certificate_from_another_ca_is_refused() {
+    let mut files = TestCa::new().issue("berlin", Role::Store, "gone").files;
+    let (mut ours, mut theirs) = (TestCa::new(), TestCa::new());
     assert!(matches!(Material::load(&files), Err(TlsError::Read { .. })));
     files = ours.issue("berlin", Role::Store, "s").files;
     files.ca = theirs.issue("berlin", Role::Store, "s").files.ca;
@@ -70,23 +70,23 @@ fn a_certificate_of_another_authority_is_refused() {
 
 #[test]
 fn a_certificate_without_identity_is_refused() {
-    let mut authority = Authority::new();
-    let mut files = authority.issue("berlin", Role::Store, "s").files;
+    let mut ca = TestCa::new();
+    let mut files = ca.issue("berlin", Role::Store, "s").files;
     files.cert = files.ca.clone();
     let error = Material::load(&files).unwrap_err();
     assert!(error.to_string().contains("no leasehold:// identity"), "{error}");
 }
 
 #[test]
-fn files_that_hold_something_else_are_refused() {
-    let mut authority = Authority::new();
-    let good = authority.issue("berlin", Role::Store, "s").files;
-    for spoil in 0..4 {
+fn non_pem_files_are_refused() {
+    let mut ca = TestCa::new();
+    let good = ca.issue("berlin", Role::Store, "s").files;
+    for case in 0..4 {
         let mut files = good.clone();
-        let other = authority.path().join("other");
+        let other = ca.path().join("other");
         fs::write(&other, "nothing of use").unwrap();
         fs::set_permissions(&other, fs::Permissions::from_mode(0o600)).unwrap();
-        match spoil {
+        match case {
             0 => files.ca = other,
             1 => files.cert = other,
             2 => files.key = other,
@@ -99,45 +99,45 @@ fn files_that_hold_something_else_are_refused() {
 }
 
 #[test]
-fn a_change_that_cannot_be_used_leaves_the_old_certificates_in_place() {
-    let mut authority = Authority::new();
-    let files = authority.issue("berlin", Role::Store, "s").files;
+fn failed_reload_keeps_old_certificates() {
+    let mut ca = TestCa::new();
+    let files = ca.issue("berlin", Role::Store, "s").files;
     let tls = MutualTls::open(files.clone()).unwrap();
     assert!(!tls.reload().unwrap());
     let before = tls.current().not_after_unix_secs();
 
     fs::write(&files.cert, "half a file").unwrap();
     assert!(matches!(tls.reload(), Err(TlsError::Content { .. })));
-    assert!(!tls.reload().unwrap(), "told once for each change");
+    assert!(!tls.reload().unwrap(), "reported once per change");
     assert_eq!(tls.current().not_after_unix_secs(), before);
 
-    let other = authority.issue("berlin", Role::Store, "t").files;
+    let other = ca.issue("berlin", Role::Store, "t").files;
     fs::copy(&other.cert, &files.cert).unwrap();
     fs::copy(&other.key, &files.key).unwrap();
     assert!(matches!(tls.reload(), Err(TlsError::IdentityChanged { .. })));
 
-    authority.issue_until("berlin", Role::Store, "s", before + 1);
+    ca.issue_until("berlin", Role::Store, "s", before + 1);
     assert!(tls.reload().unwrap());
     assert_eq!(tls.current().not_after_unix_secs(), before + 1);
 }
 
 #[test]
-fn a_revocation_list_of_another_authority_is_refused_and_the_old_one_goes_on() {
-    let mut authority = Authority::new();
-    let files = authority.issue("berlin", Role::Store, "s").files;
+fn crl_from_another_ca_is_refused_and_old_one_kept() {
+    let mut ca = TestCa::new();
+    let files = ca.issue("berlin", Role::Store, "s").files;
     let tls = MutualTls::open(files.clone()).unwrap();
-    // The other authority has the same name, as one that was made anew may have.
-    fs::copy(Authority::new().path().join("crl.pem"), files.crl.as_ref().unwrap()).unwrap();
+    // The other CA has the same name, as a recreated CA might.
+    fs::copy(TestCa::new().path().join("crl.pem"), files.crl.as_ref().unwrap()).unwrap();
     let error = tls.reload().unwrap_err().to_string();
     assert!(error.contains("/crl.pem is not usable: it was issued by a CA that is not in "), "{error}");
-    assert!(Material::load(&files).is_err(), "at the start too");
+    assert!(Material::load(&files).is_err(), "also refused at startup");
     assert_eq!(tls.current().identity().name(), "s");
 }
 
 #[test]
-fn files_are_read_however_an_editor_saved_them_and_one_that_is_cut_off_is_called_so() {
-    let mut authority = Authority::new();
-    let files = authority.issue("berlin", Role::Store, "s").files;
+fn bom_and_utf16_are_accepted_and_truncation_is_reported() {
+    let mut ca = TestCa::new();
+    let files = ca.issue("berlin", Role::Store, "s").files;
     let paths = [&files.ca, &files.cert, &files.key, files.crl.as_ref().unwrap()];
     let good = paths.map(|path| fs::read_to_string(path).unwrap());
     let utf16 =

@@ -1,11 +1,8 @@
-//! Mutual TLS over real loopback sockets, with a tiny tonic service behind it.
-//!
-//! Shows that the right peer is accepted, and that every other one is refused with a clear reason. Does not know: what
-//! the real services do. Each test has an authority and a server of its own.
+//! Tests mutual TLS over loopback sockets with a minimal tonic service. Each test has its own CA and server.
 
-pub(super) mod authority;
+pub(super) mod ca;
 mod files;
-mod open;
+mod hardening;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -24,7 +21,7 @@ use tonic_health::pb::{HealthCheckRequest, HealthCheckResponse};
 
 use super::*;
 use crate::identity::{PeerInfo, Role, caller, require_role};
-use authority::{Authority, DAY, now};
+use ca::{DAY, TestCa, now};
 
 /// A service for admins only.
 struct AdminsOnly;
@@ -66,8 +63,8 @@ async fn serve(security: &Security, limits: ConnectionLimits) -> Server {
     running
 }
 
-async fn serve_store(authority: &mut Authority) -> Server {
-    let files = authority.issue("berlin", Role::Store, "store-1").files;
+async fn serve_store(ca: &mut TestCa) -> Server {
+    let files = ca.issue("berlin", Role::Store, "store-1").files;
     serve(&Security::open(files).unwrap(), ConnectionLimits::default()).await
 }
 
@@ -79,7 +76,7 @@ fn berlin() -> ExpectedServer {
     ExpectedServer::any_store("berlin")
 }
 
-/// Makes one call. Returns the name by which the server knows the caller, or the error.
+/// Makes one call and returns the caller name that the server saw.
 async fn call(channel: &Channel) -> Result<String, Status> {
     let request = HealthCheckRequest { service: String::new() };
     let response = HealthClient::new(channel.clone()).check(request).await?;
@@ -95,25 +92,25 @@ impl Server {
             }
             tokio::time::sleep(Duration::from_millis(1)).await;
         }
-        panic!("the server refused nobody");
+        panic!("no connection was refused");
     }
 }
 
 /// Calls with a certificate that must be refused, and checks the error on each side.
-async fn assert_refused(server: &Server, files: &TlsFiles, client_says: &str, server_says: &str) {
+async fn assert_refused(server: &Server, files: &TlsFiles, client_error: &str, server_error: &str) {
     let status = call(&dial(server, files, berlin())).await.unwrap_err();
     assert_eq!(status.code(), Code::Unavailable, "{status}");
-    assert!(status.message().contains(client_says), "the client said: {}", status.message());
+    assert!(status.message().contains(client_error), "client error: {}", status.message());
     let reason = server.refusal().await;
-    assert!(reason.contains(server_says), "the server said: {reason}");
+    assert!(reason.contains(server_error), "server error: {reason}");
     assert_eq!(server.stats.accepted(), 0);
 }
 
 #[tokio::test]
 async fn fo_301_the_right_role_passes_and_the_handler_knows_the_caller() {
-    let mut authority = Authority::new();
-    let server = serve_store(&mut authority).await;
-    let admin = authority.issue("berlin", Role::Admin, "ada").files;
+    let mut ca = TestCa::new();
+    let server = serve_store(&mut ca).await;
+    let admin = ca.issue("berlin", Role::Admin, "ada").files;
     assert_eq!(call(&dial(&server, &admin, berlin())).await.unwrap(), "ada");
     let named = ExpectedServer::store("berlin", "store-1");
     assert_eq!(call(&dial(&server, &admin, named)).await.unwrap(), "ada");
@@ -122,9 +119,9 @@ async fn fo_301_the_right_role_passes_and_the_handler_knows_the_caller() {
 
 #[tokio::test]
 async fn fo_301_a_wrong_role_is_refused_by_the_handler() {
-    let mut authority = Authority::new();
-    let server = serve_store(&mut authority).await;
-    let viewer = authority.issue("berlin", Role::Viewer, "vic").files;
+    let mut ca = TestCa::new();
+    let server = serve_store(&mut ca).await;
+    let viewer = ca.issue("berlin", Role::Viewer, "vic").files;
     let status = call(&dial(&server, &viewer, berlin())).await.unwrap_err();
     assert_eq!(status.code(), Code::PermissionDenied);
     assert!(status.message().contains("viewer/vic") && status.message().contains("admin"), "{status}");
@@ -132,12 +129,12 @@ async fn fo_301_a_wrong_role_is_refused_by_the_handler() {
 
 #[tokio::test]
 async fn fo_301_a_wrong_cluster_is_refused() {
-    let mut authority = Authority::new();
-    let server = serve_store(&mut authority).await;
-    let stranger = authority.issue("paris", Role::Admin, "ada").files;
+    let mut ca = TestCa::new();
+    let server = serve_store(&mut ca).await;
+    let outsider = ca.issue("paris", Role::Admin, "ada").files;
     assert_refused(
         &server,
-        &stranger,
+        &outsider,
         "a different cluster",
         "belongs to cluster `paris`, but this is cluster `berlin`",
     )
@@ -145,54 +142,54 @@ async fn fo_301_a_wrong_cluster_is_refused() {
 }
 
 #[tokio::test]
-async fn fo_301_another_authority_is_refused_by_both_sides() {
-    let (mut ours, mut theirs) = (Authority::new(), Authority::named("another authority"));
+async fn fo_301_unknown_ca_is_refused_by_both_sides() {
+    let (mut ours, mut theirs) = (TestCa::new(), TestCa::named("another authority"));
     let server = serve_store(&mut ours).await;
-    let mut stranger = theirs.issue("berlin", Role::Admin, "ada").files;
-    let status = call(&dial(&server, &stranger, berlin())).await.unwrap_err();
+    let mut outsider = theirs.issue("berlin", Role::Admin, "ada").files;
+    let status = call(&dial(&server, &outsider, berlin())).await.unwrap_err();
     assert!(status.message().contains("not in our CA file"), "{status}");
     assert!(server.refusal().await.contains("does not trust the CA"));
 
-    // This stranger trusts our authority as well as its own. So it accepts the server, and only the server can refuse.
+    // This client trusts both CAs, so only the server can refuse.
     let server = serve_store(&mut ours).await;
     let both = theirs.path().join("both.pem");
-    let text = [&stranger.ca, &ours.path().join("ca.pem")].map(|path| std::fs::read_to_string(path).unwrap());
+    let text = [&outsider.ca, &ours.path().join("ca.pem")].map(|path| std::fs::read_to_string(path).unwrap());
     std::fs::write(&both, text.concat()).unwrap();
-    stranger.ca = both;
-    stranger.crl = None;
-    assert_refused(&server, &stranger, "does not trust the CA", "not in our CA file").await;
+    outsider.ca = both;
+    outsider.crl = None;
+    assert_refused(&server, &outsider, "does not trust the CA", "not in our CA file").await;
 }
 
 #[tokio::test]
-async fn fo_301_another_authority_of_the_same_name_is_refused() {
-    let (mut ours, mut theirs) = (Authority::new(), Authority::new());
+async fn fo_301_different_ca_with_same_name_is_refused() {
+    let (mut ours, mut theirs) = (TestCa::new(), TestCa::new());
     let server = serve_store(&mut ours).await;
-    let stranger = theirs.issue("berlin", Role::Admin, "ada").files;
-    let status = call(&dial(&server, &stranger, berlin())).await.unwrap_err();
+    let outsider = theirs.issue("berlin", Role::Admin, "ada").files;
+    let status = call(&dial(&server, &outsider, berlin())).await.unwrap_err();
     assert!(status.message().contains("signed by a different CA with the same name"), "{status}");
     assert!(server.refusal().await.contains("a different CA with the same name?"));
 }
 
 #[tokio::test]
 async fn fo_301_fo_303_a_revoked_certificate_is_refused_though_the_list_is_stale() {
-    let mut authority = Authority::new();
-    let server = serve_store(&mut authority).await;
-    let admin = authority.issue("berlin", Role::Admin, "ada");
-    authority.revoke(admin.serial);
+    let mut ca = TestCa::new();
+    let server = serve_store(&mut ca).await;
+    let admin = ca.issue("berlin", Role::Admin, "ada");
+    ca.revoke(admin.serial);
     assert_refused(&server, &admin.files, "our certificate has been revoked", "has been revoked").await;
 }
 
 #[tokio::test]
-async fn fo_301_two_trusted_authorities_of_one_name_each_revoke_their_own() {
-    let mut authorities = [Authority::new(), Authority::new()];
-    let store = authorities[0].issue("berlin", Role::Store, "store-1").files;
-    let admins = authorities.each_mut().map(|authority| {
-        let [good, revoked] = ["good", "revoked"].map(|name| authority.issue("berlin", Role::Admin, name));
-        authority.revoke(revoked.serial);
+async fn fo_301_cas_with_same_name_revoke_independently() {
+    let mut cas = [TestCa::new(), TestCa::new()];
+    let store = cas[0].issue("berlin", Role::Store, "store-1").files;
+    let admins = cas.each_mut().map(|ca| {
+        let [good, revoked] = ["good", "revoked"].map(|name| ca.issue("berlin", Role::Admin, name));
+        ca.revoke(revoked.serial);
         (good.files, revoked.files)
     });
     for name in ["ca.pem", "crl.pem"] {
-        let paths = authorities.each_ref().map(|authority| authority.path().join(name));
+        let paths = cas.each_ref().map(|ca| ca.path().join(name));
         let both = paths.each_ref().map(|path| std::fs::read(path).unwrap()).concat();
         for path in paths {
             std::fs::write(path, &both).unwrap();
@@ -208,20 +205,20 @@ async fn fo_301_two_trusted_authorities_of_one_name_each_revoke_their_own() {
 
 #[tokio::test]
 async fn fo_301_a_revoked_server_is_refused_by_the_client() {
-    let mut authority = Authority::new();
-    let store = authority.issue("berlin", Role::Store, "store-1");
+    let mut ca = TestCa::new();
+    let store = ca.issue("berlin", Role::Store, "store-1");
     let server = serve(&Security::open(store.files).unwrap(), ConnectionLimits::default()).await;
-    let admin = authority.issue("berlin", Role::Admin, "ada").files;
-    authority.revoke(store.serial);
+    let admin = ca.issue("berlin", Role::Admin, "ada").files;
+    ca.revoke(store.serial);
     let status = call(&dial(&server, &admin, berlin())).await.unwrap_err();
     assert!(status.message().contains("the peer's certificate has been revoked"), "{status}");
 }
 
 #[tokio::test]
 async fn fo_301_an_expired_certificate_is_refused() {
-    let mut authority = Authority::new();
-    let server = serve_store(&mut authority).await;
-    let admin = authority.issue_until("berlin", Role::Admin, "ada", now() - DAY).files;
+    let mut ca = TestCa::new();
+    let server = serve_store(&mut ca).await;
+    let admin = ca.issue_until("berlin", Role::Admin, "ada", now() - DAY).files;
     assert_refused(&server, &admin, "our certificate has expired", "the peer's certificate has expired")
         .await;
 }
@@ -242,9 +239,9 @@ impl ResolvesClientCert for NoCertificate {
 
 #[tokio::test]
 async fn fo_109_fo_302_a_client_without_a_certificate_is_refused() {
-    let mut authority = Authority::new();
-    let server = serve_store(&mut authority).await;
-    let admin = authority.issue("berlin", Role::Admin, "ada").files;
+    let mut ca = TestCa::new();
+    let server = serve_store(&mut ca).await;
+    let admin = ca.issue("berlin", Role::Admin, "ada").files;
     let mut config = Material::load(&admin).unwrap().client_config(&berlin()).unwrap();
     config.client_auth_cert_resolver = Arc::new(NoCertificate);
     let stream = TcpStream::connect(server.address).await.unwrap();
@@ -255,10 +252,10 @@ async fn fo_109_fo_302_a_client_without_a_certificate_is_refused() {
 }
 
 #[tokio::test]
-async fn fo_301_a_server_that_is_not_the_intended_one_is_refused_by_the_client() {
-    let mut authority = Authority::new();
-    let server = serve_store(&mut authority).await;
-    let admin = authority.issue("berlin", Role::Admin, "ada").files;
+async fn fo_301_client_refuses_unexpected_server() {
+    let mut ca = TestCa::new();
+    let server = serve_store(&mut ca).await;
+    let admin = ca.issue("berlin", Role::Admin, "ada").files;
     let wrong = [
         (ExpectedServer::store("berlin", "store-2"), "expected leasehold://berlin/store/store-2"),
         (ExpectedServer::any_store("paris"), "expected leasehold://paris/store/*"),
@@ -267,19 +264,19 @@ async fn fo_301_a_server_that_is_not_the_intended_one_is_refused_by_the_client()
             "expected leasehold://berlin/frontend/*",
         ),
     ];
-    for (expected, says) in wrong {
+    for (expected, message) in wrong {
         let status = call(&dial(&server, &admin, expected)).await.unwrap_err();
         assert_eq!(status.code(), Code::Unavailable);
         assert!(status.message().contains("connected to leasehold://berlin/store/store-1"), "{status}");
-        assert!(status.message().contains(says), "{status}");
+        assert!(status.message().contains(message), "{status}");
     }
     assert_eq!(server.stats.accepted(), 0);
 }
 
 #[tokio::test]
 async fn an_admins_certificate_cannot_serve() {
-    let mut authority = Authority::new();
-    let admin = authority.issue("berlin", Role::Admin, "ada").files;
+    let mut ca = TestCa::new();
+    let admin = ca.issue("berlin", Role::Admin, "ada").files;
     let server = serve(&Security::open(admin.clone()).unwrap(), ConnectionLimits::default()).await;
     let expected = ExpectedServer { cluster: "berlin".to_owned(), role: Role::Admin, name: None };
     let status = call(&dial(&server, &admin, expected)).await.unwrap_err();
@@ -287,36 +284,36 @@ async fn an_admins_certificate_cannot_serve() {
 }
 
 #[tokio::test]
-async fn new_certificates_and_lists_count_from_the_next_connection_on() {
-    let mut authority = Authority::new();
-    let server = serve_store(&mut authority).await;
-    let admin = authority.issue("berlin", Role::Admin, "ada");
+async fn new_certificates_and_crls_apply_to_next_connection() {
+    let mut ca = TestCa::new();
+    let server = serve_store(&mut ca).await;
+    let admin = ca.issue("berlin", Role::Admin, "ada");
     let old = dial(&server, &admin.files, berlin());
     assert_eq!(call(&old).await.unwrap(), "ada");
 
     // The next connection gets the server's new certificate.
     let not_after = now() + 45 * DAY;
-    authority.issue_until("berlin", Role::Store, "store-1", not_after);
+    ca.issue_until("berlin", Role::Store, "store-1", not_after);
     let config = Material::load(&admin.files).unwrap().client_config(&berlin()).unwrap();
     let stream = TcpStream::connect(server.address).await.unwrap();
     let tls = connect::handshake(TlsConnector::from(Arc::new(config)), stream, server.address).await.unwrap();
-    let seen = certificate_facts(&tls.get_ref().1.peer_certificates().unwrap()[0]).unwrap();
+    let seen = certificate_info(&tls.get_ref().1.peer_certificates().unwrap()[0]).unwrap();
     assert_eq!(seen.not_after_unix_secs, not_after);
 
-    // So is a revocation.
-    authority.revoke(admin.serial);
+    // A revocation also applies to the next connection.
+    ca.revoke(admin.serial);
     let new = dial(&server, &admin.files, berlin());
     assert!(call(&new).await.unwrap_err().message().contains("revoked"));
 
-    // A client's channel takes up its new certificate by itself.
-    authority.issue("berlin", Role::Admin, "ada");
+    // An existing channel picks up the client's new certificate.
+    ca.issue("berlin", Role::Admin, "ada");
     assert_eq!(call(&new).await.unwrap(), "ada");
 }
 
 #[tokio::test]
 async fn fo_304_garbage_and_half_open_connections_do_not_starve_a_real_peer() {
-    let mut authority = Authority::new();
-    let files = authority.issue("berlin", Role::Store, "store-1").files;
+    let mut ca = TestCa::new();
+    let files = ca.issue("berlin", Role::Store, "store-1").files;
     let limits = ConnectionLimits {
         half_open: 4,
         handshake_timeout: Duration::from_secs(600),
@@ -331,7 +328,7 @@ async fn fo_304_garbage_and_half_open_connections_do_not_starve_a_real_peer() {
         }
         held.push(stream);
     }
-    let admin = authority.issue("berlin", Role::Admin, "ada").files;
+    let admin = ca.issue("berlin", Role::Admin, "ada").files;
     assert_eq!(call(&dial(&server, &admin, berlin())).await.unwrap(), "ada");
     assert!(server.stats.evicted() >= 40, "{:?}", server.stats);
     drop(held);
@@ -339,8 +336,8 @@ async fn fo_304_garbage_and_half_open_connections_do_not_starve_a_real_peer() {
 
 #[tokio::test]
 async fn fo_304_sec_11_a_silent_connection_is_closed_in_time_and_garbage_at_once() {
-    let mut authority = Authority::new();
-    let files = authority.issue("berlin", Role::Store, "store-1").files;
+    let mut ca = TestCa::new();
+    let files = ca.issue("berlin", Role::Store, "store-1").files;
     let limits =
         ConnectionLimits { handshake_timeout: Duration::from_millis(20), ..ConnectionLimits::default() };
     let server = serve(&Security::open(files).unwrap(), limits).await;
@@ -348,7 +345,7 @@ async fn fo_304_sec_11_a_silent_connection_is_closed_in_time_and_garbage_at_once
     assert_eq!(silent.read(&mut [0; 64]).await.unwrap(), 0);
     assert!(server.refusal().await.contains("TLS handshake timed out"));
 
-    let server = serve_store(&mut authority).await;
+    let server = serve_store(&mut ca).await;
     let mut garbage = TcpStream::connect(server.address).await.unwrap();
     garbage.write_all(&[0xff; 512]).await.unwrap();
     assert!(server.refusal().await.contains("does not speak TLS"));
@@ -356,8 +353,8 @@ async fn fo_304_sec_11_a_silent_connection_is_closed_in_time_and_garbage_at_once
 
 #[tokio::test]
 async fn sec_11_tls_older_than_1_2_is_refused() {
-    let mut authority = Authority::new();
-    let server = serve_store(&mut authority).await;
+    let mut ca = TestCa::new();
+    let server = serve_store(&mut ca).await;
     let mut old = TcpStream::connect(server.address).await.unwrap();
     // A ClientHello of TLS 1.1 (RFC 4346 §7.4.1.2). It has signature algorithms and groups, so only its version is
     // wrong.
@@ -375,25 +372,25 @@ async fn sec_11_tls_older_than_1_2_is_refused() {
 
 #[tokio::test]
 async fn fo_304_sec_11_one_identity_cannot_take_all_connections() {
-    let mut authority = Authority::new();
-    let files = authority.issue("berlin", Role::Store, "store-1").files;
+    let mut ca = TestCa::new();
+    let files = ca.issue("berlin", Role::Store, "store-1").files;
     let limits =
         ConnectionLimits { connections_per_identity: 2, connections: 3, ..ConnectionLimits::default() };
     let server = serve(&Security::open(files).unwrap(), limits).await;
-    let modest = authority.issue("berlin", Role::Admin, "modest").files;
+    let modest = ca.issue("berlin", Role::Admin, "modest").files;
     let modest = open_stream(&server, &modest).await;
-    let greedy = authority.issue("berlin", Role::Admin, "greedy").files;
+    let greedy = ca.issue("berlin", Role::Admin, "greedy").files;
     let mut held = Vec::new();
     for _ in 0..8 {
         held.push(open_stream(&server, &greedy).await);
     }
-    let mut ended = 0;
+    let mut closed = 0;
     for stream in held.iter_mut().take(6) {
-        ended += u32::from(is_ended(stream).await);
+        closed += u32::from(is_closed(stream).await);
     }
-    assert_eq!(ended, 6, "each newcomer of the greedy one takes the place of an older one of its own");
-    // All places are taken. A new connection is admitted all the same, and the modest one stays open.
-    let other = authority.issue("berlin", Role::Admin, "other").files;
+    assert_eq!(closed, 6, "each new connection must evict one of the same identity");
+    // At the limit, a new connection is still admitted and `modest` stays open.
+    let other = ca.issue("berlin", Role::Admin, "other").files;
     assert_eq!(call(&dial(&server, &other, berlin())).await.unwrap(), "other");
     let mut modest = modest;
     assert!(tokio::time::timeout(Duration::from_millis(50), read_to_end(&mut modest)).await.is_err());
@@ -401,7 +398,7 @@ async fn fo_304_sec_11_one_identity_cannot_take_all_connections() {
 
 type Raw = tokio_rustls::client::TlsStream<TcpStream>;
 
-/// A connection that says nothing after its handshake.
+/// Opens a connection that sends nothing after the handshake.
 async fn open_stream(server: &Server, files: &TlsFiles) -> Raw {
     let config = Material::load(files).unwrap().client_config(&berlin()).unwrap();
     let stream = TcpStream::connect(server.address).await.unwrap();
@@ -409,12 +406,12 @@ async fn open_stream(server: &Server, files: &TlsFiles) -> Raw {
 }
 
 async fn read_to_end(stream: &mut Raw) {
-    let mut octets = [0; 1024];
-    while stream.read(&mut octets).await.is_ok_and(|read| read > 0) {}
+    let mut bytes = [0; 1024];
+    while stream.read(&mut bytes).await.is_ok_and(|read| read > 0) {}
 }
 
 /// Whether the server ends a connection within ten seconds.
-async fn is_ended(stream: &mut Raw) -> bool {
+async fn is_closed(stream: &mut Raw) -> bool {
     tokio::time::timeout(Duration::from_secs(10), read_to_end(stream)).await.is_ok()
 }
 
@@ -431,63 +428,62 @@ async fn until_refused(channel: &Channel) -> Option<Duration> {
 }
 
 #[tokio::test]
-async fn fo_301_fo_303_a_revocation_ends_open_connections_within_seconds_and_expiry_ends_none() {
-    let mut authority = Authority::new();
-    let server = serve_store(&mut authority).await;
+async fn fo_301_fo_303_revocation_closes_connections_but_expiry_does_not() {
+    let mut ca = TestCa::new();
+    let server = serve_store(&mut ca).await;
     let expires = now() + 5;
-    let eve = authority.issue("berlin", Role::Admin, "eve");
-    let ada = authority.issue_until("berlin", Role::Admin, "ada", expires);
+    let eve = ca.issue("berlin", Role::Admin, "eve");
+    let ada = ca.issue_until("berlin", Role::Admin, "ada", expires);
     let (revoked, expired) = (dial(&server, &eve.files, berlin()), dial(&server, &ada.files, berlin()));
     assert_eq!(call(&revoked).await.unwrap(), "eve");
     assert_eq!(call(&expired).await.unwrap(), "ada");
-    authority.revoke(eve.serial);
-    let took = until_refused(&revoked).await.expect("it goes on");
+    ca.revoke(eve.serial);
+    let took = until_refused(&revoked).await.expect("the connection is still open");
     assert!(took < Duration::from_secs(5), "{took:?}");
     while now() <= expires {
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
     // The revocation list changes once more, so open connections are checked again.
-    authority.revoke(4711);
-    tokio::time::sleep(REVIEW_INTERVAL * 5 / 2).await;
-    assert_eq!(call(&expired).await.unwrap(), "ada", "expiry ends no connection");
-    assert!(call(&dial(&server, &ada.files, berlin())).await.is_err(), "though it lets none come about");
+    ca.revoke(4711);
+    tokio::time::sleep(RECHECK_INTERVAL * 5 / 2).await;
+    assert_eq!(call(&expired).await.unwrap(), "ada", "expiry must not close a connection");
+    assert!(call(&dial(&server, &ada.files, berlin())).await.is_err(), "new connections must fail");
 }
 
 #[tokio::test]
-async fn fo_301_a_connection_to_a_server_that_is_revoked_ends_too() {
-    let mut authority = Authority::new();
-    let store = authority.issue("berlin", Role::Store, "store-1");
-    // The server itself does not look at the list.
+async fn fo_301_connection_to_revoked_server_is_closed() {
+    let mut ca = TestCa::new();
+    let store = ca.issue("berlin", Role::Store, "store-1");
+    // The server has no revocation list.
     let files = TlsFiles { crl: None, ..store.files };
     let server = serve(&Security::open(files).unwrap(), ConnectionLimits::default()).await;
-    let admin = authority.issue("berlin", Role::Admin, "ada").files;
+    let admin = ca.issue("berlin", Role::Admin, "ada").files;
     let channel = dial(&server, &admin, berlin());
     assert_eq!(call(&channel).await.unwrap(), "ada");
-    authority.revoke(store.serial);
-    assert!(until_refused(&channel).await.is_some(), "it goes on");
+    ca.revoke(store.serial);
+    assert!(until_refused(&channel).await.is_some(), "the connection is still open");
 }
 
 #[tokio::test]
-async fn fo_301_of_several_lists_each_counts_whatever_their_order() {
-    let mut authority = Authority::new();
-    let server = serve_store(&mut authority).await;
-    let (eve, ada) =
-        (authority.issue("berlin", Role::Admin, "eve"), authority.issue("berlin", Role::Admin, "ada"));
-    let crl = authority.path().join("crl.pem");
+async fn fo_301_all_crls_apply_in_any_order() {
+    let mut ca = TestCa::new();
+    let server = serve_store(&mut ca).await;
+    let (eve, ada) = (ca.issue("berlin", Role::Admin, "eve"), ca.issue("berlin", Role::Admin, "ada"));
+    let crl = ca.path().join("crl.pem");
     let older = std::fs::read_to_string(&crl).unwrap();
-    authority.revoke(eve.serial);
+    ca.revoke(eve.serial);
     let newer = std::fs::read_to_string(&crl).unwrap();
-    // The file also has a list of another authority with the same name.
-    let strange = std::fs::read_to_string(Authority::new().path().join("crl.pem")).unwrap();
-    for lists in [[&older, &newer, &strange], [&newer, &strange, &older], [&strange, &older, &newer]] {
+    // Include a list from another CA with the same name.
+    let foreign = std::fs::read_to_string(TestCa::new().path().join("crl.pem")).unwrap();
+    for lists in [[&older, &newer, &foreign], [&newer, &foreign, &older], [&foreign, &older, &newer]] {
         std::fs::write(&crl, lists.map(String::as_str).concat()).unwrap();
         let refused = call(&dial(&server, &eve.files, berlin())).await.unwrap_err();
         assert!(refused.message().contains("our certificate has been revoked"), "{refused}");
         assert_eq!(call(&dial(&server, &ada.files, berlin())).await.unwrap(), "ada");
     }
-    // A file with only lists of unknown authorities is refused, and both sides go on with the old lists.
+    // A file with only unknown CAs' lists is rejected, and both sides keep their old lists.
     let opened_before = dial(&server, &ada.files, berlin());
-    std::fs::write(&crl, [strange.as_str(), &strange].concat()).unwrap();
+    std::fs::write(&crl, [foreign.as_str(), &foreign].concat()).unwrap();
     assert_eq!(call(&opened_before).await.unwrap(), "ada");
 }
 
@@ -502,24 +498,27 @@ async fn fo_306_plain_text_works_on_loopback_only() {
     assert!(matches!(refused, TlsError::NotLoopback { .. }), "{refused}");
 
     // `may_dial` decides before anything is sent, so this test sends nothing to these addresses.
-    for far in ["192.0.2.1:1", "[2001:db8::1]:1", "[::ffff:192.0.2.1]:1", "0.0.0.0:1"] {
-        let refused = connect::may_dial(&Security::InsecureLoopback, far.parse().unwrap()).unwrap_err();
-        assert!(refused.to_string().contains(&format!("cannot connect to {far} without TLS")), "{refused}");
+    for remote in ["192.0.2.1:1", "[2001:db8::1]:1", "[::ffff:192.0.2.1]:1", "0.0.0.0:1"] {
+        let refused = connect::may_dial(&Security::InsecureLoopback, remote.parse().unwrap()).unwrap_err();
+        assert!(
+            refused.to_string().contains(&format!("cannot connect to {remote} without TLS")),
+            "{refused}"
+        );
     }
     assert!(connect::may_dial(&Security::InsecureLoopback, server.address).is_ok());
 }
 
 #[tokio::test]
 async fn a_plain_text_client_is_refused_by_a_tls_server() {
-    let mut authority = Authority::new();
-    let server = serve_store(&mut authority).await;
+    let mut ca = TestCa::new();
+    let server = serve_store(&mut ca).await;
     let plain = channel(&server.address.to_string(), &Security::InsecureLoopback, berlin()).unwrap();
     assert!(call(&plain).await.is_err());
     assert!(server.refusal().await.contains("does not speak TLS"));
 }
 
 #[tokio::test]
-async fn a_server_that_is_not_there_is_named() {
+async fn connect_error_includes_address() {
     let closed = TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap();
     let nobody = channel(&closed.to_string(), &Security::InsecureLoopback, berlin()).unwrap();
     let status = call(&nobody).await.unwrap_err();

@@ -1,23 +1,22 @@
-//! A set of addresses that only grows, kept as a bounded number of spans.
+//! A grow-only address set stored as a bounded number of spans.
 //!
-//! Spans that touch are joined. When there are too many, the two nearest are joined. So the set may have more addresses
-//! than were added, and never fewer.
+//! Adjacent spans are merged, as are the two closest when the limit is exceeded. The set is therefore a superset of
+//! the addresses added.
 
 use super::records::Records;
 use std::collections::BTreeSet;
 
-/// The most spans that are kept.
 const SPANS_MAX: usize = 4096;
 
-/// The first and last address of each span. Spans do not touch.
+/// Disjoint, non-adjacent spans with inclusive bounds.
 #[derive(Debug, Default)]
 pub(super) struct AddressSpans {
     last_by_first: Records<u128, u128>,
 }
 
 impl AddressSpans {
-    /// Whether one of these addresses lies in a span.
-    pub(super) fn touches(&self, first: u128, last: u128) -> bool {
+    /// Whether any address in `first..=last` is in the set.
+    pub(super) fn intersects(&self, first: u128, last: u128) -> bool {
         self.last_by_first.range(..=last).next_back().is_some_and(|(_, end)| *end >= first)
     }
 
@@ -29,12 +28,11 @@ impl AddressSpans {
         self.last_by_first.get(&first).copied()
     }
 
-    /// Adds a span as its row has it.
-    pub(super) fn read(&mut self, first: u128, last: u128) {
-        self.last_by_first.read(first, last);
+    /// Loads a span from its row.
+    pub(super) fn load(&mut self, first: u128, last: u128) {
+        self.last_by_first.load(first, last);
     }
 
-    /// Adds these addresses.
     pub(super) fn add(&mut self, mut first: u128, mut last: u128) {
         while let Some((from, to)) = self
             .last_by_first
@@ -48,12 +46,11 @@ impl AddressSpans {
         }
         self.last_by_first.insert(first, last);
         if self.last_by_first.len() > SPANS_MAX {
-            self.join_nearest();
+            self.merge_closest();
         }
     }
 
-    /// Joins the two spans that are nearest to each other.
-    fn join_nearest(&mut self) {
+    fn merge_closest(&mut self) {
         let pairs = self.last_by_first.iter().zip(self.last_by_first.iter().skip(1));
         let nearest = pairs
             .min_by_key(|((_, last), (next, _))| next.saturating_sub(**last))
@@ -74,18 +71,18 @@ impl AddressSpans {
 mod tests {
     use super::*;
 
-    fn of(spans: &[(u128, u128)]) -> AddressSpans {
-        let mut before = AddressSpans::default();
+    fn set_of(spans: &[(u128, u128)]) -> AddressSpans {
+        let mut set = AddressSpans::default();
         for (first, last) in spans {
-            before.read(*first, *last);
+            set.load(*first, *last);
         }
-        before
+        set
     }
 
     #[test]
-    fn what_touches_is_one_span() {
+    fn adjacent_spans_are_merged() {
         let spans = [(10, 19), (30, 39), (50, 59)];
-        for (first, last, touches) in [
+        for (first, last, intersects) in [
             (0, 9, false),
             (0, 10, true),
             (19, 19, true),
@@ -93,10 +90,10 @@ mod tests {
             (0, u128::MAX, true),
             (60, 99, false),
         ] {
-            assert_eq!(of(&spans).touches(first, last), touches, "{first}..={last}");
+            assert_eq!(set_of(&spans).intersects(first, last), intersects, "{first}..={last}");
         }
         let joined = |first, last| {
-            let mut more = of(&spans);
+            let mut more = set_of(&spans);
             more.add(first, last);
             (more.spans().collect::<Vec<_>>(), more.take_changed().into_iter().collect::<Vec<_>>())
         };
@@ -107,15 +104,15 @@ mod tests {
     }
 
     #[test]
-    fn of_too_many_spans_the_nearest_are_one() {
-        let mut before = AddressSpans::default();
+    fn closest_spans_are_merged_at_the_limit() {
+        let mut set = AddressSpans::default();
         for n in 0..SPANS_MAX as u128 {
-            before.read(n * 100, n * 100 + 9);
+            set.load(n * 100, n * 100 + 9);
         }
-        before.add(712, 720);
-        assert_eq!(before.spans().count(), SPANS_MAX);
-        assert_eq!(before.take_changed().into_iter().collect::<Vec<_>>(), [700, 712]);
-        assert!(before.touches(710, 711), "taken with them");
-        assert_eq!(before.last_of(700), Some(720));
+        set.add(712, 720);
+        assert_eq!(set.spans().count(), SPANS_MAX);
+        assert_eq!(set.take_changed().into_iter().collect::<Vec<_>>(), [700, 712]);
+        assert!(set.intersects(710, 711), "the gap is included");
+        assert_eq!(set.last_of(700), Some(720));
     }
 }

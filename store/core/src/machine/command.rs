@@ -1,170 +1,153 @@
-//! What a log entry asks the machine to do, and its Protobuf form.
+//! The commands in a log entry, and their Protobuf encoding.
 
-use super::QuarantineOrder;
+use super::QuarantineRequest;
 use leasehold_proto::convert::ConvertError;
-use leasehold_proto::reconfigure::{ReconfigureMessage, ReconfigureSecret, ReconfigureWhom};
+use leasehold_proto::reconfigure::{ReconfigureMessage, ReconfigureScope, ReconfigureSecret};
 use leasehold_proto::session::{HostProof, SessionBatch};
 use leasehold_proto::time::ClusterTime;
+use leasehold_proto::types::{Epoch, FrontendId, Prefix};
 use leasehold_proto::v1;
-use leasehold_proto::words::{Epoch, FrontendId, Prefix};
 use std::num::NonZeroU64;
 use std::sync::Arc;
 
-/// The version of the form in which commands and rows are written, and of how the machine applies them. Every node
-/// applies an entry by the rules of the entry's own version.
+/// The version of the command and row encoding, and of the commands' semantics. Each entry is applied according to
+/// its own version.
 ///
-/// Version 3 adds T1 and T2 of pools, links that other servers serve too, bounds on the leases of a link, requests for
-/// a specific range, and what the `FORMAT_*` constants below describe.
+/// Version 3 adds per-pool T1 and T2, links shared with other servers, per-link lease limits, requests for a specific
+/// range, and the `FORMAT_*` changes below.
 pub const FORMAT_VERSION: u32 = 3;
-/// The format of the first release. This program reads all formats from here on.
+/// The format of the first release, and the oldest supported one.
 pub const FORMAT_FIRST: u32 = 2;
-/// Since this format, a frontend that left the configuration changes nothing once it has acknowledged this, and its
-/// sessions are not extended.
-pub(super) const FORMAT_BELONGING: u32 = 3;
-/// Since this format the times in a session's updates are bounded by what it can have promised.
+/// Since this format, a removed frontend's sessions are not extended, and cannot change anything after acknowledging
+/// the removal.
+pub(super) const FORMAT_MEMBERSHIP: u32 = 3;
+/// Since this format, the times in a session's updates are clamped to what it could have promised.
 pub(super) const FORMAT_TIMES_BOUNDED: u32 = 3;
-/// Since this format a link has no more free records than it may have leases, and pools forget their oldest ones.
+/// Since this format, a link's free records are capped at its lease limit, and pools drop their oldest ones.
 pub(super) const FORMAT_FREE_BOUNDED: u32 = 3;
-/// Since this format, links and relationships that are taken out and put back are the same ones.
+/// Since this format, links and relationships keep their identity when removed and added again.
 pub(super) const FORMAT_NAMES_KEPT: u32 = 3;
-/// Since this format, the server DUIDs that the store makes have ten octets and not eighteen.
+/// Since this format, generated server DUIDs are 10 bytes long instead of 18.
 pub(super) const FORMAT_SHORT_DUIDS: u32 = 3;
 /// Since this format, a registration lasts as long as the client registered it for, and its address may lie in the
 /// client's own delegated prefix.
 pub(super) const FORMAT_AS_REGISTERED: u32 = 3;
 
-/// Since this format, a session may ask for a specific range, or for ranges only as a reserve. Its partner is asked to
-/// give back as many ranges as the session needs.
+/// Since this format, a session may request a specific range, or ranges only as a reserve. Its partner is asked to
+/// return as many ranges as the session needs.
 pub(super) const FORMAT_RANGES_CHOSEN: u32 = 3;
 
-/// Since this format, leases go over to the pool that has their addresses after a change, and a pool that is only
-/// renamed keeps its generation.
+/// Since this format, leases migrate to the pool that covers their addresses after a change, and a renamed pool keeps
+/// its generation.
 pub(super) const FORMAT_LEASES_FOLLOW: u32 = 3;
 
 /// Since this format, the versions of the network that operators apply are kept.
 pub(super) const FORMAT_VERSIONS_KEPT: u32 = 3;
 
-/// Since this format, the store switches to smaller allowances after a wait. And a session that is proven gone or shut
-/// out does not hold a lease back for an `acked_until` that was acknowledged later.
+/// Since this format, lowered timing margins take effect after a wait, and a session that is proven terminated or
+/// evicted does not block a lease for an `acked_until` acknowledged later.
 pub(super) const FORMAT_WAITS_END: u32 = 3;
 
-/// Since this format, an address goes back into quarantine if a promise of it is told after its quarantine has ended.
+/// Since this format, an address returns to quarantine if a promise for it is reported after the quarantine ended.
 pub(super) const FORMAT_QUARANTINE_RESUMES: u32 = 3;
 
-/// Since this format, frontends hand over what they know to a cluster that was founded anew.
+/// Since this format, frontends hand their state over to a restored cluster.
 pub(super) const FORMAT_HANDOVER: u32 = 3;
 
 /// The content of one log entry.
 #[derive(Debug, Clone, PartialEq)]
 pub struct CommandBatch {
-    /// The format in which it was written. An entry of an earlier format does what it did then.
+    /// The format that the entry was written in, which determines its semantics.
     pub format: u32,
     /// The leader's cluster time when it made the batch.
     pub stamp: ClusterTime,
-    /// The leader's time of day, in milliseconds since 1970. It is for people, and the machine does not read it. 0: not
-    /// told.
+    /// The leader's wall-clock time in Unix milliseconds, or 0 if unknown. For display only.
     pub unix_ms: u64,
-    /// Commands in the order in which they are applied. May be empty: then only time passes.
+    /// Applied in order. An empty batch only advances time.
     pub commands: Vec<Command>,
 }
 
-/// One command.
+/// A state machine command.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Command {
-    /// Founds the cluster. It is the first command of a cluster's life.
-    Found(Found),
-    /// A frontend starts a new session (R6).
+    /// Bootstraps the cluster.
+    Bootstrap(Bootstrap),
+    /// Opens a session (R6).
     OpenSession {
-        /// The frontend that opens it.
         frontend: FrontendId,
-        /// A proof of the machine on which the frontend runs, if it sent one.
+        /// Proof of the host that the frontend runs on, if it sent one.
         host: Option<HostProof>,
     },
-    /// The next batch in the sequence of a session.
+    /// A session's next batch.
     Session(Arc<SessionBatch>),
     /// A new network configuration.
     ApplyNetwork {
         /// The version on which the new configuration is based. 0: any version.
         expected_version: u64,
-        /// The configuration by names. The machine gives numbers to what is new.
+        /// Items are identified by name; the state machine assigns ids to new ones.
         network: Box<v1::Network>,
         /// Who applies it, when and why.
         about: v1::VersionNote,
     },
-    /// Rows of an old cluster, as keys and values, before a cluster is founded from them (FO-907).
+    /// Stages rows of an old cluster for a restore (FO-907).
     RestoreRows {
-        /// Whether these are the first rows. Then rows of an earlier attempt are dropped.
+        /// Marks the first chunk, which discards the rows of any earlier attempt.
         first: bool,
-        /// Keys and values.
         rows: OldRows,
     },
-    /// An operator says that a frontend is down: its autonomy ends now (R4). This is an override. If the operator is
-    /// wrong, an address may get a second owner.
+    /// Operator override that ends a frontend's autonomy immediately (R4). If the frontend is still serving, an
+    /// address may be assigned twice.
     DeclareDown {
-        /// The frontend that is down.
         frontend: FrontendId,
-        /// The newest session of any frontend when the operator said so. Sessions that were opened later are not meant.
+        /// The cluster's newest epoch at the time of the request. Later sessions are unaffected.
         newest: Epoch,
     },
-    /// The operator takes the declaration back, before anything followed from it.
-    WithdrawDown {
-        /// The frontend that was declared down.
-        frontend: FrontendId,
-    },
-    /// Drains a frontend, which then gives its ranges back and gets no new ones; or lets it serve again.
-    Drain {
-        /// The frontend.
-        frontend: FrontendId,
-        /// Whether it is drained from now on. If not, it serves again.
-        on: bool,
-    },
-    /// An operator says that a frontend never comes back. It is declared down, and forgotten once it is dead for
-    /// certain.
+    /// Undoes [`Command::DeclareDown`], provided that it has had no consequences yet.
+    WithdrawDown { frontend: FrontendId },
+    /// Starts or stops draining a frontend. A draining frontend returns its ranges and is granted no new ones.
+    Drain { frontend: FrontendId, on: bool },
+    /// Declares a frontend permanently down. Its sessions are deleted once they have fully expired.
     RemoveFrontend {
-        /// The frontend.
         frontend: FrontendId,
         /// As in [`Command::DeclareDown`].
         newest: Epoch,
     },
-    /// An operator frees a lease, without waiting for sessions that are gone. This is an override, too.
+    /// Operator override that frees a lease without waiting for terminated sessions.
     FreeLease(Prefix),
-    /// An operator ends a lease, puts it into quarantine, or lifts that. Every promise is waited for.
-    Quarantine(QuarantineOrder),
-    /// An operator adds hosts to the store.
+    /// Ends a lease, quarantines it, or lifts its quarantine. All promises must still run out.
+    Quarantine(QuarantineRequest),
+    /// Adds hosts to the store.
     PutHosts {
-        /// Each is taken or refused by itself.
+        /// Each host is accepted or refused independently.
         hosts: Vec<v1::Host>,
         /// Whether a host may replace one of the same name.
         replace: bool,
     },
-    /// An operator removes the store's hosts of these names.
+    /// Removes hosts from the store by name.
     RemoveHosts(Vec<String>),
-    /// An operator brings leases that another server gave.
+    /// Imports leases assigned by another server.
     ImportLeases(v1::ImportLeases),
-    /// DNS servers have answered updates.
+    /// Records the results of DNS updates.
     NameResults(Vec<v1::NameResult>),
-    /// An operator has DNS updates sent again, or gives them up.
-    RepeatNames(v1::RepeatNames),
+    /// Retries or abandons DNS updates.
+    RetryNames(v1::RepeatNames),
     /// Adds events to the journal.
-    NoteEvents(Vec<v1::EventRow>),
-    /// Adds calls to the audit, or their results.
-    NoteCalls(Vec<v1::AuditRecord>),
-    /// Takes the next step of the `[auto]` relationships towards balance, if there is one.
-    Respread,
-    /// A new random secret, from which clients' reconfigure keys are derived. It is kept only if the cluster has none
-    /// yet.
-    KeepSecret(ReconfigureSecret),
-    /// An operator wants a Reconfigure sent to clients.
+    RecordEvents(Vec<v1::EventRow>),
+    /// Adds calls or their results to the audit log.
+    RecordCalls(Vec<v1::AuditRecord>),
+    /// Performs the next rebalancing step of the `[auto]` relationships, if any.
+    Rebalance,
+    /// Sets the random secret from which reconfigure keys are derived, unless the cluster already has one.
+    InitSecret(ReconfigureSecret),
+    /// Makes frontends send Reconfigure to clients.
     Reconfigure {
-        /// The clients to ask.
-        whom: ReconfigureWhom,
-        /// The message that they are to send.
+        target: ReconfigureScope,
+        /// The message that the clients should respond with.
         message: ReconfigureMessage,
     },
 }
 
-/// Rows, as keys and values. Their `Debug` form gives only their number, since one of them holds the cluster's secret
-/// (SEC-07).
+/// Key-value rows. `Debug` prints only the count, because one row holds the cluster's secret (SEC-07).
 #[derive(Clone, PartialEq, Eq, Default)]
 pub struct OldRows(pub Vec<(Vec<u8>, Vec<u8>)>);
 
@@ -174,47 +157,47 @@ impl std::fmt::Debug for OldRows {
     }
 }
 
-/// The data with which a cluster is founded.
+/// Parameters for bootstrapping a cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Found {
-    /// Its name, as in certificates.
+pub struct Bootstrap {
+    /// The cluster name, as used in certificates.
     pub cluster: String,
-    /// 1, or a larger number than that of the cluster whose backup was restored.
+    /// 1 for a new cluster. After a restore, greater than the old cluster's.
     pub incarnation: u16,
-    /// Random octets from which server DUIDs are made.
+    /// Random seed for server DUIDs.
     pub server_duid_seed: [u8; 16],
-    /// Set if the cluster is founded from the rows of an old cluster, which were taken before.
-    pub restored: Option<Restored>,
+    /// Set when restoring from previously staged rows.
+    pub restored: Option<RestoreOptions>,
 }
 
-/// How a cluster is founded from an old one's rows.
+/// Options for a restore.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct Restored {
-    /// An operator's override: ranges are granted at once, although promises of the old cluster may still be in force.
+pub struct RestoreOptions {
+    /// Operator override: grant ranges immediately, although the old cluster's promises may still be valid.
     pub without_waiting: bool,
-    /// Set if an operator says that the network was not changed after the export. Then very large pools grant at once,
-    /// from slices that the old cluster cannot have reached (`ranges/ahead`). This random number chooses the slices.
+    /// Set if the operator asserts that the network has not changed since the export. Very large pools then
+    /// immediately grant ranges that the old cluster cannot have reached (`ranges/ahead`), chosen with this random
+    /// seed.
     pub ahead_seed: Option<NonZeroU64>,
 }
 
-/// An entry that this program cannot apply. The node must stop, or its state would differ from that of the other nodes.
+/// An entry that this binary cannot apply. The node must stop, or it would diverge from the other replicas.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum CommandError {
-    /// Written in a format that this program does not read.
     #[error("command {0}")]
     Format(#[from] FormatError),
-    /// Not Protobuf.
+    /// Invalid Protobuf.
     #[error("the entry cannot be decoded: {0}")]
     Decode(String),
-    /// It has a command that this program does not know, or one that makes no sense.
+    /// An unknown or invalid command.
     #[error("the entry cannot be applied: {0}")]
     Content(#[from] ConvertError),
 }
 
-/// A format that this program does not read.
+/// An unsupported format version.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum FormatError {
-    /// Written by a newer program.
+    /// Written by a newer release.
     #[error("format {0} is newer than the supported format {FORMAT_VERSION}: upgrade this node")]
     Newer(u32),
     /// Written before the first release.
@@ -222,7 +205,6 @@ pub enum FormatError {
     Unreleased(u32),
 }
 
-/// Checks whether this program reads a format.
 pub(super) fn check_format(format: u32) -> Result<(), FormatError> {
     match format {
         ..FORMAT_FIRST => Err(FormatError::Unreleased(format)),
@@ -232,18 +214,18 @@ pub(super) fn check_format(format: u32) -> Result<(), FormatError> {
 }
 
 impl CommandBatch {
-    /// A new batch, in the present format.
+    /// Creates a batch in the current format.
     #[must_use]
     pub fn new(stamp: ClusterTime, commands: Vec<Command>) -> Self {
         Self { format: FORMAT_VERSION, stamp, unix_ms: 0, commands }
     }
 
-    /// Reads an entry's payload.
+    /// Decodes an entry's payload.
     ///
     /// # Errors
-    /// When its format is not read by this program, or it makes no sense.
+    /// If the format is unsupported or the payload is invalid.
     pub fn decode(payload: &[u8]) -> Result<Self, CommandError> {
-        // The updates of a session are slices of this one copy.
+        // Copy once; the decoded session updates share this buffer.
         let raw: v1::CommandBatch = prost::Message::decode(bytes::Bytes::copy_from_slice(payload))
             .map_err(|e| CommandError::Decode(e.to_string()))?;
         let format = raw.format_version;
@@ -252,7 +234,6 @@ impl CommandBatch {
         Ok(Self { format, stamp: ClusterTime::from_millis(raw.stamp_ms), unix_ms: raw.unix_ms, commands })
     }
 
-    /// Writes an entry's payload.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
         let raw = v1::CommandBatch {
@@ -269,13 +250,13 @@ impl Command {
     fn from_wire(raw: v1::Command) -> Result<Self, CommandError> {
         use v1::command::Body;
         Ok(match raw.body.ok_or(ConvertError::Missing("command"))? {
-            Body::Found(f) => Self::Found(Found {
+            Body::Found(f) => Self::Bootstrap(Bootstrap {
                 cluster: f.cluster,
                 incarnation: u16::try_from(f.incarnation)
                     .map_err(|_| ConvertError::Unknown("incarnation", i64::from(f.incarnation)))?,
                 server_duid_seed: leasehold_proto::convert::address(&f.server_duid_seed, "server_duid_seed")?
                     .to_be_bytes(),
-                restored: f.restored.map(|r| Restored {
+                restored: f.restored.map(|r| RestoreOptions {
                     without_waiting: r.without_waiting,
                     ahead_seed: NonZeroU64::new(r.ahead_seed),
                 }),
@@ -310,14 +291,14 @@ impl Command {
             Body::RemoveHosts(v1::RemoveHosts { names }) => Self::RemoveHosts(names),
             Body::ImportLeases(import) => Self::ImportLeases(import),
             Body::NameResults(v1::NameResults { results }) => Self::NameResults(results),
-            Body::RepeatNames(order) => Self::RepeatNames(order),
-            Body::NoteEvents(v1::NoteEvents { events }) => Self::NoteEvents(events),
-            Body::NoteCalls(v1::NoteCalls { records }) => Self::NoteCalls(records),
-            Body::Quarantine(order) => Self::Quarantine(QuarantineOrder::from_wire(&order)?),
-            Body::Respread(v1::Respread {}) => Self::Respread,
-            Body::KeepSecret(secret) => Self::KeepSecret((&secret).try_into()?),
+            Body::RepeatNames(request) => Self::RetryNames(request),
+            Body::NoteEvents(v1::NoteEvents { events }) => Self::RecordEvents(events),
+            Body::NoteCalls(v1::NoteCalls { records }) => Self::RecordCalls(records),
+            Body::Quarantine(request) => Self::Quarantine(QuarantineRequest::from_wire(&request)?),
+            Body::Respread(v1::Respread {}) => Self::Rebalance,
+            Body::KeepSecret(secret) => Self::InitSecret((&secret).try_into()?),
             Body::Reconfigure(r) => Self::Reconfigure {
-                whom: r.whom.as_ref().ok_or(ConvertError::Missing("whom"))?.try_into()?,
+                target: r.whom.as_ref().ok_or(ConvertError::Missing("whom"))?.try_into()?,
                 message: r.message.try_into()?,
             },
             Body::Session(b) => Self::Session(Arc::new(SessionBatch::try_from(&b)?)),
@@ -332,7 +313,7 @@ impl Command {
     fn to_wire(&self) -> v1::Command {
         use v1::command::Body;
         let body = match self {
-            Self::Found(f) => Body::Found(v1::Found {
+            Self::Bootstrap(f) => Body::Found(v1::Found {
                 cluster: f.cluster.clone(),
                 incarnation: u32::from(f.incarnation),
                 server_duid_seed: f.server_duid_seed.to_vec(),
@@ -377,14 +358,14 @@ impl Command {
             Self::RemoveHosts(names) => Body::RemoveHosts(v1::RemoveHosts { names: names.clone() }),
             Self::ImportLeases(import) => Body::ImportLeases(import.clone()),
             Self::NameResults(results) => Body::NameResults(v1::NameResults { results: results.clone() }),
-            Self::RepeatNames(order) => Body::RepeatNames(order.clone()),
-            Self::NoteEvents(events) => Body::NoteEvents(v1::NoteEvents { events: events.clone() }),
-            Self::NoteCalls(records) => Body::NoteCalls(v1::NoteCalls { records: records.clone() }),
-            Self::Quarantine(order) => Body::Quarantine(order.to_wire()),
-            Self::Respread => Body::Respread(v1::Respread {}),
-            Self::KeepSecret(secret) => Body::KeepSecret(secret.into()),
-            Self::Reconfigure { whom, message } => Body::Reconfigure(v1::AskReconfigure {
-                whom: Some(whom.into()),
+            Self::RetryNames(request) => Body::RepeatNames(request.clone()),
+            Self::RecordEvents(events) => Body::NoteEvents(v1::NoteEvents { events: events.clone() }),
+            Self::RecordCalls(records) => Body::NoteCalls(v1::NoteCalls { records: records.clone() }),
+            Self::Quarantine(request) => Body::Quarantine(request.to_wire()),
+            Self::Rebalance => Body::Respread(v1::Respread {}),
+            Self::InitSecret(secret) => Body::KeepSecret(secret.into()),
+            Self::Reconfigure { target, message } => Body::Reconfigure(v1::AskReconfigure {
+                whom: Some(target.into()),
                 message: v1::ReconfigureMessage::from(*message).into(),
             }),
             Self::Session(batch) => Body::Session(batch.as_ref().into()),

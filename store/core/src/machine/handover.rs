@@ -1,10 +1,9 @@
-//! What the frontends of a lost cluster hand over to the one that was founded from its export
+//! Handover of state from a lost cluster's frontends to the restored cluster
 //! (docs/design/safety.md#handover-from-running-frontends).
 //!
-//! A session that still runs knows all that it has promised. A session that is gone gave new leases only from its own
-//! ranges (R1). So once every frontend has handed over, each address that may be in use has a record or lies in a range
-//! of a gone session, and the store can grant all other addresses. Old leases and the ranges of gone sessions still
-//! wait the full time.
+//! A running session knows all its promises, and a terminated one assigned new leases only from its own ranges (R1).
+//! Once every frontend has handed over, any address in use therefore has a record or lies in a terminated session's
+//! range, and all other addresses can be granted. Old leases and those ranges still wait the full time.
 
 use super::Machine;
 use super::address_spans::AddressSpans;
@@ -16,20 +15,20 @@ use super::sessions::Session;
 use leasehold_proto::convert::{ConvertError, address};
 use leasehold_proto::sabotage::{Mechanism, is_off};
 use leasehold_proto::session::{Handover, RangeRecord};
+use leasehold_proto::types::{Epoch, FrontendId, RangeId};
 use leasehold_proto::v1;
-use leasehold_proto::words::{Epoch, FrontendId, RangeId};
 use prost::Message;
 use std::collections::BTreeMap;
 
-/// The frontends of the old cluster. Empty in a cluster that was not founded anew.
+/// The frontends of the old cluster. Empty unless this cluster was restored.
 #[derive(Debug, Default)]
 pub(super) struct OldFrontends {
     by_name: BTreeMap<FrontendId, OldFrontend>,
     /// The version of the network in the export.
     network_version: u64,
-    /// An operator said that the network is unchanged since the export, and no handover contradicts that.
+    /// The operator asserted that the network is unchanged since the export, and no handover contradicts that.
     may_end_wait: bool,
-    /// Addresses that gone sessions may have leased.
+    /// Addresses that terminated sessions may have leased.
     closed: AddressSpans,
 }
 
@@ -52,8 +51,8 @@ impl OldFrontends {
         self.by_name.iter().filter(|(_, old)| old.handed_over < old.newest).map(|(name, _)| name)
     }
 
-    /// Whether ranges may be granted although old promises are in force.
-    pub(super) fn end_the_wait(&self) -> bool {
+    /// Whether ranges may be granted although old promises are still valid.
+    pub(super) fn is_complete(&self) -> bool {
         self.may_end_wait && self.awaited().next().is_none()
     }
 
@@ -79,25 +78,25 @@ impl OldFrontends {
     }
 
     pub(super) fn from_row(row: &v1::HandoverRow) -> Result<Self, ConvertError> {
-        let mut read =
+        let mut state =
             Self { network_version: row.network_version, may_end_wait: row.may_end_wait, ..Self::default() };
         for raw in &row.frontends {
             let old = OldFrontend { newest: Epoch(raw.newest), handed_over: Epoch(raw.handed_over) };
-            read.by_name.insert(FrontendId::new(&raw.name)?, old);
+            state.by_name.insert(FrontendId::new(&raw.name)?, old);
         }
         for span in &row.closed {
-            read.closed.read(address(&span.first, "first")?, address(&span.last, "last")?);
+            state.closed.load(address(&span.first, "first")?, address(&span.last, "last")?);
         }
-        Ok(read)
+        Ok(state)
     }
 }
 
 impl Machine {
-    /// Reads a session of the export. If the session was still running, the store awaits its frontend's handover.
-    pub(super) fn note_old_session(&mut self, epoch: Epoch, row: &[u8]) -> Result<(), String> {
+    /// Processes an exported session. If it was still running, its frontend's handover is awaited.
+    pub(super) fn record_old_session(&mut self, epoch: Epoch, row: &[u8]) -> Result<(), String> {
         if self.format >= FORMAT_HANDOVER {
             let session = Session::from_row(&Message::decode(row).map_err(|error| error.to_string())?)?;
-            if !session.is_gone() && !session.closed {
+            if !session.is_terminated() && !session.closed {
                 self.old_frontends.by_name.insert(session.frontend, OldFrontend::awaiting(epoch));
                 self.touch(RowKey::Handover);
             }
@@ -105,8 +104,9 @@ impl Machine {
         Ok(())
     }
 
-    /// Reads a range of the export before the range loses its owner. Closes its addresses unless the owner is awaited.
-    pub(super) fn note_old_range(&mut self, range: RangeId) {
+    /// Processes an exported range before its owner is cleared. Closes its addresses unless the owner's handover is
+    /// awaited.
+    pub(super) fn record_old_range(&mut self, range: RangeId) {
         let is_awaited = |owner| self.old_frontends.by_name.values().any(|old| old.newest == owner);
         let is_closed = match self.ranges.get(&range).map(|state| state.used) {
             Some(RangeUse::Granted(owner)) => !is_awaited(owner),
@@ -123,7 +123,7 @@ impl Machine {
         let Some(geometry) = self.pools.get(&range.pool).map(|state| state.pool.geometry) else {
             return false;
         };
-        let Some((first, last)) = geometry.slots_of(range.slice) else { return false };
+        let Some((first, last)) = geometry.slots_of(range.index) else { return false };
         self.old_frontends.closed.add(geometry.prefix_at(first).bits(), geometry.prefix_at(last).last_bits());
         self.touch(RowKey::Handover);
         true
@@ -147,44 +147,43 @@ impl Machine {
         self.touch(RowKey::Handover);
     }
 
-    /// Takes one part of a frontend's handover. `epoch` is the frontend's session in the new cluster.
-    pub(super) fn take_handover(&mut self, epoch: Epoch, part: &Handover, out: &mut Applied) {
+    /// Applies one part of a frontend's handover. `epoch` is its session in the new cluster.
+    pub(super) fn apply_handover(&mut self, epoch: Epoch, part: &Handover, out: &mut Applied) {
         let Some(frontend) = self.sessions.get(&epoch).map(|session| session.frontend.clone()) else {
             return;
         };
-        let is_of_last_cluster = part.epoch.incarnation().checked_add(1) == Some(epoch.incarnation());
+        let from_previous_cluster = part.epoch.incarnation().checked_add(1) == Some(epoch.incarnation());
         let old = self.old_frontends.by_name.get(&frontend);
         if !self.old_promises_may_hold()
-            || !is_of_last_cluster
+            || !from_previous_cluster
             || old.is_some_and(|old| part.epoch < old.newest)
         {
             return;
         }
-        // If the frontend had read a later network than the export has, pools may have other numbers and frontends may
-        // have joined.
+        // If the frontend saw a newer network than the export has, pool ids may differ and frontends may have joined.
         let is_known = old.is_some() && part.network_version <= self.old_frontends.network_version;
-        // If it had read an earlier network, its session may belong to a blank cluster that was founded by mistake.
-        let mut fits = is_known && part.network_version == self.old_frontends.network_version;
+        // If it saw an older one, its session may belong to an empty cluster bootstrapped by mistake.
+        let mut consistent = is_known && part.network_version == self.old_frontends.network_version;
         if is_known {
             for lease in part.leases.iter().filter(|_| !is_off(Mechanism::HandedOverLeases)) {
-                fits &= self.take_old_lease(lease, out);
+                consistent &= self.apply_handover_lease(lease, out);
             }
             for range in &part.ranges {
-                fits &= self.take_old_range(range);
+                consistent &= self.apply_handover_range(range);
             }
         }
-        self.old_frontends.may_end_wait &= fits;
+        self.old_frontends.may_end_wait &= consistent;
         if let Some(old) = self.old_frontends.by_name.get_mut(&frontend).filter(|_| part.is_last) {
             old.handed_over = old.handed_over.max(part.epoch);
         }
-        if part.is_last || !fits {
+        if part.is_last || !consistent {
             self.touch(RowKey::Handover);
         }
     }
 
-    /// Notes a range from a handover. If the range is open, its owner has to hand over as well. Returns false if the
-    /// range or its owner is unknown here.
-    fn take_old_range(&mut self, record: &RangeRecord) -> bool {
+    /// Records a handed-over range. If it is open, its owner must hand over too. Returns false if the range or owner
+    /// is unknown.
+    fn apply_handover_range(&mut self, record: &RangeRecord) -> bool {
         if record.closed {
             return self.close_old_range(record.range);
         }
@@ -195,9 +194,9 @@ impl Machine {
         true
     }
 
-    /// Whether a gone session of the old cluster may have leased an address from `first` to `last`.
+    /// Whether a terminated session of the old cluster may have leased an address in `first..=last`.
     pub(super) fn is_closed_by_old_cluster(&self, first: u128, last: u128) -> bool {
-        self.old_promises_may_hold() && self.old_frontends.closed.touches(first, last)
+        self.old_promises_may_hold() && self.old_frontends.closed.intersects(first, last)
     }
 
     /// The frontends that have yet to hand over before the wait ends early. Empty if the wait cannot end early.

@@ -1,35 +1,33 @@
-//! Invariants: what must hold after every apply, with one function for each. Tests and the simulation call them, the
-//! service does not. Tables check their own indexes.
+//! Invariants that must hold after every apply. Checked by tests and the simulation, not in production.
 
 use super::Machine;
 use super::ranges::{AHEAD_BY, RangeUse};
 use leasehold_proto::lease::{Lease, LeaseState};
-use leasehold_proto::words::Prefix;
+use leasehold_proto::types::Prefix;
 
-/// Checks all invariants, and returns the first that does not hold. While rows of an old cluster are being restored,
-/// most of them do not apply yet.
+/// Checks all invariants. Skipped during a restore, when most do not hold yet.
 ///
 /// # Errors
-/// Names the property and the record that breaks it.
+/// Describes the first violation.
 pub fn check(machine: &Machine) -> Result<(), String> {
     if machine.is_restoring() {
         return Ok(());
     }
     leases_do_not_overlap(machine)?;
-    spans_of_the_past_are_apart(machine)?;
-    registrations_are_of_nobodys_addresses(machine)?;
-    ranges_have_owners_that_exist(machine)?;
+    granted_spans_are_disjoint(machine)?;
+    registrations_do_not_overlap_leases(machine)?;
+    range_owners_exist(machine)?;
     machine.leases.check(&machine.pools)?;
     machine.ranges.check()?;
     machine.check_hosts()?;
-    slices_are_accounted_for(machine)?;
-    owned_slices_do_not_overlap(machine)
+    ranges_are_accounted_for(machine)?;
+    owned_ranges_do_not_overlap(machine)
 }
 
-/// No two records overlap (PD-11): one address or prefix, one record.
+/// No two lease records overlap (PD-11).
 ///
 /// # Errors
-/// Names the two.
+/// Identifies the overlapping records.
 pub fn leases_do_not_overlap(machine: &Machine) -> Result<(), String> {
     let mut last: Option<Prefix> = None;
     for (prefix, lease) in machine.leases.iter() {
@@ -44,11 +42,11 @@ pub fn leases_do_not_overlap(machine: &Machine) -> Result<(), String> {
     Ok(())
 }
 
-/// The spans of `granted_before` do not touch each other. So one look-up (R7) has to search one span only.
+/// The spans of `granted_before` are disjoint and non-adjacent, so an R7 lookup needs to check only one.
 ///
 /// # Errors
-/// Names where.
-pub fn spans_of_the_past_are_apart(machine: &Machine) -> Result<(), String> {
+/// Identifies the offending spans.
+pub fn granted_spans_are_disjoint(machine: &Machine) -> Result<(), String> {
     let spans = machine.granted_before.spans();
     match spans.clone().zip(spans.skip(1)).find(|((_, last), (next, _))| last.saturating_add(1) >= *next) {
         Some(((first, _), (next, _))) => {
@@ -58,75 +56,73 @@ pub fn spans_of_the_past_are_apart(machine: &Machine) -> Result<(), String> {
     }
 }
 
-/// No registered address is leased, or has a lease that ended and is not free yet. A prefix that is delegated to the
-/// registering client is the exception. No registration in the table has ended.
+/// No registered address lies in a non-free lease, other than the registering client's delegated prefix, and no
+/// stored registration has ended.
 ///
 /// # Errors
-/// Names the address.
-pub fn registrations_are_of_nobodys_addresses(machine: &Machine) -> Result<(), String> {
+/// Identifies the address.
+pub fn registrations_do_not_overlap_leases(machine: &Machine) -> Result<(), String> {
     for (address, registration) in machine.registrations.iter() {
         let at = Prefix::address(*address);
-        let is_anothers =
+        let conflicts =
             |l: &Lease| l.state != LeaseState::Free && !l.is_prefix_of(registration.link, &registration.duid);
-        if machine.lease_covering(*address).is_some_and(|l| is_anothers(l)) {
+        if machine.lease_covering(*address).is_some_and(|l| conflicts(l)) {
             return Err(format!("{at} is registered and leased"));
         }
-        if registration.address != *address || registration.is_over() {
-            return Err(format!("the registration of {at} is of another address, or over"));
+        if registration.address != *address || registration.has_ended() {
+            return Err(format!("the registration of {at} has the wrong address or has ended"));
         }
     }
     Ok(())
 }
 
-/// Every range that has an owner is owned by a known session, and is closed if that session is gone (R6).
+/// Every owned range belongs to a known session, and is closed if that session has terminated (R6).
 ///
 /// # Errors
-/// Names the range.
-pub fn ranges_have_owners_that_exist(machine: &Machine) -> Result<(), String> {
+/// Identifies the range.
+pub fn range_owners_exist(machine: &Machine) -> Result<(), String> {
     for (range, state) in machine.ranges.iter() {
         let Some(owner) = state.owner() else { continue };
         let Some(session) = machine.sessions.get(&owner) else {
             return Err(format!("range {range} is owned by session {owner}, which is unknown"));
         };
-        if session.is_gone() && state.used == RangeUse::Granted(owner) {
-            return Err(format!("range {range} is open although its owner {owner} is gone"));
+        if session.is_terminated() && state.used == RangeUse::Granted(owner) {
+            return Err(format!("range {range} is open although its owner {owner} has terminated"));
         }
     }
     Ok(())
 }
 
-/// Every slice that was granted or passed over so far has a record, and no later slice has one, except those that were
-/// granted ahead after a restore.
+/// Exactly the ranges granted or skipped so far have records, apart from those granted ahead after a restore.
 ///
 /// # Errors
-/// Names the pool.
-pub fn slices_are_accounted_for(machine: &Machine) -> Result<(), String> {
+/// Identifies the pool.
+pub fn ranges_are_accounted_for(machine: &Machine) -> Result<(), String> {
     for (id, pool) in machine.pools.iter().filter(|(_, p)| p.retired.is_none()) {
-        let near = pool.fresh_slices_used.saturating_add(AHEAD_BY / 2);
-        let records = machine.ranges.keys().filter(|r| r.pool == *id && r.slice < near);
-        if !records.map(|r| r.slice).eq(0..pool.fresh_slices_used) {
-            return Err(format!("pool {id} has not a record of each slice below {}", pool.fresh_slices_used));
+        let near = pool.next_fresh_index.saturating_add(AHEAD_BY / 2);
+        let records = machine.ranges.keys().filter(|r| r.pool == *id && r.index < near);
+        if !records.map(|r| r.index).eq(0..pool.next_fresh_index) {
+            return Err(format!("pool {id} is missing a range record below {}", pool.next_fresh_index));
         }
     }
     Ok(())
 }
 
-/// No offered address lies in two ranges that have owners, of the same pool or of different ones (R1, and the rule for
-/// configurations).
+/// No offered address lies in two owned ranges, within or across pools (R1, and the rule for configuration changes).
 ///
 /// # Errors
-/// Names the two.
-pub fn owned_slices_do_not_overlap(machine: &Machine) -> Result<(), String> {
+/// Identifies the overlapping ranges.
+pub fn owned_ranges_do_not_overlap(machine: &Machine) -> Result<(), String> {
     let mut spans = Vec::new();
     for range in machine.ranges.owned() {
         let Some(pool) = machine.pools.get(&range.pool) else {
-            return Err(format!("range {range} is of no pool"));
+            return Err(format!("range {range} has no pool"));
         };
         let geometry = &pool.pool.geometry;
-        let Some((first, last)) = geometry.slots_of(range.slice) else {
+        let Some((first, last)) = geometry.slots_of(range.index) else {
             return Err(format!("range {range} lies past its pool's end"));
         };
-        // The pool was cut within this slice. The slice's owner may use only its first part.
+        // If the pool was truncated within this range, the owner may use only the part before the new end.
         let last = last.min(pool.offered_last_slot);
         if first <= last {
             spans.push((geometry.prefix_at(first).bits(), geometry.prefix_at(last).last_bits(), range));

@@ -3,7 +3,7 @@
 use super::{HeldChange, ReconfigureRefusal};
 use crate::row::Rows;
 use leasehold_proto::session::StoreEvent;
-use leasehold_proto::words::{Epoch, RelationshipId, UpdateSeq};
+use leasehold_proto::types::{Epoch, RelationshipId, UpdateSeq};
 
 /// Everything that one apply produced.
 #[derive(Debug, Clone, Default)]
@@ -12,7 +12,7 @@ pub struct Applied {
     pub outcomes: Vec<Outcome>,
     /// Events, in the order in which they were decided.
     pub events: Vec<Event>,
-    /// What has changed for clients, in the order of addresses.
+    /// Changes to held leases, in address order.
     pub held: Vec<HeldChange>,
     /// Changed rows: at most one for each key, in the order of keys.
     pub rows: Rows,
@@ -21,94 +21,85 @@ pub struct Applied {
 /// The outcome of one command.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Outcome {
-    /// The cluster is founded.
-    Founded,
-    /// It was founded before: nothing changed.
-    AlreadyFounded,
-    /// Rows of an old cluster were taken.
-    RowsTaken,
-    /// A row of the old cluster makes no sense. The text says why.
+    Bootstrapped,
+    /// Nothing changed.
+    AlreadyBootstrapped,
+    /// Rows were staged for a restore.
+    RowsStaged,
+    /// A row of the old cluster is invalid, for the given reason.
     RowRefused(String),
-    /// Rows of an old cluster were taken. Only a founding from these rows is possible now.
-    RestoringUnfinished,
-    /// A session was opened.
+    /// Rows have been staged, so the cluster can only be bootstrapped from them.
+    RestoreIncomplete,
     SessionOpened(Epoch),
-    /// A session's batch was taken.
-    BatchTaken(UpdateSeq),
-    /// The batch was taken before (FO-909).
+    BatchApplied(UpdateSeq),
+    /// The batch was already applied (FO-909).
     BatchRepeated {
-        /// The highest batch number taken.
+        /// The last applied sequence number.
         applied: UpdateSeq,
     },
-    /// The number of the batch is not the next one.
+    /// The batch does not have the next sequence number.
     BatchOutOfOrder {
-        /// The highest batch number taken.
+        /// The last applied sequence number.
         applied: UpdateSeq,
     },
-    /// There is no such session, or it was forgotten because it was long dead for certain.
+    /// The session never existed, or was deleted after it fully expired.
     UnknownSession,
-    /// The configuration is in force under this version.
     NetworkApplied {
-        /// Its version.
         version: u64,
     },
-    /// The configuration was refused.
     NetworkRefused(NetworkRefusal),
-    /// The cluster is not founded yet.
-    NotFounded,
-    /// A frontend was declared down, or its declaration was taken back, for these sessions.
+    NotBootstrapped,
+    /// These sessions were declared down, or the declaration was withdrawn.
     Declared(Vec<Epoch>),
     /// The declaration, or its withdrawal, was refused.
     DeclareRefused(DeclareRefusal),
-    /// An operator has freed a lease. It is free once present sessions have acknowledged that. `false`: there was none.
+    /// The lease becomes free once the active sessions acknowledge this. `false` if there was no lease.
     LeaseFreed(bool),
-    /// An order about a quarantine is carried out. `false`: the lease is not in a state for it, or is another client's.
+    /// `false` if the lease is in the wrong state or belongs to another client.
     Quarantined(bool),
-    /// What became of each host of a command.
+    /// One result per host.
     Hosts(Vec<leasehold_proto::v1::HostResult>),
-    /// What became of each lease of another server.
+    /// One result per imported lease.
     Imported(Vec<leasehold_proto::v1::ImportResult>),
-    /// So many rows of names have changed.
+    /// The number of DNS name rows changed.
     Names(u32),
-    /// Events are in the journal, or calls in the audit.
-    Noted,
-    /// A frontend is drained from now on, or serves again; it was so already with `changed: false`.
+    /// The journal events or audit records were stored.
+    Recorded,
+    /// Draining was turned on or off.
     Drained {
-        /// Whether anything changed.
+        /// `false` if the frontend was already in the requested state.
         changed: bool,
     },
-    /// The relationships left to the store took a step, under this version. None if there was no step to take.
-    Respread(Option<u64>),
-    /// The cluster has a secret. `kept: false`: it already had one before.
+    /// The new configuration version, or `None` if no rebalancing step was needed.
+    Rebalanced(Option<u64>),
+    /// The cluster has a secret.
     SecretKept {
-        /// Whether it is the secret of this command.
+        /// `false` if it already had one, so this command's secret was discarded.
         kept: bool,
     },
-    /// Clients are asked, by an order with this number.
-    ReconfigureOrdered {
-        /// The number of the order, counted since the cluster was founded.
+    /// The Reconfigure request was sent to the frontends.
+    ReconfigureRequested {
+        /// The request's sequence number since bootstrap.
         number: u64,
     },
-    /// Clients are not asked.
     ReconfigureRefused(ReconfigureRefusal),
 }
 
 /// Why a declaration, or its withdrawal, was refused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum DeclareRefusal {
-    /// The frontend has no session.
     #[error("that frontend has no session, so there is nothing to do")]
     NoSession,
     /// All its sessions stopped cleanly, or were declared down before.
     #[error("nothing to declare: the frontend stopped cleanly or is already declared down")]
     NothingLeft,
-    /// The configuration names it, so it may come back at any time.
+    /// The frontend is still configured, so it may return at any time.
     #[error("that frontend is still in the network configuration: remove it there first")]
     Configured,
     /// None of its sessions is declared down.
     #[error("the frontend is not declared down")]
     NotDeclared,
-    /// The session's promises are over: others may have its addresses.
+    /// The session has fully expired, and its addresses may have been reassigned.
     #[error(
         "too late: the session has fully expired and its ranges may have been reassigned; restart the \
          frontend to open a new session"
@@ -119,25 +110,18 @@ pub enum DeclareRefusal {
 /// Why a configuration was refused.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum NetworkRefusal {
-    /// Another change of the configuration came first.
+    /// A concurrent change was applied first.
     #[error(
         "the configuration is at version {current}, not {expected}: fetch it again and repeat the change"
     )]
-    Version {
-        /// Version expected by the caller.
-        expected: u64,
-        /// Version in force.
-        current: u64,
-    },
-    /// It is not consistent.
+    Version { expected: u64, current: u64 },
     #[error("invalid configuration: {}", .0.join("; "))]
     Invalid(Vec<String>),
 }
 
-/// The sessions that are told of an event.
+/// An event's recipients.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Audience {
-    /// One session.
     Session(Epoch),
     /// Every session of a relationship's frontends.
     Relationship(RelationshipId),
@@ -147,17 +131,15 @@ pub enum Audience {
     Everyone,
 }
 
-/// An event, and the sessions that are told of it.
+/// An event and its recipients.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Event {
-    /// The sessions that are told.
     pub audience: Audience,
-    /// The event.
     pub event: StoreEvent,
 }
 
 impl Applied {
-    pub(super) fn tell(&mut self, audience: Audience, event: StoreEvent) {
+    pub(super) fn emit(&mut self, audience: Audience, event: StoreEvent) {
         self.events.push(Event { audience, event });
     }
 }

@@ -1,10 +1,9 @@
-//! Records of one kind, each of which has a row on disk.
+//! A map that tracks which records need to be written to disk.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Deref;
 
-/// Records by key. Everybody reads them as the map that they are. There is no way to change one without noting its key,
-/// and so its row is written.
+/// Dereferences to a read-only map. Every mutation marks its key as changed, so no row write can be missed.
 #[derive(Debug)]
 pub(super) struct Records<K, V> {
     records: BTreeMap<K, V>,
@@ -32,8 +31,8 @@ impl<K: Copy + Ord, V> Records<K, V> {
         self.changed.insert(key);
     }
 
-    /// The record, to be changed. Its row is written even if it stays the same.
-    pub(super) fn change(&mut self, key: &K) -> Option<&mut V> {
+    /// Returns the record and marks it as changed, whether or not the caller modifies it.
+    pub(super) fn get_mut(&mut self, key: &K) -> Option<&mut V> {
         let record = self.records.get_mut(key)?;
         self.changed.insert(*key);
         Some(record)
@@ -45,8 +44,8 @@ impl<K: Copy + Ord, V> Records<K, V> {
         Some(removed)
     }
 
-    /// Adds a record as its row has it, which needs no writing.
-    pub(super) fn read(&mut self, key: K, record: V) {
+    /// Inserts a record loaded from disk, without marking it as changed.
+    pub(super) fn load(&mut self, key: K, record: V) {
         self.records.insert(key, record);
     }
 

@@ -1,37 +1,33 @@
-//! Addresses that clients chose themselves and registered (RFC 9686): which client uses which address, and until when.
+//! Registrations of self-assigned addresses (RFC 9686).
 //!
-//! Owns the table of registrations. It takes what sessions tell, ends registrations when their time is over or a lease
-//! takes their place, and decides which sessions are told.
+//! R1 to R9 do not apply. A registration promises nothing, because uniqueness is left to duplicate address detection.
+//! The latest report wins, whichever session sends it and however late.
 //!
-//! R1 to R9 do not apply. A registration promises nothing: the client chose its address itself, and duplicate address
-//! detection has to make sure that no other host uses it. So the latest report counts, whichever session sends it, late
-//! or not.
+//! Leases take precedence: no registered address lies in a non-free lease, except in the client's own delegated
+//! prefix. If a frontend leases an address before it learns of the registration, the registration ends.
 //!
-//! A lease goes before a registration. An address that is leased, or whose lease ended and is not free yet, is not
-//! registered. If a frontend gave a lease before it was told of a registration, the registration ends. But a client may
-//! register addresses in the prefix that is delegated to it.
-//! Invariant: no registered address lies in a lease that is not free, except in its own client's prefix.
+//! A reservation also overrides a registration, or any client could block a host. The registration is left to expire,
+//! so the history shows both clients.
 //!
-//! A reservation overrides a registration, or any client could block a host. The registration is left to expire, so
-//! the history shows both clients. Limitation: when a relationship gets its first pool on a link, its frontends
-//! learn of existing registrations only at their next load, and may lease those addresses until then.
+//! Limitation: when a relationship gets its first pool on a link, its frontends learn of existing registrations only
+//! at their next load, and may lease those addresses until then.
 
 use super::Machine;
 use super::command::FORMAT_AS_REGISTERED;
-use super::due::Due;
 use super::outcome::{Applied, Audience};
+use super::timers::Timer;
 use leasehold_proto::lease::{Lease, LeaseState};
-use leasehold_proto::registration::{FORMER_LIFETIME_MAX, Registration, RegistrationUpdate};
+use leasehold_proto::registration::{LEGACY_LIFETIME_MAX, Registration, RegistrationUpdate};
 use leasehold_proto::session::StoreEvent;
 use leasehold_proto::time::ClusterTime;
-use leasehold_proto::words::{Epoch, FrontendId, LinkId, Prefix, RelationshipId};
+use leasehold_proto::types::{Epoch, FrontendId, LinkId, Prefix, RelationshipId};
 use std::collections::BTreeSet;
 use std::ops::Bound;
 use std::sync::Arc;
 
 impl Machine {
-    /// Takes the registrations that a session tells. If one is refused, the session is told what the store has instead.
-    pub(super) fn take_registrations(
+    /// Applies a session's registration updates. For each refused one, the session is sent the store's record.
+    pub(super) fn apply_registrations(
         &mut self,
         epoch: Epoch,
         updates: &[RegistrationUpdate],
@@ -45,9 +41,9 @@ impl Machine {
                 self.counters.registrations_refused += 1;
                 let recorded = match self.registrations.get(&update.address) {
                     Some(recorded) => Arc::clone(recorded),
-                    None => Arc::new(self.nobody(update)),
+                    None => Arc::new(self.registration_tombstone(update)),
                 };
-                out.tell(Audience::Session(epoch), StoreEvent::Registration(recorded));
+                out.emit(Audience::Session(epoch), StoreEvent::Registration(recorded));
             }
         }
     }
@@ -56,8 +52,9 @@ impl Machine {
     /// Only the client that registered an address can end the registration. A new registration needs a link that
     /// registers addresses, and an address that is not leased or lies in the client's own delegated prefix.
     fn may_register(&self, epoch: Epoch, update: &RegistrationUpdate) -> bool {
-        let of_link = self.sessions.get(&epoch).is_some_and(|s| self.link_concerns(update.link, &s.frontend));
-        if !of_link {
+        let serves_link =
+            self.sessions.get(&epoch).is_some_and(|s| self.link_concerns(update.link, &s.frontend));
+        if !serves_link {
             return false;
         }
         let recorded = self.registrations.get(&update.address);
@@ -80,18 +77,17 @@ impl Machine {
         if update.valid_until == ClusterTime::ZERO {
             return self.end_registration(update.address, epoch, out);
         }
-        self.forget_reminder(update.address);
+        self.cancel_registration_timer(update.address);
         let recorded = self.registrations.get(&update.address).filter(|r| r.duid == update.duid);
-        let as_told = self.format >= FORMAT_AS_REGISTERED;
-        let bound = if as_told { ClusterTime::NEVER } else { self.time + FORMER_LIFETIME_MAX };
+        let as_reported = self.format >= FORMAT_AS_REGISTERED;
+        let bound = if as_reported { ClusterTime::NEVER } else { self.time + LEGACY_LIFETIME_MAX };
         let mut valid_until = update.valid_until.min(bound);
         let mut since = self.time;
-        // A frontend of the first release tells no relays.
-        let extra = update.extra.clone().or_else(|| recorded?.extra.clone()).filter(|_| as_told);
+        // First-release frontends do not report relays.
+        let extra = update.extra.clone().or_else(|| recorded?.extra.clone()).filter(|_| as_reported);
         if let Some(recorded) = recorded {
-            // Reports of two frontends may arrive in another order than the client sent its messages. Reports of one
-            // frontend cannot.
-            if recorded.epoch != epoch || !as_told {
+            // Reports from different frontends may be reordered; those from one frontend cannot.
+            if recorded.epoch != epoch || !as_reported {
                 valid_until = valid_until.max(recorded.valid_until);
             }
             since = recorded.since;
@@ -106,27 +102,27 @@ impl Machine {
             version: self.applied,
             extra,
         });
-        self.due.remind(valid_until, Due::Registration(update.address.into()));
-        self.tell_registration(&registration, out);
-        self.list_registration(&registration);
+        self.timers.schedule(valid_until, Timer::Registration(update.address.into()));
+        self.emit_registration(&registration, out);
+        self.record_registration(&registration);
         self.registrations.insert(update.address, registration);
     }
 
     fn end_registration(&mut self, address: u128, epoch: Epoch, out: &mut Applied) {
-        self.forget_reminder(address);
+        self.cancel_registration_timer(address);
         let Some(ended) = self.registrations.remove(&address) else { return };
-        self.list_registration_end(&ended, epoch);
+        self.record_registration_end(&ended, epoch);
         let ended = Registration {
             valid_until: ClusterTime::ZERO,
             epoch,
             version: self.applied,
             ..ended.as_ref().clone()
         };
-        self.tell_registration(&Arc::new(ended), out);
+        self.emit_registration(&Arc::new(ended), out);
     }
 
-    /// Ends the registrations in a lease that was made or freed. A client keeps those in its own prefix while the lease
-    /// is active.
+    /// Ends the registrations covered by a lease that was created or freed. A client keeps those in its own prefix
+    /// while the lease is active.
     pub(super) fn end_registrations_in(&mut self, lease: &Lease, out: &mut Applied) {
         let keeps_own = lease.state == LeaseState::Active && self.format >= FORMAT_AS_REGISTERED;
         let prefix = lease.prefix;
@@ -137,8 +133,8 @@ impl Machine {
         }
     }
 
-    /// Ends registrations on links that, by a new configuration, register no addresses. They count as over from now on,
-    /// and each apply ends a bounded number of them. In this way an operator can remove registrations that have no end.
+    /// Expires registrations on links where the new configuration disables them; timers then remove them in bounded
+    /// steps. This lets an operator clear infinite registrations.
     pub(super) fn close_registrations(&mut self) {
         let Some(network) = self.network.clone().filter(|_| self.format >= FORMAT_AS_REGISTERED) else {
             return;
@@ -148,42 +144,40 @@ impl Machine {
         };
         let over = self.registrations.iter().filter(|(_, r)| is_over(r)).map(|(address, _)| *address);
         for address in over.collect::<Vec<_>>() {
-            self.forget_reminder(address);
-            if let Some(registration) = self.registrations.change(&address) {
+            self.cancel_registration_timer(address);
+            if let Some(registration) = self.registrations.get_mut(&address) {
                 Arc::make_mut(registration).valid_until = self.time;
             }
-            self.due.remind(self.time, Due::Registration(address.into()));
+            self.timers.schedule(self.time, Timer::Registration(address.into()));
         }
     }
 
-    /// Drops the reminder of a registration. Clients may change the end of a registration as often as they like, and
-    /// each registration has only one reminder.
-    fn forget_reminder(&mut self, address: u128) {
+    /// Cancels a registration's timer, so that it has only one however often the client changes its expiry.
+    fn cancel_registration_timer(&mut self, address: u128) {
         if let Some(recorded) = self.registrations.get(&address) {
-            self.due.forget(recorded.valid_until, Due::Registration(address.into()));
+            self.timers.cancel(recorded.valid_until, Timer::Registration(address.into()));
         }
     }
 
-    /// When a registration ends by itself.
-    pub(super) fn registration_moment(&self, address: u128) -> ClusterTime {
+    pub(super) fn registration_deadline(&self, address: u128) -> ClusterTime {
         self.registrations.get(&address).map_or(ClusterTime::NEVER, |r| r.valid_until)
     }
 
-    /// Ends a registration whose time is over. True if something changed.
+    /// Ends an expired registration. Returns whether anything changed.
     pub(super) fn registration_due(&mut self, address: u128, out: &mut Applied) -> bool {
         let is_over = self.registrations.contains_key(&address);
         self.end_registration(address, Epoch::NONE, out);
         is_over
     }
 
-    /// Makes the reminders anew from the records.
-    pub(super) fn remind_of_registrations(&mut self) {
+    /// Rebuilds the timers from the records.
+    pub(super) fn schedule_registrations(&mut self) {
         for (address, registration) in self.registrations.iter() {
-            self.due.remind(registration.valid_until, Due::Registration((*address).into()));
+            self.timers.schedule(registration.valid_until, Timer::Registration((*address).into()));
         }
     }
 
-    fn nobody(&self, update: &RegistrationUpdate) -> Registration {
+    fn registration_tombstone(&self, update: &RegistrationUpdate) -> Registration {
         Registration {
             address: update.address,
             link: update.link,
@@ -196,30 +190,29 @@ impl Machine {
         }
     }
 
-    /// Tells a registration to sessions. The session that reported it is told too: the last event in its stream is what
-    /// the store has.
-    fn tell_registration(&self, registration: &Arc<Registration>, out: &mut Applied) {
+    /// Sends a registration to the link's sessions. This includes the reporter, so that the last event in its stream
+    /// matches the store.
+    fn emit_registration(&self, registration: &Arc<Registration>, out: &mut Applied) {
         let on_link = self.pools.values().filter(|p| p.pool.link == registration.link);
         let relationships: BTreeSet<RelationshipId> = on_link.map(|p| p.pool.relationship).collect();
         for relationship in relationships {
             let event = StoreEvent::Registration(Arc::clone(registration));
-            out.tell(Audience::Relationship(relationship), event);
+            out.emit(Audience::Relationship(relationship), event);
         }
     }
 
-    /// Whether a frontend is a partner of a relationship that has a pool on a link, or lately was.
+    /// Whether a frontend is, or recently was, a partner in a relationship with a pool on `link`.
     #[must_use]
     pub fn link_concerns(&self, link: LinkId, frontend: &FrontendId) -> bool {
         self.pools_of(frontend).any(|p| p.pool.link == link)
     }
 
-    /// The registration of an address.
     #[must_use]
     pub fn registration(&self, address: u128) -> Option<&Arc<Registration>> {
         self.registrations.get(&address)
     }
 
-    /// Registrations above an address, in the order of addresses. The caller holds a lock, so read them in pieces.
+    /// Registrations after `after`, in address order. Read them in chunks to avoid holding the lock for long.
     pub fn registrations_above(&self, after: Option<u128>) -> impl Iterator<Item = &Arc<Registration>> {
         let from = after.map_or(Bound::Unbounded, Bound::Excluded);
         self.registrations.range((from, Bound::Unbounded)).map(|(_, r)| r)

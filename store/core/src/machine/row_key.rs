@@ -1,8 +1,8 @@
-//! The keys of rows: a byte for the family, then a key that preserves order.
+//! Row keys: a family byte followed by an order-preserving key.
 
-use leasehold_proto::words::{Epoch, PoolId, Prefix, RangeId, RelationshipId};
+use leasehold_proto::types::{Epoch, PoolId, Prefix, RangeId, RelationshipId};
 
-/// The record that a row holds. Rows can be restored in the order of families: pools come before leases.
+/// Identifies a row. Families are ordered so that rows can be restored in key order: pools precede leases.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum RowKey {
     Cluster,
@@ -53,7 +53,7 @@ impl RowKey {
             Self::Range(range) => {
                 key.push(6);
                 key.extend(range.pool.0.to_be_bytes());
-                key.extend(range.slice.to_be_bytes());
+                key.extend(range.index.to_be_bytes());
             }
             Self::Lease(prefix) | Self::Reservation(prefix) | Self::Quarantine(prefix) => {
                 key.push(match self {
@@ -94,7 +94,6 @@ impl RowKey {
         }
     }
 
-    /// Reads a key.
     pub(super) fn decode(key: &[u8]) -> Result<Self, String> {
         let unknown = "unknown row type, possibly written by a newer release";
         Self::parse(key).ok_or_else(|| unknown.to_owned())
@@ -102,10 +101,10 @@ impl RowKey {
 
     fn parse(key: &[u8]) -> Option<Self> {
         let (family, rest) = key.split_first()?;
-        let number = |octets: &[u8]| octets.try_into().map(u64::from_be_bytes).ok();
-        let id = |octets: &[u8]| octets.try_into().map(u32::from_be_bytes).ok();
-        let prefix = |octets: &[u8]| {
-            let (bits, length) = octets.split_first_chunk()?;
+        let number = |bytes: &[u8]| bytes.try_into().map(u64::from_be_bytes).ok();
+        let id = |bytes: &[u8]| bytes.try_into().map(u32::from_be_bytes).ok();
+        let prefix = |bytes: &[u8]| {
+            let (bits, length) = bytes.split_first_chunk()?;
             Prefix::new(u128::from_be_bytes(*bits), u32::from(*length.first()?)).ok()
         };
         Some(match family {
@@ -116,7 +115,7 @@ impl RowKey {
             5 => Self::Session(Epoch(number(rest)?)),
             6 => {
                 let (pool, slice) = rest.split_at_checked(4)?;
-                Self::Range(RangeId { pool: PoolId(id(pool)?), slice: number(slice)? })
+                Self::Range(RangeId { pool: PoolId(id(pool)?), index: number(slice)? })
             }
             7 => Self::Lease(prefix(rest)?),
             8 => Self::Draining,
@@ -137,7 +136,7 @@ impl RowKey {
     }
 }
 
-/// The address or prefix whose lease a row holds, be it a pool's or a fixed one.
+/// The address or prefix of a row that holds a pool lease or fixed lease.
 #[must_use]
 pub fn lease_of_row(key: &[u8]) -> Option<Prefix> {
     match RowKey::parse(key)? {

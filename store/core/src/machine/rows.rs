@@ -1,13 +1,13 @@
-//! The machine's rows: the form in which its state is copied to disk and sent as a snapshot.
+//! Encodes the state as rows, for the state database and snapshots.
 //!
-//! At the end of an apply, every changed record is encoded once, in its final state. So many changes of one record make
-//! one row. [`Machine::from_rows`] rebuilds everything, the indexes included.
+//! Each changed record is encoded once, at the end of an apply. [`Machine::from_rows`] rebuilds the state and its
+//! indexes.
 
 use super::Machine;
 use super::command::check_format;
 use super::handover::OldFrontends;
 use super::leases::{Conflict, LeaseChange};
-use super::network::{Allowances, PoolState};
+use super::network::{Margins, PoolState};
 use super::outcome::Applied;
 use super::ranges::RangeState;
 use super::reconfigure::Reconfigure;
@@ -15,19 +15,19 @@ use super::row_key::RowKey;
 use super::sessions::{Members, Session};
 use super::state::Cluster;
 use crate::row::{Row, RowError};
-use leasehold_proto::convert::{ConvertError, USUAL_LEASE_LEN, address};
+use leasehold_proto::convert::{ConvertError, TYPICAL_LEASE_LEN, address};
 use leasehold_proto::lease::Lease;
 use leasehold_proto::network::Network;
 use leasehold_proto::reconfigure::ReconfigureSecret;
 use leasehold_proto::registration::Registration;
 use leasehold_proto::time::ClusterTime;
+use leasehold_proto::types::{FrontendId, LogIndex, Prefix};
 use leasehold_proto::v1;
-use leasehold_proto::words::{FrontendId, LogIndex, Prefix};
 use prost::Message;
 use std::sync::Arc;
 
-/// A record as its row has it. A table takes such a record without having its row written, and only this module can
-/// make one.
+/// A record decoded from its row, which tables insert without marking it as changed. Only this module can construct
+/// one.
 pub(super) struct FromDisk<T>(T);
 
 impl<T> FromDisk<T> {
@@ -55,7 +55,7 @@ impl Machine {
         changed.extend(self.dns.take_changed().into_iter().map(RowKey::Name));
         changed.extend(self.audit.take_changed().into_iter().map(RowKey::Audit));
         changed.extend(self.quarantines.take_changed().into_iter().map(RowKey::Quarantine));
-        // A restore names rows of leases by itself. Then all of them go the slower way, which has each key once.
+        // A restore marks lease rows directly. All leases then take the slower path, which deduplicates keys.
         if changed.iter().any(|key| matches!(key, RowKey::Lease(_))) {
             changed.extend(std::mem::take(&mut leases).iter().map(|change| RowKey::Lease(change.prefix)));
         }
@@ -64,11 +64,11 @@ impl Machine {
         let row = |key: &RowKey| Row { key: key.encode(), value: self.row(*key) };
         let (before, after) =
             changed.split_at(changed.partition_point(|key| *key < RowKey::Lease(Prefix::address(0))));
-        out.rows.reserve(changed.len() + leases.len(), USUAL_LEASE_LEN);
+        out.rows.reserve(changed.len() + leases.len(), TYPICAL_LEASE_LEN);
         out.rows.extend(before.iter().map(row));
         for LeaseChange { prefix, new, .. } in leases {
-            let value = new.as_ref().map(|lease| |octets: &mut Vec<u8>| lease.encode(octets));
-            out.rows.write(|octets| RowKey::Lease(*prefix).write(octets), value);
+            let value = new.as_ref().map(|lease| |bytes: &mut Vec<u8>| lease.encode(bytes));
+            out.rows.write(|bytes| RowKey::Lease(*prefix).write(bytes), value);
         }
         out.rows.extend(after.iter().map(row));
     }
@@ -98,7 +98,7 @@ impl Machine {
         keys.filter_map(|k| self.row(k).map(|value| (k.encode(), value)))
     }
 
-    /// The row of a record. None if there is no such record.
+    /// Encodes a record, or returns `None` if it does not exist.
     pub(super) fn row(&self, key: RowKey) -> Option<Vec<u8>> {
         Some(match key {
             RowKey::Cluster => self.cluster_row().encode_to_vec(),
@@ -144,7 +144,7 @@ impl Machine {
             Some(c) => (c.name.clone(), u32::from(c.incarnation), c.server_duid_seed.to_vec()),
             None => Default::default(),
         };
-        let (timing_max, timing_lowering) = self.allowances.to_row();
+        let (timing_max, timing_lowering) = self.margins.to_row();
         v1::ClusterRow {
             format_version: self.format(),
             cluster,
@@ -161,56 +161,56 @@ impl Machine {
             timing_lowering,
             reservations: self.reservations.to_row(),
             reconfigure_secret: self.reconfigure.secret.as_ref().map(Into::into),
-            reconfigure_orders: self.reconfigure.orders,
+            reconfigure_orders: self.reconfigure.requests,
         }
     }
 
-    /// Rebuilds a machine from rows in key order. No rows give a machine that was never founded.
+    /// Rebuilds the state machine from rows in key order. With no rows, it is not yet bootstrapped.
     ///
     /// # Errors
-    /// When a row was written by a newer program or makes no sense.
+    /// If a row is invalid or was written by a newer release.
     pub fn from_rows(rows: &mut dyn Iterator<Item = (Vec<u8>, Vec<u8>)>) -> Result<Self, RowError> {
         let mut machine = Self::default();
         let mut leases = Vec::new();
         for (key, value) in rows {
-            let read = RowKey::decode(&key).and_then(|kind| match kind {
+            let result = RowKey::decode(&key).and_then(|kind| match kind {
                 RowKey::Lease(_) => Lease::decode(&value)
                     .map(|lease| leases.push((lease.prefix, Arc::new(lease))))
                     .map_err(text),
-                _ => machine.read_row(kind, &value),
+                _ => machine.load_row(kind, &value),
             });
-            read.map_err(|detail| RowError { key, detail })?;
+            result.map_err(|detail| RowError { key, detail })?;
         }
-        machine.leases.read_all(FromDisk(leases));
-        // While an old cluster's rows are being restored, there are no indexes yet. The founding builds them.
+        machine.leases.load_all(FromDisk(leases));
+        // During a restore, the final bootstrap command builds the indexes.
         if !machine.restoring {
-            machine.index_anew();
+            machine.rebuild_indexes();
         }
         Ok(machine)
     }
 
-    /// Makes anew what follows from the records: after a restart, and once all rows of an old cluster are there.
-    pub(super) fn index_anew(&mut self) {
-        self.leases.index_anew(&self.pools);
+    /// Rebuilds all derived state after a restart or restore.
+    pub(super) fn rebuild_indexes(&mut self) {
+        self.leases.rebuild_indexes(&self.pools);
         self.find_unsettled();
-        self.remind_anew();
+        self.rebuild_timers();
     }
 
-    pub(super) fn read_row(&mut self, kind: RowKey, value: &[u8]) -> Result<(), String> {
+    pub(super) fn load_row(&mut self, kind: RowKey, value: &[u8]) -> Result<(), String> {
         match kind {
-            RowKey::Cluster => self.read_cluster(&decode(value)?)?,
+            RowKey::Cluster => self.load_cluster(&decode(value)?)?,
             RowKey::Network => {
                 let network = Network::from_wire(&decode(value)?)
                     .map_err(|e| e.iter().map(ToString::to_string).collect::<Vec<_>>().join("; "))?;
                 self.network = Some(Arc::new(network));
             }
-            RowKey::Relationship(id) => self.relationships.read(id, Members::from_row(&decode(value)?)?),
-            RowKey::Pool(id) => self.pools.read(id, FromDisk(PoolState::from_row(&decode(value)?)?)),
+            RowKey::Relationship(id) => self.relationships.load(id, Members::from_row(&decode(value)?)?),
+            RowKey::Pool(id) => self.pools.load(id, FromDisk(PoolState::from_row(&decode(value)?)?)),
             RowKey::Session(epoch) => {
-                self.sessions.read(epoch, FromDisk(Session::from_row(&decode(value)?)?))
+                self.sessions.load(epoch, FromDisk(Session::from_row(&decode(value)?)?))
             }
-            RowKey::Range(range) => self.ranges.read(range, FromDisk(RangeState::from_row(&decode(value)?))),
-            RowKey::Lease(_) => self.leases.read(FromDisk(Lease::decode(value).map_err(text)?)),
+            RowKey::Range(range) => self.ranges.load(range, FromDisk(RangeState::from_row(&decode(value)?))),
+            RowKey::Lease(_) => self.leases.load(FromDisk(Lease::decode(value).map_err(text)?)),
             RowKey::Draining => {
                 let row: v1::DrainingRow = decode(value)?;
                 for frontend in &row.frontends {
@@ -218,14 +218,14 @@ impl Machine {
                 }
             }
             RowKey::Conflict(number) => {
-                self.conflicts.read(number, Conflict::from_row(&decode(value)?).map_err(text)?);
+                self.conflicts.load(number, Conflict::from_row(&decode(value)?).map_err(text)?);
             }
             RowKey::Written => self.written = Some(Arc::new(decode(value)?)),
             RowKey::Registration(address) => {
                 let row: v1::RegistrationRow = decode(value)?;
                 check(row.format_version)?;
                 let raw = row.registration.as_ref().ok_or("`registration` is missing")?;
-                self.registrations.read(address, Arc::new(Registration::try_from(raw).map_err(text)?));
+                self.registrations.load(address, Arc::new(Registration::try_from(raw).map_err(text)?));
             }
             RowKey::GrantedBefore(first) => {
                 let row: v1::HistoryRow = decode(value)?;
@@ -234,30 +234,30 @@ impl Machine {
                 if last < first {
                     return Err("`last` is before `first`".to_owned());
                 }
-                self.granted_before.read(first, last);
+                self.granted_before.load(first, last);
             }
             RowKey::Handover => {
                 let row: v1::HandoverRow = decode(value)?;
                 check(row.format_version)?;
                 self.old_frontends = OldFrontends::from_row(&row).map_err(text)?;
             }
-            RowKey::Version(number) => self.versions.read(number, decode(value)?),
-            RowKey::Name(address) => self.dns.read(address, FromDisk(decode(value)?)),
-            RowKey::Event(number) => self.journal.read(number, decode(value)?),
-            RowKey::Audit(number) => self.audit.read(number, decode(value)?),
+            RowKey::Version(number) => self.versions.load(number, decode(value)?),
+            RowKey::Name(address) => self.dns.load(address, FromDisk(decode(value)?)),
+            RowKey::Event(number) => self.journal.load(number, decode(value)?),
+            RowKey::Audit(number) => self.audit.load(number, decode(value)?),
             RowKey::Quarantine(prefix) => {
                 let row: v1::QuarantineRow = decode(value)?;
-                self.quarantines.read(prefix, ClusterTime::from_millis(row.until_ms));
+                self.quarantines.load(prefix, ClusterTime::from_millis(row.until_ms));
             }
             RowKey::Host(number) => {
-                self.hosts.read(number, FromDisk((&decode::<v1::Host>(value)?).try_into().map_err(text)?))
+                self.hosts.load(number, FromDisk((&decode::<v1::Host>(value)?).try_into().map_err(text)?))
             }
-            RowKey::Reservation(_) => self.reservations.read(FromDisk(decode(value)?)).map_err(text)?,
+            RowKey::Reservation(_) => self.reservations.load(FromDisk(decode(value)?)).map_err(text)?,
         }
         Ok(())
     }
 
-    fn read_cluster(&mut self, row: &v1::ClusterRow) -> Result<(), String> {
+    fn load_cluster(&mut self, row: &v1::ClusterRow) -> Result<(), String> {
         check(row.format_version)?;
         self.format = row.format_version;
         if !row.cluster.is_empty() {
@@ -274,17 +274,17 @@ impl Machine {
         self.time = ClusterTime::from_millis(row.time_ms);
         self.epoch_counter = row.epoch_counter;
         self.next_id = row.next_id;
-        self.leases.read_acked_until_max(ClusterTime::from_millis(row.acked_until_max_ms));
+        self.leases.load_acked_until_max(ClusterTime::from_millis(row.acked_until_max_ms));
         self.applied = LogIndex(row.applied_index);
         self.old_promises_until = ClusterTime::from_millis(row.grants_held_until_ms);
         self.restoring = row.restoring;
-        self.allowances = Allowances::from_row(row);
+        self.margins = Margins::from_row(row);
         if let Some(state) = &row.reservations {
-            self.reservations.read_state(state).map_err(text)?;
+            self.reservations.load_state(state).map_err(text)?;
         }
         let secret =
             row.reconfigure_secret.as_ref().map(ReconfigureSecret::try_from).transpose().map_err(text)?;
-        self.reconfigure = Reconfigure { secret, orders: row.reconfigure_orders };
+        self.reconfigure = Reconfigure { secret, requests: row.reconfigure_orders };
         Ok(())
     }
 }

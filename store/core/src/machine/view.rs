@@ -1,4 +1,4 @@
-//! Reading the machine: for the session streams and for administration. Changes nothing.
+//! Read-only access to the state machine, for session streams and administration.
 
 use super::command::FORMAT_VERSION;
 use super::outcome::Audience;
@@ -9,18 +9,16 @@ use leasehold_proto::network::Network;
 use leasehold_proto::pool::Pool;
 use leasehold_proto::session::RangeRecord;
 use leasehold_proto::time::ClusterTime;
-use leasehold_proto::words::{
+use leasehold_proto::types::{
     Duid, Epoch, FrontendId, LinkId, LogIndex, PoolId, Prefix, RangeId, RelationshipId, UpdateSeq,
 };
 use std::ops::Bound;
 use std::sync::Arc;
 
-/// A session as operators and the hub see it.
+/// A snapshot of a session, for operators and the session manager.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SessionView {
-    /// The session's number.
     pub epoch: Epoch,
-    /// The frontend whose session it is.
     pub frontend: FrontendId,
     /// Whether it is the newest session of its frontend.
     pub current: bool,
@@ -28,45 +26,41 @@ pub struct SessionView {
     pub superseded_by: Option<Epoch>,
     /// The log index at which it was superseded. 0 if it was not.
     pub superseded_index: LogIndex,
-    /// When a later process on the same host proved that this one is gone (R6).
-    pub proven_gone: Option<ClusterTime>,
+    /// When a later process on the same host proved that this one had terminated (R6).
+    pub proven_terminated: Option<ClusterTime>,
     /// When an operator declared its frontend down (R4).
     pub declared_down: Option<ClusterTime>,
-    /// Whether an operator said that its frontend never comes back.
+    /// Whether an operator has permanently removed its frontend.
     pub removed: bool,
     /// Stopped cleanly.
     pub closed: bool,
     /// Whether it is past its deadline, and so is never extended again.
     pub ended: bool,
-    /// The number of the last batch taken.
+    /// The sequence number of the last applied batch.
     pub applied_sequence: UpdateSeq,
     /// The log index up to which it has acknowledged events.
     pub acked_index: LogIndex,
-    /// When it was last extended.
     pub extended_at: ClusterTime,
-    /// When it was opened.
     pub opened_at: ClusterTime,
 }
 
 /// The state of a range.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RangeStatus {
-    /// Its owner gives leases from it.
+    /// Its owner assigns leases from it.
     Granted,
-    /// Its owner is gone, but not dead for certain.
+    /// Its owner has terminated but not fully expired.
     Closed,
-    /// It has no owner: it was given back, or opened again.
+    /// Returned or reopened; it has no owner.
     Free,
 }
 
-/// A range that was ever granted.
+/// A range that has been granted at least once.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RangeView {
-    /// The range.
     pub range: RangeId,
     /// Its owner; none when free.
     pub owner: Option<(Epoch, FrontendId)>,
-    /// Its state.
     pub status: RangeStatus,
 }
 
@@ -90,20 +84,20 @@ impl Machine {
         self.applied
     }
 
-    /// The format of the last entry applied; this program's if there was none yet. Rows have it too, so that an older
-    /// program can read them as long as it can read the log.
+    /// The format of the last applied entry, or the current format if there is none. Rows use it too, so any release
+    /// that can read the log can read the rows.
     #[must_use]
     pub fn format(&self) -> u32 {
         if self.format == 0 { FORMAT_VERSION } else { self.format }
     }
 
-    /// Name and incarnation of the cluster, once founded.
+    /// The cluster's name and incarnation, once bootstrapped.
     #[must_use]
     pub fn cluster(&self) -> Option<(&str, u16)> {
         self.cluster.as_ref().map(|c| (c.name.as_str(), c.incarnation))
     }
 
-    /// The random octets from which server DUIDs are made, once the cluster is founded.
+    /// The seed for server DUIDs, once bootstrapped.
     #[must_use]
     pub fn server_duid_seed(&self) -> Option<[u8; 16]> {
         self.cluster.as_ref().map(|c| c.server_duid_seed)
@@ -115,19 +109,17 @@ impl Machine {
         self.network.as_ref()
     }
 
-    /// What happened since this process started.
     #[must_use]
     pub fn counters(&self) -> &Counters {
         &self.counters
     }
 
-    /// The number of the session opened last.
+    /// The epoch of the most recently opened session.
     #[must_use]
     pub fn newest_epoch(&self) -> Epoch {
         self.cluster.as_ref().map_or(Epoch::NONE, |c| Epoch::new(c.incarnation, self.epoch_counter))
     }
 
-    /// One session.
     #[must_use]
     pub fn session(&self, epoch: Epoch) -> Option<SessionView> {
         self.sessions.get(&epoch).map(|s| SessionView {
@@ -136,7 +128,7 @@ impl Machine {
             current: s.superseded_by.is_none(),
             superseded_by: s.superseded_by,
             superseded_index: s.superseded_index,
-            proven_gone: s.proven_gone,
+            proven_terminated: s.proven_terminated,
             declared_down: s.declared_down,
             removed: s.superseded_by.is_none() && s.knows_until.is_some(),
             closed: s.closed,
@@ -189,11 +181,11 @@ impl Machine {
     #[must_use]
     pub fn lease_covering(&self, address: u128) -> Option<&Arc<Lease>> {
         let at = Prefix::address(address);
-        // Leases do not overlap: the last that begins at or before the address is the only candidate.
+        // Leases do not overlap, so the only candidate is the last one starting at or before the address.
         self.leases.range(..=at).next_back().filter(|(p, _)| p.contains(at)).map(|(_, l)| l)
     }
 
-    /// Leases from a key on, in the order of their prefixes. The caller holds a lock, so read them in pieces.
+    /// Leases starting at `from`, in prefix order. Read them in chunks to avoid holding the lock for long.
     pub fn leases_from(&self, from: Bound<Prefix>) -> impl Iterator<Item = &Arc<Lease>> {
         self.leases.range((from, Bound::Unbounded)).map(|(_, l)| l)
     }
@@ -203,18 +195,18 @@ impl Machine {
         self.leases.of_client(link, duid)
     }
 
-    /// Whether a pool belongs to a relationship of which a frontend is, or lately was, a partner.
+    /// Whether a frontend is, or recently was, a partner in the pool's relationship.
     #[must_use]
     pub fn pool_concerns(&self, pool: PoolId, frontend: &FrontendId) -> bool {
         self.pools.get(&pool).is_some_and(|p| self.is_member(p.pool.relationship, frontend))
     }
 
-    /// Relationships of which a frontend is, or lately was, a partner.
+    /// Relationships in which a frontend is, or recently was, a partner.
     pub fn relationships_of<'a>(&'a self, frontend: &'a FrontendId) -> impl Iterator<Item = RelationshipId> {
         self.relationships.iter().filter(|(_, m)| m.frontends.contains_key(frontend)).map(|(r, _)| *r)
     }
 
-    /// All ranges ever granted, by pool and slice.
+    /// All ranges ever granted, by pool and range index.
     pub fn ranges(&self) -> impl Iterator<Item = RangeView> {
         self.ranges.iter().map(|(range, state)| {
             let session = state.owner().and_then(|epoch| self.sessions.get_key_value(&epoch));
@@ -222,13 +214,13 @@ impl Machine {
             let status = match state.used {
                 RangeUse::Granted(_) => RangeStatus::Granted,
                 RangeUse::Closed(_) => RangeStatus::Closed,
-                RangeUse::Free | RangeUse::PassedOver => RangeStatus::Free,
+                RangeUse::Free | RangeUse::Skipped => RangeStatus::Free,
             };
             RangeView { range: *range, owner, status }
         })
     }
 
-    /// The ranges with an owner after one range, in order. The caller holds a lock, so read them in pieces.
+    /// Owned ranges after `after`, in order. Read them in chunks to avoid holding the lock for long.
     pub fn owned_ranges_above(&self, after: Option<RangeId>) -> impl Iterator<Item = RangeRecord> {
         self.ranges.owned_above(after).filter_map(|range| {
             let state = self.ranges.get(&range)?;
@@ -240,12 +232,12 @@ impl Machine {
         })
     }
 
-    /// Number of leases in a slice of a pool that are not free.
+    /// The number of non-free leases in a range.
     #[must_use]
     pub fn leases_in(&self, range: RangeId) -> u64 {
         let Some(state) = self.pools.get(&range.pool) else { return 0 };
         let geometry = &state.pool.geometry;
-        let Some((first, last)) = geometry.slots_of(range.slice) else { return 0 };
+        let Some((first, last)) = geometry.slots_of(range.index) else { return 0 };
         let held = self
             .leases
             .range(geometry.prefix_at(first)..=geometry.prefix_at(last))

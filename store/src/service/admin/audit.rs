@@ -1,23 +1,23 @@
-//! Reading the audit, and what its records say of requests.
+//! Lists the audit log and formats the subjects of its records.
 
 use super::super::replica::lock;
-use super::{AdminService, words};
+use super::{AdminService, errors};
+use leasehold_proto::types::Duid;
 use leasehold_proto::v1::{self, reconfigure_request::Whom};
-use leasehold_proto::words::Duid;
 use leasehold_store_core::machine::{Command, FORMAT_VERSION};
 use std::net::Ipv6Addr;
 use tonic::Status;
 
-/// The most records in one answer.
-const PIECE_RECORDS: usize = 1000;
+/// Maximum number of records per response.
+const PAGE_RECORDS: usize = 1000;
 
 impl AdminService {
     pub(super) async fn audit(&self, request: v1::ListAuditRequest) -> Result<v1::ListAuditAnswer, Status> {
         if !request.stale {
-            self.lead(words::no_quorum_to_read).await?;
+            self.require_leader(errors::no_quorum_to_read).await?;
             if lock(&self.replica).machine.format() == FORMAT_VERSION {
-                // Records that wait go into the log before a command that comes after them.
-                self.propose(Command::NoteCalls(Vec::new())).await?;
+                // An empty command flushes the pending records, which precede it in the log.
+                self.propose(Command::RecordCalls(Vec::new())).await?;
             }
         }
         let replica = lock(&self.replica);
@@ -26,17 +26,17 @@ impl AdminService {
             number,
             record: Some(record.clone()),
         };
-        let records = all.by_ref().take(PIECE_RECORDS).map(info).collect();
+        let records = all.by_ref().take(PAGE_RECORDS).map(info).collect();
         Ok(v1::ListAuditAnswer { records, more: all.next().is_some() })
     }
 }
 
-pub(super) fn address(octets: &[u8]) -> String {
-    <[u8; 16]>::try_from(octets).map(|octets| Ipv6Addr::from(octets).to_string()).unwrap_or_default()
+pub(super) fn address(bytes: &[u8]) -> String {
+    <[u8; 16]>::try_from(bytes).map(|bytes| Ipv6Addr::from(bytes).to_string()).unwrap_or_default()
 }
 
-/// The first few of a list, and how many more there are.
-pub(super) fn some<T>(items: &[T], text: impl Fn(&T) -> String) -> String {
+/// Formats the first few items and a count of the rest.
+pub(super) fn summarize<T>(items: &[T], text: impl Fn(&T) -> String) -> String {
     let shown = items.iter().take(3).map(text).collect::<Vec<_>>().join(", ");
     match items.len().saturating_sub(3) {
         0 => shown,
@@ -44,12 +44,12 @@ pub(super) fn some<T>(items: &[T], text: impl Fn(&T) -> String) -> String {
     }
 }
 
-/// A subject, and a word on the flag of its request if that is set.
-pub(super) fn flagged(subject: &str, is_set: bool, word: &str) -> String {
-    if is_set { format!("{subject} ({word})") } else { subject.to_owned() }
+/// Appends `label` to the subject if the flag is set.
+pub(super) fn flagged(subject: &str, is_set: bool, label: &str) -> String {
+    if is_set { format!("{subject} ({label})") } else { subject.to_owned() }
 }
 
-pub(super) fn whom(request: &v1::ReconfigureRequest) -> String {
+pub(super) fn reconfigure_subject(request: &v1::ReconfigureRequest) -> String {
     match &request.whom {
         Some(Whom::Duid(duid)) => Duid::new(duid).map(|duid| format!("client {duid}")).unwrap_or_default(),
         Some(Whom::Link(link)) => format!("link {link}"),

@@ -1,30 +1,30 @@
-//! Finding a lease. Counting and listing leases in pieces, so that the lock is held only for moments.
+//! Finds, counts and lists leases, in chunks so that the lock is held only briefly.
 //!
-//! A list does not show one single moment. Each piece is as of when it was read, and none is older than the call.
+//! A list is not a consistent snapshot. Each chunk is current when it is read, and none is older than the call.
 
 use super::super::replica::{SharedReplica, lock};
 use super::reservations::{lease_covering, leases_above};
-use super::{AdminService, view, words};
+use super::{AdminService, errors, view};
 use futures::stream::{self, Stream};
 use leasehold_proto::lease::{Lease, LeaseState};
-use leasehold_proto::words::{Duid, LinkId, Prefix};
+use leasehold_proto::types::{Duid, LinkId, Prefix};
 use leasehold_proto::{convert, v1};
 use leasehold_store_core::machine::Machine;
 use std::collections::VecDeque;
 use std::net::Ipv6Addr;
 use tonic::Status;
 
-/// The most records that are looked at while the lock is held once.
-pub(super) const PIECE_LOOKED_AT: usize = 8192;
-/// The most records that one piece lists.
-const PIECE_LISTED: usize = 512;
+/// Maximum number of records scanned per lock acquisition.
+pub(super) const SCAN_LIMIT: usize = 8192;
+/// Maximum number of records returned per chunk.
+const CHUNK_LEN: usize = 512;
 
 impl AdminService {
     /// The lease that covers an address.
     pub(super) async fn find(&self, request: &v1::FindLeaseRequest) -> Result<v1::LeaseInfo, Status> {
         let address = convert::address(&request.address, "address")
             .map_err(|error| Status::invalid_argument(error.to_string()))?;
-        self.be_current(request.stale).await?;
+        self.ensure_current(request.stale).await?;
         let replica = lock(&self.replica);
         let lease = lease_covering(&replica.machine, address).ok_or_else(|| {
             let address = Ipv6Addr::from_bits(address);
@@ -36,37 +36,35 @@ impl AdminService {
     }
 }
 
-/// Which leases are wanted.
 #[derive(Debug, Clone)]
 pub(super) struct Filter {
     link: Option<LinkId>,
     pool: Option<String>,
     duid: Option<Duid>,
     state: Option<LeaseState>,
-    left: u64,
+    remaining: u64,
 }
 
 impl Filter {
-    /// # Errors
-    /// `NotFound` for names that the configuration does not have, `InvalidArgument` for values that are not possible.
+    /// Fails with `NotFound` for an unknown link or pool, and `InvalidArgument` for an invalid value.
     pub(super) fn of(request: &v1::ListLeasesRequest, machine: &Machine) -> Result<Self, Status> {
         let link = match request.link.as_str() {
             "" => None,
             name => {
                 let network = machine.network();
                 let link = network.and_then(|n| n.links.iter().find(|l| l.name == name));
-                Some(link.ok_or_else(|| words::unknown_link(network, name))?.id)
+                Some(link.ok_or_else(|| errors::unknown_link(network, name))?.id)
             }
         };
         let pool = match request.pool.as_str() {
             "" => None,
             // By name, so that older generations of the pool are listed too.
             name if view::has_pool(machine, name) => Some(name.to_owned()),
-            name => return Err(words::unknown_pool(machine.network(), name)),
+            name => return Err(errors::unknown_pool(machine.network(), name)),
         };
         let duid = match request.duid.as_slice() {
             [] => None,
-            octets => Some(Duid::new(octets).map_err(|e| Status::invalid_argument(e.to_string()))?),
+            bytes => Some(Duid::new(bytes).map_err(|e| Status::invalid_argument(e.to_string()))?),
         };
         let state = match request.state {
             0 => None,
@@ -75,27 +73,26 @@ impl Filter {
                 Some(LeaseState::try_from(number).map_err(unknown)?)
             }
         };
-        let left = if request.limit == 0 { u64::MAX } else { u64::from(request.limit) };
-        Ok(Self { link, pool, duid, state, left })
+        let remaining = if request.limit == 0 { u64::MAX } else { u64::from(request.limit) };
+        Ok(Self { link, pool, duid, state, remaining })
     }
 
-    pub(super) fn wants(&self, lease: &Lease, machine: &Machine) -> bool {
+    pub(super) fn matches(&self, lease: &Lease, machine: &Machine) -> bool {
         self.link.is_none_or(|link| lease.binding.link == link)
             && self.state.is_none_or(|state| lease.state == state)
-            && self.duid.as_ref().is_none_or(|duid| is_of(&lease.binding.duid, duid))
-            && self
-                .pool
-                .as_ref()
-                .is_none_or(|p| machine.pool(lease.pool).is_some_and(|pool| view::is_meant(&pool.name, p)))
+            && self.duid.as_ref().is_none_or(|duid| matches_client(&lease.binding.duid, duid))
+            && self.pool.as_ref().is_none_or(|p| {
+                machine.pool(lease.pool).is_some_and(|pool| view::matches_pool(&pool.name, p))
+            })
     }
 }
 
-/// Whether a client is the wanted one. A hardware address is enough, as most DUIDs end with it.
-fn is_of(client: &Duid, wanted: &Duid) -> bool {
+/// A hardware address also matches, since most DUIDs end with one.
+fn matches_client(client: &Duid, wanted: &Duid) -> bool {
     client == wanted || wanted.looks_like_link_layer() && client.as_bytes().ends_with(wanted.as_bytes())
 }
 
-/// How many of the wanted leases belong to clients that accepted Reconfigure (SV-401).
+/// Counts the matching leases whose clients accepted Reconfigure (SV-401).
 pub(super) async fn count_reconfigurable(replica: &SharedReplica, filter: &Filter) -> u64 {
     let mut count = 0;
     let mut after = None;
@@ -103,11 +100,11 @@ pub(super) async fn count_reconfigurable(replica: &SharedReplica, filter: &Filte
         let last = {
             let replica = lock(replica);
             let mut last: Option<Prefix> = None;
-            for (prefix, lease) in leases_above(&replica.machine, after).take(PIECE_LOOKED_AT) {
+            for (prefix, lease) in leases_above(&replica.machine, after).take(SCAN_LIMIT) {
                 last = Some(prefix);
                 let Some(lease) = &lease else { continue };
                 let accepts = lease.extra.as_ref().is_some_and(|extra| extra.reconfigure());
-                count += u64::from(accepts && filter.wants(lease, &replica.machine));
+                count += u64::from(accepts && filter.matches(lease, &replica.machine));
             }
             last
         };
@@ -126,16 +123,16 @@ struct Listing {
     ready: VecDeque<v1::LeaseInfo>,
 }
 
-/// The leases wanted, in the order of their prefixes.
+/// Streams the matching leases in prefix order.
 pub(super) fn stream(
     replica: SharedReplica,
     filter: Filter,
 ) -> impl Stream<Item = Result<v1::LeaseInfo, Status>> + Send {
     let listing = Listing { replica, filter, after: None, ended: false, ready: VecDeque::new() };
     stream::unfold(listing, |mut listing| async move {
-        // Each turn looks at further records, so the loop ends.
+        // Each iteration advances the scan, so the loop ends.
         while listing.ready.is_empty() && !listing.ended {
-            listing.read_piece();
+            listing.read_chunk();
             tokio::task::yield_now().await;
         }
         let lease = listing.ready.pop_front()?;
@@ -144,17 +141,17 @@ pub(super) fn stream(
 }
 
 impl Listing {
-    fn read_piece(&mut self) {
+    fn read_chunk(&mut self) {
         let replica = lock(&self.replica);
         let mut last = None;
-        for (prefix, lease) in leases_above(&replica.machine, self.after).take(PIECE_LOOKED_AT) {
-            if self.ready.len() >= PIECE_LISTED || self.filter.left == 0 {
+        for (prefix, lease) in leases_above(&replica.machine, self.after).take(SCAN_LIMIT) {
+            if self.ready.len() >= CHUNK_LEN || self.filter.remaining == 0 {
                 break;
             }
             last = Some(prefix);
             let Some(lease) = &lease else { continue };
-            if self.filter.wants(lease, &replica.machine) {
-                self.filter.left -= 1;
+            if self.filter.matches(lease, &replica.machine) {
+                self.filter.remaining -= 1;
                 self.ready.push_back(view::lease(&replica, lease));
             }
         }

@@ -1,20 +1,18 @@
-//! The gRPC service for administrators.
+//! The `Admin` gRPC service.
 //!
-//! Owns: permissions by role, linearizable reads, and the handling of each call.
-//! Does not know: how answers are shown to people. Inputs: requests, never trusted. Outputs: views of the machine, the
-//! hub and Raft (`view`), and lists in bounded pieces (`leases`). Invariants: a read sees everything that was committed
-//! before it, unless the caller accepts stale data. Otherwise it fails and names the leader. The lock is held for one
-//! piece at a time.
+//! Requests are never trusted. Unless the caller accepts stale data, a read is linearizable or fails with the
+//! leader's address. Lists are read in bounded chunks, and the lock is held for one chunk at a time.
 
-mod acts;
+mod actions;
 mod audit;
 mod backup;
 mod calls;
-mod collecting;
+mod errors;
 mod history;
 mod hosts;
 mod import;
 mod leases;
+mod listing;
 mod names;
 mod network;
 pub(super) mod pages;
@@ -30,9 +28,8 @@ mod trace;
 pub(super) mod view;
 pub(super) mod warnings;
 mod watches;
-mod words;
 
-use super::audit::Audited;
+use super::audit::AuditedCall;
 use super::leader::AdminCommand;
 use super::replica::{Replica, SharedReplica, lock};
 use crate::raft::{NodeMetrics, NodeRole, RaftNode, ReadError};
@@ -44,13 +41,12 @@ use std::time::Duration;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 use tonic::{Request, Status};
 
-/// The metadata key in which a node that cannot answer names the leader's address.
+/// The metadata key that carries the leader's address in a redirect.
 pub const LEADER_METADATA: &str = "leasehold-leader";
 
 /// How long a quorum may take to confirm a read or to commit a change.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
+const QUORUM_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The service.
 pub(super) struct AdminService {
     pub(super) node: RaftNode<Replica>,
     pub(super) replica: SharedReplica,
@@ -59,84 +55,87 @@ pub(super) struct AdminService {
     pub(super) name: String,
     /// The cluster's name.
     pub(super) cluster: String,
-    /// Places for questions to the history, and for backups.
+    /// Concurrency limits for history queries and backups.
     pub(super) history_reads: Arc<Semaphore>,
     pub(super) backups: Arc<Semaphore>,
-    /// Places for watches of events and pools.
+    /// Concurrency limit for event and pool watches.
     pub(super) watches: Arc<Semaphore>,
     pub(super) lists: Arc<pages::Lists>,
 }
 
-fn may_read<T>(request: &Request<T>) -> Result<(), Status> {
-    require_role(request, &Role::LOOKING).map(drop)
+fn require_reader<T>(request: &Request<T>) -> Result<(), Status> {
+    require_role(request, &Role::READERS).map(drop)
 }
 
 impl AdminService {
-    fn audited<T>(&self, request: &Request<T>, roles: &[Role], subject: &str) -> Result<Audited, Status> {
-        Audited::begin(&self.replica, request, roles, subject)
+    fn audited<T>(&self, request: &Request<T>, roles: &[Role], subject: &str) -> Result<AuditedCall, Status> {
+        AuditedCall::start(&self.replica, request, roles, subject)
     }
 
-    /// Checks that the caller may read. Then waits until a read on this node sees everything that was committed before,
-    /// unless stale data will do.
-    async fn read<T>(&self, request: &Request<T>, stale: bool) -> Result<(), Status> {
-        may_read(request)?;
-        self.be_current(stale).await
+    /// Checks that the caller may read and, unless `stale` is set, waits until a local read is linearizable.
+    async fn prepare_read<T>(&self, request: &Request<T>, stale: bool) -> Result<(), Status> {
+        require_reader(request)?;
+        self.ensure_current(stale).await
     }
 
-    /// As [`Self::read`], for a caller whose role was checked.
-    async fn be_current(&self, stale: bool) -> Result<(), Status> {
-        if stale { Ok(()) } else { self.lead(words::no_quorum_to_read).await }
+    /// Like [`Self::prepare_read`], without the role check.
+    async fn ensure_current(&self, stale: bool) -> Result<(), Status> {
+        if stale { Ok(()) } else { self.require_leader(errors::no_quorum_to_read).await }
     }
 
-    /// Makes sure that this node leads, and has applied all that was committed.
-    async fn lead(&self, no_quorum: fn(&NodeMetrics) -> Status) -> Result<(), Status> {
-        match tokio::time::timeout(ANSWER_TIMEOUT, self.node.linearizable()).await {
+    /// Confirms that this node is the leader and has applied all committed entries.
+    async fn require_leader(&self, no_quorum: fn(&NodeMetrics) -> Status) -> Result<(), Status> {
+        match tokio::time::timeout(QUORUM_TIMEOUT, self.node.linearizable()).await {
             Ok(Ok(_)) => Ok(()),
-            Ok(Err(ReadError::Stopped(reason))) => Err(words::stopped(&reason)),
+            Ok(Err(ReadError::Stopped(reason))) => Err(errors::stopped(&reason)),
             Ok(Err(ReadError::NotLeader { .. } | ReadError::NoQuorum(_))) | Err(_) => {
-                let now = self.node.metrics_now();
-                Err(match now.leader.as_ref().filter(|_| now.role != NodeRole::Leader) {
-                    Some(leader) => words::not_leader(leader),
-                    None => no_quorum(&now),
+                let metrics = self.node.metrics_now();
+                Err(match metrics.leader.as_ref().filter(|_| metrics.role != NodeRole::Leader) {
+                    Some(leader) => errors::not_leader(leader),
+                    None => no_quorum(&metrics),
                 })
             }
         }
     }
 
-    /// Makes sure that this node leads. Otherwise the error names the leader, or the nodes that are missing.
-    pub(super) async fn lead_to_change(&self) -> Result<(), Status> {
-        self.lead(words::no_quorum).await
+    /// Confirms that this node is the leader. The error names the leader or the unreachable nodes.
+    pub(super) async fn prepare_write(&self) -> Result<(), Status> {
+        self.require_leader(errors::no_quorum).await
     }
 
     pub(super) async fn propose(&self, command: Command) -> Result<Outcome, Status> {
         let (reply, outcome) = oneshot::channel();
         let sent = self.commands.send(AdminCommand { command, reply }).await;
-        let stops = || words::stopped("shutdown requested");
-        sent.map_err(|_| stops())?;
-        match tokio::time::timeout(ANSWER_TIMEOUT, outcome).await {
+        let stopping = || errors::stopped("shutdown requested");
+        sent.map_err(|_| stopping())?;
+        match tokio::time::timeout(QUORUM_TIMEOUT, outcome).await {
             Ok(Ok(Ok(outcome))) => Ok(outcome),
-            Ok(Ok(Err(error))) => Err(words::not_committed(&error, &self.node.metrics_now())),
-            Ok(Err(_)) => Err(stops()),
+            Ok(Ok(Err(error))) => Err(errors::not_committed(&error, &self.node.metrics_now())),
+            Ok(Err(_)) => Err(stopping()),
             Err(_) => {
-                let why = words::no_quorum(&self.node.metrics_now());
+                let why = errors::no_quorum(&self.node.metrics_now());
                 Err(Unavailable::OutcomeUnknown.status(format!(
                     "timed out after {} s, but the change may still be applied: take a look before asking \
                      again ({})",
-                    ANSWER_TIMEOUT.as_secs(),
+                    QUORUM_TIMEOUT.as_secs(),
                     why.message()
                 )))
             }
         }
     }
 
-    /// Only on the leader: the store nodes that keep the log in the format of an older release.
+    /// Leader only: the store nodes that keep the log from switching to the current format.
     fn older_members(&self, machine: &Machine) -> Vec<String> {
         if machine.format() == FORMAT_VERSION { Vec::new() } else { self.node.older_members() }
     }
 
-    /// Refuses what older store nodes cannot carry out.
-    fn need_present_release(&self) -> Result<(), Status> {
+    /// Fails unless all store nodes run this release.
+    fn require_upgraded(&self) -> Result<(), Status> {
         let older = self.older_members(&lock(&self.replica).machine);
-        if older.is_empty() { Ok(()) } else { Err(Status::failed_precondition(words::older_members(&older))) }
+        if older.is_empty() {
+            Ok(())
+        } else {
+            Err(Status::failed_precondition(errors::older_members(&older)))
+        }
     }
 }

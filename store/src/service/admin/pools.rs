@@ -2,11 +2,11 @@
 
 use super::super::replica::Replica;
 use leasehold_proto::lease::LeaseState;
+use leasehold_proto::types::PoolId;
 use leasehold_proto::v1;
-use leasehold_proto::words::PoolId;
 use leasehold_store_core::machine::{Machine, PoolShare, PoolView};
 
-/// Every pool generation, with what the leader has counted as set aside.
+/// All pool generations, with the leader's count of slots set aside.
 pub(super) fn pools(replica: &Replica) -> v1::ListPoolsAnswer {
     let mut pools = committed(replica);
     for pool in &mut pools {
@@ -15,7 +15,7 @@ pub(super) fn pools(replica: &Replica) -> v1::ListPoolsAnswer {
     v1::ListPoolsAnswer { pools, cluster_time_ms: replica.time().as_millis() }
 }
 
-/// Every pool generation, by name and number, as all nodes have it at one revision.
+/// All pool generations, sorted by name and ID. Uses only replicated state, so all nodes agree at a given revision.
 pub(super) fn committed(replica: &Replica) -> Vec<v1::PoolInfo> {
     let mut pools: Vec<v1::PoolInfo> =
         replica.machine.pool_views().map(|view| info(replica, &view)).collect();
@@ -24,7 +24,7 @@ pub(super) fn committed(replica: &Replica) -> Vec<v1::PoolInfo> {
 }
 
 fn info(replica: &Replica, view: &PoolView) -> v1::PoolInfo {
-    let octets = |count: u128| count.to_be_bytes().to_vec();
+    let bytes = |count: u128| count.to_be_bytes().to_vec();
     let relationship = replica.machine.network().and_then(|n| n.relationship(view.relationship));
     v1::PoolInfo {
         name: view.name.clone(),
@@ -34,13 +34,13 @@ fn info(replica: &Replica, view: &PoolView) -> v1::PoolInfo {
         shrinking: view.shrinking,
         renew_only: view.renew_only,
         waits_after_restore: view.waits_after_restore,
-        slots: octets(view.slots),
-        granted: octets(view.granted),
-        closed: octets(view.closed),
-        free: octets(view.free),
+        slots: bytes(view.slots),
+        granted: bytes(view.granted),
+        closed: bytes(view.closed),
+        free: bytes(view.free),
         closed_first_ms: view.closed_until.map_or(0, |until| until.first.as_millis()),
         closed_last_ms: view.closed_until.map_or(0, |until| until.last.as_millis()),
-        leases: view.leases.iter().filter(|(_, count)| *count > 0).map(counted).collect(),
+        leases: view.leases.iter().filter(|(_, count)| *count > 0).map(state_count).collect(),
         set_aside: 0,
         shares: replica.machine.pool_shares(view.id).into_iter().map(share).collect(),
     }
@@ -50,15 +50,15 @@ fn share(share: PoolShare) -> v1::PoolShare {
     v1::PoolShare { frontend: share.frontend.to_string(), granted: share.granted, free: share.free }
 }
 
-/// The leases of all pools by state, in the order of the states.
-pub(super) fn leases_of_all(machine: &Machine) -> Vec<v1::StateCount> {
+/// Lease counts across all pools, in state order.
+pub(super) fn lease_totals(machine: &Machine) -> Vec<v1::StateCount> {
     let mut all = LeaseState::ALL.map(|state| (state, 0));
     for view in machine.pool_views() {
         all.iter_mut().zip(view.leases).for_each(|((_, all), (_, count))| *all += count);
     }
-    all.iter().map(counted).collect()
+    all.iter().map(state_count).collect()
 }
 
-fn counted((state, count): &(LeaseState, u64)) -> v1::StateCount {
+fn state_count((state, count): &(LeaseState, u64)) -> v1::StateCount {
     v1::StateCount { state: v1::LeaseState::from(*state).into(), count: *count }
 }

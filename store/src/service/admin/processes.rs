@@ -1,7 +1,7 @@
-//! What processes say of themselves, and warnings about it: their own problems, and releases that do not belong together.
+//! Self-reported process information, and warnings about reported problems and mixed releases.
 
 use super::super::replica::Replica;
-use super::words::listed;
+use super::errors::name_list;
 use leasehold_proto::identity::Role;
 use leasehold_proto::process::{release_order, unix_ms};
 use leasehold_proto::v1::{HeardProcess, ProcessInfo, Warning, WarningCode};
@@ -10,30 +10,30 @@ use std::collections::BTreeMap;
 /// Processes by their names.
 pub(in crate::service) type Processes = BTreeMap<String, ProcessInfo>;
 
-fn frontends_heard(replica: &Replica) -> Processes {
-    let heard = replica.frontend_processes.iter().filter(|(name, _)| replica.hub.is_heard(name));
-    heard.map(|(name, process)| (name.to_string(), process.clone())).collect()
+fn reachable_frontends(replica: &Replica) -> Processes {
+    let reachable = replica.frontend_processes.iter().filter(|(name, _)| replica.manager.is_connected(name));
+    reachable.map(|(name, process)| (name.to_string(), process.clone())).collect()
 }
 
-/// The store nodes, and the frontends that are heard. The clock of this node, `own`, is read now: a disk that hangs can
-/// hold up what a node says of itself.
-pub(super) fn heard(replica: &Replica, mut nodes: Processes, own: &str) -> Vec<HeardProcess> {
+/// Lists the store nodes and reachable frontends. The clock of this node, `own`, is read here, because a hung disk
+/// can delay its own report.
+pub(super) fn reachable(replica: &Replica, mut nodes: Processes, own: &str) -> Vec<HeardProcess> {
     if let Some(own) = nodes.get_mut(own) {
         own.unix_ms = unix_ms();
     }
-    let of = |role: Role, processes: Processes| {
+    let with_role = |role: Role, processes: Processes| {
         processes.into_iter().map(move |(name, info)| HeardProcess {
             role: role.to_string(),
             name,
             info: Some(info),
         })
     };
-    of(Role::Store, nodes).chain(of(Role::Frontend, frontends_heard(replica))).collect()
+    with_role(Role::Store, nodes).chain(with_role(Role::Frontend, reachable_frontends(replica))).collect()
 }
 
-/// The warnings about the store nodes, and about the frontends that are heard.
+/// Warnings about the store nodes and reachable frontends.
 pub(super) fn warnings(replica: &Replica, nodes: &Processes) -> Vec<Warning> {
-    let frontends = frontends_heard(replica);
+    let frontends = reachable_frontends(replica);
     let all = nodes.iter().chain(&frontends);
     let problems = all.flat_map(|(name, process)| {
         process.coded_problems.iter().map(move |p| Warning {
@@ -47,20 +47,20 @@ pub(super) fn warnings(replica: &Replica, nodes: &Processes) -> Vec<Warning> {
     problems.chain(mixed).collect()
 }
 
-/// Says what to upgrade next, if not all processes run one release.
+/// Advises what to upgrade next if the processes run different releases.
 fn mixed_releases(nodes: &Processes, frontends: &Processes) -> Option<String> {
     let versions = nodes.values().chain(frontends.values()).map(|process| &process.version);
     let newest = versions.max_by_key(|version| release_order(version))?;
-    let behind = |of: &Processes| {
+    let behind = |processes: &Processes| {
         let older =
-            of.iter().filter(|(_, process)| !process.version.is_empty() && process.version != *newest);
+            processes.iter().filter(|(_, process)| !process.version.is_empty() && process.version != *newest);
         older.map(|(name, process)| format!("{name} ({})", process.version)).collect::<Vec<_>>()
     };
-    let words = |names: &[String]| listed(&names.iter().map(String::as_str).collect::<Vec<_>>());
+    let join = |names: &[String]| name_list(&names.iter().map(String::as_str).collect::<Vec<_>>());
     let (old_nodes, old_frontends) = (behind(nodes), behind(frontends));
     if old_nodes.is_empty() {
         let next =
-            || format!("not all frontends run {newest}: upgrade {}, one at a time", words(&old_frontends));
+            || format!("not all frontends run {newest}: upgrade {}, one at a time", join(&old_frontends));
         return (!old_frontends.is_empty()).then(next);
     }
     let advice = if old_frontends.len() < frontends.len() {
@@ -69,7 +69,7 @@ fn mixed_releases(nodes: &Processes, frontends: &Processes) -> Option<String> {
     } else {
         "Upgrade them before any frontend"
     };
-    Some(format!("not all store nodes run {newest}: {}. {advice}", words(&old_nodes)))
+    Some(format!("not all store nodes run {newest}: {}. {advice}", join(&old_nodes)))
 }
 
 #[cfg(test)]
@@ -77,22 +77,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_mix_of_releases_is_told_with_what_to_upgrade_next() {
+    fn mixed_release_warning_names_what_to_upgrade_next() {
         let of = |name: &str, versions: [&str; 2]| -> Processes {
             let process = |version: &str| ProcessInfo { version: version.to_owned(), ..Default::default() };
             (1..).zip(versions).map(|(n, version)| (format!("{name}{n}"), process(version))).collect()
         };
-        let told =
+        let advice =
             |nodes, frontends| mixed_releases(&of("s", nodes), &of("f", frontends)).unwrap_or_default();
         let (old, new) = ("0.9.0", "0.10.0");
-        assert_eq!(told([old, old], [old, old]), "");
+        assert_eq!(advice([old, old], [old, old]), "");
         assert_eq!(
-            told([new, old], [old, old]),
+            advice([new, old], [old, old]),
             "not all store nodes run 0.10.0: s2 (0.9.0). Upgrade them before any frontend"
         );
-        assert!(told([old, old], [new, old]).contains("A frontend is newer than these nodes"));
+        assert!(advice([old, old], [new, old]).contains("A frontend is newer than these nodes"));
         assert_eq!(
-            told([new, new], [new, old]),
+            advice([new, new], [new, old]),
             "not all frontends run 0.10.0: upgrade f2 (0.9.0), one at a time"
         );
     }

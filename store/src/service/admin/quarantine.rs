@@ -1,32 +1,32 @@
-//! Ending a lease, and quarantines. The machine decides; this finds the lease and words the refusals.
+//! Ends and quarantines leases. Finds the lease and formats refusals; the machine makes the decision.
 
 use super::super::replica::lock;
 use super::reservations::lease_covering;
-use super::{AdminService, view, words};
+use super::{AdminService, errors, view};
 use leasehold_proto::convert;
-use leasehold_proto::time::span_words;
+use leasehold_proto::time::format_millis;
 use leasehold_proto::v1;
-use leasehold_store_core::machine::{Command, Outcome, QuarantineAct, QuarantineOrder};
+use leasehold_store_core::machine::{Command, Outcome, QuarantineAction, QuarantineRequest};
 use std::net::Ipv6Addr;
 use tonic::Status;
 
 impl AdminService {
-    /// `Hold(0)` stands for the quarantine of the lease's pool.
+    /// `Hold(0)` means the pool's configured quarantine time.
     pub(super) async fn quarantine(
         &self,
         address: &[u8],
-        act: QuarantineAct,
+        action: QuarantineAction,
         by: &str,
     ) -> Result<v1::LeaseInfo, Status> {
         let bits =
             convert::address(address, "address").map_err(|e| Status::invalid_argument(e.to_string()))?;
-        self.lead(words::no_quorum).await?;
-        self.need_present_release()?;
-        let order = {
+        self.require_leader(errors::no_quorum).await?;
+        self.require_upgraded()?;
+        let request = {
             let machine = &lock(&self.replica).machine;
             let Some(lease) = lease_covering(machine, bits) else {
                 return Err(Status::not_found(format!(
-                    "{} is not leased. {RESERVE}",
+                    "{} is not leased. {RESERVE_HINT}",
                     Ipv6Addr::from_bits(bits)
                 )));
             };
@@ -36,39 +36,39 @@ impl AdminService {
                     lease.prefix
                 )));
             };
-            let of_pool = QuarantineAct::Hold(view::millis(pool.decline_quarantine));
-            let act = if act == QuarantineAct::Hold(0) { of_pool } else { act };
-            QuarantineOrder { prefix: lease.prefix, binding: lease.binding.clone(), act }
+            let pool_default = QuarantineAction::Hold(view::millis(pool.decline_quarantine));
+            let action = if action == QuarantineAction::Hold(0) { pool_default } else { action };
+            QuarantineRequest { prefix: lease.prefix, binding: lease.binding.clone(), action }
         };
-        let (prefix, act) = (order.prefix, order.act);
-        let outcome = self.propose(Command::Quarantine(order)).await?;
+        let (prefix, action) = (request.prefix, request.action);
+        let outcome = self.propose(Command::Quarantine(request)).await?;
         let mut replica = lock(&self.replica);
         let state = replica.machine.lease(prefix).map_or("not leased", |lease| lease.state.name());
-        let what = match (outcome, act) {
-            (Outcome::Quarantined(true), QuarantineAct::End) => "lease taken back".to_owned(),
-            (Outcome::Quarantined(true), QuarantineAct::Lift) => "quarantine lifted".to_owned(),
-            (Outcome::Quarantined(true), QuarantineAct::Hold(u64::MAX)) => {
+        let what = match (outcome, action) {
+            (Outcome::Quarantined(true), QuarantineAction::End) => "lease taken back".to_owned(),
+            (Outcome::Quarantined(true), QuarantineAction::Lift) => "quarantine lifted".to_owned(),
+            (Outcome::Quarantined(true), QuarantineAction::Hold(u64::MAX)) => {
                 "in quarantine without end".to_owned()
             }
-            (Outcome::Quarantined(true), QuarantineAct::Hold(ms)) => {
-                format!("in quarantine for {}", span_words(ms))
+            (Outcome::Quarantined(true), QuarantineAction::Hold(ms)) => {
+                format!("in quarantine for {}", format_millis(ms))
             }
-            (Outcome::Quarantined(false), QuarantineAct::Lift) => {
+            (Outcome::Quarantined(false), QuarantineAction::Lift) => {
                 return Err(Status::failed_precondition(format!(
                     "{prefix} is not quarantined: it is {state}"
                 )));
             }
             (Outcome::Quarantined(false), _) => {
                 return Err(Status::failed_precondition(format!(
-                    "that lease has ended: {prefix} is {state}. {RESERVE}"
+                    "that lease has ended: {prefix} is {state}. {RESERVE_HINT}"
                 )));
             }
-            (other, _) => return Err(words::unexpected(&other)),
+            (other, _) => return Err(errors::unexpected(&other)),
         };
-        replica.note_event(&prefix.to_string(), &what, by, false);
+        replica.record_event(&prefix.to_string(), &what, by, false);
         match replica.machine.lease(prefix) {
             Some(lease) => Ok(view::lease(&replica, lease)),
-            // It became free at once, and its pool keeps no record of that.
+            // The lease was freed immediately, and its pool keeps no record of it.
             None => Ok(v1::LeaseInfo {
                 lease: Some(v1::Lease {
                     prefix: Some(prefix.into()),
@@ -81,4 +81,4 @@ impl AdminService {
     }
 }
 
-const RESERVE: &str = "To stop an address from being assigned, reserve it (`leasehold admin hosts add`)";
+const RESERVE_HINT: &str = "To stop an address from being assigned, reserve it (`leasehold admin hosts add`)";

@@ -1,28 +1,27 @@
 //! Lists the ranges of pools.
 
 use super::super::replica::lock;
-use super::{AdminService, view, words};
+use super::{AdminService, errors, view};
 use leasehold_proto::v1;
 use tonic::Status;
 
 impl AdminService {
-    /// The ranges of the pool of this name, or of all pools if it is empty.
-    pub(super) async fn ranges(&self, wanted: &str) -> Result<v1::ListRangesAnswer, Status> {
+    /// Lists the ranges of the named pool, or of all pools if the name is empty.
+    pub(super) async fn ranges(&self, pool_name: &str) -> Result<v1::ListRangesAnswer, Status> {
         let (found, listed) = {
             let replica = lock(&self.replica);
             (
-                wanted.is_empty() || view::has_pool(&replica.machine, wanted),
+                pool_name.is_empty() || view::has_pool(&replica.machine, pool_name),
                 replica.machine.ranges().collect::<Vec<_>>(),
             )
         };
         if !found {
-            return Err(words::unknown_pool(lock(&self.replica).machine.network(), wanted));
+            return Err(errors::unknown_pool(lock(&self.replica).machine.network(), pool_name));
         }
         let mut ranges = Vec::new();
         for range in listed {
-            // The lock is taken for one range at a time, because the time to count a range's leases grows with their
-            // number.
-            ranges.extend(view::range(&lock(&self.replica), &range, wanted));
+            // Lock once per range, because counting a range's leases takes linear time.
+            ranges.extend(view::range(&lock(&self.replica), &range, pool_name));
             tokio::task::yield_now().await;
         }
         Ok(v1::ListRangesAnswer { ranges })

@@ -1,35 +1,35 @@
-//! Reconfigure: an operator tells the frontends to ask clients for a message.
+//! Handles operators' requests to send Reconfigure to clients.
 //!
-//! Owns drawing the cluster's secret when a configuration needs one for the first time, and looking up names. Does not
-//! know keys, and which frontend asks which client. The secret goes into a command and nowhere else (SEC-07).
+//! Also generates the cluster's secret when a configuration first needs one. The secret goes into a command and
+//! nowhere else (SEC-07).
 
 use super::super::replica::lock;
-use super::{AdminService, leases, words};
-use leasehold_proto::reconfigure::{ReconfigureMessage, ReconfigureSecret, ReconfigureWhom};
+use super::{AdminService, errors, leases};
+use leasehold_proto::reconfigure::{ReconfigureMessage, ReconfigureScope, ReconfigureSecret};
+use leasehold_proto::types::Duid;
 use leasehold_proto::v1;
 use leasehold_proto::v1::reconfigure_request::Whom;
-use leasehold_proto::words::Duid;
 use leasehold_store_core::machine::{Command, Outcome};
 use tonic::Status;
 
 impl AdminService {
-    /// Draws and stores the cluster's secret before a link needs it.
-    pub(super) async fn provide_secret(&self, network: &v1::Network) -> Result<(), Status> {
-        let has_one = lock(&self.replica).machine.reconfigure_secret().is_some();
-        if has_one || !network.links.iter().any(|link| link.reconfigure) {
+    /// Generates and stores the cluster's secret if a link needs it and there is none.
+    pub(super) async fn ensure_secret(&self, network: &v1::Network) -> Result<(), Status> {
+        let has_secret = lock(&self.replica).machine.reconfigure_secret().is_some();
+        if has_secret || !network.links.iter().any(|link| link.reconfigure) {
             return Ok(());
         }
-        let mut octets = [0; ReconfigureSecret::LEN];
-        getrandom::fill(&mut octets).map_err(|error| {
+        let mut bytes = [0; ReconfigureSecret::LEN];
+        getrandom::fill(&mut bytes).map_err(|error| {
             Status::unavailable(format!("cannot get random numbers for Reconfigure keys: {error}"))
         })?;
-        match self.propose(Command::KeepSecret(ReconfigureSecret::new(octets))).await? {
+        match self.propose(Command::InitSecret(ReconfigureSecret::new(bytes))).await? {
             Outcome::SecretKept { .. } => Ok(()),
-            other => Err(words::unexpected(&other)),
+            other => Err(errors::unexpected(&other)),
         }
     }
 
-    pub(super) async fn order_reconfigure(
+    pub(super) async fn handle_reconfigure(
         &self,
         request: &v1::ReconfigureRequest,
         by: &str,
@@ -37,8 +37,8 @@ impl AdminService {
         let message = ReconfigureMessage::try_from(request.message).map_err(|_| {
             Status::invalid_argument("the message type must be renew, rebind or information-request")
         })?;
-        self.lead(words::no_quorum).await?;
-        let (whom, subject) = self.whom(request)?;
+        self.require_leader(errors::no_quorum).await?;
+        let (target, subject) = self.resolve_target(request)?;
         let mut filter = v1::ListLeasesRequest { state: v1::LeaseState::Active.into(), ..Default::default() };
         match &request.whom {
             Some(Whom::Duid(duid)) => filter.duid.clone_from(duid),
@@ -48,43 +48,43 @@ impl AdminService {
         }
         let filter = leases::Filter::of(&filter, &lock(&self.replica).machine)?;
         let leases = leases::count_reconfigurable(&self.replica, &filter).await;
-        match self.propose(Command::Reconfigure { whom, message }).await? {
-            Outcome::ReconfigureOrdered { number } => {
-                let what = format!("asked for {}", words::message(message));
-                lock(&self.replica).note_event(&subject, &what, by, false);
+        match self.propose(Command::Reconfigure { target, message }).await? {
+            Outcome::ReconfigureRequested { number } => {
+                let what = format!("asked for {}", errors::message(message));
+                lock(&self.replica).record_event(&subject, &what, by, false);
                 Ok(v1::ReconfigureAnswer { number, leases })
             }
             Outcome::ReconfigureRefused(refusal) => Err(Status::failed_precondition(refusal.to_string())),
-            other => Err(words::unexpected(&other)),
+            other => Err(errors::unexpected(&other)),
         }
     }
 
-    /// The clients that a request means, and a text that describes them.
-    fn whom(&self, request: &v1::ReconfigureRequest) -> Result<(ReconfigureWhom, String), Status> {
+    /// Resolves the clients that a request targets, with a description.
+    fn resolve_target(&self, request: &v1::ReconfigureRequest) -> Result<(ReconfigureScope, String), Status> {
         let replica = lock(&self.replica);
         let network = replica.machine.network();
         match &request.whom {
             None | Some(Whom::Everyone(false)) => {
                 Err(Status::invalid_argument("specify a client, a link, a pool, or all clients"))
             }
-            Some(Whom::Everyone(true)) => Ok((ReconfigureWhom::Everyone, "all clients".to_owned())),
-            Some(Whom::Duid(octets)) => {
-                let duid = Duid::new(octets).map_err(|e| Status::invalid_argument(e.to_string()))?;
-                Ok((ReconfigureWhom::Client(duid), "a client".to_owned()))
+            Some(Whom::Everyone(true)) => Ok((ReconfigureScope::Everyone, "all clients".to_owned())),
+            Some(Whom::Duid(bytes)) => {
+                let duid = Duid::new(bytes).map_err(|e| Status::invalid_argument(e.to_string()))?;
+                Ok((ReconfigureScope::Client(duid), "a client".to_owned()))
             }
             Some(Whom::Link(name)) => {
                 let link = network.and_then(|n| n.links.iter().find(|l| l.name == *name));
-                let link = link.ok_or_else(|| words::unknown_link(network, name))?;
+                let link = link.ok_or_else(|| errors::unknown_link(network, name))?;
                 if !link.reconfigure {
                     let reason = format!("`reconfigure` is not enabled on link `{name}`");
                     return Err(Status::failed_precondition(reason));
                 }
-                Ok((ReconfigureWhom::Link(link.id), format!("clients of link {name}")))
+                Ok((ReconfigureScope::Link(link.id), format!("clients of link {name}")))
             }
             Some(Whom::Pool(name)) => {
                 let pool = network.and_then(|n| n.pools.iter().find(|p| p.name == *name));
-                let pool = pool.ok_or_else(|| words::unknown_pool(network, name))?;
-                Ok((ReconfigureWhom::Pool(pool.id), format!("clients of pool {name}")))
+                let pool = pool.ok_or_else(|| errors::unknown_pool(network, name))?;
+                Ok((ReconfigureScope::Pool(pool.id), format!("clients of pool {name}")))
             }
         }
     }

@@ -1,20 +1,18 @@
-//! Listing registrations (RFC 9686). Each call returns one piece. To get all, the caller asks again from where the last
-//! piece ended.
+//! Lists address registrations (RFC 9686), one page per call.
 
 use super::super::replica::Replica;
-use super::words;
+use super::errors;
 use leasehold_proto::convert;
 use leasehold_proto::registration::Registration;
+use leasehold_proto::types::{Duid, LinkId};
 use leasehold_proto::v1;
-use leasehold_proto::words::{Duid, LinkId};
 use tonic::Status;
 
-/// The most registrations that are looked at while the lock is held once.
-const PIECE_LOOKED_AT: usize = 8192;
-/// Registrations in one answer.
-const PIECE_LISTED: usize = 2048;
+/// Maximum number of registrations scanned per lock acquisition.
+const SCAN_LIMIT: usize = 8192;
+/// Maximum number of registrations per response.
+const PAGE_LEN: usize = 2048;
 
-/// Which registrations are wanted.
 #[derive(Debug, Clone)]
 pub(super) struct Filter {
     link: Option<LinkId>,
@@ -23,50 +21,48 @@ pub(super) struct Filter {
 }
 
 impl Filter {
-    /// # Errors
-    /// `NotFound` for a link that the configuration does not have, `InvalidArgument` for values that are not possible.
+    /// Fails with `NotFound` for an unknown link, and `InvalidArgument` for an invalid value.
     pub(super) fn of(request: &v1::ListRegistrationsRequest, replica: &Replica) -> Result<Self, Status> {
         let invalid = |error: &dyn std::fmt::Display| Status::invalid_argument(error.to_string());
         let link = match request.link.as_str() {
             "" => None,
             name => {
                 let link = replica.machine.network().and_then(|n| n.links.iter().find(|l| l.name == name));
-                Some(link.ok_or_else(|| words::unknown_link(replica.machine.network(), name))?.id)
+                Some(link.ok_or_else(|| errors::unknown_link(replica.machine.network(), name))?.id)
             }
         };
         let duid = match request.duid.as_slice() {
             [] => None,
-            octets => Some(Duid::new(octets).map_err(|e| invalid(&e))?),
+            bytes => Some(Duid::new(bytes).map_err(|e| invalid(&e))?),
         };
         let after = match request.after.as_slice() {
             [] => None,
-            octets => Some(convert::address(octets, "after").map_err(|e| invalid(&e))?),
+            bytes => Some(convert::address(bytes, "after").map_err(|e| invalid(&e))?),
         };
         Ok(Self { link, duid, after })
     }
 
-    fn wants(&self, registration: &Registration) -> bool {
+    fn matches(&self, registration: &Registration) -> bool {
         self.link.is_none_or(|link| registration.link == link)
             && self.duid.as_ref().is_none_or(|duid| registration.duid == *duid)
     }
 }
 
-/// The next piece of the list.
-pub(super) fn piece(replica: &Replica, filter: &Filter) -> v1::ListRegistrationsAnswer {
-    let mut answer =
+pub(super) fn page(replica: &Replica, filter: &Filter) -> v1::ListRegistrationsAnswer {
+    let mut response =
         v1::ListRegistrationsAnswer { cluster_time_ms: replica.time().as_millis(), ..Default::default() };
     let mut last = None;
-    for (looked_at, registration) in replica.machine.registrations_above(filter.after).enumerate() {
-        if looked_at >= PIECE_LOOKED_AT || answer.registrations.len() >= PIECE_LISTED {
-            answer.next = last.map(|address: u128| address.to_be_bytes().to_vec()).unwrap_or_default();
+    for (scanned, registration) in replica.machine.registrations_above(filter.after).enumerate() {
+        if scanned >= SCAN_LIMIT || response.registrations.len() >= PAGE_LEN {
+            response.next = last.map(|address: u128| address.to_be_bytes().to_vec()).unwrap_or_default();
             break;
         }
         last = Some(registration.address);
-        if filter.wants(registration) {
-            answer.registrations.push(info(replica, registration));
+        if filter.matches(registration) {
+            response.registrations.push(info(replica, registration));
         }
     }
-    answer
+    response
 }
 
 fn info(replica: &Replica, registration: &Registration) -> v1::RegistrationInfo {

@@ -1,7 +1,7 @@
-//! How the cluster and its store nodes stand, as this node sees them.
+//! The status of the cluster and its store nodes, as seen by this node.
 
 use super::super::replica::lock;
-use super::{AdminService, pools, processes, reservations, view, warnings, words};
+use super::{AdminService, errors, pools, processes, reservations, view, warnings};
 use leasehold_proto::v1;
 use tonic::Status;
 
@@ -11,7 +11,7 @@ impl AdminService {
         let metrics = self.node.metrics_now();
         let processes = self.node.processes();
         let mut replica = lock(&self.replica);
-        replica.look_at_states();
+        replica.refresh_states();
         let warnings = warnings::all(&replica, &metrics, &processes, &self.older_members(&replica.machine));
         let (cluster, incarnation) = replica.machine.cluster().unwrap_or((&self.cluster, 0));
         v1::StatusAnswer {
@@ -22,7 +22,7 @@ impl AdminService {
             applied_index: replica.machine.applied().0,
             cluster_time_ms: replica.time().as_millis(),
             network_version: replica.machine.network().map_or(0, |n| n.version),
-            leases: pools::leases_of_all(&replica.machine),
+            leases: pools::lease_totals(&replica.machine),
             relationships: view::relationships(&replica),
             incarnation: u32::from(incarnation),
             grants_held_until_ms: replica.machine.grants_held_until().as_millis(),
@@ -33,22 +33,22 @@ impl AdminService {
             reservations: reserved.all,
             reservations_waiting: reserved.waiting,
             fixed_leases: reserved.leased,
-            processes: processes::heard(&replica, processes, &self.name),
+            processes: processes::reachable(&replica, processes, &self.name),
         }
     }
 
     pub(super) fn store_nodes(&self, stale: bool) -> Result<v1::ListStoreNodesAnswer, Status> {
         let metrics = self.node.metrics_now();
-        // Only the leader knows how far each node is; with no leader, any node's view is better than none.
+        // Only the leader knows each node's progress. Without a leader, any node's view is better than none.
         let other = metrics.leader.as_ref().filter(|_| metrics.leader_id != Some(metrics.raft_id));
         if let Some(leader) = other.filter(|_| !stale) {
-            return Err(words::not_leader(leader));
+            return Err(errors::not_leader(leader));
         }
         // A node that is joining knows no leader yet, and little about the other nodes.
         let is_member =
             metrics.members.iter().any(|member| member.raft_id == metrics.raft_id && member.voter);
         if metrics.leader.is_none() && !is_member && !stale {
-            return Err(words::joining());
+            return Err(errors::joining());
         }
         Ok(v1::ListStoreNodesAnswer { nodes: view::store_nodes(&metrics, &self.node.processes()) })
     }

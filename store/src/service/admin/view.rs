@@ -1,12 +1,12 @@
-//! What administrators are shown: turns data of the machine, the hub and Raft into the messages of `admin.proto`.
+//! Converts the state of the machine, the session manager and Raft to `admin.proto` messages.
 
 use super::super::clock;
 use super::super::replica::Replica;
 use super::processes::Processes;
 use crate::raft::{MemberMetrics, NodeMetrics, NodeRole};
 use leasehold_proto::lease::{Lease, LeaseState};
+use leasehold_proto::types::{Epoch, FrontendId, PoolId};
 use leasehold_proto::v1;
-use leasehold_proto::words::{Epoch, FrontendId, PoolId};
 use leasehold_store_core::machine::{Machine, RangeStatus, RangeView, SessionView};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -17,9 +17,9 @@ pub(super) fn lease(replica: &Replica, lease: &Lease) -> v1::LeaseInfo {
     let link = machine.network().and_then(|n| n.link(lease.binding.link));
     let fixed = lease.pool == PoolId(0);
     // A lease from before `since` was promised to the reservation's previous host.
-    let reservation = machine.reservation(lease.prefix).filter(|r| fixed && lease.born >= r.since);
-    let is_held_back = !fixed && lease.state == LeaseState::Abandoned;
-    let quarantine = is_held_back.then(|| machine.quarantine_until(lease.prefix)).flatten();
+    let reservation = machine.reservation(lease.prefix).filter(|r| fixed && lease.created >= r.since);
+    let is_quarantined = !fixed && lease.state == LeaseState::Abandoned;
+    let quarantine = is_quarantined.then(|| machine.quarantine_until(lease.prefix)).flatten();
     v1::LeaseInfo {
         fixed,
         host: reservation.map(|r| super::reservations::host_name(machine, r)).unwrap_or_default(),
@@ -32,33 +32,33 @@ pub(super) fn lease(replica: &Replica, lease: &Lease) -> v1::LeaseInfo {
     }
 }
 
-/// Every relationship, with RFC 8156's name of its state. Source: RFC 8156 §8.
+/// All relationships, with their states named as in RFC 8156 §8.
 pub(in crate::service) fn relationships(replica: &Replica) -> Vec<v1::RelationshipStatus> {
-    let liveness: BTreeMap<FrontendId, bool> = replica.hub.liveness().collect();
+    let liveness: BTreeMap<FrontendId, bool> = replica.manager.liveness().collect();
     let live = |f: &FrontendId| liveness.get(f).copied().unwrap_or(false);
     let relationships = replica.machine.network().into_iter().flat_map(|n| n.relationships.iter());
     let status = relationships.map(|r| {
         let primary_live = live(&r.primary);
         let secondary_live = r.secondary.as_ref().is_some_and(live);
-        // Only the leader knows the states, because only the leader hears frontends.
-        let now = replica.states.of(r.id);
+        // Only the leader receives heartbeats, so only it knows the states.
+        let current = replica.states.get(r.id);
         v1::RelationshipStatus {
             name: r.name.clone(),
             primary: r.primary.to_string(),
             secondary: r.secondary.as_ref().map(ToString::to_string).unwrap_or_default(),
             primary_live,
             secondary_live,
-            state: now.map_or("UNKNOWN", |s| s.state.name()).to_owned(),
-            reason: now.map(|s| s.reason.clone()).unwrap_or_default(),
-            since_ms: now.map_or(0, |s| s.since.as_millis()),
+            state: current.map_or("UNKNOWN", |s| s.state.name()).to_owned(),
+            reason: current.map(|s| s.reason.clone()).unwrap_or_default(),
+            since_ms: current.map_or(0, |s| s.since.as_millis()),
         }
     });
     status.collect()
 }
 
-/// Every session that still matters, and the configured frontends that never had one; by name, then by age.
+/// All retained sessions, sorted by name and epoch, followed by the configured frontends that never had one.
 pub(super) fn frontends(replica: &Replica) -> Vec<v1::FrontendInfo> {
-    let liveness: BTreeMap<FrontendId, bool> = replica.hub.liveness().collect();
+    let liveness: BTreeMap<FrontendId, bool> = replica.manager.liveness().collect();
     let mut owned: BTreeMap<Epoch, (u64, u64)> = BTreeMap::new();
     for range in replica.machine.ranges() {
         if let Some((epoch, _)) = range.owner {
@@ -74,7 +74,7 @@ pub(super) fn frontends(replica: &Replica) -> Vec<v1::FrontendInfo> {
         .map(|s| {
             let live = s.current && liveness.get(&s.frontend).copied().unwrap_or(false);
             let (ranges_granted, ranges_closed) = owned.get(&s.epoch).copied().unwrap_or_default();
-            let heartbeat = replica.hub.heartbeat_of(s.epoch);
+            let heartbeat = replica.manager.heartbeat_of(s.epoch);
             let process =
                 replica.frontend_processes.get(&s.frontend).filter(|_| s.current && heartbeat.is_some());
             v1::FrontendInfo {
@@ -92,10 +92,10 @@ pub(super) fn frontends(replica: &Replica) -> Vec<v1::FrontendInfo> {
                 closed: s.closed,
                 draining: s.current && replica.machine.is_draining(&s.frontend),
                 declared_down: s.declared_down.is_some(),
-                proven_gone: s.proven_gone.is_some(),
+                proven_gone: s.proven_terminated.is_some(),
                 ended: s.ended,
                 removed: s.removed,
-                heard: Some(replica.hub.hears(clock::now(), s.epoch)),
+                heard: Some(replica.manager.has_recent_heartbeat(clock::now(), s.epoch)),
                 version: process.map(|process| process.version.clone()).unwrap_or_default(),
                 activity: process.and_then(|process| process.activity.clone()),
                 links_down: if s.current { links_down(replica, &s.frontend) } else { Vec::new() },
@@ -114,33 +114,33 @@ pub(super) fn frontends(replica: &Replica) -> Vec<v1::FrontendInfo> {
 fn links_down(replica: &Replica, frontend: &FrontendId) -> Vec<String> {
     let network = replica.machine.network();
     let name = |link| network.and_then(|n| n.link(link)).map_or_else(|| link.to_string(), |l| l.name.clone());
-    let down = replica.hub.links().filter(|down| down.frontend == *frontend);
+    let down = replica.manager.links().filter(|down| down.frontend == *frontend);
     down.map(|down| format!("{}: {}", name(down.link), down.reason)).collect()
 }
 
-pub(super) fn millis(span: Duration) -> u64 {
-    u64::try_from(span.as_millis()).unwrap_or(u64::MAX)
+pub(super) fn millis(duration: Duration) -> u64 {
+    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 
-/// Whether an operator who writes `wanted` means the pool of this name. Under `[auto]`, `lan` means `lan#0` and all other
-/// parts.
-pub(super) fn is_meant(name: &str, wanted: &str) -> bool {
+/// Whether `wanted` refers to the pool `name`. With `[auto]`, `lan` matches `lan#0` and all other shards.
+pub(super) fn matches_pool(name: &str, wanted: &str) -> bool {
     name.strip_prefix(wanted).is_some_and(|rest| rest.is_empty() || rest.starts_with('#'))
 }
 
-/// Whether any generation of a pool has that name. Retired ones count while something of them is left.
+/// Whether any pool generation matches the name, including retired ones that have not been deleted yet.
 pub(super) fn has_pool(machine: &Machine, wanted: &str) -> bool {
-    machine.pool_names().any(|name| is_meant(name, wanted))
+    machine.pool_names().any(|name| matches_pool(name, wanted))
 }
 
-/// A range. None if its pool is not the wanted one, or was forgotten meanwhile. An empty `wanted` means all pools.
+/// Returns `None` if the range's pool does not match `wanted` or has been deleted. An empty `wanted` matches all
+/// pools.
 pub(super) fn range(replica: &Replica, range: &RangeView, wanted: &str) -> Option<v1::RangeInfo> {
     let pool = replica.machine.pool(range.range.pool)?;
-    if !wanted.is_empty() && !is_meant(&pool.name, wanted) {
+    if !wanted.is_empty() && !matches_pool(&pool.name, wanted) {
         return None;
     }
-    let (first, last) = pool.geometry.slots_of(range.range.slice)?;
-    let octets = |slot| pool.geometry.prefix_at(slot).bits().to_be_bytes().to_vec();
+    let (first, last) = pool.geometry.slots_of(range.range.index)?;
+    let bytes = |slot| pool.geometry.prefix_at(slot).bits().to_be_bytes().to_vec();
     let (epoch, frontend) = match &range.owner {
         Some((epoch, frontend)) => (epoch.0, frontend.to_string()),
         None => (0, String::new()),
@@ -152,9 +152,9 @@ pub(super) fn range(replica: &Replica, range: &RangeView, wanted: &str) -> Optio
     };
     Some(v1::RangeInfo {
         pool: pool.name.clone(),
-        slice: range.range.slice,
-        first: octets(first),
-        last: octets(last),
+        slice: range.range.index,
+        first: bytes(first),
+        last: bytes(last),
         length_bits: u32::from(pool.geometry.length_bits()),
         frontend,
         epoch,
@@ -163,12 +163,12 @@ pub(super) fn range(replica: &Replica, range: &RangeView, wanted: &str) -> Optio
     })
 }
 
-/// Whether a member answers, as far as the node with these metrics knows. The leader hears every member. Other nodes
-/// know which members they called without an answer.
+/// Whether a member is reachable according to these metrics. The leader tracks all members; other nodes know only
+/// which of their RPCs failed.
 pub(super) fn is_reachable(metrics: &NodeMetrics, member: &MemberMetrics) -> bool {
     member.raft_id == metrics.raft_id
         || match metrics.role {
-            NodeRole::Leader => member.is_heard(),
+            NodeRole::Leader => member.is_reachable(),
             _ => !metrics.unreached.contains(&member.node.name),
         }
 }

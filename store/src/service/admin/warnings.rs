@@ -1,37 +1,36 @@
-//! Warnings: what is wrong with a cluster that still serves, with one sentence for each problem. They are shown with
-//! its status.
+//! The warnings shown with the cluster's status, one sentence per problem.
 //!
-//! Owns the conditions and the texts. Only the leader hears frontends, so another node can warn only about store nodes.
+//! Only the leader receives heartbeats, so other nodes can warn only about store nodes.
 
 use super::super::replica::Replica;
+use super::errors;
 use super::processes::{self, Processes};
 use super::view::{is_reachable, relationships};
-use super::words;
 use crate::raft::NodeMetrics;
 use leasehold_proto::session::InterfaceHealth;
+use leasehold_proto::types::{FrontendId, LinkId};
 use leasehold_proto::v1::{Warning, WarningCode};
-use leasehold_proto::words::{FrontendId, LinkId};
-use leasehold_store_core::hub::{NEARLY_FULL_PERCENT, PartnerStatus};
 use leasehold_store_core::machine::{PoolFill, SessionView};
+use leasehold_store_core::manager::{NEARLY_FULL_PERCENT, PartnerStatus};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The most full pools that are named one by one.
+/// Maximum number of full pools listed individually.
 const FULL_SHOWN: usize = 10;
 
-/// All warnings, the most important first. `older`: the store nodes that have yet to be upgraded.
+/// Returns all warnings, most important first. `older` lists the store nodes that are not upgraded yet.
 pub(in crate::service) fn all(
     replica: &Replica,
     metrics: &NodeMetrics,
     nodes: &Processes,
     older: &[String],
 ) -> Vec<Warning> {
-    let mut warnings = coded(WarningCode::NodesUnreachable, silent_nodes(metrics));
-    if replica.hub.is_leading() {
+    let mut warnings = coded(WarningCode::NodesUnreachable, unreachable_nodes(metrics));
+    if replica.manager.is_leading() {
         let is_draining = |name: &str| replica.machine.draining().any(|frontend| frontend.as_str() == name);
         let unserved = relationships(replica).into_iter().filter(|r| !r.primary_live && !r.secondary_live);
         let statuses = replica.partner_statuses();
         let may_serve = |name: &str| {
-            FrontendId::new(name).is_ok_and(|f| statuses.get(&f) == Some(&PartnerStatus::Unheard))
+            FrontendId::new(name).is_ok_and(|f| statuses.get(&f) == Some(&PartnerStatus::Unreachable))
         };
         let unserved = unserved.map(|r| {
             if may_serve(&r.primary) || may_serve(&r.secondary) {
@@ -49,8 +48,8 @@ pub(in crate::service) fn all(
         warnings.extend(coded(WarningCode::RelationshipDown, unserved));
         warnings.extend(coded(WarningCode::LinkDown, unserved_links(replica)));
         warnings.extend(full_pools(replica));
-        warnings.extend(coded(WarningCode::DnsUpdatesFailing, names_not_updated(replica)));
-        warnings.extend(coded(WarningCode::DuplicateFrontend, doubled(replica)));
+        warnings.extend(coded(WarningCode::DnsUpdatesFailing, dns_failures(replica)));
+        warnings.extend(coded(WarningCode::DuplicateFrontend, duplicate_frontends(replica)));
         warnings.extend(coded(WarningCode::RelaysUnrestricted, open_interfaces(replica)));
         if let Some(network) = replica.machine.network() {
             let links = network.links.iter().map(|link| link.name.as_str()).collect();
@@ -58,7 +57,7 @@ pub(in crate::service) fn all(
         }
         warnings.extend(coded(
             WarningCode::UpgradeIncomplete,
-            (!older.is_empty()).then(|| words::older_members(older)),
+            (!older.is_empty()).then(|| errors::older_members(older)),
         ));
     }
     warnings.extend(processes::warnings(replica, nodes));
@@ -69,9 +68,9 @@ fn coded(code: WarningCode, texts: impl IntoIterator<Item = String>) -> Vec<Warn
     texts.into_iter().map(|text| Warning::new(code, text)).collect()
 }
 
-fn names_not_updated(replica: &Replica) -> impl Iterator<Item = String> {
+fn dns_failures(replica: &Replica) -> impl Iterator<Item = String> {
     let waiting = replica
-        .zones_held_up()
+        .stalled_zones()
         .map(|(zone, problem)| format!("DNS updates for zone {zone} are stalled: {problem}"));
     let refused = replica.machine.name_counts().refused;
     waiting.chain((refused > 0).then(|| {
@@ -79,27 +78,27 @@ fn names_not_updated(replica: &Replica) -> impl Iterator<Item = String> {
     }))
 }
 
-/// Store nodes that do not answer. If one more fails, the quorum may be lost.
-fn silent_nodes(metrics: &NodeMetrics) -> Option<String> {
+/// Warns about unreachable voters, since another failure may cost quorum.
+fn unreachable_nodes(metrics: &NodeMetrics) -> Option<String> {
     let voters = metrics.members.iter().filter(|member| member.voter);
-    let silent = voters.clone().filter(|member| !is_reachable(metrics, member));
-    let names: Vec<&str> = silent.map(|member| member.node.name.as_str()).collect();
+    let down = voters.clone().filter(|member| !is_reachable(metrics, member));
+    let names: Vec<&str> = down.map(|member| member.node.name.as_str()).collect();
     let verb = if names.len() == 1 { "is" } else { "are" };
     (!names.is_empty()).then(|| {
         format!("{} of {} store nodes {verb} unreachable: {}", names.len(), voters.count(), names.join(", "))
     })
 }
 
-/// Links that a frontend does not serve though it lives. If its partner does not serve them either, their clients get
-/// no answer.
+/// Links that a live frontend is not serving. If its partner is not serving them either, their clients get no
+/// response.
 fn unserved_links(replica: &Replica) -> Vec<String> {
     let Some(network) = replica.machine.network() else { return Vec::new() };
     let statuses = replica.partner_statuses();
     let down: BTreeMap<(FrontendId, LinkId), String> =
-        replica.hub.links().map(|down| ((down.frontend, down.link), down.reason.to_string())).collect();
+        replica.manager.links().map(|down| ((down.frontend, down.link), down.reason.to_string())).collect();
     let mut warnings = Vec::new();
     for link in down.keys().map(|(_, link)| *link).collect::<BTreeSet<_>>() {
-        for relationship in replica.hub.relationships_on(link) {
+        for relationship in replica.manager.relationships_on(link) {
             let partners = || std::iter::once(&relationship.primary).chain(&relationship.secondary);
             let reasons = partners().filter_map(|f| Some((f, down.get(&(f.clone(), link))?)));
             let reasons: Vec<String> = reasons.map(|(f, reason)| format!("{f}: {reason}")).collect();
@@ -120,7 +119,7 @@ fn unserved_links(replica: &Replica) -> Vec<String> {
     warnings
 }
 
-/// Pools that have hardly anything left for new clients.
+/// Pools that are full or nearly full.
 fn full_pools(replica: &Replica) -> Vec<Warning> {
     let full = replica.full_pools.fills(&replica.machine).filter(|pool| pool.reaches(NEARLY_FULL_PERCENT));
     let mut full: Vec<Warning> = full
@@ -143,9 +142,9 @@ fn full_pools(replica: &Replica) -> Vec<Warning> {
 }
 
 /// Frontends that run as two processes at once.
-fn doubled(replica: &Replica) -> impl Iterator<Item = String> {
-    let heard = |session: &SessionView| replica.hub.heartbeat_of(session.epoch).is_some();
-    let sessions: Vec<SessionView> = replica.machine.sessions().filter(heard).collect();
+fn duplicate_frontends(replica: &Replica) -> impl Iterator<Item = String> {
+    let has_heartbeat = |session: &SessionView| replica.manager.heartbeat_of(session.epoch).is_some();
+    let sessions: Vec<SessionView> = replica.machine.sessions().filter(has_heartbeat).collect();
     let current: Vec<FrontendId> =
         sessions.iter().filter(|s| s.current).map(|s| s.frontend.clone()).collect();
     let older =
@@ -159,15 +158,16 @@ fn doubled(replica: &Replica) -> impl Iterator<Item = String> {
     })
 }
 
-/// The interfaces of the frontends that were heard lately.
+/// The interfaces of frontends with a recent heartbeat.
 fn interfaces(replica: &Replica) -> impl Iterator<Item = (FrontendId, &InterfaceHealth)> {
     let current = replica.machine.sessions().filter(|session| session.current);
-    let heard =
-        current.filter_map(|session| Some((session.frontend, replica.hub.heartbeat_of(session.epoch)?)));
-    heard.flat_map(|(frontend, heartbeat)| heartbeat.interfaces.iter().map(move |i| (frontend.clone(), i)))
+    let heartbeats =
+        current.filter_map(|session| Some((session.frontend, replica.manager.heartbeat_of(session.epoch)?)));
+    heartbeats
+        .flat_map(|(frontend, heartbeat)| heartbeat.interfaces.iter().map(move |i| (frontend.clone(), i)))
 }
 
-/// Interfaces on which clients can act as a relay.
+/// Interfaces on which clients can impersonate a relay.
 fn open_interfaces(replica: &Replica) -> Vec<String> {
     let open = interfaces(replica).filter(|(_, interface)| interface.open_to_clients);
     let mut open: Vec<String> = open
@@ -184,11 +184,11 @@ fn open_interfaces(replica: &Replica) -> Vec<String> {
     open
 }
 
-/// Interfaces of links that the configuration does not have.
+/// Interfaces whose link is not in the configuration.
 pub(super) fn unknown_links(replica: &Replica, links: &BTreeSet<&str>) -> Vec<String> {
     let is_unknown =
         |interface: &InterfaceHealth| !interface.link.is_empty() && !links.contains(interface.link.as_str());
-    // An interface whose link is mistyped is reported once more, with the link that was probably meant.
+    // Frontends report an interface with a mistyped link a second time, with the link that was probably intended.
     let mut seen = BTreeSet::new();
     let unknown = interfaces(replica)
         .filter(|(frontend, interface)| seen.insert((frontend.clone(), interface.name.as_str())))
@@ -207,30 +207,31 @@ pub(super) fn unknown_links(replica: &Replica, links: &BTreeSet<&str>) -> Vec<St
 }
 
 /// Warns about relationships in which no other frontend serves while this one is drained.
-pub(super) fn of_draining(replica: &Replica, frontend: &FrontendId) -> Vec<String> {
+pub(super) fn for_drain(replica: &Replica, frontend: &FrontendId) -> Vec<String> {
     let statuses = replica.partner_statuses();
     let serves = |other: &FrontendId| statuses.get(other) == Some(&PartnerStatus::Serving);
     let relationships = replica.machine.network().into_iter().flat_map(|n| n.relationships.iter());
-    let left =
+    let unserved =
         relationships.filter(|r| r.has_partner(frontend) && !r.partner_of(frontend).is_some_and(serves));
-    left.map(|r| {
-        format!(
-            "no other frontend serves relationship {}: new clients will get no lease until a partner is \
+    unserved
+        .map(|r| {
+            format!(
+                "no other frontend serves relationship {}: new clients will get no lease until a partner is \
              up or you run `leasehold admin frontend undrain {frontend}`",
-            r.name
-        )
-    })
-    .collect()
+                r.name
+            )
+        })
+        .collect()
 }
 
-/// Warns that a frontend was told to serve again, although the configuration does not name it.
-pub(super) fn of_stranger(replica: &Replica, frontend: &FrontendId) -> Vec<String> {
-    let is_stranger = replica.machine.network().is_some() && !replica.machine.names(frontend);
-    let words = || {
+/// Warns if an undrained frontend is not in the configuration.
+pub(super) fn for_undrain(replica: &Replica, frontend: &FrontendId) -> Vec<String> {
+    let is_unlisted = replica.machine.network().is_some() && !replica.machine.is_configured(frontend);
+    let message = || {
         format!(
             "{frontend} is not in the network configuration and serves no clients: add it to a \
              [[relationship]] or to [auto]"
         )
     };
-    is_stranger.then(words).into_iter().collect()
+    is_unlisted.then(message).into_iter().collect()
 }

@@ -1,5 +1,4 @@
-//! The UPDATE messages by which a name is added and removed, and what their answers mean. Source: RFC 4703, RFC 4701,
-//! RFC 2136 §2.4 and §2.5.
+//! The UPDATE exchanges that add and remove a name (RFC 4703, RFC 4701, RFC 2136 §2.4 and §2.5).
 
 use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::rdata::{AAAA, NULL, PTR};
@@ -10,9 +9,9 @@ use leasehold_store_core::machine::NameJob;
 use sha2::{Digest, Sha256};
 
 const DHCID: RecordType = RecordType::Unknown(49);
-/// A DHCID begins with these: the identifier is a DUID, and the digest is SHA-256.
+/// DHCID prefix: the identifier is a DUID and the digest is SHA-256.
 const DHCID_HEAD: [u8; 3] = [0, 2, 1];
-/// How often a name may vanish between two updates before it is given up.
+/// Maximum number of attempts if the name keeps disappearing between the two updates.
 const ROUNDS_MAX: usize = 3;
 
 /// One UPDATE message.
@@ -22,7 +21,7 @@ pub(super) struct Update {
     pub(super) changes: Vec<Record>,
 }
 
-/// What became of a job.
+/// The outcome of a job.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Verdict {
     Done,
@@ -32,27 +31,27 @@ pub(super) enum Verdict {
 
 /// Sends updates to the servers of one zone.
 pub(super) trait Server {
-    /// Why there is no answer that counts.
+    /// Why there is no valid response.
     type Problem;
 
     async fn send(&mut self, update: Update) -> Result<ResponseCode, Self::Problem>;
 }
 
-/// The data of the record that says whose a name is (DN-06).
+/// The data of the DHCID record, which identifies a name's owner (DN-06).
 pub(super) fn dhcid(duid: &[u8], fqdn: &str) -> Vec<u8> {
     let digest =
         Sha256::new().chain_update(duid).chain_update(encode_name(fqdn).unwrap_or_default()).finalize();
     [&DHCID_HEAD[..], &digest[..]].concat()
 }
 
-/// A record without data. Its class says what is meant.
+/// A record without data, whose meaning depends on its class.
 fn bare(name: &Name, class: DNSClass, kind: RecordType) -> Record {
     let mut record = Record::update0(name.clone(), 0, kind);
     record.dns_class = class;
     record
 }
 
-/// As a prerequisite with the class IN: the name has exactly this. As a change with the class NONE: it is deleted.
+/// With class IN, a prerequisite that the name has exactly this record. With class NONE, a change that deletes it.
 fn exact(name: &Name, class: DNSClass, data: RData) -> Record {
     let mut record = Record::from_rdata(name.clone(), 0, data);
     record.dns_class = class;
@@ -63,7 +62,7 @@ fn refused(code: ResponseCode) -> Verdict {
     Verdict::Refused(format!("the server returned {code}"))
 }
 
-pub(super) async fn carry_out<S: Server>(job: &NameJob, server: &mut S) -> Result<Verdict, S::Problem> {
+pub(super) async fn execute<S: Server>(job: &NameJob, server: &mut S) -> Result<Verdict, S::Problem> {
     let (fqdn, removing) = job.subject();
     let [Ok(name), Ok(reverse)] =
         [fqdn, &reverse_name(job.address, 32)].map(|name| Name::from_ascii(format!("{name}.")))
@@ -93,7 +92,7 @@ pub(super) async fn carry_out<S: Server>(job: &NameJob, server: &mut S) -> Resul
     }
 }
 
-/// DN-08: takes a name that is not in use, or one that has the client's DHCID.
+/// DN-08: claims a name that is unused or has the client's DHCID.
 async fn add_addresses<S: Server>(
     job: &NameJob,
     name: &Name,

@@ -1,5 +1,5 @@
-//! The octets of an export: magic, format number, then length-delimited Protobuf messages (a header, the rows in key
-//! order), then a CRC-32 of everything before it.
+//! The export file format: magic, format number, length-delimited Protobuf messages (a header, then the rows in key
+//! order), and a CRC-32 of everything before it.
 
 use super::Export;
 use leasehold_proto::v1;
@@ -9,41 +9,41 @@ pub(super) const MAGIC: &[u8; 8] = b"LHSTORE\n";
 /// The version of the file's format.
 const FORMAT: u32 = 1;
 
-/// Makes the octets, a piece at a time.
+/// Encodes an export incrementally.
 pub(in crate::service) struct Encoder {
-    octets: Vec<u8>,
-    /// Of the pieces that were taken.
+    bytes: Vec<u8>,
+    /// Checksum of the chunks returned so far.
     sum: crc32fast::Hasher,
 }
 
 impl Encoder {
     pub(in crate::service) fn new(header: &v1::ExportHeader) -> Self {
-        let octets = [&MAGIC[..], &FORMAT.to_be_bytes(), &header.encode_length_delimited_to_vec()].concat();
-        Self { octets, sum: crc32fast::Hasher::new() }
+        let bytes = [&MAGIC[..], &FORMAT.to_be_bytes(), &header.encode_length_delimited_to_vec()].concat();
+        Self { bytes, sum: crc32fast::Hasher::new() }
     }
 
     /// Adds the next row.
     pub(in crate::service) fn push(&mut self, key: Vec<u8>, value: Vec<u8>) {
-        self.octets.extend(v1::OldRow { key, value }.encode_length_delimited_to_vec());
+        self.bytes.extend(v1::OldRow { key, value }.encode_length_delimited_to_vec());
     }
 
-    /// The next piece, if it has at least this length.
+    /// Returns the buffered bytes if there are at least `len_min`.
     pub(in crate::service) fn take(&mut self, len_min: usize) -> Option<Vec<u8>> {
-        (self.octets.len() >= len_min).then(|| {
-            self.sum.update(&self.octets);
-            std::mem::take(&mut self.octets)
+        (self.bytes.len() >= len_min).then(|| {
+            self.sum.update(&self.bytes);
+            std::mem::take(&mut self.bytes)
         })
     }
 
-    /// The last piece.
+    /// Returns the last chunk, including the checksum.
     pub(in crate::service) fn finish(mut self) -> Vec<u8> {
-        self.sum.update(&self.octets);
-        self.octets.extend(self.sum.finalize().to_be_bytes());
-        self.octets
+        self.sum.update(&self.bytes);
+        self.bytes.extend(self.sum.finalize().to_be_bytes());
+        self.bytes
     }
 }
 
-/// The header for a state whose first row, that of the cluster, has this value. None if the cluster is not founded.
+/// Builds the header from a state's first row, the cluster row. Returns `None` if the cluster is not bootstrapped.
 pub(in crate::service) fn header_of(first_row: &[u8]) -> Option<v1::ExportHeader> {
     let row = v1::ClusterRow::decode(first_row).ok().filter(|row| !row.cluster.is_empty())?;
     Some(v1::ExportHeader {

@@ -1,9 +1,8 @@
-//! A cluster's state in one file. It is written from a stopped node's data folder, or as a backup by a node that runs.
-//! It is read when a cluster is founded from it.
+//! Exports: a cluster's state in one file, written from a stopped node's data directory or as an online backup, and
+//! read by a restore.
 //!
-//! Owns bringing the rows up to the end of the log. Entries at the log's end may never have been
-//! committed. They do no harm here: a cluster that is founded from the file waits until all old promises are over. Does
-//! not know what is done with the rows.
+//! An offline export applies the whole log, whose last entries may be uncommitted. That is harmless, because a
+//! restored cluster waits until all old promises have expired.
 
 mod draft;
 mod format;
@@ -14,8 +13,8 @@ pub(super) use format::{Encoder, header_of};
 use crate::raft::offline;
 use crate::rocks::{DiskError, DiskLimits};
 use format::{MAGIC, parse};
+use leasehold_proto::types::LogIndex;
 use leasehold_proto::v1;
-use leasehold_proto::words::LogIndex;
 use leasehold_store_core::machine::{CommandBatch, CommandError, Machine};
 use leasehold_store_core::row::RowError;
 use std::fs::File;
@@ -28,39 +27,27 @@ pub enum ExportError {
     /// The node's databases cannot be read.
     #[error(transparent)]
     Disk(#[from] DiskError),
-    /// The folder has no data of a store node.
+    /// The directory contains no store data.
     #[error("{}: no store data found; check `data` in the node file", .0.display())]
-    Nothing(PathBuf),
-    /// The cluster was never founded.
+    NoData(PathBuf),
     #[error("{}: this node never joined a cluster, so there is nothing to export", .0.display())]
-    NotFounded(PathBuf),
-    /// This program cannot read a row or an entry.
+    NotBootstrapped(PathBuf),
+    /// A row or log entry cannot be decoded.
     #[error("cannot decode the node's data: {0}")]
     Content(String),
     /// The file cannot be written or read.
     #[error("{}: {source}", path.display())]
-    File {
-        /// The file.
-        path: PathBuf,
-        /// What the system says.
-        source: std::io::Error,
-    },
+    File { path: PathBuf, source: std::io::Error },
     /// It is not an export, or it is damaged.
     #[error("{}: {detail}", path.display())]
-    Damaged {
-        /// The file.
-        path: PathBuf,
-        /// What is wrong.
-        detail: String,
-    },
-    /// The file already has an export with a later state, which would be lost.
+    Damaged { path: PathBuf, detail: String },
+    /// The target file is a newer export, which would be lost.
     #[error(
         "{} is newer (log index {there}) than this node's state (log index {here}): keep that file, or \
          choose another name",
         path.display()
     )]
     Older {
-        /// The existing file.
         path: PathBuf,
         /// The log index of the existing export.
         there: u64,
@@ -81,8 +68,8 @@ impl From<CommandError> for ExportError {
     }
 }
 
-/// The contents of an export. One of its rows holds the secret from which clients' reconfigure keys are derived. So
-/// only the file's owner may read it, and rows are in no `Debug` output (SEC-07).
+/// The contents of an export. One row holds the secret from which clients' Reconfigure keys are derived, so the file
+/// is readable only by its owner and `Debug` omits the rows (SEC-07).
 #[derive(Clone, PartialEq)]
 pub struct Export {
     /// The cluster, and the log index of the state.
@@ -102,30 +89,25 @@ impl std::fmt::Debug for Export {
 pub struct ExportReport {
     /// The cluster's name.
     pub cluster: String,
-    /// Its incarnation.
     pub incarnation: u32,
     /// The log index of the state. If you export several nodes, use the export with the highest.
     pub applied_index: u64,
-    /// The version of the network.
     pub network_version: u64,
-    /// Lease records.
+    /// Number of lease records.
     pub leases: u64,
-    /// Why the log was not read to its end, if it was not.
-    pub left_out: Option<String>,
+    /// The error that prevented reading the rest of the log.
+    pub log_error: Option<String>,
 }
 
-/// Writes the state of a stopped node into a file. If this fails, no partial file is left under that name.
-///
-/// # Errors
-/// [`ExportError`].
+/// Exports a stopped node's state. A failure leaves no partial file at `to`.
 pub fn export(data_dir: &Path, limits: &DiskLimits, to: &Path) -> Result<ExportReport, ExportError> {
-    let found = offline::read(data_dir, limits)?.ok_or_else(|| ExportError::Nothing(data_dir.to_owned()))?;
-    let mut machine = Machine::from_rows(&mut found.rows.into_iter())?;
-    for (index, payload) in &found.entries {
+    let node = offline::read(data_dir, limits)?.ok_or_else(|| ExportError::NoData(data_dir.to_owned()))?;
+    let mut machine = Machine::from_rows(&mut node.rows.into_iter())?;
+    for (index, payload) in &node.entries {
         machine.apply(LogIndex(*index), &CommandBatch::decode(payload)?);
     }
     let Some((cluster, incarnation)) = machine.cluster().map(|(name, n)| (name.to_owned(), n)) else {
-        return Err(ExportError::NotFounded(data_dir.to_owned()));
+        return Err(ExportError::NotBootstrapped(data_dir.to_owned()));
     };
     let header = v1::ExportHeader {
         cluster,
@@ -136,7 +118,7 @@ pub fn export(data_dir: &Path, limits: &DiskLimits, to: &Path) -> Result<ExportR
     };
     refuse_older(&header, to)?;
     write(&Export { header: header.clone(), rows: machine.rows().collect() }, to)?;
-    Ok(ExportReport { left_out: found.left_out, ..ExportReport::of(header, &machine) })
+    Ok(ExportReport { log_error: node.log_error, ..ExportReport::of(header, &machine) })
 }
 
 impl ExportReport {
@@ -147,21 +129,22 @@ impl ExportReport {
             applied_index: header.applied_index,
             network_version: machine.network().map_or(0, |network| network.version),
             leases: machine.leases_from(std::ops::Bound::Unbounded).count() as u64,
-            left_out: None,
+            log_error: None,
         }
     }
 }
 
-/// Refuses to replace a later state of the same cluster.
+/// Refuses to overwrite a newer export of the same cluster.
 fn refuse_older(header: &v1::ExportHeader, to: &Path) -> Result<(), ExportError> {
     match read(to) {
-        Ok(Export { header: there, .. })
-            if there.cluster == header.cluster
-                && (there.incarnation, there.applied_index) > (header.incarnation, header.applied_index) =>
+        Ok(Export { header: existing, .. })
+            if existing.cluster == header.cluster
+                && (existing.incarnation, existing.applied_index)
+                    > (header.incarnation, header.applied_index) =>
         {
             Err(ExportError::Older {
                 path: to.to_owned(),
-                there: there.applied_index,
+                there: existing.applied_index,
                 here: header.applied_index,
             })
         }
@@ -172,34 +155,28 @@ fn refuse_older(header: &v1::ExportHeader, to: &Path) -> Result<(), ExportError>
 pub(super) fn write(export: &Export, to: &Path) -> Result<(), ExportError> {
     let mut encoder = Encoder::new(&export.header);
     export.rows.iter().for_each(|(key, value)| encoder.push(key.clone(), value.clone()));
-    let mut draft = Draft::begin(to)?;
+    let mut draft = Draft::create(to)?;
     draft.append(&encoder.finish())?;
-    draft.keep()
+    draft.persist()
 }
 
-/// Checks a file as a restore would: its checksum, and that its rows make a state.
-///
-/// # Errors
-/// [`ExportError`].
+/// Verifies a file's checksum and loads its rows, as a restore would.
 pub fn check(file: &Path) -> Result<ExportReport, ExportError> {
-    checked(file).map(|(_, report)| report)
+    verify(file).map(|(_, report)| report)
 }
 
-fn checked(file: &Path) -> Result<(v1::ExportHeader, ExportReport), ExportError> {
+fn verify(file: &Path) -> Result<(v1::ExportHeader, ExportReport), ExportError> {
     let Export { header, rows } = read(file)?;
     let machine = Machine::from_rows(&mut rows.into_iter())?;
     Ok((header.clone(), ExportReport::of(header, &machine)))
 }
 
-/// Reads an export.
-///
-/// # Errors
-/// [`ExportError`]: the file does not exist, was written by a newer program, or is damaged.
+/// Reads an export. Fails if the file is missing, damaged or from a newer release.
 pub fn read(from: &Path) -> Result<Export, ExportError> {
     let fail = |source| ExportError::File { path: from.to_owned(), source };
     let mut bytes = Vec::new();
     let mut file = File::open(from).map_err(fail)?;
-    // Reads only the magic first, because a file that is no export may be of any length.
+    // Check the magic first, because an unrelated file may be arbitrarily large.
     (&mut file).take(MAGIC.len() as u64).read_to_end(&mut bytes).map_err(fail)?;
     if bytes == MAGIC {
         file.read_to_end(&mut bytes).map_err(fail)?;
@@ -225,9 +202,9 @@ mod tests {
     }
 
     #[test]
-    fn fo_907_sec_07_an_export_is_read_as_it_was_written_by_its_owner_alone_and_damage_is_noticed() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("export");
+    fn fo_907_sec_07_export_round_trips_is_private_and_detects_damage() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("export");
         let draft = path.with_extension("part");
         std::fs::write(&draft, "half").unwrap();
         std::fs::set_permissions(&draft, Permissions::from_mode(0o644)).unwrap();
@@ -240,19 +217,19 @@ mod tests {
         for at in 0..bytes.len() {
             let mut damaged = bytes.clone();
             damaged[at] ^= 1;
-            assert!(parse(&damaged).is_err(), "octet {at}");
-            assert!(parse(&bytes[..at]).is_err(), "cut at {at}");
+            assert!(parse(&damaged).is_err(), "byte {at}");
+            assert!(parse(&bytes[..at]).is_err(), "truncated at {at}");
         }
     }
 
     #[test]
-    fn what_is_no_export_is_named() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("other");
+    fn invalid_file_and_missing_data_are_reported() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("other");
         std::fs::write(&path, "something else").unwrap();
         assert!(read(&path).unwrap_err().to_string().contains("not a backup or export"));
         let limits = DiskLimits::default();
-        let error = export(&folder.path().join("nowhere"), &limits, &path).unwrap_err();
-        assert!(matches!(error, ExportError::Nothing(_)), "{error}");
+        let error = export(&dir.path().join("nowhere"), &limits, &path).unwrap_err();
+        assert!(matches!(error, ExportError::NoData(_)), "{error}");
     }
 }

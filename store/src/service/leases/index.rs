@@ -1,13 +1,13 @@
-//! A node's copy of the held leases, by all that a query can ask for (LQ-11).
+//! A node's index of held leases by every query key (LQ-11).
 //!
-//! It is built for the first query, and follows the recent changes. So a node that nobody asks pays nothing, and a large
-//! query does not hold the lock of the machine.
+//! It is built on the first query and then follows the recent changes. A node that is never queried pays nothing, and
+//! a large query does not hold the machine's lock.
 
-use super::recent::Moment;
+use super::recent::EntryStamp;
 use super::selection::{Key, Selection, keys_of};
 use crate::service::replica::{Replica, lock};
 use leasehold_proto::lease::Lease;
-use leasehold_proto::words::Prefix;
+use leasehold_proto::types::Prefix;
 use leasehold_store_core::machine::HeldChange;
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher, RandomState};
@@ -15,8 +15,8 @@ use std::sync::{Arc, Mutex};
 
 #[derive(Default)]
 pub(super) struct Index {
-    /// `None`: it is not built.
-    at: Option<Moment>,
+    /// `None` until the index is built.
+    at: Option<EntryStamp>,
     leases: BTreeMap<Prefix, Arc<Lease>>,
     by_key: BTreeSet<(u64, Prefix)>,
     hasher: RandomState,
@@ -27,8 +27,8 @@ impl Index {
         self.at.is_some()
     }
 
-    /// Takes all that the node has applied, and returns that moment.
-    pub(super) fn catch_up(&mut self, replica: &Mutex<Replica>) -> Moment {
+    /// Brings the index up to the last applied entry and returns that entry's stamp.
+    pub(super) fn catch_up(&mut self, replica: &Mutex<Replica>) -> EntryStamp {
         let replica = lock(replica);
         let latest = replica.recent.latest();
         let missed = self.at.and_then(|at| {
@@ -36,7 +36,7 @@ impl Index {
         });
         if let Some(entries) = missed {
             drop(replica);
-            entries.iter().flat_map(|entry| &entry.changes).for_each(|change| self.take(change));
+            entries.iter().flat_map(|entry| &entry.changes).for_each(|change| self.apply(change));
         } else {
             let all = replica.machine.all_held();
             drop(replica);
@@ -50,7 +50,7 @@ impl Index {
         keys_of(lease).map(|key| (self.hasher.hash_one(key), lease.prefix)).collect()
     }
 
-    fn take(&mut self, HeldChange { old, new }: &HeldChange) {
+    fn apply(&mut self, HeldChange { old, new }: &HeldChange) {
         if let Some(old) = old.as_ref().and_then(|old| self.leases.remove(&old.prefix)) {
             for entry in self.entries_of(&old) {
                 self.by_key.remove(&entry);
@@ -62,15 +62,16 @@ impl Index {
         }
     }
 
-    /// The selected leases, in no order. For an address these are all leases of its client on its link.
+    /// Returns the selected leases, unordered. A query by address returns all of that client's leases on the link.
     pub(super) fn find(&self, selection: &Selection) -> Vec<Arc<Lease>> {
         if let Some(address) = selection.address {
-            let holder = self.leases.range(..=address).next_back().filter(|(_, lease)| selection.has(lease));
-            return holder
-                .map(|(_, lease)| self.find(&selection.of_client(&lease.binding)))
+            let covering =
+                self.leases.range(..=address).next_back().filter(|(_, lease)| selection.matches(lease));
+            return covering
+                .map(|(_, lease)| self.find(&selection.for_client(&lease.binding)))
                 .unwrap_or_default();
         }
-        let selected = |lease: &&Arc<Lease>| selection.has(lease);
+        let selected = |lease: &&Arc<Lease>| selection.matches(lease);
         match selection.key() {
             Some(key) => self.with_key(key).filter(selected).cloned().collect(),
             None => self.leases.values().filter(selected).cloned().collect(),

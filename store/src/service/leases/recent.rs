@@ -1,4 +1,4 @@
-//! The latest changes of held leases, from which watches go on. Every node keeps the same, in memory.
+//! An in-memory buffer of recent lease changes, from which watches resume. It is the same on every node.
 
 use leasehold_proto::time::ClusterTime;
 use leasehold_store_core::machine::HeldChange;
@@ -6,51 +6,51 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use tokio::sync::watch;
 
-/// How many changes are kept. At 500 a second, a watch may be away for four minutes.
+/// Buffer capacity. At 500 changes a second, a watch can be disconnected for four minutes.
 const CHANGES_MAX: usize = 1 << 17;
 
-/// An entry of the log, and when it was written.
+/// The position and timestamps of a log entry.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(in crate::service) struct Moment {
+pub(in crate::service) struct EntryStamp {
     pub(in crate::service) incarnation: u32,
     pub(in crate::service) index: u64,
     pub(in crate::service) time: ClusterTime,
-    /// 0 if it is not known.
+    /// 0 if unknown.
     pub(in crate::service) unix_ms: u64,
 }
 
 /// The changes of one entry.
 #[derive(Debug)]
 pub(super) struct Entry {
-    pub(super) at: Moment,
+    pub(super) at: EntryStamp,
     pub(super) changes: Vec<HeldChange>,
 }
 
 #[derive(Debug, Default)]
-pub(in crate::service) struct Recent {
-    /// Only those that have changes.
+pub(in crate::service) struct RecentChanges {
+    /// Only entries that changed leases.
     entries: VecDeque<Arc<Entry>>,
     changes_len: usize,
-    /// All changes after this one are kept.
-    forgotten: Moment,
-    latest: Moment,
-    /// Is told of each entry.
-    news: watch::Sender<()>,
+    /// All changes after this entry are retained.
+    horizon: EntryStamp,
+    latest: EntryStamp,
+    /// Notified for each applied entry.
+    updates: watch::Sender<()>,
 }
 
-impl Recent {
-    /// Begins anew, since the state was loaded or founded.
-    pub(in crate::service) fn begin_at(&mut self, at: Moment) {
+impl RecentChanges {
+    /// Clears the buffer after the state was loaded or bootstrapped.
+    pub(in crate::service) fn reset(&mut self, at: EntryStamp) {
         self.entries.clear();
-        (self.changes_len, self.forgotten, self.latest) = (0, at, at);
+        (self.changes_len, self.horizon, self.latest) = (0, at, at);
     }
 
-    pub(in crate::service) fn applied(&mut self, at: Moment, changes: Vec<HeldChange>) {
+    pub(in crate::service) fn applied(&mut self, at: EntryStamp, changes: Vec<HeldChange>) {
         if at.incarnation != self.latest.incarnation {
-            return self.begin_at(at);
+            return self.reset(at);
         }
-        if self.forgotten.unix_ms == 0 {
-            self.forgotten.unix_ms = at.unix_ms;
+        if self.horizon.unix_ms == 0 {
+            self.horizon.unix_ms = at.unix_ms;
         }
         self.latest = at;
         if !changes.is_empty() {
@@ -61,35 +61,36 @@ impl Recent {
             && let Some(oldest) = self.entries.pop_front()
         {
             self.changes_len -= oldest.changes.len();
-            self.forgotten = oldest.at;
+            self.horizon = oldest.at;
         }
-        self.news.send_replace(());
+        self.updates.send_replace(());
     }
 
-    pub(super) fn latest(&self) -> Moment {
+    pub(super) fn latest(&self) -> EntryStamp {
         self.latest
     }
 
-    pub(in crate::service) fn news(&self) -> watch::Receiver<()> {
-        self.news.subscribe()
+    pub(in crate::service) fn updates(&self) -> watch::Receiver<()> {
+        self.updates.subscribe()
     }
 
-    /// The entries after a revision. `None` if some are forgotten.
+    /// The entries after a revision, or `None` if some have been discarded.
     pub(super) fn after(&self, incarnation: u32, index: u64) -> Option<impl Iterator<Item = &Arc<Entry>>> {
-        let is_kept = incarnation == self.latest.incarnation && index >= self.forgotten.index;
-        is_kept.then(|| self.entries.range(self.entries.partition_point(|entry| entry.at.index <= index)..))
+        let is_retained = incarnation == self.latest.incarnation && index >= self.horizon.index;
+        is_retained
+            .then(|| self.entries.range(self.entries.partition_point(|entry| entry.at.index <= index)..))
     }
 
-    /// The index after which the changes from a time of day on stand. `None` if some are forgotten.
+    /// The index just before the first change at or after `unix_ms`, or `None` if some have been discarded.
     pub(super) fn index_before(&self, unix_ms: u64) -> Option<u64> {
         let first = self.entries.iter().find(|entry| entry.at.unix_ms >= unix_ms);
         (1..unix_ms)
-            .contains(&self.forgotten.unix_ms)
+            .contains(&self.horizon.unix_ms)
             .then(|| first.map_or(self.latest.index, |entry| entry.at.index - 1))
     }
 
-    /// When the second of the last change is over, unless a later entry shows that already. An active leasequery
-    /// sends whole seconds, so the leader writes such an entry.
+    /// The end of the second in which the last change happened, unless an entry has passed it already. Active
+    /// Leasequery sends whole seconds, so the leader writes an entry at that time.
     pub(in crate::service) fn open_second_ends_ms(&self) -> Option<u64> {
         let ends = (self.entries.back()?.at.unix_ms / 1000 + 1) * 1000;
         (ends - 1000..ends).contains(&self.latest.unix_ms).then_some(ends).filter(|ends| *ends > 1000)

@@ -1,30 +1,32 @@
-//! Which leases a query or a watch is about, and the form in which they are sent.
+//! Selects the leases for a query or watch, and converts them to their wire form.
 
-use super::recent::Moment;
+use super::recent::EntryStamp;
 use crate::history::relay_path::{self, RELAY_ID, REMOTE_ID};
 use leasehold_proto::convert;
 use leasehold_proto::lease::Lease;
 use leasehold_proto::network::Network;
 use leasehold_proto::time::{ClusterTime, Lifetime};
+use leasehold_proto::types::{BindingKey, IaKind, LinkId, Prefix};
 use leasehold_proto::v1::{self, lease_selection::By};
-use leasehold_proto::words::{BindingKey, IaKind, LinkId, Prefix};
 use leasehold_store_core::machine::Machine;
 use tonic::Status;
 
-/// Something by which leases are found.
+/// An index key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) enum Key<'k> {
     Link(LinkId),
     Duid(&'k [u8]),
-    /// The code and the value of a relay's option.
-    OfRelay(u16, &'k [u8]),
+    /// The code and value of a relay option.
+    RelayOption(u16, &'k [u8]),
 }
 
 pub(super) fn keys_of(lease: &Lease) -> impl Iterator<Item = Key<'_>> {
     let relay = lease.extra.as_ref().and_then(|extra| extra.relay());
-    let of_relays =
-        relay.into_iter().flat_map(relay_path::identifiers).map(|(code, value)| Key::OfRelay(code, value));
-    [Key::Link(lease.binding.link), Key::Duid(lease.binding.duid.as_bytes())].into_iter().chain(of_relays)
+    let relay_keys = relay
+        .into_iter()
+        .flat_map(relay_path::identifiers)
+        .map(|(code, value)| Key::RelayOption(code, value));
+    [Key::Link(lease.binding.link), Key::Duid(lease.binding.duid.as_bytes())].into_iter().chain(relay_keys)
 }
 
 #[derive(Debug, Clone)]
@@ -36,11 +38,11 @@ pub(super) struct Selection {
 }
 
 impl Selection {
-    /// Errors: an address cannot be read, or the network has no link for it.
+    /// Fails if an address is invalid or not on any configured link.
     pub(super) fn read(wire: Option<v1::LeaseSelection>, machine: &Machine) -> Result<Self, Status> {
         let v1::LeaseSelection { by, link_address, only_prefixes } = wire.unwrap_or_default();
-        let read = |octets: &[u8], field| {
-            convert::address(octets, field)
+        let read = |bytes: &[u8], field| {
+            convert::address(bytes, field)
                 .map(Prefix::address)
                 .map_err(|error| Status::invalid_argument(error.to_string()))
         };
@@ -51,7 +53,7 @@ impl Selection {
         };
         let link =
             (!link_address.is_empty()).then(|| link_at(read(&link_address, "link_address")?)).transpose()?;
-        let address = if let Some(By::Address(octets)) = &by { Some(read(octets, "address")?) } else { None };
+        let address = if let Some(By::Address(bytes)) = &by { Some(read(bytes, "address")?) } else { None };
         let is_known = |address: &Prefix| {
             machine.network().is_some_and(|network| network.pools_at(*address).next().is_some())
                 || machine.reservations_at(*address).next().is_some()
@@ -63,8 +65,8 @@ impl Selection {
         Ok(Self { address, by, link, only_prefixes })
     }
 
-    /// All leases of a client on its link.
-    pub(super) fn of_client(&self, binding: &BindingKey) -> Self {
+    /// Selects all leases of a client on its link.
+    pub(super) fn for_client(&self, binding: &BindingKey) -> Self {
         Self {
             address: None,
             by: Some(By::Duid(binding.duid.as_bytes().to_vec())),
@@ -73,17 +75,17 @@ impl Selection {
         }
     }
 
-    /// The narrowest key that all selected leases have.
+    /// The most selective key that all selected leases share.
     pub(super) fn key(&self) -> Option<Key<'_>> {
         match &self.by {
             Some(By::Duid(duid)) => Some(Key::Duid(duid)),
-            Some(By::RelayId(id)) => Some(Key::OfRelay(RELAY_ID, id)),
-            Some(By::RemoteId(id)) => Some(Key::OfRelay(REMOTE_ID, id)),
+            Some(By::RelayId(id)) => Some(Key::RelayOption(RELAY_ID, id)),
+            Some(By::RemoteId(id)) => Some(Key::RelayOption(REMOTE_ID, id)),
             Some(By::Address(_)) | None => self.link.map(Key::Link),
         }
     }
 
-    pub(super) fn has(&self, lease: &Lease) -> bool {
+    pub(super) fn matches(&self, lease: &Lease) -> bool {
         (!self.only_prefixes || lease.binding.kind == IaKind::Pd)
             && self.link.is_none_or(|link| link == lease.binding.link)
             && self.address.is_none_or(|address| lease.prefix.contains(address))
@@ -91,25 +93,32 @@ impl Selection {
     }
 }
 
-pub(super) fn piece(at: Moment, leases: Vec<v1::HeldLease>, is_latest: bool) -> v1::LeasePiece {
+pub(super) fn chunk(at: EntryStamp, leases: Vec<v1::HeldLease>, is_latest: bool) -> v1::LeasePiece {
     let revision = Some(v1::Revision { incarnation: at.incarnation, index: at.index });
     v1::LeasePiece { revision, unix_ms: at.unix_ms, leases, is_latest }
 }
 
-/// A lease as it is at `now`, or as it was when it `ended`.
-pub(super) fn sent(lease: &Lease, ended: bool, network: Option<&Network>, now: ClusterTime) -> v1::HeldLease {
+/// Converts a lease with its remaining lifetimes at `now`, which are zero if it has `ended`.
+pub(super) fn to_wire(
+    lease: &Lease,
+    ended: bool,
+    network: Option<&Network>,
+    now: ClusterTime,
+) -> v1::HeldLease {
     let valid = match lease.valid_until {
         _ if ended => Lifetime::ZERO,
         ClusterTime::NEVER => Lifetime::INFINITE,
-        until => Lifetime::from_span_floor(until.saturating_since(now)).min(lease.valid),
+        until => Lifetime::from_duration_floor(until.saturating_since(now)).min(lease.valid),
     };
-    let silent_secs = Lifetime::from_span_floor(now.saturating_since(lease.client_last_contact)).to_wire();
+    let silent_secs =
+        Lifetime::from_duration_floor(now.saturating_since(lease.client_last_contact)).to_wire();
     let preferred_secs =
         lease.preferred.finite_secs().map_or(u32::MAX, |secs| secs.saturating_sub(silent_secs));
     let link = network.and_then(|network| network.link(lease.binding.link));
-    let path = lease.extra.as_ref().and_then(|extra| relay_path::of(extra.relay()?));
-    let of_relay = path.as_ref().map(|path| path.link_address.clone()).filter(|address| !address.is_empty());
-    let of_link = link.and_then(|link| link.prefixes.first()).map(|prefix| prefix.ip().octets().to_vec());
+    let path = lease.extra.as_ref().and_then(|extra| relay_path::parse(extra.relay()?));
+    let from_relay =
+        path.as_ref().map(|path| path.link_address.clone()).filter(|address| !address.is_empty());
+    let from_link = link.and_then(|link| link.prefixes.first()).map(|prefix| prefix.ip().octets().to_vec());
     let v1::Lease { relay, name, .. } = lease.into();
     v1::HeldLease {
         prefix: Some(lease.prefix.into()),
@@ -117,20 +126,20 @@ pub(super) fn sent(lease: &Lease, ended: bool, network: Option<&Network>, now: C
         kind: v1::IaKind::from(lease.binding.kind).into(),
         iaid: lease.binding.iaid.0,
         link: link.map(|link| link.name.clone()).unwrap_or_default(),
-        link_address: of_link.or(of_relay).unwrap_or_default(),
-        pool: network.and_then(|network| whole_pool(network, lease.prefix)).map(Into::into),
+        link_address: from_link.or(from_relay).unwrap_or_default(),
+        pool: network.and_then(|network| pool_prefix(network, lease.prefix)).map(Into::into),
         preferred_left_secs: preferred_secs.min(valid.to_wire()),
         valid_left_secs: valid.to_wire(),
         silent_secs,
         relay,
         path,
-        name: name.filter(|name| !name.is_given_up()),
+        name: name.filter(|name| !name.is_cleared()),
         ended,
     }
 }
 
-/// The prefix that is all of the pool in which a lease lies.
-fn whole_pool(network: &Network, lease: Prefix) -> Option<Prefix> {
+/// The prefix that exactly covers a lease's pool, if there is one.
+fn pool_prefix(network: &Network, lease: Prefix) -> Option<Prefix> {
     let geometry = &network.pools_at(lease).next()?.geometry;
     let (first, last) = (geometry.first_bits(), geometry.last_bits());
     Prefix::new(first, (first ^ last).leading_zeros())

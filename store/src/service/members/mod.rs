@@ -1,10 +1,8 @@
-//! The gRPC service that changes the store's members.
+//! The `Members` gRPC service: authorises, validates and journals membership changes, which `raft` carries out.
 //!
-//! Owns: permissions, checking names and addresses, and the events of the journal. Does not know: the steps of a change
-//! and when one is refused (`raft`). Invariant: a step that was begun ends, and leaves its event, also if the caller
-//! goes away.
+//! Once started, a step runs to completion and records its event, even if the caller disconnects.
 
-mod words;
+mod messages;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -16,17 +14,16 @@ use leasehold_proto::{tls, v1};
 use tonic::{Request, Response, Status};
 
 use super::admin::{AdminService, view};
-use super::audit::{Audited, allow};
+use super::audit::{AuditedCall, authorize};
 use super::replica::{Replica, lock};
-use crate::raft::{Change, NodeAddress, RaftNode, Unfinished};
+use crate::raft::{Change, ChangeError, NodeAddress, RaftNode};
 use leasehold_store_core::machine::{Command, FORMAT_VERSION};
 
-/// The longest address: a name of the DNS, and a port.
+/// Maximum length of a DNS name plus port.
 const ADDRESS_LEN_MAX: usize = 260;
 
-type Answer = Result<Response<v1::MemberChange>, Status>;
+type ChangeResult = Result<Response<v1::MemberChange>, Status>;
 
-/// The service.
 #[derive(Clone)]
 pub(super) struct MembersService {
     pub(super) admin: Arc<AdminService>,
@@ -36,52 +33,52 @@ const ADMIN: &[Role] = &[Role::Admin];
 
 #[tonic::async_trait]
 impl Members for MembersService {
-    async fn add_member(&self, request: Request<v1::AddMemberRequest>) -> Answer {
-        let asked = request.get_ref();
-        self.answer(&request, ADMIN, node(&asked.name, &asked.address).map(Change::Add), false).await
+    async fn add_member(&self, request: Request<v1::AddMemberRequest>) -> ChangeResult {
+        let args = request.get_ref();
+        self.handle(&request, ADMIN, node(&args.name, &args.address).map(Change::Add), false).await
     }
 
-    async fn promote_member(&self, request: Request<v1::PromoteMemberRequest>) -> Answer {
-        self.answer(&request, ADMIN, name(&request.get_ref().name).map(Change::Promote), false).await
+    async fn promote_member(&self, request: Request<v1::PromoteMemberRequest>) -> ChangeResult {
+        self.handle(&request, ADMIN, name(&request.get_ref().name).map(Change::Promote), false).await
     }
 
-    async fn remove_member(&self, request: Request<v1::RemoveMemberRequest>) -> Answer {
-        let asked = request.get_ref();
-        self.answer(&request, ADMIN, name(&asked.name).map(Change::Remove), asked.dry_run).await
+    async fn remove_member(&self, request: Request<v1::RemoveMemberRequest>) -> ChangeResult {
+        let args = request.get_ref();
+        self.handle(&request, ADMIN, name(&args.name).map(Change::Remove), args.dry_run).await
     }
 
-    async fn replace_member(&self, request: Request<v1::ReplaceMemberRequest>) -> Answer {
-        let asked = request.get_ref();
-        let new_name = if asked.new_name.is_empty() { &asked.name } else { &asked.new_name };
+    async fn replace_member(&self, request: Request<v1::ReplaceMemberRequest>) -> ChangeResult {
+        let args = request.get_ref();
+        let new_name = if args.new_name.is_empty() { &args.name } else { &args.new_name };
         let change =
-            name(&asked.name).and_then(|old| Ok(Change::Replace(old, node(new_name, &asked.address)?)));
-        self.answer(&request, ADMIN, change, asked.dry_run).await
+            name(&args.name).and_then(|old| Ok(Change::Replace(old, node(new_name, &args.address)?)));
+        self.handle(&request, ADMIN, change, args.dry_run).await
     }
 
-    async fn move_member(&self, request: Request<v1::MoveMemberRequest>) -> Answer {
-        let asked = request.get_ref();
-        self.answer(&request, ADMIN, node(&asked.name, &asked.address).map(Change::Move), false).await
+    async fn move_member(&self, request: Request<v1::MoveMemberRequest>) -> ChangeResult {
+        let args = request.get_ref();
+        self.handle(&request, ADMIN, node(&args.name, &args.address).map(Change::Move), false).await
     }
 
-    async fn move_leadership(&self, request: Request<v1::MoveLeadershipRequest>) -> Answer {
-        self.answer(&request, &Role::OPERATING, name(&request.get_ref().name).map(Change::Lead), false).await
+    async fn move_leadership(&self, request: Request<v1::MoveLeadershipRequest>) -> ChangeResult {
+        self.handle(&request, &Role::OPERATORS, name(&request.get_ref().name).map(Change::Lead), false).await
     }
 }
 
 impl MembersService {
-    async fn answer<T>(
+    async fn handle<T>(
         &self,
         request: &Request<T>,
         roles: &[Role],
         change: Result<Change, Status>,
         dry_run: bool,
-    ) -> Answer {
-        let subject = change.as_ref().map(words::subject).unwrap_or_default();
+    ) -> ChangeResult {
+        let subject = change.as_ref().map(messages::subject).unwrap_or_default();
         if dry_run {
-            allow(&self.admin.replica, request, roles, &subject)?;
+            authorize(&self.admin.replica, request, roles, &subject)?;
             return self.step(&change?, true, "").await.map(Response::new);
         }
-        let call = Audited::begin(&self.admin.replica, request, roles, &subject)?;
+        let call = AuditedCall::start(&self.admin.replica, request, roles, &subject)?;
         let change = match change {
             Ok(change) => change,
             Err(malformed) => return call.end(Err(malformed)),
@@ -89,9 +86,9 @@ impl MembersService {
         let service = self.clone();
         let step = tokio::spawn(async move {
             match service.step(&change, false, &call.by).await {
-                Ok(answer) if !answer.waits_for.is_empty() => {
-                    call.goes_on();
-                    Ok(Response::new(answer))
+                Ok(response) if !response.waits_for.is_empty() => {
+                    call.expect_retry();
+                    Ok(Response::new(response))
                 }
                 result => call.end(result),
             }
@@ -104,53 +101,54 @@ impl MembersService {
 
     async fn step(&self, change: &Change, dry_run: bool, by: &str) -> Result<v1::MemberChange, Status> {
         let node = &self.admin.node;
-        self.admin.lead_to_change().await?;
-        self.need_present_release(change)?;
+        self.admin.prepare_write().await?;
+        self.require_upgraded(change)?;
         if !dry_run {
-            // A change of members is no command, so its record in the audit must be committed first.
-            self.commit_notes().await?;
+            // A membership change is not a command, so its audit record must be committed first.
+            self.flush_records().await?;
         }
-        // A leader that has handed over can note nothing, so this event comes first.
+        // A former leader cannot record events, so record this one before the handover.
         let is_handover = matches!(change, Change::Lead(_));
         let (changed, mut result) = node.change_members(change, dry_run || is_handover).await;
         if changed
             && !dry_run
-            && let Some((subject, what)) = words::event(change, &result)
+            && let Some((subject, what)) = messages::event(change, &result)
         {
-            lock(&self.admin.replica).note_event(subject, &what, by, false);
-            // The change stands even if this fails.
-            let _ = self.commit_notes().await;
+            lock(&self.admin.replica).record_event(subject, &what, by, false);
+            // The change remains in effect even if this fails.
+            let _ = self.flush_records().await;
         }
         if is_handover && changed {
             (_, result) = node.change_members(change, false).await;
         }
         let waits_for = match result {
             Ok(()) => String::new(),
-            Err(Unfinished::Waits(what)) => what,
-            Err(Unfinished::Unknown(why)) => return Err(Status::not_found(why)),
-            Err(Unfinished::Refused(why)) => return Err(Status::failed_precondition(why)),
-            Err(Unfinished::Undecided(why)) => {
-                self.admin.lead_to_change().await?;
+            Err(ChangeError::Pending(what)) => what,
+            Err(ChangeError::UnknownMember(why)) => return Err(Status::not_found(why)),
+            Err(ChangeError::Refused(why)) => return Err(Status::failed_precondition(why)),
+            Err(ChangeError::Undecided(why)) => {
+                self.admin.prepare_write().await?;
                 return Err(Status::unavailable(format!("{why}: try again")));
             }
         };
         let mut nodes = view::store_nodes(&node.metrics_now(), &node.processes());
-        // After a handover this node has just heard its successor, though its last calls as leader were broken off.
+        // After a handover, the new leader has just made contact, although this node's last RPCs to it were aborted.
         nodes.iter_mut().for_each(|node| node.reachable |= node.role == "leader");
-        let warnings = words::warnings(&nodes);
+        let warnings = messages::warnings(&nodes);
         Ok(v1::MemberChange { changed, waits_for, nodes, warnings })
     }
 
-    /// Waits until the events and calls that were noted are committed. Older releases stop at a command for that.
-    async fn commit_notes(&self) -> Result<(), Status> {
+    /// Waits until pending events and audit records are committed. Skipped during an upgrade, since the command would
+    /// stop older nodes.
+    async fn flush_records(&self) -> Result<(), Status> {
         if lock(&self.admin.replica).machine.format() == FORMAT_VERSION {
-            self.admin.propose(Command::NoteEvents(Vec::new())).await?;
+            self.admin.propose(Command::RecordEvents(Vec::new())).await?;
         }
         Ok(())
     }
 
-    /// A node of an older release knows only the nodes on its list, and would let a removed one in again.
-    fn need_present_release(&self, change: &Change) -> Result<(), Status> {
+    /// An older node knows only the members in its node file, and would readmit a removed one.
+    fn require_upgraded(&self, change: &Change) -> Result<(), Status> {
         if matches!(change, Change::Lead(_)) || lock(&self.admin.replica).machine.format() == FORMAT_VERSION {
             return Ok(());
         }
@@ -166,12 +164,12 @@ impl MembersService {
     }
 }
 
-/// Leaves an event for each node that joins without a call, for as long as this node runs.
-pub(super) async fn note_joins(node: RaftNode<Replica>) {
+/// Records an event for each node that joins automatically.
+pub(super) async fn record_joins(node: RaftNode<Replica>) {
     let mut joined = node.joined();
     while joined.changed().await.is_ok() {
         let name = joined.borrow_and_update().clone();
-        lock(node.holder()).note_event(&name, "votes", "joined with an empty data directory", false);
+        lock(node.replica()).record_event(&name, "votes", "joined with an empty data directory", false);
     }
 }
 

@@ -1,7 +1,7 @@
-//! What each step does, what must always be true, and the exploration.
+//! The model's transitions, invariants and exploration.
 //!
-//! The properties are about what clients were promised, and are judged by true time, which no rule of the store or of
-//! a frontend can see. Stateright's breadth-first search decides the order; `moves` decides everything else.
+//! The properties concern the promises made to clients and are evaluated in true time, which neither the store nor
+//! the frontends can observe. `moves` supplies the actions for stateright's breadth-first search.
 
 use super::config::{Config, Sabotage};
 use super::milestone::{Milestone, Milestones};
@@ -14,10 +14,10 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// The invariant: no two clients hold unexpired leases on one address.
-pub const ONE_HOLDER: &str = "one holder";
-/// Stability: no address becomes free while a client holds it or a Reply that promises it is on its way.
+pub const ONE_OWNER: &str = "one holder";
+/// Stability: no address becomes free while a client holds it or a Reply that assigns it is in flight.
 pub const NOT_FREED: &str = "not freed under its holder";
-/// Stability: no promise is refused if its session is not dead for certain.
+/// Stability: no promise is refused unless its session has fully expired.
 pub const NOT_REFUSED: &str = "no promise refused";
 
 /// R6: a superseded session owns no open range, so its ranges can be granted again after a bounded time.
@@ -35,15 +35,15 @@ impl Leases {
         Rules { config: &self.config, milestones: &self.milestones }
     }
 
-    /// Safety (docs/design/safety.md#guarantees-and-assumptions), checked one step ahead: no promise that could be made now,
-    /// even beyond the limit on promises, would give an address to a second client. So the last promise needs no
-    /// states of its own.
-    fn no_promise_would_make_two_holders(&self, world: &World) -> bool {
+    /// Checks safety (docs/design/safety.md#guarantees-and-assumptions) one step ahead: no promise that is possible
+    /// now, even beyond the promise limit, would assign an address to a second client. This saves exploring the
+    /// states after the last promise.
+    fn no_duplicate_possible(&self, world: &World) -> bool {
         (0..self.config.addresses).all(|address| {
-            let mut holders = (0..CLIENTS).filter(|c| world.held_until[*c][address] > world.now);
-            let Some(holder) = holders.next() else { return true };
-            let other = number(1 - holder);
-            holders.next().is_none()
+            let mut owners = (0..CLIENTS).filter(|c| world.held_until[*c][address] > world.now);
+            let Some(owner) = owners.next() else { return true };
+            let other = number(1 - owner);
+            owners.next().is_none()
                 && world.sessions.iter().filter_map(|s| s.process.as_ref()).all(|process| {
                     let acked_until = process.records[address].map_or(0, |r| r.acked_until);
                     let may_promise = |acked| process.promise(&self.config, world.now, acked).is_some();
@@ -54,39 +54,39 @@ impl Leases {
         })
     }
 
-    /// Leases run out; cluster time advances.
+    /// Advances true time and, unless `stalled`, cluster time.
     fn tick(&self, world: &mut World, stalled: bool) {
         world.now += 1;
         for process in world.sessions.iter_mut().filter_map(|s| s.process.as_mut()) {
-            process.spoke = false;
+            process.sent_this_tick = false;
         }
         if !stalled {
-            world.pass_time(self.rules());
+            world.advance_time(self.rules());
         }
     }
 
-    fn take(&self, world: &mut World, s: usize, keep_copy: bool) -> Option<()> {
-        let batch = world.sessions[s].sent.iter_mut().find(|b| !b.taken)?;
-        batch.taken = true;
+    fn deliver(&self, world: &mut World, s: usize, keep_copy: bool) -> Option<()> {
+        let batch = world.sessions[s].sent.iter_mut().find(|b| !b.applied)?;
+        batch.applied = true;
         let batch = *batch;
         if keep_copy {
             world.copy = Some((number(s), batch));
         }
         if world.sessions[s].process.is_none() {
-            world.sessions[s].sent.retain(|b| !b.taken);
+            world.sessions[s].sent.retain(|b| !b.applied);
         }
-        world.take_batch(self.rules(), s, &batch, false);
+        world.apply_batch(self.rules(), s, &batch, false);
         Some(())
     }
 
-    fn take_copy(&self, world: &mut World) -> Option<()> {
+    fn deliver_copy(&self, world: &mut World) -> Option<()> {
         let (s, batch) = world.copy.take()?;
         if self.config.has(Sabotage::BatchesAppliedTwice) {
-            world.take_batch(self.rules(), usize::from(s), &batch, true);
+            world.apply_batch(self.rules(), usize::from(s), &batch, true);
         } else {
-            self.milestones.note(Milestone::Repeated);
+            self.milestones.record(Milestone::Repeated);
         }
-        // One copy in a run is enough, so this entry prevents another.
+        // One duplicate per run is enough, so leave a placeholder that prevents another.
         world.copy = Some((s, Batch::default()));
         Some(())
     }
@@ -103,18 +103,18 @@ impl Leases {
             }
             Action::Send(s, wants) => world.send(rules, s, wants, false)?,
             Action::SendAcks(s) => world.send(rules, s, None, true)?,
-            Action::Take(s) => self.take(world, s, false)?,
-            Action::TakeAndKeepCopy(s) => self.take(world, s, true)?,
-            Action::TakeCopy => self.take_copy(world)?,
-            Action::TakeSecond(s) => {
-                let first = world.sessions[s].sent.iter().position(|b| !b.taken)?;
+            Action::Commit(s) => self.deliver(world, s, false)?,
+            Action::CommitAndKeepCopy(s) => self.deliver(world, s, true)?,
+            Action::DeliverCopy => self.deliver_copy(world)?,
+            Action::CommitSecond(s) => {
+                let first = world.sessions[s].sent.iter().position(|b| !b.applied)?;
                 world.sessions[s].sent.swap(first, first + 1);
-                self.take(world, s, false)?;
+                self.deliver(world, s, false)?;
             }
             Action::Read(s) => world.read(rules, s)?,
-            Action::Ask(s, address, client) => world.ask(rules, s, address, client)?,
+            Action::Request(s, address, client) => world.assign(rules, s, address, client)?,
             Action::Renew(s, address, client) => world.renew(rules, s, address, client)?,
-            Action::Release(s, address, client) => world.give_back(s, address, client)?,
+            Action::Release(s, address, client) => world.client_release(s, address, client)?,
             Action::Claim(s, address, client) => {
                 world.sessions[s].process.as_mut()?.claims[address] = Some(client);
             }
@@ -128,7 +128,7 @@ impl Model for Leases {
     type Action = Action;
 
     fn init_states(&self) -> Vec<World> {
-        vec![World::start(&self.config).normal(&self.config)]
+        vec![World::start(&self.config).canonical(&self.config)]
     }
 
     fn actions(&self, world: &World, actions: &mut Vec<Action>) {
@@ -141,13 +141,13 @@ impl Model for Leases {
     fn next_state(&self, world: &World, action: Action) -> Option<World> {
         let mut next = world.clone();
         self.apply(&mut next, action)?;
-        Some(next.normal(&self.config))
+        Some(next.canonical(&self.config))
     }
 
     fn properties(&self) -> Vec<Property<Self>> {
         vec![
-            Property::always(ONE_HOLDER, |model, world| model.no_promise_would_make_two_holders(world)),
-            Property::always(NOT_FREED, |_, world: &World| !world.freed_under_holder),
+            Property::always(ONE_OWNER, |model, world| model.no_duplicate_possible(world)),
+            Property::always(NOT_FREED, |_, world: &World| !world.freed_while_held),
             Property::always(NOT_REFUSED, |_, world: &World| !world.promise_refused),
             Property::always(NO_OPEN_RANGE, |_, world: &World| {
                 let is_superseded = |owner: u8| world.sessions[usize::from(owner)].superseded;
@@ -157,27 +157,24 @@ impl Model for Leases {
     }
 }
 
-/// A violation.
 #[derive(Debug)]
-pub struct Found {
+pub struct Counterexample {
     /// The violated property.
     pub property: &'static str,
-    /// The steps from the beginning. The names of clients and of addresses may be swapped between steps.
+    /// The steps from the initial state. Canonicalisation may swap client and address numbers between steps.
     pub actions: Vec<Action>,
 }
 
 /// The result of an exploration.
 #[derive(Debug)]
 pub struct Outcome {
-    /// How many different states were found.
+    /// The number of distinct states.
     pub states: usize,
     /// The number of steps on the longest path explored.
     pub depth: usize,
-    /// How long it took.
-    pub took: Duration,
-    /// Violations.
-    pub found: Vec<Found>,
-    /// The events that occurred.
+    pub elapsed: Duration,
+    pub violations: Vec<Counterexample>,
+    /// The milestones reached.
     pub milestones: Arc<Milestones>,
 }
 
@@ -185,23 +182,23 @@ pub struct Outcome {
 /// it.
 #[must_use]
 pub fn explore(config: Config, threads: usize, until: &[&'static str]) -> Outcome {
-    let began = Instant::now();
+    let started = Instant::now();
     let milestones = Arc::new(Milestones::default());
     let model = Leases { config, milestones: Arc::clone(&milestones) };
     let until: BTreeSet<&'static str> = until.iter().copied().collect();
     let finish = if until.is_empty() { HasDiscoveries::Any } else { HasDiscoveries::AnyOf(until) };
     let checker = model.checker().threads(threads).finish_when(finish).spawn_bfs().join();
-    let mut found: Vec<Found> = checker
+    let mut violations: Vec<Counterexample> = checker
         .discoveries()
         .into_iter()
-        .map(|(property, path)| Found { property, actions: path.into_actions() })
+        .map(|(property, path)| Counterexample { property, actions: path.into_actions() })
         .collect();
-    found.sort_by_key(|f| f.property);
+    violations.sort_by_key(|f| f.property);
     Outcome {
         states: checker.unique_state_count(),
         depth: checker.max_depth(),
-        took: began.elapsed(),
-        found,
+        elapsed: started.elapsed(),
+        violations,
         milestones,
     }
 }

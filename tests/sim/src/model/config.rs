@@ -1,98 +1,95 @@
-//! The settings of one run of the model: the size of the world, what may happen in it, and the one mechanism that is
-//! removed.
+//! The configuration of a model run: its size, the enabled behaviours and the disabled safeguard.
 //!
-//! All spans are ticks of abstract time, and all limits are counts. A run explores everything that can happen within
-//! them.
+//! Durations are in abstract ticks, and limits are counts. A run explores every state within them.
 
-/// The mechanism of the rules (docs/design/safety.md) that is removed. Nothing else changes.
+/// A single safeguard from docs/design/safety.md to disable.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Sabotage {
-    /// No mechanism is removed.
     None,
-    /// Order: a batch may reach the store before one that was made earlier.
+    /// Ordering: a batch may overtake an earlier one.
     BatchesReordered,
-    /// Order: events are acknowledged before the store was told of earlier promises.
+    /// Ordering: events are acknowledged before earlier promises have been reported.
     AckOvertakesUpdates,
-    /// Order: a batch that arrives again is applied again.
+    /// Ordering: a duplicate batch is applied again.
     BatchesAppliedTwice,
     /// R2: an ended lease becomes free without any acknowledgement.
     FreedUnacknowledged,
     /// R2: a Release ends the lease even if another session has changed the record since.
-    StaleReleaseTaken,
+    StaleReleaseAccepted,
     /// R2: an acknowledgement replaces a longer one.
     AckLowered,
-    /// R2: an earlier moment of expiry replaces a later one.
+    /// R2: an earlier expiry time replaces a later one.
     ExpiryLowered,
-    /// R2: what was acknowledged for one holding also counts for the next.
+    /// R2: the acknowledged time of one assignment carries over to the next.
     AckCarriedOver,
     /// R2: an extension does not make a released or expired record active again.
     NotRevived,
-    /// R4: the frontend counts its deadline from the moment of the answer.
-    DeadlineFromAnswer,
+    /// R4: the frontend measures its deadline from the store's response.
+    DeadlineFromResponse,
     /// R4: MCLT is promised past the deadline.
     LeadPastDeadline,
     /// R4: a Reply may be sent however long ago it was computed.
     LateSend,
-    /// R4: the store judges death for certain without `acked_until`.
-    DeathIgnoresAck,
-    /// R4: the store judges death for certain without the guard.
-    DeathWithoutGuard,
-    /// R4: a lease expires in the store without the guard.
-    ExpiryWithoutGuard,
+    /// R4: the store calculates full expiry without `acked_until`.
+    FullExpiryIgnoresAck,
+    /// R4: the store calculates full expiry without the safety margin.
+    FullExpiryWithoutMargin,
+    /// R4: the store expires leases without the safety margin.
+    ExpiryWithoutMargin,
     /// R4: a session is extended though its deadline has passed.
     ExtendedPastDeadline,
-    /// R4: late updates of a session that is dead for certain are taken.
-    DeadNotFenced,
+    /// R4: late updates from a fully expired session are accepted.
+    FullyExpiredNotFenced,
     /// R6: a superseded session is still extended and granted ranges, and uses them.
     SupersededServed,
-    /// R6: the ranges of a superseded session open at once.
-    ReopenedAtOnce,
-    /// R6: a same-host proof is believed although the predecessor still runs.
+    /// R6: the ranges of a superseded session reopen immediately.
+    ReopenedImmediately,
+    /// R6: a same-host proof is accepted while the predecessor is still running.
     FalseProof,
     /// R7: an address that had a record is adopted.
     AdoptedAfterRecord,
-    /// R7: an address of a range taken back from an unclean session is adopted.
+    /// R7: an address in a range reclaimed from an unclean session is adopted.
     AdoptedUnclean,
 }
 
 impl Sabotage {
-    /// All values that remove a mechanism.
+    /// Every variant except `None`.
     pub const ALL: [Self; 22] = [
         Self::BatchesReordered,
         Self::AckOvertakesUpdates,
         Self::BatchesAppliedTwice,
         Self::FreedUnacknowledged,
-        Self::StaleReleaseTaken,
+        Self::StaleReleaseAccepted,
         Self::AckLowered,
         Self::ExpiryLowered,
         Self::AckCarriedOver,
         Self::NotRevived,
-        Self::DeadlineFromAnswer,
+        Self::DeadlineFromResponse,
         Self::LeadPastDeadline,
         Self::LateSend,
-        Self::DeathIgnoresAck,
-        Self::DeathWithoutGuard,
-        Self::ExpiryWithoutGuard,
+        Self::FullExpiryIgnoresAck,
+        Self::FullExpiryWithoutMargin,
+        Self::ExpiryWithoutMargin,
         Self::ExtendedPastDeadline,
-        Self::DeadNotFenced,
+        Self::FullyExpiredNotFenced,
         Self::SupersededServed,
-        Self::ReopenedAtOnce,
+        Self::ReopenedImmediately,
         Self::FalseProof,
         Self::AdoptedAfterRecord,
         Self::AdoptedUnclean,
     ];
 }
 
-/// One world to explore.
+/// A scenario to explore.
 #[derive(Debug, Clone, Copy)]
 pub struct Config {
     /// Shown with the results.
     pub name: &'static str,
-    /// Addresses, each the only one of its range: 1 or 2.
+    /// Number of addresses, 1 or 2. Each is in a separate range.
     pub addresses: usize,
-    /// At most this many sessions are opened, the first of each frontend included: 2 to 4.
+    /// Maximum number of sessions, including each frontend's first: 2 to 4.
     pub sessions: usize,
-    /// At most this many Replies are promised. One more is judged but not made.
+    /// Maximum number of promises. One more is checked but not made.
     pub promises: u8,
     /// The last tick of a run.
     pub ticks: u8,
@@ -100,41 +97,40 @@ pub struct Config {
     pub lifetime: u8,
     /// Maximum client lead time.
     pub mclt: u8,
-    /// How long a session goes on without the store.
+    /// How long a session may serve without the store.
     pub autonomy: u8,
-    /// The longest time that a Reply is under way. It is also the guard for flight and sending.
-    pub flight: u8,
-    /// How late a frontend's clock may notice that its deadline has passed. It is also the guard for drift.
+    /// Maximum delay of a Reply. Also the safety margin for packet delay and sending.
+    pub packet_delay: u8,
+    /// How late a frontend may notice that its deadline has passed. Also the safety margin for clock drift.
     pub drift: u8,
-    /// At the beginning the first frontend owns all ranges.
+    /// Whether the first frontend initially owns all ranges.
     pub granted: bool,
-    /// How many frontends, from the first, may be restarted.
+    /// The first `restarting` frontends may be restarted.
     pub restarting: u8,
     /// How many batches of one session may be in flight.
     pub window: usize,
-    /// How many ticks cluster time may stand still, because there is no leader.
+    /// Maximum ticks for which cluster time may stall for lack of a leader.
     pub stalls: u8,
-    /// Clients give leases back.
+    /// Whether clients release leases.
     pub releases: bool,
-    /// A frontend may be started anew while an older process of it still runs.
+    /// Whether a frontend may restart while its old process is still running.
     pub zombies: bool,
-    /// Whether a frontend's process may stop for good without telling the store. Without this, its silence has the
-    /// same effect.
+    /// Whether a process may stop permanently without notifying the store. If disabled, an idle process has the same
+    /// effect.
     pub crashes: bool,
-    /// Whether a new session may prove that its predecessor's process is gone (same-host proof).
+    /// Whether a new session may prove that its predecessor has terminated (same-host proof).
     pub proofs: bool,
-    /// Frontends stop cleanly.
+    /// Whether frontends may shut down cleanly.
     pub stops: bool,
-    /// Whether clients claim addresses of which the frontend knows nothing (R7).
+    /// Whether clients claim addresses that the frontend has no record of (R7).
     pub adoption: bool,
     /// Whether the network may keep a copy of a batch and deliver it again.
     pub duplicates: bool,
-    /// The mechanism that is removed.
     pub sabotage: Sabotage,
 }
 
 impl Config {
-    /// Two frontends, two clients, and the smallest spans at which each rule can matter.
+    /// Two frontends, two clients and the shortest durations at which every rule matters.
     pub const BASE: Self = Self {
         name: "base",
         addresses: 1,
@@ -144,7 +140,7 @@ impl Config {
         lifetime: 1,
         mclt: 1,
         autonomy: 2,
-        flight: 1,
+        packet_delay: 1,
         drift: 0,
         granted: true,
         restarting: 1,

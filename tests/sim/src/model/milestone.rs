@@ -1,6 +1,6 @@
-//! Events that must occur somewhere in a run. If they do not, a run without violations proves nothing.
+//! Coverage markers: events that a run must reach for the absence of violations to be meaningful.
 //!
-//! They are recorded outside of the explored states. If they were part of a state, there would be many more states.
+//! They are recorded outside the model state, to keep the state space small.
 
 use std::sync::atomic::{AtomicU32, Ordering};
 
@@ -9,10 +9,9 @@ use std::sync::atomic::{AtomicU32, Ordering};
 pub enum Milestone {
     /// R2: a lease became free because every session had acknowledged its end.
     FreedByWatermark,
-    /// R2 and R4: a lease became free although a session had not acknowledged its end, because that session was dead
-    /// for certain.
-    FreedByDeath,
-    /// An address of one client was given to the other.
+    /// R2 and R4: a lease became free without a session's acknowledgement, because that session had fully expired.
+    FreedByFullExpiry,
+    /// An address was reassigned to the other client.
     Reused,
     /// R5: a session extended a lease in a range that is not its own.
     PartnerExtended,
@@ -20,9 +19,9 @@ pub enum Milestone {
     Revived,
     /// R2: a Release was refused because another session had extended the lease.
     StaleReleaseRefused,
-    /// R4: a range was granted to another session after its owner was dead for certain.
-    GrantedAfterDeath,
-    /// R4: a late update of a session dead for certain changed nothing.
+    /// R4: a range was granted to another session after its owner had fully expired.
+    GrantedAfterFullExpiry,
+    /// R4: a late update from a fully expired session had no effect.
     Fenced,
     /// R4: a lease was extended past the deadline, up to `acked_until`.
     PromisedPastDeadline,
@@ -32,20 +31,19 @@ pub enum Milestone {
     Adopted,
     /// A frontend stopped cleanly.
     Closed,
-    /// A batch arrived again and changed nothing.
+    /// A duplicate batch had no effect.
     Repeated,
 }
 
 impl Milestone {
-    /// All of them.
     pub const ALL: [Self; 13] = [
         Self::FreedByWatermark,
-        Self::FreedByDeath,
+        Self::FreedByFullExpiry,
         Self::Reused,
         Self::PartnerExtended,
         Self::Revived,
         Self::StaleReleaseRefused,
-        Self::GrantedAfterDeath,
+        Self::GrantedAfterFullExpiry,
         Self::Fenced,
         Self::PromisedPastDeadline,
         Self::Proved,
@@ -60,9 +58,9 @@ impl Milestone {
 pub struct Milestones(AtomicU32);
 
 impl Milestones {
-    pub(super) fn note(&self, milestone: Milestone) {
+    pub(super) fn record(&self, milestone: Milestone) {
         let bit = 1 << milestone as u32;
-        // Most calls are not the first for their event. Reading without writing lets the threads share the cache line.
+        // The bit is usually set already. Loading first avoids contention on the cache line.
         if self.0.load(Ordering::Relaxed) & bit == 0 {
             self.0.fetch_or(bit, Ordering::Relaxed);
         }

@@ -1,18 +1,20 @@
-//! The model checker: the rules of docs/design/safety.md as a small world, explored exhaustively within limits.
+//! A bounded, exhaustive model check of the rules in docs/design/safety.md.
 //!
-//! The world has two frontends, two clients, one or two addresses, and abstract integer time. It does not run the
-//! production code. It has the rules written down a second time, so that one rule can be removed ([`Sabotage`]) and
-//! the damage be found. `state` is the world, `store` and `updates` are the store's rules, and `frontend`, `process`
-//! and `record` are the frontends' rules. `moves` lists what can happen next, `check` carries it out and judges the
-//! result, `normal` keeps the number of states small, and `scenarios` lists the worlds that are explored.
+//! The model has two frontends, two clients, one or two addresses and integer time. It restates the rules
+//! independently of the production code, so that each safeguard can be disabled ([`Sabotage`]) to expose the
+//! resulting violation. `state` defines the world, `store` and `updates` the store's rules, and `frontend`, `process`
+//! and `record` the frontends'. `moves` enumerates the possible actions, `check` applies them and checks the
+//! properties, `normal` canonicalises states to reduce their number, and `scenarios` lists the configurations.
 //!
-//! Faults are modelled as silence: a message that is not delivered is lost or delayed, and a process that does nothing
-//! is cut off, paused or crashed. Time passes only by [`Action::Tick`]. One simplification: a new session loads all
-//! records in the step that opens it. These parts are left out: pools and configuration, the quarantine after a
-//! Decline, overrides and therefore R8, R9, and restored backups. Also left out is that a session which was superseded
-//! before a holding began does not delay the freeing (R2, R6): here every session delays it. Stateright explores
-//! breadth-first. It identifies states by 64 bits, so among n states one is missed with a probability of about n^2 /
-//! 2^65.
+//! Faults are modelled as inaction: an undelivered message is lost or delayed, and an idle process is disconnected,
+//! paused or crashed. Only [`Action::Tick`] advances time. A new session loads all records in the step that opens it.
+//!
+//! The model omits pools and configuration, the quarantine after a Decline, overrides (and therefore R8), R9 and
+//! restores. It also omits the exemption for sessions superseded before an assignment began (R2, R6): here every
+//! session delays freeing.
+//!
+//! Stateright searches breadth-first with 64-bit fingerprints, so the probability of missing one of n states is about
+//! n^2 / 2^65.
 
 mod check;
 mod config;
@@ -27,9 +29,9 @@ mod state;
 mod store;
 mod updates;
 
-pub use check::{Found, Leases, NO_OPEN_RANGE, NOT_FREED, NOT_REFUSED, ONE_HOLDER, Outcome, explore};
+pub use check::{Counterexample, Leases, NO_OPEN_RANGE, NOT_FREED, NOT_REFUSED, ONE_OWNER, Outcome, explore};
 pub use config::{Config, Sabotage};
 pub use milestone::{Milestone, Milestones};
 pub use moves::Action;
-pub use scenarios::{EXHAUSTED, LARGE, sabotages};
+pub use scenarios::{LARGE, STANDARD, sabotages};
 pub use state::World;

@@ -1,53 +1,51 @@
-//! Everything that can happen next.
+//! Enumerates the actions enabled in a state.
 //!
-//! What is not listed here cannot happen in the model. What is listed need not happen: this is how silence, loss and
-//! delay are modelled.
+//! No action is forced to happen, which is how the model represents silence, loss and delay.
 
 use super::check::Leases;
 use super::config::Sabotage;
 use super::state::{Batch, CLIENTS, LeaseState, World};
 use super::store::number;
 
-/// One step. The numbers are those of a session, an address and a client, in this order.
+/// One step. Tuple fields are the session, address and client, in that order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Action {
-    /// One tick of true time, and of cluster time unless it stands still.
+    /// Advances true time by one tick, and cluster time unless it is stalled.
     Tick {
-        /// Cluster time stands still: no leader.
+        /// Cluster time does not advance, because there is no leader.
         stalled: bool,
     },
     /// A frontend opens a new session, with or without a same-host proof.
     Open {
-        /// The frontend that opens it.
         frontend: u8,
-        /// Whether it can prove its predecessor gone.
+        /// Whether it proves that its predecessor has terminated.
         proved: bool,
     },
-    /// A process stops for good.
+    /// A process stops permanently.
     Crash(usize),
-    /// A process stops cleanly: it makes its closing batch.
+    /// A process shuts down cleanly by sending its closing batch.
     Close(usize),
-    /// A process makes a batch, perhaps with a request for the range of this address.
+    /// A process sends a batch, optionally requesting the range of an address.
     Send(usize, Option<u8>),
     /// Sabotage: a batch with acknowledgements and no updates.
     SendAcks(usize),
     /// The store commits a session's next batch.
-    Take(usize),
-    /// As `Take`, and the network keeps a copy of the batch.
-    TakeAndKeepCopy(usize),
-    /// The copy arrives.
-    TakeCopy,
+    Commit(usize),
+    /// Like `Commit`, but the network keeps a duplicate of the batch.
+    CommitAndKeepCopy(usize),
+    /// The duplicate arrives.
+    DeliverCopy,
     /// Sabotage: a session's second batch overtakes its first.
-    TakeSecond(usize),
+    CommitSecond(usize),
     /// A process reads the next entry of its stream.
     Read(usize),
-    /// A client asks for a new lease.
-    Ask(usize, usize, u8),
-    /// A client asks for an extension.
+    /// A client requests a new lease.
+    Request(usize, usize, u8),
+    /// A client renews its lease.
     Renew(usize, usize, u8),
-    /// A client gives its lease back.
+    /// A client releases its lease.
     Release(usize, usize, u8),
-    /// A client claims an address that the process does not know, perhaps by a message that was long delayed.
+    /// A client claims an address that the process has no record of, possibly in a long-delayed message.
     Claim(usize, usize, u8),
 }
 
@@ -59,16 +57,16 @@ impl Leases {
             self.client_actions(world, s, actions);
         }
         if world.copy.as_ref().is_some_and(|(_, batch)| batch.has_update()) {
-            actions.push(Action::TakeCopy);
+            actions.push(Action::DeliverCopy);
         }
         if world.sessions.len() < self.config.sessions {
             for frontend in 0..self.config.restarting {
                 let mut older = world.sessions.iter().filter(|s| s.frontend == frontend);
-                let is_gone = older.all(|s| s.process.is_none());
-                if is_gone || self.config.zombies {
+                let all_stopped = older.all(|s| s.process.is_none());
+                if all_stopped || self.config.zombies {
                     actions.push(Action::Open { frontend, proved: false });
                 }
-                if self.config.proofs && (is_gone || self.config.has(Sabotage::FalseProof)) {
+                if self.config.proofs && (all_stopped || self.config.has(Sabotage::FalseProof)) {
                     actions.push(Action::Open { frontend, proved: true });
                 }
             }
@@ -83,14 +81,14 @@ impl Leases {
 
     fn store_actions(&self, world: &World, s: usize, actions: &mut Vec<Action>) {
         let session = &world.sessions[s];
-        let mut waiting = session.sent.iter().filter(|b| !b.taken);
+        let mut waiting = session.sent.iter().filter(|b| !b.applied);
         if waiting.next().is_some() {
-            actions.push(Action::Take(s));
+            actions.push(Action::Commit(s));
             if self.config.duplicates && world.copy.is_none() && session.sent[0].has_update() {
-                actions.push(Action::TakeAndKeepCopy(s));
+                actions.push(Action::CommitAndKeepCopy(s));
             }
             if waiting.next().is_some() && self.config.has(Sabotage::BatchesReordered) {
-                actions.push(Action::TakeSecond(s));
+                actions.push(Action::CommitSecond(s));
             }
         }
     }
@@ -107,23 +105,25 @@ impl Leases {
         if process.closing || session.sent.len() >= self.config.window {
             return;
         }
-        let speaks = World::has_to_say(&self.config, process, world.now);
-        if speaks {
+        let needs_to_send = World::needs_to_send(&self.config, process, world.now);
+        if needs_to_send {
             actions.push(Action::Send(s, None));
         }
-        if self.config.has(Sabotage::AckOvertakesUpdates) && process.owes {
+        if self.config.has(Sabotage::AckOvertakesUpdates) && process.owes_ack {
             actions.push(Action::SendAcks(s));
         }
-        let asked = session.sent.iter().any(|b| b.wants.is_some());
-        let serves = !process.over && (!process.superseded || self.config.has(Sabotage::SupersededServed));
+        let has_requested = session.sent.iter().any(|b| b.wants.is_some());
+        let is_serving =
+            !process.ended && (!process.superseded || self.config.has(Sabotage::SupersededServed));
         for address in 0..self.config.addresses {
-            // A request for an address that is known to have an owner would change nothing.
-            if serves && !asked && world.ranges[address].owner.is_none() {
+            // Requesting a range that has an owner would have no effect.
+            if is_serving && !has_requested && world.ranges[address].owner.is_none() {
                 actions.push(Action::Send(s, Some(number(address))));
             }
         }
-        let is_told = !process.records.iter().flatten().any(|r| r.dirty.is_some()) && session.sent.is_empty();
-        if self.config.stops && is_told && session.took_part {
+        let is_flushed =
+            !process.records.iter().flatten().any(|r| r.dirty.is_some()) && session.sent.is_empty();
+        if self.config.stops && is_flushed && session.participated {
             actions.push(Action::Close(s));
         }
     }
@@ -135,7 +135,7 @@ impl Leases {
             for client in 0..number(CLIENTS) {
                 let at = usize::from(client);
                 if may_promise && process.may_create(&self.config, address, client) {
-                    actions.push(Action::Ask(s, address, client));
+                    actions.push(Action::Request(s, address, client));
                 }
                 if may_promise && process.may_extend(address, client) {
                     actions.push(Action::Renew(s, address, client));

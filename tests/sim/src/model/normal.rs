@@ -1,9 +1,8 @@
-//! Replaces a state by one representative, the same for all states that differ only in names or in details without
-//! further effect.
+//! Canonicalises states, merging those that differ only by symmetry or in details with no further effect.
 //!
-//! Indexes and versions become ranks, and times that have passed become 0. Fields that nobody will read again are
-//! cleared. If states differ only in the names of clients and addresses, the smallest one is taken. Every rule treats
-//! all clients alike and all addresses alike, so a state has the same futures as its renamed copy.
+//! Indexes and versions become ranks, past times become 0, and fields that are never read again are cleared. Among
+//! permutations of clients and addresses, the smallest state is chosen. This is sound because every rule is symmetric
+//! in both.
 
 use super::config::{Config, Sabotage};
 use super::state::{ADDRESSES, CLIENTS, Event, Lease, LeaseState, Record, Session, World};
@@ -11,9 +10,9 @@ use smallvec::SmallVec;
 use std::cmp::Ordering;
 
 impl World {
-    /// The representative of this state.
-    pub(super) fn normal(mut self, config: &Config) -> Self {
-        self.blank(config);
+    /// Returns the canonical form of this state.
+    pub(super) fn canonical(mut self, config: &Config) -> Self {
+        self.clear_irrelevant(config);
         self.rank();
         if config.addresses > 1 {
             let mut other = self.clone();
@@ -24,13 +23,13 @@ impl World {
     }
 
     fn with_clients_in_order(mut self) -> Self {
-        match self.standing_of(0).cmp(&self.standing_of(1)) {
+        match self.client_signature(0).cmp(&self.client_signature(1)) {
             Ordering::Less => self,
             Ordering::Greater => {
                 self.swap_clients();
                 self
             }
-            // The quick comparison finds no difference, so both states are compared in full.
+            // The signatures tie, so compare the full states.
             Ordering::Equal => {
                 let mut other = self.clone();
                 other.swap_clients();
@@ -39,42 +38,42 @@ impl World {
         }
     }
 
-    /// A quick description of a client that does not depend on its name. It is seldom the same for both clients.
-    fn standing_of(&self, client: u8) -> ([u8; ADDRESSES], u32) {
+    /// A cheap summary of a client, independent of its number. The two clients rarely have the same one.
+    fn client_signature(&self, client: u8) -> ([u8; ADDRESSES], u32) {
         let leases = self.leases.iter().map(|l| l.is_some_and(|l| l.client == client));
         let processes = self.sessions.iter().filter_map(|s| s.process.as_ref());
         let records = processes.flat_map(|p| p.records.iter());
         let known = records.map(|r| r.as_ref().is_some_and(|r| r.client == client));
-        let marks = leases.chain(known).fold(0, |marks, is| marks << 1 | u32::from(is));
+        let marks = leases.chain(known).fold(0, |marks, bit| marks << 1 | u32::from(bit));
         (self.held_until[usize::from(client)], marks)
     }
 
-    /// Clears times that have passed and fields that nobody will read.
-    fn blank(&mut self, config: &Config) {
+    /// Clears past times and fields that are never read again.
+    fn clear_irrelevant(&mut self, config: &Config) {
         let (now, time) = (self.now, self.time);
-        let over = |until: u8| if until + config.flight <= time { 0 } else { until };
-        let no_longer_acked = |until: u8| if until <= time { 0 } else { until };
-        let blank_lease = |lease: &mut Lease, acked_matters: bool| {
+        let zero_if_expired = |until: u8| if until + config.packet_delay <= time { 0 } else { until };
+        let zero_if_past = |until: u8| if until <= time { 0 } else { until };
+        let clear_lease = |lease: &mut Lease, acked_matters: bool| {
             if lease.state != LeaseState::Active {
-                lease.valid_until = over(lease.valid_until);
+                lease.valid_until = zero_if_expired(lease.valid_until);
             }
             if !acked_matters {
-                lease.acked_until = no_longer_acked(lease.acked_until);
+                lease.acked_until = zero_if_past(lease.acked_until);
             }
         };
-        // `acked_until` matters if it is later than the end of a session's autonomy: then it delays the session's
-        // death for certain. This includes sessions that are opened later.
+        // `acked_until` matters if it is later than the end of any session's autonomy, because it then delays that
+        // session's full expiry. This includes sessions opened later.
         let provable = if config.proofs { time } else { time + config.autonomy };
         let end_of =
             |s: &Session| (s.extended_at + config.autonomy).min(s.autonomy_ended_at.unwrap_or(provable));
         let earliest = self.sessions.iter().filter(|s| !s.closed).map(end_of).fold(provable, u8::min);
         for lease in self.leases.iter_mut().flatten() {
             let matters = lease.acked_until > earliest;
-            blank_lease(lease, matters);
+            clear_lease(lease, matters);
         }
         for entry in &mut self.log {
             if let Event::Lease { lease, .. } = &mut entry.event {
-                blank_lease(lease, false);
+                clear_lease(lease, false);
             }
         }
         for held in self.held_until.iter_mut().flatten() {
@@ -86,7 +85,7 @@ impl World {
             }
             let has_process = session.process.is_some();
             for batch in &mut session.sent {
-                if batch.taken && !config.duplicates {
+                if batch.applied && !config.duplicates {
                     batch.acked = 0;
                     for update in batch.updates.iter_mut().flatten() {
                         (update.valid_until, update.base) = (0, 0);
@@ -101,16 +100,17 @@ impl World {
                 process.deadline = 0;
             }
             for record in process.records.iter_mut().flatten() {
-                record.acked_until = no_longer_acked(record.acked_until);
-                record.valid_until = over(record.valid_until);
+                record.acked_until = zero_if_past(record.acked_until);
+                record.valid_until = zero_if_expired(record.valid_until);
             }
         }
     }
 
-    /// Replaces versions by ranks, and each position by the last version up to it that still has to be acknowledged.
+    /// Replaces versions with ranks, and rounds each stream position down to the latest version that awaits
+    /// acknowledgement.
     fn rank(&mut self) {
         let mut points: SmallVec<[u8; 24]> = SmallVec::new();
-        self.each_version(&mut |v| points.push(*v));
+        self.for_each_version(&mut |v| points.push(*v));
         points.push(0);
         points.sort_unstable();
         points.dedup();
@@ -140,23 +140,23 @@ impl World {
                 process.read = rank(process.read);
             }
         }
-        self.each_version(&mut |v| *v = rank(*v));
+        self.for_each_version(&mut |v| *v = rank(*v));
         self.index = super::store::number(points.len());
     }
 
-    /// Calls `f` for everything that is an index of an entry.
-    fn each_version(&mut self, f: &mut dyn FnMut(&mut u8)) {
-        let of_lease = |lease: &mut Lease, f: &mut dyn FnMut(&mut u8)| {
+    /// Calls `f` on every stored entry index.
+    fn for_each_version(&mut self, f: &mut dyn FnMut(&mut u8)) {
+        let visit_lease = |lease: &mut Lease, f: &mut dyn FnMut(&mut u8)| {
             f(&mut lease.version);
             f(&mut lease.others_version);
         };
         for lease in self.leases.iter_mut().flatten() {
-            of_lease(lease, f);
+            visit_lease(lease, f);
         }
         for entry in &mut self.log {
             f(&mut entry.index);
             if let Event::Lease { lease, .. } = &mut entry.event {
-                of_lease(lease, f);
+                visit_lease(lease, f);
             }
         }
         let copied = self.copy.as_mut().map(|(_, batch)| batch);

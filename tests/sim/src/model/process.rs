@@ -1,7 +1,7 @@
-//! What one frontend process may promise, what it tells the store, and what it learns.
+//! The rules of a frontend process: making promises, building batches and merging events.
 //!
-//! It follows the real engine (`engine/leases`: promise, batches, merge, outcome). It knows only its own records and
-//! what it has read of the stream.
+//! Mirrors the real engine (`engine/leases`: promise, batches, merge, outcome). A process sees only its own records
+//! and the events it has read.
 
 use super::config::{Config, Sabotage};
 use super::state::{
@@ -18,7 +18,8 @@ pub(super) struct Promise {
 }
 
 impl Process {
-    /// R3 with the MCLT that R4 allows now. `None` if no time may be promised, or if cluster time is not known.
+    /// Applies R3 with the MCLT that R4 currently allows. `None` if the lifetime would be zero or cluster time is
+    /// unknown.
     pub(super) fn promise(&self, config: &Config, now: Tick, acked_until: Tick) -> Option<Promise> {
         let now_at_most = now.checked_add_signed(self.skew?)?;
         let within = now < self.deadline || config.has(Sabotage::LeadPastDeadline);
@@ -29,7 +30,7 @@ impl Process {
         (valid > 0).then_some(Promise { valid, valid_until: now_at_most + valid, ack_until })
     }
 
-    /// R1: a new holding comes only from an own range, and only if the address is free by this process's records.
+    /// R1: a new assignment requires an owned range and an address that is free in this process's records.
     pub(super) fn may_create(&self, config: &Config, address: usize, client: u8) -> bool {
         let is_free = |r: &Record| r.state == LeaseState::Free;
         let has_other =
@@ -41,8 +42,8 @@ impl Process {
             && !has_other
     }
 
-    /// R5: an extension for the same client, whoever owns the range. It is refused while the store's record has ended,
-    /// even if a promise that revives it is on its way.
+    /// R5: a lease can be extended for the same client, whoever owns the range. Refused while the store's record has
+    /// ended, even if a promise that revives it is in flight.
     pub(super) fn may_extend(&self, address: usize, client: u8) -> bool {
         self.records[address].as_ref().is_some_and(|r| {
             r.client == client
@@ -56,23 +57,23 @@ impl Process {
         self.records.iter().flatten().any(|r| r.dirty.is_some())
     }
 
-    pub(super) fn make_dirty(&mut self, address: usize, kind: Kind, ack_until: Tick) {
+    pub(super) fn mark_dirty(&mut self, address: usize, kind: Kind, ack_until: Tick) {
         let Some(record) = self.records[address].as_mut() else { return };
         let base = if kind == Kind::Promise { 0 } else { record.version };
         match record.dirty.as_mut() {
-            Some(waiting) if waiting.kind == Kind::Promise && kind == Kind::Release => {
-                waiting.then_release = true;
-                waiting.base = base;
+            Some(pending) if pending.kind == Kind::Promise && kind == Kind::Release => {
+                pending.then_release = true;
+                pending.base = base;
             }
-            Some(waiting) => {
-                waiting.ack_until = waiting.ack_until.max(ack_until);
-                (waiting.kind, waiting.then_release, waiting.base) = (kind, false, base);
+            Some(pending) => {
+                pending.ack_until = pending.ack_until.max(ack_until);
+                (pending.kind, pending.then_release, pending.base) = (kind, false, base);
             }
             None => record.dirty = Some(Dirty { kind, then_release: false, ack_until, base }),
         }
     }
 
-    /// The next batch. `only_acks` is for a sabotaged order: the batch then has acknowledgements but no updates.
+    /// Builds the next batch. `only_acks` omits the updates, to sabotage message ordering.
     pub(super) fn make_batch(
         &mut self,
         config: &Config,
@@ -95,29 +96,29 @@ impl Process {
                 base: 0,
             });
         }
-        self.owes = false;
-        self.spoke = true;
-        Batch { taken: false, sent_at: now, updates, acked: self.read, wants, closing: self.closing }
+        self.owes_ack = false;
+        self.sent_this_tick = true;
+        Batch { applied: false, sent_at: now, updates, acked: self.read, wants, closing: self.closing }
     }
 
-    pub(super) fn take_event(&mut self, s: usize, event: &Event) {
+    pub(super) fn apply_event(&mut self, s: usize, event: &Event) {
         match *event {
             Event::Lease { address, lease } => {
-                self.owes |= lease.state.awaits_freeing();
+                self.owes_ack |= lease.state.awaits_freeing();
                 self.claims[usize::from(address)] = None;
-                self.take_lease(s, usize::from(address), &lease);
+                self.merge_lease(s, usize::from(address), &lease);
             }
             Event::Range { address, owns } => self.owns[usize::from(address)] = owns,
             Event::Superseded => self.superseded = true,
-            // The answer to a batch; `World` handles it.
+            // Batch responses are handled by `World`.
             Event::Outcome { .. } => {}
         }
     }
 
     /// Merges the store's record of one address (the engine's `merge`).
-    fn take_lease(&mut self, s: usize, address: usize, lease: &Lease) {
+    fn merge_lease(&mut self, s: usize, address: usize, lease: &Lease) {
         let Some(record) = self.records[address].as_mut() else {
-            self.records[address] = Some(Record::of(lease));
+            self.records[address] = Some(Record::from_lease(lease));
             return;
         };
         if record.version > lease.version {
@@ -147,13 +148,13 @@ impl Process {
             }
         }
         let promises_in_flight = if is_same_client { record.promises_in_flight } else { 0 };
-        *record = Record { in_flight: record.in_flight, promises_in_flight, ..Record::of(lease) };
+        *record = Record { in_flight: record.in_flight, promises_in_flight, ..Record::from_lease(lease) };
     }
 
     pub(super) fn settle(&mut self, address: usize, update: &Update, refused: Option<Refusal>, index: u8) {
         let Some(record) = self.records[address].as_mut() else { return };
         if update.kind == Kind::Adopt {
-            // The result comes as a record.
+            // The result arrives as a lease event.
             return;
         }
         record.in_flight = record.in_flight.saturating_sub(1);
@@ -164,9 +165,9 @@ impl Process {
             record.promises_in_flight = record.promises_in_flight.saturating_sub(1);
         }
         match refused {
-            None => record.taken(update, index),
+            None => record.on_accepted(update, index),
             Some(reason) => {
-                let drops = record.refused(update.kind, reason);
+                let drops = record.on_refused(update.kind, reason);
                 if drops {
                     self.records[address] = None;
                 }

@@ -1,12 +1,12 @@
-//! What a process knows of one address while its own promises are dirty or in flight.
+//! A process's record of an address, including its dirty and in-flight updates.
 //!
-//! It follows the real engine (`engine/leases/session/outcome` and `merge`): an answer raises `acked_until`, and after
-//! a refusal the store's record counts.
+//! Mirrors the real engine (`engine/leases/session/outcome` and `merge`): an acknowledgement raises `acked_until`,
+//! and a refusal reverts to the store's record.
 
 use super::state::{Dirty, Kind, Lease, LeaseState, Record, Refusal, Update};
 
 impl Record {
-    pub(super) fn of(lease: &Lease) -> Self {
+    pub(super) fn from_lease(lease: &Lease) -> Self {
         Self {
             client: lease.client,
             state: lease.state,
@@ -47,9 +47,9 @@ impl Record {
         })
     }
 
-    pub(super) fn taken(&mut self, update: &Update, index: u8) {
+    pub(super) fn on_accepted(&mut self, update: &Update, index: u8) {
         if self.version > index {
-            self.stand_back();
+            self.revert_to_store();
             return;
         }
         self.version = index;
@@ -63,8 +63,8 @@ impl Record {
         }
     }
 
-    /// Notes that an update was refused. Returns whether the record has to be removed.
-    pub(super) fn refused(&mut self, kind: Kind, reason: Refusal) -> bool {
+    /// Handles a refused update. Returns whether the record must be removed.
+    pub(super) fn on_refused(&mut self, kind: Kind, reason: Refusal) -> bool {
         if kind == Kind::Promise {
             self.dirty = None;
         }
@@ -72,18 +72,18 @@ impl Record {
             return false;
         }
         if self.version > 0 {
-            self.stand_back();
+            self.revert_to_store();
             return false;
         }
         if reason == Refusal::OtherClient {
-            // Nobody may have the address until the store's record is read.
+            // Block the address until the store's record has been read.
             self.state = LeaseState::Expired;
             return false;
         }
         self.in_flight == 0 && self.dirty.is_none()
     }
 
-    pub(super) fn stand_back(&mut self) {
+    pub(super) fn revert_to_store(&mut self) {
         if self.dirty.is_none()
             && self.promises_in_flight == 0
             && let Some(state) = self.store_state

@@ -1,7 +1,7 @@
-//! The state of the small world: what the store has committed, what processes and clients know, and what is under way.
+//! The model state: the store's committed data, the views of processes and clients, and messages in flight.
 //!
-//! Times are ticks since the beginning. Log indexes and record versions are small numbers of which only the order
-//! matters; 0 is before all others. A session is named by its place in [`World::sessions`], a frontend by 0 or 1.
+//! Times are ticks since the start. Only the order of log indexes and record versions matters, and 0 precedes all
+//! others. Sessions are identified by their index in [`World::sessions`], and frontends by 0 or 1.
 
 use super::config::Config;
 use smallvec::SmallVec;
@@ -13,7 +13,7 @@ pub(super) type Tick = u8;
 pub(super) type Index = u8;
 
 /// The session that changed a record last.
-pub(super) type Changer = Option<u8>;
+pub(super) type LastWriter = Option<u8>;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) enum LeaseState {
@@ -36,7 +36,7 @@ pub(super) struct Lease {
     pub(super) state: LeaseState,
     pub(super) valid_until: Tick,
     pub(super) acked_until: Tick,
-    pub(super) by: Changer,
+    pub(super) by: LastWriter,
     pub(super) version: Index,
     pub(super) others_version: Index,
 }
@@ -67,8 +67,8 @@ pub(super) struct Update {
 /// One numbered batch of a session.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub(super) struct Batch {
-    /// The store has taken the batch, but its answer was not read yet.
-    pub(super) taken: bool,
+    /// The store has applied the batch, but the process has not read the response.
+    pub(super) applied: bool,
     pub(super) sent_at: Tick,
     pub(super) updates: [Option<Update>; ADDRESSES],
     pub(super) acked: Index,
@@ -103,7 +103,7 @@ pub(super) struct Entry {
     pub(super) event: Event,
 }
 
-/// An update that the store must still be told.
+/// An update not yet sent to the store.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) struct Dirty {
     pub(super) kind: Kind,
@@ -112,7 +112,7 @@ pub(super) struct Dirty {
     pub(super) base: Index,
 }
 
-/// What a process knows of an address.
+/// A process's view of an address.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) struct Record {
     pub(super) client: u8,
@@ -130,24 +130,23 @@ pub(super) struct Record {
 /// A frontend's process. Everything in it is lost when it stops.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub(super) struct Process {
-    /// Every event up to here was applied.
+    /// The index up to which events have been applied.
     pub(super) read: Index,
     pub(super) owns: [bool; ADDRESSES],
     pub(super) records: [Option<Record>; ADDRESSES],
     /// How far this process's upper bound of cluster time is above true time; `None` without a proof.
     pub(super) skew: Option<i8>,
-    /// Until when it may give and extend leases, by true time; 0 if it may not.
+    /// The true time until which it may assign and extend leases, or 0.
     pub(super) deadline: Tick,
-    /// Clients that claimed an address of which nothing is known. The store must be told of them.
+    /// Clients that claimed an unknown address, to be reported to the store.
     pub(super) claims: [Option<u8>; ADDRESSES],
-    /// The store waits for this process to acknowledge an event that it has read.
-    pub(super) owes: bool,
-    /// The process has sent a batch in this tick.
-    pub(super) spoke: bool,
+    /// The store is waiting for this process to acknowledge an event that it has read.
+    pub(super) owes_ack: bool,
+    pub(super) sent_this_tick: bool,
     pub(super) superseded: bool,
     /// The store will never extend the session again.
-    pub(super) over: bool,
-    /// The closing batch was made.
+    pub(super) ended: bool,
+    /// The closing batch has been sent.
     pub(super) closing: bool,
 }
 
@@ -156,7 +155,7 @@ pub(super) struct Process {
 pub(super) struct Session {
     // The store's part.
     pub(super) frontend: u8,
-    pub(super) took_part: bool,
+    pub(super) participated: bool,
     pub(super) extended_at: Tick,
     pub(super) acked: Index,
     pub(super) superseded: bool,
@@ -170,7 +169,7 @@ pub(super) struct Session {
 }
 
 impl Session {
-    pub(super) fn is_gone(&self) -> bool {
+    pub(super) fn is_terminated(&self) -> bool {
         self.superseded || self.ended
     }
 }
@@ -190,19 +189,20 @@ pub struct World {
     pub(super) log: SmallVec<[Entry; 6]>,
     /// A batch that the network may deliver once more, with its session.
     pub(super) copy: Option<(u8, Batch)>,
-    /// Until when each client may use each address, by any Reply that has arrived or is on its way; 0 if it may not.
+    /// Until when each client may use each address, counting Replies in flight. 0 if it may not.
     pub(super) held_until: [[Tick; ADDRESSES]; CLIENTS],
     /// Whether the client ever held the address, and so may still claim it by a delayed message.
     pub(super) ever_held: [[bool; ADDRESSES]; CLIENTS],
     pub(super) promises: u8,
-    /// An address was called free while a client held it.
-    pub(super) freed_under_holder: bool,
-    /// The store refused a promise although its session was not dead for certain.
+    /// An address was freed while a client held it.
+    pub(super) freed_while_held: bool,
+    /// The store refused a promise from a session that had not fully expired.
     pub(super) promise_refused: bool,
 }
 
 impl World {
-    /// Two frontends whose sessions have just been extended. Either the first one owns all ranges, or nobody does yet.
+    /// The initial state: two frontends with freshly extended sessions. If `config.granted`, the first owns all
+    /// ranges.
     pub(super) fn start(config: &Config) -> Self {
         let mut world = Self {
             now: 0,
@@ -216,14 +216,14 @@ impl World {
             held_until: Default::default(),
             ever_held: Default::default(),
             promises: 0,
-            freed_under_holder: false,
+            freed_while_held: false,
             promise_refused: false,
         };
         for frontend in 0..2 {
             world.open(frontend);
         }
         for session in &mut world.sessions {
-            session.took_part = true;
+            session.participated = true;
             if let Some(process) = session.process.as_mut() {
                 process.skew = Some(0);
                 process.deadline = config.autonomy + config.drift;
@@ -236,18 +236,18 @@ impl World {
         world
     }
 
-    pub(super) fn tell(&mut self, unread_by: u8, event: Event) {
+    pub(super) fn emit(&mut self, unread_by: u8, event: Event) {
         if unread_by != 0 {
             self.log.push(Entry { index: self.index, unread_by, event });
         }
     }
 
-    /// Whether nobody holds an address, and no promise or copy of one is on its way to the store. Then only another
-    /// promise can lead to a violation.
+    /// Whether no client holds an address and no promise or duplicate has yet to reach the store. Only a new promise
+    /// can then cause a violation.
     pub(super) fn is_settled(&self) -> bool {
         let is_held = self.held_until.iter().flatten().any(|held| *held > self.now);
         let has_promise = |s: &Session| {
-            let updates = s.sent.iter().filter(|b| !b.taken).flat_map(|b| b.updates.iter().flatten());
+            let updates = s.sent.iter().filter(|b| !b.applied).flat_map(|b| b.updates.iter().flatten());
             let dirty = s.process.iter().flat_map(|p| p.records.iter().flatten()).filter_map(|r| r.dirty);
             updates.map(|u| u.kind).chain(dirty.map(|d| d.kind)).any(|kind| kind == Kind::Promise)
         };
@@ -258,7 +258,7 @@ impl World {
         self.log.iter().any(|e| e.unread_by & (1 << s) != 0)
     }
 
-    /// All sessions with a process that can read.
+    /// A bit mask of the sessions that have a running process.
     pub(super) fn readers(&self) -> u8 {
         self.sessions
             .iter()

@@ -1,8 +1,8 @@
-//! The store's side of the rules: what one committed entry does to sessions, ranges and records.
+//! The store's rules: the effect of a committed entry on sessions, ranges and records.
 //!
-//! It follows the real machine's order: updates, acknowledgement, extension, closing, grants, the answer. Then comes
-//! what is due by time, and then the leases that acknowledgements make free. All events of one entry have its index
-//! and are read at once. The store knows nothing of processes, except which of them can read an event.
+//! The order matches the real machine: updates, acknowledgement, extension, closing, grants and response, then
+//! timers, then freeing of acknowledged leases. An entry's events share its index and are read atomically. Processes
+//! are visible here only as event recipients.
 
 use super::config::{Config, Sabotage};
 use super::milestone::{Milestone, Milestones};
@@ -23,12 +23,16 @@ impl Rules<'_> {
         self.config.has(sabotage)
     }
 
-    fn guard_at_expiry(&self) -> Tick {
-        if self.has(Sabotage::ExpiryWithoutGuard) { 0 } else { self.config.flight }
+    fn expiry_margin(&self) -> Tick {
+        if self.has(Sabotage::ExpiryWithoutMargin) { 0 } else { self.config.packet_delay }
     }
 
-    fn guard_at_death(&self) -> Tick {
-        if self.has(Sabotage::DeathWithoutGuard) { 0 } else { self.config.flight + self.config.drift }
+    fn full_expiry_margin(&self) -> Tick {
+        if self.has(Sabotage::FullExpiryWithoutMargin) {
+            0
+        } else {
+            self.config.packet_delay + self.config.drift
+        }
     }
 
     /// When a session's autonomy ends.
@@ -37,21 +41,22 @@ impl Rules<'_> {
         session.autonomy_ended_at.map_or(deadline, |at| deadline.min(at))
     }
 
-    /// R4: when everything that a session may have promised for a lease is over.
-    fn dead_moment(&self, session: &Session, acked_until: Tick) -> Tick {
+    /// R4: the time by which everything that a session may have promised for a lease has ended.
+    fn full_expiry(&self, session: &Session, acked_until: Tick) -> Tick {
         if session.closed {
             return 0;
         }
         let deadline = self.deadline_of(session);
-        let promised = if self.has(Sabotage::DeathIgnoresAck) { deadline } else { deadline.max(acked_until) };
-        promised + self.config.mclt + self.guard_at_death()
+        let promised =
+            if self.has(Sabotage::FullExpiryIgnoresAck) { deadline } else { deadline.max(acked_until) };
+        promised + self.config.mclt + self.full_expiry_margin()
     }
 
-    pub(super) fn is_dead(&self, time: Tick, session: &Session, acked_until: Tick) -> bool {
-        (session.closed || session.is_gone()) && time >= self.dead_moment(session, acked_until)
+    pub(super) fn is_fully_expired(&self, time: Tick, session: &Session, acked_until: Tick) -> bool {
+        (session.closed || session.is_terminated()) && time >= self.full_expiry(session, acked_until)
     }
 
-    /// R4 and R6: only the present session is extended, and only before its deadline.
+    /// R4 and R6: only the current session is extended, and only before its deadline.
     fn may_extend(&self, time: Tick, session: &Session) -> bool {
         let in_time = !session.ended && time < self.deadline_of(session);
         !session.closed
@@ -72,11 +77,11 @@ impl World {
             session.superseded = true;
             if proved {
                 session.autonomy_ended_at = Some(time);
-                rules.milestones.note(Milestone::Proved);
+                rules.milestones.record(Milestone::Proved);
             }
             let reader = u8::from(session.process.is_some()) << old;
-            self.tell(reader, Event::Superseded);
-            if rules.has(Sabotage::ReopenedAtOnce) {
+            self.emit(reader, Event::Superseded);
+            if rules.has(Sabotage::ReopenedImmediately) {
                 self.free_ranges_of(old, false);
             } else {
                 self.close_ranges_of(old);
@@ -85,16 +90,16 @@ impl World {
         self.settle(rules);
     }
 
-    /// Applies a session's batch, even if it was applied before; the caller decides that.
-    pub(super) fn take_batch(&mut self, rules: Rules<'_>, s: usize, batch: &Batch, is_copy: bool) {
+    /// Applies a session's batch. The caller is responsible for deduplication.
+    pub(super) fn apply_batch(&mut self, rules: Rules<'_>, s: usize, batch: &Batch, is_copy: bool) {
         self.index += 1;
         let mut refused = [None; ADDRESSES];
         for (address, update) in batch.updates.iter().enumerate() {
             let Some(update) = update else { continue };
-            refused[address] = self.take_update(rules, s, address, update).err();
+            refused[address] = self.apply_update(rules, s, address, update).err();
             match refused[address] {
-                Some(Refusal::Fenced) => rules.milestones.note(Milestone::Fenced),
-                Some(Refusal::ChangedSince) => rules.milestones.note(Milestone::StaleReleaseRefused),
+                Some(Refusal::Fenced) => rules.milestones.record(Milestone::Fenced),
+                Some(Refusal::ChangedSince) => rules.milestones.record(Milestone::StaleReleaseRefused),
                 Some(_) if update.kind == Kind::Promise && !self.is_fenced(rules, s, address, update) => {
                     self.promise_refused = true;
                 }
@@ -103,7 +108,7 @@ impl World {
         }
         let time = self.time;
         let session = &mut self.sessions[s];
-        session.took_part = true;
+        session.participated = true;
         session.acked = session.acked.max(batch.acked);
         let extended = rules.may_extend(time, session);
         if extended {
@@ -118,25 +123,25 @@ impl World {
             self.grant(rules, s, usize::from(address));
         }
         if self.sessions[s].process.is_some() && !is_copy {
-            self.tell(1 << s, Event::Outcome { stamp: time, extended, refused });
+            self.emit(1 << s, Event::Outcome { stamp: time, extended, refused });
         }
         self.settle(rules);
     }
 
-    /// Cluster time advances.
-    pub(super) fn pass_time(&mut self, rules: Rules<'_>) {
+    /// Advances cluster time by one tick.
+    pub(super) fn advance_time(&mut self, rules: Rules<'_>) {
         self.index += 1;
         self.time += 1;
         self.settle(rules);
     }
 
-    /// Adds a new session. Its process loads everything that the store has at this moment.
+    /// Adds a session whose process has loaded the store's current records.
     pub(super) fn open(&mut self, frontend: u8) {
-        let records = self.leases.map(|l| l.as_ref().map(Record::of));
+        let records = self.leases.map(|l| l.as_ref().map(Record::from_lease));
         let process = Process { read: self.index, records, ..Default::default() };
         self.sessions.push(Session {
             frontend,
-            took_part: false,
+            participated: false,
             extended_at: self.time,
             acked: 0,
             superseded: false,
@@ -155,31 +160,31 @@ impl World {
         }
         range.owner = Some(number(s));
         if range.unclean {
-            rules.milestones.note(Milestone::GrantedAfterDeath);
+            rules.milestones.record(Milestone::GrantedAfterFullExpiry);
         }
-        self.tell_range(s, address);
+        self.emit_range(s, address);
     }
 
-    /// Applies, at the end of each entry, what follows from time and from acknowledgements.
+    /// Applies the effects of time and acknowledgements, at the end of each entry.
     fn settle(&mut self, rules: Rules<'_>) {
         let time = self.time;
         for s in 0..self.sessions.len() {
             let session = &mut self.sessions[s];
-            if !session.is_gone() && !session.closed && time >= rules.deadline_of(session) {
+            if !session.is_terminated() && !session.closed && time >= rules.deadline_of(session) {
                 session.ended = true;
                 self.close_ranges_of(s);
             }
-            if rules.is_dead(time, &self.sessions[s], 0) {
+            if rules.is_fully_expired(time, &self.sessions[s], 0) {
                 self.free_ranges_of(s, false);
             }
         }
         for address in 0..ADDRESSES {
             let Some(mut lease) = self.leases[address] else { continue };
-            if lease.state == LeaseState::Active && time >= lease.valid_until + rules.guard_at_expiry() {
+            if lease.state == LeaseState::Active && time >= lease.valid_until + rules.expiry_margin() {
                 lease.state = LeaseState::Expired;
                 self.stamp(&mut lease, None);
                 self.leases[address] = Some(lease);
-                self.tell_lease(address, self.readers());
+                self.emit_lease(address, self.readers());
             }
             if lease.state.awaits_freeing() && self.may_free(rules, &lease) {
                 self.free(rules, address, lease);
@@ -187,26 +192,31 @@ impl World {
         }
     }
 
-    /// R2: every session that could have extended the lease has acknowledged its end, or is dead for certain.
+    /// R2: every session that could have extended the lease has acknowledged its end or has fully expired.
     fn may_free(&self, rules: Rules<'_>, lease: &Lease) -> bool {
         let has_acked = |s: &Session| s.acked >= lease.version;
-        let mut extenders = self.sessions.iter().filter(|s| s.took_part && !s.closed);
+        let mut extenders = self.sessions.iter().filter(|s| s.participated && !s.closed);
         rules.has(Sabotage::FreedUnacknowledged)
-            || extenders.all(|s| has_acked(s) || rules.is_dead(self.time, s, lease.acked_until))
+            || extenders.all(|s| has_acked(s) || rules.is_fully_expired(self.time, s, lease.acked_until))
     }
 
     fn free(&mut self, rules: Rules<'_>, address: usize, lease: Lease) {
-        let by_death = self.sessions.iter().any(|s| s.took_part && !s.closed && s.acked < lease.version);
-        rules.milestones.note(if by_death { Milestone::FreedByDeath } else { Milestone::FreedByWatermark });
+        let by_full_expiry =
+            self.sessions.iter().any(|s| s.participated && !s.closed && s.acked < lease.version);
+        rules.milestones.record(if by_full_expiry {
+            Milestone::FreedByFullExpiry
+        } else {
+            Milestone::FreedByWatermark
+        });
         let mut freed = Lease { state: LeaseState::Free, valid_until: 0, ..lease };
         if !rules.has(Sabotage::AckCarriedOver) {
             freed.acked_until = 0;
         }
         self.stamp(&mut freed, None);
         self.leases[address] = Some(freed);
-        self.tell_lease(address, self.readers());
+        self.emit_lease(address, self.readers());
         let now = self.now;
-        self.freed_under_holder |= self.held_until.iter().any(|held| held[address] > now);
+        self.freed_while_held |= self.held_until.iter().any(|held| held[address] > now);
     }
 
     pub(super) fn stamp(&self, lease: &mut Lease, by: Option<u8>) {
@@ -220,7 +230,7 @@ impl World {
     fn close_ranges_of(&mut self, s: usize) {
         for address in self.owned_by(s) {
             self.ranges[address].closed = true;
-            self.tell_range(s, address);
+            self.emit_range(s, address);
         }
     }
 
@@ -228,7 +238,7 @@ impl World {
         for address in self.owned_by(s) {
             let unclean = self.ranges[address].unclean || !clean;
             self.ranges[address] = Range { owner: None, closed: false, unclean };
-            self.tell_range(s, address);
+            self.emit_range(s, address);
         }
     }
 
@@ -236,17 +246,17 @@ impl World {
         (0..ADDRESSES).filter(|a| self.ranges[*a].owner == Some(number(s))).collect()
     }
 
-    pub(super) fn tell_lease(&mut self, address: usize, readers: u8) {
+    pub(super) fn emit_lease(&mut self, address: usize, readers: u8) {
         if let Some(lease) = self.leases[address] {
-            self.tell(readers, Event::Lease { address: number(address), lease });
+            self.emit(readers, Event::Lease { address: number(address), lease });
         }
     }
 
-    /// The real store tells others too, but they do nothing with it.
-    fn tell_range(&mut self, s: usize, address: usize) {
+    /// Notifies only session `s`. The real store also notifies the others, which ignore the event.
+    fn emit_range(&mut self, s: usize, address: usize) {
         let Range { owner, closed, .. } = self.ranges[address];
         let owns = owner == Some(number(s)) && !closed;
-        self.tell(self.readers() & 1 << s, Event::Range { address: number(address), owns });
+        self.emit(self.readers() & 1 << s, Event::Range { address: number(address), owns });
     }
 }
 

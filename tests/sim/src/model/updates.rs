@@ -1,6 +1,6 @@
-//! What one update of a session does to the store's record: R1, R2, R3, R5, R7, and R4's rejection of late updates.
+//! Applies a session's update to the store's record: R1, R2, R3, R5, R7, and R4's rejection of late updates.
 //!
-//! It follows the real machine (`machine/leases`).
+//! Mirrors the real machine (`machine/leases`).
 
 use super::config::Sabotage;
 use super::milestone::Milestone;
@@ -8,14 +8,14 @@ use super::state::{Kind, Lease, LeaseState, Range, Refusal, Update, World};
 use super::store::{Rules, number};
 
 impl World {
-    pub(super) fn take_update(
+    pub(super) fn apply_update(
         &mut self,
         rules: Rules<'_>,
         s: usize,
         address: usize,
         update: &Update,
     ) -> Result<(), Refusal> {
-        if self.is_fenced(rules, s, address, update) && !rules.has(Sabotage::DeadNotFenced) {
+        if self.is_fenced(rules, s, address, update) && !rules.has(Sabotage::FullyExpiredNotFenced) {
             return Err(Refusal::Fenced);
         }
         let record = self.leases[address];
@@ -23,7 +23,7 @@ impl World {
             (Kind::Promise, None) => self.create(s, address, update),
             (Kind::Promise, Some(record)) if record.state == LeaseState::Free => {
                 if record.client != update.client {
-                    rules.milestones.note(Milestone::Reused);
+                    rules.milestones.record(Milestone::Reused);
                 }
                 self.create(s, address, update)
             }
@@ -34,24 +34,24 @@ impl World {
         }
     }
 
-    /// R4: whether the session is dead for certain, so that this update must not change anything. An acknowledgement
-    /// for another holding does not prolong this session's promises.
+    /// R4: whether the session has fully expired, so that the update must be ignored. An acknowledgement for a
+    /// different assignment does not prolong this session's promises.
     pub(super) fn is_fenced(&self, rules: Rules<'_>, s: usize, address: usize, update: &Update) -> bool {
-        let same_holding = self.leases[address].filter(|r| r.client == update.client);
-        rules.is_dead(self.time, &self.sessions[s], same_holding.map_or(0, |r| r.acked_until))
+        let same_assignment = self.leases[address].filter(|r| r.client == update.client);
+        rules.is_fully_expired(self.time, &self.sessions[s], same_assignment.map_or(0, |r| r.acked_until))
     }
 
-    /// R1: a new holding is taken only if this session owns the range, even if the range is closed.
+    /// R1: a new assignment is accepted only if this session owns the range, which may be closed.
     fn create(&mut self, s: usize, address: usize, update: &Update) -> Result<(), Refusal> {
         if self.ranges[address].owner != Some(number(s)) {
             return Err(Refusal::NotGranted);
         }
-        self.leases[address] = Some(self.fresh(s, update));
-        self.tell_lease(address, self.readers() & !(1 << s));
+        self.leases[address] = Some(self.new_lease(s, update));
+        self.emit_lease(address, self.readers() & !(1 << s));
         Ok(())
     }
 
-    fn fresh(&self, s: usize, update: &Update) -> Lease {
+    fn new_lease(&self, s: usize, update: &Update) -> Lease {
         Lease {
             client: update.client,
             state: LeaseState::Active,
@@ -63,7 +63,7 @@ impl World {
         }
     }
 
-    /// R5, R3 and R2: a promise for an address that has a holder.
+    /// R5, R3 and R2: a promise for an address that is already assigned.
     fn extend(
         &mut self,
         rules: Rules<'_>,
@@ -91,15 +91,15 @@ impl World {
         let mut readers = self.readers();
         if revived {
             lease.state = LeaseState::Active;
-            rules.milestones.note(Milestone::Revived);
+            rules.milestones.record(Milestone::Revived);
         } else {
             readers &= !(1 << s);
         }
         if self.ranges[address].owner != Some(number(s)) {
-            rules.milestones.note(Milestone::PartnerExtended);
+            rules.milestones.record(Milestone::PartnerExtended);
         }
         self.leases[address] = Some(lease);
-        self.tell_lease(address, readers);
+        self.emit_lease(address, readers);
         Ok(())
     }
 
@@ -114,9 +114,9 @@ impl World {
         record: Lease,
     ) -> Result<(), Refusal> {
         let by_others = if record.by == Some(number(s)) { record.others_version } else { record.version };
-        let is_stale = by_others > update.base && !rules.has(Sabotage::StaleReleaseTaken);
+        let is_stale = by_others > update.base && !rules.has(Sabotage::StaleReleaseAccepted);
         if record.client != update.client || is_stale {
-            self.tell_lease(address, self.readers() & (1 << s));
+            self.emit_lease(address, self.readers() & (1 << s));
             return Err(if is_stale { Refusal::ChangedSince } else { Refusal::OtherClient });
         }
         match record.state {
@@ -128,7 +128,7 @@ impl World {
             }
             LeaseState::Expired | LeaseState::Released => {}
         }
-        self.tell_lease(address, self.readers());
+        self.emit_lease(address, self.readers());
         Ok(())
     }
 
@@ -150,9 +150,9 @@ impl World {
         if !is_others || was_held || is_held || is_unclean {
             return Err(Refusal::NotAdopted);
         }
-        rules.milestones.note(Milestone::Adopted);
-        self.leases[address] = Some(self.fresh(s, update));
-        self.tell_lease(address, self.readers());
+        rules.milestones.record(Milestone::Adopted);
+        self.leases[address] = Some(self.new_lease(s, update));
+        self.emit_lease(address, self.readers());
         Ok(())
     }
 }

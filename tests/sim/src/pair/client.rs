@@ -1,29 +1,27 @@
-//! A client of a scenario: writes its messages, reads the answers, and remembers what it was given.
+//! A scripted DHCPv6 client that tracks its leases.
 //!
-//! It has up to one IA_NA and one IA_PD, each with IAID 1. It sends when it is told to, and again each second until it
-//! is answered.
+//! It has at most one IA_NA and one IA_PD, each with IAID 1. It sends only on demand and retransmits every second.
 
-use super::{Heard, Pair};
+use super::{Pair, SentReply};
 use leasehold_frontend::codec::reply::{ServerMessage, ServerMessageKind};
 use leasehold_frontend::codec::wire::{msg, opt};
 use leasehold_frontend::codec::{IaKind, LeaseTimes, Timers, TransactionId, Writer};
-use leasehold_proto::words::Prefix;
+use leasehold_proto::types::Prefix;
 use std::net::Ipv6Addr;
 use std::time::Duration;
 
-/// Time between two transmissions.
-const RETRANSMIT_EVERY: Duration = Duration::from_secs(1);
+const RETRANSMIT_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The content of one answer.
+/// A decoded Advertise or Reply.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Said {
+pub struct Response {
     /// The frontend that sent it.
     pub by: String,
-    /// Advertise or Reply.
+    /// `false` for an Advertise.
     pub is_reply: bool,
     /// Time since the first transmission.
-    pub after: Duration,
-    /// How often the client had sent its message by then.
+    pub latency: Duration,
+    /// The number of transmissions before this response.
     pub sent: u32,
     /// Leases with their valid lifetimes in seconds, in wire order.
     pub leases: Vec<(Prefix, u32)>,
@@ -33,7 +31,7 @@ pub struct Said {
     pub statuses: Vec<u16>,
 }
 
-impl Said {
+impl Response {
     /// The first lease with a valid lifetime above zero.
     #[must_use]
     pub fn lease(&self) -> Option<Prefix> {
@@ -41,7 +39,6 @@ impl Said {
     }
 }
 
-/// A client.
 #[derive(Debug, Clone)]
 pub struct Client {
     number: u16,
@@ -55,7 +52,7 @@ pub struct Client {
 }
 
 impl Client {
-    /// One that wants an address.
+    /// A client that requests an address.
     #[must_use]
     pub fn new(number: u16) -> Self {
         Self {
@@ -68,15 +65,15 @@ impl Client {
         }
     }
 
-    /// One that wants a prefix.
+    /// A client that requests a prefix.
     #[must_use]
-    pub fn of_prefix(number: u16) -> Self {
+    pub fn with_prefix(number: u16) -> Self {
         Self { kinds: vec![IaKind::Pd], ..Self::new(number) }
     }
 
-    /// One that wants both.
+    /// A client that requests an address and a prefix.
     #[must_use]
-    pub fn of_both(number: u16) -> Self {
+    pub fn with_both(number: u16) -> Self {
         Self { kinds: vec![IaKind::Na, IaKind::Pd], ..Self::new(number) }
     }
 
@@ -86,7 +83,6 @@ impl Client {
         self.leases.first().map(|l| l.1)
     }
 
-    /// Its DUID.
     #[must_use]
     pub fn duid(&self) -> Vec<u8> {
         let [high, low] = self.number.to_be_bytes();
@@ -110,9 +106,9 @@ impl Client {
                 w.option(opt::SERVER_ID, server)?;
             }
             w.option_u16(opt::ELAPSED_TIME, u16::try_from(elapsed.as_millis() / 10).unwrap_or(u16::MAX))?;
-            for wanted in &self.kinds {
-                w.begin_ia(*wanted, 1, Timers::default())?;
-                for (kind, prefix) in self.leases.iter().filter(|l| l.0 == *wanted) {
+            for ia_kind in &self.kinds {
+                w.begin_ia(*ia_kind, 1, Timers::default())?;
+                for (kind, prefix) in self.leases.iter().filter(|l| l.0 == *ia_kind) {
                     match kind {
                         IaKind::Na => w.ia_address(prefix.bits(), LeaseTimes::default())?,
                         IaKind::Pd => w.ia_prefix(prefix.bits(), prefix.len_bits(), LeaseTimes::default())?,
@@ -126,84 +122,84 @@ impl Client {
         out
     }
 
-    /// Sends a message once, and reads no answer.
+    /// Sends a message once, without waiting for a response.
     pub fn send(&mut self, pair: &mut Pair, kind: u8) {
         self.transaction += 1;
         let message = self.message(kind, Duration::ZERO);
         pair.multicast(self.source(), &message);
     }
 
-    /// Sends the same message to one frontend only.
+    /// Like [`Client::send`], but to one frontend.
     pub fn send_to(&mut self, pair: &mut Pair, frontend: &str, kind: u8) {
         self.transaction += 1;
         let message = self.message(kind, Duration::ZERO);
         pair.deliver(frontend, self.source(), &message);
     }
 
-    /// Sends a message each second until it is answered, for at most `patience`. Returns the first answer.
-    pub fn ask(&mut self, pair: &mut Pair, kind: u8, patience: Duration) -> Option<Said> {
-        self.ask_at(pair, None, kind, patience)
+    /// Sends a message every second until it is answered or `timeout` elapses. Returns the first response.
+    pub fn exchange(&mut self, pair: &mut Pair, kind: u8, timeout: Duration) -> Option<Response> {
+        self.exchange_at(pair, None, kind, timeout)
     }
 
-    /// As [`Client::ask`], with only one frontend hearing the client.
-    pub fn ask_at(
+    /// Like [`Client::exchange`], but reaches just the frontend `only`, if set.
+    pub fn exchange_at(
         &mut self,
         pair: &mut Pair,
         only: Option<&str>,
         kind: u8,
-        patience: Duration,
-    ) -> Option<Said> {
+        timeout: Duration,
+    ) -> Option<Response> {
         self.transaction += 1;
-        pair.heard();
-        let began = pair.now();
-        let (mut sent, mut send_at) = (0, began);
-        while pair.now().saturating_since(began) <= patience {
+        pair.take_replies();
+        let started = pair.now();
+        let (mut sent, mut send_at) = (0, started);
+        while pair.now().saturating_since(started) <= timeout {
             if pair.now() >= send_at {
-                let message = self.message(kind, pair.now().saturating_since(began));
+                let message = self.message(kind, pair.now().saturating_since(started));
                 match only {
                     Some(frontend) => pair.deliver(frontend, self.source(), &message),
                     None => pair.multicast(self.source(), &message),
                 }
                 sent += 1;
-                send_at = pair.now() + RETRANSMIT_EVERY;
+                send_at = pair.now() + RETRANSMIT_INTERVAL;
             }
-            let heard = pair.heard();
-            let mut answers = heard.iter().filter_map(|h| self.read(h));
-            if let Some((mut said, server)) = answers.next() {
-                said.after = pair.now().saturating_since(began);
-                said.sent = sent;
-                self.take(kind, &said, server);
-                return Some(said);
+            let replies = pair.take_replies();
+            let mut responses = replies.iter().filter_map(|h| self.read(h));
+            if let Some((mut response, server)) = responses.next() {
+                response.latency = pair.now().saturating_since(started);
+                response.sent = sent;
+                self.apply(kind, &response, server);
+                return Some(response);
             }
             pair.advance(super::STEP);
         }
         None
     }
 
-    /// Sends Solicit and Request until the client has a lease, for at most `patience`. Returns what it was given.
-    pub fn obtain(&mut self, pair: &mut Pair, patience: Duration) -> Option<Said> {
-        self.obtain_at(pair, None, patience)
+    /// Sends Solicit and Request until the client has a lease or `timeout` elapses. Returns the Reply.
+    pub fn obtain(&mut self, pair: &mut Pair, timeout: Duration) -> Option<Response> {
+        self.obtain_at(pair, None, timeout)
     }
 
-    /// As [`Client::obtain`], with only one frontend hearing the client.
-    pub fn obtain_at(&mut self, pair: &mut Pair, only: Option<&str>, patience: Duration) -> Option<Said> {
-        let until = pair.now() + patience;
+    /// Like [`Client::obtain`], but reaches just the frontend `only`, if set.
+    pub fn obtain_at(&mut self, pair: &mut Pair, only: Option<&str>, timeout: Duration) -> Option<Response> {
+        let until = pair.now() + timeout;
         while pair.now() < until {
             let left = until.saturating_since(pair.now());
-            let offer = self.ask_at(pair, only, msg::SOLICIT, left)?;
+            let offer = self.exchange_at(pair, only, msg::SOLICIT, left)?;
             if offer.lease().is_none() {
-                // The client ignores an Advertise without leases and goes on soliciting (RFC 9915 §18.2.9).
-                pair.advance(RETRANSMIT_EVERY);
+                // Ignore an Advertise without leases and keep soliciting (RFC 9915 §18.2.9).
+                pair.advance(RETRANSMIT_INTERVAL);
                 continue;
             }
             let offered = self.leases.clone();
-            let said = self.ask_at(pair, only, msg::REQUEST, left)?;
-            if said.lease().is_some() {
-                return Some(said);
+            let response = self.exchange_at(pair, only, msg::REQUEST, left)?;
+            if response.lease().is_some() {
+                return Some(response);
             }
             self.leases = offered;
             self.leases.clear();
-            pair.advance(RETRANSMIT_EVERY);
+            pair.advance(RETRANSMIT_INTERVAL);
         }
         None
     }
@@ -214,10 +210,10 @@ impl Client {
         self.server = None;
     }
 
-    fn read(&self, heard: &Heard) -> Option<(Said, Option<Vec<u8>>)> {
-        let message = ServerMessage::decode(&heard.bytes).expect("what frontends send can be read");
+    fn read(&self, reply: &SentReply) -> Option<(Response, Option<Vec<u8>>)> {
+        let message = ServerMessage::decode(&reply.bytes).expect("frontend responses are valid");
         let [_, a, b, c] = self.transaction.to_be_bytes();
-        if heard.to != self.source() || message.transaction_id.0 != [a, b, c] {
+        if reply.to != self.source() || message.transaction_id.0 != [a, b, c] {
             return None;
         }
         let leases = message.ias.iter().flat_map(|ia| ia.leases());
@@ -226,30 +222,30 @@ impl Client {
             let preferred = ia.leases().next().map_or(0, |l| l.preferred_secs);
             (preferred, ia.timers.t1_secs, ia.timers.t2_secs)
         });
-        let said = Said {
-            by: heard.by.clone(),
+        let response = Response {
+            by: reply.by.clone(),
             is_reply: message.kind == ServerMessageKind::Reply,
-            after: Duration::ZERO,
+            latency: Duration::ZERO,
             sent: 0,
             leases: leases.map(|l| (prefix(l.bits, l.len_bits), l.valid_secs)).collect(),
             times,
             statuses: message.ias.iter().filter_map(|ia| ia.status).map(|s| s.code).collect(),
         };
-        Some((said, message.server_id.map(<[u8]>::to_vec)))
+        Some((response, message.server_id.map(<[u8]>::to_vec)))
     }
 
-    fn take(&mut self, kind: u8, said: &Said, server: Option<Vec<u8>>) {
+    fn apply(&mut self, kind: u8, response: &Response, server: Option<Vec<u8>>) {
         if matches!(kind, msg::RELEASE | msg::DECLINE) {
             self.leases.clear();
             return;
         }
         self.server = server;
         self.leases
-            .retain(|held| !said.leases.iter().any(|(prefix, valid)| *prefix == held.1 && *valid == 0));
+            .retain(|held| !response.leases.iter().any(|(prefix, valid)| *prefix == held.1 && *valid == 0));
         if kind == msg::SOLICIT {
             self.leases.clear();
         }
-        for (prefix, valid) in &said.leases {
+        for (prefix, valid) in &response.leases {
             let kind = if prefix.is_address() { IaKind::Na } else { IaKind::Pd };
             if *valid > 0 && !self.leases.contains(&(kind, *prefix)) {
                 self.leases.push((kind, *prefix));

@@ -1,25 +1,26 @@
-//! One store node and a few frontends under one clock, for scenarios that are written step by step.
+//! A harness for scripted scenarios: one store node and a few frontends sharing a clock.
 //!
-//! The machine, hub and engines are the real ones. Everything between them is really encoded and decoded, and
-//! connections can be cut. Nothing is random, and no clock drifts. The simulation searches for failures, while a
-//! scenario here plays one course of events, which the test judges. Time moves in steps of [`STEP`], and every message
-//! takes one step.
+//! It uses the real machine, session manager and engines, encodes and decodes all messages between them, and can cut
+//! connections. Unlike the simulation, it has no randomness or clock drift. Time advances by [`STEP`], and every
+//! message takes one step.
 
 mod client;
 mod network;
 
-pub use client::{Client, Said};
+pub use client::{Client, Response};
 pub use network::{network, pool_of};
 
-use leasehold_frontend::engine::leases::News;
+use leasehold_frontend::engine::leases::Notification;
 use leasehold_frontend::engine::{Engine, Interface, Limits, Packet, ReplySink, ReplyTo, Settings};
 use leasehold_proto::lease::{Lease, LeaseState};
 use leasehold_proto::session::{FromStore, HostProof, InterfaceHealth, ToStore};
 use leasehold_proto::time::LocalTime;
+use leasehold_proto::types::{FrontendId, LogIndex, Prefix};
 use leasehold_proto::v1;
-use leasehold_proto::words::{FrontendId, LogIndex, Prefix};
-use leasehold_store_core::hub::{ConnectionId, Hub, HubOutput, HubSettings, LeaderClock};
-use leasehold_store_core::machine::{Applied, Command, CommandBatch, Found, Machine, Outcome};
+use leasehold_store_core::machine::{Applied, Bootstrap, Command, CommandBatch, Machine, Outcome};
+use leasehold_store_core::manager::{
+    ConnectionId, LeaderClock, ManagerOutput, ManagerSettings, SessionManager,
+};
 use prost::Message;
 use std::collections::{BTreeMap, VecDeque};
 use std::net::Ipv6Addr;
@@ -32,16 +33,13 @@ const INTERFACE: u32 = 2;
 /// ff02::1:2.
 const ALL_SERVERS: Ipv6Addr = Ipv6Addr::new(0xff02, 0, 0, 0, 0, 0, 1, 2);
 
-/// A reply, who sent it and when.
+/// A response sent by a frontend.
 #[derive(Debug, Clone)]
-pub struct Heard {
+pub struct SentReply {
     /// The frontend.
     pub by: String,
-    /// When it left.
     pub at: LocalTime,
-    /// To whom.
     pub to: Ipv6Addr,
-    /// The message.
     pub bytes: Vec<u8>,
 }
 
@@ -62,49 +60,46 @@ impl ReplySink for Sink {
     }
 }
 
-struct Front {
+struct Frontend {
     engine: Engine,
     sink: Sink,
     connection: Option<ConnectionId>,
-    /// Messages on their way to the frontend.
+    /// Messages in flight to the frontend.
     inbox: VecDeque<Vec<u8>>,
     /// The frontend has no connection to the store.
     cut: bool,
-    /// The frontend hears no client.
+    /// The frontend receives no client messages.
     deaf: bool,
-    /// The process does nothing at all, as after SIGSTOP.
-    stopped: bool,
+    /// The process is suspended, as by SIGSTOP.
+    paused: bool,
 }
 
 /// The store node and the frontends.
 pub struct Pair {
-    /// The store's machine.
     pub machine: Machine,
-    hub: Hub,
+    manager: SessionManager,
     clock: LeaderClock,
     index: u64,
     now: LocalTime,
-    fronts: BTreeMap<String, Front>,
+    fronts: BTreeMap<String, Frontend>,
     hosts: BTreeMap<String, HostProof>,
     connections: u64,
-    /// Whether the store answers.
     store_up: bool,
-    /// Replies that were sent, in order, until [`Pair::heard`] takes them.
-    replies: Vec<Heard>,
-    /// After how many log entries the machine's invariants are checked. That takes the longer, the more leases there
-    /// are.
+    /// Sent responses in order, drained by [`Pair::take_replies`].
+    replies: Vec<SentReply>,
+    /// Log entries between checks of the machine's invariants, whose cost grows with the number of leases.
     pub entries_per_check: u64,
 }
 
 impl Pair {
-    /// A founded store with a configuration, and no frontend yet.
+    /// Creates a bootstrapped, configured store with no frontends.
     #[must_use]
     pub fn new(network: v1::Network) -> Self {
         let now = LocalTime::from_millis(1_000_000);
         let mut pair = Self {
             machine: Machine::default(),
-            hub: Hub::new(HubSettings::default()),
-            clock: LeaderClock::lead(leasehold_proto::time::ClusterTime::ZERO, now),
+            manager: SessionManager::new(ManagerSettings::default()),
+            clock: LeaderClock::start(leasehold_proto::time::ClusterTime::ZERO, now),
             index: 0,
             now,
             fronts: BTreeMap::new(),
@@ -114,15 +109,19 @@ impl Pair {
             replies: Vec::new(),
             entries_per_check: 1,
         };
-        let found =
-            Found { cluster: "pair".to_owned(), incarnation: 1, server_duid_seed: [7; 16], restored: None };
-        pair.command(Command::Found(found));
-        pair.hub.lead(now, &pair.machine);
+        let bootstrap = Bootstrap {
+            cluster: "pair".to_owned(),
+            incarnation: 1,
+            server_duid_seed: [7; 16],
+            restored: None,
+        };
+        pair.command(Command::Bootstrap(bootstrap));
+        pair.manager.become_leader(now, &pair.machine);
         pair.configure(network);
         pair
     }
 
-    /// As [`Pair::new`], with these frontends, which have loaded everything and serve.
+    /// Like [`Pair::new`], but also starts `frontends` and runs until they are serving.
     #[must_use]
     pub fn serving(network: v1::Network, frontends: &[&str]) -> Self {
         let mut pair = Self::new(network);
@@ -142,17 +141,17 @@ impl Pair {
         assert!(matches!(outcome, Outcome::NetworkApplied { .. }), "{outcome:?}");
     }
 
-    /// Applies a command; the frontends are told of its events at once.
+    /// Applies a command and immediately sends its events to the frontends.
     pub fn command(&mut self, command: Command) -> Outcome {
         let applied = self.apply(vec![command]);
-        self.pump_hub();
-        applied.outcomes.into_iter().next().unwrap_or(Outcome::NotFounded)
+        self.pump_manager();
+        applied.outcomes.into_iter().next().unwrap_or(Outcome::NotBootstrapped)
     }
 
     /// Starts a frontend's process with nothing in memory.
     pub fn start(&mut self, name: &str) {
         let settings = Settings {
-            frontend: FrontendId::new(name).expect("scenarios name frontends well"),
+            frontend: FrontendId::new(name).expect("valid frontend name"),
             hash_key: [u8::try_from(self.fronts.len()).unwrap_or(0); 16],
             limits: Limits::default(),
         };
@@ -163,38 +162,38 @@ impl Pair {
             link: Some("lan".to_owned()),
             relays: false,
         }]);
-        let front = Front {
+        let front = Frontend {
             engine,
             sink: Sink::default(),
             connection: None,
             inbox: VecDeque::new(),
             cut: false,
             deaf: false,
-            stopped: false,
+            paused: false,
         };
         self.fronts.insert(name.to_owned(), front);
-        self.carrier(name, true);
+        self.set_carrier(name, true);
     }
 
-    /// Kills a frontend's process. The store notices at once that its connection broke.
+    /// Kills a frontend's process. The store sees the disconnect immediately.
     pub fn crash(&mut self, name: &str) {
         if let Some(front) = self.fronts.remove(name)
             && let Some(id) = front.connection
         {
-            self.hub.disconnected(self.now, id);
-            self.pump_hub();
+            self.manager.on_disconnected(self.now, id);
+            self.pump_manager();
         }
     }
 
-    /// Sets the proof that a frontend's processes show to the store from now on (R6).
-    pub fn host(&mut self, name: &str, proof: HostProof) {
+    /// Sets the same-host proof that a frontend presents from now on (R6).
+    pub fn set_host_proof(&mut self, name: &str, proof: HostProof) {
         self.hosts.insert(name.to_owned(), proof);
     }
 
-    /// Cuts a frontend off from the store; both ends notice it.
+    /// Disconnects a frontend from the store until healed. Both ends notice.
     pub fn cut(&mut self, name: &str) {
         self.front(name).cut = true;
-        self.hang_up(name);
+        self.disconnect(name);
     }
 
     /// Restores a frontend's connection to the store.
@@ -202,22 +201,22 @@ impl Pair {
         self.front(name).cut = false;
     }
 
-    /// Makes the store stop answering, or answer again.
-    pub fn store(&mut self, up: bool) {
+    /// Makes the store reachable or unreachable.
+    pub fn set_store_up(&mut self, up: bool) {
         self.store_up = up;
         if !up {
             let names: Vec<String> = self.fronts.keys().cloned().collect();
-            names.iter().for_each(|n| self.hang_up(n));
+            names.iter().for_each(|n| self.disconnect(n));
         }
     }
 
-    /// Sets whether a frontend hears no clients although its interface has carrier.
-    pub fn deaf(&mut self, name: &str, deaf: bool) {
+    /// Sets whether client messages to a frontend are dropped although its interface has carrier.
+    pub fn set_deaf(&mut self, name: &str, deaf: bool) {
         self.front(name).deaf = deaf;
     }
 
-    /// Sets whether a frontend's client-facing interface has carrier. Without carrier the frontend hears nobody.
-    pub fn carrier(&mut self, name: &str, carrier: bool) {
+    /// Sets the carrier state of a frontend's client-facing interface. Without carrier it receives nothing.
+    pub fn set_carrier(&mut self, name: &str, carrier: bool) {
         let front = self.front(name);
         front.deaf = !carrier;
         let health = InterfaceHealth {
@@ -232,24 +231,23 @@ impl Pair {
         front.engine.report_health(vec![health], Vec::new());
     }
 
-    /// Stops a frontend's process (SIGSTOP) or lets it go on (SIGCONT).
-    pub fn stopped(&mut self, name: &str, stopped: bool) {
-        self.front(name).stopped = stopped;
+    /// Suspends (SIGSTOP) or resumes (SIGCONT) a frontend's process.
+    pub fn set_paused(&mut self, name: &str, paused: bool) {
+        self.front(name).paused = paused;
     }
 
-    /// Begins a clean stop.
+    /// Starts a clean shutdown.
     pub fn begin_stop(&mut self, name: &str) {
         let now = self.now;
         self.front(name).engine.begin_stop(now);
     }
 
-    /// A frontend's engine, for tests to read.
     #[must_use]
     pub fn engine(&self, name: &str) -> &Engine {
-        &self.fronts.get(name).expect("it runs").engine
+        &self.fronts.get(name).expect("the frontend is running").engine
     }
 
-    /// The present time; all clocks agree.
+    /// The current time on the shared clock.
     #[must_use]
     pub fn now(&self) -> LocalTime {
         self.now
@@ -267,7 +265,7 @@ impl Pair {
         self.lease(prefix).map(|l| l.state)
     }
 
-    /// A datagram of a client reaches every frontend that hears clients.
+    /// Delivers a client's datagram to every frontend that can receive it.
     pub fn multicast(&mut self, source: Ipv6Addr, bytes: &[u8]) {
         let names: Vec<String> = self.fronts.keys().cloned().collect();
         for name in names {
@@ -279,34 +277,33 @@ impl Pair {
     pub fn deliver(&mut self, name: &str, source: Ipv6Addr, bytes: &[u8]) {
         let now = self.now;
         let front = self.front(name);
-        if front.deaf || front.stopped {
+        if front.deaf || front.paused {
             return;
         }
         let packet =
             Packet { bytes, source, source_port: 546, destination: ALL_SERVERS, interface_index: INTERFACE };
-        front.engine.batch_begin(now);
+        front.engine.begin_batch(now);
         front.engine.handle(now, &packet, &mut front.sink);
         self.finish_round(name);
     }
 
     /// Replies sent since the last call.
-    pub fn heard(&mut self) -> Vec<Heard> {
+    pub fn take_replies(&mut self) -> Vec<SentReply> {
         std::mem::take(&mut self.replies)
     }
 
-    /// Lets time pass.
-    pub fn advance(&mut self, span: Duration) {
-        let until = self.now + span;
+    pub fn advance(&mut self, duration: Duration) {
+        let until = self.now + duration;
         while self.now < until {
             self.step();
         }
     }
 
-    /// Lets time pass until `holds` returns true, for at most a minute.
-    pub fn until(&mut self, what: &str, mut holds: impl FnMut(&Self) -> bool) {
-        let give_up = self.now + Duration::from_secs(60);
-        while !holds(self) {
-            assert!(self.now < give_up, "in vain: {what}");
+    /// Steps until `condition` is true. Panics after a simulated minute.
+    pub fn run_until(&mut self, what: &str, mut condition: impl FnMut(&Self) -> bool) {
+        let deadline = self.now + Duration::from_secs(60);
+        while !condition(self) {
+            assert!(self.now < deadline, "timed out waiting for: {what}");
             self.step();
         }
     }
@@ -317,18 +314,18 @@ impl Pair {
         for name in &names {
             self.step_front(name);
         }
-        self.hub.turn(self.now, &self.machine);
+        self.manager.tick(self.now, &self.machine);
         let stamp = self.clock.stamp(self.now);
         if self.machine.next_due().is_some_and(|due| due <= stamp) {
             self.apply(Vec::new());
         }
-        self.pump_hub();
+        self.pump_manager();
     }
 
     fn step_front(&mut self, name: &str) {
         let (now, store_up) = (self.now, self.store_up);
         let front = self.front(name);
-        if front.stopped {
+        if front.paused {
             return;
         }
         if front.connection.is_none() && !front.cut && store_up {
@@ -339,20 +336,22 @@ impl Pair {
             front.engine.connected(now);
         }
         let front = self.front(name);
-        front.engine.batch_begin(now);
+        front.engine.begin_batch(now);
         while let Some(bytes) = front.inbox.pop_front() {
             let raw = v1::StoreMessage::decode(&bytes[..]).expect("the store's messages can be read");
-            let message = FromStore::try_from(&raw).expect("the store's messages make sense");
+            let message = FromStore::try_from(&raw).expect("the store's messages are valid");
             front.engine.apply(now, message, &mut front.sink);
-            let over = |n: &News| matches!(n, News::SessionOver | News::ConnectionRefused(_));
-            if front.engine.news().iter().any(over) {
+            let ends_connection = |n: &Notification| {
+                matches!(n, Notification::SessionOver | Notification::ConnectionRefused(_))
+            };
+            if front.engine.notifications().iter().any(ends_connection) {
                 front.inbox.clear();
-                self.hang_up(name);
+                self.disconnect(name);
                 break;
             }
         }
         let front = self.front(name);
-        front.engine.turn(now, &mut front.sink);
+        front.engine.tick(now, &mut front.sink);
         self.finish_round(name);
     }
 
@@ -367,7 +366,7 @@ impl Pair {
         let replies = std::mem::take(&mut front.sink.replies);
         let connection = front.connection;
         for (to, bytes) in replies.into_iter().filter(|_| may_send) {
-            self.replies.push(Heard { by: name.to_owned(), at: now, to: to.address, bytes });
+            self.replies.push(SentReply { by: name.to_owned(), at: now, to: to.address, bytes });
         }
         let Some(id) = connection else { return };
         for mut message in out {
@@ -376,39 +375,39 @@ impl Pair {
             }
             let bytes = v1::FrontendMessage::from(&message).encode_to_vec();
             let raw = v1::FrontendMessage::decode(&bytes[..]).expect("a frontend's messages can be read");
-            let message = ToStore::try_from(&raw).expect("a frontend's messages make sense");
-            self.hub.receive(now, id, message, &self.machine);
+            let message = ToStore::try_from(&raw).expect("a frontend's messages are valid");
+            self.manager.receive(now, id, message, &self.machine);
         }
-        self.pump_hub();
+        self.pump_manager();
     }
 
-    fn hang_up(&mut self, name: &str) {
+    fn disconnect(&mut self, name: &str) {
         let now = self.now;
         let front = self.front(name);
         front.inbox.clear();
         if let Some(id) = front.connection.take() {
             front.engine.disconnected(now);
-            self.hub.disconnected(now, id);
-            self.pump_hub();
+            self.manager.on_disconnected(now, id);
+            self.pump_manager();
         }
     }
 
-    fn pump_hub(&mut self) {
+    fn pump_manager(&mut self) {
         loop {
             let mut out = Vec::new();
-            self.hub.drain(&mut out);
+            self.manager.drain(&mut out);
             if out.is_empty() {
                 return;
             }
             for output in out {
                 match output {
-                    HubOutput::Send(id, message) => {
+                    ManagerOutput::Send(id, message) => {
                         let bytes = v1::StoreMessage::from(&message).encode_to_vec();
                         if let Some(front) = self.fronts.values_mut().find(|f| f.connection == Some(id)) {
                             front.inbox.push_back(bytes);
                         }
                     }
-                    HubOutput::Close(id) => {
+                    ManagerOutput::Close(id) => {
                         let closed = self.fronts.iter().find(|(_, f)| f.connection == Some(id));
                         if let Some(name) = closed.map(|(name, _)| name.clone()) {
                             let now = self.now;
@@ -417,10 +416,10 @@ impl Pair {
                             front.engine.disconnected(now);
                         }
                     }
-                    HubOutput::Propose { token, command } => {
+                    ManagerOutput::Propose { token, command } => {
                         let applied = self.apply(vec![command]);
                         let outcome = applied.outcomes.into_iter().next().ok_or(());
-                        self.hub.proposed(self.now, token, outcome, &self.machine);
+                        self.manager.on_proposal_outcome(self.now, token, outcome, &self.machine);
                     }
                 }
             }
@@ -433,15 +432,15 @@ impl Pair {
         let batch = CommandBatch::decode(&batch.encode()).expect("an entry can be read");
         let applied = self.machine.apply(LogIndex(self.index), &batch);
         if self.index.is_multiple_of(self.entries_per_check)
-            && let Err(broken) = leasehold_store_core::machine::invariants::check(&self.machine)
+            && let Err(violation) = leasehold_store_core::machine::invariants::check(&self.machine)
         {
-            panic!("machine: {broken}");
+            panic!("machine: {violation}");
         }
-        self.hub.applied(self.now, LogIndex(self.index), &applied, &self.machine);
+        self.manager.on_applied(self.now, LogIndex(self.index), &applied, &self.machine);
         applied
     }
 
-    fn front(&mut self, name: &str) -> &mut Front {
-        self.fronts.get_mut(name).unwrap_or_else(|| panic!("no process of `{name}` runs"))
+    fn front(&mut self, name: &str) -> &mut Frontend {
+        self.fronts.get_mut(name).unwrap_or_else(|| panic!("`{name}` is not running"))
     }
 }

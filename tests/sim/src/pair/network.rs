@@ -1,19 +1,20 @@
-//! The configuration with which scenarios begin.
+//! The initial network configuration for scenarios.
 
+use leasehold_proto::types::{PoolId, Prefix};
 use leasehold_proto::v1;
-use leasehold_proto::words::{PoolId, Prefix};
 use std::net::Ipv6Addr;
 
-fn octets(text: &str) -> Vec<u8> {
-    text.parse::<Ipv6Addr>().expect("scenarios write addresses well").octets().to_vec()
+fn bytes(text: &str) -> Vec<u8> {
+    text.parse::<Ipv6Addr>().expect("valid IPv6 address").octets().to_vec()
 }
 
-/// The network has one link `lan`, and one relationship `ab` of `fe-a` (primary) and `fe-b`. The pool `na` has
-/// `addresses` addresses from 2001:db8:1::1000 on, and the pool `pd` has `prefixes` /60 from 2001:db8:8000:: on. If
-/// `prefixes` is zero, there is no pool `pd`. Valid lifetime 600 s, MCLT 60 s, autonomy 300 s.
+/// A network with the link `lan` and the relationship `ab` between `fe-a` (primary) and `fe-b`. Pool `na` has
+/// `addresses` addresses starting at 2001:db8:1::1000, and pool `pd` has `prefixes` /60s starting at 2001:db8:8000::.
+/// An empty pool is omitted. Valid lifetime 600 s, MCLT 60 s, autonomy 300 s.
 ///
 /// # Panics
-/// When an address cannot be written, which is a bug of the scenario.
+///
+/// Panics on an invalid address, which is a bug in the scenario.
 #[must_use]
 pub fn network(addresses: u32, prefixes: u32) -> v1::Network {
     let mut pools = Vec::new();
@@ -37,8 +38,8 @@ pub fn network(addresses: u32, prefixes: u32) -> v1::Network {
         pools.push(pool("na", v1::IaKind::Na, first.to_be_bytes().to_vec(), last, 128));
     }
     if prefixes > 0 {
-        let first = octets("2001:db8:8000::");
-        let start = u128::from_be_bytes(first.clone().try_into().expect("sixteen octets"));
+        let first = bytes("2001:db8:8000::");
+        let start = u128::from_be_bytes(first.clone().try_into().expect("16 bytes"));
         let last = (start + (u128::from(prefixes - 1) << 68)).to_be_bytes().to_vec();
         pools.push(pool("pd", v1::IaKind::Pd, first, last, 60));
     }
@@ -46,7 +47,7 @@ pub fn network(addresses: u32, prefixes: u32) -> v1::Network {
     v1::Network {
         links: vec![v1::Link {
             name: "lan".to_owned(),
-            prefixes: vec![v1::Prefix { address: octets("2001:db8:1::"), length_bits: 64 }],
+            prefixes: vec![v1::Prefix { address: bytes("2001:db8:1::"), length_bits: 64 }],
             ..v1::Link::default()
         }],
         pools,
@@ -61,7 +62,7 @@ pub fn network(addresses: u32, prefixes: u32) -> v1::Network {
     }
 }
 
-/// The configured pool in which a lease lies.
+/// The configured pool that contains `prefix`.
 #[must_use]
 pub fn pool_of(machine: &leasehold_store_core::machine::Machine, prefix: Prefix) -> Option<PoolId> {
     let network = machine.network()?;

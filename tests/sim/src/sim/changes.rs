@@ -1,14 +1,14 @@
-//! Changes that operators make to the network configuration, one at a time.
+//! Random operator changes to the network configuration.
 //!
-//! A changed configuration is consistent. All changes of docs/design/safety.md#configuration-changes occur
-//! here: pools are removed, cut anew, grown at either end, shrunk, renamed, closed and moved, spans are raised and lowered,
-//! partners are swapped and replaced, and `[auto]` gets other frontends and another number of shards.
+//! Each change leaves it valid. They cover all of docs/design/safety.md#configuration-changes: pools are removed,
+//! repartitioned, grown at either end, shrunk, renamed, closed and moved; durations are raised and lowered; partners
+//! are swapped and replaced; and the frontends and shard count of `[auto]` change.
 
 use leasehold_proto::v1;
 use rand::Rng;
 use rand::rngs::SmallRng;
 
-/// Changes one thing; returns a description of the change.
+/// Makes one random change and returns its description.
 pub(super) fn change(
     network: &mut v1::Network,
     frontends: &[&'static str],
@@ -25,14 +25,14 @@ pub(super) fn change(
     }
     match choice {
         0 => {
-            let gone = network.pools.remove(pool).name;
-            network.relationships.iter_mut().for_each(|r| r.pools.retain(|p| *p != gone));
+            let removed = network.pools.remove(pool).name;
+            network.relationships.iter_mut().for_each(|r| r.pools.retain(|p| *p != removed));
             "a pool is removed"
         }
         1 => {
             let pool = &mut network.pools[pool];
             pool.range_bits = Some((pool.range_bits.unwrap_or(0) + rng.random_range(1..3)) % 4);
-            "a pool is cut anew"
+            "a pool's range size is changed"
         }
         2 => {
             resize(&mut network.pools[pool], rng.random_range(1..=3), true);
@@ -90,12 +90,12 @@ pub(super) fn change(
             "a pool is closed to new clients, or opened again"
         }
         _ => {
-            spans(&mut network.pools[pool], rng);
-            // The simulated network keeps to the smaller value.
+            change_durations(&mut network.pools[pool], rng);
+            // Simulated packet delays stay below the smaller value.
             if let Some(timing) = &mut network.timing {
                 timing.flight_ms = if timing.flight_ms == 5000 { 7000 } else { 5000 };
             }
-            "spans are changed"
+            "durations are changed"
         }
     }
 }
@@ -113,12 +113,12 @@ fn change_auto(auto: &mut v1::Auto, frontends: &[&'static str], rng: &mut SmallR
 }
 
 /// One end of a pool, as a number.
-pub(super) fn bound(octets: &[u8]) -> u128 {
-    octets.try_into().map(u128::from_be_bytes).unwrap_or_default()
+pub(super) fn bound(bytes: &[u8]) -> u128 {
+    bytes.try_into().map(u128::from_be_bytes).unwrap_or_default()
 }
 
 /// Raises or lowers lifetimes, MCLT or autonomy, within limits that fit the length of a run.
-fn spans(pool: &mut v1::Pool, rng: &mut SmallRng) {
+fn change_durations(pool: &mut v1::Pool, rng: &mut SmallRng) {
     let valid_secs: u32 = rng.random_range(60..300);
     if pool.valid_lifetime_secs != u32::MAX {
         pool.valid_lifetime_secs = valid_secs;

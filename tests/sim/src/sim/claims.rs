@@ -1,37 +1,35 @@
-//! Which ranges each frontend believes to own, as it reads in its stream. At most one frontend that may give leases
-//! owns a range (R1).
+//! Checks R1: at most one frontend that may assign leases considers itself the owner of a range.
 //!
-//! Each process's view is built from the messages that it was sent. An old view is no fault if its session may not give
-//! leases. It is a fault if two processes with autonomy left both believe to own one range.
+//! Each process's view is reconstructed from the messages it receives. A stale view is harmless if its session cannot
+//! assign leases, so only overlapping claims by two processes with autonomy left are violations.
 
 use super::world::World;
 use leasehold_proto::network::Network;
 use leasehold_proto::session::{FromStore, RangeRecord, StoreEvent};
-use leasehold_proto::words::{Epoch, LogIndex, PoolId, RangeId, UpdateSeq};
+use leasehold_proto::types::{Epoch, LogIndex, PoolId, RangeId, UpdateSeq};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// The ranges that one process believes to own, with their first and last address.
+/// The ranges that a process believes it owns, with their first and last addresses.
 #[derive(Debug, Default)]
 pub(super) struct Claims {
     ranges: BTreeMap<RangeId, (u128, u128)>,
-    /// Ranges that it has given back, with the number of the batch, until it reads that the store took that batch.
-    /// What it reads of them earlier is out of date.
+    /// Returned ranges and the batch that returned them. Events about them are stale until that batch is
+    /// acknowledged.
     returned: BTreeMap<RangeId, UpdateSeq>,
-    /// How far it has read the stream of its session.
+    /// The process's position in its session's stream.
     read: LogIndex,
 }
 
 impl World {
-    /// Notes what a process has read.
-    pub(super) fn note_claims(&mut self, slot: usize, message: &FromStore) {
-        self.note_reservations(slot, message);
+    /// Updates a process's claims from a store message.
+    pub(super) fn record_claims(&mut self, slot: usize, message: &FromStore) {
+        self.record_reservations(slot, message);
         match message {
             FromStore::Welcome(welcome) => {
                 let front = &mut self.fronts[slot];
                 let same = front.session == welcome.epoch;
-                // The store may tell a superseded session once more that it is superseded, with the index of the entry
-                // applied last.
+                // The store may notify a superseded session again, using the index of the last applied entry.
                 if same && welcome.index.0 + 1 < front.claims.read.0 {
                     let read = front.claims.read;
                     self.fail(format!(
@@ -49,16 +47,16 @@ impl World {
                 front.session = welcome.epoch;
                 front.claims.read = welcome.index;
                 if let Some(network) = &welcome.network {
-                    self.forget_claims(slot, network);
+                    self.prune_claims(slot, network);
                 }
             }
-            FromStore::Load(chunk) => self.note_ranges(slot, &chunk.ranges),
+            FromStore::Load(chunk) => self.record_ranges(slot, &chunk.ranges),
             FromStore::Entry(entry) => {
                 self.fronts[slot].claims.read = entry.index;
                 for event in &entry.events {
                     match event {
-                        StoreEvent::Range(range) => self.note_ranges(slot, std::slice::from_ref(range)),
-                        StoreEvent::Network(network) => self.forget_claims(slot, network),
+                        StoreEvent::Range(range) => self.record_ranges(slot, std::slice::from_ref(range)),
+                        StoreEvent::Network(network) => self.prune_claims(slot, network),
                         StoreEvent::Superseded { .. } => self.fronts[slot].claims.ranges.clear(),
                         StoreEvent::Batch(outcome) => {
                             let returned = &mut self.fronts[slot].claims.returned;
@@ -72,8 +70,8 @@ impl World {
         }
     }
 
-    /// Notes the ranges that a process gives back.
-    pub(super) fn note_returned(&mut self, slot: usize, batch: UpdateSeq, returned: &[RangeId]) {
+    /// Records the ranges that a process returns.
+    pub(super) fn record_returned(&mut self, slot: usize, batch: UpdateSeq, returned: &[RangeId]) {
         let claims = &mut self.fronts[slot].claims;
         returned.iter().for_each(|range| {
             claims.ranges.remove(range);
@@ -81,14 +79,14 @@ impl World {
         });
     }
 
-    /// Notes that a new process owns nothing.
-    pub(super) fn forget_all_claims(&mut self, slot: usize) {
+    /// Resets the claims for a new process.
+    pub(super) fn reset_claims(&mut self, slot: usize) {
         self.fronts[slot].claims = Claims::default();
         self.fronts[slot].session = Epoch::NONE;
     }
 
-    /// Removes the ranges of pools that do not belong to this frontend: it gives no leases from them.
-    fn forget_claims(&mut self, slot: usize, network: &Network) {
+    /// Drops the ranges of pools that this frontend does not serve, since it assigns nothing from them.
+    fn prune_claims(&mut self, slot: usize, network: &Network) {
         let front = &mut self.fronts[slot];
         let id = &front.id;
         front.claims.ranges.retain(|range, _| {
@@ -98,19 +96,19 @@ impl World {
         });
     }
 
-    fn note_ranges(&mut self, slot: usize, records: &[RangeRecord]) {
+    fn record_ranges(&mut self, slot: usize, records: &[RangeRecord]) {
         for record in records {
             let front = &self.fronts[slot];
-            let mine = record.owner == front.session && !record.closed && !record.owner.is_none();
-            let mine = mine && !front.claims.returned.contains_key(&record.range);
-            let span = front.engine.network().and_then(|n| n.pool(record.range.pool)).and_then(|pool| {
-                let (first, last) = pool.geometry.slots_of(record.range.slice)?;
+            let is_owned = record.owner == front.session && !record.closed && !record.owner.is_none();
+            let is_owned = is_owned && !front.claims.returned.contains_key(&record.range);
+            let bounds = front.engine.network().and_then(|n| n.pool(record.range.pool)).and_then(|pool| {
+                let (first, last) = pool.geometry.slots_of(record.range.index)?;
                 Some((pool.geometry.prefix_at(first).bits(), pool.geometry.prefix_at(last).last_bits()))
             });
-            match span.filter(|_| mine) {
-                Some(span) => {
-                    self.fronts[slot].claims.ranges.insert(record.range, span);
-                    self.judge_claim(slot, record.range, span);
+            match bounds.filter(|_| is_owned) {
+                Some(bounds) => {
+                    self.fronts[slot].claims.ranges.insert(record.range, bounds);
+                    self.check_claim(slot, record.range, bounds);
                 }
                 None => {
                     self.fronts[slot].claims.ranges.remove(&record.range);
@@ -119,21 +117,21 @@ impl World {
         }
     }
 
-    fn may_issue(&self, slot: usize, pool: PoolId) -> bool {
+    fn may_assign(&self, slot: usize, pool: PoolId) -> bool {
         let front = &self.fronts[slot];
         let status = front.engine.status(front.clock.local(self.now)).leases;
         !status.is_superseded
             && status.pools.iter().any(|p| p.pool == pool && p.autonomy_left > Duration::ZERO)
     }
 
-    fn judge_claim(&mut self, slot: usize, range: RangeId, (first, last): (u128, u128)) {
+    fn check_claim(&mut self, slot: usize, range: RangeId, (first, last): (u128, u128)) {
         let overlapping = |(_, other): &(&RangeId, &(u128, u128))| other.0 <= last && first <= other.1;
         let rival = (0..self.fronts.len()).filter(|s| *s != slot && self.fronts[*s].up).find_map(|s| {
             let other = self.fronts[s].claims.ranges.iter().find(overlapping)?;
-            self.may_issue(s, other.0.pool).then_some((s, *other.0))
+            self.may_assign(s, other.0.pool).then_some((s, *other.0))
         });
         let Some((rival, theirs)) = rival else { return };
-        if self.may_issue(slot, range.pool) && !self.is_overridden(slot) && !self.is_overridden(rival) {
+        if self.may_assign(slot, range.pool) && !self.is_overridden(slot) && !self.is_overridden(rival) {
             self.fail(format!("R1: frontend {slot} owns {range:?} and frontend {rival} owns {theirs:?}"));
         }
     }

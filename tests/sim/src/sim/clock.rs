@@ -1,7 +1,6 @@
-//! Clocks that drift: each process has a monotonic clock of its own, with its own origin and rate.
+//! Drifting monotonic clocks. Each process has one, with its own origin and rate.
 //!
-//! Only the simulation knows true time, which is counted in nanoseconds since the run began. A process's local time
-//! never goes back.
+//! True time, in nanoseconds since the start of the run, is visible only to the simulation.
 
 use leasehold_proto::time::LocalTime;
 use std::time::Duration;
@@ -9,54 +8,51 @@ use std::time::Duration;
 /// True time: nanoseconds since the run began.
 pub(super) type Nanos = u64;
 
-/// A span in nanoseconds, from milliseconds.
 pub(super) const fn ms(ms: u64) -> Nanos {
     ms * 1_000_000
 }
 
-/// A span in nanoseconds, from seconds.
 pub(super) const fn secs(secs: u64) -> Nanos {
     secs.saturating_mul(1_000_000_000)
 }
 
-/// A span in nanoseconds.
-pub(super) fn nanos(span: Duration) -> Nanos {
-    u64::try_from(span.as_nanos()).unwrap_or(u64::MAX)
+pub(super) fn nanos(duration: Duration) -> Nanos {
+    u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)
 }
 
-/// The rate of a clock without drift: it advances this many nanoseconds in a true second.
+/// The rate of a clock without drift, in nanoseconds per true second.
 pub(super) const TRUE_RATE: u64 = 1_000_000_000;
 
 /// One process's monotonic clock.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct DriftClock {
     since: Nanos,
-    local_then: u64,
+    local_base: u64,
     rate_ppb: u64,
 }
 
 impl DriftClock {
-    /// A clock that shows `offset_ns` at the beginning and advances `rate_ppb` nanoseconds in a true second.
+    /// A clock that starts at `offset_ns` and advances `rate_ppb` nanoseconds per true second.
     pub(super) fn new(offset_ns: u64, rate_ppb: u64) -> Self {
-        Self { since: 0, local_then: offset_ns, rate_ppb }
+        Self { since: 0, local_base: offset_ns, rate_ppb }
     }
 
     /// The local time at a true time.
     pub(super) fn local(&self, at: Nanos) -> LocalTime {
-        let passed = u128::from(at - self.since) * u128::from(self.rate_ppb) / u128::from(TRUE_RATE);
-        LocalTime::from_nanos(self.local_then + u64::try_from(passed).unwrap_or(u64::MAX / 2))
+        let elapsed = u128::from(at - self.since) * u128::from(self.rate_ppb) / u128::from(TRUE_RATE);
+        LocalTime::from_nanos(self.local_base + u64::try_from(elapsed).unwrap_or(u64::MAX / 2))
     }
 
     /// The first true time at which the clock shows `local` or more; the far future if it never does.
     pub(super) fn when(&self, local: LocalTime) -> Nanos {
-        let ahead = u128::from(local.as_nanos().saturating_sub(self.local_then));
-        let passed = (ahead * u128::from(TRUE_RATE)).div_ceil(u128::from(self.rate_ppb));
-        u64::try_from(passed).map_or(u64::MAX, |p| self.since.saturating_add(p))
+        let ahead = u128::from(local.as_nanos().saturating_sub(self.local_base));
+        let elapsed = (ahead * u128::from(TRUE_RATE)).div_ceil(u128::from(self.rate_ppb));
+        u64::try_from(elapsed).map_or(u64::MAX, |p| self.since.saturating_add(p))
     }
 
-    /// The clock stood still from `from` to `to` in true time, as in a paused virtual machine.
-    pub(super) fn stood_still(&mut self, from: Nanos, to: Nanos) {
-        self.local_then = self.local(from).as_nanos();
+    /// Stops the clock between the true times `from` and `to`, as in a paused virtual machine.
+    pub(super) fn freeze(&mut self, from: Nanos, to: Nanos) {
+        self.local_base = self.local(from).as_nanos();
         self.since = to;
     }
 }
@@ -79,9 +75,9 @@ mod tests {
     }
 
     #[test]
-    fn a_clock_that_stood_still_goes_on_from_where_it_was() {
+    fn frozen_clock_resumes_where_it_stopped() {
         let mut clock = DriftClock::new(0, TRUE_RATE);
-        clock.stood_still(secs(5), secs(9));
+        clock.freeze(secs(5), secs(9));
         assert_eq!(clock.local(secs(10)), LocalTime::from_millis(6000));
     }
 }

@@ -1,13 +1,13 @@
-//! Connections between frontends and store nodes: ordered, delayed, and sometimes broken.
+//! Simulated TCP connections between frontends and store nodes.
 //!
-//! Each message is really encoded on one side and decoded on the other. Messages arrive in order and without gaps. A
-//! cut holds messages back in one or both directions, as TCP does, until the cut ends or one end gives up. A break
-//! loses the messages under way, and the two ends notice it at different times.
+//! Messages are encoded, delayed and decoded, and arrive in order without gaps. A *cut* buffers them in one or both
+//! directions until it heals or an end times out. A *break* loses the messages in flight, and the two ends notice at
+//! different times.
 
 use super::clock::{Nanos, ms, secs};
 use super::frontend::Input;
 use super::store::node_of;
-use super::world::{Event, World, note};
+use super::world::{Event, World, trace};
 use leasehold_proto::session::{FromStore, ToStore};
 use leasehold_proto::v1;
 use prost::Message;
@@ -15,20 +15,18 @@ use rand::Rng;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-/// After this silence, an end closes the connection.
-const SILENCE_MAX: Nanos = secs(5);
-/// Time between two attempts to connect.
-const DIAL_AGAIN: std::ops::Range<Nanos> = ms(50)..ms(400);
+const KEEPALIVE_TIMEOUT: Nanos = secs(5);
+/// Delay between connection attempts.
+const REDIAL_DELAY: std::ops::Range<Nanos> = ms(50)..ms(400);
 
 /// One direction of a connection.
 #[derive(Debug, Default)]
 struct Pipe {
     last_arrival: Nanos,
     held: VecDeque<Arc<[u8]>>,
-    heard_at: Nanos,
+    received_at: Nanos,
 }
 
-/// One connection.
 #[derive(Debug)]
 pub(super) struct Connection {
     slot: usize,
@@ -41,7 +39,7 @@ pub(super) struct Connection {
     front_open: bool,
     /// The store's end is open.
     node_open: bool,
-    /// The messages under way are lost.
+    /// Messages in flight are lost.
     broken: bool,
 }
 
@@ -50,9 +48,9 @@ pub(super) struct Connection {
 pub(super) struct Connections {
     all: BTreeMap<u64, Connection>,
     last: u64,
-    /// How many faults hold messages back, by frontend slot and node: towards the store, and towards the frontend.
+    /// The number of active cuts for each frontend slot and node: (towards the store, towards the frontend).
     pub(super) cuts: BTreeMap<(usize, usize), (u32, u32)>,
-    /// Frontend slots with a slow connection to the store, and the longest delay.
+    /// The maximum delay of each frontend slot that has a slow connection.
     pub(super) slow: BTreeMap<usize, Nanos>,
 }
 
@@ -69,11 +67,11 @@ impl Connections {
 impl World {
     // ---- the frontend's end
 
-    /// A frontend without a connection tries one node.
+    /// Tries to connect a disconnected frontend to one node.
     pub(super) fn dial(&mut self, slot: usize, life: u64) {
         let nodes = self.store.nodes.len();
         let front = &mut self.fronts[slot];
-        if front.life != life || !front.up || front.connection.is_some() {
+        if front.generation != life || !front.up || front.connection.is_some() {
             return;
         }
         front.dialling = false;
@@ -97,9 +95,9 @@ impl World {
             slot,
             front_life: life,
             node,
-            node_life: self.store.nodes[node].life,
-            up: Pipe { heard_at: self.now, ..Pipe::default() },
-            down: Pipe { heard_at: self.now, ..Pipe::default() },
+            node_life: self.store.nodes[node].generation,
+            up: Pipe { received_at: self.now, ..Pipe::default() },
+            down: Pipe { received_at: self.now, ..Pipe::default() },
             front_open: true,
             node_open: true,
             broken: false,
@@ -110,12 +108,12 @@ impl World {
         self.after(delay, Event::Dialled { connection: id });
     }
 
-    /// The connection is established, so the frontend may send.
+    /// Notifies the frontend that the connection is established.
     pub(super) fn dialled(&mut self, id: u64) {
         let Some(connection) = self.connections.all.get(&id) else { return };
         if connection.front_open {
             let slot = connection.slot;
-            self.front_takes(slot, Input::Connected { connection: id });
+            self.front_deliver(slot, Input::Connected { connection: id });
         }
     }
 
@@ -125,9 +123,9 @@ impl World {
             return;
         }
         front.dialling = true;
-        let life = front.life;
-        let delay = self.rng.random_range(DIAL_AGAIN);
-        self.after(delay, Event::Dial { slot, life });
+        let generation = front.generation;
+        let delay = self.rng.random_range(REDIAL_DELAY);
+        self.after(delay, Event::Dial { slot, generation });
     }
 
     /// A frontend sends a message to the store.
@@ -142,14 +140,14 @@ impl World {
         }
     }
 
-    /// A message reaches its node, unless the direction was cut meanwhile.
-    pub(super) fn up(&mut self, id: u64, bytes: Arc<[u8]>) {
+    /// Delivers a message to its node, or buffers it if that direction is cut.
+    pub(super) fn deliver_up(&mut self, id: u64, bytes: Arc<[u8]>) {
         let Some(connection) = self.connections.all.get_mut(&id) else { return };
         if connection.broken || !connection.node_open {
             return;
         }
         let (slot, node) = (connection.slot, connection.node);
-        if self.store.nodes[node].life != connection.node_life {
+        if self.store.nodes[node].generation != connection.node_life {
             return;
         }
         if self.connections.cuts.get(&(slot, node)).is_some_and(|c| c.0 > 0) || !connection.up.held.is_empty()
@@ -157,10 +155,10 @@ impl World {
             connection.up.held.push_back(bytes);
             return;
         }
-        connection.up.heard_at = self.now;
+        connection.up.received_at = self.now;
         let message = v1::FrontendMessage::decode(&bytes[..]).map_err(|e| e.to_string());
         match message.and_then(|m| ToStore::try_from(&m).map_err(|e| e.to_string())) {
-            Ok(message) => self.store_hears(node, id, message),
+            Ok(message) => self.store_receive(node, id, message),
             Err(error) => self.fail(format!("the store cannot read what frontend {slot} sent: {error}")),
         }
     }
@@ -179,14 +177,14 @@ impl World {
         }
     }
 
-    /// A message reaches its frontend, unless the direction was cut meanwhile.
-    pub(super) fn down(&mut self, id: u64, bytes: Arc<[u8]>) {
+    /// Delivers a message to its frontend, or buffers it if that direction is cut.
+    pub(super) fn deliver_down(&mut self, id: u64, bytes: Arc<[u8]>) {
         let Some(connection) = self.connections.all.get_mut(&id) else { return };
         if connection.broken || !connection.front_open {
             return;
         }
         let (slot, node) = (connection.slot, connection.node);
-        if self.fronts[slot].life != connection.front_life {
+        if self.fronts[slot].generation != connection.front_life {
             return;
         }
         if self.connections.cuts.get(&(slot, node)).is_some_and(|c| c.1 > 0)
@@ -195,19 +193,19 @@ impl World {
             connection.down.held.push_back(bytes);
             return;
         }
-        connection.down.heard_at = self.now;
-        self.front_takes(slot, Input::Store { connection: id, bytes });
+        connection.down.received_at = self.now;
+        self.front_deliver(slot, Input::Store { connection: id, bytes });
     }
 
-    /// The hub closes the connection; messages that it has sent still arrive.
+    /// Closes the store's end. Messages already sent still arrive.
     pub(super) fn close_from_store(&mut self, id: u64) {
         let Some(connection) = self.connections.all.get_mut(&id) else { return };
         connection.node_open = false;
         let at = self.now.max(connection.down.last_arrival) + ms(1);
-        self.at(at, Event::DownGone { connection: id });
+        self.at(at, Event::DownClosed { connection: id });
     }
 
-    /// The frontend closes the connection; messages that it has sent still arrive.
+    /// Closes the frontend's end. Messages already sent still arrive.
     pub(super) fn close_from_front(&mut self, id: u64) {
         let Some(connection) = self.connections.all.get_mut(&id) else { return };
         if !connection.front_open {
@@ -216,29 +214,29 @@ impl World {
         connection.front_open = false;
         let slot = connection.slot;
         let at = self.now.max(connection.up.last_arrival) + ms(1);
-        self.at(at, Event::UpGone { connection: id });
+        self.at(at, Event::UpClosed { connection: id });
         if self.fronts[slot].connection == Some(id) {
             self.fronts[slot].connection = None;
             self.dial_later(slot);
         }
     }
 
-    // ---- endings
+    // ---- teardown
 
-    /// The store's end learns that the connection is gone.
-    pub(super) fn up_gone(&mut self, id: u64) {
+    /// Notifies the store's end that the connection has closed.
+    pub(super) fn on_up_closed(&mut self, id: u64) {
         let Some(connection) = self.connections.all.get_mut(&id) else { return };
         if std::mem::take(&mut connection.node_open) {
             let (node, life) = (connection.node, connection.node_life);
-            if self.store.nodes[node].life == life {
-                self.store_loses(node, id);
+            if self.store.nodes[node].generation == life {
+                self.store_disconnect(node, id);
             }
         }
-        self.forget_if_over(id);
+        self.remove_if_closed(id);
     }
 
-    /// The frontend's end learns that the connection is gone.
-    pub(super) fn down_gone(&mut self, id: u64) {
+    /// Notifies the frontend's end that the connection has closed.
+    pub(super) fn on_down_closed(&mut self, id: u64) {
         let Some(connection) = self.connections.all.get_mut(&id) else { return };
         if !connection.down.held.is_empty() && !connection.broken {
             // The end of the stream is held back like the messages before it.
@@ -246,20 +244,20 @@ impl World {
         }
         if std::mem::take(&mut connection.front_open) {
             let slot = connection.slot;
-            if self.fronts[slot].life == connection.front_life {
-                self.front_takes(slot, Input::Gone { connection: id });
+            if self.fronts[slot].generation == connection.front_life {
+                self.front_deliver(slot, Input::Disconnected { connection: id });
             }
         }
-        self.forget_if_over(id);
+        self.remove_if_closed(id);
     }
 
-    fn forget_if_over(&mut self, id: u64) {
+    fn remove_if_closed(&mut self, id: u64) {
         if self.connections.all.get(&id).is_some_and(|c| !c.front_open && !c.node_open) {
             self.connections.all.remove(&id);
         }
     }
 
-    /// Breaks a connection: all messages under way are lost, and each end notices this at a different time.
+    /// Breaks a connection, losing the messages in flight. Each end notices after its own random delay.
     fn break_connection(&mut self, id: u64, notice_max: Nanos) {
         let Some(connection) = self.connections.all.get_mut(&id) else { return };
         if connection.broken {
@@ -268,8 +266,8 @@ impl World {
         connection.broken = true;
         self.counts.connections_broken += 1;
         let (up, down) = (self.rng.random_range(0..=notice_max), self.rng.random_range(0..=notice_max));
-        self.after(up, Event::UpGone { connection: id });
-        self.after(down, Event::DownGone { connection: id });
+        self.after(up, Event::UpClosed { connection: id });
+        self.after(down, Event::DownClosed { connection: id });
     }
 
     /// Breaks all connections of a frontend.
@@ -279,15 +277,15 @@ impl World {
         }
     }
 
-    /// A node is gone, and with it its ends of connections.
+    /// Breaks all connections of a node that has stopped.
     pub(super) fn break_connections_of_node(&mut self, node: usize) {
         for id in self.connections_where(|c| c.node == node) {
             self.break_connection(id, ms(500));
         }
     }
 
-    fn connections_where(&self, fits: impl Fn(&Connection) -> bool) -> Vec<u64> {
-        self.connections.all.iter().filter(|(_, c)| fits(c)).map(|(id, _)| *id).collect()
+    fn connections_where(&self, predicate: impl Fn(&Connection) -> bool) -> Vec<u64> {
+        self.connections.all.iter().filter(|(_, c)| predicate(c)).map(|(id, _)| *id).collect()
     }
 
     /// After a cut has ended, delivers the messages that were held back.
@@ -297,35 +295,35 @@ impl World {
             let (slot, node) = (connection.slot, connection.node);
             if !self.connections.is_cut_up(slot, node) {
                 let held = self.connections.all.get_mut(&id).map(|c| std::mem::take(&mut c.up.held));
-                held.unwrap_or_default().into_iter().for_each(|bytes| self.up(id, bytes));
+                held.unwrap_or_default().into_iter().for_each(|bytes| self.deliver_up(id, bytes));
             }
             if !self.connections.is_cut_down(slot, node) {
                 let held = self.connections.all.get_mut(&id).map(|c| std::mem::take(&mut c.down.held));
-                held.unwrap_or_default().into_iter().for_each(|bytes| self.down(id, bytes));
+                held.unwrap_or_default().into_iter().for_each(|bytes| self.deliver_down(id, bytes));
             }
         }
     }
 
-    /// Closes connections on which nothing was heard for long, as keep-alives do.
-    pub(super) fn give_up_silent(&mut self, slot: usize) {
+    /// Emulates keepalives by breaking a connection that has been idle for too long.
+    pub(super) fn check_keepalive(&mut self, slot: usize) {
         let Some(id) = self.fronts[slot].connection else { return };
         if self.connections.slow.contains_key(&slot) {
-            // Something else keeps it alive, for instance a proxy.
+            // Slow connections are kept alive by something else, such as a proxy.
             return;
         }
         let Some(connection) = self.connections.all.get(&id) else { return };
         let now = self.now;
-        let silent = |pipe: &Pipe| now.saturating_sub(pipe.heard_at) > SILENCE_MAX;
+        let silent = |pipe: &Pipe| now.saturating_sub(pipe.received_at) > KEEPALIVE_TIMEOUT;
         if silent(&connection.down) || silent(&connection.up) {
-            note!(self, "connection {id} of frontend {slot} is given up");
+            trace!(self, "connection {id} of frontend {slot} timed out");
             self.break_connection(id, secs(2));
         }
     }
 
     fn pipe_delay(&mut self, id: u64) -> Nanos {
         let slot = self.connections.all.get(&id).map(|c| c.slot);
-        if let Some(span) = slot.and_then(|s| self.connections.slow.get(&s)).copied() {
-            return self.rng.random_range(0..=span);
+        if let Some(max_delay) = slot.and_then(|s| self.connections.slow.get(&s)).copied() {
+            return self.rng.random_range(0..=max_delay);
         }
         if self.healed_at.is_none() && self.rng.random_bool(0.01) {
             self.rng.random_range(0..ms(800))

@@ -5,13 +5,13 @@ use std::fmt;
 
 macro_rules! counts {
     ($($(#[$doc:meta])* $name:ident),* $(,)?) => {
-        /// Counters of the events that make a run valuable.
+        /// Coverage counters for a run.
         #[derive(Debug, Clone, Default, PartialEq, Eq)]
         pub struct Counts {
             $($(#[$doc])* pub $name: u64,)*
             /// Updates that the store refused, by reason.
             pub refused: BTreeMap<String, u64>,
-            /// Messages that frontends left without an answer, by reason.
+            /// Messages that frontends discarded, by reason.
             pub discards: BTreeMap<String, u64>,
         }
 
@@ -44,18 +44,17 @@ macro_rules! counts {
 }
 
 counts! {
-    /// Leases that a client got anew.
+    /// New leases obtained by clients.
     leases,
     /// Leases that a client extended.
     renewals,
-    /// Extensions by another frontend than the one that had answered before.
+    /// Extensions by a different frontend from the previous responder.
     renewals_by_the_partner,
     /// Leases that another client had held before.
     addresses_reused,
-    /// Leases that clients lost because nobody answered before they expired.
+    /// Leases that expired because no frontend responded.
     lost_by_silence,
-    /// Clients that do not have all of their leases in the end. This happens if leases are scarce, or if one partner
-    /// owns all ranges.
+    /// Clients missing a lease at the end, because leases are scarce or one partner owns all ranges.
     without_a_lease_in_the_end,
     /// Releases sent.
     releases,
@@ -83,15 +82,15 @@ counts! {
     freed,
     /// Released or expired leases made active again.
     reactivated,
-    /// Leases freed while faults lasted.
+    /// Leases freed during the fault phase.
     freed_under_fault,
     /// Leases adopted (R7).
     adopted,
-    /// Ranges granted to another frontend than their last owner.
+    /// Ranges granted to a frontend other than their last owner.
     handoffs,
-    /// Times that a frontend was asked to give ranges back.
+    /// Requests to return ranges.
     ranges_asked_back,
-    /// Ranges that running frontends gave back.
+    /// Ranges returned by running frontends.
     ranges_given_back,
     /// Conflicts R8: one address, two clients.
     conflicts_two_clients,
@@ -99,47 +98,47 @@ counts! {
     conflicts_two_addresses,
     /// Addresses that two clients had because an operator overrode the rules.
     owners_two_by_override,
-    /// Sessions proved gone by their successors (R6).
+    /// Sessions proved terminated by their successors (R6).
     proofs,
     /// Frontends declared down.
     declared_down,
-    /// Processes that were declared down although they lived.
+    /// Processes declared down while still running.
     declared_though_alive,
-    /// Declarations taken back.
+    /// Declarations withdrawn.
     withdrawn,
     /// Declarations and withdrawals that the store refused.
     declarations_refused,
-    /// Frontends drained, or told to serve again.
+    /// Frontends drained or undrained.
     drains,
     /// Leases that operators ended.
     leases_ended,
-    /// Quarantines that operators ordered.
+    /// Quarantines imposed by operators.
     quarantines,
-    /// Those that lasted until their end.
+    /// Operator quarantines that ran their full length.
     quarantines_served,
-    /// Quarantines that operators lifted, also those after a Decline.
+    /// Quarantines lifted by operators, including those after a Decline.
     quarantines_lifted,
-    /// Such orders that the store refused.
+    /// End, quarantine and lift requests that the store refused.
     lease_orders_refused,
-    /// Leases that a client was told to stop using because of such an order.
+    /// Leases withdrawn from a client because of such a request.
     withdrawn_by_order,
-    /// Addresses that went to another client after such an order.
+    /// Addresses reassigned after such a request.
     reused_after_an_order,
     /// Restored clusters whose frontends ended the wait early.
     waits_ended_early,
-    /// Steps that the store took by itself under `[auto]`.
+    /// Automatic `[auto]` steps.
     auto_steps,
-    /// Configurations taken.
+    /// Configurations applied.
     configurations,
     /// Clients rolled back to an old state.
     rollbacks,
-    /// Releases that arrived again, late.
+    /// Delayed duplicate Releases.
     late_releases,
-    /// Ranges opened again after their owner was dead for certain.
+    /// Ranges reopened after their owner had fully expired.
     ranges_reopened,
     /// Ranges closed.
     ranges_closed,
-    /// Ranges whose owner got another one for new clients.
+    /// Ranges whose owner was granted a replacement for new clients.
     ranges_replaced,
     /// Free leases whose records were dropped.
     leases_forgotten,
@@ -159,9 +158,9 @@ counts! {
     frontend_clock_jumps,
     /// Second processes of a frontend started.
     frontend_twins,
-    /// Frontends cut off from the store, in one or both directions.
+    /// Partitions between a frontend and the store, in one or both directions.
     frontend_store_cuts,
-    /// Frontends cut off from clients, in one or both directions.
+    /// Partitions between a frontend and clients, in one or both directions.
     frontend_client_cuts,
     /// Times that messages between a frontend and the store took up to minutes.
     frontend_store_slow,
@@ -173,11 +172,11 @@ counts! {
     store_crashes,
     /// Store nodes that lost their disks.
     store_disks_lost,
-    /// Clusters founded anew, because their majority was lost for good.
+    /// Clusters restored after a permanent loss of quorum.
     clusters_founded_anew,
-    /// Times that a node took another's snapshot in the place of entries.
+    /// Snapshots installed instead of log entries.
     snapshots_installed,
-    /// Store nodes cut off from their peers.
+    /// Store nodes partitioned from their peers.
     store_partitions,
     /// Leaders elected.
     elections,
@@ -185,30 +184,30 @@ counts! {
     replicas_compared,
     /// Times that a node was rebuilt from its disk.
     rebuilt_from_disk,
-    /// Orders to reconfigure clients.
+    /// Reconfigure requests.
     reconfigure_orders,
-    /// Orders that were refused because their link or pool was gone.
+    /// Reconfigure requests refused because their link or pool had been removed.
     reconfigure_orders_refused,
-    /// Reconfigures sent; a repeated one counts again.
+    /// Reconfigures sent, including retransmissions.
     reconfigures_sent,
     /// Reconfigures that clients verified and obeyed.
     reconfigures_verified,
-    /// Clients that sent the message that a Reconfigure asked for, and were answered.
+    /// Exchanges completed in response to a Reconfigure.
     reconfigures_answered,
-    /// Of these, clients that sent an Information-request.
+    /// The Information-request exchanges among them.
     informed_when_asked,
-    /// Reconfigures that a client ignored, because it had seen them before or had seen a newer order.
+    /// Reconfigures ignored because the client had already seen them or a newer request.
     reconfigures_repeated,
     /// Reconfigures to clients that were away or in the middle of an exchange.
     reconfigures_at_a_bad_moment,
     /// Reconfigures to clients that never got the Reply with their key, or forgot the key.
     reconfigures_without_key,
-    /// Reconfigure keys that clients took.
+    /// Reconfigure keys that clients accepted.
     keys_taken,
-    /// Replies with keys that clients ignored, because the frontend that gave the key before had a clock that was
-    /// ahead.
-    keys_passed_over,
-    /// Replies with keys that clients ignored, because their frontend had not read an order that the client knew.
+    /// Replies with keys that clients ignored, because the previous key came from a frontend whose clock was ahead.
+    keys_skipped,
+    /// Replies with keys that clients ignored, because the frontend had not read a Reconfigure request that the
+    /// client had seen.
     keys_before_an_order,
     /// Registrations made, extended or ended in the store.
     registrations,
@@ -226,48 +225,48 @@ counts! {
     registrations_taken_over,
     /// Hosts that were added to the store, or changed there.
     hosts_stored,
-    /// Network files with other hosts.
+    /// Network files with changed hosts.
     host_files,
-    /// Network files that clashed with a host of the store.
+    /// Network files that conflicted with a host in the store.
     host_files_refused,
     /// Reservations made.
     reservations,
-    /// Of these, those in no pool.
+    /// Reservations outside all pools.
     reserved_outside_pools,
-    /// Those in a pool that delegates prefixes of another length.
+    /// Reservations in a pool with a different delegated length.
     reserved_in_another_length,
-    /// Those of a lease that the host had.
+    /// Reservations of a lease that the host already held.
     reserved_for_the_holder,
-    /// Those of a lease that another client had.
+    /// Reservations of a lease that another client held.
     reserved_against_the_holder,
-    /// Reservations that got a host again before they had ended.
+    /// Reservations that were reassigned to a host before they had ended.
     reservations_passed_on,
     /// Reservations that ended.
     reservations_ended,
-    /// Reservations in clusters that were founded anew.
+    /// Reservations in restored clusters.
     reservations_restored,
-    /// Reservations that still have an obstacle in the end.
+    /// Reservations still blocked at the end.
     reservations_waiting_in_the_end,
-    /// Reservations of ports that got their first client.
+    /// Port reservations claimed by their first client.
     ports_claimed,
-    /// Those that went to another client.
+    /// Port reservations handed over to another client.
     ports_handed_over,
-    /// Those that their client claimed back.
+    /// Port reservations reclaimed by their client.
     ports_claimed_back,
     /// Fixed leases in Replies.
     fixed_promises,
-    /// Fixed leases that their hosts have in the end.
+    /// Fixed leases held by their hosts at the end.
     fixed_held_in_the_end,
-    /// Fixed leases that a frontend withdrew because it had not read of them yet.
+    /// Fixed leases that a frontend withdrew because it had not received them yet.
     fixed_withdrawn_unread,
-    /// Reconfigures to a host from a server of which it has no key.
+    /// Reconfigures to a host that has no key for the sending server.
     fixed_asked_by_another_server,
     /// Leases that were withdrawn because they are reserved, or for a fixed lease.
     withdrawn_for_reservations,
-    /// Leases of another server that went into pools.
+    /// Leases imported into pools.
     imported,
-    /// Those that became fixed leases.
+    /// Leases imported as fixed leases.
     imported_fixed,
-    /// Those that the store refused.
+    /// Imported leases that the store refused.
     imports_refused,
 }

@@ -1,39 +1,38 @@
-//! Checks of every committed entry: grants, counts, operators' commands.
+//! Checks and counters for each committed entry.
 //!
-//! An update outside its session's grants must change nothing (R1), except for adoption. To check this, the reference
-//! machine is compared before and after the entry.
+//! Apart from adoption, an update outside its session's grants must have no effect (R1). This is checked by comparing
+//! the reference machine before and after the entry.
 
-use super::world::{World, note};
+use super::world::{World, trace};
 use leasehold_proto::lease::{LeaseState, LeaseUpdate, UpdateKind};
 use leasehold_proto::session::StoreEvent;
-use leasehold_proto::words::{Epoch, LogIndex, Prefix, RangeId};
+use leasehold_proto::types::{Epoch, LogIndex, Prefix, RangeId};
 use leasehold_store_core::machine::{Applied, Command, CommandBatch, ConflictKind, Outcome};
 use std::collections::BTreeMap;
 
-/// An update that would create a lease although its session does not own the range, with the version of the record
-/// before it.
-pub(super) struct Outside {
+/// An update that would create a lease in a range that its session does not own, with the record's previous version.
+pub(super) struct UngrantedUpdate {
     prefix: Prefix,
     version: Option<LogIndex>,
 }
 
 impl World {
     /// The updates of an entry that would create a lease outside their session's grants.
-    pub(super) fn outside_grants(&self, batch: &CommandBatch) -> Vec<Outside> {
+    pub(super) fn ungranted_updates(&self, batch: &CommandBatch) -> Vec<UngrantedUpdate> {
         let machine = &self.store.reference;
         let mut owners: Option<BTreeMap<RangeId, Epoch>> = None;
-        let mut outside = Vec::new();
-        let mut told: BTreeMap<Prefix, u32> = BTreeMap::new();
+        let mut ungranted = Vec::new();
+        let mut update_counts: BTreeMap<Prefix, u32> = BTreeMap::new();
         for command in &batch.commands {
             if let Command::Session(session) = command {
-                session.updates.iter().for_each(|u| *told.entry(u.prefix).or_default() += 1);
+                session.updates.iter().for_each(|u| *update_counts.entry(u.prefix).or_default() += 1);
             }
         }
         for command in &batch.commands {
             let Command::Session(session) = command else { continue };
             for update in session.updates.iter().filter(|u| u.kind == UpdateKind::Promise) {
-                // If two sessions have updates for the lease in one entry, the other one may have created it rightly.
-                if told.get(&update.prefix) != Some(&1) {
+                // If two sessions update the lease in one entry, the other may have created it legitimately.
+                if update_counts.get(&update.prefix) != Some(&1) {
                     continue;
                 }
                 let record = machine.lease(update.prefix);
@@ -44,22 +43,22 @@ impl World {
                     let owned = machine.ranges().filter_map(|r| Some((r.range, r.owner?.0)));
                     owned.collect()
                 });
-                // The range may be of the pool that had the address before.
-                let is_its = |range: &RangeId| {
+                // The range may belong to the address's previous pool.
+                let contains_lease = |range: &RangeId| {
                     machine.pool(range.pool).is_some_and(|p| p.range_of(update.prefix) == Some(*range))
                 };
-                if !owners.iter().any(|(range, owner)| *owner == session.epoch && is_its(range)) {
+                if !owners.iter().any(|(range, owner)| *owner == session.epoch && contains_lease(range)) {
                     let version = record.map(|r| r.version);
-                    outside.push(Outside { prefix: update.prefix, version });
+                    ungranted.push(UngrantedUpdate { prefix: update.prefix, version });
                 }
             }
         }
-        outside
+        ungranted
     }
 
     /// Checks that these updates changed nothing.
-    pub(super) fn judge_outside(&mut self, outside: &[Outside], index: LogIndex) {
-        for Outside { prefix, version } in outside {
+    pub(super) fn check_ungranted(&mut self, ungranted: &[UngrantedUpdate], index: LogIndex) {
+        for UngrantedUpdate { prefix, version } in ungranted {
             let now = self.store.reference.lease(*prefix).map(|r| (r.version, r.state));
             let changed = now.is_some_and(|(v, state)| Some(v) != *version && state != LeaseState::Free);
             if changed {
@@ -68,10 +67,10 @@ impl World {
         }
     }
 
-    /// Counts what an entry did, and passes the results of operators' commands on.
-    pub(super) fn judge_entry(&mut self, batch: &CommandBatch, applied: &Applied, index: LogIndex) {
+    /// Checks and counts the effects of an entry, including the outcomes of operator commands.
+    pub(super) fn check_entry(&mut self, batch: &CommandBatch, applied: &Applied, index: LogIndex) {
         if self.store.reference.counters().times_bounded > 0 {
-            self.fail(format!("R3: the store cuts times of entry {index}, which a sound frontend told"));
+            self.fail(format!("R3: the store clamped times from a correct frontend in entry {index}"));
         }
         for (command, outcome) in batch.commands.iter().zip(&applied.outcomes) {
             if let Outcome::SessionOpened(epoch) = outcome {
@@ -80,38 +79,38 @@ impl World {
                     .store
                     .reference
                     .sessions()
-                    .filter(|s| s.superseded_by == Some(*epoch) && s.proven_gone.is_some());
+                    .filter(|s| s.superseded_by == Some(*epoch) && s.proven_terminated.is_some());
                 self.counts.proofs += proven.count() as u64;
             }
-            self.operated(command, outcome);
-            self.note_order(outcome);
+            self.record_operator_outcome(command, outcome);
+            self.record_reconfigure_outcome(outcome);
             if let Command::Session(session) = command {
-                session.updates.iter().for_each(|u| self.note_acknowledged(u));
+                session.updates.iter().for_each(|u| self.record_acknowledged(u));
             }
         }
-        self.judge_quarantines();
+        self.check_quarantines();
         for event in &applied.events {
             match &event.event {
-                StoreEvent::Registration(word) => {
-                    self.note_registration(word);
-                    self.judge_meeting(word.address, index);
+                StoreEvent::Registration(registration) => {
+                    self.record_registration(registration);
+                    self.check_registration_conflict(registration.address, index);
                 }
                 StoreEvent::Lease(lease) if lease.state == LeaseState::Active => {
-                    self.judge_meeting(lease.prefix.bits(), index);
+                    self.check_registration_conflict(lease.prefix.bits(), index);
                 }
                 StoreEvent::Lease(lease) if lease.state != LeaseState::Active => {
-                    note!(self, "  {} is {}", lease.prefix, lease.state.name());
+                    trace!(self, "  {} is {}", lease.prefix, lease.state.name());
                     let freed = lease.state == LeaseState::Free && self.healed_at.is_none();
                     self.counts.freed_under_fault += u64::from(freed);
                 }
                 StoreEvent::Batch(outcome) => {
                     for refused in &outcome.refused {
-                        note!(self, "  {} is refused: {:?}", refused.prefix, refused.refusal);
+                        trace!(self, "  {} is refused: {:?}", refused.prefix, refused.refusal);
                     }
                 }
                 StoreEvent::Superseded { .. } => self.counts.sessions_superseded += 1,
                 StoreEvent::Forgotten(lease) => {
-                    note!(self, "  {} is forgotten", lease.prefix);
+                    trace!(self, "  {} is forgotten", lease.prefix);
                     self.counts.leases_forgotten += 1;
                     self.forgotten_at.insert(lease.prefix, index);
                 }
@@ -125,25 +124,24 @@ impl World {
                     self.counts.handoffs += u64::from(other);
                 }
                 StoreEvent::Host(event) => self.count_host_event(event),
-                StoreEvent::GiveBack { .. } => self.counts.ranges_asked_back += 1,
-                StoreEvent::Reconfigure(order) => self.judge_order(order),
+                StoreEvent::ReturnRanges { .. } => self.counts.ranges_asked_back += 1,
+                StoreEvent::Reconfigure(request) => self.check_reconfigure_request(request),
                 _ => {}
             }
         }
     }
 
-    /// Remembers the latest acknowledged end of each holding, since the record forgets it when the address becomes
-    /// free.
-    fn note_acknowledged(&mut self, update: &LeaseUpdate) {
+    /// Tracks the highest `acked_until` of each assignment, which the store discards when the address is freed.
+    fn record_acknowledged(&mut self, update: &LeaseUpdate) {
         let record = self.store.reference.lease(update.prefix).filter(|l| l.binding == update.binding);
         if let Some(record) = record {
             let duid = update.binding.duid.as_bytes().to_vec();
-            let ever = self.acknowledged.entry((update.prefix, duid, update.binding.iaid.0)).or_default();
-            *ever = (*ever).max(record.acked_until);
+            let highest = self.acknowledged.entry((update.prefix, duid, update.binding.iaid.0)).or_default();
+            *highest = (*highest).max(record.acked_until);
         }
     }
 
-    /// Counts the conflicts on record.
+    /// Counts the recorded conflicts.
     pub(super) fn count_conflicts(&mut self) {
         for (_, conflict) in self.store.reference.conflicts() {
             match conflict.kind {

@@ -1,78 +1,76 @@
-//! The faults of a run, and how they end.
+//! Fault injection, including badly timed operator actions.
 //!
-//! They are drawn from the plan's seed. Operators' actions at bad moments are among them. Each fault ends after a time
-//! of its own, and faults may overlap. [`Event::Heal`] ends all of them.
+//! Faults are generated from the plan's seed, have individual durations and may overlap. [`Event::Heal`] ends all of
+//! them.
 
 use super::changes::change;
 use super::clock::{Nanos, ms, secs};
-use super::network::Weather;
+use super::network::NetworkConditions;
 use super::plan::Operator;
-use super::world::{Event, World, note};
-use leasehold_proto::words::FrontendId;
+use super::world::{Event, World, trace};
+use leasehold_proto::types::FrontendId;
 use leasehold_store_core::machine::Command;
 use rand::{Rng, SeedableRng, rngs::SmallRng};
 
-/// One fault.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(super) enum Fault {
     /// The process of a frontend is killed.
     FrontCrash { frontend: usize },
-    /// Its process does not run for a while.
-    FrontPause { frontend: usize, span: Nanos },
-    /// Its machine is paused, and its clock stands still.
-    FrontFreeze { frontend: usize, span: Nanos },
+    /// A frontend's process is suspended.
+    FrontPause { frontend: usize, duration: Nanos },
+    /// A frontend's machine is paused, including its clock.
+    FrontFreeze { frontend: usize, duration: Nanos },
     /// A frontend stops cleanly, and starts again.
     FrontStop { frontend: usize },
     /// A second process with the same frontend name starts.
     FrontTwin { frontend: usize },
-    /// A frontend is cut off from the store: no message passes towards the store, from the store, or both.
+    /// A frontend is partitioned from the store, in one or both directions.
     StoreCut { slot: usize, up: bool, down: bool },
-    /// A frontend is cut off from one store node.
+    /// A frontend is partitioned from one store node.
     NodeCut { slot: usize, node: usize },
-    /// Its messages to and from the store are delayed by up to `span`. They stay in order, and the connection is kept.
-    StoreSlow { slot: usize, span: Nanos },
-    /// It does not hear clients, or clients do not hear it, or both. `path` says which clients: those on its own link,
-    /// those behind relays, or all.
+    /// Messages to and from the store are delayed by up to `duration`. They stay in order, and the connection stays
+    /// up.
+    StoreSlow { slot: usize, duration: Nanos },
+    /// Drops a frontend's messages from (`deaf`) or to (`mute`) the clients on `path`.
     ClientCut { slot: usize, path: Path, deaf: bool, mute: bool },
-    /// Its clients' link loses carrier, and the frontend reports this.
+    /// A frontend's client link loses carrier, and the frontend reports it.
     LinkDown { slot: usize },
     /// A frontend's connections break.
-    Hiccup { slot: usize },
+    ConnectionReset { slot: usize },
     /// A store node is killed.
     NodeCrash { node: usize },
     /// A store node is killed, and its disk is lost.
     NodeLost { node: usize },
-    /// Most store nodes lose their disks for good, and an operator founds the cluster anew from what is left.
+    /// A majority of store nodes lose their disks, and an operator restores the cluster from what remains.
     StoreLost,
-    /// A store node is cut off from its peers.
-    NodeApart { node: usize },
+    /// A store node is partitioned from its peers.
+    NodePartition { node: usize },
     /// The leader is deposed.
     Depose,
     /// Datagrams are lost, repeated or delayed more often.
     Storm { loss: f64, repeat: f64, slow: f64 },
-    /// An operator declares a frontend down once the store does not hear it. When the fault ends, the operator
-    /// withdraws the declaration.
+    /// An operator declares a frontend down once its heartbeats stop, and withdraws the declaration when the fault
+    /// ends.
     Declare { frontend: usize },
-    /// An operator drains it. When the fault ends, the operator ends the draining.
+    /// An operator drains a frontend until the fault ends.
     Drain { frontend: usize },
     /// An operator changes the configuration. When the fault ends, the operator restores it.
     Configure { seed: u64 },
 }
 
-/// Which clients of a frontend are concerned.
+/// The clients that a fault affects.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Path {
-    /// Clients on its own link.
+    /// Directly attached clients.
     Direct,
     /// Clients behind relays.
     Relayed,
-    /// Both.
     All,
 }
 
 impl Path {
     /// As indexes: [`super::network::DIRECT`] and [`super::network::RELAYED`].
-    fn ways(self) -> &'static [usize] {
+    fn indexes(self) -> &'static [usize] {
         match self {
             Self::Direct => &[super::network::DIRECT],
             Self::Relayed => &[super::network::RELAYED],
@@ -84,14 +82,14 @@ impl Path {
 impl World {
     /// Draws the faults of the whole run.
     pub(super) fn schedule_faults(&mut self) {
-        let fair = self.plan.weather;
-        self.weather = Weather { loss: fair.0, repeat: fair.1, slow: fair.2 };
+        let baseline = self.plan.network_conditions;
+        self.conditions = NetworkConditions { loss: baseline.0, repeat: baseline.1, slow: baseline.2 };
         let mut at = secs(30);
         let gap = self.plan.fault_gap;
         while gap > 0 && at + secs(1) < self.plan.faults_for {
-            let (fault, span) = self.draw_fault();
-            self.after(at, Event::Break(fault));
-            self.after(at + span, Event::Mend(fault));
+            let (fault, duration) = self.draw_fault();
+            self.after(at, Event::InjectFault(fault));
+            self.after(at + duration, Event::ClearFault(fault));
             at += self.rng.random_range(gap / 8..gap * 2);
         }
     }
@@ -113,12 +111,14 @@ impl World {
         }
         match self.rng.random_range(0..100) {
             0..12 => (Fault::FrontCrash { frontend }, self.rng.random_range(ms(100)..secs(120))),
-            12..22 => (Fault::FrontPause { frontend, span: if long > secs(300) { short } else { long } }, 0),
-            22..25 => (Fault::FrontFreeze { frontend, span: short.max(ms(1100)) }, 0),
-            25..27 => (Fault::FrontFreeze { frontend, span: self.rng.random_range(ms(10)..ms(1000)) }, 0),
+            12..22 => {
+                (Fault::FrontPause { frontend, duration: if long > secs(300) { short } else { long } }, 0)
+            }
+            22..25 => (Fault::FrontFreeze { frontend, duration: short.max(ms(1100)) }, 0),
+            25..27 => (Fault::FrontFreeze { frontend, duration: self.rng.random_range(ms(10)..ms(1000)) }, 0),
             27..32 => (Fault::FrontStop { frontend }, self.rng.random_range(secs(1)..secs(60))),
             32..37 => (Fault::FrontTwin { frontend }, long),
-            37..40 => (Fault::StoreSlow { slot, span: long }, long),
+            37..40 => (Fault::StoreSlow { slot, duration: long }, long),
             40..55 => {
                 let (up, down) =
                     [(true, true), (true, true), (true, false), (false, true)][self.rng.random_range(0..4)];
@@ -131,10 +131,10 @@ impl World {
                 let (deaf, mute) = [(true, true), (true, false), (false, true)][self.rng.random_range(0..3)];
                 (Fault::ClientCut { slot, path, deaf, mute }, long)
             }
-            68..72 => (Fault::Hiccup { slot }, 0),
+            68..72 => (Fault::ConnectionReset { slot }, 0),
             72..80 => (Fault::NodeCrash { node }, self.rng.random_range(ms(500)..secs(90))),
             80..82 => (Fault::NodeLost { node }, long),
-            82..90 => (Fault::NodeApart { node }, short),
+            82..90 => (Fault::NodePartition { node }, short),
             90..93 => (Fault::Depose, 0),
             _ => {
                 let loss = self.rng.random_range(0.0..0.6);
@@ -150,12 +150,11 @@ impl World {
         [frontend * 2, frontend * 2 + 1].into_iter().find(|s| self.fronts[*s].up)
     }
 
-    /// Begins a fault.
-    pub(super) fn break_it(&mut self, fault: Fault) {
+    pub(super) fn inject_fault(&mut self, fault: Fault) {
         if self.healed_at.is_some() {
             return;
         }
-        note!(self, "breaks: {fault:?}");
+        trace!(self, "fault injected: {fault:?}");
         match fault {
             Fault::FrontCrash { frontend } => {
                 if let Some(slot) = self.running_slot(frontend) {
@@ -164,16 +163,16 @@ impl World {
                     self.maybe_declare(frontend, true);
                 }
             }
-            Fault::FrontPause { frontend, span } => {
+            Fault::FrontPause { frontend, duration } => {
                 if let Some(slot) = self.running_slot(frontend) {
                     self.counts.frontend_pauses += 1;
-                    self.front_pause(slot, span, false);
+                    self.front_pause(slot, duration, false);
                 }
             }
-            Fault::FrontFreeze { frontend, span } => {
+            Fault::FrontFreeze { frontend, duration } => {
                 if let Some(slot) = self.running_slot(frontend).filter(|s| !self.fronts[*s].is_paused()) {
                     self.counts.frontend_clock_jumps += 1;
-                    self.front_pause(slot, span, true);
+                    self.front_pause(slot, duration, true);
                 }
             }
             Fault::FrontStop { frontend } => {
@@ -199,51 +198,50 @@ impl World {
                 self.counts.frontend_store_cuts += 1;
                 self.change_cut(slot, node, true, true, true);
             }
-            Fault::StoreSlow { slot, span } => {
+            Fault::StoreSlow { slot, duration } => {
                 self.counts.frontend_store_slow += 1;
-                self.connections.slow.insert(slot, span);
+                self.connections.slow.insert(slot, duration);
             }
             Fault::ClientCut { slot, path, deaf, mute } => {
                 self.counts.frontend_client_cuts += 1;
-                for way in path.ways() {
-                    self.fronts[slot].deaf[*way] += u32::from(deaf);
-                    self.fronts[slot].mute[*way] += u32::from(mute);
+                for index in path.indexes() {
+                    self.fronts[slot].rx_blocked[*index] += u32::from(deaf);
+                    self.fronts[slot].tx_blocked[*index] += u32::from(mute);
                 }
             }
             Fault::LinkDown { slot } => {
                 self.counts.links_down += 1;
                 self.fronts[slot].link_down += 1;
             }
-            Fault::Hiccup { slot } => self.break_connections_of_front(slot, secs(1)),
+            Fault::ConnectionReset { slot } => self.break_connections_of_front(slot, secs(1)),
             Fault::NodeCrash { node } => self.crash_node(node),
             Fault::NodeLost { node } => self.lose_disk(node),
-            Fault::StoreLost => self.found_anew(),
-            Fault::NodeApart { node } => self.cut_node(node),
+            Fault::StoreLost => self.restore_cluster(),
+            Fault::NodePartition { node } => self.partition_node(node),
             Fault::Depose => self.depose(true),
-            Fault::Storm { loss, repeat, slow } => self.weather = Weather { loss, repeat, slow },
+            Fault::Storm { loss, repeat, slow } => self.conditions = NetworkConditions { loss, repeat, slow },
             Fault::Declare { frontend } => {
                 let frontend = self.name_of(frontend);
                 self.declare_down(frontend);
             }
             Fault::Drain { frontend } => {
                 let frontend = self.name_of(frontend);
-                self.ask(Command::Drain { frontend, on: true });
+                self.submit(Command::Drain { frontend, on: true });
             }
             Fault::Configure { seed } => {
                 let mut rng = SmallRng::seed_from_u64(seed);
-                let what = change(&mut self.operator.network, &self.plan.frontends, &mut rng);
-                note!(self, "an operator changes the configuration: {what}");
-                self.ask_for_network();
+                let description = change(&mut self.operator.network, &self.plan.frontends, &mut rng);
+                trace!(self, "an operator changes the configuration: {description}");
+                self.submit_network();
             }
         }
     }
 
-    /// Ends a fault.
-    pub(super) fn mend(&mut self, fault: Fault) {
+    pub(super) fn clear_fault(&mut self, fault: Fault) {
         if self.healed_at.is_some() {
             return;
         }
-        note!(self, "mended: {fault:?}");
+        trace!(self, "fault cleared: {fault:?}");
         match fault {
             Fault::FrontCrash { frontend } | Fault::FrontStop { frontend } => {
                 if self.running_slot(frontend).is_none() {
@@ -262,51 +260,52 @@ impl World {
                 self.connections.slow.remove(&slot);
             }
             Fault::ClientCut { slot, path, deaf, mute } => {
-                for way in path.ways() {
-                    self.fronts[slot].deaf[*way] -= u32::from(deaf);
-                    self.fronts[slot].mute[*way] -= u32::from(mute);
+                for index in path.indexes() {
+                    self.fronts[slot].rx_blocked[*index] -= u32::from(deaf);
+                    self.fronts[slot].tx_blocked[*index] -= u32::from(mute);
                 }
             }
             Fault::LinkDown { slot } => self.fronts[slot].link_down -= 1,
             Fault::NodeCrash { node } | Fault::NodeLost { node } => self.restart_node(node),
-            Fault::NodeApart { node } => {
+            Fault::NodePartition { node } => {
                 self.store.nodes[node].cut -= 1;
                 self.rejoin_node(node);
             }
             Fault::Storm { .. } => {
-                let fair = self.plan.weather;
-                self.weather = Weather { loss: fair.0, repeat: fair.1, slow: fair.2 };
+                let baseline = self.plan.network_conditions;
+                self.conditions =
+                    NetworkConditions { loss: baseline.0, repeat: baseline.1, slow: baseline.2 };
             }
             Fault::Declare { frontend } => {
                 let frontend = self.name_of(frontend);
-                self.ask(Command::WithdrawDown { frontend });
+                self.submit(Command::WithdrawDown { frontend });
             }
             Fault::Drain { frontend } => {
                 let frontend = self.name_of(frontend);
-                self.ask(Command::Drain { frontend, on: false });
+                self.submit(Command::Drain { frontend, on: false });
             }
             Fault::Configure { .. } => {
                 self.operator.network = self.plan.network.clone();
-                self.ask_for_network();
+                self.submit_network();
             }
             Fault::FrontPause { .. }
             | Fault::FrontFreeze { .. }
             | Fault::FrontTwin { .. }
-            | Fault::Hiccup { .. }
+            | Fault::ConnectionReset { .. }
             | Fault::StoreLost
             | Fault::Depose => {}
         }
     }
 
-    /// The store does not hear a frontend; `dead` says whether its process is gone. Some operators declare it down at
-    /// once.
-    fn maybe_declare(&mut self, frontend: usize, dead: bool) {
-        let acts = match self.plan.operator {
+    /// May have the operator immediately declare an unreachable frontend down. `crashed` is whether its process has
+    /// really stopped.
+    fn maybe_declare(&mut self, frontend: usize, crashed: bool) {
+        let declares = match self.plan.operator {
             Operator::Quiet => false,
-            Operator::Sound => dead && self.rng.random_bool(0.5),
+            Operator::Careful => crashed && self.rng.random_bool(0.5),
             Operator::Mistaken => self.rng.random_bool(0.3),
         };
-        if acts {
+        if declares {
             let frontend = self.name_of(frontend);
             self.declare_down(frontend);
         }
@@ -314,32 +313,32 @@ impl World {
 
     fn declare_down(&mut self, frontend: FrontendId) {
         let newest = self.store.reference.newest_epoch();
-        self.ask(Command::DeclareDown { frontend, newest });
+        self.submit(Command::DeclareDown { frontend, newest });
     }
 
     fn name_of(&self, frontend: usize) -> FrontendId {
         self.fronts[frontend * 2].id.clone()
     }
 
-    /// An operator gives all pools this autonomy.
+    /// Has the operator set the autonomy of all pools.
     pub(super) fn set_autonomy(&mut self, secs: u64) {
         self.operator.network.pools.iter_mut().for_each(|pool| pool.autonomy_ms = secs * 1000);
-        self.ask_for_network();
+        self.submit_network();
     }
 
-    fn ask_for_network(&mut self) {
+    fn submit_network(&mut self) {
         leasehold_proto::network::fill_defaults(&mut self.operator.network);
         let network = self.operator.network.clone();
-        self.ask(Command::ApplyNetwork {
+        self.submit(Command::ApplyNetwork {
             expected_version: 0,
             network: Box::new(network),
             about: Default::default(),
         });
     }
 
-    fn change_cut(&mut self, slot: usize, node: usize, up: bool, down: bool, begins: bool) {
+    fn change_cut(&mut self, slot: usize, node: usize, up: bool, down: bool, starts: bool) {
         let cut = self.connections.cuts.entry((slot, node)).or_default();
-        let change = |count: &mut u32| *count = if begins { *count + 1 } else { *count - 1 };
+        let change = |count: &mut u32| *count = if starts { *count + 1 } else { *count - 1 };
         if up {
             change(&mut cut.0);
         }
@@ -350,15 +349,15 @@ impl World {
 
     /// Ends all faults.
     pub(super) fn heal(&mut self) {
-        note!(self, "faults end");
+        trace!(self, "faults end");
         self.healed_at = Some(self.now);
-        self.weather = Weather::FAIR;
+        self.conditions = NetworkConditions::PERFECT;
         self.connections.cuts.clear();
         self.connections.slow.clear();
         self.release_held();
         for slot in 0..self.fronts.len() {
-            self.fronts[slot].deaf = [0; 2];
-            self.fronts[slot].mute = [0; 2];
+            self.fronts[slot].rx_blocked = [0; 2];
+            self.fronts[slot].tx_blocked = [0; 2];
             self.fronts[slot].link_down = 0;
         }
         for frontend in 0..self.fronts.len() / 2 {

@@ -1,13 +1,13 @@
-//! Conditions besides the oracle's invariant, checked whenever they could be violated.
+//! Invariants beyond the oracle's, checked wherever they could be violated.
 //!
-//! Every computed Reply obeys R3's limit and names configured pools. Every answer to a batch is about committed leases.
-//! A client loses no lease without a reason (stability). Now and then, the replicas are compared and the machine's own
-//! invariants are checked. The measure is the store's reference machine, which applies what is committed.
+//! Every computed Reply respects R3 and uses configured pools. Batch acknowledgements cover only committed leases. No
+//! client loses a lease without cause (stability). Periodically, replicas are compared and the machine's own
+//! invariants are checked. The source of truth is the reference machine, which applies every committed entry.
 
 use super::clock::{Nanos, secs};
-use super::oracle::Holder;
+use super::oracle::Owner;
 use super::report::Kind;
-use super::sabotaged::Sabotage;
+use super::sabotage::Sabotage;
 use super::world::World;
 use leasehold_frontend::codec::reply::{ServerMessage, ServerMessageKind, unwrap_relay_reply};
 use leasehold_frontend::codec::wire::msg;
@@ -15,7 +15,7 @@ use leasehold_proto::lease::{LeaseState, UpdateKind};
 use leasehold_proto::pool::Pool;
 use leasehold_proto::session::{BatchOutcome, SessionBatch, UpdateRefusal};
 use leasehold_proto::time::ClusterTime;
-use leasehold_proto::words::{IaKind, LogIndex, Prefix};
+use leasehold_proto::types::{IaKind, LogIndex, Prefix};
 use leasehold_store_core::machine::{Machine, invariants};
 use rand::Rng;
 use std::time::Duration;
@@ -29,54 +29,52 @@ fn payload_of(bytes: &[u8]) -> Option<&[u8]> {
     }
 }
 
-/// The latest end that a client was given for a lease: in true time, and by the frontend's upper bound of cluster
-/// time.
+/// The latest expiry promised for a lease, in true time and by the frontend's upper bound on cluster time.
 #[derive(Debug, Clone, Copy, Default)]
-pub(super) struct Told {
+pub(super) struct PromisedExpiry {
     pub(super) until: Nanos,
     cluster_until: ClusterTime,
 }
 
 impl World {
-    /// Checks a Reply as a frontend computed it: every lease is of a configured pool (PD-11, SV-321) and within R3's
-    /// limit.
-    pub(super) fn judge_reply(&mut self, slot: usize, bytes: &[u8]) {
+    /// Checks a computed Reply: every lease must be in a configured pool (PD-11, SV-321) and within R3's limit.
+    pub(super) fn check_reply(&mut self, slot: usize, bytes: &[u8]) {
         let payload = payload_of(bytes);
-        if let Some(asking) = payload.filter(|p| p.first() == Some(&msg::RECONFIGURE)) {
-            self.judge_asking(slot, asking);
+        if let Some(reconfigure) = payload.filter(|p| p.first() == Some(&msg::RECONFIGURE)) {
+            self.check_reconfigure(slot, reconfigure);
             return;
         }
         let Some(message) = payload.and_then(|p| ServerMessage::decode(p).ok()) else {
-            self.fail(format!("what frontend {slot} sends cannot be read"));
+            self.fail(format!("frontend {slot} sent a malformed message"));
             return;
         };
-        self.judge_key(slot, &message);
+        self.check_key(slot, &message);
         if message.kind == ServerMessageKind::AddrRegReply {
-            self.judge_registered(slot, &message);
+            self.check_registration_reply(slot, &message);
         }
         if message.kind != ServerMessageKind::Reply {
             return;
         }
         let duid = message.client_id.unwrap_or_default().to_vec();
-        let mut wrong = None;
+        let mut violation = None;
         for ia in &message.ias {
             for lease in ia.leases().filter(|l| l.valid_secs > 0) {
                 let Ok(prefix) = Prefix::new(lease.bits, u32::from(lease.len_bits)) else { continue };
-                wrong = wrong.or_else(|| self.judge_given(slot, &duid, ia.iaid, prefix));
-                wrong = wrong
-                    .or_else(|| self.judge_lease(slot, &duid, ia.kind, ia.iaid, prefix, lease.valid_secs));
+                violation = violation.or_else(|| self.check_not_registered(slot, &duid, ia.iaid, prefix));
+                violation = violation
+                    .or_else(|| self.check_lease(slot, &duid, ia.kind, ia.iaid, prefix, lease.valid_secs));
             }
         }
-        if let Some(wrong) = wrong.filter(|_| !self.is_overridden(slot)) {
-            self.fail(format!("frontend {slot} {wrong}"));
+        if let Some(violation) = violation.filter(|_| !self.is_overridden(slot)) {
+            self.fail(format!("frontend {slot} {violation}"));
         }
     }
 
-    /// R3: a lease may end at most MCLT after the latest end that was ever acknowledged for this holding. Committed
-    /// cluster time is a lower bound of the real one, so no correct promise exceeds this limit. The rest of an earlier
-    /// promise may be given again, whatever became of the pool. This rest is measured by cluster time, which stands
-    /// still without a leader.
-    fn judge_lease(
+    /// R3: a lease may end at most one MCLT after the latest time ever acknowledged for this assignment. Committed
+    /// cluster time is a lower bound on the real one, so no correct promise exceeds this limit. The remainder of an
+    /// earlier promise may be repeated even if the pool has changed. It is measured in cluster time, which pauses
+    /// without a leader.
+    fn check_lease(
         &mut self,
         slot: usize,
         duid: &[u8],
@@ -85,26 +83,27 @@ impl World {
         prefix: Prefix,
         valid_secs: u32,
     ) -> Option<String> {
-        let endless = valid_secs == u32::MAX;
-        let said = (prefix, duid.to_vec(), iaid);
-        let until = if endless { Nanos::MAX } else { self.now + secs(u64::from(valid_secs)) };
+        let is_infinite = valid_secs == u32::MAX;
+        let key = (prefix, duid.to_vec(), iaid);
+        let until = if is_infinite { Nanos::MAX } else { self.now + secs(u64::from(valid_secs)) };
         let front = &self.fronts[slot];
         let machine = &self.store.reference;
         let now_at_least = machine.time();
-        let valid = if endless { Duration::MAX } else { Duration::from_secs(u64::from(valid_secs)) };
-        // The frontend may have computed the Reply by its bound from before it last read from the store, or by its
-        // present one.
+        let valid = if is_infinite { Duration::MAX } else { Duration::from_secs(u64::from(valid_secs)) };
+        // The Reply may have been computed with the current bound or the one before the last store message.
         let bound = front.engine.cluster_time_at_most(front.clock.local(self.now));
         let computed = bound.max(front.bound_before).unwrap_or(now_at_least);
-        let known = self.told.get(&said).copied().unwrap_or_default();
-        let told =
-            Told { until: until.max(known.until), cluster_until: known.cluster_until.max(computed + valid) };
-        self.told.insert(said, told);
+        let known = self.promised.get(&key).copied().unwrap_or_default();
+        let latest = PromisedExpiry {
+            until: until.max(known.until),
+            cluster_until: known.cluster_until.max(computed + valid),
+        };
+        self.promised.insert(key, latest);
         if let Some(bound) = bound
             && self.plan.sabotage == Sabotage::None
-            && bound + front.behind + Duration::from_millis(1) < now_at_least
+            && bound + front.clock_lag + Duration::from_millis(1) < now_at_least
         {
-            return Some(format!("takes cluster time for {bound:?} at most, and it is {now_at_least:?}"));
+            return Some(format!("bounds cluster time by {bound:?}, but it is {now_at_least:?}"));
         }
         if self.is_fixed(slot, duid, prefix, valid) {
             self.counts.fixed_promises += 1;
@@ -114,26 +113,30 @@ impl World {
             return None;
         }
         let record = machine.lease(prefix).filter(|l| {
-            let theirs = &l.binding;
-            theirs.duid.as_bytes() == duid && theirs.kind == kind && theirs.iaid.0 == iaid
+            let binding = &l.binding;
+            binding.duid.as_bytes() == duid && binding.kind == kind && binding.iaid.0 == iaid
         });
-        // The time that is left by the record, and by the latest end ever acknowledged for this holding.
+        // Remaining time according to the record, and according to the highest acknowledgement for this assignment.
         let left = record.map_or(Duration::ZERO, |r| r.valid_until.saturating_since(now_at_least));
-        let ever = self.acknowledged.get(&(prefix, duid.to_vec(), iaid)).copied().unwrap_or_default();
-        let acknowledged = ever.saturating_since(now_at_least);
-        // The present configuration of the frontend, or one that it had when it computed the Reply.
+        let highest_acked =
+            self.acknowledged.get(&(prefix, duid.to_vec(), iaid)).copied().unwrap_or_default();
+        let acknowledged = highest_acked.saturating_since(now_at_least);
+        // The Reply may have been computed under the current configuration or an earlier one.
         let networks = front.networks_before.iter().chain(front.engine.network());
-        let fits = |p: &&Pool| p.kind == kind && p.range_of(prefix).is_some();
-        let pools: Vec<&Pool> = networks.clone().filter_map(|n| n.pools.iter().find(fits)).collect();
-        // A Reply that waited for its commit may have been computed earlier by this time.
-        let held = |p: &Pool| Duration::from_millis(u64::from(p.commit_wait_ms));
-        let promised = |p: &&Pool| acknowledged.saturating_add(p.mclt.span()).min(p.valid.span()) + held(p);
+        let contains_lease = |p: &&Pool| p.kind == kind && p.range_of(prefix).is_some();
+        let pools: Vec<&Pool> =
+            networks.clone().filter_map(|n| n.pools.iter().find(contains_lease)).collect();
+        // A pending reply may have been computed up to `commit_wait` earlier.
+        let commit_wait = |p: &Pool| Duration::from_millis(u64::from(p.commit_wait_ms));
+        let promised = |p: &&Pool| {
+            acknowledged.saturating_add(p.mclt.as_duration()).min(p.valid.as_duration()) + commit_wait(p)
+        };
         let lead = pools.iter().map(promised).max();
-        // If a clock stood still for a moment, it is behind until the store answers again. The guard covers that.
-        let slack = front.behind;
+        // A briefly paused clock lags until the store next responds. The safety margin covers this.
+        let slack = front.clock_lag;
         let lead = lead.map(|l| l.saturating_add(slack));
-        // What is left of one lease waits too, for the commit of another one in the same Reply.
-        let waited = networks.flat_map(|n| &n.pools).map(held).max().filter(|_| record.is_some());
+        // A remaining lifetime can also be delayed by the commit of another lease in the same Reply.
+        let waited = networks.flat_map(|n| &n.pools).map(commit_wait).max().filter(|_| record.is_some());
         let left = left.saturating_add(slack + waited.unwrap_or_default());
         match lead {
             None if valid > left => Some(format!("leases {prefix}, which is in no pool of that kind")),
@@ -145,9 +148,9 @@ impl World {
         }
     }
 
-    /// Checks an answer to a batch: what it acknowledges is committed on the reference machine, and on every node that
-    /// has applied as much.
-    pub(super) fn judge_outcome(
+    /// Checks that the updates acknowledged for a batch are on the reference machine and on every node that has
+    /// applied `index`.
+    pub(super) fn check_outcome(
         &mut self,
         slot: usize,
         batch: &SessionBatch,
@@ -156,7 +159,7 @@ impl World {
     ) {
         let incarnation = self.store.reference.cluster().map_or(1, |(_, incarnation)| incarnation);
         if batch.epoch.incarnation() < incarnation {
-            // It is the answer of a cluster that is lost. It was on its way when the cluster was founded anew.
+            // This response from the lost cluster was in flight during the restore.
             return;
         }
         let nodes = self.store.nodes.iter().filter(|n| n.up).map(|n| &n.machine);
@@ -191,7 +194,7 @@ impl World {
                 batch.updates.iter().any(|u| u.prefix == refused.prefix && u.kind == UpdateKind::Promise);
             if promised && !self.is_overridden(slot) {
                 lost = Some(format!(
-                    "R8: a promise of {} was refused, for another client holds it",
+                    "R8: a promise of {} was refused because another client holds it",
                     refused.prefix
                 ));
             }
@@ -204,9 +207,9 @@ impl World {
         }
     }
 
-    /// Stability: a client that renews valid leases is not told to stop using them, except for addresses that it once
-    /// declined, and where a reservation or an operator's order explains it.
-    pub(super) fn judge_withdrawn(
+    /// Stability: a valid lease is not withdrawn on renewal, unless the client once declined it or a reservation or
+    /// operator action explains it.
+    pub(super) fn check_withdrawn(
         &mut self,
         slot: usize,
         client: usize,
@@ -214,19 +217,19 @@ impl World {
         prefixes: &[Prefix],
         how: &str,
     ) {
-        let mut wrong = Vec::new();
-        let holder = Holder { client: self.identity(client), kind: ia.0, iaid: ia.1 };
+        let mut violations = Vec::new();
+        let owner = Owner { client: self.identity(client), kind: ia.0, iaid: ia.1 };
         for prefix in prefixes {
             let declined = self.clients[client].declined.contains(prefix);
-            let Some(by) = self.oracle.promiser(self.now, holder, *prefix) else { continue };
+            let Some(by) = self.oracle.promiser(self.now, owner, *prefix) else { continue };
             let overridden = self.is_overridden(slot) || self.operator.overridden.contains(&by);
-            if self.is_taken_from(client, *prefix) {
+            if self.is_revoked_from(client, *prefix) {
                 self.counts.withdrawn_by_order += 1;
                 continue;
             }
             if declined
                 || overridden
-                || self.is_given_up(*prefix)
+                || self.is_retired(*prefix)
                 || self.reservation_explains(slot, client, *prefix)
             {
                 continue;
@@ -235,15 +238,18 @@ impl World {
                 || "without a record".to_owned(),
                 |l| format!("recorded as {} of client {:?}", l.state.name(), l.binding.duid),
             );
-            wrong.push(format!("{prefix}, {record},"));
+            violations.push(format!("{prefix}, {record},"));
         }
-        if !wrong.is_empty() {
-            self.fail_as(Kind::Stability, format!("client {client} holds {} and was {how}", wrong.join(" ")));
+        if !violations.is_empty() {
+            self.fail_as(
+                Kind::Stability,
+                format!("client {client} holds {} and was {how}", violations.join(" ")),
+            );
         }
     }
 
     /// Stability: long after the faults have ended, a client that renews does not lose its lease.
-    pub(super) fn judge_silence(&mut self, client: usize, lost: &[(IaKind, u32, Prefix)]) {
+    pub(super) fn check_silence(&mut self, client: usize, lost: &[(IaKind, u32, Prefix)]) {
         let settled = self.healed_at.is_some_and(|at| self.now > at + self.plan.settling_for);
         if (settled || self.plan.never_silent) && !self.is_shared(client) {
             self.fail_as(Kind::Stability, format!("client {client} renewed {lost:?} and nobody answered"));
@@ -252,39 +258,39 @@ impl World {
 
     /// Checks the machine's own invariants, and that its rows contain its whole state.
     pub(super) fn check_reference(&mut self) {
-        if let Err(broken) = invariants::check(&self.store.reference) {
-            self.fail(format!("machine: {broken}"));
+        if let Err(error) = invariants::check(&self.store.reference) {
+            self.fail(format!("machine: {error}"));
         }
         if self.rng.random_bool(0.05) {
             self.compare_replicas();
         }
     }
 
-    /// Checks that every replica which has applied as much as the reference machine is equal to it, and so is a
-    /// machine rebuilt from the replica's rows.
+    /// Checks that the reference machine equals every replica at the same index, and a machine rebuilt from its rows.
     pub(super) fn compare_replicas(&mut self) {
         let reference: Vec<(Vec<u8>, Vec<u8>)> = self.store.reference.rows().collect();
         let index = self.store.reference.applied();
-        let mut wrong = None;
+        let mut violation = None;
         for (number, node) in self.store.nodes.iter().enumerate() {
             if node.up && node.machine.applied() == index {
                 self.counts.replicas_compared += 1;
                 if !node.machine.rows().eq(reference.iter().cloned()) {
-                    wrong = Some(format!("store node {number} differs from the reference at index {index}"));
+                    violation =
+                        Some(format!("store node {number} differs from the reference at index {index}"));
                 }
             }
         }
         match Machine::from_rows(&mut reference.iter().cloned()) {
             Ok(rebuilt) if rebuilt.rows().eq(reference.iter().cloned()) => {
-                if let Err(broken) = invariants::check(&rebuilt) {
-                    wrong = Some(format!("machine rebuilt from its rows: {broken}"));
+                if let Err(error) = invariants::check(&rebuilt) {
+                    violation = Some(format!("machine rebuilt from its rows: {error}"));
                 }
             }
-            Ok(_) => wrong = Some(format!("rows at index {index} do not rebuild to themselves")),
-            Err(error) => wrong = Some(format!("rows at index {index} cannot be read: {error}")),
+            Ok(_) => violation = Some(format!("rows at index {index} do not rebuild to themselves")),
+            Err(error) => violation = Some(format!("rows at index {index} cannot be read: {error}")),
         }
-        if let Some(wrong) = wrong {
-            self.fail(wrong);
+        if let Some(violation) = violation {
+            self.fail(violation);
         }
     }
 }

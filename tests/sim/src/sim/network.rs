@@ -1,8 +1,6 @@
-//! The datagram network between clients, relays and frontends. It loses, repeats and delays datagrams, so they also
-//! arrive out of order.
+//! The datagram network between clients, relays and frontends, with loss, duplication, delay and reordering.
 //!
-//! A Reply is never under way longer than R4's `flight`, by the meaning of that setting. The same limit applies to
-//! client messages.
+//! The delay in either direction never exceeds R4's `flight` setting.
 
 use super::clock::{Nanos, ms};
 use super::world::{Event, World};
@@ -16,21 +14,21 @@ use std::sync::Arc;
 
 /// ff02::1:2.
 pub(super) const ALL_SERVERS: Ipv6Addr = Ipv6Addr::new(0xff02, 0, 0, 0, 0, 0, 1, 2);
-/// The longest time under way. It is below the 5 s of R4's guard by more than any clock drifts.
-const FLIGHT_MAX: Nanos = ms(4900);
+/// Below the 5 s in R4's safety margin by more than any clock drift.
+const PACKET_DELAY_MAX: Nanos = ms(4900);
 /// Interface of every frontend on the link of direct clients.
 pub(super) const LINK_INTERFACE: u32 = 2;
 /// Interface of every frontend towards relays.
 pub(super) const RELAY_INTERFACE: u32 = 3;
 
-/// Ways to clients: the link of direct clients.
+/// Path index for directly attached clients.
 pub(super) const DIRECT: usize = 0;
-/// Ways to clients: relays.
+/// Path index for relayed clients.
 pub(super) const RELAYED: usize = 1;
 
-/// The present state of the datagram network.
+/// The current fault rates of the datagram network.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Weather {
+pub(super) struct NetworkConditions {
     /// Probability that a datagram is lost.
     pub(super) loss: f64,
     /// Probability that it arrives twice.
@@ -39,9 +37,8 @@ pub(super) struct Weather {
     pub(super) slow: f64,
 }
 
-impl Weather {
-    /// The network without any disturbance.
-    pub(super) const FAIR: Self = Self { loss: 0.0, repeat: 0.0, slow: 0.0 };
+impl NetworkConditions {
+    pub(super) const PERFECT: Self = Self { loss: 0.0, repeat: 0.0, slow: 0.0 };
 }
 
 /// The link-local address of a client.
@@ -63,7 +60,7 @@ pub(super) fn frontend_address(slot: usize) -> Ipv6Addr {
     Ipv6Addr::new(0x2001, 0xdb8, 0xffff, 0, 0, 0, 0xf, low)
 }
 
-/// One datagram on its way to a frontend.
+/// A datagram in flight to a frontend.
 #[derive(Debug, Clone)]
 pub(super) struct Datagram {
     pub(super) bytes: Arc<[u8]>,
@@ -77,7 +74,7 @@ impl World {
     pub(super) fn send_to_frontends(&mut self, bytes: Vec<u8>, source: Ipv6Addr, direct: bool) {
         let bytes: Arc<[u8]> = bytes.into();
         for slot in 0..self.fronts.len() {
-            for delay in self.fates() {
+            for delay in self.delivery_delays() {
                 let (destination, interface_index) = if direct {
                     (ALL_SERVERS, LINK_INTERFACE)
                 } else {
@@ -93,7 +90,7 @@ impl World {
     pub(super) fn send_to_client(&mut self, slot: usize, to: ReplyTo, bytes: &[u8]) {
         let relayed = bytes.first() == Some(&msg::RELAY_REPLY);
         let front = &self.fronts[slot];
-        if front.mute[usize::from(relayed)] > 0 || (!relayed && front.link_down > 0) {
+        if front.tx_blocked[usize::from(relayed)] > 0 || (!relayed && front.link_down > 0) {
             self.counts.datagrams_lost += 1;
             return;
         }
@@ -113,35 +110,34 @@ impl World {
         }
         let payload: Arc<[u8]> = payload.into();
         (self.now, slot, &clients, &payload).hash(&mut self.digest);
-        for delay in self.fates() {
+        for delay in self.delivery_delays() {
             for client in clients.iter().copied() {
                 self.after(delay, Event::ToClient { client, slot, bytes: Arc::clone(&payload) });
             }
         }
     }
 
-    /// The clients that receive datagrams for an address: the one whose link-local address it is, and all that have
-    /// made up the same address.
+    /// The clients that receive datagrams for an address: its link-local owner, or all that have generated it.
     fn clients_at(&self, address: Ipv6Addr) -> Vec<usize> {
         match client_at(address) {
             Some(client) => Some(client).into_iter().filter(|c| *c < self.clients.len()).collect(),
-            None => self.own.users(address.to_bits()),
+            None => self.own_addresses.users(address.to_bits()),
         }
     }
 
-    /// When one datagram arrives: never, once, or more than once.
-    fn fates(&mut self) -> Vec<Nanos> {
-        let weather = self.weather;
+    /// Draws a delay for each copy of a datagram: none if it is lost, two if it is duplicated.
+    fn delivery_delays(&mut self) -> Vec<Nanos> {
+        let conditions = self.conditions;
         self.counts.datagrams += 1;
-        if self.rng.random_bool(weather.loss) {
+        if self.rng.random_bool(conditions.loss) {
             self.counts.datagrams_lost += 1;
             return Vec::new();
         }
-        let copies = if self.rng.random_bool(weather.repeat) { 2 } else { 1 };
+        let copies = if self.rng.random_bool(conditions.repeat) { 2 } else { 1 };
         (0..copies)
             .map(|_| {
-                if self.rng.random_bool(weather.slow) {
-                    self.rng.random_range(0..FLIGHT_MAX)
+                if self.rng.random_bool(conditions.slow) {
+                    self.rng.random_range(0..PACKET_DELAY_MAX)
                 } else {
                     self.rng.random_range(ms(1) / 10..ms(20))
                 }

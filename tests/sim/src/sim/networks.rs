@@ -1,8 +1,7 @@
-//! Networks of the simulation: links, pools and relationships of each flavour.
+//! Generates the links, pools and relationships of each flavour.
 //!
-//! Lifetimes, MCLT and autonomy are short, so that expiry, freeing, death for certain and reuse happen within minutes;
-//! the rules are the same for short times. There are two links: clients on the servers' own link, and clients behind
-//! relays.
+//! Lifetimes, MCLT and autonomy are short, so that expiry, freeing, full session expiry and reuse happen within
+//! minutes; the rules do not depend on scale. There is one link for direct clients and one for relayed clients.
 
 use super::client::{Attachment, ClientPlan};
 use super::plan::Flavour;
@@ -13,7 +12,7 @@ use std::net::Ipv6Addr;
 use std::time::Duration;
 
 /// Lifetimes, MCLT and autonomy of one run.
-pub(super) struct Spans {
+pub(super) struct Durations {
     preferred_secs: u32,
     valid_secs: u32,
     pub(super) mclt_secs: u32,
@@ -24,7 +23,7 @@ pub(super) struct Spans {
     commit_wait_ms: u32,
 }
 
-impl Spans {
+impl Durations {
     pub(super) fn draw(rng: &mut SmallRng, flavour: Flavour) -> Self {
         let finite_secs = rng.random_range(60..300);
         let valid_secs = if flavour == Flavour::Infinite { u32::MAX } else { finite_secs };
@@ -41,8 +40,7 @@ impl Spans {
         }
     }
 
-    /// The time after which everything is over that was promised, or may have been promised by a frontend that was not
-    /// heard.
+    /// The time after which every promise has ended, including unreported ones from an unreachable frontend.
     pub(super) fn settling(&self) -> Duration {
         let autonomy = self.autonomy_secs.unwrap_or(300).max(self.prefix_autonomy_secs);
         let valid_secs = if self.valid_secs == u32::MAX { 300 } else { self.valid_secs };
@@ -75,16 +73,16 @@ fn partners(flavour: Flavour) -> &'static [(&'static str, &'static str, &'static
     }
 }
 
-/// How many IAs of a kind the clients of one link want.
-fn demand(clients: &[ClientPlan], direct: bool, of: impl Fn(&ClientPlan) -> u8) -> u32 {
-    let fits = |c: &&ClientPlan| (c.attachment == Attachment::Direct) == direct;
-    clients.iter().filter(fits).map(|c| u32::from(of(c))).sum()
+/// The number of IAs of one kind that a link's clients request.
+fn demand(clients: &[ClientPlan], direct: bool, ia_count: impl Fn(&ClientPlan) -> u8) -> u32 {
+    let is_on_link = |c: &&ClientPlan| (c.attachment == Attachment::Direct) == direct;
+    clients.iter().filter(is_on_link).map(|c| u32::from(ia_count(c))).sum()
 }
 
 pub(super) fn draw_network(
     rng: &mut SmallRng,
     flavour: Flavour,
-    spans: &Spans,
+    durations: &Durations,
     clients: &[ClientPlan],
 ) -> v1::Network {
     let mut relationships: Vec<v1::Relationship> = partners(flavour)
@@ -93,24 +91,24 @@ pub(super) fn draw_network(
         .collect();
     let mut pools = Vec::new();
     for (link, direct) in [("direct", true), ("relayed", false)] {
-        let wanted = |of: fn(&ClientPlan) -> u8| demand(clients, direct, of).max(1);
-        let (addresses, prefixes) = (wanted(|c| c.addresses), wanted(|c| c.prefixes));
+        let link_demand = |ia_count: fn(&ClientPlan) -> u8| demand(clients, direct, ia_count).max(1);
+        let (addresses, prefixes) = (link_demand(|c| c.addresses), link_demand(|c| c.prefixes));
         let (addresses, prefixes) = match flavour {
             Flavour::Scarce => ((addresses * 2 / 3).clamp(2, 16), (prefixes * 2 / 3).clamp(2, 16)),
             Flavour::Single => (1, 1),
             Flavour::Crowd => (addresses + 64, prefixes + 64),
-            // Any part must have room for all clients.
+            // Every shard must have room for all clients.
             Flavour::Auto => (addresses * 8 + 64, prefixes * 8 + 64),
             _ => (addresses * 4 + 16, prefixes * 4 + 16),
         };
-        for (place, relationship) in (0u16..).zip(&mut relationships) {
+        for (index, relationship) in (0u16..).zip(&mut relationships) {
             // In the flavour with three frontends and two relationships, both relationships serve one link.
-            if flavour == Flavour::Three && !direct && place == 0 {
+            if flavour == Flavour::Three && !direct && index == 0 {
                 continue;
             }
             let subnet = u16::from(!direct) + 1;
-            let mut a = address_pool(link, subnet, 0x1000 + place * 0x1000, addresses, spans);
-            let mut p = prefix_pool(link, (u16::from(!direct) * 8 + place + 1) * 0x400, prefixes, spans);
+            let mut a = address_pool(link, subnet, 0x1000 + index * 0x1000, addresses, durations);
+            let mut p = prefix_pool(link, (u16::from(!direct) * 8 + index + 1) * 0x400, prefixes, durations);
             a.name = format!("{}-{}", a.name, relationship.name);
             p.name = format!("{}-{}", p.name, relationship.name);
             relationship.pools.extend([a.name.clone(), p.name.clone()]);
@@ -155,8 +153,8 @@ pub(super) fn draw_network(
         relationships,
         // For fixed leases on a link without a pool. With the defaults, their hosts would not renew before the run ends.
         lifetimes: Some(v1::Lifetimes {
-            preferred_secs: spans.preferred_secs,
-            valid_secs: spans.valid_secs,
+            preferred_secs: durations.preferred_secs,
+            valid_secs: durations.valid_secs,
             ..Default::default()
         }),
         timing: Some(v1::Timing { rho_ppm: 1000, flight_ms: 5000, send_ms: 1000 }),
@@ -186,7 +184,7 @@ fn relationship(name: &str, primary: &str, secondary: &str) -> v1::Relationship 
     }
 }
 
-fn address_pool(link: &str, subnet: u16, host: u16, size: u32, spans: &Spans) -> v1::Pool {
+fn address_pool(link: &str, subnet: u16, host: u16, size: u32, durations: &Durations) -> v1::Pool {
     let first = Ipv6Addr::new(0x2001, 0xdb8, subnet, 0, 0, 0, 0, host).to_bits();
     v1::Pool {
         name: format!("addresses-{link}"),
@@ -194,12 +192,12 @@ fn address_pool(link: &str, subnet: u16, host: u16, size: u32, spans: &Spans) ->
         first: first.to_be_bytes().to_vec(),
         last: (first + u128::from(size) - 1).to_be_bytes().to_vec(),
         length_bits: 128,
-        autonomy_ms: spans.autonomy_secs.map_or(u64::MAX, |secs| u64::from(secs) * 1000),
-        ..common(link, spans)
+        autonomy_ms: durations.autonomy_secs.map_or(u64::MAX, |secs| u64::from(secs) * 1000),
+        ..common(link, durations)
     }
 }
 
-fn prefix_pool(link: &str, number: u16, size: u32, spans: &Spans) -> v1::Pool {
+fn prefix_pool(link: &str, number: u16, size: u32, durations: &Durations) -> v1::Pool {
     let first = Ipv6Addr::new(0x2001, 0xdb9, number, 0, 0, 0, 0, 0).to_bits();
     v1::Pool {
         name: format!("prefixes-{link}"),
@@ -207,19 +205,19 @@ fn prefix_pool(link: &str, number: u16, size: u32, spans: &Spans) -> v1::Pool {
         first: first.to_be_bytes().to_vec(),
         last: (first + (u128::from(size - 1) << 68)).to_be_bytes().to_vec(),
         length_bits: 60,
-        autonomy_ms: u64::from(spans.prefix_autonomy_secs) * 1000,
-        ..common(link, spans)
+        autonomy_ms: u64::from(durations.prefix_autonomy_secs) * 1000,
+        ..common(link, durations)
     }
 }
 
-fn common(link: &str, spans: &Spans) -> v1::Pool {
+fn common(link: &str, durations: &Durations) -> v1::Pool {
     v1::Pool {
         link: link.to_owned(),
-        preferred_lifetime_secs: spans.preferred_secs,
-        valid_lifetime_secs: spans.valid_secs,
-        mclt_secs: spans.mclt_secs,
-        decline_quarantine_secs: spans.quarantine_secs,
-        commit_wait_ms: spans.commit_wait_ms,
+        preferred_lifetime_secs: durations.preferred_secs,
+        valid_lifetime_secs: durations.valid_secs,
+        mclt_secs: durations.mclt_secs,
+        decline_quarantine_secs: durations.quarantine_secs,
+        commit_wait_ms: durations.commit_wait_ms,
         ..v1::Pool::default()
     }
 }

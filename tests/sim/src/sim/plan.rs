@@ -1,14 +1,14 @@
-//! The settings of one run: a network, its clients, the faults, and what operators do, all drawn from a seed.
+//! The configuration of a run, generated from a seed: network, clients, faults and operator behaviour.
 //!
-//! A plan determines a run completely: the same plan gives the same run.
+//! A plan fully determines its run.
 
 use super::client::{Attachment, ClientPlan};
 use super::clock::{Nanos, nanos, secs};
 use super::faults::Fault;
 use super::hosts::HostEdit;
-use super::networks::{Spans, draw_network, frontends};
-use super::odd::Oddity;
-use super::sabotaged::Sabotage;
+use super::networks::{Durations, draw_network, frontends};
+use super::quirks::Quirk;
+use super::sabotage::Sabotage;
 use super::services::Services;
 use leasehold_frontend::engine::Limits;
 use leasehold_proto::sabotage::Mechanism;
@@ -42,18 +42,17 @@ pub enum Flavour {
     Alone,
     /// Hundreds of clients, five frontends, three relationships.
     Crowd,
-    /// The autonomy of the address pools never ends. Only proofs and operators can end that of a session that is gone.
+    /// Address pools have unlimited autonomy. Only a proof or an operator can end it for a terminated session.
     Unlimited,
     /// Leases that never expire, once the store has acknowledged that (FO-410).
     Infinite,
     /// Replies wait for the commit, for a limited time.
     CommitWait,
-    /// Three frontends, whose relationships are left to the store.
+    /// Three frontends under `[auto]`.
     Auto,
 }
 
 impl Flavour {
-    /// All of them.
     pub const ALL: [Self; 15] = [
         Self::Roomy,
         Self::Scarce,
@@ -73,124 +72,118 @@ impl Flavour {
     ];
 }
 
-/// What operators do.
+/// Operator behaviour.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Operator {
-    /// Nothing.
+    /// Does nothing.
     Quiet,
-    /// Drains frontends, changes the configuration, and declares down only what is dead.
-    Sound,
-    /// As `Sound`, but also declares down frontends that are only cut off. This is an override, and is judged
+    /// Drains frontends, changes the configuration, and declares only stopped frontends down.
+    Careful,
+    /// Like `Careful`, but also declares disconnected frontends down. The effects of this override are checked
     /// separately.
     Mistaken,
 }
 
-/// A step of a run that was written by hand.
+/// A step of a scripted run.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Step {
     /// A fault begins.
-    Break(Fault),
+    Inject(Fault),
     /// A fault ends.
-    Mend(Fault),
+    Clear(Fault),
     /// Every client does this.
-    Clients(Act),
+    Clients(ClientAction),
     /// An operator edits hosts.
     Host(HostEdit),
     /// An operator imports the old server's leases once more.
     ImportAgain,
     /// An operator ends a lease, or orders or lifts a quarantine.
     Quarantine {
-        /// From this the order is drawn.
+        /// Determines the action and the lease.
         seed: u64,
     },
-    /// An operator gives all pools this autonomy.
-    Autonomy {
-        /// In seconds.
-        secs: u64,
-    },
+    /// An operator sets the autonomy of all pools.
+    Autonomy { secs: u64 },
 }
 
-/// What clients do in a run that was written by hand.
+/// A client action in a scripted run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Act {
+pub(super) enum ClientAction {
     /// Every client releases its leases.
     Release,
     /// The state of every client's machine is saved.
-    Remember,
+    Save,
     /// Every client is rolled back to its saved state.
     RollBack,
 }
 
-/// One run.
+/// The configuration of one run.
 #[derive(Debug, Clone)]
 pub struct Plan {
-    /// The seed from which everything is drawn.
     pub seed: u64,
     /// The kind of network.
     pub flavour: Flavour,
-    /// What operators do.
     pub operator: Operator,
     pub(super) sabotage: Sabotage,
     /// The mechanisms that are switched off in the cores.
-    pub(super) off: Vec<Mechanism>,
+    pub(super) disabled: Vec<Mechanism>,
     pub(super) network: v1::Network,
     pub(super) frontends: Vec<&'static str>,
     /// The number of store nodes: 3 or 5.
     pub(super) nodes: usize,
-    /// How many leases one part of a load has.
-    pub(super) load_piece_len: usize,
-    /// Whether frontends show the proof of their machine's lock (R6).
+    /// Leases per chunk when a frontend loads its state.
+    pub(super) load_chunk_len: usize,
+    /// Whether frontends present same-host proofs (R6).
     pub(super) host_proofs: bool,
     pub(super) clients: Vec<ClientPlan>,
-    /// Over how many ports the clients behind relays are spread.
+    /// The number of ports across which relayed clients are spread.
     pub(super) ports: usize,
-    /// Whether clients begin with leases of another server.
-    pub(super) moves_in: bool,
+    /// Whether clients start with another server's leases.
+    pub(super) migrates: bool,
     pub(super) services: Services,
     pub(super) rho_ppm: u32,
-    /// How long faults occur.
+    /// Length of the fault phase.
     pub(super) faults_for: Nanos,
-    /// How long the run goes on after the faults.
+    /// How long the run continues after the fault phase.
     pub(super) healing_for: Nanos,
-    /// This long after the faults, every client must keep its leases.
+    /// Time after the fault phase from which every client must keep its leases.
     pub(super) settling_for: Nanos,
     /// Mean time between two faults; 0: no faults.
     pub(super) fault_gap: Nanos,
-    /// The probabilities that a datagram is lost, repeated or slow while there is no other fault.
-    pub(super) weather: (f64, f64, f64),
-    /// There are so many more addresses than clients that every client gets one in the end.
-    pub(super) all_can_be_content: bool,
-    /// Whatever fault occurs in this plan, a client that renews is answered in time.
+    /// Baseline probabilities that a datagram is lost, duplicated or delayed.
+    pub(super) network_conditions: (f64, f64, f64),
+    /// The pools are large enough for every client to have a lease at the end.
+    pub(super) all_can_be_served: bool,
+    /// Renewals must be answered in time despite this plan's faults.
     pub(super) never_silent: bool,
     /// There are enough addresses for every client even if a frontend reports that it has none.
     pub(super) room_is_certain: bool,
-    /// At most this many updates are in one batch.
     pub(super) updates_per_batch_max: usize,
-    /// The probability that a process is stopped between computing Replies and sending them.
-    pub(super) held_up: f64,
-    /// Whether client messages to a process stopped in this way are lost.
-    pub(super) deaf_while_held_up: bool,
-    /// How long a superseded process goes on serving known leases.
+    /// The probability that a process stalls between computing and sending Replies.
+    pub(super) send_stall_probability: f64,
+    /// Whether client messages are lost during such a stall.
+    pub(super) drop_while_stalled: bool,
+    /// How long a superseded process keeps serving known leases.
     pub(super) lingering: Range<Nanos>,
-    /// The steps of a run that was written by hand, each with its time.
+    /// Scripted steps and their times.
     pub(super) script: Vec<(Nanos, Step)>,
 }
 
 impl Plan {
-    /// The run of a seed.
+    /// Generates the plan for a seed.
     #[must_use]
     pub fn draw(seed: u64) -> Self {
         let at = usize::try_from(seed % Flavour::ALL.len() as u64).expect("a remainder of a small number");
-        Self::of(seed, Flavour::ALL[at], Sabotage::None)
+        Self::new(seed, Flavour::ALL[at], Sabotage::None)
             .with_services()
-            .with_losses()
+            .with_store_loss()
             .with_hosts()
-            .with_forgetting()
+            .with_free_lease_limit()
             .with_caching()
-            .with_moving()
+            .with_migration()
     }
 
-    /// In one of four runs, a Renew at T1 is still within the pools' `cache_threshold`.
+    /// In one run in four, a Renew at T1 is still within the pools' `cache_threshold`.
     fn with_caching(mut self) -> Self {
         let threshold = SmallRng::seed_from_u64(self.seed ^ 0x6361_6368).random_bool(0.25).then_some(550);
         self.network.pools.iter_mut().for_each(|pool| pool.cache_permille = threshold);
@@ -198,54 +191,54 @@ impl Plan {
     }
 
     /// In half of the runs, pools keep only a few free leases.
-    fn with_forgetting(mut self) -> Self {
+    fn with_free_lease_limit(mut self) -> Self {
         let mut rng = SmallRng::seed_from_u64(self.seed ^ 0x666f_7267);
         let kept = rng.random_bool(0.5).then(|| rng.random_range(1..6));
         self.network.pools.iter_mut().for_each(|pool| pool.free_leases_kept = kept);
         self
     }
 
-    /// In one of four runs, the store is lost for good once, early enough for the wait to end within the run. Where
-    /// autonomy or leases are without end, so is the wait.
-    fn with_losses(mut self) -> Self {
+    /// Loses the store once in one run in four, early enough for the wait after the restore to end. Skipped if
+    /// autonomy or leases are unlimited, because the wait would be too.
+    fn with_store_loss(mut self) -> Self {
         let mut rng = SmallRng::seed_from_u64(self.seed ^ 0x6c6f_7373);
-        let ends = !matches!(self.flavour, Flavour::Unlimited | Flavour::Infinite);
-        if ends && rng.random_bool(0.25) {
+        let is_finite = !matches!(self.flavour, Flavour::Unlimited | Flavour::Infinite);
+        if is_finite && rng.random_bool(0.25) {
             let at = rng.random_range(secs(60)..self.faults_for);
-            self.script.push((at, Step::Break(Fault::StoreLost)));
+            self.script.push((at, Step::Inject(Fault::StoreLost)));
         }
         self
     }
 
-    /// The run of a seed with this kind of network and this sabotage.
+    /// Generates the plan for a seed, with the given flavour and sabotage.
     #[must_use]
-    pub fn of(seed: u64, flavour: Flavour, sabotage: Sabotage) -> Self {
+    pub fn new(seed: u64, flavour: Flavour, sabotage: Sabotage) -> Self {
         let mut rng = SmallRng::seed_from_u64(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15));
-        let spans = Spans::draw(&mut rng, flavour);
+        let durations = Durations::draw(&mut rng, flavour);
         let clients = draw_clients(&mut rng, flavour, sabotage);
-        let settling_for = nanos(spans.settling());
+        let settling_for = nanos(durations.settling());
         let crowded = flavour == Flavour::Crowd;
         let mut plan = Self {
             seed,
             flavour,
-            operator: [Operator::Quiet, Operator::Sound, Operator::Sound, Operator::Mistaken]
+            operator: [Operator::Quiet, Operator::Careful, Operator::Careful, Operator::Mistaken]
                 [rng.random_range(0..4)],
             sabotage,
-            off: Vec::new(),
+            disabled: Vec::new(),
             updates_per_batch_max: Limits::default().updates_per_batch_max,
-            held_up: 0.002,
-            deaf_while_held_up: false,
+            send_stall_probability: 0.002,
+            drop_while_stalled: false,
             lingering: 0..secs(60),
             never_silent: false,
             room_is_certain: false,
-            network: draw_network(&mut rng, flavour, &spans, &clients),
+            network: draw_network(&mut rng, flavour, &durations, &clients),
             frontends: frontends(flavour),
             nodes: [3, 3, 5][rng.random_range(0..3)],
-            load_piece_len: [1, 5, 50][rng.random_range(0..3)],
+            load_chunk_len: [1, 5, 50][rng.random_range(0..3)],
             host_proofs: rng.random_bool(0.5),
             clients,
             ports: 1,
-            moves_in: false,
+            migrates: false,
             services: Services::default(),
             rho_ppm: 1000,
             faults_for: if crowded {
@@ -256,8 +249,12 @@ impl Plan {
             healing_for: settling_for + secs(300),
             settling_for,
             fault_gap: if crowded { secs(rng.random_range(20..60)) } else { secs(rng.random_range(5..120)) },
-            weather: (rng.random_range(0.0..0.1), rng.random_range(0.0..0.1), rng.random_range(0.0..0.1)),
-            all_can_be_content: !matches!(
+            network_conditions: (
+                rng.random_range(0.0..0.1),
+                rng.random_range(0.0..0.1),
+                rng.random_range(0.0..0.1),
+            ),
+            all_can_be_served: !matches!(
                 flavour,
                 Flavour::Scarce | Flavour::Single | Flavour::Unlimited | Flavour::Infinite
             ),
@@ -267,7 +264,7 @@ impl Plan {
             plan.operator = Operator::Quiet;
         }
         if matches!(sabotage, Sabotage::RogueFrontend | Sabotage::RogueUpdates | Sabotage::SlowClientClocks) {
-            // The damage must appear without faults.
+            // The violation must appear without faults.
             plan.fault_gap = 0;
         }
         plan
@@ -277,16 +274,16 @@ impl Plan {
     #[must_use]
     pub fn without_faults(mut self) -> Self {
         self.fault_gap = 0;
-        self.weather = (0.0, 0.0, 0.0);
+        self.network_conditions = (0.0, 0.0, 0.0);
         self.operator = Operator::Quiet;
-        self.clients.iter_mut().for_each(|c| c.oddity = Oddity::None);
+        self.clients.iter_mut().for_each(|c| c.quirk = Quirk::None);
         self
     }
 
     /// The same plan with a mechanism of the cores switched off. Only a build with the feature `sabotage` can run it.
     #[must_use]
     pub fn without(mut self, mechanism: Mechanism) -> Self {
-        self.off.push(mechanism);
+        self.disabled.push(mechanism);
         self
     }
 
@@ -306,26 +303,26 @@ fn draw_clients(rng: &mut SmallRng, flavour: Flavour, sabotage: Sabotage) -> Vec
     };
     let mut clients: Vec<ClientPlan> = (0..count).map(|_| draw_client(rng, flavour)).collect();
     if sabotage != Sabotage::None {
-        // With a sabotage, no client is odd, so that only the sabotage can cause a violation.
+        // No quirks under sabotage, so that only the sabotage can cause a violation.
         return clients;
     }
     for number in 0..clients.len() {
-        let oddity = match rng.random_range(0..20) {
-            0 | 1 => Oddity::RollsBack,
-            2 => Oddity::NoElapsedTime,
-            3 => Oddity::ReleasesLate,
+        let quirk = match rng.random_range(0..20) {
+            0 | 1 => Quirk::RollsBack,
+            2 => Quirk::NoElapsedTime,
+            3 => Quirk::ReleasesLate,
             // A clone copies an earlier client that is not a clone itself.
-            4 if number > 0 => match clients[..number].iter().rposition(|c| !c.oddity.is_clone()) {
-                Some(of) => Oddity::CloneOf(of),
-                None => Oddity::None,
+            4 if number > 0 => match clients[..number].iter().rposition(|c| !c.quirk.is_clone()) {
+                Some(original) => Quirk::CloneOf(original),
+                None => Quirk::None,
             },
-            _ => Oddity::None,
+            _ => Quirk::None,
         };
-        if let Oddity::CloneOf(of) = oddity {
-            // The clone is the same machine a second time, so it wants the same leases on the same link.
-            clients[number] = ClientPlan { oddity, ..clients[of].clone() };
+        if let Quirk::CloneOf(original) = quirk {
+            // A clone is a copy of the same machine, so it requests the same IAs on the same link.
+            clients[number] = ClientPlan { quirk, ..clients[original].clone() };
         } else {
-            clients[number].oddity = oddity;
+            clients[number].quirk = quirk;
         }
     }
     clients
@@ -342,11 +339,11 @@ fn draw_client(rng: &mut SmallRng, flavour: Flavour) -> ClientPlan {
         addresses,
         prefixes,
         rapid_commit: rng.random_bool(0.3),
-        restless: match flavour {
+        churn_percent: match flavour {
             Flavour::Crowd => rng.random_range(0..6),
             _ => rng.random_range(0..25),
         },
-        oddity: Oddity::None,
+        quirk: Quirk::None,
         accepts_reconfigure: false,
         registers: false,
     }

@@ -1,35 +1,35 @@
-//! Operators end leases, put them into quarantine and lift quarantines, at any moment.
+//! Operators end leases and impose or lift quarantines at random times.
 //!
-//! The oracle makes no exception for these orders: a client that has not heard of one still holds its lease. An order
-//! excuses only that its own client loses that lease. The orders have a random generator of their own, and
-//! [`Plan::draw`] has none, so other runs are the same as without this module.
+//! The oracle makes no exception for these requests: a client that is unaware of one still holds its lease. A request
+//! excuses only the loss of that lease by that client. The requests use a separate RNG and are not part of
+//! [`Plan::draw`], so other runs are unaffected.
 
 use super::clock::secs;
 use super::plan::{Plan, Step};
-use super::world::{World, note};
+use super::world::{World, trace};
 use leasehold_proto::lease::{Lease, LeaseState};
 use leasehold_proto::time::ClusterTime;
-use leasehold_proto::words::{Duid, Prefix};
-use leasehold_store_core::machine::{Command, QuarantineAct, QuarantineOrder};
+use leasehold_proto::types::{Duid, Prefix};
+use leasehold_store_core::machine::{Command, QuarantineAction, QuarantineRequest};
 use rand::rngs::SmallRng;
 use rand::seq::IndexedRandom;
 use rand::{Rng, SeedableRng};
 use std::collections::BTreeMap;
 
-/// Makes this random generator different from all others of the same seed.
+/// Separates this RNG stream from others with the same seed.
 const STREAM: u64 = 0x7175_6172;
 
-/// What a run remembers of the orders that the store carried out.
+/// The effects of the requests that the store has applied.
 #[derive(Default)]
 pub(super) struct Quarantines {
-    /// The client whose lease an order was last about, until another client gets the address.
-    taken_from: BTreeMap<Prefix, Duid>,
+    /// The client affected by the last request for each address, until another client gets it.
+    revoked_from: BTreeMap<Prefix, Duid>,
     /// Until when an address must stay in quarantine.
     held_until: BTreeMap<Prefix, ClusterTime>,
 }
 
 impl Plan {
-    /// The same, with operators who end leases and order quarantines as long as faults last.
+    /// Adds requests to end and quarantine leases throughout the fault phase.
     #[must_use]
     pub fn with_quarantines(mut self) -> Self {
         let mut rng = SmallRng::seed_from_u64(self.seed ^ STREAM);
@@ -37,7 +37,7 @@ impl Plan {
         let mut at = secs(5);
         while at < self.faults_for {
             self.script.push((at, Step::Quarantine { seed: rng.random() }));
-            // Some orders follow each other at once, even in one log entry.
+            // Some requests come back to back, even within one log entry.
             at += rng.random_range(0..gap * 2) >> [0, 0, 0, 5, 30][rng.random_range(0..5)];
         }
         self
@@ -45,60 +45,68 @@ impl Plan {
 }
 
 impl World {
-    /// An operator gives an order about a lease as it is now. It may be another by the time that a leader takes it.
-    pub(super) fn order_quarantine(&mut self, seed: u64) {
+    /// Submits a request about a current lease, which may change before a leader applies it.
+    pub(super) fn request_quarantine(&mut self, seed: u64) {
         let mut rng = SmallRng::seed_from_u64(seed);
-        let act = match rng.random_range(0..10) {
-            0..3 => QuarantineAct::End,
-            3..6 => QuarantineAct::Hold(rng.random_range(1..300_000)),
-            6 => QuarantineAct::Hold(u64::MAX),
-            _ => QuarantineAct::Lift,
+        let action = match rng.random_range(0..10) {
+            0..3 => QuarantineAction::End,
+            3..6 => QuarantineAction::Hold(rng.random_range(1..300_000)),
+            6 => QuarantineAction::Hold(u64::MAX),
+            _ => QuarantineAction::Lift,
         };
-        // Most orders fit the state of their lease.
-        let fitting = if act == QuarantineAct::Lift { LeaseState::Abandoned } else { LeaseState::Active };
+        // Most requests are valid for their lease's state.
+        let expected_state =
+            if action == QuarantineAction::Lift { LeaseState::Abandoned } else { LeaseState::Active };
         let any = rng.random_bool(0.3);
-        let records = self.held_before.keys().filter_map(|prefix| self.store.reference.lease(*prefix));
-        let leases: Vec<_> = records.filter(|lease| any || lease.state == fitting).collect();
-        if let Some(order) = leases.choose(&mut rng).map(|lease| order_about(lease, act)) {
-            self.ask(order);
+        let records = self.last_clients.keys().filter_map(|prefix| self.store.reference.lease(*prefix));
+        let leases: Vec<_> = records.filter(|lease| any || lease.state == expected_state).collect();
+        if let Some(request) = leases.choose(&mut rng).map(|lease| quarantine_command(lease, action)) {
+            self.submit(request);
         }
     }
 
-    /// Lifts the quarantines that operators have ordered.
+    /// Lifts all operator-imposed quarantines.
     pub(super) fn lift_quarantines(&mut self) {
         let held =
             self.quarantines.held_until.keys().filter_map(|prefix| self.store.reference.lease(*prefix));
         let held = held.filter(|lease| lease.state == LeaseState::Abandoned);
-        let orders: Vec<Command> = held.map(|lease| order_about(lease, QuarantineAct::Lift)).collect();
-        orders.into_iter().for_each(|order| self.ask(order));
+        let requests: Vec<Command> =
+            held.map(|lease| quarantine_command(lease, QuarantineAction::Lift)).collect();
+        requests.into_iter().for_each(|request| self.submit(request));
     }
 
-    /// Notes what the store did with an order.
-    pub(super) fn note_quarantine(&mut self, order: &QuarantineOrder, is_done: bool) {
-        note!(self, "  {:?} of {}: {}", order.act, order.prefix, if is_done { "done" } else { "refused" });
+    /// Records the outcome of a request.
+    pub(super) fn record_quarantine(&mut self, request: &QuarantineRequest, is_done: bool) {
+        trace!(
+            self,
+            "  {:?} of {}: {}",
+            request.action,
+            request.prefix,
+            if is_done { "done" } else { "refused" }
+        );
         if !is_done {
             self.counts.lease_orders_refused += 1;
             return;
         }
-        self.quarantines.taken_from.insert(order.prefix, order.binding.duid.clone());
-        match order.act {
-            QuarantineAct::End => self.counts.leases_ended += 1,
-            QuarantineAct::Hold(ms) => {
+        self.quarantines.revoked_from.insert(request.prefix, request.binding.duid.clone());
+        match request.action {
+            QuarantineAction::End => self.counts.leases_ended += 1,
+            QuarantineAction::Hold(ms) => {
                 self.counts.quarantines += 1;
                 let until = self.store.reference.time().as_millis().saturating_add(ms);
-                self.quarantines.held_until.insert(order.prefix, ClusterTime::from_millis(until));
+                self.quarantines.held_until.insert(request.prefix, ClusterTime::from_millis(until));
             }
-            QuarantineAct::Lift => {
+            QuarantineAction::Lift => {
                 self.counts.quarantines_lifted += 1;
-                self.quarantines.held_until.remove(&order.prefix);
+                self.quarantines.held_until.remove(&request.prefix);
             }
         }
     }
 
-    /// Checks after an entry that no quarantine has ended before its time, unless its pool has changed.
-    pub(super) fn judge_quarantines(&mut self) {
+    /// Checks after each entry that no quarantine has ended early, unless its pool has changed.
+    pub(super) fn check_quarantines(&mut self) {
         if self.store.leader.is_none() {
-            // A cluster is being founded anew, and may not have all rows yet.
+            // A cluster that is being restored may not have all rows yet.
             return;
         }
         let now = self.store.reference.time();
@@ -114,22 +122,22 @@ impl World {
         }
     }
 
-    /// Whether an operator has taken this lease from this client.
-    pub(super) fn is_taken_from(&self, client: usize, prefix: Prefix) -> bool {
+    /// Whether an operator has revoked this client's lease.
+    pub(super) fn is_revoked_from(&self, client: usize, prefix: Prefix) -> bool {
         self.quarantines
-            .taken_from
+            .revoked_from
             .get(&prefix)
             .is_some_and(|duid| duid.as_bytes() == self.clients[client].duid)
     }
 
-    /// Notes that a client has got a lease which it did not have.
-    pub(super) fn note_new_holder(&mut self, client: usize, prefix: Prefix) {
-        if !self.is_taken_from(client, prefix) && self.quarantines.taken_from.remove(&prefix).is_some() {
+    /// Records that a client has obtained a new lease.
+    pub(super) fn record_new_owner(&mut self, client: usize, prefix: Prefix) {
+        if !self.is_revoked_from(client, prefix) && self.quarantines.revoked_from.remove(&prefix).is_some() {
             self.counts.reused_after_an_order += 1;
         }
     }
 }
 
-fn order_about(lease: &Lease, act: QuarantineAct) -> Command {
-    Command::Quarantine(QuarantineOrder { prefix: lease.prefix, binding: lease.binding.clone(), act })
+fn quarantine_command(lease: &Lease, action: QuarantineAction) -> Command {
+    Command::Quarantine(QuarantineRequest { prefix: lease.prefix, binding: lease.binding.clone(), action })
 }

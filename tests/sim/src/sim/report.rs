@@ -15,15 +15,12 @@ pub struct Report {
     pub simulated: Duration,
     /// A hash of the kind and time of every event; equal for equal runs.
     pub fingerprint: u64,
-    /// A hash of everything that clients were given and the store committed. It stays the same if code is only moved
-    /// or renamed.
+    /// A hash of everything sent to clients and committed by the store. Moving or renaming code does not change it.
     pub digest: u64,
-    /// The counters.
     pub counts: Counts,
 }
 
 impl Report {
-    /// A report without any run.
     #[must_use]
     pub fn empty() -> Self {
         Self {
@@ -64,7 +61,7 @@ impl fmt::Display for Report {
 pub enum Kind {
     /// Two clients had one address: docs/design/safety.md#guarantees-and-assumptions.
     Safety,
-    /// A client that kept renewing lost its lease, or got none where there was room.
+    /// A client that kept renewing lost its lease, or got none although addresses were free.
     Stability,
     /// A rule of the cores was broken, but no client was harmed yet.
     Rule,
@@ -73,13 +70,11 @@ pub enum Kind {
 /// A run with a violation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Failure {
-    /// The seed. Set `LEASEHOLD_SIM_SEED` to it to run it again.
+    /// Set `LEASEHOLD_SIM_SEED` to this value to reproduce the run.
     pub seed: u64,
     /// True time of the violation.
     pub at: Duration,
-    /// What kind of thing was violated.
     pub kind: Kind,
-    /// What was violated.
     pub violation: String,
     /// The events that led to it, oldest first.
     pub trace: Vec<String>,

@@ -1,18 +1,16 @@
-//! What links offer besides leases, and which clients use it: Reconfigure, and the registration of self-made
-//! addresses.
+//! Chooses which links and clients use Reconfigure and address registration.
 //!
-//! The random choices for these have their own random generator. So a run in which no link offers either service is the
-//! same as without this module. What clients and operators do with the services is in `reconfigured`, `orders` and
-//! `registering`.
+//! These choices use a separate RNG, so this module does not affect runs in which no link enables either service.
+//! Client and operator behaviour is in `reconfigure_checks`, `reconfigure_requests` and `registrants`.
 
 use super::clock::{Nanos, secs};
-use super::odd::Oddity;
 use super::plan::{Operator, Plan};
+use super::quirks::Quirk;
 use leasehold_proto::reconfigure::ReconfigureSecret;
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 
-/// Makes this random generator different from all others of the same seed.
+/// Separates this RNG from the others derived from the same seed.
 const STREAM: u64 = 0x7265_636f_6e66;
 /// At most this many clients register addresses. More would only cost time.
 const REGISTERING_MAX: usize = 6;
@@ -20,12 +18,12 @@ const REGISTERING_MAX: usize = 6;
 /// The services of a run besides leases.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Services {
-    /// Mean time between two orders to reconfigure clients; 0: none is given while faults last.
-    pub(super) order_gap: Nanos,
+    /// Mean interval between reconfigure requests; 0 disables them during the fault phase.
+    pub(super) reconfigure_interval: Nanos,
 }
 
 impl Plan {
-    /// The same, with Reconfigure and address registration on some links.
+    /// Enables Reconfigure and address registration on some links.
     #[must_use]
     pub fn with_services(mut self) -> Self {
         let mut rng = services_rng(self.seed);
@@ -37,8 +35,8 @@ impl Plan {
         let mut registering = 0;
         for number in 0..self.clients.len() {
             let draws = (rng.random_bool(0.8), rng.random_bool(0.5));
-            let (accepts, registers) = match self.clients[number].oddity {
-                Oddity::CloneOf(of) => (self.clients[of].accepts_reconfigure, self.clients[of].registers),
+            let (accepts, registers) = match self.clients[number].quirk {
+                Quirk::CloneOf(of) => (self.clients[of].accepts_reconfigure, self.clients[of].registers),
                 _ => draws,
             };
             let client = &mut self.clients[number];
@@ -47,13 +45,13 @@ impl Plan {
             registering += usize::from(client.registers);
         }
         if self.secret().is_some() && self.operator != Operator::Quiet {
-            self.services.order_gap = secs(rng.random_range(30..300));
+            self.services.reconfigure_interval = secs(rng.random_range(30..300));
         }
         self
     }
 
     /// Whether a client's link has Reconfigure.
-    pub(super) fn is_reconfigured(&self, client: usize) -> bool {
+    pub(super) fn link_has_reconfigure(&self, client: usize) -> bool {
         let name = self.clients[client].attachment.link();
         self.network.links.iter().any(|l| l.name == name && l.reconfigure)
     }
@@ -65,14 +63,13 @@ impl Plan {
             && self.network.links.iter().any(|l| l.name == name && l.register_addresses)
     }
 
-    /// The secret that a store would draw for this configuration; `None` if no link needs one.
+    /// The secret that a store would generate for this configuration; `None` if no link needs one.
     pub(super) fn secret(&self) -> Option<ReconfigureSecret> {
-        let octets = [u8::try_from(self.seed % 251).expect("a remainder below 256"); ReconfigureSecret::LEN];
-        self.network.links.iter().any(|l| l.reconfigure).then(|| ReconfigureSecret::new(octets))
+        let bytes = [u8::try_from(self.seed % 251).expect("a remainder below 256"); ReconfigureSecret::LEN];
+        self.network.links.iter().any(|l| l.reconfigure).then(|| ReconfigureSecret::new(bytes))
     }
 }
 
-/// The random generator for decisions about these services.
 pub(super) fn services_rng(seed: u64) -> SmallRng {
     SmallRng::seed_from_u64(seed ^ STREAM)
 }

@@ -1,7 +1,7 @@
-//! The scheduler: one thread, one heap of events in true time, one seed.
+//! The scheduler: a single-threaded, seeded event queue ordered by true time.
 //!
-//! Each kind of process has its own module, which handles its events and schedules more. True time never goes back.
-//! Events of the same time happen in the order in which they were scheduled. The first violation ends the run.
+//! Each kind of process has a module that handles its events and schedules more. True time is monotonic, and
+//! simultaneous events run in the order they were scheduled. The first violation ends the run.
 
 use super::client::Client;
 use super::clock::{DriftClock, Nanos, TRUE_RATE, secs};
@@ -10,23 +10,23 @@ use super::counts::Counts;
 use super::faults::Fault;
 use super::frontend::Front;
 use super::hosts::Hosts;
-use super::invariants::Told;
-use super::moving::OldLease;
-use super::network::{Datagram, Weather};
+use super::invariants::PromisedExpiry;
+use super::migration::OldLease;
+use super::network::{Datagram, NetworkConditions};
 use super::operator::Operators;
 use super::oracle::Oracle;
-use super::orders::Orders;
 use super::plan::{Plan, Step};
 use super::quarantines::Quarantines;
-use super::reconfigured::GivenKeys;
-use super::registering::OwnAddresses;
+use super::reconfigure_checks::IssuedKeys;
+use super::reconfigure_requests::ReconfigureRequests;
+use super::registrants::OwnAddresses;
 use super::report::{Failure, Kind, Report};
-use super::sabotaged::Sabotage;
+use super::sabotage::Sabotage;
 use super::services::services_rng;
 use super::store::Store;
 use leasehold_proto::session::SessionBatch;
 use leasehold_proto::time::ClusterTime;
-use leasehold_proto::words::{Duid, Epoch, FrontendId, LogIndex, Prefix, RangeId, UpdateSeq};
+use leasehold_proto::types::{Duid, Epoch, FrontendId, LogIndex, Prefix, RangeId, UpdateSeq};
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 use std::cmp::Reverse;
@@ -40,67 +40,120 @@ const TRACE_MAX: usize = 4000;
 /// After this many steps a run counts as stuck. This is a hundred times what a run takes.
 const STEPS_MAX: u64 = 200_000_000;
 
-/// An event that will happen.
 #[derive(Debug, Clone)]
 pub(super) enum Event {
     /// A leader puts the proposed commands into an entry.
-    Flush { node: usize, life: u64 },
-    /// The entries that the leader of a term has appended have reached a majority, up to `upto`.
-    Commit { term: u64, upto: u64 },
+    Flush {
+        node: usize,
+        generation: u64,
+    },
+    /// The entries of this term's leader have reached a quorum, up to `upto`.
+    Commit {
+        term: u64,
+        upto: u64,
+    },
     /// A node applies committed entries.
-    Apply { node: usize, life: u64 },
+    Apply {
+        node: usize,
+        generation: u64,
+    },
     /// The regular tick of a node.
-    StoreTick { node: usize, life: u64 },
+    StoreTick {
+        node: usize,
+        generation: u64,
+    },
     /// Nodes try to elect a leader.
     Elect,
     /// A deposed leader learns that it has been deposed.
-    StepDown { node: usize, life: u64 },
+    StepDown {
+        node: usize,
+        generation: u64,
+    },
     /// A message reaches a store node.
-    Up { connection: u64, bytes: Arc<[u8]> },
+    Up {
+        connection: u64,
+        bytes: Arc<[u8]>,
+    },
     /// A message reaches a frontend.
-    Down { connection: u64, bytes: Arc<[u8]> },
-    /// The store's end learns that the connection is gone.
-    UpGone { connection: u64 },
-    /// The frontend's end learns that the connection is gone.
-    DownGone { connection: u64 },
+    Down {
+        connection: u64,
+        bytes: Arc<[u8]>,
+    },
+    /// The store notices that the connection has closed.
+    UpClosed {
+        connection: u64,
+    },
+    /// The frontend notices that the connection has closed.
+    DownClosed {
+        connection: u64,
+    },
     /// A frontend tries to connect.
-    Dial { slot: usize, life: u64 },
+    Dial {
+        slot: usize,
+        generation: u64,
+    },
     /// A frontend's connection is up.
-    Dialled { connection: u64 },
+    Dialled {
+        connection: u64,
+    },
     /// A datagram reaches a frontend.
-    Datagram { slot: usize, datagram: Datagram },
-    /// A frontend does what is due.
-    FrontWake { slot: usize, life: u64 },
-    /// A node starts, if it is able to by now.
-    NodeStart { node: usize },
-    /// A paused frontend goes on.
-    FrontResume { slot: usize, life: u64 },
-    /// A frontend's process starts.
-    FrontStart { slot: usize },
-    /// A frontend's process ends.
-    FrontExit { slot: usize, life: u64 },
+    Datagram {
+        slot: usize,
+        datagram: Datagram,
+    },
+    /// A frontend's timer fires.
+    FrontWake {
+        slot: usize,
+        generation: u64,
+    },
+    /// A node starts, if it can.
+    NodeStart {
+        node: usize,
+    },
+    /// A paused frontend resumes.
+    FrontResume {
+        slot: usize,
+        generation: u64,
+    },
+    FrontStart {
+        slot: usize,
+    },
+    FrontExit {
+        slot: usize,
+        generation: u64,
+    },
     /// A reply reaches a client.
-    ToClient { client: usize, slot: usize, bytes: Arc<[u8]> },
-    /// An old Release arrives once more.
-    ReleaseAgain { client: usize, bytes: Arc<[u8]> },
-    /// A client does what is due.
-    ClientWake { client: usize, turn: u64 },
-    /// A client does something about addresses of its own.
-    OwnWake { client: usize },
-    /// An operator gives an order to reconfigure clients.
-    Order,
-    /// The last order, when everything has settled.
-    LastOrder,
-    /// A fault begins.
-    Break(Fault),
-    /// A fault ends.
-    Mend(Fault),
-    /// A step of a run that was written by hand.
+    ToClient {
+        client: usize,
+        slot: usize,
+        bytes: Arc<[u8]>,
+    },
+    /// An old Release is replayed.
+    ReplayRelease {
+        client: usize,
+        bytes: Arc<[u8]>,
+    },
+    /// A client's timer fires.
+    ClientWake {
+        client: usize,
+        generation: u64,
+    },
+    /// A client's address registration timer fires.
+    RegistrantWake {
+        client: usize,
+    },
+    /// An operator requests a Reconfigure.
+    Reconfigure,
+    /// The final reconfigure request, after the cluster has settled.
+    LastReconfigure,
+    InjectFault(Fault),
+    ClearFault(Fault),
+    /// A step of a scripted run.
     Script(Step),
     /// All faults end.
     Heal,
-    /// Everything must work again.
-    Judge,
+    /// Checks that the cluster has recovered, and ends the run.
+    FinalCheck,
 }
 
 #[derive(Debug)]
@@ -141,7 +194,7 @@ pub(super) struct World {
     sequence: u64,
     steps: u64,
     fingerprint: u64,
-    /// A hash of what clients were given and the store committed, each with its time.
+    /// A hash of everything sent to clients and committed by the store, with timestamps.
     pub(super) digest: DefaultHasher,
     pub(super) store: Store,
     pub(super) fronts: Vec<Front>,
@@ -152,44 +205,43 @@ pub(super) struct World {
     pub(super) hosts: Hosts,
     pub(super) quarantines: Quarantines,
     pub(super) old_leases: Vec<OldLease>,
-    pub(super) orders: Orders,
-    pub(super) given_keys: GivenKeys,
-    pub(super) own: OwnAddresses,
-    /// The client that has registered each address, by the log; for counting.
+    pub(super) reconfigure_requests: ReconfigureRequests,
+    pub(super) issued_keys: IssuedKeys,
+    pub(super) own_addresses: OwnAddresses,
+    /// The registrant of each address according to the log. Only used for counters.
     pub(super) registrants: BTreeMap<u128, Duid>,
-    pub(super) weather: Weather,
-    /// Which client held a lease last, for counting.
-    pub(super) held_before: BTreeMap<Prefix, usize>,
-    /// The last owner of each range, for counting.
+    pub(super) conditions: NetworkConditions,
+    /// The last client of each lease. Only used for counters.
+    pub(super) last_clients: BTreeMap<Prefix, usize>,
+    /// The last owner of each range. Only used for counters.
     pub(super) last_owners: BTreeMap<RangeId, Option<FrontendId>>,
-    /// The log index at which the store last forgot each free lease.
+    /// The log index at which the store last deleted each free lease.
     pub(super) forgotten_at: BTreeMap<Prefix, LogIndex>,
-    /// The latest end that was ever acknowledged for each holding.
+    /// The latest expiry ever acknowledged for each assignment.
     pub(super) acknowledged: BTreeMap<(Prefix, Vec<u8>, u32), ClusterTime>,
-    /// The latest end that each client was given for each lease: by prefix, DUID and IAID.
-    pub(super) told: BTreeMap<(Prefix, Vec<u8>, u32), Told>,
-    /// The changed batches of a rogue frontend.
+    /// The latest expiry promised to a client, by prefix, DUID and IAID.
+    pub(super) promised: BTreeMap<(Prefix, Vec<u8>, u32), PromisedExpiry>,
+    /// A rogue frontend's modified batches.
     pub(super) rogue_batches: BTreeMap<(Epoch, UpdateSeq), Arc<SessionBatch>>,
     /// When the faults ended.
     pub(super) healed_at: Option<Nanos>,
     pub(super) counts: Counts,
     trace: Option<VecDeque<String>>,
     violation: Option<(Kind, String)>,
-    is_over: bool,
+    finished: bool,
 }
 
 /// Adds a line to the trace. Costs nothing if no trace is kept.
-macro_rules! note {
-    ($world:expr, $($words:tt)*) => {
+macro_rules! trace {
+    ($world:expr, $($args:tt)*) => {
         if $world.is_traced() {
-            $world.note(format!($($words)*));
+            $world.trace(format!($($args)*));
         }
     };
 }
-pub(super) use note;
+pub(super) use trace;
 
 impl World {
-    /// The beginning of a run.
     pub(super) fn new(mut plan: Plan, traced: bool) -> Self {
         leasehold_proto::network::fill_defaults(&mut plan.network);
         let mut rng = SmallRng::seed_from_u64(plan.seed);
@@ -210,7 +262,9 @@ impl World {
             .clients
             .iter()
             .enumerate()
-            .map(|(number, wants)| Client::new(number, wants.clone(), clocks.draw(&mut rng_fronts)))
+            .map(|(number, client_plan)| {
+                Client::new(number, client_plan.clone(), clocks.draw(&mut rng_fronts))
+            })
             .collect();
         if plan.sabotage == Sabotage::SlowClientClocks {
             clients.iter_mut().for_each(|c| c.clock = DriftClock::new(0, TRUE_RATE / 2));
@@ -233,22 +287,22 @@ impl World {
             hosts: Hosts::default(),
             quarantines: Quarantines::default(),
             old_leases: Vec::new(),
-            orders: Orders::default(),
-            given_keys: GivenKeys::default(),
-            own: OwnAddresses::default(),
+            reconfigure_requests: ReconfigureRequests::default(),
+            issued_keys: IssuedKeys::default(),
+            own_addresses: OwnAddresses::default(),
             registrants: BTreeMap::new(),
-            weather: Weather::FAIR,
-            held_before: BTreeMap::new(),
+            conditions: NetworkConditions::PERFECT,
+            last_clients: BTreeMap::new(),
             last_owners: BTreeMap::new(),
             forgotten_at: BTreeMap::new(),
             acknowledged: BTreeMap::new(),
-            told: BTreeMap::new(),
+            promised: BTreeMap::new(),
             rogue_batches: BTreeMap::new(),
             healed_at: None,
             counts: Counts::default(),
             trace: traced.then(VecDeque::new),
             violation: None,
-            is_over: false,
+            finished: false,
             plan,
         }
     }
@@ -256,19 +310,19 @@ impl World {
     /// Runs to the end, or to the first violation.
     pub(super) fn run(mut self) -> Result<Report, Box<Failure>> {
         self.begin();
-        while !self.is_over && self.violation.is_none() {
+        while !self.finished && self.violation.is_none() {
             let Some(Reverse(next)) = self.queue.pop() else {
-                self.violation = Some((Kind::Rule, "nothing is left to happen".to_owned()));
+                self.violation = Some((Kind::Rule, "the event queue is empty".to_owned()));
                 break;
             };
             self.now = next.at;
             self.steps += 1;
             self.fingerprint = self.fingerprint.rotate_left(5) ^ next.at ^ next.sequence;
             if self.steps > STEPS_MAX {
-                self.violation = Some((Kind::Rule, "too many steps: something goes in circles".to_owned()));
+                self.violation = Some((Kind::Rule, "too many steps: probably a livelock".to_owned()));
                 break;
             }
-            self.happen(next.event);
+            self.dispatch(next.event);
         }
         self.finish_counts();
         match self.violation {
@@ -291,9 +345,9 @@ impl World {
     }
 
     fn begin(&mut self) {
-        self.found_store();
-        if self.plan.moves_in {
-            self.move_in();
+        self.bootstrap_store();
+        if self.plan.migrates {
+            self.migrate();
         }
         for slot in (0..self.fronts.len()).step_by(2) {
             let delay = self.rng.random_range(0..secs(2));
@@ -301,69 +355,69 @@ impl World {
         }
         for client in 0..self.clients.len() {
             let delay = self.rng.random_range(secs(1)..secs(60));
-            self.after(delay, Event::ClientWake { client, turn: 0 });
+            self.after(delay, Event::ClientWake { client, generation: 0 });
         }
         self.schedule_faults();
-        self.schedule_orders();
-        self.schedule_registering();
+        self.schedule_reconfigures();
+        self.schedule_registrations();
         for (at, step) in self.plan.script.clone() {
             self.at(at, Event::Script(step));
         }
         let (faults, healing) = (self.plan.faults_for, self.plan.healing_for);
         self.after(faults, Event::Heal);
-        self.after(faults + healing, Event::Judge);
+        self.after(faults + healing, Event::FinalCheck);
     }
 
-    fn happen(&mut self, event: Event) {
+    fn dispatch(&mut self, event: Event) {
         match event {
-            Event::Flush { node, life } => self.flush(node, life),
+            Event::Flush { node, generation } => self.flush(node, generation),
             Event::Commit { term, upto } => self.commit(term, upto),
-            Event::Apply { node, life } => self.apply_committed(node, life),
-            Event::StoreTick { node, life } => self.store_tick(node, life),
+            Event::Apply { node, generation } => self.apply_committed(node, generation),
+            Event::StoreTick { node, generation } => self.store_tick(node, generation),
             Event::Elect => self.elect(),
-            Event::StepDown { node, life } => self.step_down(node, life),
-            Event::Up { connection, bytes } => self.up(connection, bytes),
-            Event::Down { connection, bytes } => self.down(connection, bytes),
-            Event::UpGone { connection } => self.up_gone(connection),
-            Event::DownGone { connection } => self.down_gone(connection),
-            Event::Dial { slot, life } => self.dial(slot, life),
+            Event::StepDown { node, generation } => self.step_down(node, generation),
+            Event::Up { connection, bytes } => self.deliver_up(connection, bytes),
+            Event::Down { connection, bytes } => self.deliver_down(connection, bytes),
+            Event::UpClosed { connection } => self.on_up_closed(connection),
+            Event::DownClosed { connection } => self.on_down_closed(connection),
+            Event::Dial { slot, generation } => self.dial(slot, generation),
             Event::Dialled { connection } => self.dialled(connection),
             Event::Datagram { slot, datagram } => self.datagram(slot, datagram),
-            Event::FrontWake { slot, life } => self.front_wake(slot, life),
+            Event::FrontWake { slot, generation } => self.front_wake(slot, generation),
             Event::NodeStart { node } => self.restart_node(node),
-            Event::ReleaseAgain { client, bytes } => self.release_again(client, &bytes),
+            Event::ReplayRelease { client, bytes } => self.replay_release(client, &bytes),
             Event::Script(step) => self.step(step),
-            Event::FrontResume { slot, life } => self.front_resume(slot, life),
+            Event::FrontResume { slot, generation } => self.front_resume(slot, generation),
             Event::FrontStart { slot } => self.front_start(slot),
-            Event::FrontExit { slot, life } => self.front_exit(slot, life),
-            Event::ToClient { client, slot, bytes } => self.client_hears(client, slot, &bytes),
-            Event::ClientWake { client, turn } => self.client_wake(client, turn),
-            Event::OwnWake { client } => self.own_wake(client),
-            Event::Order => self.order(),
-            Event::LastOrder => self.last_order(),
-            Event::Break(fault) => self.break_it(fault),
-            Event::Mend(fault) => self.mend(fault),
+            Event::FrontExit { slot, generation } => self.front_exit(slot, generation),
+            Event::ToClient { client, slot, bytes } => self.client_receive(client, slot, &bytes),
+            Event::ClientWake { client, generation } => self.client_wake(client, generation),
+            Event::RegistrantWake { client } => self.registrant_wake(client),
+            Event::Reconfigure => self.request_reconfigure(),
+            Event::LastReconfigure => self.request_final_reconfigure(),
+            Event::InjectFault(fault) => self.inject_fault(fault),
+            Event::ClearFault(fault) => self.clear_fault(fault),
             Event::Heal => self.heal(),
-            Event::Judge => {
-                self.judge_healed();
-                self.is_over = true;
+            Event::FinalCheck => {
+                self.check_recovery();
+                self.finished = true;
             }
         }
     }
 
     fn step(&mut self, step: Step) {
         match step {
-            Step::Break(fault) => self.break_it(fault),
-            Step::Mend(fault) => self.mend(fault),
-            Step::Clients(act) => self.all_clients(act),
+            Step::Inject(fault) => self.inject_fault(fault),
+            Step::Clear(fault) => self.clear_fault(fault),
+            Step::Clients(action) => self.all_clients(action),
             Step::Host(edit) => self.edit_hosts(edit),
             Step::ImportAgain => self.import_again(),
-            Step::Quarantine { seed } => self.order_quarantine(seed),
+            Step::Quarantine { seed } => self.request_quarantine(seed),
             Step::Autonomy { secs } => self.set_autonomy(secs),
         }
     }
 
-    /// Schedules an event after a span of true time.
+    /// Schedules an event after `delay` of true time.
     pub(super) fn after(&mut self, delay: Nanos, event: Event) {
         self.at(self.now.saturating_add(delay), event);
     }
@@ -375,26 +429,25 @@ impl World {
         self.queue.push(Reverse(scheduled));
     }
 
-    /// Reports that a rule is violated, which ends the run.
+    /// Reports a rule violation.
     pub(super) fn fail(&mut self, violation: String) {
         self.fail_as(Kind::Rule, violation);
     }
 
-    /// Reports a violation of this kind. It ends the run, unless the plan's sabotage is judged only by other kinds.
+    /// Reports a violation and ends the run, unless the plan's sabotage makes it ignore this kind.
     pub(super) fn fail_as(&mut self, kind: Kind, violation: String) {
-        if self.plan.is_judged_by(kind) {
-            note!(self, "VIOLATION {violation}");
+        if self.plan.fails_on(kind) {
+            trace!(self, "VIOLATION {violation}");
             self.violation.get_or_insert((kind, violation));
         }
     }
 
-    /// Whether a trace is kept: see [`note`].
     pub(super) fn is_traced(&self) -> bool {
         self.trace.is_some()
     }
 
     /// Adds a line to the trace.
-    pub(super) fn note(&mut self, line: String) {
+    pub(super) fn trace(&mut self, line: String) {
         let at = Duration::from_nanos(self.now).as_secs_f64();
         if let Some(trace) = &mut self.trace {
             if trace.len() == TRACE_MAX {
@@ -405,17 +458,17 @@ impl World {
     }
 }
 
-/// Draws clocks whose rates differ by at most rho.
+/// Generates clocks whose rates differ by at most the maximum drift.
 struct Clocks {
     rho_ppm: u32,
 }
 
 impl Clocks {
     fn draw(&mut self, rng: &mut SmallRng) -> DriftClock {
-        // Half of rho to either side; a ppm is a thousand ppb.
+        // Half the drift in each direction; 1 ppm is 1,000 ppb.
         let half_ppb = u64::from(self.rho_ppm) * 500;
         let rate = match rng.random_range(0..4) {
-            // The largest differences are where errors show.
+            // Bugs show up at the extremes.
             0 => TRUE_RATE - half_ppb,
             1 => TRUE_RATE + half_ppb,
             _ => rng.random_range(TRUE_RATE - half_ppb..=TRUE_RATE + half_ppb),

@@ -1,9 +1,9 @@
-//! Explores the small model of the rules (docs/design/safety.md) exhaustively. With all rules enabled, nothing may go wrong.
-//! With one mechanism removed something must, unless another mechanism also prevents it.
+//! Exhaustively checks the model of the safety rules (docs/design/safety.md). With all rules enabled there must be no
+//! violation. Removing a safeguard must cause one, unless another safeguard covers for it.
 //!
-//! `LEASEHOLD_MODEL=large` explores larger worlds as well.
+//! `LEASEHOLD_MODEL=large` adds larger configurations.
 
-use leasehold_sim::model::{Config, EXHAUSTED, LARGE, Milestone, Outcome, Sabotage, explore, sabotages};
+use leasehold_sim::model::{Config, LARGE, Milestone, Outcome, STANDARD, Sabotage, explore, sabotages};
 
 /// If fewer states are explored, the model or the checker is broken.
 const STATES_MIN: usize = 3_000_000;
@@ -12,15 +12,15 @@ fn threads() -> usize {
     std::thread::available_parallelism().map_or(1, usize::from)
 }
 
-fn shown(config: &Config, outcome: &Outcome) -> String {
-    let Outcome { states, depth, took, .. } = outcome;
-    format!("{:<34} {states:>10} states {depth:>3} deep {:>6.1} s", config.name, took.as_secs_f64())
+fn summary(config: &Config, outcome: &Outcome) -> String {
+    let Outcome { states, depth, elapsed, .. } = outcome;
+    format!("{:<34} {states:>10} states {depth:>3} deep {:>6.1} s", config.name, elapsed.as_secs_f64())
 }
 
 #[test]
 #[ignore = "takes minutes"]
 fn fo_211_no_address_has_two_owners_in_any_history_of_the_model() {
-    let mut worlds = EXHAUSTED.to_vec();
+    let mut worlds = STANDARD.to_vec();
     if std::env::var("LEASEHOLD_MODEL").is_ok_and(|size| size == "large") {
         worlds.extend(LARGE);
     }
@@ -28,39 +28,39 @@ fn fo_211_no_address_has_two_owners_in_any_history_of_the_model() {
     let mut unseen = Milestone::ALL.to_vec();
     for config in &worlds {
         let outcome = explore(*config, threads(), &[]);
-        println!("model: {}", shown(config, &outcome));
-        assert!(outcome.found.is_empty(), "{}: {:#?}", config.name, outcome.found);
+        println!("model: {}", summary(config, &outcome));
+        assert!(outcome.violations.is_empty(), "{}: {:#?}", config.name, outcome.violations);
         states += outcome.states;
         unseen.retain(|milestone| !outcome.milestones.has(*milestone));
     }
     println!("model: {states} states, no violation");
-    assert!(unseen.is_empty(), "never seen to happen: {unseen:?}");
+    assert!(unseen.is_empty(), "milestones never reached: {unseen:?}");
     assert!(states > STATES_MIN, "only {states} states");
 }
 
 #[test]
 #[ignore = "takes minutes"]
-fn each_rule_taken_away_is_missed() {
+fn removing_a_rule_causes_a_violation() {
     let cases = sabotages();
     for sabotage in Sabotage::ALL {
         assert!(cases.iter().any(|(config, _)| config.sabotage == sabotage), "{sabotage:?} is not tried");
     }
-    for (config, falls) in cases {
-        let outcome = explore(config, threads(), falls.as_slice());
-        let Outcome { states, took, found, .. } = &outcome;
-        let seconds = took.as_secs_f64();
+    for (config, expected) in cases {
+        let outcome = explore(config, threads(), expected.as_slice());
+        let Outcome { states, elapsed, violations, .. } = &outcome;
+        let seconds = elapsed.as_secs_f64();
         let name = format!("{:?}", config.sabotage);
-        let Some(property) = falls else {
+        let Some(property) = expected else {
             println!(
                 "model: {name:<21} {states:>8} states {seconds:>5.1} s, nothing: a second line of defence"
             );
-            assert!(found.is_empty(), "{name} matters after all: {found:#?}");
+            assert!(violations.is_empty(), "{name} is not redundant: {violations:#?}");
             continue;
         };
-        let violation = found
+        let violation = violations
             .iter()
             .find(|f| f.property == property)
-            .unwrap_or_else(|| panic!("{name} was not found in {states} states; instead: {found:?}"));
+            .unwrap_or_else(|| panic!("{name} was not found in {states} states; instead: {violations:?}"));
         let steps = violation.actions.len();
         println!("model: {name:<21} {states:>8} states {seconds:>5.1} s, in {steps} steps: not {property:?}");
     }

@@ -1,123 +1,123 @@
-//! Switches off each mechanism of the rules R1 to R10, one at a time. Within a limited number of seeds, the simulation
-//! must find a violation that clients see: an address with two owners (safety), or a client that keeps renewing and
-//! loses its lease, or that gets none although there is room (stability). With all mechanisms on, the same runs must
+//! Disables the safeguards of R1 to R10 one at a time. Within a limited number of seeds, the simulation must find a
+//! violation visible to clients: an address with two owners (safety), or a client that loses a lease it keeps
+//! renewing or gets none although addresses are free (stability). With all safeguards enabled, the same runs must
 //! pass.
 //!
-//! `LEASEHOLD_SABOTAGE=name` tests only this mechanism, and prints the trace that led to the violation.
+//! `LEASEHOLD_SABOTAGE=name` tests only that safeguard and prints the trace of the violation.
 
 use leasehold_proto::sabotage::Mechanism;
 use leasehold_sim::sim::{Flavour, Operator, Plan, Sabotage, first_failure};
 
 /// Within this many seeds, a run without the mechanism must fail.
 const SEEDS: u64 = 150;
-/// How many seeds of each kind of run must pass with all mechanisms on, or without one that another makes up for.
-const SOUND: u64 = 40;
+/// Seeds per scenario that must pass with all safeguards enabled, or with only a redundant one disabled.
+const PASSING_SEEDS: u64 = 40;
 
-/// A kind of run: its name, and the plan of a seed.
+/// A name and a function from seed to plan.
 type Scenario = (&'static str, fn(u64) -> Plan);
 
 const SCARCE: Scenario = ("scarce", scarce);
 const ROGUE: Scenario = ("rogue", rogue);
 const PARTNER_DIES: Scenario = ("partner dies", Plan::partner_dies);
-const MUCH_TO_TELL: Scenario = ("much to tell", Plan::much_to_tell);
+const BACKLOG: Scenario = ("backlog", Plan::update_backlog);
 const RESENT: Scenario = ("resent", Plan::resent);
-const CUT_OFF: Scenario = ("cut off past death", Plan::cut_off_past_death);
-const BACK: Scenario = ("back from the dead", Plan::back_from_the_dead);
-const RELEASE_UNTOLD: Scenario = ("release untold", Plan::release_untold);
-const SLOW_ANSWERS: Scenario = ("slow answers", Plan::slow_answers);
+const DISCONNECTED: Scenario = ("long partition", Plan::disconnected_past_full_expiry);
+const BACK_AFTER_EXPIRY: Scenario = ("back after expiry", Plan::reconnect_after_full_expiry);
+const RELEASE_UNREPORTED: Scenario = ("release unreported", Plan::release_unreported);
+const SLOW_ANSWERS: Scenario = ("slow answers", Plan::slow_store);
 const LATE_REPLIES: Scenario = ("late replies", Plan::late_replies);
-const HELD_UP: Scenario = ("replies held up", Plan::replies_held_up);
-const TWO_OF_ONE: Scenario = ("two of one", Plan::two_of_one);
+const STALLED_REPLIES: Scenario = ("replies held up", Plan::stalled_sends);
+const DUPLICATE_FRONTEND: Scenario = ("duplicate frontend", Plan::duplicate_frontend);
 const SUPERSEDED: Scenario = ("superseded", Plan::superseded);
 const ROLLED_BACK: Scenario = ("rolled back", Plan::rolled_back);
-const LITTLE_ROOM: Scenario = ("little room", Plan::little_room);
+const SMALL_POOL: Scenario = ("small pool", Plan::tight_pool);
 const STORE_LOST: Scenario = ("store lost", Plan::store_lost);
-const SHORTER: Scenario = ("shorter autonomy", Plan::shorter_autonomy);
+const SHORTER_AUTONOMY: Scenario = ("shorter autonomy", Plan::shorter_autonomy);
 const RESERVED_IN_USE: Scenario = ("reserved in use", Plan::reserved_in_use);
-const RESERVED_ANEW: Scenario = ("reserved anew", Plan::reserved_anew);
+const RESERVATION_MOVED: Scenario = ("reservation moved", Plan::reservation_moved);
 const SHARED_PORT: Scenario = ("shared port", Plan::shared_port);
 
 const SCENARIOS: [Scenario; 20] = [
     SCARCE,
     ROGUE,
     PARTNER_DIES,
-    MUCH_TO_TELL,
+    BACKLOG,
     RESENT,
-    CUT_OFF,
-    BACK,
-    RELEASE_UNTOLD,
+    DISCONNECTED,
+    BACK_AFTER_EXPIRY,
+    RELEASE_UNREPORTED,
     SLOW_ANSWERS,
     LATE_REPLIES,
-    HELD_UP,
-    TWO_OF_ONE,
+    STALLED_REPLIES,
+    DUPLICATE_FRONTEND,
     SUPERSEDED,
     ROLLED_BACK,
-    LITTLE_ROOM,
+    SMALL_POOL,
     STORE_LOST,
-    SHORTER,
+    SHORTER_AUTONOMY,
     RESERVED_IN_USE,
-    RESERVED_ANEW,
+    RESERVATION_MOVED,
     SHARED_PORT,
 ];
 
-/// More clients than addresses, and all kinds of faults, so an address that is freed too early is given away at once.
+/// More clients than addresses, with all kinds of faults, so an address freed too early is reassigned immediately.
 fn scarce(seed: u64) -> Plan {
-    Plan::of(seed, Flavour::Scarce, Sabotage::None).with_operator(Operator::Quiet)
+    Plan::new(seed, Flavour::Scarce, Sabotage::None).with_operator(Operator::Quiet)
 }
 
-/// A frontend that tells the store of leases in its partner's ranges.
+/// A frontend reports leases in its partner's ranges.
 fn rogue(seed: u64) -> Plan {
-    Plan::of(seed, Flavour::Scarce, Sabotage::RogueUpdates)
+    Plan::new(seed, Flavour::Scarce, Sabotage::RogueUpdates)
 }
 
-/// Each mechanism with its rule, and the kind of run that tests it.
+/// Each safeguard with its rule and the scenario that tests it.
 const CASES: [(Mechanism, &str, Scenario); 27] = [
-    (Mechanism::OneOrder, "order", MUCH_TO_TELL),
+    (Mechanism::AckOrdering, "order", BACKLOG),
     (Mechanism::Idempotence, "order", RESENT),
     (Mechanism::ExclusiveRanges, "R1", SCARCE),
     (Mechanism::StoreFence, "R1", ROGUE),
     (Mechanism::Watermarks, "R2", SCARCE),
-    (Mechanism::RecordVersions, "R2", RELEASE_UNTOLD),
+    (Mechanism::RecordVersions, "R2", RELEASE_UNREPORTED),
     (Mechanism::MaxMerge, "R2", SCARCE),
-    (Mechanism::AcknowledgedPerHolding, "R2", CUT_OFF),
+    (Mechanism::AckPerAssignment, "R2", DISCONNECTED),
     (Mechanism::Lead, "R3", SCARCE),
     (Mechanism::AutonomyDeadline, "R4", SCARCE),
-    (Mechanism::DeadlineFromBefore, "R4", SLOW_ANSWERS),
-    (Mechanism::SendShare, "R4", HELD_UP),
-    (Mechanism::Guard, "R4", LATE_REPLIES),
-    (Mechanism::NoExtensionPastDeadline, "R4", BACK),
-    (Mechanism::LongerSpans, "R4", SHORTER),
+    (Mechanism::DeadlineFromSendTime, "R4", SLOW_ANSWERS),
+    (Mechanism::SendDeadline, "R4", STALLED_REPLIES),
+    (Mechanism::Margin, "R4", LATE_REPLIES),
+    (Mechanism::NoExtensionPastDeadline, "R4", BACK_AFTER_EXPIRY),
+    (Mechanism::LongerLimits, "R4", SHORTER_AUTONOMY),
     (Mechanism::WaitAfterRestore, "R4", STORE_LOST),
     (Mechanism::HandedOverLeases, "R4", STORE_LOST),
     (Mechanism::PartnerRenewal, "R5", PARTNER_DIES),
-    (Mechanism::ClosedRanges, "R6", TWO_OF_ONE),
-    (Mechanism::BornLater, "R6", SUPERSEDED),
+    (Mechanism::ClosedRanges, "R6", DUPLICATE_FRONTEND),
+    (Mechanism::CreatedLater, "R6", SUPERSEDED),
     (Mechanism::AdoptionConditions, "R7", ROLLED_BACK),
     (Mechanism::Adoption, "R7", PARTNER_DIES),
-    (Mechanism::CommittedFirstStays, "R8", ROGUE),
-    (Mechanism::UnusedReleased, "R9", LITTLE_ROOM),
+    (Mechanism::FirstCommitWins, "R8", ROGUE),
+    (Mechanism::UnusedReleased, "R9", SMALL_POOL),
     (Mechanism::ReservationBegins, "R10", RESERVED_IN_USE),
-    (Mechanism::ReservationEnds, "R10", RESERVED_ANEW),
-    (Mechanism::OneClientOfPort, "R10", SHARED_PORT),
+    (Mechanism::ReservationEnds, "R10", RESERVATION_MOVED),
+    (Mechanism::OneClientPerPort, "R10", SHARED_PORT),
 ];
 
-/// Pairs of mechanisms that make up for each other. In these runs, clients see no harm if one is off, but they do if
-/// both are.
+/// Pairs of mutually redundant safeguards: in these runs, clients are harmed only if both are disabled.
 ///
-/// `LateUpdates` rejects updates of a session that is dead for certain. Without it, such an update still does no harm.
-/// It cannot create a lease, since the session owns no range (R1). It cannot take a lease that went to another client
-/// (R8). If the lease is the same client's, the later end counts, and what the dead session promised has ended. Its
-/// Release or Decline is refused if anybody has changed the record since (R2). Beyond that, `LateUpdates` tells a late
-/// update from a conflict, which clients do not see.
-const COVERED: [([Mechanism; 2], &str, Scenario); 1] =
-    [([Mechanism::LateUpdates, Mechanism::CommittedFirstStays], "R4", CUT_OFF)];
+/// `LateUpdates` rejects updates from a fully expired session. Such an update is harmless even without it. It cannot
+/// create a lease, since the session owns no range (R1), or take one that was reassigned (R8). For the same client
+/// the later expiry wins, and the session's promises have run out. Its Release or Decline is refused if the record
+/// has changed since (R2). `LateUpdates` also distinguishes a late update from a conflict, which clients cannot
+/// observe.
+const REDUNDANT: [([Mechanism; 2], &str, Scenario); 1] =
+    [([Mechanism::LateUpdates, Mechanism::FirstCommitWins], "R4", DISCONNECTED)];
 
-fn is_asked_for(mechanism: Mechanism) -> bool {
-    std::env::var("LEASEHOLD_SABOTAGE").map_or(true, |alone| alone == format!("{mechanism:?}"))
+fn is_selected(mechanism: Mechanism) -> bool {
+    std::env::var("LEASEHOLD_SABOTAGE").map_or(true, |name| name == format!("{mechanism:?}"))
 }
 
-/// Runs seeds without some mechanisms until one fails, and prints a line of the table. Returns `false` if none fails.
-fn is_found(off: &[Mechanism], rule: &str, scenario: Scenario) -> bool {
+/// Runs seeds with the `off` safeguards disabled until one fails, and prints a table row. Returns `false` if none
+/// fails.
+fn is_detected(off: &[Mechanism], rule: &str, scenario: Scenario) -> bool {
     let without = |seed| off.iter().fold(scenario.1(seed), |plan, mechanism| plan.without(*mechanism));
     let Some(found) = first_failure(SEEDS, without) else { return false };
     let name = off.iter().map(|m| format!("{m:?}")).collect::<Vec<_>>().join(" and ");
@@ -131,18 +131,18 @@ fn is_found(off: &[Mechanism], rule: &str, scenario: Scenario) -> bool {
 
 #[test]
 #[ignore = "takes minutes"]
-fn each_mechanism_that_is_switched_off_is_found() {
-    let mut mechanisms = CASES.iter().map(|case| case.0).chain(COVERED.iter().map(|case| case.0[0]));
-    assert!(mechanisms.any(is_asked_for), "LEASEHOLD_SABOTAGE names no mechanism");
+fn each_disabled_safeguard_is_detected() {
+    let mut mechanisms = CASES.iter().map(|case| case.0).chain(REDUNDANT.iter().map(|case| case.0[0]));
+    assert!(mechanisms.any(is_selected), "LEASEHOLD_SABOTAGE names no mechanism");
     let mut missed = Vec::new();
     println!("{:<35} rule  {:<18} seeds violated  what a client saw", "mechanism", "in runs");
     for (mechanism, rule, scenario) in CASES {
-        if is_asked_for(mechanism) && !is_found(&[mechanism], rule, scenario) {
+        if is_selected(mechanism) && !is_detected(&[mechanism], rule, scenario) {
             missed.push(vec![mechanism]);
         }
     }
-    for (off, rule, scenario) in COVERED {
-        if is_asked_for(off[0]) && !is_found(&off, rule, scenario) {
+    for (off, rule, scenario) in REDUNDANT {
+        if is_selected(off[0]) && !is_detected(&off, rule, scenario) {
             missed.push(off.to_vec());
         }
     }
@@ -151,10 +151,10 @@ fn each_mechanism_that_is_switched_off_is_found() {
 
 #[test]
 #[ignore = "takes minutes"]
-fn what_another_mechanism_makes_up_for_is_not_missed_alone() {
-    for (off, _, scenario) in COVERED {
+fn disabling_one_redundant_safeguard_is_harmless() {
+    for (off, _, scenario) in REDUNDANT {
         for mechanism in off {
-            if let Some(failure) = first_failure(SOUND, |seed| scenario.1(seed).without(mechanism)) {
+            if let Some(failure) = first_failure(PASSING_SEEDS, |seed| scenario.1(seed).without(mechanism)) {
                 panic!("{mechanism:?} in `{}`: {failure}", scenario.0);
             }
         }
@@ -163,9 +163,9 @@ fn what_another_mechanism_makes_up_for_is_not_missed_alone() {
 
 #[test]
 #[ignore = "takes minutes"]
-fn with_every_mechanism_on_the_same_runs_hold() {
+fn scenarios_pass_with_all_safeguards_enabled() {
     for (name, plan) in SCENARIOS {
-        if let Some(failure) = first_failure(SOUND, plan) {
+        if let Some(failure) = first_failure(PASSING_SEEDS, plan) {
             panic!("`{name}`: {failure}");
         }
     }

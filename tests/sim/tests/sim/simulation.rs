@@ -1,5 +1,5 @@
-//! The deterministic simulation: many seeds with crashes, partitions and loss, judged by what Replies promised. Also
-//! sabotage, which the judge must find.
+//! Runs the deterministic simulation with crashes, partitions and packet loss, checking the lifetimes in Replies.
+//! Also verifies that the checker detects sabotage.
 //!
 //! `LEASEHOLD_SIM_SEED=n` runs one seed and prints its trace if it fails. `LEASEHOLD_SIM_SEEDS=n` runs `n` seeds.
 
@@ -11,24 +11,24 @@ use leasehold_sim::sim::{Counts, Flavour, Plan, Sabotage, run, run_all};
 const SEEDS: Range<u64> = 0..100;
 /// The seeds that `make test-system` adds.
 const MORE_SEEDS: Range<u64> = 100..420;
-/// The most second leases (R9) for every 100 leases, over many seeds.
+/// Maximum share of second leases (R9) over many seeds.
 const SECOND_LEASES_PERCENT_MAX: u64 = 8;
-/// If at least this many seeds run, every service of a link must have been used.
-const SEEDS_SHOW_ALL: u64 = 100;
+/// With at least this many seeds, every link feature must have been exercised.
+const FULL_COVERAGE_SEEDS: u64 = 100;
 /// The default number of seeds in which operators end leases: two of each kind of network.
 const QUARANTINE_SEEDS: u64 = 30;
 /// Within this many seeds, a sabotage must be found.
 const SABOTAGE_SEEDS: u64 = 40;
 
-fn number(variable: &str) -> Option<u64> {
+fn env_number(variable: &str) -> Option<u64> {
     std::env::var(variable).ok().map(|text| text.parse().expect("a number of seeds or a seed"))
 }
 
-/// Runs these seeds, or those that the environment asks for. Returns their number and what they covered.
-fn all_pass(name: &str, seeds: Range<u64>, plan: impl Fn(u64) -> Plan + Sync) -> (u64, Counts) {
-    let (first, count) = match number("LEASEHOLD_SIM_SEED") {
+/// Runs `seeds`, unless the environment overrides them. Returns the number run and their counters.
+fn run_seeds(name: &str, seeds: Range<u64>, plan: impl Fn(u64) -> Plan + Sync) -> (u64, Counts) {
+    let (first, count) = match env_number("LEASEHOLD_SIM_SEED") {
         Some(seed) => (seed, 1),
-        None => (seeds.start, number("LEASEHOLD_SIM_SEEDS").unwrap_or(seeds.end - seeds.start)),
+        None => (seeds.start, env_number("LEASEHOLD_SIM_SEEDS").unwrap_or(seeds.end - seeds.start)),
     };
     let (total, failures) = run_all(first, plan, |seed| seed < first + count);
     println!("{name}: {total}");
@@ -53,20 +53,20 @@ fn no_address_has_two_owners_with_more_seeds() {
 }
 
 fn simulate(seeds: Range<u64>) {
-    let (seeds, counts) = all_pass("simulation", seeds, Plan::draw);
-    if seeds >= SEEDS_SHOW_ALL {
-        what_links_offer_was_used(&counts);
+    let (seeds, counts) = run_seeds("simulation", seeds, Plan::draw);
+    if seeds >= FULL_COVERAGE_SEEDS {
+        assert_features_covered(&counts);
         let (second, all) = (counts.conflicts_two_addresses, counts.leases);
         assert!(second * 100 <= all * SECOND_LEASES_PERCENT_MAX, "{second} second leases for {all} leases");
     }
 }
 
 #[test]
-fn no_address_has_two_owners_when_operators_end_leases_and_order_quarantines() {
+fn no_address_has_two_owners_when_operators_end_or_quarantine_leases() {
     let (seeds, counts) =
-        all_pass("quarantines", 0..QUARANTINE_SEEDS, |seed| Plan::draw(seed).with_quarantines());
+        run_seeds("quarantines", 0..QUARANTINE_SEEDS, |seed| Plan::draw(seed).with_quarantines());
     if seeds >= QUARANTINE_SEEDS {
-        all_were_seen(&[
+        assert_all_nonzero(&[
             ("leases ended", counts.leases_ended),
             ("quarantines", counts.quarantines),
             ("quarantines served", counts.quarantines_served),
@@ -78,10 +78,10 @@ fn no_address_has_two_owners_when_operators_end_leases_and_order_quarantines() {
     }
 }
 
-/// Checks that address registration (SV-381), Reconfigure (SV-401 to SV-407), fixed leases (R10), imports, forgetting and
-/// `[auto]` were used.
-fn what_links_offer_was_used(counts: &Counts) {
-    let figures = [
+/// Asserts that the runs exercised address registration (SV-381), Reconfigure (SV-401 to SV-407), fixed leases (R10),
+/// imports, deletion of free leases and `[auto]`.
+fn assert_features_covered(counts: &Counts) {
+    let counters = [
         ("registrations made", counts.registrations_made),
         ("registrations refreshed", counts.registrations_refreshed),
         ("registrations ended", counts.registrations_ended),
@@ -122,16 +122,17 @@ fn what_links_offer_was_used(counts: &Counts) {
         ("imported fixed", counts.imported_fixed),
         ("imports refused", counts.imports_refused),
     ];
-    all_were_seen(&figures);
+    assert_all_nonzero(&counters);
 }
 
-fn all_were_seen(figures: &[(&str, u64)]) {
-    let missing: Vec<&str> = figures.iter().filter(|(_, count)| *count == 0).map(|(name, _)| *name).collect();
-    assert!(missing.is_empty(), "nothing was seen of: {missing:?}");
+fn assert_all_nonzero(counters: &[(&str, u64)]) {
+    let missing: Vec<&str> =
+        counters.iter().filter(|(_, count)| *count == 0).map(|(name, _)| *name).collect();
+    assert!(missing.is_empty(), "never exercised: {missing:?}");
 }
 
 #[test]
-fn the_same_seed_is_the_same_run() {
+fn runs_are_deterministic() {
     for seed in 0..3 {
         let plan = Plan::draw(seed);
         let [first, second] = [(); 2].map(|()| run(&plan).unwrap_or_else(|failure| panic!("{failure}")));
@@ -140,12 +141,12 @@ fn the_same_seed_is_the_same_run() {
 }
 
 #[test]
-fn without_faults_nobody_loses_a_lease() {
+fn no_lease_is_lost_without_faults() {
     for (seed, flavour) in (100..).zip(Flavour::ALL) {
-        let report = run(&Plan::of(seed, flavour, Sabotage::None).with_services().without_faults())
+        let report = run(&Plan::new(seed, flavour, Sabotage::None).with_services().without_faults())
             .unwrap_or_else(|f| panic!("{f}"));
-        let enough = if flavour == Flavour::Single { 20 } else { 100 };
-        assert!(report.counts.renewals > enough, "{flavour:?}: {report}");
+        let renewals_min = if flavour == Flavour::Single { 20 } else { 100 };
+        assert!(report.counts.renewals > renewals_min, "{flavour:?}: {report}");
         // Where any partner may answer, both can assign a lease even without a fault (R9).
         let second_leases_max = if flavour == Flavour::Any { report.counts.leases } else { 0 };
         assert!(report.counts.conflicts_two_addresses <= second_leases_max, "{flavour:?}: {report}");
@@ -153,31 +154,31 @@ fn without_faults_nobody_loses_a_lease() {
     }
 }
 
-/// Runs seeds until the judge finds an address with two owners.
-fn two_owners_are_found(flavour: Flavour, sabotage: Sabotage) {
+/// Runs seeds until the checker finds an address with two owners.
+fn assert_duplicate_detected(flavour: Flavour, sabotage: Sabotage) {
     let failure = (0..SABOTAGE_SEEDS)
-        .find_map(|seed| run(&Plan::of(seed, flavour, sabotage)).err())
+        .find_map(|seed| run(&Plan::new(seed, flavour, sabotage)).err())
         .unwrap_or_else(|| panic!("{sabotage:?} was not found in {SABOTAGE_SEEDS} seeds"));
     println!("{sabotage:?}: seed {} at {:?}: {}", failure.seed, failure.at, failure.violation);
     assert!(failure.violation.contains("was promised to client"), "{failure}");
 }
 
 #[test]
-fn the_judge_finds_a_frontend_whose_clock_is_far_outside_rho() {
-    two_owners_are_found(Flavour::Scarce, Sabotage::SlowFrontendClock);
+fn checker_detects_excessive_frontend_clock_drift() {
+    assert_duplicate_detected(Flavour::Scarce, Sabotage::SlowFrontendClock);
 }
 
 #[test]
-fn the_judge_finds_clients_that_hold_leases_for_longer_than_promised() {
-    two_owners_are_found(Flavour::Scarce, Sabotage::SlowClientClocks);
+fn checker_detects_clients_holding_leases_too_long() {
+    assert_duplicate_detected(Flavour::Scarce, Sabotage::SlowClientClocks);
 }
 
 #[test]
-fn the_judge_finds_a_frontend_that_leases_what_it_does_not_own() {
-    two_owners_are_found(Flavour::Roomy, Sabotage::RogueFrontend);
+fn checker_detects_leases_outside_owned_ranges() {
+    assert_duplicate_detected(Flavour::Roomy, Sabotage::RogueFrontend);
 }
 
 #[test]
-fn the_judge_finds_a_store_that_loses_committed_entries() {
-    two_owners_are_found(Flavour::Scarce, Sabotage::ForgetfulStore);
+fn checker_detects_lost_committed_entries() {
+    assert_duplicate_detected(Flavour::Scarce, Sabotage::ForgetfulStore);
 }

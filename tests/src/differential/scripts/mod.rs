@@ -1,7 +1,7 @@
-//! The scripts, one file for each group.
+//! The scripts, one file per group.
 //!
-//! A script has a name. It uses clients that no other script has, and its later messages depend on the answers. Hints
-//! that are constants differ from script to script, since a lease that one script took stays taken.
+//! Each script has its own clients, and builds later messages from earlier responses. Constant hints differ between
+//! scripts, because leases stay assigned after a script ends.
 
 mod confirm;
 mod decline;
@@ -17,26 +17,22 @@ mod solicit;
 
 use anyhow::Result;
 
-use super::talk::{Heard, Talk};
+use super::conversation::{Conversation, Received};
 
 /// The steps of a script. Returns the last answer.
-pub type Play = fn(&mut Talk<'_>) -> Result<Heard>;
+pub type ScriptFn = fn(&mut Conversation<'_>) -> Result<Received>;
 
-/// A script.
 #[derive(Debug)]
 pub struct Script {
-    /// What it is about; no other script of any group has this name.
+    /// Unique across all groups.
     pub name: &'static str,
-    /// What it does.
-    pub play: Play,
+    pub run: ScriptFn,
 }
 
 /// Scripts about one subject.
 #[derive(Debug)]
 pub struct Group {
-    /// The subject.
     pub name: &'static str,
-    /// The scripts.
     pub scripts: &'static [Script],
 }
 
@@ -55,8 +51,8 @@ pub const GROUPS: &[Group] = &[
     Group { name: "Malformed relays", scripts: malformed_relays::SCRIPTS },
 ];
 
-const fn script(name: &'static str, play: Play) -> Script {
-    Script { name, play }
+const fn script(name: &'static str, run: ScriptFn) -> Script {
+    Script { name, run }
 }
 
 /// The relay's address on each of these links, for the link-address of a Relay-forward.
@@ -64,7 +60,7 @@ const FAR: &str = "2001:db8:2::1";
 const FULL: &str = "2001:db8:4::1";
 const PORT: &str = "2001:db8:6::1";
 
-/// An address that fits no configured link.
+/// An address outside every configured link.
 const OFF_LINK: &str = "2001:db8:99::7/128";
 /// An address on the direct link's prefix and in no pool.
 const NO_POOL: &str = "2001:db8:1::aaaa/128";
@@ -79,7 +75,7 @@ mod tests {
     use std::collections::BTreeSet;
 
     #[test]
-    fn names_tell_scripts_apart() {
+    fn script_names_are_unique() {
         let names: Vec<&str> =
             GROUPS.iter().flat_map(|group| group.scripts).map(|script| script.name).collect();
         let unique: BTreeSet<&str> = names.iter().copied().collect();

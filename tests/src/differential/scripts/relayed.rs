@@ -1,16 +1,16 @@
-//! Relays: which link is chosen, and what comes back at each level.
+//! Scripts for relays: link selection and the options returned at each level.
 
 use super::{FAR, PORT, Script, script};
+use crate::differential::conversation::{Conversation, Received, Transport};
 use crate::differential::message::{ERP_DOMAIN, LEASEQUERY, Level, code, codes_data, kind, option};
-use crate::differential::talk::{Heard, Talk, Way};
 
 /// Asks for an address through relays, the innermost first.
-fn solicit(t: &mut Talk<'_>, levels: &[Level]) -> anyhow::Result<Heard> {
-    t.go(Way::Relays(levels.to_vec()));
-    t.ask(t.solicit().na(1, &[]))
+fn solicit(t: &mut Conversation<'_>, levels: &[Level]) -> anyhow::Result<Received> {
+    t.set_transport(Transport::Relays(levels.to_vec()));
+    t.send(t.solicit().na(1, &[]))
 }
 
-/// Relays one behind the other. All but the innermost have the link-address `::`.
+/// A chain of relays. All but the innermost have link-address `::`.
 fn chain(count: u8) -> Vec<Level> {
     (0..count).map(|hop| Level::on(if hop == 0 { FAR } else { "::" }).hop(hop)).collect()
 }
@@ -18,11 +18,11 @@ fn chain(count: u8) -> Vec<Level> {
 pub(super) const SCRIPTS: &[Script] = &[
     script("Through one relay", |t| solicit(t, &[Level::on(FAR)])),
     script("Through one relay, all four messages", |t| {
-        t.behind(FAR);
-        let offer = t.ask(t.solicit().na(1, &[]).pd(1, &[]))?;
-        let held = t.ask(t.request().na(1, &[offer.na(1)?]).pd(1, &[offer.pd(1)?]))?;
-        t.ask(t.renew().na(1, &[held.na(1)?]).pd(1, &[held.pd(1)?]))?;
-        t.ask(t.release().na(1, &[held.na(1)?]).pd(1, &[held.pd(1)?]))
+        t.via_relay(FAR);
+        let offer = t.send(t.solicit().na(1, &[]).pd(1, &[]))?;
+        let held = t.send(t.request().na(1, &[offer.na(1)?]).pd(1, &[offer.pd(1)?]))?;
+        t.send(t.renew().na(1, &[held.na(1)?]).pd(1, &[held.pd(1)?]))?;
+        t.send(t.release().na(1, &[held.na(1)?]).pd(1, &[held.pd(1)?]))
     }),
     script("Through two relays", |t| solicit(t, &[Level::on(FAR), Level::on("2001:db8:1::9").hop(1)])),
     script("Through two relays, both of the client's link", |t| {
@@ -33,7 +33,7 @@ pub(super) const SCRIPTS: &[Script] = &[
     script("Through 32 relays", |t| solicit(t, &chain(32))),
     script("Through 33 relays", |t| solicit(t, &chain(33))),
     script("With a hop-count of 255", |t| solicit(t, &[Level::on(FAR).hop(255)])),
-    // Which link.
+    // Link selection.
     script("Link-address :: inside, an address outside", |t| {
         solicit(t, &[Level::on("::"), Level::on(FAR).hop(1)])
     }),
@@ -56,7 +56,7 @@ pub(super) const SCRIPTS: &[Script] = &[
         solicit(t, &[Level::on("::").option(code::INTERFACE_ID, b"port-9")])
     }),
     script("Link-address of a link that has an Interface-Id", |t| solicit(t, &[Level::on(PORT)])),
-    // What comes back.
+    // Echoed options.
     script("Interface-Id comes back", |t| {
         solicit(t, &[Level::on(FAR).option(code::INTERFACE_ID, [0, 255, 7])])
     }),
@@ -75,8 +75,8 @@ pub(super) const SCRIPTS: &[Script] = &[
         solicit(t, &[Level::on(FAR).option(code::INTERFACE_ID, [b'x'; 255])])
     }),
     script("Interface-Id in the client's message", |t| {
-        t.behind(FAR);
-        t.ask(t.solicit().option(code::INTERFACE_ID, b"mine").na(1, &[]))
+        t.via_relay(FAR);
+        t.send(t.solicit().option(code::INTERFACE_ID, b"mine").na(1, &[]))
     }),
     script("Remote-Id, Subscriber-Id, Relay-Id", |t| {
         let level = Level::on(FAR)
@@ -90,8 +90,8 @@ pub(super) const SCRIPTS: &[Script] = &[
         solicit(t, &[Level::on(FAR).option(code::CLIENT_LINKLAYER_ADDR, [0, 1, 2, 0, 0, 0, 0, 7])])
     }),
     script("Client Link-Layer Address in the client's message", |t| {
-        t.behind(FAR);
-        t.ask(t.solicit().option(code::CLIENT_LINKLAYER_ADDR, [0, 1, 2, 0, 0, 0, 0, 7]).na(1, &[]))
+        t.via_relay(FAR);
+        t.send(t.solicit().option(code::CLIENT_LINKLAYER_ADDR, [0, 1, 2, 0, 0, 0, 0, 7]).na(1, &[]))
     }),
     // Echo Request.
     script("Echo Request for Remote-Id and Subscriber-Id", |t| {
@@ -127,31 +127,36 @@ pub(super) const SCRIPTS: &[Script] = &[
     }),
     // Relay Source Port.
     script("Relay Source Port at the outermost level", |t| {
-        t.go(Way::RelaysFromOddPort(vec![Level::on(FAR).option(code::RELAY_SOURCE_PORT, [0, 0])]));
-        t.ask(t.solicit().na(1, &[]))
+        t.set_transport(Transport::RelaysFromOddPort(vec![
+            Level::on(FAR).option(code::RELAY_SOURCE_PORT, [0, 0]),
+        ]));
+        t.send(t.solicit().na(1, &[]))
     }),
     script("Relay Source Port at the outermost of two levels", |t| {
         let outer = Level::on("::").hop(1).option(code::RELAY_SOURCE_PORT, [0, 0]);
-        t.go(Way::RelaysFromOddPort(vec![Level::on(FAR), outer]));
-        t.ask(t.solicit().na(1, &[]))
+        t.set_transport(Transport::RelaysFromOddPort(vec![Level::on(FAR), outer]));
+        t.send(t.solicit().na(1, &[]))
     }),
     script("Relay Source Port at both levels", |t| {
         let outer = Level::on("::").hop(1).option(code::RELAY_SOURCE_PORT, [0x10, 0]);
-        t.go(Way::RelaysFromOddPort(vec![Level::on(FAR).option(code::RELAY_SOURCE_PORT, [0, 0]), outer]));
-        t.ask(t.solicit().na(1, &[]))
+        t.set_transport(Transport::RelaysFromOddPort(vec![
+            Level::on(FAR).option(code::RELAY_SOURCE_PORT, [0, 0]),
+            outer,
+        ]));
+        t.send(t.solicit().na(1, &[]))
     }),
     script("Relay Source Port at the inner level only", |t| {
         solicit(t, &[Level::on(FAR).option(code::RELAY_SOURCE_PORT, [0, 0]), Level::on("::").hop(1)])
     }),
     script("Another source port without the option", |t| {
-        t.go(Way::RelaysFromOddPort(vec![Level::on(FAR)]));
-        t.ask(t.solicit().na(1, &[]))
+        t.set_transport(Transport::RelaysFromOddPort(vec![Level::on(FAR)]));
+        t.send(t.solicit().na(1, &[]))
     }),
     // Relay-supplied options.
     script("Relay-supplied ERP domain, asked for", |t| {
         let supplied = option(ERP_DOMAIN, b"\x07example\x03org\0");
-        t.go(Way::Relays(vec![Level::on(FAR).option(code::RSOO, supplied)]));
-        t.ask(t.solicit().na(1, &[]).oro(&[ERP_DOMAIN]))
+        t.set_transport(Transport::Relays(vec![Level::on(FAR).option(code::RSOO, supplied)]));
+        t.send(t.solicit().na(1, &[]).oro(&[ERP_DOMAIN]))
     }),
     script("Relay-supplied ERP domain, not asked for", |t| {
         let supplied = option(ERP_DOMAIN, b"\x07example\x03org\0");
@@ -160,38 +165,38 @@ pub(super) const SCRIPTS: &[Script] = &[
     script("Relay-supplied ERP domains at two levels", |t| {
         let level = |link, name: &[u8]| Level::on(link).option(code::RSOO, option(ERP_DOMAIN, name));
         let levels = vec![level(FAR, b"\x05inner\0"), level("::", b"\x05outer\0").hop(1)];
-        t.go(Way::Relays(levels));
-        t.ask(t.solicit().na(1, &[]).oro(&[ERP_DOMAIN]))
+        t.set_transport(Transport::Relays(levels));
+        t.send(t.solicit().na(1, &[]).oro(&[ERP_DOMAIN]))
     }),
     script("Relay-supplied option that a relay may not supply", |t| {
         let supplied = option(22, [0x20; 16]);
-        t.go(Way::Relays(vec![Level::on(FAR).option(code::RSOO, supplied)]));
-        t.ask(t.solicit().na(1, &[]).oro(&[22]))
+        t.set_transport(Transport::Relays(vec![Level::on(FAR).option(code::RSOO, supplied)]));
+        t.send(t.solicit().na(1, &[]).oro(&[22]))
     }),
     script("Relay-supplied DNS servers", |t| {
         let supplied = option(code::DNS_SERVERS, [0x20; 16]);
-        t.go(Way::Relays(vec![Level::on(FAR).option(code::RSOO, supplied)]));
-        t.ask(t.solicit().na(1, &[]).oro(&[code::DNS_SERVERS]))
+        t.set_transport(Transport::Relays(vec![Level::on(FAR).option(code::RSOO, supplied)]));
+        t.send(t.solicit().na(1, &[]).oro(&[code::DNS_SERVERS]))
     }),
-    // What is inside.
+    // Inner message types.
     script("An Information-request through a relay", |t| {
-        t.behind(FAR);
-        t.ask(t.information().oro(&[code::DNS_SERVERS]))
+        t.via_relay(FAR);
+        t.send(t.information().oro(&[code::DNS_SERVERS]))
     }),
     script("A Reply inside a Relay-forward", |t| {
-        t.behind(FAR);
-        t.ask(t.to_server(kind::REPLY).na(1, &[]))
+        t.via_relay(FAR);
+        t.send(t.to_server(kind::REPLY).na(1, &[]))
     }),
     script("A Relay-reply inside a Relay-forward", |t| {
-        t.behind(FAR);
-        t.ask(t.bare(kind::RELAY_REPLY).raw([0; 30]).option(code::RELAY_MESSAGE, [1, 0, 0, 1]))
+        t.via_relay(FAR);
+        t.send(t.bare(kind::RELAY_REPLY).raw([0; 30]).option(code::RELAY_MESSAGE, [1, 0, 0, 1]))
     }),
     script("A message of unknown type inside a Relay-forward", |t| {
-        t.behind(FAR);
-        t.ask(t.to_all(200).na(1, &[]))
+        t.via_relay(FAR);
+        t.send(t.to_all(200).na(1, &[]))
     }),
     script("A Leasequery inside a Relay-forward", |t| {
-        t.behind(FAR);
-        t.ask(t.to_all(LEASEQUERY))
+        t.via_relay(FAR);
+        t.send(t.to_all(LEASEQUERY))
     }),
 ];

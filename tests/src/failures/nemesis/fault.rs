@@ -1,4 +1,4 @@
-//! The faults of the nemesis: how they are drawn, begun and undone.
+//! Chooses, injects and reverts the nemesis's faults.
 
 use std::collections::BTreeSet;
 
@@ -8,11 +8,11 @@ use rand::Rng;
 
 use super::network::{Edit, HOSTS, reservable};
 use super::visitors::{VISITORS, duid};
-use super::{FRONTENDS, HEALING, Life, STORES, wall_clock};
+use super::{FRONTENDS, RECOVERY_TIMEOUT, STORES, Trial, wall_clock};
 use crate::interop::{Deployment, name_of};
 use crate::netns::{Node, wait_until};
 
-/// Something that goes wrong, or that an operator does.
+/// A failure or an operator action.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Fault {
     /// SIGKILL, and started again when the round is over.
@@ -21,30 +21,30 @@ pub(super) enum Fault {
     Paused(Node),
     /// SIGTERM, and started again.
     Stopped(Node),
-    /// Cut off from the store nodes, or from the other ones.
-    CutOff(Node),
-    /// Cut off from the clients. The interface keeps its carrier.
-    Unheard(Node),
-    /// A node and a store node do not hear each other.
-    Parted(Node, Node),
+    /// Partitioned from all (other) store nodes.
+    Disconnected(Node),
+    /// Partitioned from the clients. The interface keeps its carrier.
+    ClientsUnreachable(Node),
+    /// A partition between a node and one store node.
+    Partitioned(Node, Node),
     /// This percentage of packets is lost on all networks of a node.
-    Loses(Node, u8),
-    /// A store node is replaced by one with an empty data folder.
+    PacketLoss(Node, u8),
+    /// A store node is replaced by one with an empty data directory.
     Replaced(Node),
-    Frozen(Node),
-    Full(Node),
+    DiskFrozen(Node),
+    DiskFull(Node),
     /// The wall clock is stepped by some seconds, and back.
-    Stepped(Node, i64),
+    ClockStepped(Node, i64),
     /// Twice in a row, the leader is killed and started again once another node leads.
     LeaderMoved,
-    /// An operator drains a frontend, and takes it back.
+    /// An operator drains a frontend, then undrains it.
     Drained(Node),
     /// An operator edits the network. This is not undone.
     Edited(Edit),
     /// An operator tries an edit on one relationship, and rolls it back when the round is over.
     RolledBack(Edit),
-    /// An operator gives the addresses of the store's hosts to other visitors, from this one on. Half of them are removed
-    /// when the round is over.
+    /// An operator moves the store's host reservations to other visitors, starting at this index. Half are removed
+    /// when the round ends.
     Reserved(u32),
 }
 
@@ -58,20 +58,20 @@ impl Fault {
         let mut faults: Vec<Self> = Vec::new();
         for _ in 0..rng.random_range(1..=3) {
             let fault = Self::draw(rng);
-            if faults.iter().all(|other| other.goes_with(fault)) {
+            if faults.iter().all(|other| other.is_compatible(fault)) {
                 faults.push(fault);
             }
         }
         faults
     }
 
-    /// A fault of each frontend. Chance seldom draws these together.
+    /// One fault for each frontend, a combination that rarely occurs by chance.
     pub(super) fn draw_for_both_frontends(rng: &mut impl Rng) -> Vec<Self> {
-        let mut of = |node| {
+        let mut draw_for = |node| {
             std::iter::repeat_with(|| Self::draw(rng))
                 .find(|fault| fault.nodes().contains(&node) && fault.nodes().len() == 1)
         };
-        FRONTENDS.into_iter().filter_map(&mut of).collect()
+        FRONTENDS.into_iter().filter_map(&mut draw_for).collect()
     }
 
     fn draw(rng: &mut impl Rng) -> Self {
@@ -81,21 +81,21 @@ impl Fault {
             0 => Self::Killed(any),
             1 => Self::Paused(any),
             2 => Self::Stopped(any),
-            3 => Self::CutOff(any),
-            4 => Self::Unheard(frontend),
+            3 => Self::Disconnected(any),
+            4 => Self::ClientsUnreachable(frontend),
             5 => {
                 let others: Vec<Node> = STORES.into_iter().filter(|other| *other != any).collect();
-                Self::Parted(any, one_of(rng, &others))
+                Self::Partitioned(any, one_of(rng, &others))
             }
-            6 => Self::Loses(any, one_of(rng, &[5, 10, 20])),
+            6 => Self::PacketLoss(any, one_of(rng, &[5, 10, 20])),
             7 => Self::Replaced(store),
-            8 => Self::Frozen(store),
-            9 => Self::Full(store),
-            10 => Self::Stepped(any, one_of(rng, &[-3600, -3, 3, 86_400])),
+            8 => Self::DiskFrozen(store),
+            9 => Self::DiskFull(store),
+            10 => Self::ClockStepped(any, one_of(rng, &[-3600, -3, 3, 86_400])),
             11 => Self::LeaderMoved,
             12 => Self::Drained(frontend),
             13 | 14 => Self::Reserved(rng.random_range(0..VISITORS)),
-            // A pool that is made smaller again would end leases.
+            // Excludes pool growth, since rolling that back would end leases.
             15 => {
                 Self::RolledBack(one_of(rng, &[Edit::Renamed, Edit::RangeSize, Edit::Buckets, Edit::Times]))
             }
@@ -103,32 +103,33 @@ impl Fault {
         }
     }
 
-    /// Two lost data directories of three need a restore, which `integration/refounding.rs` tries.
-    fn goes_with(self, other: Self) -> bool {
-        let is_twice = matches!(
+    /// Whether two faults can be combined. Losing two of three data directories would need a restore, which
+    /// `integration/refounding.rs` covers.
+    fn is_compatible(self, other: Self) -> bool {
+        let conflicts = matches!(
             (self, other),
             (Self::Replaced(_), Self::Replaced(_))
                 | (Self::Edited(_) | Self::RolledBack(_), Self::Edited(_) | Self::RolledBack(_))
         );
-        !is_twice && self.nodes().is_disjoint(&other.nodes())
+        !conflicts && self.nodes().is_disjoint(&other.nodes())
     }
 
-    /// The nodes that it strikes.
+    /// The affected nodes.
     pub(super) fn nodes(self) -> BTreeSet<Node> {
         match self {
             Self::Edited(_) | Self::RolledBack(_) | Self::Reserved(_) => BTreeSet::new(),
             Self::LeaderMoved => BTreeSet::from(STORES),
-            Self::Parted(one, other) => BTreeSet::from([one, other]),
+            Self::Partitioned(one, other) => BTreeSet::from([one, other]),
             Self::Killed(node)
             | Self::Paused(node)
             | Self::Stopped(node)
-            | Self::CutOff(node)
-            | Self::Unheard(node)
-            | Self::Loses(node, _)
+            | Self::Disconnected(node)
+            | Self::ClientsUnreachable(node)
+            | Self::PacketLoss(node, _)
             | Self::Replaced(node)
-            | Self::Frozen(node)
-            | Self::Full(node)
-            | Self::Stepped(node, _)
+            | Self::DiskFrozen(node)
+            | Self::DiskFull(node)
+            | Self::ClockStepped(node, _)
             | Self::Drained(node) => BTreeSet::from([node]),
         }
     }
@@ -139,14 +140,14 @@ impl Fault {
             Self::Killed(_) => "killed",
             Self::Paused(_) => "paused",
             Self::Stopped(_) => "stopped cleanly",
-            Self::CutOff(_) => "cut off from the store",
-            Self::Unheard(_) => "cut off from clients",
-            Self::Parted(..) => "two nodes parted",
-            Self::Loses(..) => "packets lost",
+            Self::Disconnected(_) => "disconnected from the store",
+            Self::ClientsUnreachable(_) => "disconnected from clients",
+            Self::Partitioned(..) => "two nodes partitioned",
+            Self::PacketLoss(..) => "packets lost",
             Self::Replaced(_) => "store node replaced",
-            Self::Frozen(_) => "disk frozen",
-            Self::Full(_) => "disk full",
-            Self::Stepped(..) => "clock stepped",
+            Self::DiskFrozen(_) => "disk frozen",
+            Self::DiskFull(_) => "disk full",
+            Self::ClockStepped(..) => "clock stepped",
             Self::LeaderMoved => "leader moved",
             Self::Drained(_) => "drained",
             Self::Edited(_) => "network edited",
@@ -155,45 +156,49 @@ impl Fault {
         }
     }
 
-    /// Whether it is an operator's command, which needs a majority of the store.
+    /// Whether this is an operator command, which needs a store quorum.
     pub(super) fn is_command(self) -> bool {
         matches!(self, Self::Drained(_) | Self::Edited(_) | Self::RolledBack(_) | Self::Reserved(_))
     }
 
-    pub(super) fn begin(self, life: &mut Life<'_>) -> Result<()> {
-        let (lab, cluster) = (life.site.lab, &mut life.site.cluster);
+    pub(super) fn inject(self, trial: &mut Trial<'_>) -> Result<()> {
+        let (lab, cluster) = (trial.site.lab, &mut trial.site.cluster);
         match self {
             Self::Killed(node) => cluster.kill_node(node),
             Self::Paused(node) => cluster.signal(node, Signal::SIGSTOP),
             Self::Stopped(node) => cluster.stop_node(node).map(drop),
-            Self::CutOff(node) => lab.cut(node, "eth1"),
-            Self::Unheard(node) => lab.cut(node, "eth0"),
-            Self::Parted(one, other) => {
+            Self::Disconnected(node) => lab.cut(node, "eth1"),
+            Self::ClientsUnreachable(node) => lab.cut(node, "eth0"),
+            Self::Partitioned(one, other) => {
                 let other = lab.store_address(other)?;
                 let rules = format!(
                     "add rule inet lab in ip6 saddr {other} drop\nadd rule inet lab out ip6 daddr {other} drop\n"
                 );
                 lab.firewall(one, &rules)
             }
-            Self::Loses(node, percent) => {
-                lab.lose(node, "eth1", percent)?;
-                if matches!(node, Node::Frontend(_)) { lab.lose(node, "eth0", percent) } else { Ok(()) }
+            Self::PacketLoss(node, percent) => {
+                lab.add_packet_loss(node, "eth1", percent)?;
+                if matches!(node, Node::Frontend(_)) {
+                    lab.add_packet_loss(node, "eth0", percent)
+                } else {
+                    Ok(())
+                }
             }
             Self::Replaced(node) => {
                 cluster.kill_node(node)?;
-                life.disks.wipe(&Deployment::data_folder(lab, node)?)
+                trial.disks.wipe(&Deployment::data_dir(lab, node)?)
             }
-            Self::Frozen(node) => life.disks.freeze(&Deployment::data_folder(lab, node)?),
-            Self::Full(node) => life.disks.fill(&Deployment::data_folder(lab, node)?),
-            Self::Stepped(node, secs) => wall_clock::set(lab, node, secs),
+            Self::DiskFrozen(node) => trial.disks.freeze(&Deployment::data_dir(lab, node)?),
+            Self::DiskFull(node) => trial.disks.fill(&Deployment::data_dir(lab, node)?),
+            Self::ClockStepped(node, secs) => wall_clock::set(lab, node, secs),
             Self::LeaderMoved => (0..2).try_for_each(|_| cluster.move_leader()),
-            // The store may have no leader now. Then nobody is drained.
+            // The store may have no leader, in which case nothing is drained.
             Self::Drained(node) => {
                 let _refused = cluster.admin(&["frontend", "drain", &name_of(node)?]);
                 Ok(())
             }
             Self::Reserved(first) => {
-                // The hosts of the file are visitors with even numbers.
+                // The network file's hosts use the even-numbered visitors.
                 let row = |n: u16| {
                     format!(
                         "store-{n},{},{}\n",
@@ -201,7 +206,7 @@ impl Fault {
                         reservable(HOSTS + n)
                     )
                 };
-                let file = lab.folder().join("hosts.csv");
+                let file = lab.dir().join("hosts.csv");
                 std::fs::write(
                     &file,
                     "name,duid,addresses\n".to_owned() + &(0..HOSTS).map(row).collect::<String>(),
@@ -210,62 +215,63 @@ impl Fault {
                 Ok(())
             }
             Self::RolledBack(edit) => {
-                let mut edited = life.network;
+                let mut edited = trial.network;
                 edited.edit(edit);
-                let file = lab.folder().join("tried.toml");
+                let file = lab.dir().join("tried.toml");
                 std::fs::write(&file, edited.text())?;
-                // `[timing]` is of the whole network.
+                // `[timing]` applies to the whole network.
                 let only: &[&str] = if edit == Edit::Times { &[] } else { &["--only", "pair"] };
                 if let Err(error) =
                     cluster.admin(&[&["network", "apply", &file.to_string_lossy()], only].concat())
                 {
-                    println!("    the edit was not taken: {error:#}");
+                    println!("    the edit was refused: {error:#}");
                 }
                 Ok(())
             }
-            // If the store refuses it now, it gets it when the round is over.
+            // If the store refuses the edit now, it is reapplied when the round ends.
             Self::Edited(edit) => {
-                life.network.edit(edit);
-                let _refused = cluster.apply(&life.network.text());
+                trial.network.edit(edit);
+                let _refused = cluster.apply(&trial.network.text());
                 Ok(())
             }
         }
     }
 
-    pub(super) fn end(self, life: &mut Life<'_>) -> Result<()> {
-        let (lab, cluster) = (life.site.lab, &mut life.site.cluster);
+    pub(super) fn revert(self, trial: &mut Trial<'_>) -> Result<()> {
+        let (lab, cluster) = (trial.site.lab, &mut trial.site.cluster);
         match self {
             Self::Killed(node) | Self::Stopped(node) | Self::Replaced(node) => cluster.run(node),
             Self::Paused(node) => cluster.signal(node, Signal::SIGCONT),
-            Self::CutOff(node) | Self::Unheard(node) | Self::Loses(node, _) | Self::Parted(node, _) => {
-                lab.heal(node)
-            }
-            Self::Frozen(node) => life.disks.thaw(&Deployment::data_folder(lab, node)?),
-            Self::Full(node) => {
-                match cluster.ended(node)? {
+            Self::Disconnected(node)
+            | Self::ClientsUnreachable(node)
+            | Self::PacketLoss(node, _)
+            | Self::Partitioned(node, _) => lab.heal(node),
+            Self::DiskFrozen(node) => trial.disks.thaw(&Deployment::data_dir(lab, node)?),
+            Self::DiskFull(node) => {
+                match cluster.try_reap(node)? {
                     Some(output) => ensure!(output.contains("disk full"), "{node} ended with:\n{output}"),
-                    // It may be about to end.
+                    // It may be about to exit.
                     None => cluster.kill_node(node)?,
                 }
-                life.disks.free(&Deployment::data_folder(lab, node)?)?;
+                trial.disks.free(&Deployment::data_dir(lab, node)?)?;
                 cluster.run(node)
             }
-            Self::Stepped(node, _) => wall_clock::set(lab, node, 0),
+            Self::ClockStepped(node, _) => wall_clock::set(lab, node, 0),
             Self::LeaderMoved => Ok(()),
             Self::Reserved(_) => {
                 let _refused =
                     cluster.admin(&["hosts", "remove", "store-0", "store-1", "store-2", "store-3"]);
                 Ok(())
             }
-            Self::Drained(node) => wait_until("a frontend to be taken back", HEALING, || {
+            Self::Drained(node) => wait_until("a frontend to be undrained", RECOVERY_TIMEOUT, || {
                 Ok(cluster.admin(&["frontend", "undrain", &name_of(node)?]).ok().map(drop))
             }),
-            Self::RolledBack(_) => wait_until("an edit to be rolled back", HEALING, || {
-                Ok(cluster.admin(&["network", "rollback", &life.version.to_string()]).ok().map(drop))
+            Self::RolledBack(_) => wait_until("an edit to be rolled back", RECOVERY_TIMEOUT, || {
+                Ok(cluster.admin(&["network", "rollback", &trial.version.to_string()]).ok().map(drop))
             }),
-            Self::Edited(_) => {
-                wait_until("an edit to be taken", HEALING, || Ok(cluster.apply(&life.network.text()).ok()))
-            }
+            Self::Edited(_) => wait_until("an edit to be applied", RECOVERY_TIMEOUT, || {
+                Ok(cluster.apply(&trial.network.text()).ok())
+            }),
         }
     }
 }

@@ -1,9 +1,9 @@
-//! The network under the nemesis, and the edits that an operator makes. No edit takes an address out of its pools, so
-//! none may cost a client its lease, except one that is reserved for another, or that a fixed lease replaces.
+//! The nemesis's network configuration and the operator's edits to it. No edit removes an address from the pools, so
+//! a client may lose a lease only if it is reserved for another client or replaced by a fixed lease.
 
 use std::net::Ipv6Addr;
 
-use leasehold_proto::words::Prefix;
+use leasehold_proto::types::Prefix;
 use rand::Rng;
 
 use super::visitors::duid;
@@ -11,7 +11,7 @@ use super::visitors::duid;
 /// The network file has this many hosts, and the store up to as many.
 pub(super) const HOSTS: u16 = 8;
 
-/// The address of one of these hosts. Every second one lies in the visitors' pool.
+/// The address reserved for a host. Even-numbered ones are inside the visitors' pool.
 pub(super) fn reservable(host: u16) -> Prefix {
     Prefix::address(Ipv6Addr::new(0x2001, 0xdb8, 2, 0, 1, 0, host % 2, 3 * host).to_bits())
 }
@@ -24,15 +24,15 @@ pub(super) fn is_reservable(lease: Prefix) -> bool {
     (0..2 * HOSTS).any(|host| reservable(host) == lease)
 }
 
-/// What is drawn for a cluster, and what edits have changed since.
+/// A randomly chosen configuration, including later edits.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct DrawnNetwork {
+pub(super) struct RandomNetwork {
     is_balanced: bool,
-    /// The lengths of the prefixes that make up the pools of the link `lan`.
+    /// Prefix lengths of the pools on the link `lan`.
     address_bits: u8,
     prefix_bits: u8,
     name: u32,
-    /// With each edit, the addresses of the file's hosts go round by one.
+    /// Each edit rotates the addresses of the file's hosts by one.
     edits: u16,
     range_size: u32,
     autonomy_secs: u32,
@@ -42,7 +42,7 @@ pub(super) struct DrawnNetwork {
 /// One edit of the network file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Edit {
-    /// The address pool ends later, and the prefix pool begins earlier.
+    /// Extends the address pool upwards and the prefix pool downwards.
     Doubled,
     Renamed,
     RangeSize,
@@ -56,7 +56,7 @@ impl Edit {
         [Self::Doubled, Self::Renamed, Self::RangeSize, Self::Buckets, Self::Times];
 }
 
-impl DrawnNetwork {
+impl RandomNetwork {
     pub(super) fn draw(rng: &mut impl Rng) -> Self {
         Self {
             is_balanced: rng.random(),
@@ -87,7 +87,7 @@ impl DrawnNetwork {
         }
     }
 
-    /// The network file. The pool of the visitors is small and its times are short, so its addresses change hands often.
+    /// The network file. The visitors' pool is small and has short lifetimes, so its addresses are reused often.
     pub(super) fn text(&self) -> String {
         let Self { address_bits, prefix_bits, name, range_size, autonomy_secs, flight_secs, .. } = *self;
         let buckets = if self.is_balanced { "load-balancing" } else { "hot-standby" };

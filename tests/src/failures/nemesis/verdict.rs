@@ -1,79 +1,85 @@
-//! The verdict on one round: what its faults explain, and what they do not.
+//! Checks that the faults of a round account for everything observed in it.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use leasehold_proto::words::Prefix;
+use leasehold_proto::types::Prefix;
 
 use super::fault::Fault;
 use super::network::is_reservable;
-use super::{FRONTENDS, STORES, WORK};
-use crate::failures::judge::{Judge, TakenBack, Wait, Wanted};
+use super::{FRONTENDS, STORES, WORKLOAD};
+use crate::failures::checker::{TrafficChecker, Wait, WaitKind, Withdrawal};
 use crate::failures::site::is_generated;
 use crate::netns::Node;
 
-/// The wait for a first lease while a frontend can give it. A Request is left to a silent partner for five seconds, and
-/// its fourth copy comes after some seven.
+/// Maximum wait for a first lease while a frontend is available. A Request is deferred to an unresponsive partner for
+/// five seconds, and its fourth transmission comes after about seven.
 const NEW_MAX: Duration = Duration::from_secs(10);
-/// The wait for an extension while a frontend can give it: one Renew is lost, and sent again after some ten seconds.
+/// Maximum wait for an extension while a frontend is available: one lost Renew, retransmitted after about ten
+/// seconds.
 const RENEWAL_MAX: Duration = Duration::from_secs(13);
-/// When a frontend is silenced, its partner answers what was left to it in the last two seconds (docs/design/failover.md).
-/// So the clients of this time may have two leases.
-const UNNOTICED_SECS: u64 = 2;
+/// When a frontend loses contact, its partner answers the messages deferred in the last two seconds
+/// (docs/design/failover.md). Clients in that window may get two leases.
+const TAKEOVER_WINDOW_SECS: u64 = 2;
 
-/// What happened in a round, and when.
+/// The faults and timing of a round.
 pub(super) struct Round<'a> {
     pub(super) faults: &'a [Fault],
-    pub(super) began: Duration,
-    /// From here on, everything worked again.
-    pub(super) over: Duration,
+    pub(super) started: Duration,
+    /// When service was fully restored.
+    pub(super) ended: Duration,
 }
 
 impl Round<'_> {
-    /// Compares the store's lists from the beginning and from `now` with what clients hold.
+    /// Compares the store's leases at the start of the round and at `now` with those that clients hold.
     pub(super) fn check_leases(
         &self,
-        judge: &Judge,
+        checker: &TrafficChecker,
         now: Duration,
         [before, after]: [&BTreeMap<Prefix, String>; 2],
     ) -> Result<()> {
-        ensure!(judge.given_twice() == 0, "given twice: {:#?}", judge.examples());
-        let is_for_a_host = |taken: &TakenBack| {
-            is_reservable(taken.lease)
-                || taken.lease.is_address() && taken.instead.iter().copied().any(is_reservable)
+        ensure!(checker.duplicates() == 0, "assigned twice: {:#?}", checker.examples());
+        let is_due_to_reservation = |withdrawn: &Withdrawal| {
+            is_reservable(withdrawn.lease)
+                || withdrawn.lease.is_address() && withdrawn.remaining.iter().copied().any(is_reservable)
         };
-        let taken: Vec<_> = judge.taken_back().iter().filter(|taken| !is_for_a_host(taken)).collect();
-        ensure!(taken.is_empty(), "taken from their holders: {taken:?}");
-        ensure!(judge.unreadable() == 0, "{} messages cannot be read", judge.unreadable());
-        let mut held = judge.held(now);
-        for promise in judge.new_promises_from(self.began) {
+        let withdrawn: Vec<_> =
+            checker.withdrawals().iter().filter(|withdrawn| !is_due_to_reservation(withdrawn)).collect();
+        ensure!(withdrawn.is_empty(), "leases were withdrawn: {withdrawn:?}");
+        ensure!(checker.unreadable() == 0, "{} messages cannot be read", checker.unreadable());
+        let mut held = checker.held(now);
+        for promise in checker.new_promises_since(self.started) {
             held.remove(&promise.lease);
         }
         held.retain(|lease, duid| before.get(lease) == Some(duid));
-        ensure!(held.len() >= usize::try_from(2 * WORK.regulars)?, "only {} leases were kept", held.len());
+        ensure!(
+            held.len() >= usize::try_from(2 * WORKLOAD.renewing_clients)?,
+            "only {} leases were kept",
+            held.len()
+        );
         held.retain(|lease, duid| after.get(lease) != Some(duid));
         ensure!(held.is_empty(), "committed leases were lost: {held:?}");
         Ok(())
     }
 
     /// How many clients got a second lease for an IA. Fails if the faults do not explain them.
-    pub(super) fn second_leases(&self, judge: &Judge) -> Result<usize> {
+    pub(super) fn second_leases(&self, checker: &TrafficChecker) -> Result<usize> {
         let second =
-            judge.new_promises_from(self.began).filter(|new| new.is_second && is_generated(&new.duid));
+            checker.new_promises_since(self.started).filter(|new| new.is_second && is_generated(&new.duid));
         let second: Vec<String> = second
             .map(|new| {
-                format!("{} by {} after {:.2?}", new.lease, new.from, new.at.saturating_sub(self.began))
+                format!("{} by {} after {:.2?}", new.lease, new.from, new.at.saturating_sub(self.started))
             })
             .collect();
-        let silencings = self.faults.iter().filter(|fault| self.may_silence_a_frontend(**fault)).count();
-        // A frontend that is killed or paused may have told the store nothing of its last Reply.
+        let isolations = self.faults.iter().filter(|fault| self.may_isolate_frontend(**fault)).count();
+        // A killed or paused frontend may not have reported its last Reply.
         let is_halted = |fault: &&Fault| {
             matches!(fault, Fault::Killed(Node::Frontend(_)) | Fault::Paused(Node::Frontend(_)))
         };
         let halted = self.faults.iter().filter(is_halted).count();
-        let clients = UNNOTICED_SECS * u64::from(WORK.newcomers_per_second);
-        let explained = silencings * usize::try_from(clients)? + halted;
+        let clients = TAKEOVER_WINDOW_SECS * u64::from(WORKLOAD.new_clients_per_second);
+        let explained = isolations * usize::try_from(clients)? + halted;
         ensure!(
             second.len() <= explained,
             "{} second leases, {explained} are explained: {second:#?}",
@@ -83,12 +89,12 @@ impl Round<'_> {
     }
 
     /// The longest wait of a client. Fails if the faults do not explain one.
-    pub(super) fn longest_wait(&self, judge: &Judge, now: Duration) -> Result<Duration> {
+    pub(super) fn longest_wait(&self, checker: &TrafficChecker, now: Duration) -> Result<Duration> {
         let mut longest = Duration::ZERO;
-        for wait in judge.waits_from(self.began).filter(|wait| is_generated(&wait.duid)) {
+        for wait in checker.waits_since(self.started).filter(|wait| is_generated(&wait.duid)) {
             let (waited, explained) =
-                (wait.until.unwrap_or(now).saturating_sub(wait.since), self.explains(&wait));
-            let since = wait.since.saturating_sub(self.began);
+                (wait.until.unwrap_or(now).saturating_sub(wait.since), self.allowed_wait(&wait));
+            let since = wait.since.saturating_sub(self.started);
             ensure!(
                 waited <= explained,
                 "a client waited {waited:.1?} from {since:.1?} on, {explained:.1?} are explained: {wait:02x?}"
@@ -98,34 +104,36 @@ impl Round<'_> {
         Ok(longest)
     }
 
-    fn explains(&self, wait: &Wait) -> Duration {
-        let (usual, can_serve) = match wait.wanted {
-            Wanted::Renewal => (RENEWAL_MAX, true),
+    fn allowed_wait(&self, wait: &Wait) -> Duration {
+        let (usual, can_serve) = match wait.kind {
+            WaitKind::Renewal => (RENEWAL_MAX, true),
             // After a crash the reserve is small, so new clients may need the store.
-            Wanted::New | Wanted::Offered => (NEW_MAX, self.store_faults() < 2),
+            WaitKind::New | WaitKind::Offered => (NEW_MAX, self.store_faults() < 2),
         };
-        if can_serve && self.spares_a_frontend() {
+        if can_serve && self.has_healthy_frontend() {
             return usual;
         }
-        // A client doubles its pauses, so its first message after an outage may come as late again.
-        usual + self.over.saturating_sub(wait.since).mul_f64(2.2)
+        // With exponential backoff, the first message after an outage can come as long after it as the outage lasted.
+        usual + self.ended.saturating_sub(wait.since).mul_f64(2.2)
     }
 
-    fn spares_a_frontend(&self) -> bool {
+    fn has_healthy_frontend(&self) -> bool {
         FRONTENDS.iter().any(|node| self.faults.iter().all(|fault| !fault.nodes().contains(node)))
     }
 
-    /// With two of them, the store may be without a majority.
+    /// The number of faults on store nodes. Two can break the quorum.
     fn store_faults(&self) -> usize {
-        let real = self.faults.iter().filter(|fault| !matches!(fault, Fault::Stepped(..)));
+        let real = self.faults.iter().filter(|fault| !matches!(fault, Fault::ClockStepped(..)));
         real.filter(|fault| STORES.iter().any(|node| fault.nodes().contains(node))).count()
     }
 
-    /// Whether the store may not hear what a frontend promised, while the partner takes over.
-    fn may_silence_a_frontend(&self, fault: Fault) -> bool {
+    /// Whether the fault can keep a frontend's updates from the store while the partner takes over.
+    fn may_isolate_frontend(&self, fault: Fault) -> bool {
         match fault {
-            Fault::CutOff(Node::Frontend(_)) | Fault::Parted(Node::Frontend(_), _) | Fault::Loses(..) => true,
-            // While the store has no leader, it hears nobody.
+            Fault::Disconnected(Node::Frontend(_))
+            | Fault::Partitioned(Node::Frontend(_), _)
+            | Fault::PacketLoss(..) => true,
+            // A store without a leader accepts no updates.
             _ => self.store_faults() > 0 && FRONTENDS.iter().any(|node| fault.nodes().contains(node)),
         }
     }
@@ -136,15 +144,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_outage_explains_a_wait_only_if_nobody_could_serve() {
-        let explained = |faults: &[Fault], wanted| {
-            let wait = Wait { duid: Vec::new(), wanted, since: Duration::ZERO, until: None };
-            Round { faults, began: Duration::ZERO, over: Duration::from_secs(10) }.explains(&wait).as_secs()
+    fn outage_extends_allowed_wait_only_if_no_frontend_can_serve() {
+        let explained = |faults: &[Fault], kind| {
+            let wait = Wait { duid: Vec::new(), kind, since: Duration::ZERO, until: None };
+            Round { faults, started: Duration::ZERO, ended: Duration::from_secs(10) }
+                .allowed_wait(&wait)
+                .as_secs()
         };
         let (frontends, stores) = (FRONTENDS.map(Fault::Killed), STORES.map(Fault::Killed));
-        assert_eq!(explained(&[frontends[0], stores[0]], Wanted::New), 10);
-        assert_eq!(explained(&stores, Wanted::Renewal), 13);
-        assert_eq!(explained(&stores, Wanted::New), 32);
-        assert_eq!(explained(&frontends, Wanted::Renewal), 35);
+        assert_eq!(explained(&[frontends[0], stores[0]], WaitKind::New), 10);
+        assert_eq!(explained(&stores, WaitKind::Renewal), 13);
+        assert_eq!(explained(&stores, WaitKind::New), 32);
+        assert_eq!(explained(&frontends, WaitKind::Renewal), 35);
     }
 }

@@ -1,4 +1,4 @@
-//! Clients behind a relay that stay for some seconds. Then they release their address, decline it, or just leave.
+//! Visitors are relayed clients that stay for a few seconds, then release their address, decline it or disappear.
 
 use std::collections::BTreeMap;
 use std::net::{Ipv6Addr, SocketAddrV6, UdpSocket};
@@ -8,39 +8,39 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use anyhow::{Result, anyhow, ensure};
-use leasehold::load::client::{Behaviour, Client, Handled, Phase};
-use leasehold::load::judge::Fault;
+use leasehold::load::client::{Behaviour, Client, Phase, ResponseOutcome};
 use leasehold::load::message::{ClientDuid, MESSAGE_LEN_MAX};
+use leasehold::load::validation::Fault;
 use leasehold_frontend::codec::encode::Writer;
 use leasehold_frontend::codec::relay::RelayHeader;
 use leasehold_frontend::codec::reply::{ServerMessage, unwrap_relay_reply};
 use leasehold_frontend::codec::wire::{SERVER_PORT, msg, opt};
 use leasehold_frontend::io::clock::now;
 use leasehold_proto::time::LocalTime;
-use leasehold_proto::words::Prefix;
+use leasehold_proto::types::Prefix;
 use rand::rngs::SmallRng;
 use rand::{Rng as _, SeedableRng as _};
 
 use super::network::is_reservable;
 use crate::netns::{Lab, Node, Side};
 
-/// The number in their DUIDs that tells them from the other generated clients.
+/// Embedded in their DUIDs to distinguish them from other generated clients.
 const RUN: u32 = 3;
-/// They come in turn, so each comes back after half a minute.
+/// They arrive round-robin, so each returns every 30 seconds.
 pub(super) const VISITORS: u32 = 150;
-const ONE_EVERY: Duration = Duration::from_millis(200);
+const ARRIVAL_INTERVAL: Duration = Duration::from_millis(200);
 const BEHAVIOUR: Behaviour =
     Behaviour { addresses: true, prefixes: false, rapid_commit: false, renew_after: None };
 
-/// The DUID of a visitor, as files and commands take it.
+/// A visitor's DUID in hex.
 pub(super) fn duid(visitor: u32) -> String {
-    crate::failures::judge::hex(ClientDuid::new(RUN, visitor).as_bytes())
+    crate::failures::checker::hex(ClientDuid::new(RUN, visitor).as_bytes())
 }
 
-/// The thread that plays them. It ends when this is dropped.
+/// The thread that runs the visitors. Dropping this stops it.
 pub(super) struct Visitors {
-    is_over: Arc<AtomicBool>,
-    passed_over: Arc<AtomicU64>,
+    stopping: Arc<AtomicBool>,
+    skipped: Arc<AtomicU64>,
     thread: Option<JoinHandle<Result<()>>>,
 }
 
@@ -54,21 +54,21 @@ impl Visitors {
                 .map(|side| SocketAddrV6::new(lab.near_address(side), SERVER_PORT, 0, 0)),
             link_address: lab.relay_link_address(),
             visits: BTreeMap::new(),
-            passed_over: Arc::default(),
+            skipped: Arc::default(),
         };
-        let passed_over = Arc::clone(&relay.passed_over);
-        let is_over = Arc::new(AtomicBool::new(false));
-        let seen = Arc::clone(&is_over);
-        Ok(Self { is_over, passed_over, thread: Some(std::thread::spawn(move || relay.run(seed, &seen))) })
+        let skipped = Arc::clone(&relay.skipped);
+        let stopping = Arc::new(AtomicBool::new(false));
+        let seen = Arc::clone(&stopping);
+        Ok(Self { stopping, skipped, thread: Some(std::thread::spawn(move || relay.run(seed, &seen))) })
     }
 
-    /// How many Renews since the last call got another lease, and no word on the one that they named.
-    pub(super) fn take_passed_over(&self) -> u64 {
-        self.passed_over.swap(0, Ordering::Relaxed)
+    /// The number of Renews since the last call whose Reply had another lease and omitted the renewed one.
+    pub(super) fn take_skipped(&self) -> u64 {
+        self.skipped.swap(0, Ordering::Relaxed)
     }
 
-    /// Ends them. Fails if one got a wrong answer.
-    pub(super) fn end(mut self) -> Result<()> {
+    /// Stops the visitors. Fails if any received an incorrect response.
+    pub(super) fn stop(mut self) -> Result<()> {
         let thread = self.thread.take();
         drop(self);
         thread.map_or(Ok(()), |thread| thread.join().map_err(|_| anyhow!("the visitors panicked"))?)
@@ -77,14 +77,14 @@ impl Visitors {
 
 impl Drop for Visitors {
     fn drop(&mut self) {
-        self.is_over.store(true, Ordering::Relaxed);
+        self.stopping.store(true, Ordering::Relaxed);
     }
 }
 
 struct Visit {
     client: Client,
     until: LocalTime,
-    /// The type of its last message. `None`: it leaves without one.
+    /// The type of its final message, or `None` to leave silently.
     last_message: Option<u8>,
 }
 
@@ -93,16 +93,16 @@ struct Relay {
     servers: [SocketAddrV6; 2],
     link_address: Ipv6Addr,
     visits: BTreeMap<u32, Visit>,
-    passed_over: Arc<AtomicU64>,
+    skipped: Arc<AtomicU64>,
 }
 
 impl Relay {
-    fn run(&mut self, seed: u64, is_over: &AtomicBool) -> Result<()> {
+    fn run(&mut self, seed: u64, stopping: &AtomicBool) -> Result<()> {
         let mut rng = SmallRng::seed_from_u64(seed);
         let (mut number, mut next_at) = (0, now());
-        while !is_over.load(Ordering::Relaxed) {
+        while !stopping.load(Ordering::Relaxed) {
             if now() >= next_at {
-                (number, next_at) = ((number + 1) % VISITORS, next_at + ONE_EVERY);
+                (number, next_at) = ((number + 1) % VISITORS, next_at + ARRIVAL_INTERVAL);
                 let mut client = Client::new(ClientDuid::new(RUN, number), 1, &BEHAVIOUR, rng.random());
                 client.start(now());
                 let until = now() + Duration::from_millis(rng.random_range(100..6000));
@@ -113,7 +113,7 @@ impl Relay {
                 };
                 self.visits.insert(number, Visit { client, until, last_message });
             }
-            self.visits.retain(|_, visit| visit.goes_on());
+            self.visits.retain(|_, visit| visit.advance());
             self.send()?;
             self.receive()?;
         }
@@ -150,28 +150,29 @@ impl Relay {
         let number = answer.client_id.and_then(|duid| ClientDuid::client_of(RUN, duid));
         if let Some(visit) = number.and_then(|number| self.visits.get_mut(&number))
             && let phase = visit.client.phase()
-            && let Handled::Wrong(fault) = visit.client.handle(now(), &BEHAVIOUR, &answer, &mut Vec::new())
+            && let ResponseOutcome::Invalid(fault) =
+                visit.client.handle(now(), &BEHAVIOUR, &answer, &mut Vec::new())
         {
             ensure!(fault == Fault::LeaseIgnored, "a visitor got a wrong answer: {fault:?}");
-            // The answer to a Rebind need not mention a lease that is not on record (SV-344). A frontend that is cut off
-            // gives a host its fixed lease, and cannot tell whether another one is still the host's (R7).
-            let given: Vec<Prefix> = answer
+            // A Reply to a Rebind may omit an unrecorded lease (SV-344). A disconnected frontend assigns a host its
+            // fixed lease, but cannot know whether the host still owns another one (R7).
+            let assigned: Vec<Prefix> = answer
                 .ias
                 .iter()
                 .flat_map(|ia| ia.leases())
                 .map(|lease| Prefix::address(lease.bits))
                 .collect();
-            println!("    visitor {number:?}, {phase:?}, got {given:?} and no word on a lease that it named");
-            let is_explained = phase == Phase::Rebinding || given.into_iter().any(is_reservable);
-            self.passed_over.fetch_add(u64::from(!is_explained), Ordering::Relaxed);
+            println!("    visitor {number:?}, {phase:?}, got {assigned:?} but a listed lease was omitted");
+            let is_explained = phase == Phase::Rebinding || assigned.into_iter().any(is_reservable);
+            self.skipped.fetch_add(u64::from(!is_explained), Ordering::Relaxed);
         }
         Ok(())
     }
 }
 
 impl Visit {
-    /// Begins to leave when the time is over. False once the client is gone.
-    fn goes_on(&mut self) -> bool {
+    /// Starts the release once the visit is over. Returns false when the client has left.
+    fn advance(&mut self) -> bool {
         if now() < self.until {
             return true;
         }

@@ -7,13 +7,13 @@ use std::path::PathBuf;
 
 use anyhow::{Context as _, Result};
 
-use crate::cluster::preloaded;
+use crate::cluster::build_preload;
 use crate::netns::{Lab, Node};
 
-/// The words before a program that is to go by the clock of `node`. The clock is right at first.
+/// The command prefix that makes a program use `node`'s wall clock, which starts with no offset.
 pub(super) fn wrapper(lab: &Lab, node: Node) -> Result<Vec<OsString>> {
     set(lab, node, 0)?;
-    let library = preloaded(&lab.folder().join("wall_clock.so"), include_str!("wall_clock.c"))?;
+    let library = build_preload(&lab.dir().join("wall_clock.so"), include_str!("wall_clock.c"))?;
     Ok(vec!["env".into(), library.into(), format!("WALL_CLOCK={}", file(lab, node).display()).into()])
 }
 
@@ -25,5 +25,5 @@ pub(super) fn set(lab: &Lab, node: Node, ahead_secs: i64) -> Result<()> {
 }
 
 fn file(lab: &Lab, node: Node) -> PathBuf {
-    lab.folder().join(format!("{node}.clock"))
+    lab.dir().join(format!("{node}.clock"))
 }

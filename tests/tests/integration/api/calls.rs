@@ -4,17 +4,17 @@ use std::collections::BTreeMap;
 use std::process::{Command, Stdio};
 
 use leasehold::local::LocalCluster;
-use leasehold_tests::cluster::{Ending, NETWORK, binary, lay_out};
+use leasehold_tests::cluster::{KillOnDrop, NETWORK, binary, lay_out};
 
-use crate::site::{add, lease, says, until};
+use crate::site::{append_config, check_contains, obtain_leases, until};
 
-/// The rows of a table whose first cell is a call: the call, and its other cells.
+/// Maps each RPC in the first column of a Markdown table to the row's other cells.
 fn rows(page: &str) -> BTreeMap<&str, Vec<&str>> {
     let rows = page.lines().filter(|line| line.starts_with("| `"));
     let rows = rows.map(|line| line.split('|').map(|cell| cell.trim().trim_matches('`')).collect::<Vec<_>>());
     let is_call =
         |name: &str| ["Admin/", "Leases/", "Members/"].iter().any(|service| name.starts_with(service));
-    // The table of watches has four columns, and begins with calls too.
+    // Skip the four-column table of watches, which also starts with RPCs.
     rows.filter(|cells| is_call(cells[1]) && cells.len() != 6)
         .map(|cells| (cells[1], cells[2..].to_vec()))
         .collect()
@@ -25,25 +25,25 @@ fn log(cluster: &LocalCluster) -> String {
 }
 
 #[test]
-fn every_call_has_a_command_that_makes_it() {
+fn every_rpc_has_a_command_that_sends_it() {
     let (commands, roles) =
         (rows(include_str!("commands.md")), rows(include_str!("../../../../docs/guides/certificates.md")));
-    // Another test holds the table of roles against the program.
+    // Another test checks the role table against the code.
     assert_eq!(commands.keys().collect::<Vec<_>>(), roles.keys().collect::<Vec<_>>());
-    let (mut cluster, folder) = lay_out(1, &["fe-a", "fe-b"]);
-    add(&cluster, "store-1", "[history]\nkeep = \"1d\"\n[log]\nlevel = \"debug\"");
+    let (mut cluster, dir) = lay_out(1, &["fe-a", "fe-b"]);
+    append_config(&cluster, "store-1", "[history]\nkeep = \"1d\"\n[log]\nlevel = \"debug\"");
     cluster.start_all().unwrap();
-    // It takes updates and answers none.
+    // A DNS server that accepts updates but never responds.
     let silent = std::net::TcpListener::bind("[::1]:0").unwrap();
     let at = silent.local_addr().unwrap().to_string();
     let names = format!(
         "[names]\ndomain = \"example.org\"\nupdate = \"always\"\nunasked = true\n[[zone]]\nname = \"example.org\"\nservers = [\"{at}\"]\n"
     );
-    std::fs::write(folder.path().join("network.toml"), format!("{NETWORK}{names}")).unwrap();
-    cluster.apply_network(&folder.path().join("network.toml")).unwrap();
+    std::fs::write(dir.path().join("network.toml"), format!("{NETWORK}{names}")).unwrap();
+    cluster.apply_network(&dir.path().join("network.toml")).unwrap();
     cluster.wait_serving(&["fe-a", "fe-b"]).unwrap();
-    lease(&mut cluster, 1, 1);
-    std::fs::write(folder.path().join("kea-leases6.csv"), KEA_LEASES).unwrap();
+    obtain_leases(&mut cluster, 1, 1);
+    std::fs::write(dir.path().join("kea-leases6.csv"), KEA_LEASES).unwrap();
 
     for (call, cells) in &commands {
         let word = |word| match word {
@@ -58,11 +58,11 @@ fn every_call_has_a_command_that_makes_it() {
         let before = log(&cluster).len();
         let mut command = Command::new(binary());
         command.args(cells[0].split(' ').map(word)).arg("-c").arg(cluster.layout().profile_file());
-        let _running = Ending(
-            command.current_dir(folder.path()).stdin(Stdio::null()).stdout(Stdio::null()).spawn().unwrap(),
+        let _running = KillOnDrop(
+            command.current_dir(dir.path()).stdin(Stdio::null()).stdout(Stdio::null()).spawn().unwrap(),
         );
         until(&mut cluster, cells[0], |cluster| {
-            says(log(cluster).split_off(before), &format!("call=\"{call}\""))
+            check_contains(log(cluster).split_off(before), &format!("call=\"{call}\""))
         });
         let allowed = ["admin", "operator", "viewer"]
             .into_iter()

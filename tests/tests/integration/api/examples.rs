@@ -3,34 +3,34 @@
 use std::process::Command;
 
 use leasehold_proto::identity::Role;
-use leasehold_tests::cluster::serving;
+use leasehold_tests::cluster::start_serving;
 
-use super::{Printing, issue};
-use crate::site::{STORES, lease, says, until};
+use super::{BackgroundProcess, issue};
+use crate::site::{STORES, check_contains, obtain_leases, until};
 
 #[test]
 #[ignore = "needs extra packages"]
-fn the_examples_in_python_and_go_do_their_jobs() {
+fn python_and_go_examples_work() {
     let built = tempfile::tempdir().unwrap();
     let build = Command::new("../docs/examples/build.sh").arg(built.path()).output().unwrap();
     assert!(build.status.success(), "{}", String::from_utf8_lossy(&build.stderr));
-    let (mut cluster, _folder) = serving();
+    let (mut cluster, _dir) = start_serving();
     let addresses: Vec<String> = cluster.layout().stores().iter().map(|(_, at)| at.to_string()).collect();
-    let before = lease(&mut cluster, 1200, 1);
+    let before = obtain_leases(&mut cluster, 1200, 1);
 
     let mut python = Command::new("/usr/bin/python3");
     python.arg(built.path().join("leases.py")).args(issue(&cluster, Role::Viewer, "vera")).args(&addresses);
-    let python = Printing::start(&mut cluster, "python", &mut python, "listed");
+    let python = BackgroundProcess::start(&mut cluster, "python", &mut python, "listed");
     let leader = cluster.leader().unwrap();
     cluster.kill(&leader).unwrap();
     cluster.start(&leader).unwrap();
     cluster.wait_serving(&["fe-a", "fe-b"]).unwrap();
-    let after = lease(&mut cluster, 20, 2);
+    let after = obtain_leases(&mut cluster, 20, 2);
     for (what, held) in
         before.held.iter().map(|held| ("has", held)).chain(after.held.iter().map(|held| ("got", held)))
     {
         until(&mut cluster, "each lease in Python", |_| {
-            says(python.text(), &format!("{what} {}/128", held.prefix.ip()))
+            check_contains(python.text(), &format!("{what} {}/128", held.prefix.ip()))
         });
     }
 
@@ -38,7 +38,7 @@ fn the_examples_in_python_and_go_do_their_jobs() {
     let follower = &addresses[STORES.iter().position(|name| *name != leader).unwrap()];
     let mut go = Command::new(built.path().join("drain"));
     let go = go.args(issue(&cluster, Role::Operator, "otto")).args([follower, "fe-a"]).output().unwrap();
-    let said = String::from_utf8_lossy(&go.stdout);
-    assert!(said.contains("fe-a draining by otto") || said.contains("pair PARTNER-DOWN"), "{go:?}");
+    let stdout = String::from_utf8_lossy(&go.stdout);
+    assert!(stdout.contains("fe-a draining by otto") || stdout.contains("pair PARTNER-DOWN"), "{go:?}");
     assert!(go.status.success(), "{go:?}");
 }

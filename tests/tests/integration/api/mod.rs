@@ -1,6 +1,6 @@
-//! The administrators' API, through real processes.
+//! The admin API, tested with real processes.
 
-mod acts;
+mod audit;
 mod calls;
 mod examples;
 mod pages;
@@ -13,46 +13,47 @@ use std::process::{Command, Stdio};
 use leasehold::certs::{CertificateAuthority, Validity};
 use leasehold::local::LocalCluster;
 use leasehold_proto::identity::Role;
-use leasehold_tests::cluster::Ending;
+use leasehold_tests::cluster::KillOnDrop;
 
-use crate::site::{says, until};
+use crate::site::{check_contains, until};
 
-/// A number that the environment may raise, for the figures.
+/// A test size that an environment variable can raise for measurements.
 fn size(variable: &str, in_ci: u32) -> u32 {
     std::env::var(variable).map_or(in_ci, |text| text.parse().unwrap())
 }
 
-/// Issues a certificate. Returns the files of the authority, the certificate and its key.
+/// Issues a certificate. Returns the paths of the CA, the certificate and its key.
 fn issue(cluster: &LocalCluster, role: Role, name: &str) -> [PathBuf; 3] {
-    let folder = cluster.layout().certificates();
-    let issued = CertificateAuthority::open(&folder)
+    let dir = cluster.layout().certificates();
+    let issued = CertificateAuthority::open(&dir)
         .unwrap()
-        .issue(role, name, Validity::days(1).unwrap(), &folder)
+        .issue(role, name, Validity::days(1).unwrap(), &dir)
         .unwrap();
     [issued.files.ca, issued.files.cert, issued.files.key]
 }
 
-/// A program that goes on printing.
-struct Printing {
-    _process: Ending,
+/// A long-running process whose output goes to a file.
+struct BackgroundProcess {
+    _process: KillOnDrop,
     file: PathBuf,
 }
 
-impl Printing {
-    /// Starts it, and waits until it has said these words.
+impl BackgroundProcess {
+    /// Starts the process and waits until it prints `ready`.
     fn start(cluster: &mut LocalCluster, name: &str, command: &mut Command, ready: &str) -> Self {
-        let [file, errors] =
-            ["out", "err"].map(|end| cluster.layout().folder().join(format!("{name}.{end}")));
+        let [file, errors] = ["out", "err"].map(|end| cluster.layout().dir().join(format!("{name}.{end}")));
         command
             .stdin(Stdio::null())
             .stdout(File::create(&file).unwrap())
             .stderr(File::create(&errors).unwrap());
-        let printing = Self { _process: Ending(command.spawn().unwrap()), file };
-        until(cluster, name, |_| says(printing.text() + &std::fs::read_to_string(&errors).unwrap(), ready));
-        printing
+        let process = Self { _process: KillOnDrop(command.spawn().unwrap()), file };
+        until(cluster, name, |_| {
+            check_contains(process.text() + &std::fs::read_to_string(&errors).unwrap(), ready)
+        });
+        process
     }
 
-    /// The whole lines so far.
+    /// The complete lines printed so far.
     fn text(&self) -> String {
         let mut text = std::fs::read_to_string(&self.file).unwrap();
         text.truncate(text.rfind('\n').map_or(0, |at| at + 1));

@@ -1,4 +1,4 @@
-//! Many leases in pages, while they change.
+//! Pagination over many leases while they change.
 
 use std::net::Ipv6Addr;
 use std::process::{Command, Stdio};
@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use leasehold::admin::connect::AdminError;
 use leasehold::local::LocalCluster;
 use leasehold_proto::v1;
-use leasehold_tests::cluster::{binary, serving};
+use leasehold_tests::cluster::{binary, start_serving};
 
 use super::size;
 
@@ -32,20 +32,20 @@ fn import(cluster: &mut LocalCluster, numbers: std::ops::Range<u32>) {
             ..Default::default()
         };
         cluster
-            .ask("an import", async |access| {
+            .query("an import", async |access| {
                 access.call(async |mut store| store.import_leases(request.clone()).await).await
             })
             .unwrap();
     }
 }
 
-/// A figure of a process's memory, in MiB. `None` once it has ended.
-fn memory(pid: u32, figure: &str) -> Option<u64> {
+/// A memory field from `/proc/PID/status`, in MiB. `None` once the process has exited.
+fn memory(pid: u32, field: &str) -> Option<u64> {
     let status = std::fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
     Some(
         status
             .lines()
-            .find_map(|line| line.strip_prefix(figure))?
+            .find_map(|line| line.strip_prefix(field))?
             .split_whitespace()
             .nth(1)?
             .parse::<u64>()
@@ -55,24 +55,24 @@ fn memory(pid: u32, figure: &str) -> Option<u64> {
 }
 
 #[test]
-fn all_pages_are_of_one_revision() {
+fn all_pages_have_the_same_revision() {
     let count = size("LEASEHOLD_PAGED_LEASES", 11_000);
-    let (mut cluster, _folder) = serving();
+    let (mut cluster, _dir) = start_serving();
     import(&mut cluster, 0..count);
-    // Lists that are begun and left take nobody's place.
+    // Abandoned listings must not block new ones.
     for _ in 0..40 {
         let request = v1::PageLeasesRequest {
             selection: Some(v1::ListLeasesRequest { limit: 2, ..Default::default() }),
             page_size: 1,
             page_token: Vec::new(),
         };
-        let first = cluster.ask("a first page", async |access| {
+        let first = cluster.query("a first page", async |access| {
             Ok(access.call(async |mut store| store.page_leases(request.clone()).await).await)
         });
         assert!(!matches!(first.unwrap(), Err(AdminError::Refused { .. })));
     }
     let last = (FIRST + u128::from(count - 1)).to_be_bytes().to_vec();
-    let pages = cluster.ask("pages", async |access| {
+    let pages = cluster.query("pages", async |access| {
         let mut pages = access.pages(&v1::ListLeasesRequest::default());
         let mut seen = Vec::new();
         while let Some(page) = pages.next().await? {
@@ -99,22 +99,22 @@ fn all_pages_are_of_one_revision() {
 
     let leader = cluster.leader().unwrap();
     let store = cluster.pid(&leader).unwrap();
-    let (before, began) = (memory(store, "VmRSS").unwrap(), Instant::now());
-    let listing = cluster.layout().folder().join("leases.json");
+    let (before, started) = (memory(store, "VmRSS").unwrap(), Instant::now());
+    let listing = cluster.layout().dir().join("leases.json");
     let mut command = Command::new(binary());
     command.args(["admin", "--output", "json", "leases", "-c"]).arg(cluster.layout().profile_file());
     let mut command =
         command.stdin(Stdio::null()).stdout(std::fs::File::create(&listing).unwrap()).spawn().unwrap();
-    let (mut of_store, mut of_command) = (before, 0);
+    let (mut store_mib, mut command_mib) = (before, 0);
     while let Some(now) = memory(command.id(), "VmHWM") {
-        (of_store, of_command) = (of_store.max(memory(store, "VmRSS").unwrap()), now);
-        assert!(began.elapsed() < Duration::from_secs(600));
+        (store_mib, command_mib) = (store_mib.max(memory(store, "VmRSS").unwrap()), now);
+        assert!(started.elapsed() < Duration::from_secs(600));
         std::thread::sleep(Duration::from_millis(20));
     }
     assert!(command.wait().unwrap().success());
     println!(
-        "{count} leases as JSON: {:.1?}; the command took {of_command} MiB, the leader grew from {before} to {of_store} MiB",
-        began.elapsed()
+        "{count} leases as JSON: {:.1?}; the command took {command_mib} MiB, the leader grew from {before} to {store_mib} MiB",
+        started.elapsed()
     );
     let listed: Vec<serde_json::Map<_, _>> =
         serde_json::from_slice(&std::fs::read(listing).unwrap()).unwrap();

@@ -1,4 +1,4 @@
-//! `leasehold doctor` on faults that are really planted. Each test prints a line for each fault, with what was found.
+//! Runs `leasehold doctor` against real injected faults. Each test prints the finding for each fault.
 
 mod cluster;
 mod links;
@@ -11,19 +11,19 @@ use std::time::{Duration, Instant};
 use leasehold_tests::cluster::binary;
 use serde_json::Value;
 
-use crate::site::PATIENCE;
+use crate::site::TIMEOUT;
 
 /// A library that makes each `fdatasync` take 80 ms longer.
 const SLOW: &str = "#include <sys/syscall.h>\n#include <unistd.h>\n\
                     int fdatasync(int fd) { usleep(80000); return syscall(SYS_fdatasync, fd); }\n";
 
 /// The exit code and the report of one run.
-pub(crate) type Seen = (Option<i32>, Value);
+pub(crate) type DoctorResult = (Option<i32>, Value);
 
-/// Runs the doctor by a command that ends with the program.
-fn doctor_by(mut program: Command, files: &[&Path], profile: Option<&Path>) -> Seen {
+/// Appends the `doctor` arguments to a command that ends with the binary, and runs it.
+fn doctor_with(mut program: Command, files: &[&Path], profile: Option<&Path>) -> DoctorResult {
     program.args(["doctor", "--output", "json"]).args(files).stdin(Stdio::null());
-    // The developer's own context must not be asked.
+    // Ignore the developer's own context.
     program.env("XDG_CONFIG_HOME", "/nonexistent").env_remove("LEASEHOLD_CONTEXT");
     if let Some(profile) = profile {
         program.arg("-c").arg(profile);
@@ -33,36 +33,44 @@ fn doctor_by(mut program: Command, files: &[&Path], profile: Option<&Path>) -> S
     (output.status.code(), report)
 }
 
-pub(crate) fn doctor(files: &[&Path], profile: Option<&Path>) -> Seen {
-    doctor_by(Command::new(binary()), files, profile)
+pub(crate) fn doctor(files: &[&Path], profile: Option<&Path>) -> DoctorResult {
+    doctor_with(Command::new(binary()), files, profile)
 }
 
-fn wait_for<T>(what: &str, mut look: impl FnMut() -> Seen, pick: impl Fn(&Seen) -> Option<T>) -> T {
-    let began = Instant::now();
+fn wait_for<T>(
+    what: &str,
+    mut diagnose: impl FnMut() -> DoctorResult,
+    pick: impl Fn(&DoctorResult) -> Option<T>,
+) -> T {
+    let started = Instant::now();
     loop {
-        let seen = look();
-        if let Some(found) = pick(&seen) {
+        let result = diagnose();
+        if let Some(found) = pick(&result) {
             return found;
         }
-        assert!(began.elapsed() < PATIENCE, "{what}: exit code {:?}, {:#}", seen.0, seen.1);
+        assert!(started.elapsed() < TIMEOUT, "{what}: exit code {:?}, {:#}", result.0, result.1);
         std::thread::sleep(Duration::from_millis(100));
     }
 }
 
-/// Waits until there is no finding, and only these checks could not be made.
-pub(crate) fn expect_well(unchecked: &[&str], look: impl FnMut() -> Seen) {
-    wait_for("no finding", look, |(code, report)| {
-        let is_whole = checks(report, "unchecked") == unchecked;
-        (*code == Some(0) && checks(report, "findings").is_empty() && is_whole).then_some(())
+/// Waits until there are no findings and exactly the `unchecked` checks were skipped.
+pub(crate) fn expect_healthy(unchecked: &[&str], diagnose: impl FnMut() -> DoctorResult) {
+    wait_for("no finding", diagnose, |(code, report)| {
+        let is_complete = checks(report, "unchecked") == unchecked;
+        (*code == Some(0) && checks(report, "findings").is_empty() && is_complete).then_some(())
     });
 }
 
-/// Waits for a finding of this check with these words, and returns its remedy.
-fn expect_found(fault: &str, (check, words): (&str, &str), look: impl FnMut() -> Seen) -> String {
-    let (code, found) = wait_for(fault, look, |(code, report)| {
+/// Waits for a finding from this check that contains `expected`, and returns its remedy.
+fn expect_finding(
+    fault: &str,
+    (check, expected): (&str, &str),
+    diagnose: impl FnMut() -> DoctorResult,
+) -> String {
+    let (code, found) = wait_for(fault, diagnose, |(code, report)| {
         let mut findings = report["findings"].as_array()?.iter();
         let found =
-            findings.find(|found| found["check"] == check && text(found, "problem").contains(words))?;
+            findings.find(|found| found["check"] == check && text(found, "problem").contains(expected))?;
         Some((*code, found.clone()))
     });
     let remedy = text(&found, "remedy");
@@ -79,7 +87,7 @@ fn text(entry: &Value, field: &str) -> String {
     entry[field].as_str().unwrap().replace('\n', " ")
 }
 
-/// The words of the first command in a remedy.
+/// The first command in a remedy, split into arguments.
 fn command_in(remedy: &str) -> Vec<&str> {
     remedy.split('`').nth(1).unwrap().split(' ').collect()
 }

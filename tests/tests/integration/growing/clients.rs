@@ -1,4 +1,4 @@
-//! Clients that renew while a site is changed.
+//! Client load during membership changes.
 
 use std::collections::BTreeSet;
 use std::net::Ipv6Addr;
@@ -10,23 +10,23 @@ use leasehold_tests::cluster::{LINK_ADDRESS, expect_clean};
 use serde_json::Value;
 
 use super::site::{Site, until};
-use crate::site::PATIENCE;
+use crate::site::TIMEOUT;
 
 impl Site {
-    /// Lets `act` happen while clients renew and new ones come. Checks that all were served, and are on record.
-    pub(super) fn under_load(&mut self, what: &str, act: impl FnOnce(&mut Self)) {
+    /// Runs `action` while clients renew and new ones arrive. Checks that all were served and their leases recorded.
+    pub(super) fn under_load(&mut self, what: &str, action: impl FnOnce(&mut Self)) {
         let rate: u32 = std::env::var("LEASEHOLD_GROWING_RATE").map_or(100, |rate| rate.parse().unwrap());
         let plan = |clients, per_second: u32, seed| Plan {
             in_flight: None,
             rate_per_sec: Some(per_second.into()),
-            duration: PATIENCE * 10,
-            grace: PATIENCE,
+            duration: TIMEOUT * 10,
+            grace: TIMEOUT,
             seed,
             ..Plan::relayed(self.servers.clone(), LINK_ADDRESS, clients)
         };
-        let (renewing, coming) = (plan(rate, rate, 1), plan(6000, 10, 2));
+        let (renewing, arriving) = (plan(rate, rate, 1), plan(6000, 10, 2));
         let behaviour = Behaviour { renew_after: Some(Duration::from_secs(1)), ..renewing.behaviour };
-        let runs = [Plan { behaviour, ..renewing }, coming].map(|plan| Run::start(plan).unwrap());
+        let runs = [Plan { behaviour, ..renewing }, arriving].map(|plan| Run::start(plan).unwrap());
         let wait_for_renewals = || {
             let goal = runs[0].snapshot().renewals_answered + u64::from(rate) / 2;
             until("renewals", || {
@@ -34,13 +34,13 @@ impl Site {
             });
         };
         wait_for_renewals();
-        act(self);
+        action(self);
         wait_for_renewals();
         runs.iter().for_each(Run::finish_early);
         let outcomes = runs.map(|run| run.join().unwrap());
         let report = &outcomes[0].report;
         println!(
-            "{what}: {:.0} exchanges a second for {:.0} s, renewals lost {}, sent again {}, longest wait {} ms",
+            "{what}: {:.0} exchanges/s for {:.0} s, renewals lost {}, retransmissions {}, longest wait {} ms",
             report.exchanges_per_second,
             report.seconds,
             report.leases_lost + report.leases_expired + report.clients_unanswered,
@@ -49,7 +49,7 @@ impl Site {
         );
         outcomes.iter().for_each(|outcome| expect_clean(what, outcome));
         until("all leases in the store", || {
-            let leases = self.read(&["leases", "--state", "active"]);
+            let leases = self.list(&["leases", "--state", "active"]);
             let address = |lease: &Value| lease["lease"].as_str()?.split('/').next()?.parse().ok();
             let recorded: BTreeSet<Ipv6Addr> = leases.iter().filter_map(address).collect();
             let held = outcomes.iter().flat_map(|outcome| &outcome.held);

@@ -1,4 +1,4 @@
-//! A site that `leasehold init` wrote for one machine, moved to free ports, and the nodes that are added to it.
+//! A single-machine site from `leasehold init`, moved to free ports, with helpers for adding nodes.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -8,43 +8,43 @@ use std::path::PathBuf;
 use std::process::{Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
-use leasehold_tests::cluster::{Ending, binary};
+use leasehold_tests::cluster::{KillOnDrop, binary};
 use leasehold_tests::released;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::Value;
 
-use crate::site::{PATIENCE, says};
+use crate::site::{TIMEOUT, check_contains};
 
 pub(super) struct Site {
-    running: BTreeMap<String, Ending>,
+    running: BTreeMap<String, KillOnDrop>,
     addresses: BTreeMap<String, String>,
-    /// Where `fe-a` and `fe-b` hear relays.
+    /// The relay-facing addresses of `fe-a` and `fe-b`.
     pub(super) servers: Vec<SocketAddrV6>,
-    folder: tempfile::TempDir,
+    dir: tempfile::TempDir,
 }
 
 fn free_address() -> String {
     leasehold::local::free_address().unwrap().to_string()
 }
 
-/// Waits until `look` has nothing to object.
-pub(super) fn until(what: &str, mut look: impl FnMut() -> Result<(), String>) {
-    let began = Instant::now();
-    while let Err(last) = look() {
-        assert!(began.elapsed() < PATIENCE, "waited in vain for {what}: {last}");
+/// Polls `check` until it returns `Ok`.
+pub(super) fn until(what: &str, mut check: impl FnMut() -> Result<(), String>) {
+    let started = Instant::now();
+    while let Err(last) = check() {
+        assert!(started.elapsed() < TIMEOUT, "timed out waiting for {what}: {last}");
         std::thread::sleep(Duration::from_millis(150));
     }
 }
 
 impl Site {
-    /// `store-1` and `fe-a` serve. Their files, and the administrator's, list only `store-1`.
+    /// Starts `store-1` and `fe-a`. Their files and the admin profile list only `store-1`.
     pub(super) fn single() -> Self {
         let mut site = Self {
             running: BTreeMap::new(),
             addresses: BTreeMap::from([("store-1".to_owned(), free_address())]),
             servers: (0..2).map(|_| leasehold::local::free_address().unwrap()).collect(),
-            folder: tempfile::tempdir().unwrap(),
+            dir: tempfile::tempdir().unwrap(),
         };
         site.run(&["init", "--dir", ".", "--prefix", "2001:db8:1::/64"]);
         let listen = format!(
@@ -60,13 +60,13 @@ impl Site {
         site.start("store-1", &[]);
         site.start("fe-a", &[]);
         let network = site.path("network.toml");
-        until("the network", || site.tries(&["network", "apply", network.to_str().unwrap()]).map(drop));
+        until("the network", || site.try_admin(&["network", "apply", network.to_str().unwrap()]).map(drop));
         site.wait_serving("fe-a");
         site
     }
 
     /// As [`Self::single`], grown by `store-2` and `store-3`.
-    pub(super) fn of_three() -> Self {
+    pub(super) fn three_nodes() -> Self {
         let mut site = Self::single();
         site.add("store-2");
         site.add("store-3");
@@ -74,15 +74,15 @@ impl Site {
     }
 
     pub(super) fn path(&self, name: &str) -> PathBuf {
-        self.folder.path().join(name)
+        self.dir.path().join(name)
     }
 
     pub(super) fn address(&self, name: &str) -> String {
         self.addresses[name].clone()
     }
 
-    fn run(&self, words: &[&str]) {
-        let output = Command::new(binary()).args(words).current_dir(self.folder.path()).output().unwrap();
+    fn run(&self, args: &[&str]) {
+        let output = Command::new(binary()).args(args).current_dir(self.dir.path()).output().unwrap();
         assert!(output.status.success(), "{output:?}");
     }
 
@@ -99,7 +99,7 @@ impl Site {
         format!("[tls]\nca = \"authority/ca.pem\"\ncert = \"{stem}.pem\"\nkey = \"{stem}.key\"\n")
     }
 
-    /// Writes the file of a store node at a new address, and returns that. It lists itself and `others`.
+    /// Writes a node file that lists the node itself and `others`. Returns the node's new address.
     pub(super) fn write_store(&mut self, name: &str, others: &[&str]) -> String {
         let address = free_address();
         self.addresses.insert(name.to_owned(), address.clone());
@@ -121,7 +121,7 @@ impl Site {
         self.write("fe-b", &(text + &self.tls("frontend", "fe-b")));
     }
 
-    /// Has the administrator's profile list these store nodes.
+    /// Writes an admin profile that lists these store nodes.
     pub(super) fn write_profile(&self, stores: &[&str]) {
         let stores: Vec<String> = stores.iter().map(|name| self.address(name)).collect();
         self.write("admin", &format!("[admin]\nstore = {stores:?}\n{}", self.tls("admin", "anna")));
@@ -135,20 +135,20 @@ impl Site {
         command.arg(self.path(&format!("{name}.toml"))).args(options);
         let child =
             command.stdin(Stdio::null()).stdout(log.try_clone().unwrap()).stderr(log).spawn().unwrap();
-        self.running.insert(name.to_owned(), Ending(child));
+        self.running.insert(name.to_owned(), KillOnDrop(child));
     }
 
-    /// Starts a new store node, and waits until it asks for the `add`. Returns its address.
+    /// Starts a new store node and waits until it logs the `nodes add` hint. Returns its address.
     pub(super) fn start_new(&mut self, name: &str, others: &[&str]) -> String {
         let address = self.write_store(name, others);
         self.start(name, &[]);
-        self.wait_said(name, &format!("to add it, run `leasehold admin nodes add {name} {address}`"));
+        self.wait_logged(name, &format!("to add it, run `leasehold admin nodes add {name} {address}`"));
         address
     }
 
     pub(super) fn add(&mut self, name: &str) {
         let address = self.start_new(name, &["store-1"]);
-        assert_eq!(self.ask(&["nodes", "add", name, &address])["done"], "votes");
+        assert_eq!(self.admin_json(&["nodes", "add", name, &address])["done"], "votes");
     }
 
     pub(super) fn kill(&mut self, name: &str) {
@@ -158,27 +158,27 @@ impl Site {
     /// Stops a store node as systemd does, starts it, and waits until it has caught up.
     pub(super) fn restart(&mut self, name: &str) {
         kill(Pid::from_raw(self.running[name].0.id().try_into().unwrap()), Signal::SIGTERM).unwrap();
-        assert_eq!(self.wait_ended(name), Some(0));
+        assert_eq!(self.wait_exit(name), Some(0));
         self.start(name, &[]);
-        self.wait_said(name, "the store node is up");
+        self.wait_logged(name, "the store node is up");
         self.wait_caught_up(name);
     }
 
     pub(super) fn wait_caught_up(&self, name: &str) {
         let mut goal = None;
         until(&format!("{name} to catch up"), || {
-            let nodes = self.tries(&["nodes"])?;
+            let nodes = self.try_admin(&["nodes"])?;
             let all = || nodes.as_array().unwrap().iter();
-            let leader = all().find(|node| node["role"] == "leader").ok_or("nobody leads")?;
+            let leader = all().find(|node| node["role"] == "leader").ok_or("no leader")?;
             let goal = *goal.get_or_insert(leader["matched_index"].as_u64());
             let own = all().find(|node| node["name"] == name).unwrap();
-            let is_there = own["reachable"] == true && own["matched_index"].as_u64() >= goal;
-            if is_there { Ok(()) } else { Err(nodes.to_string()) }
+            let is_caught_up = own["reachable"] == true && own["matched_index"].as_u64() >= goal;
+            if is_caught_up { Ok(()) } else { Err(nodes.to_string()) }
         });
     }
 
     /// Waits until a process has ended, and returns its exit code.
-    pub(super) fn wait_ended(&mut self, name: &str) -> Option<i32> {
+    pub(super) fn wait_exit(&mut self, name: &str) -> Option<i32> {
         let mut process = self.running.remove(name).unwrap();
         until(&format!("the end of {name}"), || {
             process.0.try_wait().unwrap().map(drop).ok_or_else(|| self.log(name))
@@ -190,24 +190,24 @@ impl Site {
         fs::read_to_string(self.path(&format!("{name}.log"))).unwrap()
     }
 
-    pub(super) fn wait_said(&self, name: &str, words: &str) {
-        until(&format!("{name} to say \"{words}\""), || says(self.log(name), words));
+    pub(super) fn wait_logged(&self, name: &str, expected: &str) {
+        until(&format!("{name} to log \"{expected}\""), || check_contains(self.log(name), expected));
     }
 
     pub(super) fn wait_serving(&self, name: &str) {
         until(&format!("service by {name}"), || {
-            let all = self.tries(&["frontends"])?;
+            let all = self.try_admin(&["frontends"])?;
             let serves = |f: &Value| f["name"] == name && f["live"] == true && f["ranges_granted"] != 0;
             if all.as_array().unwrap().iter().any(serves) { Ok(()) } else { Err(all.to_string()) }
         });
     }
 
-    fn admin(&self, words: &[&str]) -> Output {
-        released::admin(&binary(), &self.path("admin.toml"), words)
+    fn admin(&self, args: &[&str]) -> Output {
+        released::admin(&binary(), &self.path("admin.toml"), args)
     }
 
-    fn tries(&self, words: &[&str]) -> Result<Value, String> {
-        let Output { status, stdout, stderr } = self.admin(words);
+    fn try_admin(&self, args: &[&str]) -> Result<Value, String> {
+        let Output { status, stdout, stderr } = self.admin(args);
         if status.success() {
             Ok(serde_json::from_slice(&stdout).unwrap())
         } else {
@@ -216,24 +216,24 @@ impl Site {
     }
 
     /// Runs a command once. It must succeed.
-    pub(super) fn ask(&self, words: &[&str]) -> Value {
-        released::json(&words.join(" "), &self.admin(words))
+    pub(super) fn admin_json(&self, args: &[&str]) -> Value {
+        released::json(&args.join(" "), &self.admin(args))
     }
 
-    /// Reads something, and tries again during an election.
-    pub(super) fn read(&self, words: &[&str]) -> Vec<Value> {
-        let mut answer = Value::Null;
-        until(&words.join(" "), || self.tries(words).map(|read| answer = read));
-        answer.as_array().unwrap().clone()
+    /// Runs a list command, retrying during elections.
+    pub(super) fn list(&self, args: &[&str]) -> Vec<Value> {
+        let mut response = Value::Null;
+        until(&args.join(" "), || self.try_admin(args).map(|read| response = read));
+        response.as_array().unwrap().clone()
     }
 
-    /// Runs a command that must fail with this exit code and these words.
-    pub(super) fn expect_refusal(&self, words: &[&str], code: i32, why: &str) {
-        let output = self.admin(words);
-        let said = String::from_utf8_lossy(&output.stderr);
+    /// Runs a command that must fail with this exit code and message.
+    pub(super) fn expect_refusal(&self, args: &[&str], code: i32, why: &str) {
+        let output = self.admin(args);
+        let stderr = String::from_utf8_lossy(&output.stderr);
         assert!(
-            output.status.code() == Some(code) && said.contains(why),
-            "{words:?}: {}: {said}",
+            output.status.code() == Some(code) && stderr.contains(why),
+            "{args:?}: {}: {stderr}",
             output.status
         );
     }
@@ -244,25 +244,25 @@ impl Site {
             assert!(node["raft_id"].as_u64().unwrap() < 1 << 53, "{node}");
             format!("{}{}", node["name"].as_str().unwrap(), if node["role"] == "learner" { "?" } else { "" })
         };
-        assert_eq!(self.read(&["nodes"]).iter().map(name).collect::<Vec<_>>(), expected);
+        assert_eq!(self.list(&["nodes"]).iter().map(name).collect::<Vec<_>>(), expected);
     }
 
     pub(super) fn expect_event(&self, subject: &str, what: &str) {
-        let events = self.read(&["events"]);
-        let fits =
+        let events = self.list(&["events"]);
+        let matches =
             |event: &Value| event["subject"] == subject && event["what"].as_str().unwrap().starts_with(what);
-        assert!(events.iter().any(fits), "{subject} {what}: {events:?}");
+        assert!(events.iter().any(matches), "{subject} {what}: {events:?}");
     }
 
-    /// Runs a command at a terminal, and answers its question with no. Returns what it said.
-    pub(super) fn decline(&self, words: &[&str]) -> String {
+    /// Runs a command on a terminal, declines its prompt and returns its stderr.
+    pub(super) fn decline(&self, args: &[&str]) -> String {
         let terminal = nix::pty::openpty(None, None).unwrap();
         nix::unistd::write(&terminal.master, b"n\n").unwrap();
         let mut command = Command::new(binary());
-        command.args(["admin", "-c"]).arg(self.path("admin.toml")).args(words);
+        command.args(["admin", "-c"]).arg(self.path("admin.toml")).args(args);
         command.stdin(terminal.slave.try_clone().unwrap()).stderr(terminal.slave);
         assert_eq!(command.status().unwrap().code(), Some(1));
-        // A terminal that nobody has open any more ends with an error. What it showed is read before.
+        // Once the slave side is closed, reading returns the buffered output and then an error.
         drop(command);
         let mut shown = Vec::new();
         let _ = File::from(terminal.master).read_to_end(&mut shown);

@@ -1,44 +1,45 @@
-//! A cluster of real processes under faults that are drawn from a seed: `make nemesis`.
+//! Random fault injection on real processes (`make nemesis`).
 //!
-//! `LEASEHOLD_NEMESIS_SECS=n` sets the time, or `LEASEHOLD_NEMESIS_ROUNDS=n` the number of rounds.
-//! `LEASEHOLD_NEMESIS_SEED=n` sets the first seed; without it, the clock does.
-//! Each seed is a cluster of its own. What is found is printed with its seed, faults and logs.
+//! `LEASEHOLD_NEMESIS_SECS=n` sets the duration, or `LEASEHOLD_NEMESIS_ROUNDS=n` the number of rounds.
+//! `LEASEHOLD_NEMESIS_SEED=n` sets the first seed, which is otherwise derived from the clock. Each seed gets a fresh
+//! cluster. Failures are printed with their seed, faults and logs.
 
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-use leasehold_tests::failures::nemesis::{ROUNDS_OF_A_LIFE, Tally, live};
+use leasehold_tests::failures::nemesis::{ROUNDS_PER_TRIAL, Tally, run_trial};
 use leasehold_tests::netns::in_lab;
 
-/// The time if none is given: one life.
-const SECS_FEW: u64 = 1;
+/// Short enough to run a single trial.
+const DEFAULT_SECS: u64 = 1;
 
-fn number(variable: &str) -> Option<u64> {
+fn env_number(variable: &str) -> Option<u64> {
     let text = std::env::var(variable).ok().filter(|text| !text.is_empty())?;
-    Some(text.parse().unwrap_or_else(|_| panic!("{variable}={text}: write a number")))
+    Some(text.parse().unwrap_or_else(|_| panic!("{variable}={text}: expected a number")))
 }
 
 #[test]
 #[ignore = "on demand: make nemesis"]
-fn fo_108_whatever_fails_no_lease_is_lost_or_given_twice() {
-    let test = "fo_108_whatever_fails_no_lease_is_lost_or_given_twice";
-    let until = Instant::now() + Duration::from_secs(number("LEASEHOLD_NEMESIS_SECS").unwrap_or(SECS_FEW));
+fn fo_108_no_lease_is_lost_or_duplicated_under_random_faults() {
+    let test = "fo_108_no_lease_is_lost_or_duplicated_under_random_faults";
+    let until =
+        Instant::now() + Duration::from_secs(env_number("LEASEHOLD_NEMESIS_SECS").unwrap_or(DEFAULT_SECS));
     let since = SystemTime::now().duration_since(UNIX_EPOCH).expect("the clock is past 1970");
-    let first = number("LEASEHOLD_NEMESIS_SEED").unwrap_or(since.as_secs());
+    let first = env_number("LEASEHOLD_NEMESIS_SEED").unwrap_or(since.as_secs());
     let mut tally = Tally::default();
-    let mut found = Vec::new();
-    let rounds = number("LEASEHOLD_NEMESIS_ROUNDS");
+    let mut failed = Vec::new();
+    let rounds = env_number("LEASEHOLD_NEMESIS_ROUNDS");
     for seed in first.. {
         let before = tally.rounds;
         let left = rounds.map_or(u64::MAX, |rounds| rounds - before);
-        if let Err(error) = in_lab(test, |lab| live(lab, seed, left.min(ROUNDS_OF_A_LIFE), &mut tally)) {
+        if let Err(error) = in_lab(test, |lab| run_trial(lab, seed, left.min(ROUNDS_PER_TRIAL), &mut tally)) {
             println!("FOUND by seed {seed}: {error:?}");
-            found.push(seed);
+            failed.push(seed);
         }
         println!("nemesis: {tally}");
-        // Without a round, the cluster cannot be set up here.
+        // If no round started, the cluster cannot be set up on this machine.
         if tally.rounds == before || rounds.map_or(Instant::now() >= until, |rounds| tally.rounds >= rounds) {
             break;
         }
     }
-    assert!(found.is_empty(), "seeds {found:?} found something");
+    assert!(failed.is_empty(), "seeds {failed:?} failed");
 }

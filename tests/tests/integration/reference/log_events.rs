@@ -46,7 +46,10 @@ fn the_log_reference_is_current() {
         collect(&Path::new("..").join(part).join("src"), &mut events);
     }
     let at = |level| {
-        events.iter().filter(move |((its, _), _)| *its == level).map(|((_, name), text)| (name, text))
+        events
+            .iter()
+            .filter(move |((event_level, _), _)| *event_level == level)
+            .map(|((_, name), text)| (name, text))
     };
     let mut page = heading("Log events", "the `Log reference` comments in the source")
         + "Every message at level `info` or above has a stable name in its `event` field. Filter on the name, because \

@@ -1,19 +1,19 @@
-//! Debian's client and relay programs in network namespaces. Each goes through every case that it supports: with one
-//! frontend, and with a pair whose serving frontend is killed in the middle of the case.
+//! Runs Debian's client and relay programs through every case they support, both against one frontend and against a
+//! pair whose active frontend is killed midway.
 //!
-//! The cases are in `leasehold_tests::clients`. This file names them by requirement and decides which of them share a
-//! lab. The tests may run in parallel: each has its own lab, and mostly waits. All rows are in
-//! `test-tables/clients.table` in cargo's target directory.
+//! The cases are in `leasehold_tests::clients`. This file names them by requirement and decides which share a lab.
+//! Tests can run in parallel, since each has its own lab and mostly waits. Results go to `test-tables/clients.table`
+//! in cargo's target directory.
 
 use leasehold_tests::clients::decline::decline;
 use leasehold_tests::clients::information::information;
 use leasehold_tests::clients::reconfigure::reconfigure;
 use leasehold_tests::clients::relayed::through_relays;
 use leasehold_tests::clients::site::{ClientSite, Frontends, Program, run_case};
-use leasehold_tests::clients::{lifecycle, returning};
-use leasehold_tests::interop::{ENDLESS, Setup};
+use leasehold_tests::clients::{confirm_release, lifecycle};
+use leasehold_tests::interop::{INFINITE, Setup};
 use leasehold_tests::netns::relay::{self, Upstream};
-use leasehold_tests::netns::{Ask, Side};
+use leasehold_tests::netns::{ClientMode, Side};
 
 /// T1 is 28 s and T2 is 44 s. They must not be closer, since `systemd-networkd` may be ten seconds late for T1, and takes
 /// up to a tenth off T2. The valid lifetime is long enough for all clients to rebind.
@@ -21,28 +21,28 @@ fn setup() -> Setup {
     Setup { preferred_secs: 56, valid_secs: 112, ..Setup::default() }
 }
 
-fn whole_life(test: &str, frontends: Frontends) {
+fn full_lifecycle(test: &str, frontends: Frontends) {
     run_case(test, frontends, setup(), |site| {
         let servers = [Side::A, Side::B].map(|side| site.lab.near_address(side)).to_vec();
         let _relay = relay::start(site.lab, &Upstream::Unicast(servers))?;
-        lifecycle::invite_all(site)?;
-        lifecycle::obtain(site, |ask| match ask {
-            Ask::Address => "obtain IA_NA",
-            Ask::Prefix => "obtain IA_PD",
-            Ask::Both | Ask::Information => "obtain both",
+        lifecycle::add_all_clients(site)?;
+        lifecycle::obtain(site, |mode| match mode {
+            ClientMode::Address => "obtain IA_NA",
+            ClientMode::Prefix => "obtain IA_PD",
+            ClientMode::Both | ClientMode::Information => "obtain both",
         })?;
         lifecycle::renew(site)?;
         lifecycle::rebind(site)?;
-        returning::confirm(site)?;
-        returning::confirm_elsewhere(site)?;
-        returning::release(site)
+        confirm_release::confirm(site)?;
+        confirm_release::confirm_elsewhere(site)?;
+        confirm_release::release(site)
     });
 }
 
 #[test]
 #[ignore = "needs root"]
 fn sv_312_sv_321_sv_323_sv_331_sv_341_sv_361_every_program_from_solicit_to_release() {
-    whole_life(
+    full_lifecycle(
         "sv_312_sv_321_sv_323_sv_331_sv_341_sv_361_every_program_from_solicit_to_release",
         Frontends::One,
     );
@@ -51,17 +51,17 @@ fn sv_312_sv_321_sv_323_sv_331_sv_341_sv_361_every_program_from_solicit_to_relea
 #[test]
 #[ignore = "needs root"]
 fn sv_313_sv_321_sv_323_sv_331_sv_341_sv_361_every_program_from_solicit_to_release_through_kill_9() {
-    whole_life(
+    full_lifecycle(
         "sv_313_sv_321_sv_323_sv_331_sv_341_sv_361_every_program_from_solicit_to_release_through_kill_9",
         Frontends::Pair,
     );
 }
 
 /// Twenty clients of each program, all started at once.
-fn twenty(site: &mut ClientSite<'_>) -> anyhow::Result<()> {
+fn twenty_clients(site: &mut ClientSite<'_>) -> anyhow::Result<()> {
     for program in Program::ALL {
         for _ in 0..20 {
-            site.add(program, Ask::Address)?;
+            site.add(program, ClientMode::Address)?;
         }
     }
     lifecycle::obtain(site, |_| "twenty at once")
@@ -70,19 +70,24 @@ fn twenty(site: &mut ClientSite<'_>) -> anyhow::Result<()> {
 #[test]
 #[ignore = "needs root"]
 fn sv_107_sv_313_twenty_clients_of_every_program_at_once() {
-    run_case("sv_107_sv_313_twenty_clients_of_every_program_at_once", Frontends::One, setup(), twenty);
+    run_case(
+        "sv_107_sv_313_twenty_clients_of_every_program_at_once",
+        Frontends::One,
+        setup(),
+        twenty_clients,
+    );
 }
 
 #[test]
 #[ignore = "needs root"]
 fn sv_107_sv_313_twenty_clients_of_every_program_at_once_through_kill_9() {
     let test = "sv_107_sv_313_twenty_clients_of_every_program_at_once_through_kill_9";
-    run_case(test, Frontends::Pair, setup(), twenty);
+    run_case(test, Frontends::Pair, setup(), twenty_clients);
 }
 
 /// Infinite leases, which `clients::decline` needs.
-fn without_end() -> Setup {
-    Setup { preferred_secs: ENDLESS, valid_secs: ENDLESS, ..Setup::default() }
+fn infinite_leases() -> Setup {
+    Setup { preferred_secs: INFINITE, valid_secs: INFINITE, ..Setup::default() }
 }
 
 #[test]
@@ -91,7 +96,7 @@ fn sv_314_sv_371_decline_of_an_address_that_another_host_uses() {
     run_case(
         "sv_314_sv_371_decline_of_an_address_that_another_host_uses",
         Frontends::One,
-        without_end(),
+        infinite_leases(),
         decline,
     );
 }
@@ -100,7 +105,7 @@ fn sv_314_sv_371_decline_of_an_address_that_another_host_uses() {
 #[ignore = "needs root"]
 fn sv_314_sv_371_decline_of_an_address_that_another_host_uses_through_kill_9() {
     let test = "sv_314_sv_371_decline_of_an_address_that_another_host_uses_through_kill_9";
-    run_case(test, Frontends::Pair, without_end(), decline);
+    run_case(test, Frontends::Pair, infinite_leases(), decline);
 }
 
 #[test]
@@ -129,22 +134,21 @@ fn sv_103_sv_152_sv_171_sv_172_every_program_behind_every_relay_through_kill_9()
     run_case(test, Frontends::Pair, setup(), through_relays);
 }
 
-/// T1 is later than the end of the case, so every Renew was asked for.
+/// T1 is beyond the end of the case, so every Renew must be due to a Reconfigure.
 fn with_reconfigure() -> Setup {
     Setup { preferred_secs: 3600, valid_secs: 7200, reconfigure: true, ..Setup::default() }
 }
 
 #[test]
 #[ignore = "needs root"]
-fn sv_401_sv_404_sv_405_sv_406_clients_that_accept_reconfigure_come_when_asked() {
-    let test = "sv_401_sv_404_sv_405_sv_406_clients_that_accept_reconfigure_come_when_asked";
+fn sv_401_sv_404_sv_405_sv_406_clients_renew_on_reconfigure() {
+    let test = "sv_401_sv_404_sv_405_sv_406_clients_renew_on_reconfigure";
     run_case(test, Frontends::One, with_reconfigure(), reconfigure);
 }
 
 #[test]
 #[ignore = "needs root"]
-fn sv_401_sv_402_sv_404_sv_405_sv_406_clients_that_accept_reconfigure_come_when_asked_through_kill_9() {
-    let test =
-        "sv_401_sv_402_sv_404_sv_405_sv_406_clients_that_accept_reconfigure_come_when_asked_through_kill_9";
+fn sv_401_sv_402_sv_404_sv_405_sv_406_clients_renew_on_reconfigure_through_kill_9() {
+    let test = "sv_401_sv_402_sv_404_sv_405_sv_406_clients_renew_on_reconfigure_through_kill_9";
     run_case(test, Frontends::Pair, with_reconfigure(), reconfigure);
 }

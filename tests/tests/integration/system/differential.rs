@@ -1,8 +1,8 @@
-//! Sends the same messages to Leasehold and to Debian's Kea, and compares the content of the answers.
+//! Sends the same messages to Leasehold and Debian's Kea and compares the responses.
 //!
-//! Prints what it found, and compares it with the
-//! verdicts, with `tests/src/differential/found.md` and with `docs/reference/kea-differences.md`. If you add scripts:
-//! `LEASEHOLD_SHOW_ANSWERS=1` prints all our answers, and `LEASEHOLD_WRITE_DOCS=1` writes both files.
+//! The differences must match the verdicts, `tests/src/differential/found.md` and
+//! `docs/reference/kea-differences.md`. When adding scripts, `LEASEHOLD_SHOW_ANSWERS=1` prints all of Leasehold's
+//! responses and `LEASEHOLD_WRITE_DOCS=1` regenerates both files.
 
 use anyhow::{Context as _, ensure};
 use leasehold_tests::differential::scripts::GROUPS;
@@ -25,11 +25,11 @@ fn every_difference_to_kea_has_a_verdict() {
         println!("{list}");
         if std::env::var_os("LEASEHOLD_SHOW_ANSWERS").is_some() {
             for outcome in &outcomes {
-                println!("{}: {:#?}", outcome.script, outcome.answers);
+                println!("{}: {:#?}", outcome.script, outcome.responses);
             }
         }
-        let faults = report::faults(&outcomes, TABLE);
-        ensure!(faults.is_empty(), "{} faults:\n{}", faults.len(), faults.join("\n"));
+        let mismatches = report::mismatches(&outcomes, TABLE);
+        ensure!(mismatches.is_empty(), "{} mismatches:\n{}", mismatches.len(), mismatches.join("\n"));
         expect_current("tests/src/differential/found.md", &list);
         expect_current("docs/reference/kea-differences.md", &report::page(TABLE));
         Ok(())

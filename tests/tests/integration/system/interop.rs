@@ -13,10 +13,10 @@ use leasehold_tests::netns::scenario::{
 use leasehold_tests::netns::{Lab, Node, Place, Side, in_lab, wait_until};
 use serde_json::Value;
 
-/// How long the load runs. It includes the time until a lost Renew is repeated, which is 10 s (RFC 9915 §18.2.4).
-const LOAD: Duration = Duration::from_secs(18);
-/// How many clients renew. Each has an address and a prefix.
-const REGULARS: u64 = 500;
+/// Long enough for a lost Renew to be retransmitted, which takes 10 s (RFC 9915 §18.2.4).
+const LOAD_DURATION: Duration = Duration::from_secs(18);
+/// Each holds an address and a prefix.
+const RENEWING_CLIENTS: u64 = 500;
 /// The longest time that a client may wait if one frontend fails.
 const LONGEST_WAIT_MS: u64 = 20_000;
 
@@ -53,8 +53,8 @@ fn fo_104_renew_is_answered_by_the_partner_after_kill_9_direct_and_relayed() {
 fn fo_104_renew_is_answered_by_the_partner_when_only_the_client_network_is_cut() {
     with_clients(
         "fo_104_renew_is_answered_by_the_partner_when_only_the_client_network_is_cut",
-        // With a unicast address, the relay's kernel would drop the first messages after the cut, while it still looks
-        // for that neighbour.
+        // With a unicast address, the relay's kernel would drop the first messages after the cut while neighbour
+        // discovery is pending.
         |_| Upstream::Servers,
         |lab, server, subjects| lifecycle(lab, server, subjects, Loss::Cut),
     );
@@ -74,47 +74,51 @@ fn fo_104_rebind_after_an_outage_of_both_gives_the_same_leases() {
 #[ignore = "needs root"]
 fn fo_205_load_through_kill_and_cut() {
     let killed = in_lab("fo_205_load_through_kill_and_cut (kill -9)", |lab| {
-        through(lab, "kill -9 of the serving frontend", |server| {
-            let side = server.serving()?;
+        run_under_load(lab, "kill -9 of the serving frontend", |server| {
+            let side = server.active_side()?;
             server.kill(side)
         })
     });
     killed.unwrap_or_else(|error| panic!("{error:?}"));
     let cut = in_lab("fo_205_load_through_kill_and_cut (cut)", |lab| {
-        through(lab, "serving frontend cut off entirely", |server| {
-            let node = Node::Frontend(server.serving()?);
+        run_under_load(lab, "serving frontend fully partitioned", |server| {
+            let node = Node::Frontend(server.active_side()?);
             lab.firewall(node, "add rule inet lab in drop\nadd rule inet lab out drop\n")
         })
     });
     cut.unwrap_or_else(|error| panic!("{error:?}"));
 }
 
-/// Runs clients that renew every 2 s and 100 new ones a second, and lets `event` happen when all of them are at work.
-fn through(lab: &Lab, what: &str, event: impl FnOnce(&mut Deployment<'_>) -> Result<()>) -> Result<()> {
+/// Runs clients that renew every 2 s and 100 new clients per second, and triggers `event` once the load is steady.
+fn run_under_load(
+    lab: &Lab,
+    what: &str,
+    event: impl FnOnce(&mut Deployment<'_>) -> Result<()>,
+) -> Result<()> {
     let mut server = Deployment::start(lab)?;
-    let seconds = LOAD.as_secs();
+    let seconds = LOAD_DURATION.as_secs();
     let (duration, clients, arrivals) =
-        (format!("{seconds}s"), REGULARS.to_string(), (100 * seconds).to_string());
+        (format!("{seconds}s"), RENEWING_CLIENTS.to_string(), (100 * seconds).to_string());
     let common = ["--duration", &duration];
     let pace = ["--renew-interval", "2s", "--ia", "both", "--seed", "1", "--clients", &clients, "--rate"];
-    let regulars = server.load(&[&common[..], &pace, &[&clients]].concat())?;
+    let renewers = server.load(&[&common[..], &pace, &[&clients]].concat())?;
     let newcomers =
         server.load(&[&common[..], &["--seed", "2", "--clients", &arrivals, "--rate", "100"]].concat())?;
-    // Waits until the store has the leases of all regular clients and of many new ones.
-    let before = wait_until("the regular clients' leases in the store", LOAD / 2, || {
-        let active = server.active()?;
-        Ok((active.len() as u64 > 2 * REGULARS + 500).then_some(active))
+    // Wait until the store has the leases of all renewing clients and many new ones.
+    let before = wait_until("the regular clients' leases in the store", LOAD_DURATION / 2, || {
+        let active = server.active_leases()?;
+        Ok((active.len() as u64 > 2 * RENEWING_CLIENTS + 500).then_some(active))
     })?;
     event(&mut server)?;
 
-    let patience = LOAD + Duration::from_secs(20);
-    let reports = [load_report(regulars, patience)?, load_report(newcomers, patience)?];
+    let timeout = LOAD_DURATION + Duration::from_secs(20);
+    let reports = [load_report(renewers, timeout)?, load_report(newcomers, timeout)?];
     let each = |key: &str| reports.iter().map(|report| number(report, key)).collect::<Result<Vec<_>>>();
-    // Clients that still waited at the end count, too.
+    // Include clients that were still waiting at the end.
     let longest = |what: &str| -> Result<u64> {
-        let over = each(&format!("/longest_waits/{what}_ms"))?;
+        let finished = each(&format!("/longest_waits/{what}_ms"))?;
         let pending = each(&format!("/longest_waits/unanswered_{what}_ms"))?;
-        Ok(over.into_iter().chain(pending).max().unwrap_or(0))
+        Ok(finished.into_iter().chain(pending).max().unwrap_or(0))
     };
     let (renewal, new_lease) = (longest("renewal")?, longest("new_lease")?);
     println!(
@@ -128,13 +132,13 @@ fn through(lab: &Lab, what: &str, event: impl FnOnce(&mut Deployment<'_>) -> Res
             ensure!(number(report, key)? == 0, "{key}: {report:#}");
         }
     }
-    ensure!(number(&reports[0], "/clients_bound")? == REGULARS, "{:#}", reports[0]);
+    ensure!(number(&reports[0], "/clients_bound")? == RENEWING_CLIENTS, "{:#}", reports[0]);
     ensure!(renewal.max(new_lease) < LONGEST_WAIT_MS, "{what}: {reports:#?}");
 
-    let held = 2 * REGULARS + number(&reports[1], "/clients_bound")?;
+    let held = 2 * RENEWING_CLIENTS + number(&reports[1], "/clients_bound")?;
     let mut after = before.clone();
-    wait_until(&format!("{held} active leases in the store"), LOAD, || {
-        after = server.active()?;
+    wait_until(&format!("{held} active leases in the store"), LOAD_DURATION, || {
+        after = server.active_leases()?;
         Ok((after.len() as u64 >= held).then_some(()))
     })
     .with_context(|| format!("{what}: {held} leases are held"))?;

@@ -3,5 +3,5 @@
 mod clients;
 mod differential;
 mod interop;
-mod moving;
+mod migration;
 mod neighbours;

@@ -1,7 +1,7 @@
-//! The failure table: failures of real processes in network namespaces, with real and generated clients at work.
+//! Injects failures into real processes in network namespaces, under load from real and generated clients.
 //!
-//! Each test makes one line of `test-tables/failures.table` in cargo's target folder. `failures::course` has the checks
-//! that apply to every failure. The longest waits allowed are about five times the goal, for slow machines.
+//! Each test writes one line of `test-tables/failures.table` in cargo's target directory. `failures::runner` has the
+//! checks that apply to every failure. Wait limits are about five times the goal, to allow for slow machines.
 
 use std::cell::OnceCell;
 use std::collections::BTreeMap;
@@ -12,42 +12,42 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail, ensure};
-use leasehold_proto::words::Prefix;
+use leasehold_proto::types::Prefix;
 use leasehold_tests::debian;
 use leasehold_tests::disks::Disks;
-use leasehold_tests::failures::course::{Failure, judge};
+use leasehold_tests::failures::runner::{Failure, run_failure};
 use leasehold_tests::failures::site::{Site, now, setup};
 use leasehold_tests::interop::{Deployment, Setup};
 use leasehold_tests::netns::{Lab, Node, Side, wait_until};
 use nix::sys::signal::Signal;
 
-/// The frontend that serves: the primary in hot standby.
+/// The primary in hot standby.
 const SERVING: Node = Node::Frontend(Side::A);
 const PARTNER: Node = Node::Frontend(Side::B);
 const FRONTENDS: [Node; 2] = [SERVING, PARTNER];
 const STORES: [Node; 3] = [Node::Store(1), Node::Store(2), Node::Store(3)];
 
-/// How long most failures last: enough to notice a dead frontend, elect a leader, and repeat a Solicit.
-const LASTING: Duration = Duration::from_secs(5);
-/// Longer than it takes until a client repeats a Renew (RFC 9915 §18.2.4).
-const RENEWED_AGAIN: Duration = Duration::from_secs(12);
+/// Duration of most failures: enough to detect a dead frontend, elect a leader and retransmit a Solicit.
+const FAILURE_DURATION: Duration = Duration::from_secs(5);
+/// Longer than a client waits before retransmitting a Renew (RFC 9915 §18.2.4).
+const RENEW_RETRY_WAIT: Duration = Duration::from_secs(12);
 /// How long a store node may take to come back.
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 const fn secs(count: u64) -> Duration {
     Duration::from_secs(count)
 }
 
-/// A failure, and how many seconds renewals and first leases may take because of it.
+/// Describes a failure, with the maximum waits allowed for renewals and new leases.
 fn failure(test: &'static str, what: &'static str, renew_secs: u64, new_secs: u64) -> Failure {
     Failure { test, what, renew_max: secs(renew_secs), new_max: secs(new_secs) }
 }
 
-fn run(failure: &Failure, happen: impl FnOnce(&mut Site<'_>) -> Result<String>) {
-    judge(failure, |_| Ok(setup()), happen).unwrap_or_else(|error| panic!("{error:?}"));
+fn run(failure: &Failure, inject: impl FnOnce(&mut Site<'_>) -> Result<String>) {
+    run_failure(failure, |_| Ok(setup()), inject).unwrap_or_else(|error| panic!("{error:?}"));
 }
 
-fn nothing() -> Result<String> {
+fn no_remarks() -> Result<String> {
     Ok(String::new())
 }
 
@@ -63,16 +63,17 @@ fn fo_107_kill_9_of_the_serving_frontend() {
     run(&failure, |site| {
         let killed = now()?;
         site.cluster.kill_node(SERVING)?;
-        site.go_on(RENEWED_AGAIN);
-        partner_answered(site, killed)
+        site.run_for(RENEW_RETRY_WAIT);
+        takeover_time(site, killed)
     });
 }
 
 /// How long the partner took to answer a client, counted from `since`.
-fn partner_answered(site: &Site<'_>, since: Duration) -> Result<String> {
+fn takeover_time(site: &Site<'_>, since: Duration) -> Result<String> {
     let address = site.lab.link_local(Side::B);
-    let first =
-        site.look(|judge| judge.first_reply_from(address, since)).context("the partner answered nobody")?;
+    let first = site
+        .with_checker(|checker| checker.first_reply_from(address, since))
+        .context("the partner answered nobody")?;
     Ok(format!("the partner's first Reply after {} ms", first.saturating_sub(since).as_millis()))
 }
 
@@ -85,21 +86,20 @@ fn fo_913_clean_restart_of_the_serving_frontend() {
         ensure!(status.success(), "a clean stop ends with {status}");
         site.cluster.run(SERVING)?;
         site.cluster.wait_serving(&[Side::A, Side::B])?;
-        site.go_on(LASTING);
-        nothing()
+        site.run_for(FAILURE_DURATION);
+        no_remarks()
     });
 }
 
 #[test]
 #[ignore = "needs root"]
-fn fo_107_the_serving_frontend_crashes_again_and_again() {
-    let failure =
-        failure("fo_107_the_serving_frontend_crashes_again_and_again", "frontend, crash loop", 5, 5);
+fn fo_107_crash_loop_of_the_serving_frontend() {
+    let failure = failure("fo_107_crash_loop_of_the_serving_frontend", "frontend, crash loop", 5, 5);
     run(&failure, |site| {
         for _ in 0..5 {
             site.cluster.kill_node(SERVING)?;
             site.cluster.run(SERVING)?;
-            site.go_on(secs(2));
+            site.run_for(secs(2));
         }
         site.cluster.wait_serving(&[Side::A, Side::B])?;
         let sessions = site.cluster.admin(&["frontends"])?;
@@ -119,11 +119,11 @@ fn fo_107_power_cut_of_the_serving_frontend() {
     let failure = failure("fo_107_power_cut_of_the_serving_frontend", "frontend, power cut", 10, 10);
     run(&failure, |site| {
         let cut = now()?;
-        // Its peers hear nothing from it, not even that connections are closed.
+        // Its peers receive nothing more, not even a connection close.
         site.lab.firewall(SERVING, "add rule inet lab in drop\nadd rule inet lab out drop\n")?;
         site.cluster.kill_node(SERVING)?;
-        site.go_on(RENEWED_AGAIN);
-        partner_answered(site, cut)
+        site.run_for(RENEW_RETRY_WAIT);
+        takeover_time(site, cut)
     });
 }
 
@@ -133,11 +133,11 @@ fn fo_104_the_serving_frontend_loses_the_carrier_of_its_client_network() {
     let test = "fo_104_the_serving_frontend_loses_the_carrier_of_its_client_network";
     run(&failure(test, "client network of a frontend, no carrier", 10, 10), |site| {
         let cut = now()?;
-        site.lab.carrier(SERVING, "eth0", false)?;
-        site.go_on(LASTING);
-        site.lab.carrier(SERVING, "eth0", true)?;
-        site.go_on(LASTING);
-        partner_answered(site, cut)
+        site.lab.set_carrier(SERVING, "eth0", false)?;
+        site.run_for(FAILURE_DURATION);
+        site.lab.set_carrier(SERVING, "eth0", true)?;
+        site.run_for(FAILURE_DURATION);
+        takeover_time(site, cut)
     });
 }
 
@@ -148,10 +148,10 @@ fn fo_104_the_client_network_of_the_serving_frontend_is_cut_silently() {
     run(&failure(test, "client network of a frontend, silent cut", 10, 10), |site| {
         let cut = now()?;
         site.lab.cut(SERVING, "eth0")?;
-        site.go_on(LASTING);
+        site.run_for(FAILURE_DURATION);
         site.lab.heal(SERVING)?;
-        site.go_on(LASTING);
-        partner_answered(site, cut)
+        site.run_for(FAILURE_DURATION);
+        takeover_time(site, cut)
     });
 }
 
@@ -161,27 +161,27 @@ fn fo_905_a_frontend_stopped_past_its_autonomy_promises_nothing_when_it_wakes() 
     let test = "fo_905_a_frontend_stopped_past_its_autonomy_promises_nothing_when_it_wakes";
     let failure = failure(test, "frontend, SIGSTOP past autonomy (6 s), SIGCONT", 10, 10);
     let short = |_: &Lab| Ok(Setup { autonomy: Some("6s"), ..setup() });
-    let happen = |site: &mut Site<'_>| {
+    let inject = |site: &mut Site<'_>| {
         site.cluster.signal(SERVING, Signal::SIGSTOP)?;
-        site.go_on(secs(13));
+        site.run_for(secs(13));
         let old_ranges = ranges_of(site, "fe-a")?;
         ensure!(!old_ranges.is_empty(), "fe-a had no range");
         let woken = now()?;
         site.cluster.signal(SERVING, Signal::SIGCONT)?;
-        site.go_on(secs(3));
+        site.run_for(secs(3));
         let address = site.lab.link_local(Side::A);
-        let from_old: Vec<Prefix> = site.look(|judge| {
-            let promises = judge.new_promises_from(woken).filter(|promise| promise.from == address);
+        let from_old: Vec<Prefix> = site.with_checker(|checker| {
+            let promises = checker.new_promises_since(woken).filter(|promise| promise.from == address);
             let in_old = |lease: &Prefix| {
                 old_ranges.iter().any(|(first, last)| (*first..=*last).contains(&lease.ip()))
             };
             promises.map(|promise| promise.lease).filter(in_old).collect()
         });
         // One batch of Replies may have passed the last check before the process was stopped.
-        ensure!(from_old.len() <= 64, "promised anew from ranges of before: {from_old:?}");
+        ensure!(from_old.len() <= 64, "new promises from old ranges: {from_old:?}");
         Ok(format!("{} new promises on waking", from_old.len()))
     };
-    judge(&failure, short, happen).unwrap_or_else(|error| panic!("{error:?}"));
+    run_failure(&failure, short, inject).unwrap_or_else(|error| panic!("{error:?}"));
 }
 
 /// First and last address of every range that the store lists for a frontend, closed ones included.
@@ -197,40 +197,40 @@ fn ranges_of(site: &Site<'_>, frontend: &str) -> Result<Vec<(Ipv6Addr, Ipv6Addr)
 
 #[test]
 #[ignore = "needs root"]
-fn fo_904_the_serving_frontend_is_cut_off_from_the_store() {
-    let test = "fo_904_the_serving_frontend_is_cut_off_from_the_store";
-    run(&failure(test, "one frontend cut off from the store", 5, 6), |site| {
+fn fo_904_the_serving_frontend_is_disconnected_from_the_store() {
+    let test = "fo_904_the_serving_frontend_is_disconnected_from_the_store";
+    run(&failure(test, "one frontend disconnected from the store", 5, 6), |site| {
         site.lab.cut(SERVING, "eth1")?;
-        site.go_on(LASTING);
+        site.run_for(FAILURE_DURATION);
         site.lab.heal(SERVING)?;
         site.cluster.wait_serving(&[Side::A, Side::B])?;
-        nothing()
+        no_remarks()
     });
 }
 
 #[test]
 #[ignore = "needs root"]
-fn fo_904_both_frontends_are_cut_off_from_the_store() {
-    let test = "fo_904_both_frontends_are_cut_off_from_the_store";
-    run(&failure(test, "both frontends cut off from the store", 2, 6), |site| {
+fn fo_904_both_frontends_are_disconnected_from_the_store() {
+    let test = "fo_904_both_frontends_are_disconnected_from_the_store";
+    run(&failure(test, "both frontends disconnected from the store", 2, 6), |site| {
         for frontend in FRONTENDS {
             site.lab.cut(frontend, "eth1")?;
         }
-        let meanwhile = new_leases_during(site, LASTING)?;
+        let summary = new_leases_during(site, FAILURE_DURATION)?;
         for frontend in FRONTENDS {
             site.lab.heal(frontend)?;
         }
         site.cluster.wait_serving(&[Side::A, Side::B])?;
-        Ok(meanwhile)
+        Ok(summary)
     });
 }
 
-/// Lets the clients work for this time. They must get new leases; returns how many.
-fn new_leases_during(site: &Site<'_>, span: Duration) -> Result<String> {
-    let began = now()?;
-    site.go_on(span);
-    let count = site.look(|judge| judge.new_promises_from(began).count());
-    ensure!(count > 0, "no new lease within {span:?}");
+/// Runs the clients for `duration`, requires that they get new leases, and reports how many.
+fn new_leases_during(site: &Site<'_>, duration: Duration) -> Result<String> {
+    let started = now()?;
+    site.run_for(duration);
+    let count = site.with_checker(|checker| checker.new_promises_since(started).count());
+    ensure!(count > 0, "no new lease within {duration:?}");
     Ok(format!("{count} new leases meanwhile"))
 }
 
@@ -245,11 +245,11 @@ fn fo_108_a_mixed_partition_splits_frontends_store_and_clients() {
         for store in STORES.into_iter().filter(|store| *store != visible) {
             hidden.push(site.lab.store_address(store)?);
         }
-        // fe-a hears only the clients that renew and dhclient, fe-b only the new clients and dhcpcd.
+        // fe-a reaches only the renewing clients and dhclient, fe-b only the new clients and dhcpcd.
         let sides = [[site.load_nodes[0], site.clients[0].0], [site.load_nodes[1], site.clients[1].0]];
-        let mut unheard = Vec::new();
+        let mut blocked = Vec::new();
         for nodes in sides {
-            unheard.push([link_local(site.lab, nodes[0])?, link_local(site.lab, nodes[1])?]);
+            blocked.push([link_local(site.lab, nodes[0])?, link_local(site.lab, nodes[1])?]);
         }
         let drop_all = |addresses: &[Ipv6Addr]| -> String {
             let rules = addresses.iter().map(|address| {
@@ -257,26 +257,26 @@ fn fo_108_a_mixed_partition_splits_frontends_store_and_clients() {
             });
             rules.collect()
         };
-        site.lab.firewall(SERVING, &(drop_all(&hidden) + &drop_all(&unheard[1])))?;
-        site.lab.firewall(PARTNER, &drop_all(&unheard[0]))?;
-        let meanwhile = new_leases_during(site, secs(8))?;
+        site.lab.firewall(SERVING, &(drop_all(&hidden) + &drop_all(&blocked[1])))?;
+        site.lab.firewall(PARTNER, &drop_all(&blocked[0]))?;
+        let summary = new_leases_during(site, secs(8))?;
         for frontend in FRONTENDS {
             site.lab.heal(frontend)?;
         }
         site.cluster.wait_serving(&[Side::A, Side::B])?;
-        site.go_on(LASTING);
-        Ok(meanwhile)
+        site.run_for(FAILURE_DURATION);
+        Ok(summary)
     });
 }
 
 /// The link-local address of a client's `eth0`.
 fn link_local(lab: &Lab, node: Node) -> Result<Ipv6Addr> {
-    let mut words = debian::tool("ip")?.words();
-    words.extend(["-6", "-o", "addr", "show", "dev", "eth0", "scope", "link"].map(OsString::from));
-    let shown = lab.run(node, &words)?;
+    let mut args = debian::tool("ip")?.argv();
+    args.extend(["-6", "-o", "addr", "show", "dev", "eth0", "scope", "link"].map(OsString::from));
+    let output = lab.run(node, &args)?;
     let address =
-        shown.split_whitespace().find_map(|word| word.split_once("/64")).map(|(address, _)| address);
-    Ok(address.with_context(|| format!("no address in {shown:?}"))?.parse()?)
+        output.split_whitespace().find_map(|field| field.split_once("/64")).map(|(address, _)| address);
+    Ok(address.with_context(|| format!("no address in {output:?}"))?.parse()?)
 }
 
 #[test]
@@ -285,10 +285,10 @@ fn fo_212_kill_9_of_the_store_leader() {
     run(&failure("fo_212_kill_9_of_the_store_leader", "store leader, kill -9", 2, 6), |site| {
         let leader = site.cluster.leader()?;
         site.cluster.kill_node(leader)?;
-        site.go_on(LASTING);
+        site.run_for(FAILURE_DURATION);
         site.cluster.run(leader)?;
         site.cluster.wait_caught_up(leader)?;
-        nothing()
+        no_remarks()
     });
 }
 
@@ -299,26 +299,29 @@ fn fo_905_a_deposed_store_leader_answers_nothing_stale_when_it_wakes() {
     run(&failure(test, "store leader, SIGSTOP past an election, SIGCONT", 2, 6), |site| {
         let leader = site.cluster.leader()?;
         site.cluster.signal(leader, Signal::SIGSTOP)?;
-        let meanwhile = new_leases_during(site, secs(8))?;
+        let summary = new_leases_during(site, secs(8))?;
         let committed = site.committed_at(other_than(&[leader])?)?;
         site.cluster.signal(leader, Signal::SIGCONT)?;
-        // The node may refuse, or ask the new leader. It must not answer from its old state.
-        let answer = site.committed_at(leader);
-        let said = match &answer {
-            Ok(told) => {
-                nothing_missing(&committed, told)?;
+        // The node may refuse or defer to the new leader, but must not answer from its stale state.
+        let response = site.committed_at(leader);
+        let remark = match &response {
+            Ok(reported) => {
+                ensure_all_reported(&committed, reported)?;
                 "it answers in full"
             }
             Err(_) => "it refuses to answer",
         };
         site.cluster.wait_caught_up(leader)?;
-        Ok(format!("{meanwhile}; on waking {said}"))
+        Ok(format!("{summary}; on waking {remark}"))
     });
 }
 
-fn nothing_missing(committed: &BTreeMap<Prefix, String>, told: &BTreeMap<Prefix, String>) -> Result<()> {
-    match committed.iter().find(|(lease, duid)| told.get(*lease) != Some(duid)) {
-        Some((lease, duid)) => bail!("{lease} of {duid} is committed and was not told"),
+fn ensure_all_reported(
+    committed: &BTreeMap<Prefix, String>,
+    reported: &BTreeMap<Prefix, String>,
+) -> Result<()> {
+    match committed.iter().find(|(lease, duid)| reported.get(*lease) != Some(duid)) {
+        Some((lease, duid)) => bail!("{lease} of {duid} is committed but was not reported"),
         None => Ok(()),
     }
 }
@@ -329,18 +332,18 @@ fn fo_911_the_store_loses_its_quorum_and_gets_it_back() {
     let test = "fo_911_the_store_loses_its_quorum_and_gets_it_back";
     run(&failure(test, "store without quorum, and back", 2, 6), |site| {
         let leader = site.cluster.leader()?;
-        let gone = [leader, other_than(&[leader])?];
-        for node in gone {
+        let victims = [leader, other_than(&[leader])?];
+        for node in victims {
             site.cluster.kill_node(node)?;
         }
-        let meanwhile = new_leases_during(site, LASTING)?;
-        for node in gone {
+        let summary = new_leases_during(site, FAILURE_DURATION)?;
+        for node in victims {
             site.cluster.run(node)?;
         }
-        for node in gone {
+        for node in victims {
             site.cluster.wait_caught_up(node)?;
         }
-        Ok(meanwhile)
+        Ok(summary)
     });
 }
 
@@ -353,7 +356,7 @@ fn fo_214_the_whole_site_loses_power() {
             for node in Deployment::nodes() {
                 site.cluster.signal(node, Signal::SIGSTOP)?;
             }
-            // All processes are stopped by now, so none notices the end of another.
+            // All processes are suspended, so none notices the others being killed.
             for node in Deployment::nodes() {
                 site.cluster.kill_node(node)?;
             }
@@ -363,7 +366,7 @@ fn fo_214_the_whole_site_loses_power() {
             }
             site.cluster.wait_serving(&[Side::A, Side::B])?;
             let back = down.elapsed();
-            site.go_on(RENEWED_AGAIN);
+            site.run_for(RENEW_RETRY_WAIT);
             Ok(format!("served again after {:.1} s", back.as_secs_f64()))
         },
     );
@@ -376,19 +379,19 @@ fn fo_912_five_percent_of_all_packets_are_lost() {
         &failure("fo_912_five_percent_of_all_packets_are_lost", "5 % packet loss on all links", 25, 10),
         |site| {
             for frontend in FRONTENDS {
-                site.lab.lose(frontend, "eth0", 5)?;
-                site.lab.lose(frontend, "eth1", 5)?;
+                site.lab.add_packet_loss(frontend, "eth0", 5)?;
+                site.lab.add_packet_loss(frontend, "eth1", 5)?;
             }
             for store in STORES {
-                site.lab.lose(store, "eth1", 5)?;
+                site.lab.add_packet_loss(store, "eth1", 5)?;
             }
-            site.go_on(RENEWED_AGAIN);
+            site.run_for(RENEW_RETRY_WAIT);
             for node in Deployment::nodes() {
                 site.lab.heal(node)?;
             }
-            // The last lost messages are sent again in this time.
-            site.go_on(LASTING);
-            nothing()
+            // Allow time to retransmit the last lost messages.
+            site.run_for(FAILURE_DURATION);
+            no_remarks()
         },
     );
 }
@@ -399,22 +402,22 @@ fn fo_913_the_disk_of_one_store_node_is_full() {
     let (test, victim) = ("fo_913_the_disk_of_one_store_node_is_full", Node::Store(3));
     let disks = OnceCell::new();
     let small = |lab: &Lab| {
-        let mounted = Disks::mount(&[Deployment::data_folder(lab, victim)?])?;
-        Ok(Setup { wrapped: vec![(victim, disks.get_or_init(|| mounted).enter())], ..setup() })
+        let mounted = Disks::mount(&[Deployment::data_dir(lab, victim)?])?;
+        Ok(Setup { wrappers: vec![(victim, disks.get_or_init(|| mounted).enter())], ..setup() })
     };
-    let happen = |site: &mut Site<'_>| {
-        let (disks, folder) = (disks.get().context("no disk")?, Deployment::data_folder(site.lab, victim)?);
-        disks.fill(&folder)?;
-        let output = wait_until("the node to end", PATIENCE, || site.cluster.ended(victim))?;
+    let inject = |site: &mut Site<'_>| {
+        let (disks, dir) = (disks.get().context("no disk")?, Deployment::data_dir(site.lab, victim)?);
+        disks.fill(&dir)?;
+        let output = wait_until("the node to end", TIMEOUT, || site.cluster.try_reap(victim))?;
         ensure!(output.contains("disk full"), "it ended with:\n{output}");
-        site.go_on(LASTING);
-        disks.free(&folder)?;
+        site.run_for(FAILURE_DURATION);
+        disks.free(&dir)?;
         site.cluster.run(victim)?;
         site.cluster.wait_caught_up(victim)?;
-        Ok("it ended itself and was started again".to_owned())
+        Ok("it shut down and was restarted".to_owned())
     };
     let failure = failure(test, "store node, disk full, and free again", 2, 6);
-    judge(&failure, small, happen).unwrap_or_else(|error| panic!("{error:?}"));
+    run_failure(&failure, small, inject).unwrap_or_else(|error| panic!("{error:?}"));
 }
 
 #[test]
@@ -424,33 +427,33 @@ fn fo_214_the_last_record_of_a_store_nodes_log_is_torn() {
     run(&failure(test, "store leader, kill -9 and a torn last log record", 2, 6), |site| {
         let victim = site.cluster.leader()?;
         site.cluster.kill_node(victim)?;
-        let torn = tear(&Deployment::data_folder(site.lab, victim)?.join("log"))?;
+        let torn = tear(&Deployment::data_dir(site.lab, victim)?.join("log"))?;
         site.cluster.run(victim)?;
-        site.go_on(LASTING);
-        let said = match site.cluster.ended(victim)? {
-            None => "it took up its log".to_owned(),
+        site.run_for(FAILURE_DURATION);
+        let remark = match site.cluster.try_reap(victim)? {
+            None => "it recovered its log".to_owned(),
             Some(output) => {
                 ensure!(output.contains("cannot vote safely"), "it ended with:\n{output}");
                 site.cluster.run_with(victim, &["--rejoin"])?;
-                "it refused to vote, and rejoined when told to".to_owned()
+                "it refused to vote, and rejoined with --rejoin".to_owned()
             }
         };
         site.cluster.wait_caught_up(victim)?;
-        Ok(format!("{torn} octets torn off; {said}"))
+        Ok(format!("{torn} bytes truncated; {remark}"))
     });
 }
 
-/// Cuts some octets off the newest write-ahead log in a folder. Returns how many.
-fn tear(folder: &Path) -> Result<u64> {
+/// Truncates the newest write-ahead log in `dir` and returns the number of bytes removed.
+fn tear(dir: &Path) -> Result<u64> {
     const TORN: u64 = 7;
     let mut newest: Option<PathBuf> = None;
-    for entry in fs::read_dir(folder).with_context(|| format!("cannot read {}", folder.display()))? {
+    for entry in fs::read_dir(dir).with_context(|| format!("cannot read {}", dir.display()))? {
         let path = entry?.path();
         if path.extension().is_some_and(|extension| extension == "log") && newest.as_ref() < Some(&path) {
             newest = Some(path);
         }
     }
-    let path = newest.with_context(|| format!("no log in {}", folder.display()))?;
+    let path = newest.with_context(|| format!("no log in {}", dir.display()))?;
     let file = fs::File::options().write(true).open(&path).context("cannot open the log")?;
     let length = file.metadata().context("no length")?.len();
     file.set_len(length.checked_sub(TORN).context("an empty log")?).context("cannot tear the log")?;
@@ -469,25 +472,25 @@ fn fo_906_the_wall_clock_of_one_store_node_is_a_day_ahead() {
     );
     let ahead = |_: &Lab| {
         let library = debian::program("libfaketimeMT.so.1")?;
-        let words = [
+        let args = [
             "env".into(),
             format!("LD_PRELOAD={}", library.path().display()),
             "FAKETIME=+1d".into(),
             "DONT_FAKE_MONOTONIC=1".into(),
             "FAKETIME_DONT_FAKE_MONOTONIC=1".into(),
         ];
-        Ok(Setup { wrapped: vec![(victim, words.map(|word: String| word.into()).to_vec())], ..setup() })
+        Ok(Setup { wrappers: vec![(victim, args.map(|arg: String| arg.into()).to_vec())], ..setup() })
     };
-    let happen = |site: &mut Site<'_>| {
+    let inject = |site: &mut Site<'_>| {
         // Cluster time must advance by this node's clock first, and then by another node's.
         site.cluster.admin(&["nodes", "lead", "store-3"])?;
         ensure!(site.cluster.leader()? == victim, "{victim} is not the leader");
-        site.go_on(LASTING);
+        site.run_for(FAILURE_DURATION);
         site.cluster.kill_node(victim)?;
-        site.go_on(LASTING);
+        site.run_for(FAILURE_DURATION);
         site.cluster.run(victim)?;
         site.cluster.wait_caught_up(victim)?;
         Ok(String::new())
     };
-    judge(&failure, ahead, happen).unwrap_or_else(|error| panic!("{error:?}"));
+    run_failure(&failure, ahead, inject).unwrap_or_else(|error| panic!("{error:?}"));
 }

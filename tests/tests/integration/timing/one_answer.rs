@@ -1,7 +1,7 @@
-//! One client, one lease for an IA: 2,000 new clients at two partners while datagrams are lost, with real processes.
+//! Counts duplicate leases when 2,000 new clients use two partners under packet loss, with real processes.
 //!
-//! Both partners hear the clients, and one of twenty datagrams to and from each is lost. So clients send again, and
-//! each partner may be the only one that heard a message.
+//! Both partners receive the clients' messages, but one in twenty datagrams to and from each is lost. Clients
+//! therefore retransmit, and a message may reach only one partner.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -16,10 +16,10 @@ use leasehold_tests::table;
 const FRONTENDS: [Node; 2] = [Node::Frontend(Side::A), Node::Frontend(Side::B)];
 const CLIENTS: u32 = 2_000;
 const LOST_PERCENT: u8 = 5;
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
-/// New clients at 250 a second, each for one address.
-fn newcomers(lab: &Lab) -> Result<Run> {
+/// Starts 250 new clients per second, each requesting one address.
+fn new_clients(lab: &Lab) -> Result<Run> {
     let node = lab.add_client(Place::Direct)?;
     lab.inside(node, || -> Result<Run> {
         let target = Target::Direct { interface_index: nix::net::if_::if_nametoindex("eth0")? };
@@ -42,36 +42,36 @@ fn newcomers(lab: &Lab) -> Result<Run> {
     })?
 }
 
-/// Serves the clients and returns how many have two leases in the end.
-fn with_two_leases(lab: &Lab, is_cut_off: bool) -> Result<usize> {
+/// Serves the clients and returns how many end up with two leases.
+fn count_duplicates(lab: &Lab, is_disconnected: bool) -> Result<usize> {
     let cluster =
         Deployment::start_with(lab, Setup { preferred_secs: 3600, valid_secs: 7200, ..Setup::default() })?;
     for frontend in FRONTENDS {
-        lab.lose(frontend, "eth0", LOST_PERCENT)?;
+        lab.add_packet_loss(frontend, "eth0", LOST_PERCENT)?;
     }
-    if is_cut_off {
+    if is_disconnected {
         lab.cut(FRONTENDS[0], "eth1")?;
-        // Clients that come while the cut is not noticed yet are another case (docs/reference/limitations.md).
+        // Clients that arrive before the partition is detected are a separate case (docs/reference/limitations.md).
         std::thread::sleep(Duration::from_secs(5));
     }
-    let report = newcomers(lab)?.join()?.report;
+    let report = new_clients(lab)?.join()?.report;
     ensure!(report.passed && report.clients_bound == u64::from(CLIENTS), "{report}");
     for frontend in FRONTENDS {
         lab.heal(frontend)?;
     }
     cluster.wait_serving(&[Side::A, Side::B])?;
-    let wanted = usize::try_from(CLIENTS)?;
-    let leases = wait_until("the leases of all clients in the store", PATIENCE, || {
-        let leases = cluster.active()?;
+    let expected = usize::try_from(CLIENTS)?;
+    let leases = wait_until("the leases of all clients in the store", TIMEOUT, || {
+        let leases = cluster.active_leases()?;
         let mut by_client: BTreeMap<String, usize> = BTreeMap::new();
         leases.into_values().for_each(|duid| *by_client.entry(duid).or_default() += 1);
-        Ok((by_client.len() >= wanted).then_some(by_client))
+        Ok((by_client.len() >= expected).then_some(by_client))
     })?;
-    let two = leases.values().filter(|count| **count > 1).count();
-    let case = if is_cut_off { "one frontend cut off from the store" } else { "both connected" };
-    let line = format!("{case} | {CLIENTS} | {two}");
+    let duplicates = leases.values().filter(|count| **count > 1).count();
+    let case = if is_disconnected { "one frontend disconnected from the store" } else { "both connected" };
+    let line = format!("{case} | {CLIENTS} | {duplicates}");
     table::put("one-answer", "5 % of datagrams lost | clients | with two leases", 1, &[line])?;
-    Ok(two)
+    Ok(duplicates)
 }
 
 #[test]
@@ -79,8 +79,8 @@ fn with_two_leases(lab: &Lab, is_cut_off: bool) -> Result<usize> {
 fn fo_910_nobody_gets_two_leases_while_datagrams_are_lost() {
     let test = "fo_910_nobody_gets_two_leases_while_datagrams_are_lost";
     let result = in_lab(test, |lab| {
-        let two = with_two_leases(lab, false)?;
-        ensure!(two == 0, "{two} clients have two leases");
+        let duplicates = count_duplicates(lab, false)?;
+        ensure!(duplicates == 0, "{duplicates} clients have two leases");
         Ok(())
     });
     result.unwrap_or_else(|error| panic!("{error:?}"));
@@ -88,11 +88,14 @@ fn fo_910_nobody_gets_two_leases_while_datagrams_are_lost() {
 
 #[test]
 #[ignore = "needs root"]
-fn fo_202_few_get_two_leases_while_one_frontend_is_cut_off_from_the_store() {
-    let test = "fo_202_few_get_two_leases_while_one_frontend_is_cut_off_from_the_store";
+fn fo_202_few_duplicate_leases_while_one_frontend_is_disconnected() {
+    let test = "fo_202_few_duplicate_leases_while_one_frontend_is_disconnected";
     let result = in_lab(test, |lab| {
-        let two = with_two_leases(lab, true)?;
-        ensure!(two <= usize::try_from(CLIENTS / 100)?, "{two} of {CLIENTS} clients have two leases");
+        let duplicates = count_duplicates(lab, true)?;
+        ensure!(
+            duplicates <= usize::try_from(CLIENTS / 100)?,
+            "{duplicates} of {CLIENTS} clients have two leases"
+        );
         Ok(())
     });
     result.unwrap_or_else(|error| panic!("{error:?}"));

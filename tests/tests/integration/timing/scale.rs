@@ -1,9 +1,9 @@
-//! Many frontends, as real processes. Five serve one link, or five links together; a fifth one is added and one is
-//! drained while clients renew; and one standby serves three primaries.
+//! Many frontends as real processes: five on one link or on five links, adding and draining one while clients renew,
+//! and one standby for three primaries.
 //!
-//! Clients are behind a relay that sends every message to every frontend. The load generator judges (what Replies
-//! promised, who answered, what was sent again), and the store's list at the end. A renewal that nobody answers is sent
-//! again. So no renewal was lost if no Renew was sent twice and every client still has its leases.
+//! A relay forwards every message to every frontend. The load generator checks promises, responders and
+//! retransmissions, and the store's leases are checked at the end. An unanswered Renew is retransmitted, so no
+//! renewal was lost if none was retransmitted and every client still has its leases.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
@@ -14,14 +14,14 @@ use std::time::Duration;
 use leasehold::load::client::Behaviour;
 use leasehold::load::{Outcome, Plan, Run};
 use leasehold::local::LocalCluster;
-use leasehold_tests::cluster::{binary, expect_all_committed, lay_out, pause, servers};
+use leasehold_tests::cluster::{binary, expect_all_committed, lay_out, servers, wait_for_elapsed};
 
 const FIVE: [&str; 5] = ["fe-1", "fe-2", "fe-3", "fe-4", "fe-5"];
 /// The number of pools on each link: one for addresses, one for prefixes.
 const POOLS_PER_LINK: usize = 2;
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// How many answers each frontend gave.
+/// Number of responses per frontend.
 type Shares = BTreeMap<String, u64>;
 
 /// Links with an address pool and a prefix pool each, called `addresses-N` and `prefixes-N`.
@@ -57,36 +57,36 @@ valid_lifetime = "1h"
     text
 }
 
-fn left_to_store(on: &[u16], frontends: &[&str]) -> String {
-    format!("{}\n[auto]\nfrontends = {frontends:?}\n", links(on))
+fn auto_network(link_ids: &[u16], frontends: &[&str]) -> String {
+    format!("{}\n[auto]\nfrontends = {frontends:?}\n", links(link_ids))
 }
 
 fn apply(cluster: &mut LocalCluster, text: &str) {
-    let file = cluster.layout().folder().join("network.toml");
+    let file = cluster.layout().dir().join("network.toml");
     cluster.layout().write(&file, text).unwrap();
     cluster.apply_network(&file).unwrap();
 }
 
 /// Starts the store and all frontends except those in `later`.
 fn start(frontends: &[&str], later: &[&str], network: &str) -> (LocalCluster, tempfile::TempDir) {
-    let (mut cluster, folder) = lay_out(3, frontends);
+    let (mut cluster, dir) = lay_out(3, frontends);
     for name in ["store-1", "store-2", "store-3"].iter().chain(frontends) {
         if !later.contains(name) {
             cluster.start(name).unwrap();
         }
     }
     apply(&mut cluster, network);
-    (cluster, folder)
+    (cluster, dir)
 }
 
 /// Waits until the relationships are spread evenly over exactly these frontends, and each is up and owns a range of
 /// every pool of its relationships.
 fn wait_spread(cluster: &mut LocalCluster, frontends: &[&str], links: usize) {
-    let wanted: BTreeSet<String> = frontends.iter().map(|name| (*name).to_owned()).collect();
+    let expected: BTreeSet<String> = frontends.iter().map(|name| (*name).to_owned()).collect();
     cluster
-        .wait_until("relationships spread over all frontends", PATIENCE, |cluster| {
+        .wait_until("relationships spread over all frontends", TIMEOUT, |cluster| {
             let status = cluster.status().map_err(|e| e.to_string())?;
-            let mut primaries: BTreeMap<&String, usize> = wanted.iter().map(|name| (name, 0)).collect();
+            let mut primaries: BTreeMap<&String, usize> = expected.iter().map(|name| (name, 0)).collect();
             let mut memberships: BTreeMap<&String, usize> = BTreeMap::new();
             for r in &status.relationships {
                 if r.state != "NORMAL" || !r.primary_live || !r.secondary_live {
@@ -98,7 +98,7 @@ fn wait_spread(cluster: &mut LocalCluster, frontends: &[&str], links: usize) {
             }
             let (least, most) = (primaries.values().min(), primaries.values().max());
             if status.relationships.is_empty()
-                || primaries.len() != wanted.len()
+                || primaries.len() != expected.len()
                 || most > least.map(|n| n + 1).as_ref()
             {
                 return Err(format!("primaries: {primaries:?}"));
@@ -138,42 +138,42 @@ fn renewing(cluster: &LocalCluster, link: u16, clients: u32, duration: Duration)
 }
 
 fn shares(cluster: &LocalCluster, run: &Run) -> Shares {
-    let answers = run.answers_by_server();
-    let of = |(name, address): &(String, _)| (name.clone(), answers.get(address).copied().unwrap_or(0));
-    cluster.layout().frontends().iter().map(of).collect()
+    let responses = run.responses_by_server();
+    let share = |(name, address): &(String, _)| (name.clone(), responses.get(address).copied().unwrap_or(0));
+    cluster.layout().frontends().iter().map(share).collect()
 }
 
-/// How many answers each frontend gives during this time.
-fn shares_during(cluster: &LocalCluster, run: &Run, span: Duration) -> Shares {
+/// Counts each frontend's responses during `duration`.
+fn shares_during(cluster: &LocalCluster, run: &Run, duration: Duration) -> Shares {
     let before = shares(cluster, run);
-    pause(run, run.snapshot().elapsed_ms + u64::try_from(span.as_millis()).unwrap());
+    wait_for_elapsed(run, run.snapshot().elapsed_ms + u64::try_from(duration.as_millis()).unwrap());
     let after = shares(cluster, run);
     after
         .into_iter()
-        .map(|(name, answers)| {
+        .map(|(name, responses)| {
             let before = before[&name];
-            (name, answers - before)
+            (name, responses - before)
         })
         .collect()
 }
 
-/// Checks that each of five frontends gives between 10 % and 40 % of the answers.
+/// Checks that each of five frontends sends between 10 % and 40 % of the responses.
 fn expect_fair(what: &str, shares: &Shares) {
     let total: u64 = shares.values().sum();
     let percent: Vec<String> =
         shares.iter().map(|(name, n)| format!("{name} {n} ({} %)", n * 100 / total.max(1))).collect();
     println!("{what}: {total} answers: {}", percent.join(", "));
     assert!(total > 0);
-    for (name, answers) in shares {
-        assert!((total..=4 * total).contains(&(answers * 10)), "{name} has {answers} of {total} answers");
+    for (name, responses) in shares {
+        assert!((total..=4 * total).contains(&(responses * 10)), "{name} has {responses} of {total} answers");
     }
 }
 
-/// Checks that every client has its leases, that no answer was wrong, and that every renewal was answered.
+/// Checks that every client has its leases, all responses were valid and every renewal was answered.
 fn expect_kept(what: &str, outcome: &Outcome, clients: u64) {
     let report = &outcome.report;
     println!(
-        "{what}: {} leases, {} renewals, longest wait new {} ms, renewal {} ms, sent again {:?}, late answers {}",
+        "{what}: {} leases, {} renewals, longest wait new {} ms, renewal {} ms, retransmitted {:?}, late answers {}",
         report.leases_given,
         report.renewals_answered,
         report.longest_waits.new_lease_ms,
@@ -184,16 +184,16 @@ fn expect_kept(what: &str, outcome: &Outcome, clients: u64) {
     assert!(report.passed, "{report}");
     assert_eq!((report.clients_bound, report.clients_unanswered), (clients, 0), "{report}");
     assert_eq!((report.leases_lost, report.leases_expired), (0, 0), "{report}");
-    let again = |kind| report.retransmissions.get(kind).copied().unwrap_or(0);
-    assert_eq!((again("renew"), again("rebind")), (0, 0), "{report}");
+    let retransmitted = |kind| report.retransmissions.get(kind).copied().unwrap_or(0);
+    assert_eq!((retransmitted("renew"), retransmitted("rebind")), (0, 0), "{report}");
 }
 
-/// Checks that each message was answered once. A second answer is allowed only if the message was sent twice.
+/// Checks that each message was answered once. A second response is allowed only for a retransmission.
 fn expect_one_answer_each(outcome: &Outcome) {
     let report = &outcome.report;
-    let again: u64 = report.retransmissions.values().sum();
-    let unasked = report.discards.get("transaction").copied().unwrap_or(0);
-    assert!(report.late_answers + unasked <= again, "{report}");
+    let retransmitted: u64 = report.retransmissions.values().sum();
+    let unsolicited = report.discards.get("transaction").copied().unwrap_or(0);
+    assert!(report.late_answers + unsolicited <= retransmitted, "{report}");
 }
 
 fn expect_no_lease_twice(outcomes: &[&Outcome]) {
@@ -216,11 +216,11 @@ fn drain(cluster: &LocalCluster, action: &str, frontend: &str) {
 #[test]
 #[ignore = "needs an idle machine"]
 fn fo_901_five_frontends_on_one_link_carry_a_share_each() {
-    let (mut cluster, _folder) = start(&FIVE, &[], &left_to_store(&[1], &FIVE));
+    let (mut cluster, _dir) = start(&FIVE, &[], &auto_network(&[1], &FIVE));
     wait_spread(&mut cluster, &FIVE, 1);
     let run = Run::start(renewing(&cluster, 1, 300, Duration::from_secs(6))).unwrap();
     let progress = run.progress();
-    pause(&run, 6000);
+    wait_for_elapsed(&run, 6000);
     expect_fair("five frontends on one link", &shares(&cluster, &run));
     assert!(progress.snapshot().renewals_answered > 300, "{:?}", progress.snapshot());
     let outcome = run.join().unwrap();
@@ -233,21 +233,21 @@ fn fo_901_five_frontends_on_one_link_carry_a_share_each() {
 #[test]
 #[ignore = "needs an idle machine"]
 fn fo_901_five_frontends_on_five_links_carry_a_share_each() {
-    let on = [1, 2, 3, 4, 5];
-    let (mut cluster, _folder) = start(&FIVE, &[], &left_to_store(&on, &FIVE));
-    wait_spread(&mut cluster, &FIVE, on.len());
-    let runs: Vec<Run> = on
+    let link_ids = [1, 2, 3, 4, 5];
+    let (mut cluster, _dir) = start(&FIVE, &[], &auto_network(&link_ids, &FIVE));
+    wait_spread(&mut cluster, &FIVE, link_ids.len());
+    let runs: Vec<Run> = link_ids
         .iter()
         .map(|link| Run::start(renewing(&cluster, *link, 60, Duration::from_secs(6))).unwrap())
         .collect();
-    runs.iter().for_each(|run| pause(run, 6000));
+    runs.iter().for_each(|run| wait_for_elapsed(run, 6000));
     let mut all = Shares::new();
-    for (name, answers) in runs.iter().flat_map(|run| shares(&cluster, run)) {
-        *all.entry(name).or_default() += answers;
+    for (name, responses) in runs.iter().flat_map(|run| shares(&cluster, run)) {
+        *all.entry(name).or_default() += responses;
     }
     expect_fair("five frontends on five links", &all);
     let outcomes: Vec<Outcome> = runs.into_iter().map(|run| run.join().unwrap()).collect();
-    for (outcome, link) in outcomes.iter().zip(on) {
+    for (outcome, link) in outcomes.iter().zip(link_ids) {
         expect_kept(&format!("link {link}"), outcome, 60);
         expect_one_answer_each(outcome);
     }
@@ -259,21 +259,21 @@ fn fo_901_five_frontends_on_five_links_carry_a_share_each() {
 #[test]
 #[ignore = "needs an idle machine"]
 fn fo_913_a_fifth_frontend_is_added_and_another_drained_without_a_lost_renewal() {
-    let (mut cluster, _folder) = start(&FIVE, &["fe-5"], &left_to_store(&[1], &FIVE[..4]));
+    let (mut cluster, _dir) = start(&FIVE, &["fe-5"], &auto_network(&[1], &FIVE[..4]));
     wait_spread(&mut cluster, &FIVE[..4], 1);
     let run = Run::start(renewing(&cluster, 1, 300, Duration::from_secs(300))).unwrap();
-    pause(&run, 3000);
+    wait_for_elapsed(&run, 3000);
     let before = shares(&cluster, &run);
     println!("four frontends: {before:?}");
     assert!(before["fe-5"] == 0 && FIVE[..4].iter().all(|name| before[*name] > 0), "{before:?}");
     cluster.start("fe-5").unwrap();
-    apply(&mut cluster, &left_to_store(&[1], &FIVE));
+    apply(&mut cluster, &auto_network(&[1], &FIVE));
     wait_spread(&mut cluster, &FIVE, 1);
-    println!("spread anew after {} ms", run.snapshot().elapsed_ms - 3000);
+    println!("rebalanced after {} ms", run.snapshot().elapsed_ms - 3000);
     expect_fair("the fifth has its share", &shares_during(&cluster, &run, Duration::from_secs(3)));
     drain(&cluster, "drain", "fe-1");
     cluster
-        .wait_until("fe-1 to have nothing left", PATIENCE, |cluster| {
+        .wait_until("fe-1 to have nothing left", TIMEOUT, |cluster| {
             let status = cluster.status().map_err(|e| e.to_string())?;
             let is_partner =
                 status.relationships.iter().any(|r| r.primary == "fe-1" || r.secondary == "fe-1");
@@ -281,7 +281,7 @@ fn fo_913_a_fifth_frontend_is_added_and_another_drained_without_a_lost_renewal()
             let left = known.iter().find(|f| f.name == "fe-1" && f.current).ok_or("fe-1 is gone")?;
             let ranges = left.ranges_granted + left.ranges_closed;
             if !left.draining || is_partner || ranges > 0 {
-                return Err(format!("fe-1: {ranges} ranges, partner of somebody: {is_partner}"));
+                return Err(format!("fe-1: {ranges} ranges, still a partner: {is_partner}"));
             }
             Ok(Some(()))
         })
@@ -295,7 +295,7 @@ fn fo_913_a_fifth_frontend_is_added_and_another_drained_without_a_lost_renewal()
     run.finish_early();
     let outcome = run.join().unwrap();
     expect_kept("added, drained, serving again", &outcome, 300);
-    assert_eq!(outcome.report.leases_given, 300, "nobody had to begin anew: {}", outcome.report);
+    assert_eq!(outcome.report.leases_given, 300, "no client had to start over: {}", outcome.report);
     expect_no_lease_twice(&[&outcome]);
     expect_all_committed(&mut cluster, &[&outcome]);
 }
@@ -303,11 +303,11 @@ fn fo_913_a_fifth_frontend_is_added_and_another_drained_without_a_lost_renewal()
 /// Three primaries, each on its own link, share `standby` as their secondary.
 #[test]
 #[ignore = "needs an idle machine"]
-fn fo_103_fo_203_a_shared_standby_takes_the_clients_of_a_dead_primary_and_nobody_elses() {
+fn fo_103_fo_203_shared_standby_takes_over_only_from_the_dead_primary() {
     let frontends = ["fe-1", "fe-2", "fe-3", "standby"];
-    let on = [1, 2, 3];
-    let mut network = links(&on);
-    for n in on {
+    let link_ids = [1, 2, 3];
+    let mut network = links(&link_ids);
+    for n in link_ids {
         write!(
             network,
             "\n[[relationship]]\nname = \"pair-{n}\"\nprimary = \"fe-{n}\"\nsecondary = \"standby\"\n\
@@ -315,35 +315,39 @@ fn fo_103_fo_203_a_shared_standby_takes_the_clients_of_a_dead_primary_and_nobody
         )
         .unwrap();
     }
-    let (mut cluster, _folder) = start(&frontends, &[], &network);
+    let (mut cluster, _dir) = start(&frontends, &[], &network);
     cluster.wait_serving(&frontends).unwrap();
     let total = Duration::from_secs(9);
     let runs: Vec<Run> =
-        on.iter().map(|link| Run::start(renewing(&cluster, *link, 100, total)).unwrap()).collect();
-    pause(&runs[1], 4000);
+        link_ids.iter().map(|link| Run::start(renewing(&cluster, *link, 100, total)).unwrap()).collect();
+    wait_for_elapsed(&runs[1], 4000);
     let before = shares(&cluster, &runs[1]);
     assert!(before["fe-2"] > 0 && before["standby"] == 0, "{before:?}");
     cluster.kill("fe-2").unwrap();
     let killed_at = shares(&cluster, &runs[1]);
-    runs.iter().for_each(|run| pause(run, 9000));
-    for (run, link) in runs.iter().zip(on) {
+    runs.iter().for_each(|run| wait_for_elapsed(run, 9000));
+    for (run, link) in runs.iter().zip(link_ids) {
         let own = format!("fe-{link}");
-        let answers = shares(&cluster, run);
-        println!("link {link}: {answers:?}");
-        let strangers: u64 =
-            answers.iter().filter(|(name, _)| **name != own && *name != "standby").map(|(_, n)| n).sum();
-        assert_eq!(strangers, 0, "{answers:?}");
+        let responses = shares(&cluster, run);
+        println!("link {link}: {responses:?}");
+        let from_others: u64 =
+            responses.iter().filter(|(name, _)| **name != own && *name != "standby").map(|(_, n)| n).sum();
+        assert_eq!(from_others, 0, "{responses:?}");
         if link == 2 {
-            assert_eq!(answers["fe-2"], killed_at["fe-2"], "the dead do not answer");
-            assert!(answers["standby"] >= 200, "a hundred clients, about five renewals each: {answers:?}");
+            assert_eq!(responses["fe-2"], killed_at["fe-2"], "a killed frontend sends no responses");
+            assert!(
+                responses["standby"] >= 200,
+                "a hundred clients, about five renewals each: {responses:?}"
+            );
         } else {
-            assert_eq!(answers["standby"], 0, "{answers:?}");
+            assert_eq!(responses["standby"], 0, "{responses:?}");
         }
     }
     let outcomes: Vec<Outcome> = runs.into_iter().map(|run| run.join().unwrap()).collect();
-    for (outcome, link) in outcomes.iter().zip(on) {
+    for (outcome, link) in outcomes.iter().zip(link_ids) {
         expect_kept(&format!("link {link}"), outcome, 100);
-        // The standby cannot know what the dead frontend answered in its last two seconds, so it answers that again.
+        // The standby cannot know which messages the dead frontend answered in its last two seconds, so it answers
+        // them again.
         if link != 2 {
             expect_one_answer_each(outcome);
         }

@@ -1,5 +1,5 @@
-//! Two sites, each with a store node and a frontend, and a third store node elsewhere: the loss of either site stops
-//! nothing, however long it lasts (RFC 7031 §4.2).
+//! Two sites, each with a store node and a frontend, and a third store node elsewhere. Service continues indefinitely
+//! after the loss of either site (RFC 7031 §4.2).
 
 use std::time::Duration;
 
@@ -9,11 +9,11 @@ use leasehold::load::{Plan, Run, Target};
 use leasehold_tests::interop::{Deployment, Setup};
 use leasehold_tests::netns::{Lab, Node, Place, Side, in_lab, wait_until};
 
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 const CLIENTS: u32 = 300;
 
-/// New clients, each for an address and a prefix.
-fn newcomers(lab: &Lab, seed: u64) -> Result<Run> {
+/// Starts new clients, each requesting an address and a prefix.
+fn new_clients(lab: &Lab, seed: u64) -> Result<Run> {
     let node = lab.add_client(Place::Direct)?;
     lab.inside(node, || -> Result<Run> {
         let target = Target::Direct { interface_index: nix::net::if_::if_nametoindex("eth0")? };
@@ -35,20 +35,20 @@ fn newcomers(lab: &Lab, seed: u64) -> Result<Run> {
     })?
 }
 
-/// Loses one site for good. The other one goes on without waiting for autonomy to end: new leases are committed, and so
-/// is what operators say.
-fn lose(lab: &Lab, site: (u8, Side), other: Side) -> Result<()> {
+/// Kills one site permanently. The other keeps committing new leases and operator commands, without waiting for
+/// autonomy to end.
+fn lose_site(lab: &Lab, site: (u8, Side), other: Side) -> Result<()> {
     let mut cluster = Deployment::start_with(lab, Setup::default())?;
-    let before = newcomers(lab, 1)?.join()?.report;
+    let before = new_clients(lab, 1)?.join()?.report;
     ensure!(before.passed && before.clients_bound == u64::from(CLIENTS), "{before}");
     cluster.kill_node(Node::Store(site.0))?;
     cluster.kill_node(Node::Frontend(site.1))?;
-    let report = newcomers(lab, 2)?.join()?.report;
+    let report = new_clients(lab, 2)?.join()?.report;
     ensure!(report.passed && report.clients_bound == u64::from(CLIENTS), "{report}");
-    wait_until("the store to have all leases", PATIENCE, || {
-        Ok((cluster.active()?.len() >= 4 * usize::try_from(CLIENTS)?).then_some(()))
+    wait_until("the store to have all leases", TIMEOUT, || {
+        Ok((cluster.active_leases()?.len() >= 4 * usize::try_from(CLIENTS)?).then_some(()))
     })?;
-    // The site is gone for good, so its part of the pools is to be used some day.
+    // The site will not return, so declare it down to reclaim its share of the pools eventually.
     let name = if site.1 == Side::A { "fe-a" } else { "fe-b" };
     cluster.admin(&["frontend", "declare-down", name, "--i-made-sure"])?;
     cluster.wait_serving(&[other])
@@ -59,6 +59,6 @@ fn lose(lab: &Lab, site: (u8, Side), other: Side) -> Result<()> {
 fn fo_202_either_of_two_sites_can_be_lost_if_a_third_place_has_a_store_node() {
     let test = "fo_202_either_of_two_sites_can_be_lost_if_a_third_place_has_a_store_node";
     for (site, other) in [((1, Side::A), Side::B), ((2, Side::B), Side::A)] {
-        in_lab(test, |lab| lose(lab, site, other)).unwrap_or_else(|error| panic!("{site:?}: {error:?}"));
+        in_lab(test, |lab| lose_site(lab, site, other)).unwrap_or_else(|error| panic!("{site:?}: {error:?}"));
     }
 }

@@ -1,12 +1,12 @@
-//! A file with every key is read and written; errors have their lines; and the documentation has the defaults that count.
+//! Tests of the network file: round trips, error locations and the documented defaults.
 
-mod difference;
+mod diff;
 mod rules;
 mod schema;
 
 use std::path::Path;
 
-use leasehold_proto::network::keys::{AUTO, Absent, Key, LINK, POOL, RELATIONSHIP};
+use leasehold_proto::network::keys::{AUTO, Key, KeyDefault, LINK, POOL, RELATIONSHIP};
 use leasehold_proto::v1;
 
 use super::*;
@@ -15,7 +15,7 @@ const EVERYTHING: &str = include_str!("everything.toml");
 const DOCUMENT: &str = include_str!("../../../../../docs/reference/network-file.md");
 
 /// The smallest network, without relationships.
-const LEAST: &str = "[[link]]\nname = \"lan\"\nprefixes = [\"2001:db8:1::/64\"]\n[[pool]]\nname = \"p\"\nlink = \"lan\"\n\
+const MINIMAL: &str = "[[link]]\nname = \"lan\"\nprefixes = [\"2001:db8:1::/64\"]\n[[pool]]\nname = \"p\"\nlink = \"lan\"\n\
                      addresses = \"2001:db8:1::/64\"\n[auto]\nfrontends = [\"fe-a\"]\n";
 
 fn read(text: &str) -> NetworkConfig {
@@ -27,11 +27,11 @@ fn errors(text: &str) -> String {
 }
 
 fn options_of(text: &str) -> Vec<v1::DhcpOption> {
-    read(&format!("{text}\n{LEAST}")).to_wire().options.unwrap().options
+    read(&format!("{text}\n{MINIMAL}")).to_wire().options.unwrap().options
 }
 
 #[test]
-fn a_network_with_everything_in_it_reads_back_as_it_was() {
+fn full_network_round_trips() {
     let config = read(EVERYTHING);
     let written = network_toml(&config.network).unwrap();
     let again = read(&written);
@@ -43,12 +43,12 @@ fn a_network_with_everything_in_it_reads_back_as_it_was() {
 
 #[test]
 fn a_link_with_a_single_address_reads_back() {
-    let config = read(&LEAST.replacen("/64\"]", "/64\", \"3000::1/128\"]", 1));
+    let config = read(&MINIMAL.replacen("/64\"]", "/64\", \"3000::1/128\"]", 1));
     assert_eq!(read(&network_toml(&config.network).unwrap()).network.to_wire(), config.network.to_wire());
 }
 
 #[test]
-fn the_everything_file_leaves_nothing_of_the_form_at_its_default() {
+fn everything_file_overrides_defaults() {
     let wire = read(EVERYTHING).to_wire();
     let link = &wire.links[0];
     let default = v1::Link::default();
@@ -62,7 +62,7 @@ fn the_everything_file_leaves_nothing_of_the_form_at_its_default() {
     assert_eq!((link.selectors.len(), link.classes.len()), (3, 2));
     assert_eq!(link.limits.unwrap().leases_per_client, Some(0), "unlimited");
     assert_eq!(wire.limits.unwrap().leases_per_remote_id, Some(0));
-    assert_eq!(wire.classes[0].tests.len(), 10, "every field that tells clients apart");
+    assert_eq!(wire.classes[0].tests.len(), 10, "every client field");
     assert_eq!(wire.relationships[0].server_duid[..8], [0, 1, 0, 1, 0x29, 0xb9, 0x27, 0]);
     assert_eq!(wire.relationships[0].server_duid[8..], [0x52, 0x54, 0, 0x12, 0x34, 0x56]);
     assert_eq!((wire.relationships[0].preference, wire.auto.unwrap().preference), (255, 7));
@@ -74,7 +74,7 @@ fn the_everything_file_leaves_nothing_of_the_form_at_its_default() {
 }
 
 #[test]
-fn op_05_sv_202_options_are_kept_by_code_with_what_is_forced() {
+fn op_05_sv_202_options_are_sorted_by_code_and_keep_force_flag() {
     let options = options_of(
         "[options]\nforce = [\"vendor_options.9\", \"250\"]\ndomain_search = [\"a\"]\ndns_servers = [\"::1\"]\n\
          raw = { 250 = \"0x01\" }\nvendor_options = { 10 = { 1 = \"a\" }, 9 = { 1 = \"b\" } }\n",
@@ -92,9 +92,9 @@ fn op_02_sv_106_server_duids_of_every_type() {
     let duid = |text: &str| {
         let relationship =
             format!("[[relationship]]\nname = \"r\"\nprimary = \"fe-a\"\nserver_duid = {text}\n");
-        read(&format!("{relationship}{LEAST}")).to_wire().relationships[0].server_duid.clone()
+        read(&format!("{relationship}{MINIMAL}")).to_wire().relationships[0].server_duid.clone()
     };
-    assert_eq!(duid("\"uuid\""), Vec::<u8>::new(), "the store makes it");
+    assert_eq!(duid("\"uuid\""), Vec::<u8>::new(), "the store generates it");
     assert_eq!(duid("\"00:03:00:01:0a\""), [0, 3, 0, 1, 10]);
     assert_eq!(duid("\"0x000300010a\""), [0, 3, 0, 1, 10]);
     assert_eq!(duid("{ type = \"ll\", link_layer = \"6/0a:0b\" }"), [0, 3, 0, 6, 10, 11]);
@@ -114,7 +114,7 @@ fn op_02_sv_106_server_duids_of_every_type() {
 fn errors_of_options_point_at_their_line() {
     let text = format!(
         "[options]\ndns_servers = [\"2001:db8::1\", \"dns\"]\nwpad = \"a\"\nsol_max_rt = 5\ncaptive_portal = 1.5\n\
-         [options.raw]\n23 = \"0x01\"\n1 = \"0x01\"\nx = \"a\"\n{LEAST}"
+         [options.raw]\n23 = \"0x01\"\n1 = \"0x01\"\nx = \"a\"\n{MINIMAL}"
     );
     assert_eq!(
         errors(&text),
@@ -126,14 +126,14 @@ n.toml:7: options.raw.23: option 23: item 1: is truncated
 n.toml:8: options.raw.1: option 1: cannot be configured: identifiers: see `server_duid`
 n.toml:9: options.raw.x: `x` is not an option code"
     );
-    let text = format!("[options]\nforce = [\"aftr_name\"]\nvendor_class = {{ 9 = [\"a\"] }}\n{LEAST}");
+    let text = format!("[options]\nforce = [\"aftr_name\"]\nvendor_class = {{ 9 = [\"a\"] }}\n{MINIMAL}");
     assert_eq!(
         errors(&text),
         "n.toml:2: options.force: cannot force `aftr_name` because it is not set in this table
 n.toml:3: options.vendor_class: clients cannot request `vendor_class.9`, so it is never sent unless you list it in `force`"
     );
     let text =
-        format!("[options]\ndns_servers = [\"::1\"]\nraw = {{ 23 = \"0x{}\" }}\n{LEAST}", "00".repeat(16));
+        format!("[options]\ndns_servers = [\"::1\"]\nraw = {{ 23 = \"0x{}\" }}\n{MINIMAL}", "00".repeat(16));
     assert_eq!(errors(&text), "n.toml:3: options.raw.23: `dns_servers` may appear only once");
 }
 
@@ -142,7 +142,7 @@ fn errors_inside_the_values_of_options_point_at_their_line() {
     let text = format!(
         "[options]\nvendor_options.9.1 = \"a\"\nvendor_options.09.1 = \"a\"\ndns_servers = [\n\"2001:db8::1\",\n\"dns\",\n]\n\
          [[options.encrypted_dns]]\npriority = 1\nname = \"a\"\n[[options.encrypted_dns]]\npriority = -1\nname = \"a\"\n\
-         [options.raw]\n250 = [\"a\",\n{{ type = \"u8*\",\nvalue = [1,\n256] }}]\n{LEAST}"
+         [options.raw]\n250 = [\"a\",\n{{ type = \"u8*\",\nvalue = [1,\n256] }}]\n{MINIMAL}"
     );
     assert_eq!(
         errors(&text),
@@ -152,16 +152,16 @@ n.toml:12: options.encrypted_dns: item 2: priority: -1 is not an unsigned intege
 n.toml:18: options.raw.250: item 2: value: item 2: must be from 0 to 255"
     );
     let text = text.replace("-1", "70000").replace("name = \"a\"\n[options.raw]", "[options.raw]");
-    let said = errors(&text);
+    let message = errors(&text);
     assert!(
-        said.contains("n.toml:12: options.encrypted_dns: item 2: priority: must be from 0 to 65535"),
-        "{said}"
+        message.contains("n.toml:12: options.encrypted_dns: item 2: priority: must be from 0 to 65535"),
+        "{message}"
     );
-    let said = errors(&text.replace("70000", "2"));
-    assert!(said.contains("n.toml:11: options.encrypted_dns: item 2: name is missing"), "{said}");
+    let message = errors(&text.replace("70000", "2"));
+    assert!(message.contains("n.toml:11: options.encrypted_dns: item 2: name is missing"), "{message}");
     let text = format!(
         "[options.map_t]\ndefault_mapping = \"::/0\"\n[[options.map_t.rules]]\nflags = 0\nea_length = 0\nprefix = \"::/0\"\n\
-         prefix4 = \"0.0.0.0/0\"\n[options.map_t.rules.options.ports]\noffset = 6\npsid_length = 4\npsid = 3\n{LEAST}"
+         prefix4 = \"0.0.0.0/0\"\n[options.map_t.rules.options.ports]\noffset = 6\npsid_length = 4\npsid = 3\n{MINIMAL}"
     );
     let at = "n.toml:11: options.map_t: rules: item 1: options: ports: psid: has bits set after the first 4";
     assert_eq!(errors(&text), format!("{at} (RFC 7598 §4.5); write 0x3000 for PSID 3"));
@@ -169,20 +169,20 @@ n.toml:18: options.raw.250: item 2: value: item 2: must be from 0 to 255"
 }
 
 #[test]
-fn errors_of_options_that_are_sound_by_themselves_point_at_their_own_value() {
+fn option_validation_errors_point_at_the_instance() {
     let long = "a".repeat(1500);
     let text = format!(
-        "{LEAST}[[host]]\nname = \"h\"\nduid = \"00:01:02\"\n[host.options]\nvendor_class.10 = [\"a\"]\n\
+        "{MINIMAL}[[host]]\nname = \"h\"\nduid = \"00:01:02\"\n[host.options]\nvendor_class.10 = [\"a\"]\n\
          vendor_class.9 = [\"a\"]\n[host.options.raw]\n39 = \"0x01\"\n250 = [\n\"a\",\n\"{long}\",\n]\n14 = \"0x01\"\n"
     );
-    let first = LEAST.lines().count() + 5;
+    let first = MINIMAL.lines().count() + 5;
     let at = |line: usize| format!("n.toml:{}: host[1].options", first + line);
-    let ask = "so it is never sent unless you list it in `force`";
+    let advice = "so it is never sent unless you list it in `force`";
     assert_eq!(
         errors(&text),
         [
-            format!("{}.vendor_class: clients cannot request `vendor_class.10`, {ask}", at(0)),
-            format!("{}.vendor_class: clients cannot request `vendor_class.9`, {ask}", at(1)),
+            format!("{}.vendor_class: clients cannot request `vendor_class.10`, {advice}", at(0)),
+            format!("{}.vendor_class: clients cannot request `vendor_class.9`, {advice}", at(1)),
             format!(
                 "{}.raw.39: option 39: cannot be configured: Client FQDN, which is derived from the client's request",
                 at(3)
@@ -198,19 +198,20 @@ fn errors_of_options_that_are_sound_by_themselves_point_at_their_own_value() {
 }
 
 #[test]
-fn an_option_that_is_nearly_right_is_answered_with_the_one_that_was_meant() {
-    let said = errors(&format!("[options]\ndns_server = [\"2001:db8::53\"]\n{LEAST}"));
+fn misspelt_option_gets_suggestion() {
+    let message = errors(&format!("[options]\ndns_server = [\"2001:db8::53\"]\n{MINIMAL}"));
     assert!(
-        said.starts_with("n.toml:2: options.dns_server: ") && said.contains("did you mean `dns_servers`?"),
-        "{said}"
+        message.starts_with("n.toml:2: options.dns_server: ")
+            && message.contains("did you mean `dns_servers`?"),
+        "{message}"
     );
 }
 
 #[test]
 fn timers_in_the_wrong_order_are_refused_with_their_line() {
-    let said = errors(&LEAST.replace("[auto]", "t1 = 0.9\n[auto]"));
+    let message = errors(&MINIMAL.replace("[auto]", "t1 = 0.9\n[auto]"));
     let at = "n.toml:8: pool[1].t1: must not exceed `t2`, and `t2` must not exceed 1 (the whole preferred lifetime): ";
-    assert_eq!(said, format!("{at}`t1` is 0.9, `t2` is 0.8"));
+    assert_eq!(message, format!("{at}`t1` is 0.9, `t2` is 0.8"));
 }
 
 #[test]
@@ -218,7 +219,7 @@ fn errors_of_definitions_classes_and_hosts_point_at_their_line() {
     let text = format!(
         "[[option]]\nname = \"a\"\ncode = 23\ntype = \"string\"\n[[option]]\nname = \"b\"\ncode = 252\ntype = \"string*\"\n\
          [[class]]\nname = \"empty\"\n[[class]]\nname = \"empty\"\narchitecture = 7\n\
-         [[host]]\nname = \"h\"\nduid = \"00:01\"\n{LEAST}"
+         [[host]]\nname = \"h\"\nduid = \"00:01\"\n{MINIMAL}"
     );
     let rules = "n.toml:3: option[1].code: 23 is the built-in option `dns_servers`, which needs no definition
 n.toml:8: option[2].type: variable-length list items cannot be separated; add a length prefix, as in len16(string)*
@@ -230,10 +231,10 @@ n.toml:12: class[2].name: `empty` is used twice; names must be unique";
 }
 
 #[test]
-fn errors_of_what_tells_clients_apart_point_at_their_line() {
+fn client_identifier_errors_point_at_their_line() {
     let text = format!(
         "[[class]]\nname = \"c\"\nvendor_class = \"Phone\"\nlink_layer = [\"5g\"]\narchitecture = [70000]\n\
-         relay = \"fe-a\"\nuser_class = 5\n[server]\nrelays = [\"2001:db8::1/32\"]\nanswer_octets = 100\n{LEAST}"
+         relay = \"fe-a\"\nuser_class = 5\n[server]\nrelays = [\"2001:db8::1/32\"]\nanswer_octets = 100\n{MINIMAL}"
     );
     assert_eq!(
         errors(&text),
@@ -245,7 +246,7 @@ n.toml:7: class[1].user_class: must be an array ([\"…\", \"…\"]), not an int
 n.toml:9: server.relays: 2001:db8::1/32 has host bits set; set those bits to zero
 n.toml:10: server.answer_octets: must be from 1280 to 1500, not 100"
     );
-    let text = format!("[[class]]\nname = \"c\"\narchitecture = []\n{LEAST}");
+    let text = format!("[[class]]\nname = \"c\"\narchitecture = []\n{MINIMAL}");
     assert_eq!(
         errors(&text),
         "n.toml:3: class[1].architecture: an empty list matches no client; add a value or omit the key"
@@ -271,7 +272,7 @@ n.toml:19: relationship[1].preference: must be from 0 to 255, not 256
 n.toml:20: relationship[1].server_duid.type: invalid DUID type `xy`: expected llt, ll, en or uuid"
     );
     let two = "[[relationship]]\nname = \"a\"\nprimary = \"fe-a\"\nserver_duid = \"00:03:00:01:0a\"\n";
-    let text = format!("{two}{}{LEAST}", two.replace("\"a\"", "\"b\""));
+    let text = format!("{two}{}{MINIMAL}", two.replace("\"a\"", "\"b\""));
     assert_eq!(
         errors(&text),
         "n.toml:8: relationship[2].server_duid: already used by another relationship; each needs a unique server DUID"
@@ -279,7 +280,7 @@ n.toml:20: relationship[1].server_duid.type: invalid DUID type `xy`: expected ll
 }
 
 /// Compares the defaults of these keys with the table in the document's section.
-fn defaults_are_told<T>(section: &str, keys: &[Key<T>]) {
+fn assert_defaults_documented<T>(section: &str, keys: &[Key<T>]) {
     let start = format!("{section}\n");
     let section = DOCUMENT.split("\n## ").find(|part| part.starts_with(&start)).expect(section);
     let rows = section.lines().map(|line| line.split('|').map(str::trim).collect::<Vec<_>>());
@@ -287,17 +288,19 @@ fn defaults_are_told<T>(section: &str, keys: &[Key<T>]) {
     for key in keys {
         let quoted = format!("`{}`", key.name);
         let row = rows.iter().find(|row| row[1].split(", ").any(|name| name == quoted)).expect(&quoted);
-        let default = match key.absent {
-            Absent::Nothing => keys::text(key.notation, None),
-            Absent::Filled(value) | Absent::Open(value) => keys::text(key.notation, Some(value.into())),
-            Absent::Derived => None,
+        let default = match key.default {
+            KeyDefault::Nothing => keys::text(key.notation, None),
+            KeyDefault::Filled(value) | KeyDefault::Implicit(value) => {
+                keys::text(key.notation, Some(value.into()))
+            }
+            KeyDefault::Derived => None,
         };
         // An empty cell means that another section gives the default.
         if let Some(default) = default.filter(|_| !row[2].is_empty()) {
             let default = default.as_str().map_or_else(|| default.to_string(), str::to_owned);
-            let mut told = row[1].split(", ").zip(row[2].split(", "));
+            let mut documented = row[1].split(", ").zip(row[2].split(", "));
             assert!(
-                told.any(|told| told == (quoted.as_str(), default.as_str())),
+                documented.any(|documented| documented == (quoted.as_str(), default.as_str())),
                 "{quoted} is {default}, not {}",
                 row[2]
             );
@@ -306,12 +309,12 @@ fn defaults_are_told<T>(section: &str, keys: &[Key<T>]) {
 }
 
 #[test]
-fn the_defaults_in_the_document_are_those_that_count() {
-    defaults_are_told("[timing]", TIMING);
-    defaults_are_told("[server]", SERVER);
-    defaults_are_told("Limits", LIMITS);
-    defaults_are_told("[[link]]", LINK);
-    defaults_are_told("[[pool]]", POOL);
-    defaults_are_told("[[relationship]]", RELATIONSHIP);
-    defaults_are_told("[auto]", AUTO);
+fn documented_defaults_match_code() {
+    assert_defaults_documented("[timing]", TIMING);
+    assert_defaults_documented("[server]", SERVER);
+    assert_defaults_documented("Limits", LIMITS);
+    assert_defaults_documented("[[link]]", LINK);
+    assert_defaults_documented("[[pool]]", POOL);
+    assert_defaults_documented("[[relationship]]", RELATIONSHIP);
+    assert_defaults_documented("[auto]", AUTO);
 }

@@ -1,9 +1,9 @@
-//! Rules about who may speak, what relays may supply, and at which line errors about lifetimes are reported.
+//! Validation tests for allow lists, relay-supplied options, lifetimes, hosts and classes.
 
 use super::*;
 
 #[test]
-fn sec_04_an_empty_list_of_who_is_let_in_is_refused_since_it_would_let_everybody_in() {
+fn sec_04_empty_allow_list_is_refused() {
     let text = "[server]\nrelays = []\n[[link]]\nname = \"lan\"\nprefixes = [\"2001:db8:1::/64\"]\nclasses = []\n\
                 [[pool]]\nname = \"p\"\nlink = \"lan\"\naddresses = \"2001:db8:1::/64\"\nclasses = []\n\
                 [auto]\nfrontends = [\"fe-a\"]\n";
@@ -16,17 +16,17 @@ n.toml:11: pool[1].classes: must not be empty; omit the key to allow all"
 }
 
 #[test]
-fn sv_153_a_link_that_could_never_be_chosen_is_named_at_its_selector() {
+fn sv_153_shadowed_link_is_reported_at_its_selector() {
     let links = "[[link]]\nname = \"a\"\ninterface_id = \"port 7\"\n\
                  [[link]]\nname = \"b\"\nprefixes = [\"2001:db8:2::/64\"]\ninterface_id = \"port 7\"\n";
     assert_eq!(
-        errors(&format!("{links}{LEAST}")),
+        errors(&format!("{links}{MINIMAL}")),
         "n.toml:7: link[2].select: the selector interface_id port 7 is already used by link `a`, so it would never select this link"
     );
 }
 
 #[test]
-fn lifetimes_that_many_inherit_are_wrong_once_where_they_stand() {
+fn inherited_lifetime_error_is_reported_once_at_source() {
     let pools = |link: &str, own: &str| {
         ["1", "2"]
             .map(|n| format!("[[pool]]\nname = \"{link}{n}\"\nlink = \"{link}\"\nprefixes = \"2001:db8:{link}{n}00::/40\"\ndelegated_length = 56\n{own}"))
@@ -48,7 +48,7 @@ fn lifetimes_that_many_inherit_are_wrong_once_where_they_stand() {
         "n.toml:4: link[1].lifetimes.valid: must not exceed `valid_max`
 n.toml:6: link[1].lifetimes.valid_min: must be at least 4s"
     );
-    // Each value is right by itself, so the error is reported at the pool where they do not fit together.
+    // Each value is valid alone, so the error is reported at the pool where they conflict.
     assert_eq!(
         errors(&network("[lifetimes]\npreferred = \"2h\"\n", "[link.lifetimes]\nvalid_max = \"90m\"\n", "valid_lifetime = \"1h\"\n")),
         "n.toml:7: pool[1].preferred_lifetime: must be greater than 0 and at most the valid lifetime of 3600s, but is 7200s (from the global `lifetimes`)
@@ -56,13 +56,13 @@ n.toml:13: pool[2].preferred_lifetime: must be greater than 0 and at most the va
     );
     let message =
         "pool[1].valid_lifetime: 14400s is above the maximum of 5400s (from `lifetimes` of link `a`)";
-    let said = errors(&network("", "[link.lifetimes]\nvalid_max = \"90m\"\n", "valid_lifetime = \"4h\"\n"));
-    assert!(said.contains(message), "{said}");
+    let output = errors(&network("", "[link.lifetimes]\nvalid_max = \"90m\"\n", "valid_lifetime = \"4h\"\n"));
+    assert!(output.contains(message), "{output}");
 }
 
 #[test]
-fn sv_176_relays_may_supply_what_is_listed_or_nothing_and_errors_name_the_table() {
-    let server = |codes: &str| format!("[server]\nrelay_supplied = {codes}\n{LEAST}");
+fn sv_176_relay_supplied_list_is_validated_and_may_be_empty() {
+    let server = |codes: &str| format!("[server]\nrelay_supplied = {codes}\n{MINIMAL}");
     assert_eq!(
         errors(&server("[70000]")),
         "n.toml:2: server.relay_supplied: must be integers from 1 to 65535"
@@ -73,7 +73,7 @@ fn sv_176_relays_may_supply_what_is_listed_or_nothing_and_errors_name_the_table(
         "{found}"
     );
     assert_eq!(read(&server("[65, 23, 65]")).to_wire().relay_supplied, [65, 23]);
-    assert_eq!(read(LEAST).to_wire().relay_supplied, [65], "left out: the default");
+    assert_eq!(read(MINIMAL).to_wire().relay_supplied, [65], "left out: the default");
     let none = read(&server("[]"));
     assert_eq!(none.network.relay_supplied, [0; 0]);
     let again = read(&network_toml(&none.network).unwrap());
@@ -81,27 +81,31 @@ fn sv_176_relays_may_supply_what_is_listed_or_nothing_and_errors_name_the_table(
 }
 
 #[test]
-fn lifetimes_that_no_pool_takes_are_warned_of() {
-    let told = |text: &str| crate::config::lines(&NetworkConfig::check_text("n", text).unwrap().warnings);
+fn warns_about_unused_lifetimes() {
+    let diagnostics =
+        |text: &str| crate::config::lines(&NetworkConfig::check_text("n", text).unwrap().warnings);
     for (table, path) in [("lifetimes", "lifetimes"), ("link.lifetimes", "link[1].lifetimes")] {
-        let file = LEAST.replace("[[pool]]", &format!("[{table}]\nvalid = \"3d\"\n[[pool]]"));
+        let file = MINIMAL.replace("[[pool]]", &format!("[{table}]\nvalid = \"3d\"\n[[pool]]"));
         let shown = network_toml(&read(&file).network).unwrap();
-        assert_eq!(told(&file) + &told(&shown), "");
-        let said = told(&shown.replace("valid = \"3d\"", "valid = \"4d\""));
-        assert!(said.contains(&format!("warning: {path}.valid: has no effect because every pool")), "{said}");
+        assert_eq!(diagnostics(&file) + &diagnostics(&shown), "");
+        let output = diagnostics(&shown.replace("valid = \"3d\"", "valid = \"4d\""));
+        assert!(
+            output.contains(&format!("warning: {path}.valid: has no effect because every pool")),
+            "{output}"
+        );
     }
 }
 
 #[test]
-fn no_error_is_told_twice() {
+fn errors_are_deduplicated() {
     for text in ["a = [,,,,]\n", "a = [2001:db8::1 2001:db8::2]\n", "a:b:c:d = 1\n"] {
-        let said = errors(text);
-        assert_eq!(said.lines().count(), said.lines().collect::<BTreeSet<_>>().len(), "{said}");
+        let output = errors(text);
+        assert_eq!(output.lines().count(), output.lines().collect::<BTreeSet<_>>().len(), "{output}");
     }
 }
 
 #[test]
-fn a_slip_in_a_host_is_one_error_at_its_key() {
+fn invalid_host_field_gives_one_error() {
     for (keys, error) in [
         ("link_layer = 'zz'", "link_layer: `zz` is not"),
         (
@@ -113,30 +117,33 @@ fn a_slip_in_a_host_is_one_error_at_its_key() {
             "addresses: 2001:db8:2::9 is outside the prefixes",
         ),
     ] {
-        let said = errors(&format!("[[host]]\nname = 'h'\n{keys}\n{LEAST}"));
-        assert!(said.starts_with(&format!("n.toml:3: host[1].{error}")) && !said.contains('\n'), "{said}");
+        let output = errors(&format!("[[host]]\nname = 'h'\n{keys}\n{MINIMAL}"));
+        assert!(
+            output.starts_with(&format!("n.toml:3: host[1].{error}")) && !output.contains('\n'),
+            "{output}"
+        );
     }
 }
 
 #[test]
 fn a_class_without_a_test_is_warned_of_unless_a_host_lists_it() {
-    let told = |host| {
-        NetworkConfig::check_text("n", &format!("[[class]]\nname = 'c'\n{host}{LEAST}")).unwrap().warnings
+    let diagnostics = |host| {
+        NetworkConfig::check_text("n", &format!("[[class]]\nname = 'c'\n{host}{MINIMAL}")).unwrap().warnings
     };
-    assert!(told("")[0].message.starts_with("the class has no test"));
-    assert_eq!(told("[[host]]\nname = 'h'\ninterface_id = 'p'\nclasses = ['c']\n"), []);
+    assert!(diagnostics("")[0].message.starts_with("the class has no test"));
+    assert_eq!(diagnostics("[[host]]\nname = 'h'\ninterface_id = 'p'\nclasses = ['c']\n"), []);
 }
 
 #[test]
 fn sv_157_a_class_with_an_expression_reads_back_and_its_mistakes_have_their_lines() {
-    let class = |rest: &str| format!("[[class]]\nname = \"c\"\n{rest}\n{LEAST}");
+    let class = |rest: &str| format!("[[class]]\nname = \"c\"\n{rest}\n{MINIMAL}");
     let config = read(&class(
         "test = '''link('lan') and\n match('a\\.b', fqdn)'''\npreference = 0\nlimits = { leases_per_client = 2 }",
     ));
     let written = network_toml(&config.network).unwrap();
     assert_eq!(read(&written).network.to_wire(), config.network.to_wire(), "{written}");
     assert_eq!(config.network.classes[0].preference, Some(0));
-    for (rest, words) in [
+    for (rest, expected) in [
         ("test = \" \"", "n.toml:3: class[1].test: must not be empty"),
         ("test = \"known or\"", "n.toml:3: class[1].test: at the end of the expression"),
         ("test = \"member('c')\"", "no class `c` is defined before this one"),
@@ -151,8 +158,8 @@ fn sv_157_a_class_with_an_expression_reads_back_and_its_mistakes_have_their_line
             "n.toml:6: link[1].classes: class `c` depends on pool()",
         ),
     ] {
-        let told = errors(&class(rest));
-        assert!(told.contains(words), "{told}");
+        let diagnostics = errors(&class(rest));
+        assert!(diagnostics.contains(expected), "{diagnostics}");
     }
     let warnings = read(&class("test = \"pkt6.msgtype == '1'\"")).network.warnings();
     assert!(warnings[0].to_string().starts_with("class[1].test: can never match"), "{warnings:?}");

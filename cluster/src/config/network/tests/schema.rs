@@ -1,11 +1,10 @@
-//! The schema for editors has every key that the reader knows, and no other; each is explained in the document, and
-//! used in the file with everything.
+//! Checks that the schema has exactly the parser's keys, and that each is documented and used in `everything.toml`.
 
 use serde_json::{Value, json};
 
 use super::*;
 
-/// The tables of a file, each by its path in the schema and as a text that has the reader report an unknown key in it.
+/// Each table's schema path, and TOML that opens the table so that an unknown key can be appended.
 const TABLES: [(&str, &str); 23] = [
     ("", ""),
     ("timing", "[timing]"),
@@ -43,8 +42,8 @@ const TABLES: [(&str, &str); 23] = [
 
 /// The keys that a table of the file may have, taken from the reader's own error message.
 fn known_keys(table: &str) -> BTreeSet<String> {
-    let said = errors(&format!("{table}\nno_such_key = 1\n"));
-    let line = said.lines().find(|line| line.contains("no_such_key: unknown key")).expect(&said);
+    let message = errors(&format!("{table}\nno_such_key = 1\n"));
+    let line = message.lines().find(|line| line.contains("no_such_key: unknown key")).expect(&message);
     let (_, known) = line.split_once("valid keys:").expect("a list");
     known.split('`').skip(1).step_by(2).map(str::to_owned).collect()
 }
@@ -77,17 +76,18 @@ fn the_schema_has_the_keys_that_the_reader_knows() {
 }
 
 #[test]
-fn every_key_is_explained_in_the_document_and_used_in_the_file_with_everything() {
+fn every_key_is_documented_and_used_in_everything_file() {
     let schema = schema();
     let mut found = Vec::new();
     keys_of(&schema, "", &mut found);
     keys_of(&schema["$defs"]["options"], "options", &mut found);
     for (path, key, value) in found {
-        let meaning = value["description"].as_str();
-        let is_told = meaning.is_some_and(|meaning| !meaning.contains("](") && !meaning.contains('|'));
+        let description = value["description"].as_str();
+        let is_documented =
+            description.is_some_and(|description| !description.contains("](") && !description.contains('|'));
         assert!(
-            is_told,
-            "docs/reference/network-file.md does not explain `{key}` of `{path}` in a table: {meaning:?}"
+            is_documented,
+            "docs/reference/network-file.md does not explain `{key}` of `{path}` in a table: {description:?}"
         );
         let is_used = EVERYTHING.contains(&format!("{key} =")) || EVERYTHING.contains(&format!("[{key}"));
         let only_elsewhere = ["identifier", "uuid", "raw", "select", "limits", "lifetimes", "options"];
@@ -99,7 +99,7 @@ fn every_key_is_explained_in_the_document_and_used_in_the_file_with_everything()
 }
 
 #[test]
-fn the_schema_accepts_what_the_reader_accepts_and_finds_slips() {
+fn schema_accepts_valid_files_and_rejects_mistakes() {
     // Compiling also validates the schema against the meta-schema.
     let (mut compiler, mut schemas) = (boon::Compiler::new(), boon::Schemas::new());
     compiler.add_resource("urn:network", schema()).unwrap();
@@ -110,10 +110,10 @@ fn the_schema_accepts_what_the_reader_accepts_and_finds_slips() {
         schemas.validate(&document, compiled).map_err(|error| format!("{error:#}"))
     };
     let spelled_out = network_toml(&read(EVERYTHING).network).unwrap();
-    for text in [EVERYTHING, LEAST, &spelled_out] {
+    for text in [EVERYTHING, MINIMAL, &spelled_out] {
         assert_eq!(validate(text), Ok(()), "{text}");
     }
-    for (right, slip) in [
+    for (right, mistake) in [
         ("rapid_commit = true", "rapid_comit = true"),
         ("rapid_commit = true", "rapid_commit = \"yes\""),
         ("flight = \"4s\"", "flight = \"4\""),
@@ -124,6 +124,6 @@ fn the_schema_accepts_what_the_reader_accepts_and_finds_slips() {
         ("leases_per_remote_id = \"unlimited\"", "leases_per_remote_id = \"none\""),
     ] {
         assert!(EVERYTHING.contains(right));
-        assert!(validate(&EVERYTHING.replacen(right, slip, 1)).is_err(), "{slip}");
+        assert!(validate(&EVERYTHING.replacen(right, mistake, 1)).is_err(), "{mistake}");
     }
 }

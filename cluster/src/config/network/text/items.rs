@@ -1,21 +1,21 @@
-//! How classes, hosts, links, pools and relationships are written in a file.
+//! The serialized forms of classes, hosts, links, pools and relationships.
 
 use leasehold_proto::convert;
 use leasehold_proto::network::Link;
 use leasehold_proto::network::keys::{AUTO, CLASS, LIFETIMES, LIMITS, LINK, Notation, POOL, RELATIONSHIP};
-use leasehold_proto::options::{Dictionary, octets_text};
+use leasehold_proto::options::{Dictionary, format_bytes};
 use leasehold_proto::pool::Pool;
+use leasehold_proto::types::IaKind;
 use leasehold_proto::v1;
-use leasehold_proto::words::IaKind;
 use serde::Serialize;
 
 use super::super::dns::NamesText;
 use super::options::OptionsText;
-use crate::config::network::clients::TESTS;
-use crate::config::network::hosts::known_by;
-use crate::config::network::identity::colons;
+use crate::config::network::classes::TESTS;
+use crate::config::network::hosts::identifier_mut;
+use crate::config::network::identity::colon_hex;
 use crate::config::network::keys::{KeyValues, text};
-use crate::config::network::links::said;
+use crate::config::network::links::selector_field;
 use crate::config::network::values::addresses_text;
 
 /// A class. Each test is a key with an array of values.
@@ -37,14 +37,14 @@ pub(super) struct ClassText {
 }
 
 impl ClassText {
-    pub(super) fn of(dictionary: &Dictionary, mut wire: v1::Class) -> Self {
+    pub(super) fn new(dictionary: &Dictionary, mut wire: v1::Class) -> Self {
         Self {
             tests: wire.tests.iter().filter_map(test).collect(),
-            values: KeyValues::of(CLASS, &mut wire),
+            values: KeyValues::new(CLASS, &mut wire),
             test: wire.test,
             preference: wire.preference,
             limits: KeyValues::sorted(LIMITS, &mut wire.limits.unwrap_or_default()),
-            options: OptionsText::of(dictionary, wire.options.as_ref()),
+            options: OptionsText::new(dictionary, wire.options.as_ref()),
             name: wire.name,
         }
     }
@@ -52,8 +52,7 @@ impl ClassText {
 
 fn test(wire: &v1::ClientTest) -> Option<(String, toml::Value)> {
     if wire.field() == v1::ClientField::Architecture {
-        let number =
-            |octets: &Vec<u8>| octets.iter().fold(0, |number, octet| (number << 8) | i64::from(*octet));
+        let number = |bytes: &Vec<u8>| bytes.iter().fold(0, |number, byte| (number << 8) | i64::from(*byte));
         let numbers: Vec<i64> = wire.values.iter().map(number).collect();
         return Some(("architecture".to_owned(), numbers.into()));
     }
@@ -62,11 +61,13 @@ fn test(wire: &v1::ClientTest) -> Option<(String, toml::Value)> {
     Some((test.key.to_owned(), values.into()))
 }
 
-/// The keys of a host that say something.
+/// The host's non-empty fields.
 pub(in crate::config::network) fn host(dictionary: &Dictionary, mut wire: v1::Host) -> KeyValues {
     let mut keys = vec![("name", wire.name.as_str().into()), ("link", wire.link.as_str().into())];
     keys.extend(
-        TESTS.iter().filter_map(|test| Some((test.key, (test.write)(known_by(&mut wire, test.key)?).into()))),
+        TESTS
+            .iter()
+            .filter_map(|test| Some((test.key, (test.write)(identifier_mut(&mut wire, test.key)?).into()))),
     );
     for (key, is_address) in [("addresses", true), ("prefixes", false)] {
         let fixed =
@@ -80,7 +81,7 @@ pub(in crate::config::network) fn host(dictionary: &Dictionary, mut wire: v1::Ho
         keys.extend(text(Notation::Lifetime, (secs != 0).then_some(secs.into())).map(|value| (key, value)));
     }
     keys.push(("classes", wire.classes.into()));
-    keys.push(("options", OptionsText::of(dictionary, wire.options.as_ref()).0.into()));
+    keys.push(("options", OptionsText::new(dictionary, wire.options.as_ref()).0.into()));
     keys.retain(|(_, value)| match value {
         toml::Value::Array(items) => !items.is_empty(),
         toml::Value::Table(table) => !table.is_empty(),
@@ -112,8 +113,8 @@ pub(super) struct LinkText {
 }
 
 impl LinkText {
-    pub(super) fn of(dictionary: &Dictionary, link: &Link, mut wire: v1::Link) -> Self {
-        let values = KeyValues::of(LINK, &mut wire);
+    pub(super) fn new(dictionary: &Dictionary, link: &Link, mut wire: v1::Link) -> Self {
+        let values = KeyValues::new(LINK, &mut wire);
         let mut selectors = wire.selectors;
         // The first selector is written in its short form if it has only an Interface-Id.
         let is_short = |selector: &v1::LinkSelector| {
@@ -123,7 +124,7 @@ impl LinkText {
         let short = selectors.first().is_some_and(is_short).then(|| selectors.remove(0));
         Self {
             name: wire.name,
-            // Also with the length 128, which the reader wants.
+            // Include the length even for /128, because the parser requires it.
             prefixes: link
                 .prefixes
                 .iter()
@@ -131,11 +132,11 @@ impl LinkText {
                 .collect(),
             values,
             classes: wire.classes,
-            interface_id: short.map(|selector| octets_text(&selector.interface_id)),
-            options: OptionsText::of(dictionary, wire.options.as_ref()),
+            interface_id: short.map(|selector| format_bytes(&selector.interface_id)),
+            options: OptionsText::new(dictionary, wire.options.as_ref()),
             limits: KeyValues::sorted(LIMITS, &mut wire.limits.unwrap_or_default()),
             lifetimes: KeyValues::sorted(LIFETIMES, &mut wire.lifetimes.unwrap_or_default()),
-            names: wire.names.map(NamesText::of),
+            names: wire.names.map(NamesText::new),
             select: selectors.into_iter().map(select).collect(),
         }
     }
@@ -143,8 +144,8 @@ impl LinkText {
 
 fn select(mut selector: v1::LinkSelector) -> KeyValues {
     let given = TESTS.iter().filter_map(|test| {
-        let octets = said(&mut selector, test.field).filter(|octets| !octets.is_empty())?;
-        Some((test.key, (test.write)(octets).into()))
+        let bytes = selector_field(&mut selector, test.field).filter(|bytes| !bytes.is_empty())?;
+        Some((test.key, (test.write)(bytes).into()))
     });
     KeyValues(given.collect())
 }
@@ -172,7 +173,7 @@ pub(super) struct PoolText {
 }
 
 impl PoolText {
-    pub(super) fn of(dictionary: &Dictionary, pool: &Pool, mut wire: v1::Pool) -> Self {
+    pub(super) fn new(dictionary: &Dictionary, pool: &Pool, mut wire: v1::Pool) -> Self {
         let geometry = &pool.geometry;
         let last = geometry.prefix_at(geometry.last_slot()).bits();
         let bounds = addresses_text(geometry.first_bits(), last, u32::from(geometry.length_bits()));
@@ -180,8 +181,8 @@ impl PoolText {
             IaKind::Na => (Some(bounds), None, None),
             IaKind::Pd => (None, Some(bounds), Some(geometry.length_bits())),
         };
-        let mut values = KeyValues::of(POOL, &mut wire);
-        values.0.sort_by_key(|(key, _)| place(key));
+        let mut values = KeyValues::new(POOL, &mut wire);
+        values.0.sort_by_key(|(key, _)| sort_position(key));
         Self {
             name: wire.name,
             link: wire.link,
@@ -192,22 +193,22 @@ impl PoolText {
             exclude_length: pool.exclude.map(|exclude| exclude.len_bits),
             exclude_subnet: pool.exclude.map(|exclude| exclude.subnet),
             classes: wire.classes,
-            options: OptionsText::of(dictionary, wire.options.as_ref()),
+            options: OptionsText::new(dictionary, wire.options.as_ref()),
         }
     }
 }
 
 /// The position of a pool's key in the file: bounds follow the key that they bound, and `range_size` comes last.
-fn place(key: &str) -> Option<usize> {
+fn sort_position(key: &str) -> Option<usize> {
     let bounded = key.trim_end_matches("_min").trim_end_matches("_max");
-    let place = POOL.iter().position(|key| key.name == bounded);
-    if key == "range_size" { Some(POOL.len()) } else { place }
+    let position = POOL.iter().position(|key| key.name == bounded);
+    if key == "range_size" { Some(POOL.len()) } else { position }
 }
 
 #[derive(Serialize)]
 pub(super) struct RelationshipText {
     name: String,
-    /// None if the store is to make the DUID and has not done so yet.
+    /// `None` until the store has generated the DUID.
     #[serde(skip_serializing_if = "Option::is_none")]
     server_duid: Option<String>,
     primary: String,
@@ -219,11 +220,11 @@ pub(super) struct RelationshipText {
 }
 
 impl RelationshipText {
-    pub(super) fn of(mut wire: v1::Relationship) -> Self {
+    pub(super) fn new(mut wire: v1::Relationship) -> Self {
         Self {
-            values: KeyValues::of(RELATIONSHIP, &mut wire),
+            values: KeyValues::new(RELATIONSHIP, &mut wire),
             name: wire.name,
-            server_duid: (!wire.server_duid.is_empty()).then(|| colons(&wire.server_duid)),
+            server_duid: (!wire.server_duid.is_empty()).then(|| colon_hex(&wire.server_duid)),
             primary: wire.primary,
             secondary: wire.secondary,
             pools: wire.pools,
@@ -239,7 +240,7 @@ pub(super) struct AutoText {
 }
 
 impl AutoText {
-    pub(super) fn of(mut wire: v1::Auto) -> Self {
-        Self { values: KeyValues::of(AUTO, &mut wire), frontends: wire.frontends }
+    pub(super) fn new(mut wire: v1::Auto) -> Self {
+        Self { values: KeyValues::new(AUTO, &mut wire), frontends: wire.frontends }
     }
 }

@@ -1,7 +1,6 @@
-//! Writes a network configuration as a network file, with all defaults.
+//! Serializes a network configuration as a network file, with all defaults.
 //!
-//! Numbers and versions, which the store assigns, are not written. Apart from these, reading the file gives the same
-//! configuration again.
+//! The file round-trips, except for the ids and versions that the store assigns.
 
 mod items;
 mod options;
@@ -9,7 +8,7 @@ mod options;
 use std::collections::BTreeMap;
 
 use leasehold_proto::network::keys::{LIFETIMES, LIMITS, SERVER, TIMING};
-use leasehold_proto::network::{Network, spell_out};
+use leasehold_proto::network::{Network, fill_implicit_defaults};
 use leasehold_proto::options::Dictionary;
 use leasehold_proto::v1;
 use serde::Serialize;
@@ -26,15 +25,12 @@ pub(super) fn network_table(network: &Network) -> toml::Table {
     toml::Table::try_from(text(network)).unwrap_or_default()
 }
 
-/// Writes a network file that gives this configuration.
-///
-/// # Errors
-/// None in practice: every value has a TOML form.
+/// Serializes the configuration. Does not fail in practice, since every value has a TOML form.
 pub fn network_toml(network: &Network) -> Result<String, toml::ser::Error> {
     toml::to_string(&text(network))
 }
 
-/// The same for programs, together with what the store assigned: the version, and the server DUID of each relationship.
+/// The structured form, including the store-assigned version and server DUIDs.
 #[must_use]
 pub fn network_view(network: &Network) -> impl Serialize + use<> {
     let duids = network.relationships.iter().map(|r| (r.name.clone(), r.server_duid.to_string()));
@@ -89,36 +85,36 @@ struct ServerText {
 
 fn text(network: &Network) -> NetworkText {
     let mut wire = network.to_wire().clone();
-    // A stored configuration may leave some defaults open.
-    spell_out(&mut wire);
+    // A stored configuration may omit some defaults.
+    fill_implicit_defaults(&mut wire);
     // A checked network has no invalid definition.
     let dictionary = Dictionary::new(&wire.definitions).unwrap_or_default();
     // Both forms have their items in the same order.
     let links = network.links.iter().zip(std::mem::take(&mut wire.links));
     let pools = network.pools.iter().zip(std::mem::take(&mut wire.pools));
     NetworkText {
-        timing: KeyValues::of(TIMING, &mut wire.timing.unwrap_or_default()),
+        timing: KeyValues::new(TIMING, &mut wire.timing.unwrap_or_default()),
         server: ServerText {
             relays: network.relays.iter().map(ToString::to_string).collect(),
             relay_supplied: network.relay_supplied.clone(),
-            values: KeyValues::of(SERVER, &mut wire),
+            values: KeyValues::new(SERVER, &mut wire),
         },
         limits: KeyValues::sorted(LIMITS, &mut wire.limits.unwrap_or_default()),
         lifetimes: KeyValues::sorted(LIFETIMES, &mut wire.lifetimes.unwrap_or_default()),
-        names: wire.names.map(NamesText::of),
+        names: wire.names.map(NamesText::new),
         zone: wire.zones,
         option: wire.definitions,
-        options: OptionsText::of(&dictionary, wire.options.as_ref()),
-        class: wire.classes.into_iter().map(|class| ClassText::of(&dictionary, class)).collect(),
+        options: OptionsText::new(&dictionary, wire.options.as_ref()),
+        class: wire.classes.into_iter().map(|class| ClassText::new(&dictionary, class)).collect(),
         host: wire.hosts.into_iter().map(|wire| host(&dictionary, wire)).collect(),
-        link: links.map(|(link, wire)| LinkText::of(&dictionary, link, wire)).collect(),
-        pool: pools.map(|(pool, wire)| PoolText::of(&dictionary, pool, wire)).collect(),
-        relationship: wire.relationships.into_iter().map(RelationshipText::of).collect(),
-        auto: wire.auto.map(AutoText::of),
+        link: links.map(|(link, wire)| LinkText::new(&dictionary, link, wire)).collect(),
+        pool: pools.map(|(pool, wire)| PoolText::new(&dictionary, pool, wire)).collect(),
+        relationship: wire.relationships.into_iter().map(RelationshipText::new).collect(),
+        auto: wire.auto.map(AutoText::new),
     }
 }
 
-/// The `options` of one place, as a file has them.
+/// Converts one scope's options to their TOML table.
 pub(crate) fn options_table(dictionary: &Dictionary, options: &v1::DhcpOptions) -> toml::Table {
-    OptionsText::of(dictionary, Some(options)).0
+    OptionsText::new(dictionary, Some(options)).0
 }

@@ -1,6 +1,6 @@
-//! How options are written in a file.
+//! The serialized form of options.
 
-use leasehold_proto::options::{Dictionary, Instance, Value, Written};
+use leasehold_proto::options::{DecodedOptions, Dictionary, Instance, Value};
 use leasehold_proto::v1;
 use serde::Serialize;
 
@@ -8,13 +8,13 @@ use serde::Serialize;
 pub(super) struct OptionsText(pub(super) toml::Table);
 
 impl OptionsText {
-    pub(super) fn of(dictionary: &Dictionary, wire: Option<&v1::DhcpOptions>) -> Self {
+    pub(super) fn new(dictionary: &Dictionary, wire: Option<&v1::DhcpOptions>) -> Self {
         let options = wire.map(|wire| wire.options.as_slice()).unwrap_or_default();
         let instance = |option: &v1::DhcpOption| {
             Some(Instance { code: u16::try_from(option.code).ok()?, data: option.data.clone() })
         };
         let instances: Vec<Instance> = options.iter().filter_map(instance).collect();
-        let Written { named, raw } = dictionary.decode(&instances);
+        let DecodedOptions { named, raw } = dictionary.decode(&instances);
         let mut table = table_of(named);
         if !raw.is_empty() {
             table.insert("raw".to_owned(), toml::Value::Table(table_of(raw)));

@@ -1,7 +1,7 @@
-//! An avalanche in miniature: clients that obey RFC 9915's timers, a server that handles a fixed number of messages in
-//! each millisecond, and in front of it either a socket's buffer alone or the admission queue.
+//! A deterministic simulation of all clients returning at once, with RFC 9915 retransmission timers and a fixed-rate
+//! server. It compares a plain socket buffer with the admission queue.
 //!
-//! Pure and from a seed, so the same in every run. What real processes do is measured by `leasehold bench avalanche`.
+//! `leasehold bench avalanche` measures real processes.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
@@ -11,36 +11,36 @@ use super::*;
 const CLIENTS: u32 = 20_000;
 /// All clients send their first message within this time.
 const WINDOW_MS: u32 = 200;
-/// Messages handled in a millisecond: the avalanche is twenty times that.
+/// Server capacity. The initial arrival rate is twenty times higher.
 const HANDLED_PER_MS: usize = 5;
-/// Datagrams that an ordinary socket's buffer holds, and one that holds whatever comes.
+/// Socket buffer capacities in datagrams: typical, and effectively unlimited.
 const SMALL_SOCKET_LEN: usize = 4_000;
 const HUGE_SOCKET_LEN: usize = 1_000_000;
-/// The queue has room for fewer messages than come, so it must choose.
+/// Smaller than the burst, so the queue has to shed.
 const QUEUE: Bounds = Bounds { messages_max: 12_000, bytes_max: 1 << 30 };
 
-/// What a client waits for. Once it has its lease, it waits for nothing.
+/// The response that an unbound client is waiting for.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Asks {
+enum Expected {
     Extension,
     Offer,
     Lease,
 }
 
 struct Client {
-    asks: Option<Asks>,
+    expects: Option<Expected>,
     transaction: u32,
     timeout_ms: u64,
-    /// When its only timer ends.
+    /// The retransmission deadline.
     timer_ms: u64,
 }
 
-enum Front {
+enum Buffer {
     Socket { waiting: VecDeque<Tag>, len_max: usize },
     Queue(Box<Admission<Tag>>),
 }
 
-impl Front {
+impl Buffer {
     fn offer(&mut self, now: LocalTime, tag: Tag) {
         match self {
             Self::Socket { waiting, len_max } if waiting.len() < *len_max => waiting.push_back(tag),
@@ -78,11 +78,11 @@ fn random(state: &mut u64) -> u64 {
     z ^ (z >> 31)
 }
 
-fn run(mut front: Front, seed: u64) -> Outcome {
+fn run(mut buffer: Buffer, seed: u64) -> Outcome {
     let mut state = seed;
     let mut clients: Vec<Client> =
-        (0..CLIENTS).map(|_| Client { asks: None, transaction: 0, timeout_ms: 0, timer_ms: 0 }).collect();
-    // By moment: the first message of each client, or its next copy.
+        (0..CLIENTS).map(|_| Client { expects: None, transaction: 0, timeout_ms: 0, timer_ms: 0 }).collect();
+    // Each client's next transmission, ordered by time.
     let mut timers: BTreeSet<(u64, u32)> = BTreeSet::new();
     for number in 0..CLIENTS {
         timers.insert((random(&mut state) % u64::from(WINDOW_MS), number));
@@ -91,51 +91,52 @@ fn run(mut front: Front, seed: u64) -> Outcome {
     let mut bound = 0;
     for ms in 0..120_000 {
         let now = NOW + Duration::from_millis(ms);
-        let send = |client: &mut Client, number: u32, state: &mut u64, front: &mut Front, again: bool| {
-            let (kind, first_ms) = match client.asks {
-                Some(Asks::Extension) => (msg::RENEW, 10_000),
-                Some(Asks::Lease) => (msg::REQUEST, 1_000),
-                _ => (msg::SOLICIT, 1_000),
+        let send =
+            |client: &mut Client, number: u32, state: &mut u64, buffer: &mut Buffer, is_retry: bool| {
+                let (kind, first_ms) = match client.expects {
+                    Some(Expected::Extension) => (msg::RENEW, 10_000),
+                    Some(Expected::Lease) => (msg::REQUEST, 1_000),
+                    _ => (msg::SOLICIT, 1_000),
+                };
+                let nominal = if is_retry { client.timeout_ms * 2 } else { first_ms };
+                client.timeout_ms = nominal * (900 + random(state) % 201) / 1_000;
+                // The transaction ID encodes the client number and an 8-bit counter, to route the answer.
+                buffer.offer(now, (0, kind, number << 8 | client.transaction));
+                client.timer_ms = ms + client.timeout_ms;
+                (client.timer_ms, number)
             };
-            let nominal = if again { client.timeout_ms * 2 } else { first_ms };
-            client.timeout_ms = nominal * (900 + random(state) % 201) / 1_000;
-            // The client's number and eight bits for the transaction, so that an answer finds its client.
-            front.offer(now, (0, kind, number << 8 | client.transaction));
-            client.timer_ms = ms + client.timeout_ms;
-            (client.timer_ms, number)
-        };
         while let Some((at, number)) = timers.first().copied()
             && at <= ms
         {
             timers.pop_first();
             let client = &mut clients[number as usize];
-            let again = client.asks.is_some();
-            if !again {
-                client.asks = Some(if number % 2 == 0 { Asks::Extension } else { Asks::Offer });
+            let is_retry = client.expects.is_some();
+            if !is_retry {
+                client.expects = Some(if number % 2 == 0 { Expected::Extension } else { Expected::Offer });
             }
-            timers.insert(send(client, number, &mut state, &mut front, again));
+            timers.insert(send(client, number, &mut state, &mut buffer, is_retry));
         }
         for _ in 0..HANDLED_PER_MS {
-            let Some((_, _, text)) = front.take(now) else { break };
+            let Some((_, _, xid)) = buffer.take(now) else { break };
             outcome.handled += 1;
-            let number = text >> 8;
+            let number = xid >> 8;
             let client = &mut clients[number as usize];
-            if client.asks.is_none() || client.transaction != text & 0xff {
+            if client.expects.is_none() || client.transaction != xid & 0xff {
                 continue;
             }
             outcome.useful += 1;
             timers.remove(&(client.timer_ms, number));
             client.transaction += 1;
-            match client.asks {
-                Some(Asks::Offer) => {
-                    client.asks = Some(Asks::Lease);
-                    timers.insert(send(client, number, &mut state, &mut front, false));
+            match client.expects {
+                Some(Expected::Offer) => {
+                    client.expects = Some(Expected::Lease);
+                    timers.insert(send(client, number, &mut state, &mut buffer, false));
                 }
-                asks => {
-                    if asks == Some(Asks::Extension) {
+                expects => {
+                    if expects == Some(Expected::Extension) {
                         outcome.renewals_done_ms = ms;
                     }
-                    client.asks = None;
+                    client.expects = None;
                     bound += 1;
                 }
             }
@@ -148,43 +149,42 @@ fn run(mut front: Front, seed: u64) -> Outcome {
     panic!("seed {seed}: {bound} of {CLIENTS} clients are bound after two minutes");
 }
 
-fn without(len_max: usize, seed: u64) -> Outcome {
-    run(Front::Socket { waiting: VecDeque::new(), len_max }, seed)
+fn run_with_socket(len_max: usize, seed: u64) -> Outcome {
+    run(Buffer::Socket { waiting: VecDeque::new(), len_max }, seed)
 }
 
-fn with(seed: u64) -> Outcome {
-    run(Front::Queue(Box::new(Admission::new(KEY, QUEUE))), seed)
+fn run_with_queue(seed: u64) -> Outcome {
+    run(Buffer::Queue(Box::new(Admission::new(KEY, QUEUE))), seed)
 }
 
 #[test]
-fn sec_01_overload_an_avalanche_is_over_sooner_renewals_by_far_and_next_to_nothing_is_done_in_vain() {
-    // Half of the clients renew, half need a Solicit and a Request. At least this many messages must be handled, which
-    // takes at least this long.
+fn sec_01_overload_queue_clears_avalanche_faster_with_little_wasted_work() {
+    // Lower bounds on messages and time: half the clients renew, and half need a Solicit and a Request.
     let needed = u64::from(CLIENTS) * 3 / 2;
-    let least_ms = needed / HANDLED_PER_MS as u64;
+    let min_ms = needed / HANDLED_PER_MS as u64;
     for seed in 1..=3 {
-        let small = without(SMALL_SOCKET_LEN, seed);
-        let huge = without(HUGE_SOCKET_LEN, seed);
-        let with = with(seed);
-        for (what, outcome) in [("small buffer", &small), ("huge buffer", &huge), ("admission", &with)] {
+        let small = run_with_socket(SMALL_SOCKET_LEN, seed);
+        let huge = run_with_socket(HUGE_SOCKET_LEN, seed);
+        let queued = run_with_queue(seed);
+        for (label, outcome) in [("small buffer", &small), ("huge buffer", &huge), ("admission", &queued)] {
             println!(
-                "seed {seed}, {what}: renewals done after {} ms, all after {} ms; {} handled, {} of use",
+                "seed {seed}, {label}: renewals done after {} ms, all after {} ms; {} handled, {} useful",
                 outcome.renewals_done_ms, outcome.all_done_ms, outcome.handled, outcome.useful
             );
         }
         // Renewals alone take two seconds. A sixteenth of the work in that time is for other messages.
-        assert!(with.renewals_done_ms < 2_300, "seed {seed}");
+        assert!(queued.renewals_done_ms < 2_300, "seed {seed}");
         assert!(small.renewals_done_ms > 9_000, "seed {seed}: a lost Renew waits for its timer");
-        assert!(huge.renewals_done_ms > with.renewals_done_ms, "seed {seed}");
-        assert!(with.all_done_ms < small.all_done_ms && with.all_done_ms < huge.all_done_ms, "seed {seed}");
-        // Throughput does not collapse: almost nothing is handled in vain, and the server is seldom idle. A buffer that
-        // loses nothing is no substitute: it answers each copy.
-        assert_eq!(with.useful, needed, "seed {seed}");
-        assert!(with.handled <= needed + needed / 100, "seed {seed}");
+        assert!(huge.renewals_done_ms > queued.renewals_done_ms, "seed {seed}");
         assert!(
-            with.all_done_ms <= least_ms + least_ms / 10,
-            "seed {seed}: at the least it takes {least_ms} ms"
+            queued.all_done_ms < small.all_done_ms && queued.all_done_ms < huge.all_done_ms,
+            "seed {seed}"
         );
+        // Throughput holds up: almost no work is wasted and the server is rarely idle. An unlimited buffer does
+        // worse, because every retransmission is answered.
+        assert_eq!(queued.useful, needed, "seed {seed}");
+        assert!(queued.handled <= needed + needed / 100, "seed {seed}");
+        assert!(queued.all_done_ms <= min_ms + min_ms / 10, "seed {seed}: the minimum is {min_ms} ms");
         assert!(huge.handled > needed + needed / 10, "seed {seed}");
     }
 }

@@ -1,12 +1,11 @@
-//! Tests of the admission queue: how it finds classes, its order, its limits, and an avalanche in miniature.
+//! Admission queue tests and their shared builders.
 //!
-//! Owns the builders that the others share. Senders differ by their address. The key is fixed, so the same senders
-//! share a queue in every run.
+//! The hash key is fixed, so senders map to the same queues in every run.
 
 mod avalanche;
 mod bounds;
+mod classification;
 mod order;
-mod peeking;
 
 use std::net::Ipv6Addr;
 
@@ -17,14 +16,14 @@ use crate::codec::wire::{msg, opt};
 
 const KEY: [u8; 16] = [9; 16];
 const NOW: LocalTime = LocalTime::from_millis(1_000_000);
-const ROOMY: Bounds = Bounds { messages_max: 1 << 20, bytes_max: 1 << 30 };
+const LARGE_BOUNDS: Bounds = Bounds { messages_max: 1 << 20, bytes_max: 1 << 30 };
 
-/// A client's message: type, transaction id, and an unknown option of `filling_len` bytes.
-fn message(kind: u8, transaction: u32, filling_len: u16) -> Vec<u8> {
+/// A client message with an unknown option of `padding_len` bytes.
+fn message(kind: u8, transaction: u32, padding_len: u16) -> Vec<u8> {
     let [_, a, b, c] = transaction.to_be_bytes();
     let mut out = vec![kind, a, b, c, 0xff, 0xff];
-    out.extend(filling_len.to_be_bytes());
-    out.resize(out.len() + usize::from(filling_len), 0);
+    out.extend(padding_len.to_be_bytes());
+    out.resize(out.len() + usize::from(padding_len), 0);
     out
 }
 
@@ -50,9 +49,9 @@ fn relay(number: u16) -> Ipv6Addr {
 type Tag = (u16, u8, u32);
 
 /// Offers a client's message through a relay.
-fn offer(queue: &mut Admission<Tag>, now: LocalTime, tag: Tag, filling_len: u16) {
+fn offer(queue: &mut Admission<Tag>, now: LocalTime, tag: Tag, padding_len: u16) {
     let (relay_number, kind, client) = tag;
-    let bytes = relayed(client, &message(kind, client, filling_len));
+    let bytes = relayed(client, &message(kind, client, padding_len));
     let arrival = Arrival { bytes: &bytes, sender: relay(relay_number), interface_index: 1 };
     queue.offer(now, &arrival, tag);
 }
@@ -61,7 +60,6 @@ fn take(queue: &mut Admission<Tag>, now: LocalTime) -> Option<Tag> {
     queue.take(now).map(|(_, tag)| *tag)
 }
 
-/// Takes all that waits.
 fn take_all(queue: &mut Admission<Tag>, now: LocalTime) -> Vec<Tag> {
     std::iter::from_fn(|| take(queue, now)).collect()
 }

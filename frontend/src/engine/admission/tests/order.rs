@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
-use super::super::{Class, LOWER_CLASS_EACH, ShedCounts, class_of};
+use super::super::{Class, LOWER_CLASS_PERIOD, ShedCounts, class_of};
 use super::*;
 
 const SECOND: Duration = Duration::from_secs(1);
 
 #[test]
 fn sec_01_renew_and_rebind_go_before_request_and_request_before_solicit() {
-    let mut queue = Admission::new(KEY, ROOMY);
+    let mut queue = Admission::new(KEY, LARGE_BOUNDS);
     let kinds = [msg::SOLICIT, msg::INFORMATION_REQUEST, msg::REQUEST, msg::REBIND, msg::RENEW];
     for client in 0..2 {
         for kind in kinds {
@@ -24,9 +24,9 @@ fn sec_01_renew_and_rebind_go_before_request_and_request_before_solicit() {
 }
 
 #[test]
-fn a_flood_of_renews_leaves_a_sixteenth_to_new_clients() {
+fn renew_flood_does_not_starve_new_clients() {
     const EACH: u32 = 320;
-    let mut queue = Admission::new(KEY, ROOMY);
+    let mut queue = Admission::new(KEY, LARGE_BOUNDS);
     for client in 0..EACH {
         for kind in [msg::RENEW, msg::REQUEST, msg::SOLICIT] {
             offer(&mut queue, NOW, (1, kind, client), 0);
@@ -34,13 +34,13 @@ fn a_flood_of_renews_leaves_a_sixteenth_to_new_clients() {
     }
     let first: Vec<u8> = (0..EACH).map(|_| take(&mut queue, NOW).unwrap().1).collect();
     let count = |kind| first.iter().filter(|taken| **taken == kind).count() as u64;
-    let lower = u64::from(EACH) / LOWER_CLASS_EACH;
+    let lower = u64::from(EACH) / LOWER_CLASS_PERIOD;
     assert_eq!((count(msg::REQUEST), count(msg::SOLICIT)), (lower / 2, lower / 2));
 }
 
 #[test]
-fn sec_01_a_quiet_relay_is_served_in_turn_with_one_that_floods() {
-    let mut queue = Admission::new(KEY, ROOMY);
+fn sec_01_relays_are_served_round_robin() {
+    let mut queue = Admission::new(KEY, LARGE_BOUNDS);
     (0..10_000).for_each(|client| offer(&mut queue, NOW, (1, msg::SOLICIT, client), 0));
     (0..10).for_each(|client| offer(&mut queue, NOW, (2, msg::SOLICIT, client), 0));
     let first: Vec<Tag> = (0..21).map(|_| take(&mut queue, NOW).unwrap()).collect();
@@ -49,8 +49,8 @@ fn sec_01_a_quiet_relay_is_served_in_turn_with_one_that_floods() {
 }
 
 #[test]
-fn sec_01_when_full_the_flooding_relay_loses_its_oldest_and_the_quiet_one_nothing() {
-    let bounds = Bounds { messages_max: 100, ..ROOMY };
+fn sec_01_full_queue_drops_oldest_from_flooding_relay() {
+    let bounds = Bounds { messages_max: 100, ..LARGE_BOUNDS };
     let mut queue = Admission::new(KEY, bounds);
     for client in 0..1_000 {
         offer(&mut queue, NOW, (1, msg::SOLICIT, client), 0);
@@ -66,26 +66,30 @@ fn sec_01_when_full_the_flooding_relay_loses_its_oldest_and_the_quiet_one_nothin
 }
 
 #[test]
-fn sec_01_when_full_a_lower_class_gives_way_and_never_a_higher_one() {
-    let mut queue = Admission::new(KEY, Bounds { messages_max: 3, ..ROOMY });
+fn sec_01_full_queue_never_drops_higher_class() {
+    let mut queue = Admission::new(KEY, Bounds { messages_max: 3, ..LARGE_BOUNDS });
     (0..3).for_each(|client| offer(&mut queue, NOW, (1, msg::SOLICIT, client), 0));
     offer(&mut queue, NOW, (1, msg::REQUEST, 10), 0);
     (20..22).for_each(|client| offer(&mut queue, NOW, (1, msg::RENEW, client), 0));
     assert_eq!(queue.shed().full, 3, "the Solicits");
     offer(&mut queue, NOW, (1, msg::SOLICIT, 4), 0);
-    assert_eq!(Class::ALL.map(|class| queue.waiting(class)), [2, 1, 0], "refused, as all others rank higher");
+    assert_eq!(
+        Class::ALL.map(|class| queue.class_len(class)),
+        [2, 1, 0],
+        "refused, as all others rank higher"
+    );
     offer(&mut queue, NOW, (1, msg::REBIND, 23), 0);
     offer(&mut queue, NOW, (1, msg::REQUEST, 11), 0);
-    assert_eq!(Class::ALL.map(|class| queue.waiting(class)), [3, 0, 0]);
+    assert_eq!(Class::ALL.map(|class| queue.class_len(class)), [3, 0, 0]);
     offer(&mut queue, NOW, (1, msg::REBIND, 24), 0);
     let left: Vec<u32> = take_all(&mut queue, NOW).into_iter().map(|tag| tag.2).collect();
-    assert_eq!(left, [21, 23, 24], "among equals the oldest gives way");
+    assert_eq!(left, [21, 23, 24], "the oldest in a class is dropped");
     assert_eq!(queue.shed().full, 7);
 }
 
 #[test]
-fn a_copy_sent_again_takes_the_place_of_the_first_with_its_newer_text() {
-    let mut queue = Admission::new(KEY, ROOMY);
+fn retransmission_replaces_original_in_place() {
+    let mut queue = Admission::new(KEY, LARGE_BOUNDS);
     let datagram = |elapsed: u8| {
         let mut inner = message(msg::SOLICIT, 77, 2);
         *inner.last_mut().unwrap() = elapsed;
@@ -103,14 +107,14 @@ fn a_copy_sent_again_takes_the_place_of_the_first_with_its_newer_text() {
     let later = NOW + 3 * SECOND + Class::Soliciting.wait_max();
     let (bytes, tag) = queue.take(later).unwrap();
     assert_eq!((bytes, *tag), (&datagram(9)[..], (1, msg::SOLICIT, 9)), "first in line, and not too old");
-    assert_eq!(take(&mut queue, later), None, "the other one is");
+    assert_eq!(take(&mut queue, later), None, "the other one is stale");
     arrive(&mut queue, later, 10);
     assert_eq!((queue.len(), queue.shed()), (1, ShedCounts { full: 0, stale: 1, superseded: 1 }));
 }
 
 #[test]
-fn another_client_link_relay_type_or_transaction_is_no_copy() {
-    let mut queue: Admission<Tag> = Admission::new(KEY, ROOMY);
+fn distinct_messages_are_not_deduplicated() {
+    let mut queue: Admission<Tag> = Admission::new(KEY, LARGE_BOUNDS);
     let offer_bytes = |queue: &mut Admission<Tag>, bytes: &[u8], sender, interface_index| {
         queue.offer(NOW, &Arrival { bytes, sender, interface_index }, (0, 0, 0));
     };
@@ -138,9 +142,9 @@ fn another_client_link_relay_type_or_transaction_is_no_copy() {
 }
 
 #[test]
-fn a_message_too_old_is_given_up_and_its_class_says_how_old_that_is() {
+fn messages_expire_after_class_timeout() {
     for kind in [msg::RENEW, msg::REQUEST, msg::SOLICIT] {
-        let mut queue = Admission::new(KEY, ROOMY);
+        let mut queue = Admission::new(KEY, LARGE_BOUNDS);
         offer(&mut queue, NOW, (1, kind, 1), 0);
         offer(&mut queue, NOW + SECOND, (1, kind, 2), 0);
         let age = class_of(&message(kind, 1, 0)).wait_max();
@@ -152,7 +156,7 @@ fn a_message_too_old_is_given_up_and_its_class_says_how_old_that_is() {
 
 #[test]
 fn clients_of_one_interface_share_a_queue_and_each_relay_has_its_own() {
-    let mut queue: Admission<Tag> = Admission::new(KEY, ROOMY);
+    let mut queue: Admission<Tag> = Admission::new(KEY, LARGE_BOUNDS);
     for client in 0..100u16 {
         let bytes = message(msg::SOLICIT, client.into(), 0);
         let sender = Ipv6Addr::new(0xfe80, 0, 0, 0, 0, 0, 1, client);

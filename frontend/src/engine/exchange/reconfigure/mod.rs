@@ -1,22 +1,28 @@
-//! Reconfigure: gives clients their keys, and asks clients to renew, to rebind or to fetch options (SV-401 to SV-407).
+//! Reconfigure: distributes keys, and prompts clients to renew, rebind or fetch options (SV-401 to SV-407; RFC 9915
+//! §18.3.11, §20.4).
 //!
-//! Owns what is kept between packets: the source of the keys, orders that are not finished, and clients that were asked
-//! and have not been heard since. `rkap` knows keys, digests and the signed message, `sending` does the work in turns.
-//! Does not know who gave an order: the store's stream brings orders in the order of its log. Invariants: a client is
-//! asked only if it accepted Reconfigure and was given its key (SV-401); at most [`CLIENTS_MAX`] clients are waited for
-//! at once, and at most [`SENDS_PER_PACE`] messages are sent in [`PACE_EVERY`]; the packet path pays nothing while
-//! nobody is asked. Source: RFC 9915 §18.3.11, §20.4.
+//! This module holds the key source, unfinished requests and the clients that have yet to respond. Requests arrive
+//! through the store's stream in log order. `rkap` signs messages, and `sender` sends them in paced steps.
+//!
+//! Invariants:
+//!
+//! - Only clients that accepted Reconfigure and were sent a key are contacted (SV-401).
+//! - At most [`CLIENTS_MAX`] clients are outstanding.
+//! - At most [`SENDS_PER_STEP`] messages are sent per [`STEP_INTERVAL`].
+//! - The packet path does no extra work while no client is outstanding.
 
 mod rkap;
-mod sending;
+mod sender;
 
 use crate::codec::wire::{msg, opt};
 use crate::codec::{ClientMessage, EncodeError, MessageKind, Writer};
 use hashbrown::HashSet;
 use leasehold_proto::network::{Link, Relationship};
-use leasehold_proto::reconfigure::{ReconfigureMessage, ReconfigureOrder, ReconfigureSecret, replay_of_key};
+use leasehold_proto::reconfigure::{
+    ReconfigureCommand, ReconfigureMessage, ReconfigureSecret, replay_for_key,
+};
 use leasehold_proto::time::{ClusterTime, LocalTime};
-use leasehold_proto::words::{Duid, Epoch, LinkId, Prefix, RelationshipId};
+use leasehold_proto::types::{Duid, Epoch, LinkId, Prefix, RelationshipId};
 use rkap::{ClientKey, Keys};
 use siphasher::sip::SipHasher13;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -24,77 +30,74 @@ use std::hash::Hasher as _;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Time between two turns of work.
-const PACE_EVERY: Duration = Duration::from_millis(50);
-/// At most this many messages are sent in one turn. Why 50: then a thousand clients a second come back. One frontend
-/// answers these beside its other work, and the batch of replies has room.
-const SENDS_PER_PACE: usize = 50;
-/// At most this many records are read in one turn. Why: a record takes some 20 ns, so packets wait for a third of a
-/// millisecond.
-const RECORDS_PER_PACE: u32 = 16_384;
-/// At most this many orders are kept at once.
-const ORDERS_MAX: usize = 64;
-/// At most this many clients are waited for at once. Why 16,384: they take some 3 MB, and a client that does not
-/// answer keeps its place for eight minutes and a half.
+const STEP_INTERVAL: Duration = Duration::from_millis(50);
+/// Brings back a thousand clients per second, which one frontend can answer alongside its other work and which fits
+/// in the reply batch.
+const SENDS_PER_STEP: usize = 50;
+/// At about 20 ns per record, one step delays packets by a third of a millisecond.
+const RECORDS_PER_STEP: u32 = 16_384;
+/// Maximum number of queued requests.
+const REQUESTS_MAX: usize = 64;
+/// Maximum outstanding clients. They take about 3 MB, and an unresponsive client occupies its entry for 8.5 minutes.
 const CLIENTS_MAX: usize = 16_384;
-/// Time until a Reconfigure is sent for the second time. It doubles with each further one.
+/// Initial retransmission timeout, which doubles with each attempt.
 const REC_TIMEOUT: Duration = Duration::from_secs(2);
-/// A client that is left to the partner is judged again after this time. The partners read an order at different
-/// moments. If the turn moves in between, each of them leaves the client to the other.
-const JUDGED_AGAIN_AFTER: Duration = Duration::from_secs(2);
-/// At most this many clients wait for that. Further ones of a large order are left to the partner for good.
-const LEFT_MAX: usize = 1024;
-/// How often a Reconfigure is sent in all.
+/// Delay before rechecking a deferred client. Partners receive a request at different times, and both defer if the
+/// preferred responder changes in between.
+const RECHECK_DELAY: Duration = Duration::from_secs(2);
+/// Maximum clients queued for a recheck. Further ones are deferred permanently.
+const DEFERRED_MAX: usize = 1024;
+/// Maximum number of transmissions.
 const REC_MAX_RC: u32 = 8;
 
-/// An order, and how far the records have been searched for it.
+/// A request and the progress of its scan over the records.
 #[derive(Debug)]
-struct Walk {
-    order: Arc<ReconfigureOrder>,
-    /// Number of the next record to read.
+struct Job {
+    request: Arc<ReconfigureCommand>,
+    /// Index of the next record.
     at: u32,
-    /// The session in which the records have these numbers.
+    /// The session for which that index is valid.
     epoch: Epoch,
-    /// Clients that were asked already: a client with several leases is asked once.
-    asked: HashSet<u64>,
+    /// Ensures that a client with several leases is contacted once.
+    contacted: HashSet<u64>,
 }
 
 /// The state of Reconfigure between packets.
 #[derive(Debug, Default)]
 pub(super) struct Reconfigures {
     keys: Option<Keys>,
-    orders_read: u64,
-    walks: VecDeque<Walk>,
+    requests_seen: u64,
+    jobs: VecDeque<Job>,
     pub(super) clients: Clients,
-    /// Clients that were the partner's to ask: when each is judged again, and its key.
-    left: VecDeque<(LocalTime, u64, AskedClient)>,
-    /// The next turn of work comes no earlier than this.
-    next_pace: LocalTime,
+    /// Clients deferred to the partner, with their recheck times and keys.
+    deferred: VecDeque<(LocalTime, u64, Target)>,
+    /// Earliest time of the next step.
+    next_step: LocalTime,
     /// Buffer in which a message is written and signed.
     scratch: Vec<u8>,
 }
 
 impl Reconfigures {
-    /// Sets the cluster's secret, and how many orders the cluster has given.
-    pub(super) fn set_secret(&mut self, secret: &ReconfigureSecret, orders: u64) {
+    /// Sets the cluster's secret and the number of requests issued so far.
+    pub(super) fn set_secret(&mut self, secret: &ReconfigureSecret, requests: u64) {
         self.keys = Some(Keys::new(secret));
-        self.orders_read = orders;
+        self.requests_seen = requests;
     }
 
-    /// Takes an order; returns false when too many wait. `epoch`: the session in which the records have their present
-    /// numbers.
-    pub(super) fn take_order(&mut self, order: Arc<ReconfigureOrder>, epoch: Epoch) -> bool {
-        self.orders_read = self.orders_read.max(order.number);
-        if self.walks.len() >= ORDERS_MAX {
+    /// Queues a request. Returns false if the queue is full. `epoch` is the session for which record indexes are
+    /// valid.
+    pub(super) fn enqueue(&mut self, request: Arc<ReconfigureCommand>, epoch: Epoch) -> bool {
+        self.requests_seen = self.requests_seen.max(request.number);
+        if self.jobs.len() >= REQUESTS_MAX {
             return false;
         }
-        self.walks.push_back(Walk { order, at: 0, epoch, asked: HashSet::new() });
+        self.jobs.push_back(Job { request, at: 0, epoch, contacted: HashSet::new() });
         true
     }
 
-    /// Notes that a valid message of a client came in, whichever partner is to answer it. Returns whether the client
-    /// had been asked to send it. `hash`: a hasher with a secret key.
-    pub(super) fn heard(
+    /// Records a valid client message, whichever partner answers it. Returns whether it responds to a Reconfigure.
+    /// `hash` is a keyed hasher.
+    pub(super) fn on_message(
         &mut self,
         hash: SipHasher13,
         relationship: RelationshipId,
@@ -102,20 +105,20 @@ impl Reconfigures {
         message: &ClientMessage<'_>,
     ) -> bool {
         let Some(duid) = message.client_id.filter(|_| !self.clients.is_empty()) else { return false };
-        self.clients.heard(key_of_client(hash, relationship, link, duid), message.kind.to_wire())
+        self.clients.on_message(key_of_client(hash, relationship, link, duid), message.kind.to_wire())
     }
 
-    /// When the next turn of work is due.
+    /// When the next step is due.
     pub(super) fn next_due(&self) -> Option<LocalTime> {
-        if !self.walks.is_empty() {
-            return Some(self.next_pace);
+        if !self.jobs.is_empty() {
+            return Some(self.next_step);
         }
-        let left = self.left.front().map(|(due, ..)| *due);
-        self.clients.next_due().into_iter().chain(left).min().map(|due| due.max(self.next_pace))
+        let deferred = self.deferred.front().map(|(due, ..)| *due);
+        self.clients.next_due().into_iter().chain(deferred).min().map(|due| due.max(self.next_step))
     }
 
-    /// What the answer to a message says of Reconfigure. `now`: cluster time. Without it no key is given, since the
-    /// replay value might not be above earlier ones.
+    /// The Reconfigure options for a response. No key is sent if cluster time is unknown, because the replay value
+    /// might not exceed earlier ones.
     pub(super) fn offer(
         &self,
         message: &ClientMessage<'_>,
@@ -129,36 +132,35 @@ impl Reconfigures {
         else {
             return Offer::Nothing;
         };
-        let gives_key = match message.kind {
+        let includes_key = match message.kind {
             MessageKind::Request | MessageKind::InformationRequest => true,
             MessageKind::Solicit => message.rapid_commit && link.rapid_commit,
             _ => false,
         };
-        if !gives_key {
+        if !includes_key {
             return Offer::Accept;
         }
         let Some(now) = now() else { return Offer::Nothing };
         let key = keys.of_client(relationship.server_duid.as_bytes(), client);
-        Offer::Key { key, replay: replay_of_key(incarnation, self.orders_read, now) }
+        Offer::Key { key, replay: replay_for_key(incarnation, self.requests_seen, now) }
     }
 }
 
-/// A client that gets a Reconfigure.
+/// The recipient of a Reconfigure.
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct AskedClient {
-    /// The client.
+struct Target {
     duid: Duid,
-    /// The lease whose record says how it is reached.
+    /// The lease whose record has the client's relay path.
     prefix: Prefix,
     message: ReconfigureMessage,
     replay: u64,
-    /// When the client was last heard, as that lease's record said before the Reconfigure was sent.
+    /// That record's last contact time before the Reconfigure was sent.
     contact: ClusterTime,
-    /// How often a Reconfigure was sent.
+    /// Number of transmissions so far.
     sent: u32,
 }
 
-impl AskedClient {
+impl Target {
     /// Whether no Reconfigure was sent yet.
     fn is_new(&self) -> bool {
         self.sent == 0
@@ -170,11 +172,11 @@ impl AskedClient {
     }
 }
 
-/// Clients that were sent a Reconfigure and have not been heard since: a bounded set with deadlines (SV-407). The key
-/// stands for one client of one logical server on one link. Source: RFC 9915 §7.6 (REC_TIMEOUT, REC_MAX_RC).
+/// A bounded set of clients that have yet to respond, with retransmission deadlines (SV-407; RFC 9915 §7.6). A key
+/// identifies one client of one logical server on one link.
 #[derive(Debug, Default)]
 pub(super) struct Clients {
-    by_key: BTreeMap<u64, (LocalTime, AskedClient)>,
+    by_key: BTreeMap<u64, (LocalTime, Target)>,
     due: BTreeSet<(LocalTime, u64)>,
 }
 
@@ -187,76 +189,73 @@ impl Clients {
         self.by_key.len() < CLIENTS_MAX
     }
 
-    /// Whether the client is being asked by this order or a later one.
-    fn is_asked_since(&self, key: u64, replay: u64) -> bool {
-        self.by_key.get(&key).is_some_and(|(_, asked)| asked.replay >= replay)
+    /// Whether the client is outstanding for this request or a later one.
+    fn is_outstanding_since(&self, key: u64, replay: u64) -> bool {
+        self.by_key.get(&key).is_some_and(|(_, target)| target.replay >= replay)
     }
 
-    /// Adds a client. A Reconfigure that it still has to answer is forgotten.
-    fn ask(&mut self, now: LocalTime, key: u64, asked: AskedClient) {
-        self.forget(key);
-        self.put(now, key, asked);
+    /// Adds a client, replacing any outstanding Reconfigure for it.
+    fn insert(&mut self, now: LocalTime, key: u64, target: Target) {
+        self.remove(key);
+        self.put(now, key, target);
     }
 
-    /// Notes that a message of this type came from a client. If it is the one that the Reconfigure asked for, drops
-    /// the client from the set and returns true.
-    fn heard(&mut self, key: u64, msg_type: u8) -> bool {
-        let answers = self.by_key.get(&key).is_some_and(|(_, asked)| asked.message.msg_type() == msg_type);
+    /// Removes the client and returns true if `msg_type` is what its Reconfigure asked for.
+    fn on_message(&mut self, key: u64, msg_type: u8) -> bool {
+        let answers = self.by_key.get(&key).is_some_and(|(_, target)| target.message.msg_type() == msg_type);
         if answers {
-            self.forget(key);
+            self.remove(key);
         }
         answers
     }
 
-    /// Takes the client that is due first, if its time has come.
-    fn take_due(&mut self, now: LocalTime) -> Option<(u64, AskedClient)> {
+    /// Takes the earliest client that is due.
+    fn take_due(&mut self, now: LocalTime) -> Option<(u64, Target)> {
         let (due, key) = self.due.first().copied().filter(|(due, _)| *due <= now)?;
         self.due.remove(&(due, key));
-        self.by_key.remove(&key).map(|(_, asked)| (key, asked))
+        self.by_key.remove(&key).map(|(_, target)| (key, target))
     }
 
-    /// Puts a client back after sending. It is due again after 2 s, then 4, 8 and so on.
-    fn sent(&mut self, now: LocalTime, key: u64, mut asked: AskedClient) {
-        let wait = REC_TIMEOUT.saturating_mul(1 << asked.sent.min(REC_MAX_RC));
-        asked.sent += 1;
-        self.put(now + wait, key, asked);
+    /// Schedules the next transmission after 2 s, then 4, 8 and so on.
+    fn schedule_retry(&mut self, now: LocalTime, key: u64, mut target: Target) {
+        let wait = REC_TIMEOUT.saturating_mul(1 << target.sent.min(REC_MAX_RC));
+        target.sent += 1;
+        self.put(now + wait, key, target);
     }
 
     fn next_due(&self) -> Option<LocalTime> {
         self.due.first().map(|(due, _)| *due)
     }
 
-    fn put(&mut self, due: LocalTime, key: u64, asked: AskedClient) {
-        self.by_key.insert(key, (due, asked));
+    fn put(&mut self, due: LocalTime, key: u64, target: Target) {
+        self.by_key.insert(key, (due, target));
         self.due.insert((due, key));
     }
 
-    fn forget(&mut self, key: u64) {
+    fn remove(&mut self, key: u64) {
         if let Some((due, _)) = self.by_key.remove(&key) {
             self.due.remove(&(due, key));
         }
     }
 }
 
-/// What an answer says of Reconfigure.
+/// The Reconfigure options in a response.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Offer {
     /// The client does not accept Reconfigure, or its link does not use it.
     Nothing,
     /// The server supports Reconfigure (SV-307).
     Accept,
-    /// The same, and the client's key (SV-401).
+    /// Like `Accept`, plus the client's key (SV-401).
     Key {
-        /// The key.
         key: ClientKey,
-        /// The replay value, above all that the client knows (SV-405).
+        /// Higher than any replay value that the client has seen (SV-405).
         replay: u64,
     },
 }
 
 impl Offer {
-    /// Whether the answer gives the client its key.
-    pub(super) fn gives_key(&self) -> bool {
+    pub(super) fn includes_key(&self) -> bool {
         matches!(self, Self::Key { .. })
     }
 
@@ -275,7 +274,7 @@ impl Offer {
     }
 }
 
-/// A key by which a client of a logical server on a link is recognized.
+/// Identifies a client of a logical server on a link.
 fn key_of_client(mut hash: SipHasher13, relationship: RelationshipId, link: LinkId, duid: &[u8]) -> u64 {
     hash.write(&relationship.0.to_be_bytes());
     hash.write(&link.0.to_be_bytes());

@@ -1,11 +1,9 @@
-//! The Reconfiguration Key Authentication Protocol: keys, digests, the Authentication option's data, and the signed
-//! Reconfigure.
+//! The Reconfiguration Key Authentication Protocol: key derivation, the Authentication option (11) and signing (RFC
+//! 9915 §18.3.11, §20.4, §21.11; RFC 2104).
 //!
-//! Owns how a client's key follows from the cluster's secret, and the layout of option 11 under RKAP. Does not know
-//! when a key is given, nor who is asked. Keys are never shown (SEC-07) and never kept: they are derived when needed.
-//! Source: RFC 9915 §18.3.11, §20.4, §21.11; RFC 2104.
+//! Keys are derived from the cluster's secret on demand, and are never stored or displayed (SEC-07).
 
-use super::AskedClient;
+use super::Target;
 use crate::codec::wire::{msg, opt};
 use crate::codec::{EncodeError, TransactionId, Writer};
 use hmac::digest::KeyInit;
@@ -15,18 +13,18 @@ use md5::Md5;
 use sha2::Sha256;
 use std::fmt;
 
-/// Octets of a key, and of an HMAC-MD5 digest.
+/// Size in bytes of a key, and of an HMAC-MD5 digest.
 const KEY_LEN: usize = 16;
-/// Octets of the option's data: protocol, algorithm, RDM, replay value, type, key or digest.
+/// Size of the option's data: protocol, algorithm, RDM, replay value, type, and key or digest.
 const OPTION_LEN: usize = 3 + 8 + 1 + KEY_LEN;
-/// Protocol RKAP (RFC 9915 §20.4), algorithm HMAC-MD5, replay detection by a counter that rises.
+/// Protocol RKAP (RFC 9915 §20.4), algorithm HMAC-MD5, replay detection by monotonic counter.
 const HEADER: [u8; 3] = [3, 1, 0];
-/// The type octet says whether the data holds a key or a digest.
+/// Values of the type field.
 const TYPE_KEY: u8 = 1;
 const TYPE_DIGEST: u8 = 2;
-/// Room for a Reconfigure: type and id, two DUIDs of 130 octets, and the fixed options.
+/// Fits the header, two 130-byte DUIDs and the fixed options.
 const LEN_MAX: usize = 512;
-/// Separates these keys from anything else that may one day be derived from the secret.
+/// Domain separator for keys derived from the secret.
 const PURPOSE: &[u8] = b"reconfigure key";
 
 /// A client's key.
@@ -60,7 +58,7 @@ impl Keys {
     pub(super) fn of_client(&self, server_duid: &[u8], client_duid: &[u8]) -> ClientKey {
         let mut mac = self.0.clone();
         mac.update(PURPOSE);
-        // Without the length, another split of the octets into server and client could give the same key.
+        // The length prefix stops different splits of the same bytes from giving the same key.
         mac.update(&(server_duid.len() as u64).to_be_bytes());
         mac.update(server_duid);
         mac.update(client_duid);
@@ -75,9 +73,9 @@ fn keyed<M: KeyInit>(key: &[u8]) -> M {
     M::new_from_slice(key).expect("HMAC takes keys of any length")
 }
 
-/// Writes the signed Reconfigure for one client into `out`, whose old content is dropped (SV-403, SV-404).
+/// Replaces the contents of `out` with a signed Reconfigure (SV-403, SV-404).
 pub(super) fn write_reconfigure(
-    asked: &AskedClient,
+    target: &Target,
     server_duid: &[u8],
     key: &ClientKey,
     out: &mut Vec<u8>,
@@ -85,10 +83,10 @@ pub(super) fn write_reconfigure(
     let mut writer = Writer::new(out, LEN_MAX);
     writer.message(msg::RECONFIGURE, TransactionId([0; 3]))?;
     writer.option(opt::SERVER_ID, server_duid)?;
-    writer.option(opt::CLIENT_ID, asked.duid.as_bytes())?;
-    writer.option_u8(opt::RECONF_MSG, asked.message.msg_type())?;
-    // Written last, so that the digest is the end of the message. Until then its octets are zero.
-    writer.option(opt::AUTH, &option(asked.replay, TYPE_DIGEST, &[0; KEY_LEN]))?;
+    writer.option(opt::CLIENT_ID, target.duid.as_bytes())?;
+    writer.option_u8(opt::RECONF_MSG, target.message.msg_type())?;
+    // Written last, so that the digest ends the message. It is zero while being computed.
+    writer.option(opt::AUTH, &option(target.replay, TYPE_DIGEST, &[0; KEY_LEN]))?;
     writer.finish()?;
     let digest = digest(key, out);
     let digest_at = out.len() - KEY_LEN;
@@ -96,14 +94,14 @@ pub(super) fn write_reconfigure(
     Ok(())
 }
 
-/// HMAC-MD5 of a whole message whose digest octets are zero (SV-404).
+/// HMAC-MD5 of a message whose digest field is zero (SV-404).
 fn digest(key: &ClientKey, message: &[u8]) -> [u8; KEY_LEN] {
     let mut mac: Hmac<Md5> = keyed(&key.0);
     mac.update(message);
     mac.finalize().into_bytes().into()
 }
 
-/// The data of the option that gives a client its key.
+/// The option data that delivers a client's key.
 pub(super) fn key_option(key: &ClientKey, replay: u64) -> [u8; OPTION_LEN] {
     option(replay, TYPE_KEY, &key.0)
 }
@@ -121,13 +119,13 @@ fn option(replay: u64, kind: u8, value: &[u8; KEY_LEN]) -> [u8; OPTION_LEN] {
 mod tests {
     use super::*;
 
-    fn hex(octets: &[u8]) -> String {
-        octets.iter().map(|octet| format!("{octet:02x}")).collect()
+    fn hex(bytes: &[u8]) -> String {
+        bytes.iter().map(|byte| format!("{byte:02x}")).collect()
     }
 
-    /// RFC 2202 §2, test cases 1 to 5 and 7. Those with keys of 16 octets use the same code as clients' keys.
+    /// RFC 2202 §2, test cases 1 to 5 and 7. Those with 16-byte keys use the same code as client keys.
     #[test]
-    fn sv_404_hmac_md5_gives_the_known_answers_of_rfc_2202() {
+    fn sv_404_hmac_md5_matches_rfc_2202_vectors() {
         let of = |key: [u8; 16], data: &[u8]| hex(&digest(&ClientKey(key), data));
         assert_eq!(of([0x0b; 16], b"Hi There"), "9294727a3638bb1c13f48ef8158bfc9d");
         assert_eq!(of([0xaa; 16], &[0xdd; 50]), "56be34521d144c88dbb8c733f0e8b3f6");
@@ -144,10 +142,10 @@ mod tests {
         assert_eq!(other(&[0xaa; 80], data), "6f630fad67cda0ee1fb1f562db3aa53e");
     }
 
-    /// The expected values come from Python's hmac and hashlib. A changed derivation would make every key wrong that
-    /// clients hold, so this test must notice it.
+    /// The expected values come from Python's hmac and hashlib. Changing the derivation would invalidate every key
+    /// that clients hold.
     #[test]
-    fn sv_402_a_key_follows_from_secret_server_and_client() {
+    fn sv_402_key_is_derived_from_secret_server_and_client() {
         let keys = Keys::new(&ReconfigureSecret::new([7; 32]));
         let key = keys.of_client(&[0, 2, 0, 0, 0, 1, 1], &[0, 3, 0, 1, 2, 0, 0, 0, 0, 1]);
         assert_eq!(hex(&key.0), "fa8848d68d355000e049c3b9bb66083f");

@@ -1,31 +1,30 @@
-//! R7: a lease that was promised and never committed is adopted by the store before its client hears of it.
+//! R7: the store must adopt a promised but uncommitted lease before the client gets a Reply.
 
-use super::lab::{ADDRESSES, network, prefix};
-use super::message::{Answered, DUID, OTHER_DUID};
-use super::{Lab, Msg};
+use super::fixture::{ADDRESSES, network, prefix};
+use super::message::{DUID, OTHER_DUID, Response};
+use super::{Fixture, Msg};
 use crate::codec::Discard;
 use leasehold_proto::lease::{Lease, LeaseState, LeaseUpdate, UpdateKind};
 use leasehold_proto::session::{
     BatchOutcome, FromStore, SessionBatch, StoreEvent, StreamEntry, ToStore, UpdateOutcome, UpdateRefusal,
 };
-use leasehold_proto::words::{Epoch, LogIndex};
+use leasehold_proto::types::{Epoch, LogIndex};
 use std::sync::Arc;
 
 /// In the partner's range.
-const THEIRS: &str = "2001:db8:1::1810";
+const PARTNER_ADDR: &str = "2001:db8:1::1810";
 /// In a closed range.
 const CLOSED: &str = "2001:db8:1::1c10";
 
-/// A frontend whose partner is not live.
-fn bereft() -> Lab {
-    let mut lab = Lab::new();
-    lab.liveness("fe-b", false);
-    lab
+fn with_partner_down() -> Fixture {
+    let mut fx = Fixture::new();
+    fx.liveness("fe-b", false);
+    fx
 }
 
-pub(super) fn batches(lab: &mut Lab) -> Vec<Arc<SessionBatch>> {
-    lab.drain();
-    let sent = std::mem::take(&mut lab.to_store);
+pub(super) fn batches(fx: &mut Fixture) -> Vec<Arc<SessionBatch>> {
+    fx.drain();
+    let sent = std::mem::take(&mut fx.to_store);
     sent.into_iter().filter_map(|m| if let ToStore::Batch(batch) = m { Some(batch) } else { None }).collect()
 }
 
@@ -34,323 +33,330 @@ fn adoptions(batches: &[Arc<SessionBatch>]) -> Vec<LeaseUpdate> {
     all.filter(|update| update.kind == UpdateKind::Adopt).cloned().collect()
 }
 
-/// The store decides batches as its machine does: the record first, then the answer, in one entry.
-pub(super) fn decide(lab: &mut Lab, batches: &[Arc<SessionBatch>], adopts: bool) -> Vec<Answered> {
+/// Commits `batches` as the state machine does: one entry each, with the lease records before the batch outcome.
+pub(super) fn commit_batches(fx: &mut Fixture, batches: &[Arc<SessionBatch>], adopts: bool) -> Vec<Response> {
     let mut answers = Vec::new();
     for batch in batches {
-        lab.index += 1;
-        let index = LogIndex(lab.index);
+        fx.index += 1;
+        let index = LogIndex(fx.index);
         let mut events = Vec::new();
         let mut refused = Vec::new();
         for update in batch.updates.iter().filter(|update| update.kind == UpdateKind::Adopt) {
             if adopts {
-                events.push(StoreEvent::Lease(Arc::new(record(lab, update, index))));
+                events.push(StoreEvent::Lease(Arc::new(record(fx, update, index))));
             } else {
                 refused.push(UpdateOutcome { prefix: update.prefix, refusal: UpdateRefusal::NotAdopted });
             }
         }
-        let (sequence, stamp) = (batch.sequence, lab.cluster_now());
+        let (sequence, stamp) = (batch.sequence, fx.cluster_now());
         events.push(StoreEvent::Batch(BatchOutcome { sequence, stamp, extended: true, refused }));
-        answers.extend(lab.apply(FromStore::Entry(StreamEntry { index, events })));
+        answers.extend(fx.apply(FromStore::Entry(StreamEntry { index, events })));
     }
     answers
 }
 
-fn record(lab: &Lab, update: &LeaseUpdate, index: LogIndex) -> Lease {
+fn record(fx: &Fixture, update: &LeaseUpdate, index: LogIndex) -> Lease {
     Lease {
         prefix: update.prefix,
         pool: update.pool,
         binding: update.binding.clone(),
         state: LeaseState::Active,
-        state_since: lab.cluster_now(),
+        state_since: fx.cluster_now(),
         valid_until: update.valid_until,
         preferred: update.preferred,
         valid: update.valid,
         acked_until: update.ack_until,
         client_last_contact: update.client_last_contact,
-        epoch: Epoch(super::lab::EPOCH),
+        epoch: Epoch(super::fixture::EPOCH),
         version: index,
         others_version: LogIndex(0),
-        born: index,
+        created: index,
         extra: None,
     }
 }
 
 #[test]
-fn r7_a_lease_that_nobody_recorded_is_adopted_and_then_its_client_is_answered() {
-    for claimed in [THEIRS, CLOSED] {
+fn r7_unrecorded_lease_is_adopted_before_reply() {
+    for claimed in [PARTNER_ADDR, CLOSED] {
         for message in [Msg::renew(), Msg::rebind()] {
-            let mut lab = bereft();
-            lab.commit();
-            assert!(lab.send(message.na(1, &[claimed])).is_none(), "nothing is said before the store has it");
-            let sent = batches(&mut lab);
-            let asked = adoptions(&sent);
-            assert_eq!(asked.len(), 1);
-            assert_eq!((asked[0].prefix, asked[0].pool), (prefix(claimed), ADDRESSES));
-            assert!(asked[0].ack_until > asked[0].valid_until, "the next renewal can have the full lifetime");
-            let answers = decide(&mut lab, &sent, true);
+            let mut fx = with_partner_down();
+            fx.commit();
+            assert!(fx.send(message.na(1, &[claimed])).is_none(), "no Reply before the commit");
+            let sent = batches(&mut fx);
+            let requested = adoptions(&sent);
+            assert_eq!(requested.len(), 1);
+            assert_eq!((requested[0].prefix, requested[0].pool), (prefix(claimed), ADDRESSES));
+            assert!(
+                requested[0].ack_until > requested[0].valid_until,
+                "the next renewal can have the full lifetime"
+            );
+            let answers = commit_batches(&mut fx, &sent, true);
             assert_eq!(answers.len(), 1);
             assert_eq!(answers[0].na().one(), prefix(claimed));
-            assert_eq!(lab.engine.status(lab.now).leases.adopted, 1);
-            assert!(lab.wait(5000).is_empty(), "only once");
+            assert_eq!(fx.engine.status(fx.now).leases.adopted, 1);
+            assert!(fx.wait(5000).is_empty(), "only once");
         }
     }
 }
 
 #[test]
-fn r7_a_partner_that_serves_is_not_forestalled_in_its_ranges() {
-    let mut lab = Lab::new();
-    lab.commit();
-    let asks = |lab: &mut Lab, claimed: &str, xid: u8| {
+fn r7_no_adoption_in_live_partners_range() {
+    let mut fx = Fixture::new();
+    fx.commit();
+    let count_adoptions = |fx: &mut Fixture, claimed: &str, xid: u8| {
         let message = || Msg::rebind().xid([7, 7, xid]).elapsed_ms(6000).na(1, &[claimed]);
-        assert!(lab.send(message()).is_none());
-        adoptions(&batches(lab)).len()
+        assert!(fx.send(message()).is_none());
+        adoptions(&batches(fx)).len()
     };
     assert_eq!(
-        asks(&mut lab, THEIRS, 1),
+        count_adoptions(&mut fx, PARTNER_ADDR, 1),
         0,
-        "it may promise the address to another, and has told what it promised"
+        "a live partner may assign the address and has reported its leases"
     );
-    assert_eq!(asks(&mut lab, CLOSED, 2), 1);
-    lab.liveness("fe-b", false);
-    assert_eq!(asks(&mut lab, THEIRS, 3), 1);
+    assert_eq!(count_adoptions(&mut fx, CLOSED, 2), 1);
+    fx.liveness("fe-b", false);
+    assert_eq!(count_adoptions(&mut fx, PARTNER_ADDR, 3), 1);
 }
 
 #[test]
-fn r7_what_the_store_does_not_adopt_gets_no_answer() {
-    let mut lab = bereft();
-    lab.commit();
-    assert!(lab.send(Msg::renew().na(1, &[THEIRS])).is_none());
-    let sent = batches(&mut lab);
-    assert!(decide(&mut lab, &sent, false).is_empty(), "neither NoBinding nor lifetimes 0");
-    assert_eq!(lab.discarded(Discard::UnrecordedLease), 1);
-    assert!(adoptions(&batches(&mut lab)).is_empty(), "it is not asked again by itself");
-    assert!(lab.wait(5000).is_empty());
-    let status = lab.engine.status(lab.now);
-    assert_eq!((status.parked_messages, status.leases.adoptions_under_way), (0, 0));
+fn r7_refused_adoption_gets_no_answer() {
+    let mut fx = with_partner_down();
+    fx.commit();
+    assert!(fx.send(Msg::renew().na(1, &[PARTNER_ADDR])).is_none());
+    let sent = batches(&mut fx);
+    assert!(commit_batches(&mut fx, &sent, false).is_empty(), "neither NoBinding nor lifetimes 0");
+    assert_eq!(fx.discarded(Discard::UnrecordedLease), 1);
+    assert!(adoptions(&batches(&mut fx)).is_empty(), "no automatic retry");
+    assert!(fx.wait(5000).is_empty());
+    let status = fx.engine.status(fx.now);
+    assert_eq!((status.held_messages, status.leases.adoptions_in_flight), (0, 0));
 }
 
 #[test]
-fn r7_cut_off_nothing_is_adopted_and_nothing_said() {
-    let mut lab = bereft();
-    lab.commit();
-    lab.engine.disconnected(lab.now);
-    assert!(lab.send(Msg::renew().na(1, &[THEIRS])).is_none());
-    assert_eq!(lab.engine.status(lab.now).leases.adoptions_under_way, 0);
-    assert!(lab.wait(2000).is_empty());
-    assert_eq!(lab.discarded(Discard::UnrecordedLease), 1);
+fn r7_no_adoption_or_answer_while_disconnected() {
+    let mut fx = with_partner_down();
+    fx.commit();
+    fx.engine.disconnected(fx.now);
+    assert!(fx.send(Msg::renew().na(1, &[PARTNER_ADDR])).is_none());
+    assert_eq!(fx.engine.status(fx.now).leases.adoptions_in_flight, 0);
+    assert!(fx.wait(2000).is_empty());
+    assert_eq!(fx.discarded(Discard::UnrecordedLease), 1);
 }
 
 #[test]
-fn r7_a_store_that_does_not_answer_in_time_leaves_the_message_without_an_answer() {
-    let mut lab = bereft();
-    lab.commit();
-    assert!(lab.send(Msg::renew().na(1, &[THEIRS])).is_none());
-    let sent = batches(&mut lab);
-    assert!(lab.wait(2000).is_empty());
-    assert_eq!(lab.discarded(Discard::UnrecordedLease), 1);
+fn r7_adoption_timeout_drops_message() {
+    let mut fx = with_partner_down();
+    fx.commit();
+    assert!(fx.send(Msg::renew().na(1, &[PARTNER_ADDR])).is_none());
+    let sent = batches(&mut fx);
+    assert!(fx.wait(2000).is_empty());
+    assert_eq!(fx.discarded(Discard::UnrecordedLease), 1);
     // If the store adopts the lease after that, the next message is an ordinary renewal.
-    assert!(decide(&mut lab, &sent, true).is_empty());
-    let reply = lab.send(Msg::renew().xid([9, 9, 9]).na(1, &[THEIRS])).expect("it is on record");
-    assert_eq!(reply.na().one(), prefix(THEIRS));
+    assert!(commit_batches(&mut fx, &sent, true).is_empty());
+    let reply = fx.send(Msg::renew().xid([9, 9, 9]).na(1, &[PARTNER_ADDR])).expect("the lease is recorded");
+    assert_eq!(reply.na().one(), prefix(PARTNER_ADDR));
 }
 
 #[test]
-fn r7_one_message_claims_two_leases_at_most_and_an_address_is_claimed_once_at_a_time() {
-    let mut lab = bereft();
-    lab.commit();
+fn r7_at_most_two_claims_per_message_and_one_per_address() {
+    let mut fx = with_partner_down();
+    fx.commit();
     let three = ["2001:db8:1::1811", "2001:db8:1::1812", "2001:db8:1::1813"];
-    assert!(lab.send(Msg::renew().na(1, &three)).is_none());
-    let sent = batches(&mut lab);
+    assert!(fx.send(Msg::renew().na(1, &three)).is_none());
+    let sent = batches(&mut fx);
     assert_eq!(adoptions(&sent).len(), 2);
-    // Another client claims one of them meanwhile. It gets no answer, and its message is not parked.
-    let other = Msg::bare(5).client(OTHER_DUID).server(super::lab::SERVER_DUID).na(1, &[three[0]]);
-    assert!(lab.send(other).is_none());
-    assert_eq!(lab.discarded(Discard::UnrecordedLease), 1);
-    assert!(adoptions(&batches(&mut lab)).is_empty());
+    // Another client claims one of them. Its message is dropped, not held.
+    let other = Msg::bare(5).client(OTHER_DUID).server(super::fixture::SERVER_DUID).na(1, &[three[0]]);
+    assert!(fx.send(other).is_none());
+    assert_eq!(fx.discarded(Discard::UnrecordedLease), 1);
+    assert!(adoptions(&batches(&mut fx)).is_empty());
 }
 
 #[test]
 fn r7_address_and_prefix_of_one_message_are_adopted_together() {
-    let mut lab = bereft();
-    lab.commit();
+    let mut fx = with_partner_down();
+    fx.commit();
     let delegated = "2001:db8:8000:8100::/56";
-    assert!(lab.send(Msg::renew().na(1, &[THEIRS]).pd(2, &[delegated])).is_none());
-    let sent = batches(&mut lab);
+    assert!(fx.send(Msg::renew().na(1, &[PARTNER_ADDR]).pd(2, &[delegated])).is_none());
+    let sent = batches(&mut fx);
     assert_eq!(adoptions(&sent).len(), 2);
-    let answers = decide(&mut lab, &sent, true);
+    let answers = commit_batches(&mut fx, &sent, true);
     assert_eq!(answers.len(), 1);
-    assert_eq!((answers[0].na().one(), answers[0].pd().one()), (prefix(THEIRS), prefix(delegated)));
+    assert_eq!((answers[0].na().one(), answers[0].pd().one()), (prefix(PARTNER_ADDR), prefix(delegated)));
 }
 
 #[test]
 fn r7_claims_are_limited_in_number() {
-    let mut lab = Lab::with_parked("fe-a", network(), 4096);
-    lab.liveness("fe-b", false);
-    lab.commit();
-    let claim = |lab: &mut Lab, from: u32, to: u32| {
+    let mut fx = Fixture::with_hold_limit("fe-a", network(), 4096);
+    fx.liveness("fe-b", false);
+    fx.commit();
+    let claim = |fx: &mut Fixture, from: u32, to: u32| {
         for n in from..to {
             let [_, _, high, low] = n.to_be_bytes();
-            let message = Msg::bare(5).client(&[0, 3, 0, 1, 9, high, low]).server(super::lab::SERVER_DUID);
-            let slice = if n < 256 { 0x1800 } else { 0x1c00 };
-            let address = format!("2001:db8:1::{:x}", slice + n % 256);
-            assert!(lab.send(message.na(1, &[&address])).is_none());
+            let message =
+                Msg::bare(5).client(&[0, 3, 0, 1, 9, high, low]).server(super::fixture::SERVER_DUID);
+            let range_start = if n < 256 { 0x1800 } else { 0x1c00 };
+            let address = format!("2001:db8:1::{:x}", range_start + n % 256);
+            assert!(fx.send(message.na(1, &[&address])).is_none());
         }
     };
-    let refuse_all = |lab: &mut Lab| {
-        let mut asked = 0;
+    let refuse_all = |fx: &mut Fixture| {
+        let mut requested = 0;
         loop {
-            let sent = batches(lab);
+            let sent = batches(fx);
             if sent.is_empty() {
-                return asked;
+                return requested;
             }
-            asked += adoptions(&sent).len();
-            decide(lab, &sent, false);
+            requested += adoptions(&sent).len();
+            commit_batches(fx, &sent, false);
         }
     };
-    claim(&mut lab, 0, 300);
-    assert_eq!(lab.engine.status(lab.now).leases.adoptions_under_way, 256, "outstanding at once");
-    assert_eq!(refuse_all(&mut lab), 256);
-    claim(&mut lab, 300, 500);
-    assert_eq!(refuse_all(&mut lab), 400 - 256, "the bucket is empty");
-    lab.wait(100);
-    claim(&mut lab, 0, 50);
-    assert_eq!(refuse_all(&mut lab), 20, "200 a second come back");
+    claim(&mut fx, 0, 300);
+    assert_eq!(fx.engine.status(fx.now).leases.adoptions_in_flight, 256, "outstanding at once");
+    assert_eq!(refuse_all(&mut fx), 256);
+    claim(&mut fx, 300, 500);
+    assert_eq!(refuse_all(&mut fx), 400 - 256, "the bucket is empty");
+    fx.wait(100);
+    claim(&mut fx, 0, 50);
+    assert_eq!(refuse_all(&mut fx), 20, "refills at 200 per second");
 }
 
 #[test]
-fn fo_209_a_lease_that_expired_while_somebody_extended_it_unheard_is_revived_by_the_store() {
+fn fo_209_store_revives_expired_lease_with_unreported_extension() {
     // In our own range, a partner's, and a closed one.
-    for expired in ["2001:db8:1::1010", THEIRS, CLOSED] {
+    for expired in ["2001:db8:1::1010", PARTNER_ADDR, CLOSED] {
         for message in [Msg::renew(), Msg::rebind()] {
-            let mut lab = bereft();
-            lab.lease(expired, DUID, 1, LeaseState::Expired);
-            lab.commit();
-            assert!(lab.send(message.na(1, &[expired])).is_none(), "nothing is said before the store has it");
-            let sent = batches(&mut lab);
+            let mut fx = with_partner_down();
+            fx.lease(expired, DUID, 1, LeaseState::Expired);
+            fx.commit();
+            assert!(fx.send(message.na(1, &[expired])).is_none(), "no Reply before the commit");
+            let sent = batches(&mut fx);
             assert_eq!(adoptions(&sent).len(), 1);
-            let answers = decide(&mut lab, &sent, true);
+            let answers = commit_batches(&mut fx, &sent, true);
             assert_eq!(answers.len(), 1);
             assert_eq!(answers[0].na().one(), prefix(expired));
         }
     }
 }
 
-/// Found by a soak (seed 1795421089252): the client gave up waiting, began anew, and lost the lease that it got then.
+/// Regression test (soak seed 1795421089252): a client that times out and starts over must keep its new lease.
 #[test]
-fn r9_what_a_client_got_while_its_message_was_kept_is_not_released() {
-    let mut lab = bereft();
-    lab.commit();
-    assert!(lab.send(Msg::rebind().na(1, &[CLOSED])).is_none());
-    let sent = batches(&mut lab);
-    let since = lab.send(Msg::request().xid([0, 0, 9]).na(1, &[])).expect("a Reply").na().one().to_string();
-    let answers = decide(&mut lab, &sent, true);
+fn r9_held_message_does_not_release_newer_lease() {
+    let mut fx = with_partner_down();
+    fx.commit();
+    assert!(fx.send(Msg::rebind().na(1, &[CLOSED])).is_none());
+    let sent = batches(&mut fx);
+    let new_lease =
+        fx.send(Msg::request().xid([0, 0, 9]).na(1, &[])).expect("a Reply").na().one().to_string();
+    let answers = commit_batches(&mut fx, &sent, true);
     assert_eq!(answers[0].na().one(), prefix(CLOSED));
-    let renewed = lab.send(Msg::renew().xid([0, 0, 10]).na(1, &[&since])).expect("a Reply");
-    assert_eq!(renewed.na().one().to_string(), since);
+    let renewed = fx.send(Msg::renew().xid([0, 0, 10]).na(1, &[&new_lease])).expect("a Reply");
+    assert_eq!(renewed.na().one().to_string(), new_lease);
 }
 
-/// Gives a client a lease, which is committed and then released.
-fn released(lab: &mut Lab) -> String {
-    lab.commit();
-    let held = lab.send(Msg::request().na(1, &[])).expect("a Reply").na().one().to_string();
-    lab.commit();
-    lab.send(Msg::to_server(crate::codec::wire::msg::RELEASE).na(1, &[&held])).expect("a Reply");
-    held
+/// Assigns, commits and releases a lease.
+fn released(fx: &mut Fixture) -> String {
+    fx.commit();
+    let leased = fx.send(Msg::request().na(1, &[])).expect("a Reply").na().one().to_string();
+    fx.commit();
+    fx.send(Msg::to_server(crate::codec::wire::msg::RELEASE).na(1, &[&leased])).expect("a Reply");
+    leased
 }
 
 #[test]
-fn sv_363_fo_502_a_client_that_comes_back_before_its_lease_is_free_gets_it_again_from_the_store() {
-    for asks in
+fn sv_363_fo_502_returning_client_regains_lease_not_yet_freed() {
+    for request in
         [Msg::request().xid([9, 9, 9]).na(1, &[]), Msg::request().xid([9, 9, 9]).na(1, &["2001:db8:1::1077"])]
     {
-        let mut lab = Lab::new();
-        let held = released(&mut lab);
-        let offered = lab.send(Msg::solicit().xid([8, 8, 8]).na(1, &[])).expect("an Advertise");
-        assert_eq!(offered.na().one().to_string(), held, "the offer is what a Request gets");
+        let mut fx = Fixture::new();
+        let leased = released(&mut fx);
+        let offered = fx.send(Msg::solicit().xid([8, 8, 8]).na(1, &[])).expect("an Advertise");
+        assert_eq!(offered.na().one().to_string(), leased, "the offer is what a Request gets");
         assert_eq!(offered.na().leases[0].2, 4000);
-        assert!(lab.send(asks).is_none(), "the store may be about to free it");
-        let sent = batches(&mut lab);
+        assert!(fx.send(request).is_none(), "the store may be about to free it");
+        let sent = batches(&mut fx);
         let at = |kind| sent.iter().position(|batch| batch.updates.iter().any(|update| update.kind == kind));
-        assert!(at(UpdateKind::Release) < at(UpdateKind::Adopt), "one thing a batch of one lease, in order");
-        let answers = decide(&mut lab, &sent, true);
+        assert!(at(UpdateKind::Release) < at(UpdateKind::Adopt), "one update per lease and batch, in order");
+        let answers = commit_batches(&mut fx, &sent, true);
         assert_eq!(answers.len(), 1);
-        assert_eq!(answers[0].na().one().to_string(), held);
-        let renewed = lab.send(Msg::renew().na(1, &[&held])).expect("a Reply");
-        assert_eq!(renewed.na().one().to_string(), held);
+        assert_eq!(answers[0].na().one().to_string(), leased);
+        let renewed = fx.send(Msg::renew().na(1, &[&leased])).expect("a Reply");
+        assert_eq!(renewed.na().one().to_string(), leased);
     }
 }
 
 #[test]
-fn sv_334_a_renew_after_the_release_is_answered_through_the_store_and_never_given_behind_its_back() {
+fn sv_334_renew_after_release_requires_adoption() {
     for message in [Msg::renew(), Msg::rebind()] {
-        let mut lab = Lab::new();
-        let held = released(&mut lab);
-        assert!(lab.send(message.clone().xid([9, 9, 9]).na(1, &[&held])).is_none());
-        let sent = batches(&mut lab);
-        let answers = decide(&mut lab, &sent, true);
-        assert_eq!(answers[0].na().one().to_string(), held);
-        // The store has freed it meanwhile, and may have given it to the partner's client.
-        let mut lab = Lab::new();
-        let held = released(&mut lab);
-        assert!(lab.send(message.xid([9, 9, 9]).na(1, &[&held])).is_none());
-        let sent = batches(&mut lab);
-        let answers = decide(&mut lab, &sent, false);
+        let mut fx = Fixture::new();
+        let leased = released(&mut fx);
+        assert!(fx.send(message.clone().xid([9, 9, 9]).na(1, &[&leased])).is_none());
+        let sent = batches(&mut fx);
+        let answers = commit_batches(&mut fx, &sent, true);
+        assert_eq!(answers[0].na().one().to_string(), leased);
+        // The store has already freed the lease, and the partner may have reassigned it.
+        let mut fx = Fixture::new();
+        let leased = released(&mut fx);
+        assert!(fx.send(message.xid([9, 9, 9]).na(1, &[&leased])).is_none());
+        let sent = batches(&mut fx);
+        let answers = commit_batches(&mut fx, &sent, false);
         assert!(
-            answers.iter().all(|answer| answer.na().lifetimes_of(&held).is_none_or(|(_, valid)| valid == 0))
+            answers
+                .iter()
+                .all(|answer| answer.na().lifetimes_of(&leased).is_none_or(|(_, valid)| valid == 0))
         );
     }
 }
 
 #[test]
-fn sv_313_what_the_store_does_not_give_back_is_replaced_and_all_ias_are_answered_at_once() {
-    let mut lab = Lab::new();
-    let held = released(&mut lab);
-    assert!(lab.send(Msg::request().xid([9, 9, 9]).na(1, &[]).pd(2, &[])).is_none());
-    let sent = batches(&mut lab);
-    let answers = decide(&mut lab, &sent, false);
+fn sv_313_refused_lease_is_replaced_and_all_ias_share_one_reply() {
+    let mut fx = Fixture::new();
+    let leased = released(&mut fx);
+    assert!(fx.send(Msg::request().xid([9, 9, 9]).na(1, &[]).pd(2, &[])).is_none());
+    let sent = batches(&mut fx);
+    let answers = commit_batches(&mut fx, &sent, false);
     assert_eq!((answers.len(), answers[0].ias.len()), (1, 2));
-    assert_ne!(answers[0].na().one().to_string(), held);
+    assert_ne!(answers[0].na().one().to_string(), leased);
     answers[0].pd().one();
 }
 
 #[test]
-fn fo_904_cut_off_a_client_that_comes_back_gets_another_lease_at_once() {
-    let mut lab = Lab::new();
-    let held = released(&mut lab);
-    lab.engine.disconnected(lab.now);
-    let reply = lab.send(Msg::request().xid([9, 9, 9]).na(1, &[])).expect("a Reply");
-    assert_ne!(reply.na().one().to_string(), held);
+fn fo_904_returning_client_gets_new_lease_while_disconnected() {
+    let mut fx = Fixture::new();
+    let leased = released(&mut fx);
+    fx.engine.disconnected(fx.now);
+    let reply = fx.send(Msg::request().xid([9, 9, 9]).na(1, &[])).expect("a Reply");
+    assert_ne!(reply.na().one().to_string(), leased);
 }
 
 #[test]
-fn a_renew_that_was_kept_takes_no_release_back() {
-    let mut lab = Lab::with("fe-b", network());
-    lab.lease(THEIRS, DUID, 1, LeaseState::Active);
-    assert!(lab.send(Msg::renew().na(1, &[THEIRS])).is_none(), "left to the partner");
-    lab.lease(THEIRS, DUID, 1, LeaseState::Released);
-    lab.to_store.clear();
-    lab.liveness("fe-a", false);
-    assert!(adoptions(&batches(&mut lab)).is_empty());
+fn held_renew_does_not_undo_release() {
+    let mut fx = Fixture::with("fe-b", network());
+    fx.lease(PARTNER_ADDR, DUID, 1, LeaseState::Active);
+    assert!(fx.send(Msg::renew().na(1, &[PARTNER_ADDR])).is_none(), "deferred");
+    fx.lease(PARTNER_ADDR, DUID, 1, LeaseState::Released);
+    fx.to_store.clear();
+    fx.liveness("fe-a", false);
+    assert!(adoptions(&batches(&mut fx)).is_empty());
 }
 
 #[test]
 fn sv_363_a_client_gets_the_leases_of_all_its_ias_again() {
-    let mut lab = Lab::new();
-    lab.commit();
-    let every = |message: Msg, named: &[String]| {
+    let mut fx = Fixture::new();
+    fx.commit();
+    let with_all_ias = |message: Msg, listed: &[String]| {
         (0..4).fold(message, |message, ia| {
-            let named = named.get(ia).map(String::as_str);
-            message.na(u32::try_from(ia).unwrap(), named.as_slice())
+            let listed = listed.get(ia).map(String::as_str);
+            message.na(u32::try_from(ia).unwrap(), listed.as_slice())
         })
     };
-    let leases = |answer: &Answered| answer.ias.iter().map(|ia| ia.one().to_string()).collect::<Vec<_>>();
-    let held = leases(&lab.send(every(Msg::request(), &[])).expect("a Reply"));
-    lab.commit();
-    lab.send(every(Msg::to_server(crate::codec::wire::msg::RELEASE), &held)).expect("a Reply");
-    let offered = lab.send(every(Msg::solicit().xid([8, 8, 8]), &[])).expect("an Advertise");
-    assert_eq!(leases(&offered), held);
-    assert!(lab.send(every(Msg::request().xid([9, 9, 9]), &held)).is_none());
-    let sent = batches(&mut lab);
-    assert_eq!(leases(&decide(&mut lab, &sent, true)[0]), held);
+    let leases = |answer: &Response| answer.ias.iter().map(|ia| ia.one().to_string()).collect::<Vec<_>>();
+    let leased = leases(&fx.send(with_all_ias(Msg::request(), &[])).expect("a Reply"));
+    fx.commit();
+    fx.send(with_all_ias(Msg::to_server(crate::codec::wire::msg::RELEASE), &leased)).expect("a Reply");
+    let offered = fx.send(with_all_ias(Msg::solicit().xid([8, 8, 8]), &[])).expect("an Advertise");
+    assert_eq!(leases(&offered), leased);
+    assert!(fx.send(with_all_ias(Msg::request().xid([9, 9, 9]), &leased)).is_none());
+    let sent = batches(&mut fx);
+    assert_eq!(leases(&commit_batches(&mut fx, &sent, true)[0]), leased);
 }

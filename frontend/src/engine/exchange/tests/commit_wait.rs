@@ -1,160 +1,159 @@
-//! FO-903, FO-210: Replies of a pool with `commit_wait` wait for the commit, and are sent without it when the time is
-//! over.
+//! FO-903, FO-210: in a pool with `commit_wait`, a Reply waits for the commit and is sent anyway on timeout.
 
-use super::lab::{ADDRESSES, LAN, network, prefix};
-use super::message::Answered;
-use super::{Lab, Msg};
+use super::fixture::{ADDRESSES, LAN, network, prefix};
+use super::message::Response;
+use super::{Fixture, Msg};
 use crate::codec::Discard;
 use leasehold_proto::lease::LeaseState;
 use leasehold_proto::session::{BatchOutcome, FromStore, StoreEvent, ToStore, UpdateOutcome, UpdateRefusal};
+use leasehold_proto::types::{Duid, LogIndex};
 use leasehold_proto::v1;
-use leasehold_proto::words::{Duid, LogIndex};
 
-/// Replies with addresses wait for the commit for up to 200 ms, those with prefixes do not.
-fn waiting_with(change: impl FnOnce(&mut v1::Network)) -> Lab {
+/// Sets a `commit_wait` of 200 ms on the address pool only.
+fn fixture_with(change: impl FnOnce(&mut v1::Network)) -> Fixture {
     let mut wire = network();
     wire.pools[0].commit_wait_ms = 200;
     wire.limits = Some(v1::Limits { messages_per_client: Some(0), ..v1::Limits::default() });
     change(&mut wire);
-    let mut lab = Lab::with("fe-a", wire);
-    lab.commit();
-    lab
+    let mut fx = Fixture::with("fe-a", wire);
+    fx.commit();
+    fx
 }
 
-fn waiting() -> Lab {
-    waiting_with(|_| {})
+fn fixture() -> Fixture {
+    fixture_with(|_| {})
 }
 
-/// The store answers all batches, and refuses each update if `refusal` is set. Then the engine does what is due.
-fn decide(lab: &mut Lab, refusal: Option<UpdateRefusal>) -> Vec<Answered> {
-    lab.drain();
-    for message in std::mem::take(&mut lab.to_store) {
+/// Commits all batches, refusing every update if `refusal` is set, then ticks the engine.
+fn commit_batches(fx: &mut Fixture, refusal: Option<UpdateRefusal>) -> Vec<Response> {
+    fx.drain();
+    for message in std::mem::take(&mut fx.to_store) {
         let ToStore::Batch(batch) = message else { continue };
         let refuse = |u: &leasehold_proto::lease::LeaseUpdate| {
             refusal.map(|refusal| UpdateOutcome { prefix: u.prefix, refusal })
         };
         let refused = batch.updates.iter().filter_map(refuse).collect();
-        let (sequence, stamp) = (batch.sequence, lab.cluster_now());
-        lab.event(StoreEvent::Batch(BatchOutcome { sequence, stamp, extended: true, refused }));
+        let (sequence, stamp) = (batch.sequence, fx.cluster_now());
+        fx.event(StoreEvent::Batch(BatchOutcome { sequence, stamp, extended: true, refused }));
     }
-    lab.wait(0)
+    fx.wait(0)
 }
 
 #[test]
-fn fo_903_fo_210_a_reply_waits_for_the_commit_of_what_it_promises() {
-    let mut lab = waiting();
-    assert!(lab.send(Msg::request().na(1, &[])).is_none());
-    assert!(lab.wait(50).is_empty());
-    assert_eq!(lab.engine.status(lab.now).held_replies, 1);
-    let answers = decide(&mut lab, None);
+fn fo_903_fo_210_reply_waits_for_commit() {
+    let mut fx = fixture();
+    assert!(fx.send(Msg::request().na(1, &[])).is_none());
+    assert!(fx.wait(50).is_empty());
+    assert_eq!(fx.engine.status(fx.now).pending_replies, 1);
+    let answers = commit_batches(&mut fx, None);
     assert_eq!(answers.len(), 1);
-    let held = answers[0].na().one().to_string();
-    assert_eq!(lab.engine.counters().held_committed, 1);
+    let leased = answers[0].na().one().to_string();
+    assert_eq!(fx.engine.counters().commit_waits_completed, 1);
     // An extension waits as well.
-    assert!(lab.send(Msg::renew().na(1, &[&held])).is_none());
-    assert_eq!(decide(&mut lab, None)[0].na().one(), prefix(&held));
-    assert_eq!(lab.engine.counters().replies, 2);
-    assert!(lab.wait(1000).is_empty(), "once");
+    assert!(fx.send(Msg::renew().na(1, &[&leased])).is_none());
+    assert_eq!(commit_batches(&mut fx, None)[0].na().one(), prefix(&leased));
+    assert_eq!(fx.engine.counters().replies, 2);
+    assert!(fx.wait(1000).is_empty(), "once");
 }
 
 #[test]
-fn fo_903_fo_106_without_the_commit_it_goes_out_when_it_has_waited() {
-    let mut lab = waiting();
-    lab.engine.disconnected(lab.now);
-    assert!(lab.send(Msg::request().na(1, &[])).is_none());
-    let due = lab.now + std::time::Duration::from_millis(200);
-    assert_eq!(lab.engine.next_deadline(), Some(due));
-    assert!(lab.wait(199).is_empty());
-    let answers = lab.wait(1);
+fn fo_903_fo_106_reply_is_sent_on_commit_timeout() {
+    let mut fx = fixture();
+    fx.engine.disconnected(fx.now);
+    assert!(fx.send(Msg::request().na(1, &[])).is_none());
+    let due = fx.now + std::time::Duration::from_millis(200);
+    assert_eq!(fx.engine.next_deadline(), Some(due));
+    assert!(fx.wait(199).is_empty());
+    let answers = fx.wait(1);
     assert_eq!(answers.len(), 1);
     answers[0].na().one();
-    assert_eq!(lab.engine.counters().held_waited_out, 1);
-    assert!(lab.now < lab.engine.send_before());
+    assert_eq!(fx.engine.counters().commit_waits_timed_out, 1);
+    assert!(fx.now < fx.engine.send_before());
 }
 
 #[test]
-fn fo_903_what_promises_nothing_of_such_a_pool_does_not_wait() {
-    let mut lab = waiting();
-    assert!(lab.send(Msg::solicit().na(1, &[])).is_some(), "an Advertise promises nothing");
-    assert!(lab.send(Msg::request().pd(1, &[])).is_some());
-    lab.lease("2001:db8:1::1810", super::message::DUID, 7, LeaseState::Active);
+fn fo_903_reply_without_commit_wait_lease_is_immediate() {
+    let mut fx = fixture();
+    assert!(fx.send(Msg::solicit().na(1, &[])).is_some(), "an Advertise promises nothing");
+    assert!(fx.send(Msg::request().pd(1, &[])).is_some());
+    fx.lease("2001:db8:1::1810", super::message::DUID, 7, LeaseState::Active);
     let release = Msg::to_server(8).na(7, &["2001:db8:1::1810"]);
-    assert!(lab.send(release).is_some());
-    assert!(lab.send(Msg::request().na(1, &[]).pd(1, &[])).is_none(), "one of its leases is such");
+    assert!(fx.send(release).is_some());
+    assert!(fx.send(Msg::request().na(1, &[]).pd(1, &[])).is_none(), "one lease needs the commit");
 }
 
 #[test]
-fn fo_903_what_the_store_refuses_is_not_sent() {
-    let mut lab = waiting();
-    assert!(lab.send(Msg::request().na(1, &[])).is_none());
-    assert!(decide(&mut lab, Some(UpdateRefusal::NotGranted)).is_empty());
-    assert_eq!(lab.discarded(Discard::PromiseRefused), 1);
-    assert_eq!(lab.engine.status(lab.now).held_replies, 0);
+fn fo_903_reply_is_dropped_if_store_refuses() {
+    let mut fx = fixture();
+    assert!(fx.send(Msg::request().na(1, &[])).is_none());
+    assert!(commit_batches(&mut fx, Some(UpdateRefusal::NotGranted)).is_empty());
+    assert_eq!(fx.discarded(Discard::PromiseRefused), 1);
+    assert_eq!(fx.engine.status(fx.now).pending_replies, 0);
 }
 
 #[test]
-fn r4_each_held_reply_is_judged_by_itself_when_it_leaves() {
+fn r4_each_pending_reply_is_checked_when_sent() {
     // The thread was stopped for longer than `send` allows.
-    let mut lab = waiting();
-    assert!(lab.send(Msg::request().na(1, &[])).is_none());
-    assert!(lab.wait(1001).is_empty());
-    assert_eq!(lab.discarded(Discard::SentTooLate), 1);
-    // The autonomy that it needs ended while it waited. Another Reply of the same turn is sent all the same.
-    let mut lab = waiting_with(|wire| {
+    let mut fx = fixture();
+    assert!(fx.send(Msg::request().na(1, &[])).is_none());
+    assert!(fx.wait(1001).is_empty());
+    assert_eq!(fx.discarded(Discard::SentTooLate), 1);
+    // The pool's autonomy ends while the Reply is pending. Another Reply in the same tick is still sent.
+    let mut fx = fixture_with(|wire| {
         wire.pools[0].autonomy_ms = 2000;
         wire.pools[1].commit_wait_ms = 200;
     });
-    lab.engine.disconnected(lab.now);
-    lab.wait(1900);
-    assert!(lab.send(Msg::request().na(1, &[])).is_none());
-    assert!(lab.send(Msg::request().pd(1, &[])).is_none());
-    let answers = lab.wait(200);
+    fx.engine.disconnected(fx.now);
+    fx.wait(1900);
+    assert!(fx.send(Msg::request().na(1, &[])).is_none());
+    assert!(fx.send(Msg::request().pd(1, &[])).is_none());
+    let answers = fx.wait(200);
     assert_eq!(answers.len(), 1);
     answers[0].pd().one();
-    assert_eq!(lab.discarded(Discard::SentTooLate), 1);
+    assert_eq!(fx.discarded(Discard::SentTooLate), 1);
 }
 
 #[test]
-fn r4_the_batch_with_which_a_held_reply_leaves_rests_on_what_that_reply_rests_on() {
-    let mut lab = waiting();
-    assert!(lab.send(Msg::request().na(1, &[])).is_none());
-    let computed = lab.now;
-    lab.wait(100);
-    lab.engine.batch_begin(lab.now);
-    assert_eq!(decide(&mut lab, None).len(), 1);
-    assert!(computed + std::time::Duration::from_millis(1000) < lab.engine.send_before());
-    assert!(computed + std::time::Duration::from_millis(1001) >= lab.engine.send_before());
+fn r4_batch_inherits_deadline_of_pending_reply() {
+    let mut fx = fixture();
+    assert!(fx.send(Msg::request().na(1, &[])).is_none());
+    let computed = fx.now;
+    fx.wait(100);
+    fx.engine.begin_batch(fx.now);
+    assert_eq!(commit_batches(&mut fx, None).len(), 1);
+    assert!(computed + std::time::Duration::from_millis(1000) < fx.engine.send_before());
+    assert!(computed + std::time::Duration::from_millis(1001) >= fx.engine.send_before());
 }
 
 #[test]
-fn r4_when_local_time_is_in_doubt_held_replies_are_dropped() {
-    let mut lab = waiting();
-    assert!(lab.send(Msg::request().na(1, &[])).is_none());
-    lab.engine.clock_jumped(lab.now);
-    assert!(decide(&mut lab, None).is_empty());
-    assert_eq!(lab.discarded(Discard::SentTooLate), 1);
+fn r4_clock_jump_drops_pending_replies() {
+    let mut fx = fixture();
+    assert!(fx.send(Msg::request().na(1, &[])).is_none());
+    fx.engine.clock_jumped(fx.now);
+    assert!(commit_batches(&mut fx, None).is_empty());
+    assert_eq!(fx.discarded(Discard::SentTooLate), 1);
 }
 
 #[test]
-fn fo_903_with_no_room_left_replies_go_out_at_once() {
-    let mut lab = waiting();
-    lab.lease("2001:db8:1::1810", super::message::DUID, 1, LeaseState::Active);
+fn fo_903_replies_are_immediate_when_queue_is_full() {
+    let mut fx = fixture();
+    fx.lease("2001:db8:1::1810", super::message::DUID, 1, LeaseState::Active);
     let mut answered = 0;
     for n in 0..1100u32 {
         let [_, a, b, c] = n.to_be_bytes();
-        answered += usize::from(lab.send(Msg::renew().xid([a, b, c]).na(1, &["2001:db8:1::1810"])).is_some());
+        answered += usize::from(fx.send(Msg::renew().xid([a, b, c]).na(1, &["2001:db8:1::1810"])).is_some());
     }
-    assert_eq!((answered, lab.engine.counters().held_no_room), (76, 76));
-    // Replies that are due leave in parts for which a batch has room.
-    let mut left = Vec::new();
-    while lab.engine.status(lab.now).held_replies > 0 {
-        left.push(lab.wait(if left.is_empty() { 200 } else { 0 }).len());
+    assert_eq!((answered, fx.engine.counters().commit_waits_skipped), (76, 76));
+    // Due Replies are sent one batch at a time.
+    let mut batch_sizes = Vec::new();
+    while fx.engine.status(fx.now).pending_replies > 0 {
+        batch_sizes.push(fx.wait(if batch_sizes.is_empty() { 200 } else { 0 }).len());
     }
-    assert_eq!(left, [256, 256, 256, 256]);
+    assert_eq!(batch_sizes, [256, 256, 256, 256]);
 }
 
 #[test]
-fn fo_903_r4_a_wait_as_long_as_the_share_for_sending_is_refused_by_name() {
+fn fo_903_r4_commit_wait_must_be_shorter_than_send_margin() {
     let refused = |wait_ms: u32| {
         let mut wire = network();
         wire.pools[0].commit_wait_ms = wait_ms;
@@ -167,20 +166,20 @@ fn fo_903_r4_a_wait_as_long_as_the_share_for_sending_is_refused_by_name() {
 }
 
 #[test]
-fn fo_903_a_kept_message_is_answered_once_though_its_reply_is_held() {
+fn fo_903_held_message_with_pending_reply_is_answered_once() {
     let mut wire = network();
     wire.pools[0].commit_wait_ms = 200;
-    let mut lab = Lab::loading("fe-a", wire);
-    lab.commit();
-    lab.grant(ADDRESSES, 0);
-    lab.commit();
-    assert!(lab.send(Msg::request().na(1, &[])).is_none());
-    assert_eq!(lab.engine.status(lab.now).parked_messages, 1);
+    let mut fx = Fixture::loading("fe-a", wire);
+    fx.commit();
+    fx.grant(ADDRESSES, 0);
+    fx.commit();
+    assert!(fx.send(Msg::request().na(1, &[])).is_none());
+    assert_eq!(fx.engine.status(fx.now).held_messages, 1);
     let duid = Duid::new(super::message::DUID).expect("a DUID");
-    let index = LogIndex(lab.index);
-    assert!(lab.apply(FromStore::Lookup { link: LAN, duid, leases: vec![], index }).is_empty());
-    let status = lab.engine.status(lab.now);
-    assert_eq!((status.parked_messages, status.held_replies), (0, 1));
-    assert_eq!(decide(&mut lab, None).len(), 1);
-    assert!(lab.wait(5000).is_empty() && lab.wait(500).is_empty(), "once");
+    let index = LogIndex(fx.index);
+    assert!(fx.apply(FromStore::Lookup { link: LAN, duid, leases: vec![], index }).is_empty());
+    let status = fx.engine.status(fx.now);
+    assert_eq!((status.held_messages, status.pending_replies), (0, 1));
+    assert_eq!(commit_batches(&mut fx, None).len(), 1);
+    assert!(fx.wait(5000).is_empty() && fx.wait(500).is_empty(), "once");
 }

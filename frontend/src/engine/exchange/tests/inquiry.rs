@@ -1,168 +1,178 @@
-//! R7 while the store and the partner are live: nobody has a record of a lease, and its range is the partner's or
-//! nobody's. The frontend asks who can have promised the lease, and then answers the client.
+//! R7 with the store and partner live: a client presents an unrecorded lease from a partner-owned or unowned range.
+//! The frontend queries whoever could have promised it before answering.
 
-use super::lab::{ADDRESSES, network, prefix};
-use super::message::{Answered, DUID, OTHER_DUID};
-use super::{Lab, Msg};
+use super::fixture::{ADDRESSES, network, prefix};
+use super::message::{DUID, OTHER_DUID, Response};
+use super::{Fixture, Msg};
 use crate::codec::Discard;
 use leasehold_proto::lease::{LeaseState, UpdateKind};
 use leasehold_proto::session::{FromStore, Inquiry, ToStore};
-use leasehold_proto::words::{BindingKey, Duid, Epoch, IaKind, Iaid};
+use leasehold_proto::types::{BindingKey, Duid, Epoch, IaKind, Iaid};
 
 /// In the partner's range.
-const THEIRS: &str = "2001:db8:1::1810";
-/// In a range that nobody owns.
-const NOBODYS: &str = "2001:db8:1::1e10";
+const PARTNER_ADDR: &str = "2001:db8:1::1810";
+/// In an unowned range.
+const UNOWNED_ADDR: &str = "2001:db8:1::1e10";
 /// In a range of this frontend.
-const OURS: &str = "2001:db8:1::1042";
+const OWN_ADDR: &str = "2001:db8:1::1042";
 
-/// The inquiries that were sent. Checks that a batch follows them, since the store answers only after its commit.
-fn asked(lab: &mut Lab) -> Vec<Inquiry> {
-    lab.drain();
-    let sent = std::mem::take(&mut lab.to_store);
+/// Takes the sent inquiries. Asserts that a batch follows them, because the store responds only after committing it.
+fn take_inquiries(fx: &mut Fixture) -> Vec<Inquiry> {
+    fx.drain();
+    let sent = std::mem::take(&mut fx.to_store);
     let last = sent.iter().rposition(|message| matches!(message, ToStore::Inquire(_)));
     let batch = sent.iter().rposition(|message| matches!(message, ToStore::Batch(_)));
     assert!(last <= batch, "a batch follows");
     sent.into_iter().filter_map(|m| if let ToStore::Inquire(i) = m { Some(i) } else { None }).collect()
 }
 
-fn deny(lab: &mut Lab, inquiries: &[Inquiry]) -> Vec<Answered> {
-    inquiries.iter().flat_map(|inquiry| lab.apply(FromStore::Denied(inquiry.clone()))).collect()
+fn deny(fx: &mut Fixture, inquiries: &[Inquiry]) -> Vec<Response> {
+    inquiries.iter().flat_map(|inquiry| fx.apply(FromStore::Denied(inquiry.clone()))).collect()
 }
 
 #[test]
-fn r7_sv_334_who_can_know_says_that_nobody_promised_it_and_the_client_gets_another() {
-    for claimed in [THEIRS, NOBODYS] {
-        let mut lab = Lab::new();
-        lab.commit();
-        assert!(lab.send(Msg::renew().na(1, &[claimed])).is_none(), "nothing is said before that");
-        let inquiries = asked(&mut lab);
+fn r7_sv_334_denied_lease_is_replaced() {
+    for claimed in [PARTNER_ADDR, UNOWNED_ADDR] {
+        let mut fx = Fixture::new();
+        fx.commit();
+        assert!(fx.send(Msg::renew().na(1, &[claimed])).is_none(), "no Reply during the inquiry");
+        let inquiries = take_inquiries(&mut fx);
         assert_eq!(inquiries.len(), 1);
         assert_eq!((inquiries[0].prefix, inquiries[0].pool), (prefix(claimed), ADDRESSES));
-        assert!(inquiries[0].may_give);
-        let mut answers = deny(&mut lab, &inquiries);
-        // The range of an address that nobody has is asked for, and does not come.
-        answers.extend(lab.wait(300));
+        assert!(inquiries[0].may_assign);
+        let mut answers = deny(&mut fx, &inquiries);
+        // The frontend requests the unowned range, but it is never granted.
+        answers.extend(fx.wait(300));
         assert_eq!(answers.len(), 1);
         assert_eq!(answers[0].na().lifetimes_of(claimed), Some((0, 0)), "SV-332: it names this server");
         assert_eq!(answers[0].na().leases.iter().filter(|(_, _, valid)| *valid > 0).count(), 1);
-        assert!(lab.wait(5000).is_empty(), "only once");
+        assert!(fx.wait(5000).is_empty(), "only once");
     }
 }
 
 #[test]
-fn r5_what_the_owner_gives_is_extended_as_soon_as_it_is_on_record() {
-    for by in [DUID, OTHER_DUID] {
-        let mut lab = Lab::new();
-        lab.commit();
-        assert!(lab.send(Msg::renew().na(1, &[THEIRS])).is_none());
-        assert_eq!(asked(&mut lab).len(), 1);
-        let record = lab.lease_record(prefix(THEIRS), ADDRESSES, IaKind::Na, by, 1, LeaseState::Active);
-        let answers = lab.event(leasehold_proto::session::StoreEvent::Lease(record.into()));
-        let valid = if by == DUID { 4000 } else { 0 };
-        assert_eq!(answers[0].na().lifetimes_of(THEIRS).map(|(_, valid)| valid), Some(valid));
+fn r5_lease_assigned_by_range_owner_is_extended_once_recorded() {
+    for client in [DUID, OTHER_DUID] {
+        let mut fx = Fixture::new();
+        fx.commit();
+        assert!(fx.send(Msg::renew().na(1, &[PARTNER_ADDR])).is_none());
+        assert_eq!(take_inquiries(&mut fx).len(), 1);
+        let record =
+            fx.lease_record(prefix(PARTNER_ADDR), ADDRESSES, IaKind::Na, client, 1, LeaseState::Active);
+        let answers = fx.event(leasehold_proto::session::StoreEvent::Lease(record.into()));
+        let valid = if client == DUID { 4000 } else { 0 };
+        assert_eq!(answers[0].na().lifetimes_of(PARTNER_ADDR).map(|(_, valid)| valid), Some(valid));
     }
 }
 
 #[test]
-fn sv_344_without_a_word_the_client_is_told_nothing() {
-    let mut lab = Lab::new();
-    lab.commit();
-    assert!(lab.send(Msg::renew().na(1, &[THEIRS])).is_none());
-    assert!(lab.wait(2000).is_empty());
-    assert_eq!(lab.discarded(Discard::UnrecordedLease), 1);
-    // Cut off, nobody is asked.
-    lab.engine.disconnected(lab.now);
-    assert!(lab.send(Msg::renew().xid([7, 7, 7]).na(1, &[THEIRS])).is_none() && lab.wait(2000).is_empty());
-    assert_eq!(lab.discarded(Discard::UnrecordedLease), 2);
+fn sv_344_unanswered_inquiry_drops_message() {
+    let mut fx = Fixture::new();
+    fx.commit();
+    assert!(fx.send(Msg::renew().na(1, &[PARTNER_ADDR])).is_none());
+    assert!(fx.wait(2000).is_empty());
+    assert_eq!(fx.discarded(Discard::UnrecordedLease), 1);
+    // No inquiry is sent while disconnected.
+    fx.engine.disconnected(fx.now);
+    assert!(
+        fx.send(Msg::renew().xid([7, 7, 7]).na(1, &[PARTNER_ADDR])).is_none() && fx.wait(2000).is_empty()
+    );
+    assert_eq!(fx.discarded(Discard::UnrecordedLease), 2);
 }
 
 #[test]
-fn r7_an_owner_that_goes_before_it_answers_is_no_owner_to_wait_for() {
-    let mut lab = Lab::new();
-    lab.commit();
-    assert!(lab.send(Msg::renew().na(1, &[THEIRS])).is_none());
-    assert_eq!(asked(&mut lab).len(), 1);
-    lab.liveness("fe-b", false);
-    lab.drain();
+fn r7_inquiry_falls_back_to_adoption_when_owner_goes_down() {
+    let mut fx = Fixture::new();
+    fx.commit();
+    assert!(fx.send(Msg::renew().na(1, &[PARTNER_ADDR])).is_none());
+    assert_eq!(take_inquiries(&mut fx).len(), 1);
+    fx.liveness("fe-b", false);
+    fx.drain();
     let adopts = |message: &ToStore| match message {
         ToStore::Batch(batch) => batch.updates.iter().any(|update| update.kind == UpdateKind::Adopt),
         _ => false,
     };
-    assert!(lab.to_store.iter().any(adopts), "the store is asked to adopt it");
+    assert!(fx.to_store.iter().any(adopts), "the store is asked to adopt it");
 }
 
 #[test]
 fn sv_331_all_ias_of_a_message_are_answered_at_once() {
-    let mut lab = Lab::new();
-    let held = lab.send(Msg::request().na(1, &[])).expect("a Reply").na().one().to_string();
-    lab.commit();
+    let mut fx = Fixture::new();
+    let leased = fx.send(Msg::request().na(1, &[])).expect("a Reply").na().one().to_string();
+    fx.commit();
     let delegated = "2001:db8:8000:8100::/56";
-    assert!(lab.send(Msg::renew().na(1, &[&held]).na(2, &[THEIRS]).pd(3, &[delegated])).is_none());
-    let inquiries = asked(&mut lab);
+    assert!(fx.send(Msg::renew().na(1, &[&leased]).na(2, &[PARTNER_ADDR]).pd(3, &[delegated])).is_none());
+    let inquiries = take_inquiries(&mut fx);
     assert_eq!(inquiries.len(), 2);
-    assert!(deny(&mut lab, &inquiries[..1]).is_empty(), "one is not decided");
-    let answers = deny(&mut lab, &inquiries[1..]);
+    assert!(deny(&mut fx, &inquiries[..1]).is_empty(), "one is not decided");
+    let answers = deny(&mut fx, &inquiries[1..]);
     assert_eq!((answers.len(), answers[0].ias.len()), (1, 3));
     let has_one =
         |ia: &super::message::IaView| ia.leases.iter().filter(|(_, _, valid)| *valid > 0).count() == 1;
     assert!(answers[0].ias.iter().all(has_one));
 }
 
-fn inquiry(claimed: &str, client: &[u8], may_give: bool) -> Inquiry {
+fn inquiry(claimed: &str, client: &[u8], may_assign: bool) -> Inquiry {
     let duid = Duid::new(client).expect("a DUID");
     Inquiry {
-        binding: BindingKey { link: super::lab::LAN, duid, kind: IaKind::Na, iaid: Iaid(1) },
+        binding: BindingKey { link: super::fixture::LAN, duid, kind: IaKind::Na, iaid: Iaid(1) },
         prefix: prefix(claimed),
         pool: ADDRESSES,
-        may_give,
-        asker: Epoch(5),
+        may_assign,
+        requester: Epoch(5),
     }
 }
 
-/// Leasehold has replaced another server, whose client names the address that it has. Nobody owns the range yet.
+/// After a migration, a client presents its address from the previous server. The range is still unowned.
 #[test]
-fn sv_344_an_address_of_our_pool_that_its_client_cannot_keep_is_withdrawn_beside_another() {
-    for (asks, has) in [(Msg::rebind(), false), (Msg::rebind(), true), (Msg::renew(), true)] {
-        let mut lab = Lab::new();
-        let mut listed = vec![NOBODYS];
-        let held = lab.send(Msg::request().na(1, &[])).expect("a Reply").na().one().to_string();
-        lab.commit();
-        if has {
-            listed.push(&held);
+fn sv_344_unavailable_pool_address_is_withdrawn_and_replaced() {
+    for (message, has_lease) in [(Msg::rebind(), false), (Msg::rebind(), true), (Msg::renew(), true)] {
+        let mut fx = Fixture::new();
+        let mut listed = vec![UNOWNED_ADDR];
+        let leased = fx.send(Msg::request().na(1, &[])).expect("a Reply").na().one().to_string();
+        fx.commit();
+        if has_lease {
+            listed.push(&leased);
         }
-        assert!(lab.send(asks.na(if has { 1 } else { 7 }, &listed)).is_none(), "whoever can know is asked");
-        let inquiries = asked(&mut lab);
-        let mut answers = deny(&mut lab, &inquiries);
-        answers.extend(lab.wait(300));
+        assert!(
+            fx.send(message.na(if has_lease { 1 } else { 7 }, &listed)).is_none(),
+            "an inquiry is pending"
+        );
+        let inquiries = take_inquiries(&mut fx);
+        let mut answers = deny(&mut fx, &inquiries);
+        answers.extend(fx.wait(300));
         let [reply] = &answers[..] else { panic!("{answers:?}") };
         let leases = &reply.na().leases;
         assert_eq!(leases.iter().map(|lease| lease.2).collect::<Vec<_>>(), [4000, 0], "the new one first");
-        assert_eq!(leases[1].0, prefix(NOBODYS));
+        assert_eq!(leases[1].0, prefix(UNOWNED_ADDR));
     }
 }
 
-/// Whether a frontend denies a lease when its partner asks, and how many updates it sends.
-fn said(lab: &mut Lab, asked: &Inquiry) -> (bool, usize) {
-    lab.commit();
-    assert!(lab.apply(FromStore::Inquire(asked.clone())).is_empty());
-    lab.drain();
-    let denies = lab.to_store.contains(&ToStore::Denied(asked.clone()));
-    let updates = lab.to_store.iter().map(|m| if let ToStore::Batch(b) = m { b.updates.len() } else { 0 });
+/// Delivers the partner's inquiry. Returns whether it was denied and the number of updates sent.
+fn inquire(fx: &mut Fixture, inquiry: &Inquiry) -> (bool, usize) {
+    fx.commit();
+    assert!(fx.apply(FromStore::Inquire(inquiry.clone())).is_empty());
+    fx.drain();
+    let denies = fx.to_store.contains(&ToStore::Denied(inquiry.clone()));
+    let updates = fx.to_store.iter().map(|m| if let ToStore::Batch(b) = m { b.updates.len() } else { 0 });
     (denies, updates.sum())
 }
 
 #[test]
-fn r1_the_owner_of_a_range_gives_what_nobody_has_and_denies_the_rest() {
-    let mut lab = Lab::new();
-    assert_eq!(said(&mut lab, &inquiry(OURS, DUID, true)), (false, 1), "given, and told to the store");
-    assert_eq!(said(&mut lab, &inquiry(OURS, DUID, true)), (false, 0), "its record is on its way");
-    assert_eq!(said(&mut lab, &inquiry(OURS, OTHER_DUID, true)), (true, 0), "somebody else has it");
-    assert_eq!(said(&mut lab, &inquiry("2001:db8:1::1043", DUID, false)), (true, 0), "it is not to be given");
-    for not_ours in [THEIRS, NOBODYS] {
-        assert_eq!(said(&mut lab, &inquiry(not_ours, DUID, true)), (false, 0), "it cannot know");
+fn r1_range_owner_assigns_free_addresses_and_denies_others() {
+    let mut fx = Fixture::new();
+    assert_eq!(inquire(&mut fx, &inquiry(OWN_ADDR, DUID, true)), (false, 1), "assigned and reported");
+    assert_eq!(inquire(&mut fx, &inquiry(OWN_ADDR, DUID, true)), (false, 0), "its record is on its way");
+    assert_eq!(inquire(&mut fx, &inquiry(OWN_ADDR, OTHER_DUID, true)), (true, 0), "somebody else has it");
+    assert_eq!(
+        inquire(&mut fx, &inquiry("2001:db8:1::1043", DUID, false)),
+        (true, 0),
+        "assignment is not allowed"
+    );
+    for not_ours in [PARTNER_ADDR, UNOWNED_ADDR] {
+        assert_eq!(inquire(&mut fx, &inquiry(not_ours, DUID, true)), (false, 0), "it cannot know");
     }
-    let mut loading = Lab::loading("fe-a", network());
+    let mut loading = Fixture::loading("fe-a", network());
     loading.grant(ADDRESSES, 0);
-    assert_eq!(said(&mut loading, &inquiry(OURS, DUID, true)), (false, 0));
+    assert_eq!(inquire(&mut loading, &inquiry(OWN_ADDR, DUID, true)), (false, 0));
 }

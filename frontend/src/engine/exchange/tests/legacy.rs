@@ -1,8 +1,8 @@
-//! RFC 8415's answers where the configuration asks for them, and silence where it does not: SV-134, SV-135, V-01.
+//! RFC 8415 behaviour (unicast and IA_TA) with and without `legacy`: SV-134, SV-135, V-01.
 
-use super::lab::{CLIENT, OTHER_SERVER_DUID, SERVER_DUID, ip, network, options};
-use super::message::{Answered, DUID};
-use super::{Lab, Msg};
+use super::fixture::{CLIENT, OTHER_SERVER_DUID, SERVER_DUID, ip, network, options};
+use super::message::{DUID, Response};
+use super::{Fixture, Msg};
 use crate::codec::Discard;
 use crate::codec::reply::ServerMessageKind;
 use crate::codec::wire::{IAS_MAX, msg, opt, status};
@@ -10,7 +10,7 @@ use leasehold_proto::v1;
 
 /// An address of this server.
 const SERVER: &str = "2001:db8:1::2";
-const FITS: &str = "2001:db8:1::7";
+const ON_LINK: &str = "2001:db8:1::7";
 
 fn legacy() -> v1::Network {
     let mut wire = network();
@@ -18,8 +18,8 @@ fn legacy() -> v1::Network {
     wire
 }
 
-fn unicast(lab: &mut Lab, message: Msg) -> Option<Answered> {
-    lab.send_on(1, CLIENT, 546, SERVER, message.as_ref())
+fn unicast(fx: &mut Fixture, message: Msg) -> Option<Response> {
+    fx.send_on(1, CLIENT, 546, SERVER, message.as_ref())
 }
 
 fn ta(message: Msg, iaid: u32, addresses: &[&str]) -> Msg {
@@ -32,8 +32,8 @@ fn ta(message: Msg, iaid: u32, addresses: &[&str]) -> Msg {
     message.opt(opt::IA_TA, &data)
 }
 
-/// IAID and status of each IA_TA of an answer, which hold nothing else.
-fn tas(answer: &Answered) -> Vec<(u32, u16)> {
+/// The IAID and status of each IA_TA. Asserts that they contain nothing else.
+fn tas(answer: &Response) -> Vec<(u32, u16)> {
     let all = answer.options.iter().filter(|(code, _)| *code == opt::IA_TA).map(|(_, data)| {
         let iaid = u32::from_be_bytes(data[..4].try_into().expect("an IAID"));
         assert_eq!(data[4..6], opt::STATUS_CODE.to_be_bytes());
@@ -44,30 +44,30 @@ fn tas(answer: &Answered) -> Vec<(u32, u16)> {
 }
 
 #[test]
-fn sv_134_without_the_switch_every_direct_unicast_is_silently_dropped() {
-    let mut lab = Lab::new();
-    let held = lab.send(Msg::request().na(1, &[])).expect("a Reply").na().one().ip().to_string();
+fn sv_134_direct_unicast_is_dropped_without_legacy() {
+    let mut fx = Fixture::new();
+    let leased = fx.send(Msg::request().na(1, &[])).expect("a Reply").na().one().ip().to_string();
     for kind in [msg::REQUEST, msg::RENEW, msg::RELEASE, msg::DECLINE] {
-        assert!(unicast(&mut lab, Msg::to_server(kind).na(1, &[&held])).is_none());
+        assert!(unicast(&mut fx, Msg::to_server(kind).na(1, &[&leased])).is_none());
     }
     for kind in [msg::SOLICIT, msg::CONFIRM, msg::REBIND, msg::INFORMATION_REQUEST] {
-        assert!(unicast(&mut lab, Msg::of(kind)).is_none());
+        assert!(unicast(&mut fx, Msg::of(kind)).is_none());
     }
-    assert_eq!(lab.discarded(Discard::UnicastDestination), 8);
+    assert_eq!(fx.discarded(Discard::UnicastDestination), 8);
 }
 
 #[test]
-fn sv_135_unicast_is_answered_by_use_multicast_alone_and_changes_nothing() {
+fn sv_135_unicast_gets_only_use_multicast_and_changes_nothing() {
     let mut wire = legacy();
-    // Not even forced options are in such a Reply.
+    // The Reply omits even forced options.
     wire.options = options(&[(23, &ip("2001:db8::53").octets())]);
     wire.options.iter_mut().flat_map(|o| &mut o.options).for_each(|o| o.forced = true);
-    let mut lab = Lab::with("fe-a", wire);
-    let granted = lab.send(Msg::request().na(1, &[])).expect("a Reply");
-    let held = granted.na().one().ip().to_string();
-    lab.commit();
+    let mut fx = Fixture::with("fe-a", wire);
+    let granted = fx.send(Msg::request().na(1, &[])).expect("a Reply");
+    let leased = granted.na().one().ip().to_string();
+    fx.commit();
     for kind in [msg::REQUEST, msg::RENEW, msg::RELEASE, msg::DECLINE] {
-        let reply = unicast(&mut lab, Msg::to_server(kind).na(1, &[&held]).oro(&[23])).expect("a Reply");
+        let reply = unicast(&mut fx, Msg::to_server(kind).na(1, &[&leased]).oro(&[23])).expect("a Reply");
         assert_eq!((reply.kind, reply.status), (ServerMessageKind::Reply, Some(status::USE_MULTICAST)));
         assert_eq!(reply.client_id.as_deref(), Some(DUID));
         assert_eq!(reply.server_id.as_deref(), Some(SERVER_DUID));
@@ -76,117 +76,117 @@ fn sv_135_unicast_is_answered_by_use_multicast_alone_and_changes_nothing() {
         assert_eq!((reply.to.address, reply.to.port), (ip(CLIENT), 546));
         assert_eq!(reply.to.source, Some(ip(SERVER)));
     }
-    lab.drain();
-    let told = lab.to_store.iter().any(|message| match message {
+    fx.drain();
+    let reported = fx.to_store.iter().any(|message| match message {
         leasehold_proto::session::ToStore::Batch(batch) => !batch.updates.is_empty(),
         _ => false,
     });
-    assert!(!told, "no lease was extended or ended");
-    let still = lab.send(Msg::renew().na(1, &[&held])).expect("a Reply");
-    assert_eq!(still.na().one().ip().to_string(), held);
+    assert!(!reported, "no lease was extended or ended");
+    let still = fx.send(Msg::renew().na(1, &[&leased])).expect("a Reply");
+    assert_eq!(still.na().one().ip().to_string(), leased);
 }
 
 #[test]
-fn sv_135_other_unicast_messages_and_those_to_others_are_dropped() {
-    let mut lab = Lab::with("fe-a", legacy());
+fn sv_135_unicast_of_other_types_or_for_other_servers_is_dropped() {
+    let mut fx = Fixture::with("fe-a", legacy());
     for kind in [msg::SOLICIT, msg::CONFIRM, msg::REBIND, msg::INFORMATION_REQUEST, msg::ADDR_REG_INFORM] {
-        assert!(unicast(&mut lab, Msg::of(kind)).is_none());
+        assert!(unicast(&mut fx, Msg::of(kind)).is_none());
     }
-    assert_eq!(lab.discarded(Discard::UnicastDestination), 5);
-    assert!(unicast(&mut lab, Msg::of(msg::RENEW).server(OTHER_SERVER_DUID).na(1, &[])).is_none());
-    assert_eq!(lab.discarded(Discard::OtherServer), 1);
-    assert!(unicast(&mut lab, Msg::of(msg::REQUEST).na(1, &[])).is_none());
-    assert_eq!(lab.discarded(Discard::NoServerId), 1);
-    assert!(unicast(&mut lab, Msg::bare(msg::RELEASE).server(SERVER_DUID)).is_none());
-    assert_eq!(lab.discarded(Discard::NoClientId), 1);
+    assert_eq!(fx.discarded(Discard::UnicastDestination), 5);
+    assert!(unicast(&mut fx, Msg::of(msg::RENEW).server(OTHER_SERVER_DUID).na(1, &[])).is_none());
+    assert_eq!(fx.discarded(Discard::OtherServer), 1);
+    assert!(unicast(&mut fx, Msg::of(msg::REQUEST).na(1, &[])).is_none());
+    assert_eq!(fx.discarded(Discard::NoServerId), 1);
+    assert!(unicast(&mut fx, Msg::bare(msg::RELEASE).server(SERVER_DUID)).is_none());
+    assert_eq!(fx.discarded(Discard::NoClientId), 1);
 }
 
 #[test]
-fn sv_135_no_temporary_address_is_given() {
-    let mut lab = Lab::with("fe-a", legacy());
+fn sv_135_no_temporary_address_is_assigned() {
+    let mut fx = Fixture::with("fe-a", legacy());
     let none = status::NO_ADDRS_AVAIL;
-    let offer = lab.send(ta(ta(Msg::solicit().na(1, &[]), 5, &[]), 6, &[FITS])).expect("an Advertise");
+    let offer = fx.send(ta(ta(Msg::solicit().na(1, &[]), 5, &[]), 6, &[ON_LINK])).expect("an Advertise");
     assert_eq!(tas(&offer), [(5, none), (6, none)]);
     offer.na().one();
-    let reply = lab.send(ta(Msg::request().na(1, &[]), 5, &[])).expect("a Reply");
+    let reply = fx.send(ta(Msg::request().na(1, &[]), 5, &[])).expect("a Reply");
     assert_eq!(tas(&reply), [(5, none)]);
-    let held = reply.na().one().ip().to_string();
+    let leased = reply.na().one().ip().to_string();
     for message in [Msg::renew(), Msg::rebind()] {
-        let reply = lab.send(ta(message.na(1, &[&held]), 7, &[FITS])).expect("a Reply");
+        let reply = fx.send(ta(message.na(1, &[&leased]), 7, &[ON_LINK])).expect("a Reply");
         assert_eq!(tas(&reply), [(7, none)]);
         reply.na().one();
     }
-    // The same for messages that have nothing but IA_TAs.
+    // Messages that contain only IA_TAs.
     for message in [Msg::solicit(), Msg::request(), Msg::renew(), Msg::rebind()] {
-        let answer = lab.send(ta(ta(message, 7, &[]), 7, &[FITS])).expect("an answer");
+        let answer = fx.send(ta(ta(message, 7, &[]), 7, &[ON_LINK])).expect("an answer");
         assert_eq!((tas(&answer), answer.ias.len()), (vec![(7, none)], 0), "an IAID is answered once");
     }
 }
 
 #[test]
 fn sv_135_there_is_no_binding_of_temporary_addresses() {
-    let mut lab = Lab::with("fe-a", legacy());
+    let mut fx = Fixture::with("fe-a", legacy());
     for kind in [msg::RELEASE, msg::DECLINE] {
-        let reply = lab.send(ta(Msg::to_server(kind), 5, &[FITS])).expect("a Reply");
+        let reply = fx.send(ta(Msg::to_server(kind), 5, &[ON_LINK])).expect("a Reply");
         assert_eq!((reply.status, tas(&reply)), (Some(status::SUCCESS), vec![(5, status::NO_BINDING)]));
     }
 }
 
 #[test]
-fn sv_135_a_confirm_of_temporary_addresses_is_judged_by_the_link() {
-    let mut lab = Lab::with("fe-a", legacy());
+fn sv_135_confirm_checks_temporary_addresses_against_link() {
+    let mut fx = Fixture::with("fe-a", legacy());
     let confirm = || Msg::of(msg::CONFIRM);
-    let fit = lab.send(ta(confirm(), 1, &[FITS])).expect("a Reply");
-    assert_eq!((fit.status, tas(&fit)), (Some(status::SUCCESS), vec![]));
-    let unfit = lab.send(ta(confirm().na(1, &[FITS]), 1, &["2001:db8:2::7"])).expect("a Reply");
-    assert_eq!(unfit.status, Some(status::NOT_ON_LINK));
-    assert!(lab.send(ta(confirm(), 1, &[])).is_none());
-    assert_eq!(lab.discarded(Discard::ConfirmWithoutAddress), 1);
+    let on_link = fx.send(ta(confirm(), 1, &[ON_LINK])).expect("a Reply");
+    assert_eq!((on_link.status, tas(&on_link)), (Some(status::SUCCESS), vec![]));
+    let off_link = fx.send(ta(confirm().na(1, &[ON_LINK]), 1, &["2001:db8:2::7"])).expect("a Reply");
+    assert_eq!(off_link.status, Some(status::NOT_ON_LINK));
+    assert!(fx.send(ta(confirm(), 1, &[])).is_none());
+    assert_eq!(fx.discarded(Discard::ConfirmWithoutAddress), 1);
 }
 
 #[test]
 fn sv_135_temporary_ias_are_bounded_and_checked_like_others() {
-    let mut lab = Lab::with("fe-a", legacy());
-    assert!(lab.send(ta(Msg::bare(msg::INFORMATION_REQUEST), 1, &[])).is_none());
-    assert_eq!(lab.discarded(Discard::IaInInformationRequest), 1);
+    let mut fx = Fixture::with("fe-a", legacy());
+    assert!(fx.send(ta(Msg::bare(msg::INFORMATION_REQUEST), 1, &[])).is_none());
+    assert_eq!(fx.discarded(Discard::IaInInformationRequest), 1);
     let many = |count: usize| (1..).take(count).fold(Msg::solicit().na(1, &[]), |m, n| ta(m, n, &[]));
-    assert_eq!(tas(&lab.send(many(IAS_MAX - 1)).expect("an Advertise")).len(), IAS_MAX - 1);
-    assert!(lab.send(many(IAS_MAX)).is_none());
-    assert_eq!(lab.discarded(Discard::TooManyIas), 1);
+    assert_eq!(tas(&fx.send(many(IAS_MAX - 1)).expect("an Advertise")).len(), IAS_MAX - 1);
+    assert!(fx.send(many(IAS_MAX)).is_none());
+    assert_eq!(fx.discarded(Discard::TooManyIas), 1);
     for (data, reason) in [
         (vec![0, 0, 0], Discard::BadOptionLength),
         (vec![0, 0, 0, 1, 0, 5, 0, 24, 1], Discard::TruncatedOption),
         (vec![0, 0, 0, 1, 0, 5, 0, 3, 1, 2, 3], Discard::BadOptionLength),
     ] {
-        let before = lab.discarded(reason);
-        assert!(lab.send(Msg::solicit().na(1, &[]).opt(opt::IA_TA, &data)).is_none());
-        assert_eq!(lab.discarded(reason), before + 1, "{reason:?}");
+        let before = fx.discarded(reason);
+        assert!(fx.send(Msg::solicit().na(1, &[]).opt(opt::IA_TA, &data)).is_none());
+        assert_eq!(fx.discarded(reason), before + 1, "{reason:?}");
     }
 }
 
 #[test]
-fn sv_135_without_the_switch_temporary_ias_are_not_even_looked_at() {
-    let mut lab = Lab::new();
-    let offer = lab.send(ta(Msg::solicit().na(1, &[]), 5, &[]).opt(opt::IA_TA, &[1])).expect("an Advertise");
+fn sv_135_ia_ta_is_ignored_without_legacy() {
+    let mut fx = Fixture::new();
+    let offer = fx.send(ta(Msg::solicit().na(1, &[]), 5, &[]).opt(opt::IA_TA, &[1])).expect("an Advertise");
     assert_eq!(tas(&offer), []);
-    assert!(lab.send(ta(Msg::bare(msg::INFORMATION_REQUEST), 1, &[])).is_some());
-    assert!(lab.send(ta(Msg::of(msg::CONFIRM), 1, &[FITS])).is_none());
-    assert_eq!(lab.discarded(Discard::ConfirmWithoutAddress), 1);
-    let reply = lab.send(ta(Msg::to_server(msg::RELEASE), 5, &[FITS])).expect("a Reply");
+    assert!(fx.send(ta(Msg::bare(msg::INFORMATION_REQUEST), 1, &[])).is_some());
+    assert!(fx.send(ta(Msg::of(msg::CONFIRM), 1, &[ON_LINK])).is_none());
+    assert_eq!(fx.discarded(Discard::ConfirmWithoutAddress), 1);
+    let reply = fx.send(ta(Msg::to_server(msg::RELEASE), 5, &[ON_LINK])).expect("a Reply");
     assert_eq!(tas(&reply), []);
 }
 
 #[test]
-fn sv_135_sec_01_sec_10_nobody_is_told_to_use_multicast_who_is_told_nothing_else() {
+fn sv_135_sec_01_sec_10_use_multicast_respects_rate_limits_and_drop_classes() {
     let mut wire = legacy();
     wire.limits = Some(v1::Limits { messages_per_client: Some(4), ..v1::Limits::default() });
-    let mut lab = Lab::with("fe-a", wire.clone());
-    let answered = (0..10).filter(|_| unicast(&mut lab, Msg::renew().na(1, &[FITS])).is_some()).count();
-    assert_eq!((answered, lab.discarded(Discard::RateLimited)), (4, 6));
+    let mut fx = Fixture::with("fe-a", wire.clone());
+    let answered = (0..10).filter(|_| unicast(&mut fx, Msg::renew().na(1, &[ON_LINK])).is_some()).count();
+    assert_eq!((answered, fx.discarded(Discard::RateLimited)), (4, 6));
     let known = v1::ClientTest { field: v1::ClientField::Duid.into(), values: vec![DUID.to_vec()] };
     wire.classes =
         vec![v1::Class { name: "out".into(), tests: vec![known], drop: true, ..v1::Class::default() }];
-    let mut lab = Lab::with("fe-a", wire);
-    assert!(unicast(&mut lab, Msg::renew().na(1, &[FITS])).is_none());
-    assert_eq!(lab.discarded(Discard::ClientNotAllowed), 1);
+    let mut fx = Fixture::with("fe-a", wire);
+    assert!(unicast(&mut fx, Msg::renew().na(1, &[ON_LINK])).is_none());
+    assert_eq!(fx.discarded(Discard::ClientNotAllowed), 1);
 }

@@ -1,14 +1,14 @@
-//! Lifetimes that classes ask for, within the bounds of the pool; OP-05's order among classes.
+//! Per-class lifetimes, their clamping to the pool's bounds, and class precedence (OP-05).
 
-use super::lab::network;
+use super::fixture::network;
 use super::message::OTHER_DUID;
-use super::{Lab, Msg};
+use super::{Fixture, Msg};
 use crate::codec::wire::{msg, opt};
 use leasehold_proto::v1;
 
-/// Three classes by User Class: `short`, `long`, and one for clients that send either. Lifetimes of the pool lie
-/// between 1000 s and 3600 s, and are 3000 s and 4000 s by default.
-fn lab() -> Lab {
+/// Three classes matched by User Class: `short`, `long` and either. The pools' preferred lifetime defaults to 3000 s
+/// (1000 to 3600), and their valid lifetime to 4000 s (1000 to 5000).
+fn fixture() -> Fixture {
     let class = |name: &str, values: &[&[u8]], preferred_secs, valid_secs| v1::Class {
         name: name.into(),
         tests: vec![v1::ClientTest {
@@ -34,7 +34,7 @@ fn lab() -> Lab {
         });
         pool.mclt_secs = 6000;
     }
-    Lab::with("fe-a", wire)
+    Fixture::with("fe-a", wire)
 }
 
 fn of_class(message: Msg, class: &[u8]) -> Msg {
@@ -44,9 +44,9 @@ fn of_class(message: Msg, class: &[u8]) -> Msg {
 
 #[test]
 fn a_class_sets_lifetimes_of_addresses_and_prefixes_alike() {
-    let mut lab = lab();
+    let mut fx = fixture();
     for message in [Msg::solicit(), Msg::request()] {
-        let answer = lab.send(of_class(message.na(1, &[]).pd(2, &[]), b"short")).expect("an answer");
+        let answer = fx.send(of_class(message.na(1, &[]).pd(2, &[]), b"short")).expect("an answer");
         for ia in [answer.na(), answer.pd()] {
             // The preferred lifetime comes from the first class that sets one, the valid lifetime from the next.
             assert_eq!(ia.leases[0].1, 1200);
@@ -57,48 +57,48 @@ fn a_class_sets_lifetimes_of_addresses_and_prefixes_alike() {
 }
 
 #[test]
-fn what_a_class_asks_for_is_kept_within_the_bounds_of_the_pool() {
-    let mut lab = lab();
-    let reply = lab.send(of_class(Msg::request().na(1, &[]), b"long")).expect("a Reply");
+fn class_lifetimes_are_clamped_to_pool_bounds() {
+    let mut fx = fixture();
+    let reply = fx.send(of_class(Msg::request().na(1, &[]), b"long")).expect("a Reply");
     assert_eq!((reply.na().leases[0].1, reply.na().leases[0].2), (3600, 5000));
 }
 
 #[test]
-fn other_clients_get_the_defaults_and_a_lease_follows_its_client() {
-    let mut lab = lab();
-    let other = Msg::bare(msg::REQUEST).client(OTHER_DUID).server(super::lab::SERVER_DUID);
-    let reply = lab.send(other.na(1, &[])).expect("a Reply");
+fn lifetimes_follow_current_class_membership() {
+    let mut fx = fixture();
+    let other = Msg::bare(msg::REQUEST).client(OTHER_DUID).server(super::fixture::SERVER_DUID);
+    let reply = fx.send(other.na(1, &[])).expect("a Reply");
     assert_eq!((reply.na().leases[0].1, reply.na().leases[0].2), (3000, 4000));
-    // The same client, once of a class and once not.
-    let reply = lab.send(of_class(Msg::request().na(1, &[]), b"short")).expect("a Reply");
-    let held = reply.na().one().to_string();
-    lab.commit();
-    let renewed = lab.send(Msg::renew().na(1, &[&held])).expect("a Reply");
-    assert_eq!(renewed.na().lifetimes_of(&held), Some((3000, 4000)));
-    let rebound = lab.send(of_class(Msg::rebind().na(1, &[&held]), b"short")).expect("a Reply");
-    assert_eq!(rebound.na().lifetimes_of(&held), Some((1200, 2400)));
+    // The same client, with and without the class.
+    let reply = fx.send(of_class(Msg::request().na(1, &[]), b"short")).expect("a Reply");
+    let leased = reply.na().one().to_string();
+    fx.commit();
+    let renewed = fx.send(Msg::renew().na(1, &[&leased])).expect("a Reply");
+    assert_eq!(renewed.na().lifetimes_of(&leased), Some((3000, 4000)));
+    let rebound = fx.send(of_class(Msg::rebind().na(1, &[&leased]), b"short")).expect("a Reply");
+    assert_eq!(rebound.na().lifetimes_of(&leased), Some((1200, 2400)));
 }
 
 /// T1 and T2 in thousandths of the preferred lifetime, for addresses and for prefixes.
-fn with_timers(addresses: (u32, u32), prefixes: (u32, u32)) -> Lab {
+fn with_timers(addresses: (u32, u32), prefixes: (u32, u32)) -> Fixture {
     let mut wire = network();
     for (pool, (t1_permille, t2_permille)) in wire.pools.iter_mut().zip([addresses, prefixes]) {
         pool.lifetimes = Some(v1::Lifetimes { t1_permille, t2_permille, ..v1::Lifetimes::default() });
     }
-    Lab::with("fe-a", wire)
+    Fixture::with("fe-a", wire)
 }
 
 #[test]
 fn sv_208_t1_and_t2_follow_the_pool_in_every_answer() {
     for (timers, expected) in [((0, 0), (1500, 2400)), ((100, 0), (300, 2400)), ((900, 1000), (2700, 3000))] {
-        let mut lab = with_timers(timers, timers);
-        let held = lab.send(Msg::request().na(1, &[]).pd(1, &[])).expect("a Reply");
-        let (address, prefix) = (held.na().one().to_string(), held.pd().one().to_string());
-        lab.commit();
-        for ask in
+        let mut fx = with_timers(timers, timers);
+        let leased = fx.send(Msg::request().na(1, &[]).pd(1, &[])).expect("a Reply");
+        let (address, prefix) = (leased.na().one().to_string(), leased.pd().one().to_string());
+        fx.commit();
+        for message in
             [Msg::solicit(), Msg::solicit().rapid_commit(), Msg::request(), Msg::renew(), Msg::rebind()]
         {
-            let answer = lab.send(ask.na(1, &[&address]).pd(1, &[&prefix])).expect("an answer");
+            let answer = fx.send(message.na(1, &[&address]).pd(1, &[&prefix])).expect("an answer");
             for ia in [answer.na(), answer.pd()] {
                 assert_eq!((ia.t1, ia.t2), expected, "{timers:?}");
             }
@@ -107,13 +107,13 @@ fn sv_208_t1_and_t2_follow_the_pool_in_every_answer() {
 }
 
 #[test]
-fn sv_207_of_two_pools_the_earliest_t1_and_t2_stand_in_all_ias() {
-    let mut lab = with_timers((250, 900), (500, 600));
-    let reply = lab.send(Msg::request().na(1, &[]).pd(1, &[])).expect("a Reply");
+fn sv_207_all_ias_get_earliest_t1_and_t2() {
+    let mut fx = with_timers((250, 900), (500, 600));
+    let reply = fx.send(Msg::request().na(1, &[]).pd(1, &[])).expect("a Reply");
     for ia in [reply.na(), reply.pd()] {
         assert_eq!((ia.t1, ia.t2), (750, 1800));
     }
-    // An IA that is alone has the T1 and T2 of its own pool.
-    let reply = lab.send(Msg::request().na(7, &[])).expect("a Reply");
+    // A single IA gets its own pool's T1 and T2.
+    let reply = fx.send(Msg::request().na(7, &[])).expect("a Reply");
     assert_eq!((reply.na().t1, reply.na().t2), (750, 2700));
 }

@@ -1,17 +1,17 @@
-//! Messages as clients and relays send them, and answers as they read them.
+//! Builders for client and relay messages, and a decoder for responses.
 
 use crate::codec::reply::{ServerMessage, ServerMessageKind, unwrap_relay_reply};
 use crate::codec::wire::{msg, opt};
 use crate::codec::{IaKind, RelayHeader, TransactionId};
 use crate::engine::ReplyTo;
-use leasehold_proto::words::Prefix;
+use leasehold_proto::types::Prefix;
 
-use super::lab::{SERVER_DUID, ip, prefix};
+use super::fixture::{SERVER_DUID, ip, prefix};
 
 pub(super) const DUID: &[u8] = &[0, 3, 0, 1, 2, 0, 0, 0, 0, 1];
 pub(super) const OTHER_DUID: &[u8] = &[0, 3, 0, 1, 2, 0, 0, 0, 0, 2];
 
-/// A client's message in the making.
+/// Builder for a client message.
 #[derive(Debug, Clone)]
 pub(super) struct Msg(Vec<u8>);
 
@@ -27,12 +27,12 @@ impl Msg {
         Self(vec![kind, 1, 2, 3])
     }
 
-    /// A message of the usual client.
+    /// A message from the default client.
     pub(super) fn of(kind: u8) -> Self {
         Self::bare(kind).client(DUID)
     }
 
-    /// A message of the usual client to the usual server.
+    /// A message from the default client to the default server.
     pub(super) fn to_server(kind: u8) -> Self {
         Self::of(kind).server(SERVER_DUID)
     }
@@ -86,7 +86,7 @@ impl Msg {
         self.opt(opt::RAPID_COMMIT, &[])
     }
 
-    /// An IA_NA with these addresses, and lifetimes and timers that no server may follow.
+    /// Adds an IA_NA, with dummy lifetimes and timers that the server must ignore.
     pub(super) fn na(self, iaid: u32, addresses: &[&str]) -> Self {
         let mut data = ia_header(iaid);
         for address in addresses {
@@ -97,7 +97,7 @@ impl Msg {
         self.opt(opt::IA_NA, &data)
     }
 
-    /// An IA_PD with these prefixes.
+    /// Adds an IA_PD.
     pub(super) fn pd(self, iaid: u32, prefixes: &[&str]) -> Self {
         let mut data = ia_header(iaid);
         for text in prefixes {
@@ -113,7 +113,7 @@ fn ia_header(iaid: u32) -> Vec<u8> {
     [iaid.to_be_bytes(), 55u32.to_be_bytes(), 66u32.to_be_bytes()].concat()
 }
 
-/// One Relay-forward level around a message.
+/// Wraps a message in one Relay-forward.
 pub(super) fn relayed(link_address: &str, options: &[(u16, &[u8])], inner: impl AsRef<[u8]>) -> Vec<u8> {
     let mut out = vec![msg::RELAY_FORWARD, 0];
     out.extend(ip(link_address).octets());
@@ -138,7 +138,7 @@ pub(super) struct IaView {
     pub(super) t1: u32,
     pub(super) t2: u32,
     pub(super) status: Option<u16>,
-    /// With preferred and valid lifetime.
+    /// (prefix, preferred lifetime, valid lifetime).
     pub(super) leases: Vec<(Prefix, u32, u32)>,
 }
 
@@ -150,8 +150,8 @@ impl IaView {
         self.leases[0].0
     }
 
-    pub(super) fn lifetimes_of(&self, what: &str) -> Option<(u32, u32)> {
-        let found = self.leases.iter().find(|(p, _, _)| *p == prefix(what));
+    pub(super) fn lifetimes_of(&self, address: &str) -> Option<(u32, u32)> {
+        let found = self.leases.iter().find(|(p, _, _)| *p == prefix(address));
         found.map(|(_, preferred, valid)| (*preferred, *valid))
     }
 }
@@ -159,9 +159,9 @@ impl IaView {
 /// Options with their codes, as sent.
 pub(super) type SentOptions = Vec<(u16, Vec<u8>)>;
 
-/// An answer, unwrapped.
+/// A decoded server response.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Answered {
+pub(super) struct Response {
     pub(super) to: ReplyTo,
     pub(super) kind: ServerMessageKind,
     pub(super) transaction_id: TransactionId,
@@ -172,24 +172,24 @@ pub(super) struct Answered {
     pub(super) ias: Vec<IaView>,
     /// Top-level options as sent.
     pub(super) options: SentOptions,
-    /// Relay levels, outermost first, with their options but for the Relay Message.
+    /// Relay levels, outermost first, with all options except Relay Message.
     pub(super) levels: Vec<(RelayHeader, SentOptions)>,
     pub(super) len: usize,
 }
 
-impl Answered {
-    pub(super) fn read(to: ReplyTo, bytes: &[u8]) -> Self {
+impl Response {
+    pub(super) fn decode(to: ReplyTo, bytes: &[u8]) -> Self {
         let mut levels = Vec::new();
         let mut payload = bytes;
         if bytes.first() == Some(&msg::RELAY_REPLY) {
-            let relay = unwrap_relay_reply(bytes).expect("a sound Relay-reply");
+            let relay = unwrap_relay_reply(bytes).expect("a valid Relay-reply");
             payload = relay.payload;
             for level in &relay.levels {
                 let others = level.options.iter().filter(|o| o.code != opt::RELAY_MESSAGE);
                 levels.push((level.header, others.map(|o| (o.code, o.data.to_vec())).collect()));
             }
         }
-        let message = ServerMessage::decode(payload).expect("a sound answer");
+        let message = ServerMessage::decode(payload).expect("a valid answer");
         let ias = message.ias.iter().map(|ia| IaView {
             kind: ia.kind,
             iaid: ia.iaid,

@@ -1,61 +1,61 @@
-//! Conformance tests of the engine, named after requirements. They send octets and read octets.
+//! Wire-level conformance tests of the engine, named after requirements.
 //!
-//! Each test drives an [`Engine`](crate::engine::Engine) through [`Lab`]: a scripted store says what is configured,
-//! granted and committed; messages are built option by option; answers are read by the codec's own reader.
+//! Each test drives an [`Engine`](crate::engine::Engine) through [`Fixture`]. A scripted store supplies
+//! configuration, grants and commits. Messages are built option by option, and responses are decoded with the codec.
 
 mod access;
 mod adoption;
 mod affinity;
 mod allocations;
-mod answering;
 mod as_advertised;
+mod batching;
 mod catching_up;
 mod classes;
 mod commit_wait;
 mod confirm_information;
-mod corners;
+mod edge_cases;
 mod expressions;
 mod fixed;
-mod fixed_among_servers;
-mod forgetful;
-mod gathering;
-mod heirs;
+mod fixed_shared_link;
+mod fixture;
 mod hostile;
 mod hostile_relays;
 mod inquiry;
-mod lab;
+mod lease_churn;
 mod legacy;
 mod lifetimes;
+mod link_failover;
 mod links;
-mod look_up;
+mod lookup;
 mod message;
 mod names;
-mod not_yet;
 mod off_link;
 mod one_answer;
 mod options;
 mod pd;
 mod pd_exclude;
-mod pd_run_down;
 mod pool_options;
 mod properties;
+mod range_wait;
 mod rebind;
 mod reconfigure;
 mod register;
+mod relay_access;
 mod relays;
 mod release_decline;
+mod removed_pools;
 mod renew;
 mod replies;
 mod request;
+mod responder;
 mod retransmissions;
 mod sec_limits;
 mod second_best;
-mod service;
 mod solicit;
+mod successors;
 mod trace;
 mod two_relationships;
-mod unheard;
 mod validation;
 
-use lab::Lab;
-use message::{Answered, IaView, Msg, relayed};
+use fixture::Fixture;
+use message::{IaView, Msg, Response, relayed};

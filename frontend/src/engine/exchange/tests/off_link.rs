@@ -1,23 +1,23 @@
-//! Addresses that are wrong for their link since it was renumbered, though their leases are on record: SV-303, SV-311,
-//! SV-332, SV-341. Where the old prefix stays on the link, they run out instead (PD-14).
+//! Recorded leases that are off-link after renumbering: SV-303, SV-311, SV-332, SV-341. If the old prefix stays on
+//! the link, they are left to expire instead (PD-14).
 
-use super::lab::{checked, network, pool, prefix};
+use super::fixture::{network, pool, prefix, validated};
 use super::message::DUID;
-use super::{Lab, Msg};
+use super::{Fixture, Msg};
 use crate::codec::wire::status;
 use leasehold_proto::lease::LeaseState;
 use leasehold_proto::session::StoreEvent;
+use leasehold_proto::types::PoolId;
 use leasehold_proto::v1;
-use leasehold_proto::words::PoolId;
 
 const NEW_ADDRESSES: PoolId = PoolId(8);
 
-/// The network after its link was given another prefix.
+/// The network with a new prefix on `lan`.
 fn renumbered() -> v1::Network {
     let mut wire = network();
     wire.version = 2;
     wire.links[0].prefixes[0].address =
-        "2001:db8:7::".parse::<std::net::Ipv6Addr>().expect("sound").octets().into();
+        "2001:db8:7::".parse::<std::net::Ipv6Addr>().expect("valid").octets().into();
     wire.links[0].limits = Some(v1::Limits { leases_per_client: Some(1), ..v1::Limits::default() });
     wire.pools = vec![pool("a2", "lan", v1::IaKind::Na, ("2001:db8:7::4000", "2001:db8:7::4fff"), 128, 8)];
     wire.pools[0].id = NEW_ADDRESSES.0;
@@ -25,70 +25,70 @@ fn renumbered() -> v1::Network {
     wire
 }
 
-/// A client that got an address before the renumbering, and the frontend after it.
-fn with_old_address() -> (Lab, String) {
-    let mut lab = Lab::new();
-    let held = lab.send(Msg::request().na(1, &[])).expect("a Reply").na().one().to_string();
-    lab.commit();
-    lab.event(StoreEvent::Network(checked(renumbered())));
-    lab.grant(NEW_ADDRESSES, 0);
-    (lab, held)
+/// Returns a renumbered frontend and an address that it assigned beforehand.
+fn with_old_address() -> (Fixture, String) {
+    let mut fx = Fixture::new();
+    let leased = fx.send(Msg::request().na(1, &[])).expect("a Reply").na().one().to_string();
+    fx.commit();
+    fx.event(StoreEvent::Network(validated(renumbered())));
+    fx.grant(NEW_ADDRESSES, 0);
+    (fx, leased)
 }
 
 #[test]
-fn sv_303_what_is_advertised_after_a_renumbering_is_what_a_request_gets() {
-    let (mut lab, held) = with_old_address();
-    let offered = lab.send(Msg::solicit().na(1, &[&held])).expect("an Advertise").na().one();
+fn sv_303_reply_matches_advertise_after_renumbering() {
+    let (mut fx, leased) = with_old_address();
+    let offered = fx.send(Msg::solicit().na(1, &[&leased])).expect("an Advertise").na().one();
     assert!(prefix("2001:db8:7::/64").contains(offered), "and nothing of the old prefix: {offered}");
-    let reply = lab.send(Msg::request().na(1, &[&offered.to_string()])).expect("a Reply");
+    let reply = fx.send(Msg::request().na(1, &[&offered.to_string()])).expect("a Reply");
     assert_eq!(reply.na().one(), offered);
     // SV-311.
-    let named = lab.send(Msg::request().na(1, &[&held])).expect("a Reply");
-    assert_eq!(named.na().status, Some(status::NOT_ON_LINK));
+    let refusal = fx.send(Msg::request().na(1, &[&leased])).expect("a Reply");
+    assert_eq!(refusal.na().status, Some(status::NOT_ON_LINK));
 }
 
 #[test]
-fn sv_332_sv_341_an_address_that_is_wrong_for_the_link_is_withdrawn_from_its_own_client() {
-    let (mut lab, held) = with_old_address();
-    let reply = lab.send(Msg::renew().na(1, &[&held])).expect("a Reply");
-    assert_eq!(reply.na().lifetimes_of(&held), Some((0, 0)));
+fn sv_332_sv_341_off_link_address_is_withdrawn() {
+    let (mut fx, leased) = with_old_address();
+    let reply = fx.send(Msg::renew().na(1, &[&leased])).expect("a Reply");
+    assert_eq!(reply.na().lifetimes_of(&leased), Some((0, 0)));
     let live: Vec<_> = reply.na().leases.iter().filter(|(_, _, valid)| *valid > 0).copied().collect();
     assert!(live.len() == 1 && prefix("2001:db8:7::/64").contains(live[0].0), "{live:?}");
-    let (mut lab, held) = with_old_address();
-    let reply = lab.send(Msg::rebind().na(1, &[&held])).expect("a Reply");
-    assert_eq!(reply.na().lifetimes_of(&held), Some((0, 0)));
+    let (mut fx, leased) = with_old_address();
+    let reply = fx.send(Msg::rebind().na(1, &[&leased])).expect("a Reply");
+    assert_eq!(reply.na().lifetimes_of(&leased), Some((0, 0)));
 }
 
 #[test]
-fn sv_344_cut_off_nothing_is_withdrawn_for_the_link_may_have_its_prefix_back() {
-    let (mut lab, held) = with_old_address();
-    lab.engine.disconnected(lab.now);
-    let reply = lab.send(Msg::renew().na(1, &[&held])).expect("a Reply");
-    let (_, valid) = reply.na().lifetimes_of(&held).expect("listed");
-    assert!(valid > 0, "what is left of it");
+fn sv_344_off_link_address_is_not_withdrawn_while_disconnected() {
+    let (mut fx, leased) = with_old_address();
+    fx.engine.disconnected(fx.now);
+    let reply = fx.send(Msg::renew().na(1, &[&leased])).expect("a Reply");
+    let (_, valid) = reply.na().lifetimes_of(&leased).expect("listed");
+    assert!(valid > 0, "the remaining lifetime");
 }
 
 #[test]
-fn sv_332_sv_334_what_was_given_back_of_a_pool_that_is_gone_is_withdrawn_when_it_is_renewed() {
+fn sv_332_sv_334_released_lease_of_removed_pool_is_withdrawn_on_renewal() {
     let mut with_both = renumbered();
     with_both.links[0].prefixes.extend(network().links[0].prefixes.clone());
-    // SV-344: where the old prefix stays on the link, another server may have its addresses now. A Rebind speaks to
-    // all.
+    // SV-344: if the old prefix stays on the link, another server may now own its addresses, and a Rebind goes to all
+    // servers.
     for (wire, message, is_withdrawn) in [
         (renumbered(), Msg::renew(), true),
         (with_both.clone(), Msg::renew(), true),
         (renumbered(), Msg::rebind(), true),
         (with_both, Msg::rebind(), false),
     ] {
-        let mut lab = Lab::new();
-        let held = lab.send(Msg::request().na(1, &[])).expect("a Reply").na().one().to_string();
-        lab.send(Msg::to_server(crate::codec::wire::msg::RELEASE).na(1, &[&held])).expect("a Reply");
-        lab.commit();
-        lab.event(StoreEvent::Network(checked(wire)));
-        lab.grant(NEW_ADDRESSES, 0);
-        lab.lease(&held, DUID, 1, LeaseState::Free);
-        let reply = lab.send(message.na(1, &[&held])).expect("no silence");
-        assert_eq!(reply.na().lifetimes_of(&held), is_withdrawn.then_some((0, 0)));
+        let mut fx = Fixture::new();
+        let leased = fx.send(Msg::request().na(1, &[])).expect("a Reply").na().one().to_string();
+        fx.send(Msg::to_server(crate::codec::wire::msg::RELEASE).na(1, &[&leased])).expect("a Reply");
+        fx.commit();
+        fx.event(StoreEvent::Network(validated(wire)));
+        fx.grant(NEW_ADDRESSES, 0);
+        fx.lease(&leased, DUID, 1, LeaseState::Free);
+        let reply = fx.send(message.na(1, &[&leased])).expect("a Reply");
+        assert_eq!(reply.na().lifetimes_of(&leased), is_withdrawn.then_some((0, 0)));
         assert_eq!(reply.na().leases.iter().filter(|(_, _, valid)| *valid > 0).count(), 1, "and a new one");
     }
 }

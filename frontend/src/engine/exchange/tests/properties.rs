@@ -1,8 +1,8 @@
-//! Whatever comes in, the engine does not panic, and its answers are valid.
+//! Property tests: no input makes the engine panic or send an invalid answer.
 
-use super::lab::{CLIENT, MULTICAST, OTHER_SERVER_DUID, SERVER_DUID};
+use super::fixture::{CLIENT, MULTICAST, OTHER_SERVER_DUID, SERVER_DUID};
 use super::message::{DUID, OTHER_DUID};
-use super::{Answered, Lab, Msg, relayed};
+use super::{Fixture, Msg, Response, relayed};
 use crate::codec::IaKind;
 use crate::codec::reply::ServerMessageKind;
 use crate::codec::wire::{msg, status};
@@ -28,12 +28,12 @@ const PREFIXES: [&str; 6] = [
     "2001:db8:77::/48",
 ];
 
-fn lab() -> Lab {
-    let mut lab = Lab::new();
-    lab.lease("2001:db8:1::1811", DUID, 1, LeaseState::Active);
-    lab.lease("2001:db8:1::1812", DUID, 1, LeaseState::Released);
-    lab.lease("2001:db8:1::1813", OTHER_DUID, 1, LeaseState::Active);
-    lab
+fn fixture() -> Fixture {
+    let mut fx = Fixture::new();
+    fx.lease("2001:db8:1::1811", DUID, 1, LeaseState::Active);
+    fx.lease("2001:db8:1::1812", DUID, 1, LeaseState::Released);
+    fx.lease("2001:db8:1::1813", OTHER_DUID, 1, LeaseState::Active);
+    fx
 }
 
 fn ia() -> impl Strategy<Value = (bool, u32, Vec<usize>)> {
@@ -67,9 +67,9 @@ fn message() -> impl Strategy<Value = Msg> {
     )
 }
 
-/// Checks what must hold for every answer to a message of this type.
-pub(super) fn judge(asked: u8, answer: &Answered) {
-    assert_eq!(answer.kind == ServerMessageKind::Advertise, asked == msg::SOLICIT);
+/// Asserts the invariants of any answer to a message of type `request_type`.
+pub(super) fn assert_valid_answer(request_type: u8, answer: &Response) {
+    assert_eq!(answer.kind == ServerMessageKind::Advertise, request_type == msg::SOLICIT);
     assert!(answer.len <= 1452);
     assert_eq!(answer.server_id.as_deref(), Some(SERVER_DUID));
     let mut timers: Vec<_> = Vec::new();
@@ -77,7 +77,7 @@ pub(super) fn judge(asked: u8, answer: &Answered) {
         assert!(ia.t1 <= ia.t2 || ia.t2 == 0, "SV-209: {ia:?}");
         for (prefix, preferred, valid) in &ia.leases {
             assert!(preferred <= valid, "SV-209: {ia:?}");
-            // A lease is withdrawn in the form in which the client named it, even as a prefix of 128 bits.
+            // A withdrawn lease is echoed as the client listed it, even as a /128 prefix.
             assert!(*valid == 0 || prefix.is_address() == (ia.kind == IaKind::Na), "{ia:?}");
         }
         if ia.leases.is_empty() {
@@ -86,7 +86,7 @@ pub(super) fn judge(asked: u8, answer: &Answered) {
             timers.push((ia.t1, ia.t2));
         }
         let not_on_link = ia.status == Some(status::NOT_ON_LINK);
-        assert!(!not_on_link || asked == msg::REQUEST, "trap 2: {ia:?}");
+        assert!(!not_on_link || request_type == msg::REQUEST, "trap 2: {ia:?}");
     }
     timers.dedup();
     assert!(timers.len() <= 1, "SV-207: {answer:?}");
@@ -107,44 +107,44 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 300, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn arbitrary_octets_never_panic(bytes in prop::collection::vec(any::<u8>(), 0..600), relay in any::<bool>()) {
-        let mut lab = lab();
+    fn arbitrary_bytes_never_panic(bytes in prop::collection::vec(any::<u8>(), 0..600), relay in any::<bool>()) {
+        let mut fx = fixture();
         if relay {
-            lab.send_relayed(&relayed("2001:db8:1::1", &[], &bytes));
+            fx.send_relayed(&relayed("2001:db8:1::1", &[], &bytes));
         } else {
-            lab.send(&bytes);
+            fx.send(&bytes);
         }
-        prop_assert_eq!(lab.engine.counters().packets, 1);
+        prop_assert_eq!(fx.engine.counters().packets, 1);
     }
 
     #[test]
-    fn messages_get_sound_answers(messages in prop::collection::vec((message(), any::<bool>()), 1..12)) {
-        let mut lab = lab();
+    fn messages_get_valid_answers(messages in prop::collection::vec((message(), any::<bool>()), 1..12)) {
+        let mut fx = fixture();
         for (message, relay) in messages {
-            let before = lab.engine.counters().clone();
+            let before = fx.engine.counters().clone();
             let answer = if relay {
-                lab.send_relayed(&relayed("2001:db8:1::1", &[(18, b"port")], &message))
+                fx.send_relayed(&relayed("2001:db8:1::1", &[(18, b"port")], &message))
             } else {
-                lab.send_on(1, CLIENT, 546, MULTICAST, message.as_ref())
+                fx.send_on(1, CLIENT, 546, MULTICAST, message.as_ref())
             };
             if let Some(answer) = &answer {
-                judge(message.as_ref()[0], answer);
+                assert_valid_answer(message.as_ref()[0], answer);
             }
-            let after = lab.engine.counters();
+            let after = fx.engine.counters();
             let discarded: u64 = after.discards.iter().sum::<u64>() - before.discards.iter().sum::<u64>();
             let answered = after.advertises + after.replies - before.advertises - before.replies;
-            prop_assert_eq!(discarded + answered + after.parked - before.parked, 1, "one message, one end");
-            lab.wait(700);
-            lab.commit();
+            prop_assert_eq!(discarded + answered + after.held - before.held, 1, "one outcome per message");
+            fx.wait(700);
+            fx.commit();
         }
     }
 
     #[test]
-    fn a_damaged_message_never_panics(message in message(), at in any::<prop::sample::Index>(), octet in any::<u8>()) {
-        let mut lab = lab();
+    fn a_damaged_message_never_panics(message in message(), at in any::<prop::sample::Index>(), byte in any::<u8>()) {
+        let mut fx = fixture();
         let mut bytes = message.as_ref().to_vec();
         let at = at.index(bytes.len());
-        bytes[at] = octet;
-        lab.send(&bytes);
+        bytes[at] = byte;
+        fx.send(&bytes);
     }
 }

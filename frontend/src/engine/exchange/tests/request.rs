@@ -1,8 +1,8 @@
 //! Request: SV-311 to SV-315, SV-207 to SV-209.
 
-use super::lab::{network, prefix};
+use super::fixture::{network, prefix};
 use super::message::OTHER_DUID;
-use super::{Lab, Msg};
+use super::{Fixture, Msg};
 use crate::codec::reply::ServerMessageKind;
 use crate::codec::wire::{msg, status};
 use leasehold_proto::lease::UpdateKind;
@@ -10,8 +10,8 @@ use leasehold_proto::session::ToStore;
 
 #[test]
 fn sv_311_not_on_link_inside_the_ia_while_others_are_served() {
-    let mut lab = Lab::new();
-    let reply = lab
+    let mut fx = Fixture::new();
+    let reply = fx
         .send(
             Msg::request()
                 .na(1, &["2001:db8:1::1042", "2001:db8:77::1"])
@@ -29,11 +29,11 @@ fn sv_311_not_on_link_inside_the_ia_while_others_are_served() {
 }
 
 #[test]
-fn sv_313_the_lease_is_on_record_and_queued_before_the_reply_leaves() {
-    let mut lab = Lab::new();
-    lab.to_store.clear();
-    let reply = lab.send(Msg::request().na(1, &[])).expect("a Reply");
-    let promised = lab.to_store.iter().any(|message| match message {
+fn sv_313_update_is_queued_before_reply_is_sent() {
+    let mut fx = Fixture::new();
+    fx.to_store.clear();
+    let reply = fx.send(Msg::request().na(1, &[])).expect("a Reply");
+    let promised = fx.to_store.iter().any(|message| match message {
         ToStore::Batch(batch) => batch
             .updates
             .iter()
@@ -45,22 +45,22 @@ fn sv_313_the_lease_is_on_record_and_queued_before_the_reply_leaves() {
 
 #[test]
 fn sv_314_an_existing_binding_is_answered_with_refreshed_lifetimes() {
-    let mut lab = Lab::new();
-    let first = lab.send(Msg::request().na(1, &[])).expect("a Reply");
-    lab.commit();
-    lab.wait(500_000);
-    lab.commit();
-    let again = lab.send(Msg::request().xid([9, 9, 9]).na(1, &["2001:db8:1::1077"])).expect("a Reply");
+    let mut fx = Fixture::new();
+    let first = fx.send(Msg::request().na(1, &[])).expect("a Reply");
+    fx.commit();
+    fx.wait(500_000);
+    fx.commit();
+    let again = fx.send(Msg::request().xid([9, 9, 9]).na(1, &["2001:db8:1::1077"])).expect("a Reply");
     assert_eq!(again.na().leases, first.na().leases);
 }
 
 #[test]
 fn sv_315_a_taken_lease_is_replaced_by_another() {
-    let mut lab = Lab::new();
-    let first = lab.send(Msg::request().na(1, &["2001:db8:1::1042"])).expect("a Reply");
+    let mut fx = Fixture::new();
+    let first = fx.send(Msg::request().na(1, &["2001:db8:1::1042"])).expect("a Reply");
     assert_eq!(first.na().one(), prefix("2001:db8:1::1042"));
-    let other = Msg::bare(msg::REQUEST).client(OTHER_DUID).server(super::lab::SERVER_DUID);
-    let second = lab.send(other.na(1, &["2001:db8:1::1042"])).expect("a Reply");
+    let other = Msg::bare(msg::REQUEST).client(OTHER_DUID).server(super::fixture::SERVER_DUID);
+    let second = fx.send(other.na(1, &["2001:db8:1::1042"])).expect("a Reply");
     assert_ne!(second.na().one(), first.na().one());
     assert_eq!(second.na().status, None);
 }
@@ -69,8 +69,8 @@ fn sv_315_a_taken_lease_is_replaced_by_another() {
 fn sv_207_trap_4_timers_are_equal_over_all_ias() {
     let mut wire = network();
     wire.pools[1].preferred_lifetime_secs = 1000;
-    let mut lab = Lab::with("fe-a", wire);
-    let reply = lab.send(Msg::request().na(1, &[]).pd(2, &[])).expect("a Reply");
+    let mut fx = Fixture::with("fe-a", wire);
+    let reply = fx.send(Msg::request().na(1, &[]).pd(2, &[])).expect("a Reply");
     assert_eq!((reply.na().t1, reply.na().t2), (500, 800));
     assert_eq!((reply.pd().t1, reply.pd().t2), (500, 800));
     assert_eq!(reply.na().leases[0].1, 3000);
@@ -78,8 +78,8 @@ fn sv_207_trap_4_timers_are_equal_over_all_ias() {
 
 #[test]
 fn sv_136_trap_5_a_clients_own_lifetimes_and_timers_are_ignored() {
-    let mut lab = Lab::new();
-    let reply = lab.send(Msg::request().na(1, &["2001:db8:1::1042"])).expect("a Reply");
+    let mut fx = Fixture::new();
+    let reply = fx.send(Msg::request().na(1, &["2001:db8:1::1042"])).expect("a Reply");
     assert_eq!(reply.na().lifetimes_of("2001:db8:1::1042"), Some((3000, 4000)));
     assert_eq!((reply.na().t1, reply.na().t2), (1500, 2400));
 }
@@ -88,41 +88,41 @@ fn sv_136_trap_5_a_clients_own_lifetimes_and_timers_are_ignored() {
 fn fo_403_trap_10_a_short_mclt_bounds_the_first_lease_and_fo_407_preferred_follows() {
     let mut wire = network();
     wire.pools[0].mclt_secs = 600;
-    let mut lab = Lab::with("fe-a", wire);
-    let reply = lab.send(Msg::request().na(1, &[])).expect("a Reply");
+    let mut fx = Fixture::with("fe-a", wire);
+    let reply = fx.send(Msg::request().na(1, &[])).expect("a Reply");
     let (address, preferred, valid) = reply.na().leases[0];
     assert!(valid <= 600 && preferred <= valid, "{preferred} {valid}");
     assert!(reply.na().t1 <= reply.na().t2 && reply.na().t2 <= preferred);
-    lab.commit();
-    lab.wait(300_000);
-    lab.commit();
-    let renewed = lab.send(Msg::renew().na(1, &[&address.to_string()])).expect("a Reply");
+    fx.commit();
+    fx.wait(300_000);
+    fx.commit();
+    let renewed = fx.send(Msg::renew().na(1, &[&address.to_string()])).expect("a Reply");
     assert_eq!(renewed.na().leases[0], (address, 3000, 4000), "acknowledged: the full lifetime");
 }
 
 #[test]
-fn sv_112_trap_8_the_same_transaction_is_answered_anew() {
-    let mut lab = Lab::new();
+fn sv_112_trap_8_retransmission_gets_fresh_answer() {
+    let mut fx = Fixture::new();
     let request = Msg::request().na(1, &[]).oro(&[23]);
-    assert!(lab.send(request.clone()).expect("a Reply").option(23).is_some());
+    assert!(fx.send(request.clone()).expect("a Reply").option(23).is_some());
     let mut wire = network();
     wire.version = 2;
     wire.options = None;
-    lab.event(leasehold_proto::session::StoreEvent::Network(super::lab::checked(wire)));
-    let again = lab.send(request).expect("a Reply");
+    fx.event(leasehold_proto::session::StoreEvent::Network(super::fixture::validated(wire)));
+    let again = fx.send(request).expect("a Reply");
     again.na().one();
     assert!(again.option(23).is_none());
-    assert_eq!(lab.engine.counters().replies, 2);
+    assert_eq!(fx.engine.counters().replies, 2);
 }
 
 #[test]
-fn sec_02_a_client_has_a_bound_of_leases() {
-    let mut lab = Lab::new();
+fn sec_02_leases_per_client_are_limited() {
+    let mut fx = Fixture::new();
     let mut request = Msg::request();
     for iaid in 1..=10 {
         request = request.na(iaid, &[]);
     }
-    let reply = lab.send(request).expect("a Reply");
+    let reply = fx.send(request).expect("a Reply");
     let refused = reply.ias.iter().filter(|ia| ia.status == Some(status::NO_ADDRS_AVAIL)).count();
     assert_eq!(refused, 2);
 }

@@ -1,38 +1,38 @@
-//! Copies of one message, as clients send them in an overload: however many come, and whenever, one lease is given.
+//! Retransmissions, as clients send them under overload, result in one lease regardless of their number and timing.
 
-use super::{Lab, Msg};
-use leasehold_proto::words::Prefix;
+use super::{Fixture, Msg};
+use leasehold_proto::types::Prefix;
 use proptest::prelude::*;
 use std::collections::{BTreeMap, BTreeSet};
 
 proptest! {
     #[test]
     fn sec_01_overload_retransmissions_of_one_exchange_do_not_allocate_twice(
-        // Which client sends; whether it asks for the lease or looks for one; whether the store commits meanwhile.
-        sendings in prop::collection::vec((0u8..6, any::<bool>(), any::<bool>()), 1..60),
+        // (client, Request instead of Solicit, commit afterwards)
+        steps in prop::collection::vec((0u8..6, any::<bool>(), any::<bool>()), 1..60),
     ) {
-        let mut lab = Lab::new();
-        let mut given: BTreeMap<u8, BTreeSet<Prefix>> = BTreeMap::new();
-        for (client, asks, commits) in sendings {
+        let mut fx = Fixture::new();
+        let mut assigned: BTreeMap<u8, BTreeSet<Prefix>> = BTreeMap::new();
+        for (client, is_request, commits) in steps {
             let duid = [0, 3, 0, 1, 2, 0, 0, 0, 0, client];
-            let message = if asks { Msg::bare(3).server(super::lab::SERVER_DUID) } else { Msg::bare(1) };
-            // A copy keeps its transaction id; only Elapsed Time tells it from the first.
-            let message = message.client(&duid).xid([client, 0, u8::from(asks)]).elapsed_ms(1_000).na(1, &[]);
-            if let Some(answer) = lab.send(message)
-                && asks
+            let message = if is_request { Msg::bare(3).server(super::fixture::SERVER_DUID) } else { Msg::bare(1) };
+            // A retransmission keeps its transaction ID and differs only in Elapsed Time.
+            let message = message.client(&duid).xid([client, 0, u8::from(is_request)]).elapsed_ms(1_000).na(1, &[]);
+            if let Some(answer) = fx.send(message)
+                && is_request
             {
-                given.entry(client).or_default().insert(answer.na().one());
+                assigned.entry(client).or_default().insert(answer.na().one());
             }
             if commits {
-                lab.commit();
+                fx.commit();
             }
         }
-        for (client, leases) in &given {
-            prop_assert_eq!(leases.len(), 1, "client {} was given {:?}", client, leases);
+        for (client, leases) in &assigned {
+            prop_assert_eq!(leases.len(), 1, "client {} was assigned {:?}", client, leases);
         }
-        let all: BTreeSet<_> = given.values().flatten().collect();
-        prop_assert_eq!(all.len(), given.len(), "each has its own");
-        let known = lab.engine.status(lab.now).leases.known_leases;
-        prop_assert_eq!(known, given.len() as u64, "and nothing else is on record");
+        let all: BTreeSet<_> = assigned.values().flatten().collect();
+        prop_assert_eq!(all.len(), assigned.len(), "each has its own");
+        let known = fx.engine.status(fx.now).leases.known_leases;
+        prop_assert_eq!(known, assigned.len() as u64, "no other lease is recorded");
     }
 }

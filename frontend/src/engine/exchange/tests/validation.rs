@@ -1,19 +1,19 @@
-//! Messages that are discarded (tests/requirements.md), in the engine: silence and one count by reason.
+//! Invalid messages (tests/requirements.md) get no answer and are counted once, by reason.
 
-use super::lab::{CLIENT, OTHER_SERVER_DUID};
-use super::{Lab, Msg, relayed};
+use super::fixture::{CLIENT, OTHER_SERVER_DUID};
+use super::{Fixture, Msg, relayed};
 use crate::codec::Discard;
 use crate::codec::wire::msg;
 use crate::engine::{Engine, Limits, Packet, Settings};
 
 #[test]
-fn sv_131_invalid_messages_are_discarded_in_silence_by_reason() {
-    let mut lab = Lab::new();
+fn sv_131_invalid_messages_are_discarded_and_counted() {
+    let mut fx = Fixture::new();
     let cases: Vec<(Msg, Discard)> = vec![
         (Msg::bare(msg::SOLICIT).na(1, &[]), Discard::NoClientId),
         (Msg::to_server(msg::SOLICIT).na(1, &[]), Discard::UnexpectedServerId),
         (Msg::of(msg::REQUEST).na(1, &[]), Discard::NoServerId),
-        (Msg::bare(msg::RENEW).server(super::lab::SERVER_DUID), Discard::NoClientId),
+        (Msg::bare(msg::RENEW).server(super::fixture::SERVER_DUID), Discard::NoClientId),
         (Msg::of(msg::RENEW).server(OTHER_SERVER_DUID).na(1, &[]), Discard::OtherServer),
         (Msg::of(msg::RELEASE), Discard::NoServerId),
         (Msg::of(msg::DECLINE), Discard::NoServerId),
@@ -27,36 +27,36 @@ fn sv_131_invalid_messages_are_discarded_in_silence_by_reason() {
         (Msg::of(msg::SOLICIT).opt(8, &[1]), Discard::BadOptionLength),
     ];
     for (message, reason) in cases {
-        let before = lab.discarded(reason);
-        assert!(lab.send(message).is_none(), "{reason:?}");
-        assert_eq!(lab.discarded(reason), before + 1, "{reason:?}");
+        let before = fx.discarded(reason);
+        assert!(fx.send(message).is_none(), "{reason:?}");
+        assert_eq!(fx.discarded(reason), before + 1, "{reason:?}");
     }
 }
 
 #[test]
 fn sv_134_direct_unicast_is_discarded_and_relayed_unicast_is_not() {
-    let mut lab = Lab::new();
+    let mut fx = Fixture::new();
     let message = Msg::solicit().na(1, &[]);
-    assert!(lab.send_on(1, CLIENT, 546, "2001:db8:1::2", message.as_ref()).is_none());
-    assert_eq!(lab.discarded(Discard::UnicastDestination), 1);
+    assert!(fx.send_on(1, CLIENT, 546, "2001:db8:1::2", message.as_ref()).is_none());
+    assert_eq!(fx.discarded(Discard::UnicastDestination), 1);
     let through_relay = relayed("2001:db8:1::1", &[], message);
-    assert!(lab.send_on(1, "2001:db8:1::1", 547, "2001:db8:1::2", &through_relay).is_some());
+    assert!(fx.send_on(1, "2001:db8:1::1", 547, "2001:db8:1::2", &through_relay).is_some());
 }
 
 #[test]
-fn without_a_configuration_there_is_silence() {
+fn no_answer_without_configuration() {
     let settings =
-        Settings { frontend: super::lab::frontend("fe-a"), hash_key: [0; 16], limits: Limits::default() };
+        Settings { frontend: super::fixture::frontend("fe-a"), hash_key: [0; 16], limits: Limits::default() };
     let mut engine = Engine::new(settings);
     let message = Msg::solicit().na(1, &[]);
     let packet = Packet {
         bytes: message.as_ref(),
-        source: super::lab::ip(CLIENT),
+        source: super::fixture::ip(CLIENT),
         source_port: 546,
-        destination: super::lab::ip("ff02::1:2"),
+        destination: super::fixture::ip("ff02::1:2"),
         interface_index: 1,
     };
-    let mut sink = super::lab::Sink::default();
+    let mut sink = super::fixture::Sink::default();
     engine.handle(leasehold_proto::time::LocalTime::ZERO, &packet, &mut sink);
     assert!(sink.sent.is_empty());
     assert_eq!(engine.counters().discarded(Discard::NoConfiguration), 1);

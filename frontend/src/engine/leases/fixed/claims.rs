@@ -1,70 +1,71 @@
-//! Claims: clients on a port that wait for the store to decide whether they get the port's reservation.
+//! Clients' claims to port reservations, pending the store's decision.
 //!
-//! Partners cannot decide this by themselves: each might choose another client.
+//! Partners cannot decide locally, because they might choose different clients.
 
-use crate::engine::leases::{IaRef, Leases, News};
+use crate::engine::leases::{IaRef, Leases, Notification};
 use leasehold_proto::host::Access;
 use leasehold_proto::lease::{LeaseUpdate, UpdateKind};
 use leasehold_proto::time::LocalTime;
-use leasehold_proto::words::{Duid, LinkId, Prefix};
+use leasehold_proto::types::{Duid, LinkId, Prefix};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// At most this many claims are remembered. A client beyond the limit is answered when it retransmits.
+/// Maximum number of tracked claims. Further clients are answered when they retransmit.
 const CLAIMS_MAX: usize = 4096;
-/// How long a claim is remembered: the longest time that a message stays parked.
-const AWAITED_FOR: Duration = Duration::from_secs(2);
+/// Matches the longest time for which a message is held.
+const CLAIM_TTL: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Default)]
 pub(super) struct Claims {
-    awaited: BTreeMap<(Duid, Prefix), (LinkId, LocalTime)>,
+    pending: BTreeMap<(Duid, Prefix), (LinkId, LocalTime)>,
     next_sweep: LocalTime,
 }
 
 impl Claims {
-    /// Ends a claim. Returns news if it was the client's last one.
-    pub(super) fn decided(&mut self, duid: &Duid, prefix: Prefix) -> Option<News> {
+    /// Resolves a claim. Returns a notification if it was the client's last.
+    pub(super) fn resolve(&mut self, duid: &Duid, prefix: Prefix) -> Option<Notification> {
         let key = (duid.clone(), prefix);
-        let (link, _) = self.awaited.remove(&key)?;
-        let neighbours = [self.awaited.range(..&key).next_back(), self.awaited.range(&key..).next()];
+        let (link, _) = self.pending.remove(&key)?;
+        let neighbours = [self.pending.range(..&key).next_back(), self.pending.range(&key..).next()];
         let has_more = neighbours.into_iter().flatten().any(|((other, _), _)| other == duid);
-        (!has_more).then_some(News::Decided { link, duid: key.0 })
+        (!has_more).then_some(Notification::Decided { link, duid: key.0 })
     }
 
     fn add(&mut self, now: LocalTime, claim: &LeaseUpdate) {
         if now >= self.next_sweep {
-            self.awaited.retain(|_, (_, until)| now < *until);
-            self.next_sweep = now + AWAITED_FOR;
+            self.pending.retain(|_, (_, until)| now < *until);
+            self.next_sweep = now + CLAIM_TTL;
         }
-        if self.awaited.len() < CLAIMS_MAX {
-            self.awaited
-                .insert((claim.binding.duid.clone(), claim.prefix), (claim.binding.link, now + AWAITED_FOR));
+        if self.pending.len() < CLAIMS_MAX {
+            self.pending
+                .insert((claim.binding.duid.clone(), claim.prefix), (claim.binding.link, now + CLAIM_TTL));
         }
     }
 }
 
 impl Leases {
-    /// Asks the store to let a client have a port's reservation. Returns whether an answer is to be expected.
+    /// Requests a port reservation for a client. Returns whether a decision will follow.
     pub fn claim_fixed(&mut self, now: LocalTime, ia: IaRef<'_>, prefix: Prefix) -> bool {
-        let may_ask = self.is_connected() && self.session.may_return_ranges();
-        let Some(claim) = self.fixed_update(now, UpdateKind::Adopt, ia, prefix).filter(|_| may_ask) else {
+        let may_request = self.is_connected() && self.session.may_return_ranges();
+        let Some(claim) = self.fixed_update(now, UpdateKind::Adopt, ia, prefix).filter(|_| may_request)
+        else {
             return false;
         };
         self.fixed.claims.add(now, &claim);
-        self.fixed.untold.add(claim);
+        self.fixed.unreported.add(claim);
         true
     }
 
-    /// Decides the claims among these answered updates, unless sessions have to acknowledge the change first.
-    pub(in crate::engine::leases) fn fixed_answered(
+    /// Resolves the claims among these answered updates, unless sessions must acknowledge the change first.
+    pub(in crate::engine::leases) fn resolve_fixed_claims(
         &mut self,
         updates: &[LeaseUpdate],
-        news: &mut Vec<News>,
+        notifications: &mut Vec<Notification>,
     ) {
         for claim in updates.iter().filter(|update| update.kind == UpdateKind::Adopt) {
             let access = self.records.reservations.get(claim.prefix).map(|reservation| &reservation.access);
             if !matches!(access, Some(Access::Paused(_))) {
-                news.extend(self.fixed.claims.decided(&claim.binding.duid, claim.prefix));
+                notifications.extend(self.fixed.claims.resolve(&claim.binding.duid, claim.prefix));
             }
         }
     }

@@ -1,19 +1,17 @@
-//! When to ask for more ranges of one pool, and how many; and when ranges are idle.
+//! Decides when to request more ranges of a pool, how many, and how many idle slots to return.
 //!
-//! A frontend asks for more ranges of a big pool before its own are full, and asks for as many as it has. For scarce
-//! pools (prefixes, and fewer than 2^24 addresses) it asks for few ranges, by the rate of new leases, so that a crash
-//! closes little. While nothing happens in a scarce pool, free slots above the high-water mark go back. Does not know
-//! which ranges these are.
+//! In a large pool, a frontend doubles its ranges before they fill up. In a scarce pool (prefixes, or fewer than 2^24
+//! addresses) it requests only a few, based on the rate of new leases, so that a crash closes little. An idle scarce
+//! pool returns free slots above the high-water mark.
 //!
-//! Invariant: a range is not asked for and given back in turns without a cause. After the store refused a range or
-//! gave one to the partner, it is not asked for again until one of these happens: a new lease, a client that got none,
-//! or a range that became free elsewhere.
+//! Invariant: requests and returns do not oscillate. After the store refuses a request or moves a range to the
+//! partner, nothing is requested until a lease is assigned, a client gets none, or a range becomes free elsewhere.
 
-use super::named::NamedRanges;
+use super::hinted::HintedRanges;
 use super::reserve::Reserve;
 use leasehold_proto::pool::Pool;
 use leasehold_proto::time::LocalTime;
-use leasehold_proto::words::UpdateSeq;
+use leasehold_proto::types::UpdateSeq;
 use std::cell::{Cell, RefCell};
 use std::time::Duration;
 
@@ -24,36 +22,34 @@ const FIRST_SHARE_SCARCE: u64 = 32;
 /// No request is for more than this fraction (1/8) of a pool, nor for more than [`RANGES_MAX`] ranges.
 const SHARE: u64 = 8;
 const RANGES_MAX: u64 = 256;
-/// After the store said that a pool is used up, it is asked again after this time at the earliest.
-const DRY_RETRY: Duration = Duration::from_secs(5);
-/// If the store granted nothing and did not say that the pool is used up, it is asked again after this time.
-const SILENCE_RETRY: Duration = Duration::from_secs(1);
-/// How long the store may take to grant a range for which it has to ask the partner.
-const GRANT_TAKES: Duration = Duration::from_millis(300);
+/// Minimum retry delay after the store reports the pool as exhausted.
+const EXHAUSTED_RETRY: Duration = Duration::from_secs(5);
+/// Retry delay after the store grants nothing without reporting exhaustion.
+const NO_GRANT_RETRY: Duration = Duration::from_secs(1);
+/// Time allowed for a grant that requires the partner to return a range.
+const GRANT_TIMEOUT: Duration = Duration::from_millis(300);
 /// The time over which the rate of new leases is measured.
 const RATE_WINDOW: Duration = Duration::from_secs(10);
-/// A pool's ranges count as idle only after nothing has happened in the pool for this time.
+/// Inactivity after which a pool's ranges count as idle.
 const IDLE_AFTER: Duration = Duration::from_secs(60);
-/// Time between two steps of giving idle ranges back.
-const RETURN_EVERY: Duration = Duration::from_secs(1);
+/// Interval between returns of idle ranges.
+const RETURN_INTERVAL: Duration = Duration::from_secs(1);
 /// The high-water mark is this many times the low one, plus one first request.
-const HIGH_WATER_TIMES: u64 = 4;
+const HIGH_WATER_FACTOR: u64 = 4;
 /// A range is kept this long after a client was offered a lease from it, or after it was granted because a client got
 /// no lease. Clients collect offers for a second before they request one (RFC 9915 §18.2.1).
-pub(super) const WAITS_FOR_CLIENT: Duration = Duration::from_secs(5);
+pub(super) const OFFER_GRACE: Duration = Duration::from_secs(5);
 
 /// How much of a pool this session owns.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Stock {
-    /// Ranges.
     pub(super) ranges: u64,
-    /// Slots in them.
     pub(super) slots: u64,
-    /// Free slots in the ranges that can be used.
+    /// Free slots in usable ranges.
     pub(super) free: u64,
-    /// Slots in ranges that wait for the load. They count as free until a client gets nothing. Otherwise a frontend
-    /// would take the whole pool during a long load.
-    pub(super) unread: u64,
+    /// Slots in ranges that are waiting for the load. They count as free until an allocation fails; otherwise a
+    /// frontend would take the whole pool during a long load.
+    pub(super) unscanned: u64,
 }
 
 /// The sizes of a pool and its ranges.
@@ -69,72 +65,70 @@ impl Scale {
         let geometry = &pool.geometry;
         Self {
             range_slots: 1u64 << geometry.range_bits(),
-            pool_ranges: geometry.last_slice().saturating_add(1),
+            pool_ranges: geometry.last_range_index().saturating_add(1),
             scarce: !pool.is_large(),
         }
     }
 }
 
-/// Whether the frontend wants more ranges of one pool, or fewer.
+/// The demand for ranges of one pool.
 #[derive(Debug)]
 pub(in crate::engine::leases) struct Demand {
     scale: Scale,
     outstanding: Option<UpdateSeq>,
     granted_since: bool,
     not_before: LocalTime,
-    /// Until this time, a request that the store has not answered may still be granted.
-    may_come_until: LocalTime,
-    /// The store's last answer was that the pool is used up.
-    dry: bool,
+    /// Until this time, an unfulfilled request may still be granted.
+    grant_deadline: LocalTime,
+    /// The store last reported the pool as exhausted.
+    exhausted: bool,
     /// No lease was found although some slots seemed free.
     starved: Cell<bool>,
-    /// The store refused a range, or ranges went to the partner, and nothing has happened since that would justify
-    /// another request.
-    content: Cell<bool>,
-    /// When a lease was last given, a client last got none, or a range last came.
+    /// Requests are paused: the store refused one or ranges went to the partner, and nothing has changed since.
+    paused: Cell<bool>,
+    /// Time of the last assignment, failed allocation or grant.
     active_at: Cell<LocalTime>,
     missed_at: Cell<Option<LocalTime>>,
-    /// How many clients got no lease since the last request.
+    /// Failed allocations since the last request.
     missed: Cell<u64>,
     granted_at: Option<LocalTime>,
     return_not_before: LocalTime,
-    window_began: LocalTime,
+    window_start: LocalTime,
     created: u64,
     created_before: u64,
     /// New leases from this pool in this session.
-    created_in_all: u64,
+    created_total: u64,
     pub(in crate::engine::leases) reserve: Reserve,
-    pub(super) named: RefCell<NamedRanges>,
+    pub(super) hinted: RefCell<HintedRanges>,
 }
 
 impl Demand {
     pub(super) fn new(pool: &Pool) -> Self {
         Self {
-            created_in_all: 0,
+            created_total: 0,
             reserve: Reserve::of(pool),
-            named: RefCell::default(),
+            hinted: RefCell::default(),
             scale: Scale::of(pool),
             outstanding: None,
             granted_since: false,
             not_before: LocalTime::ZERO,
-            may_come_until: LocalTime::ZERO,
-            dry: false,
+            grant_deadline: LocalTime::ZERO,
+            exhausted: false,
             starved: Cell::new(false),
-            content: Cell::new(false),
+            paused: Cell::new(false),
             active_at: Cell::new(LocalTime::ZERO),
             missed_at: Cell::new(None),
             missed: Cell::new(0),
             granted_at: None,
             return_not_before: LocalTime::ZERO,
-            window_began: LocalTime::ZERO,
+            window_start: LocalTime::ZERO,
             created: 0,
             created_before: 0,
         }
     }
 
-    /// Whether the store's last answer was that the pool is used up.
-    pub(in crate::engine::leases) fn is_dry(&self) -> bool {
-        self.dry
+    pub(in crate::engine::leases) fn is_exhausted(&self) -> bool {
+        self.exhausted
     }
 
     /// Whether the pool has prefixes, or few addresses.
@@ -142,43 +136,42 @@ impl Demand {
         self.scale.scarce
     }
 
-    /// How many leases this session has given from the pool.
-    pub(in crate::engine::leases) fn created_in_all(&self) -> u64 {
-        self.created_in_all
+    pub(in crate::engine::leases) fn created_total(&self) -> u64 {
+        self.created_total
     }
 
-    /// The pool has other settings.
-    pub(super) fn reshape(&mut self, pool: &Pool) {
+    /// Applies new pool settings.
+    pub(super) fn reconfigure(&mut self, pool: &Pool) {
         let scale = Scale::of(pool);
-        // The store called the pool dry at its former size. A larger pool has ranges again.
-        self.dry &= scale.pool_ranges <= self.scale.pool_ranges;
+        // A pool that has grown is no longer exhausted.
+        self.exhausted &= scale.pool_ranges <= self.scale.pool_ranges;
         self.scale = scale;
-        self.reserve.reshape(pool);
-        self.opened();
+        self.reserve.reconfigure(pool);
+        self.resume();
     }
 
     pub(in crate::engine::leases) fn created(&mut self, now: LocalTime) {
-        self.roll(now);
+        self.roll_window(now);
         self.created += 1;
-        self.created_in_all += 1;
-        self.named.get_mut().leased();
-        self.stir(now);
+        self.created_total += 1;
+        self.hinted.get_mut().on_lease();
+        self.mark_active(now);
     }
 
-    /// Notes that a client got no lease.
+    /// Records that a client got no lease.
     pub(in crate::engine::leases) fn missed(&self, now: LocalTime) {
         self.missed_at.set(Some(now));
         self.missed.set(self.missed.get().saturating_add(1));
-        self.stir(now);
+        self.mark_active(now);
     }
 
-    /// Whether a range may be granted soon: one was asked for, or is about to be.
+    /// Whether a range has been or is about to be requested, and so may be granted soon.
     pub(in crate::engine::leases) fn may_be_granted(&self, now: LocalTime) -> bool {
-        !self.dry && (self.outstanding.is_some() || now >= self.not_before || now < self.may_come_until)
+        !self.exhausted && (self.outstanding.is_some() || now >= self.not_before || now < self.grant_deadline)
     }
 
-    fn stir(&self, now: LocalTime) {
-        self.content.set(false);
+    fn mark_active(&self, now: LocalTime) {
+        self.paused.set(false);
         self.active_at.set(self.active_at.get().max(now));
     }
 
@@ -186,33 +179,33 @@ impl Demand {
         self.starved.set(true);
     }
 
-    /// Notes that a client found an address in use by somebody else. In a small pool, people may have set the
-    /// addresses around it by hand too. So another range is asked for, in which to look for the next address.
-    pub(in crate::engine::leases) fn found_taken(&self) {
+    /// Records that a client found an address in use. In a small pool its neighbours may be configured manually too,
+    /// so another range is requested for the next attempt.
+    pub(in crate::engine::leases) fn record_decline(&self) {
         if self.scale.scarce {
             self.starved.set(true);
         }
     }
 
-    fn roll(&mut self, now: LocalTime) {
-        let elapsed = now.saturating_since(self.window_began);
+    fn roll_window(&mut self, now: LocalTime) {
+        let elapsed = now.saturating_since(self.window_start);
         if elapsed >= RATE_WINDOW {
             self.created_before = if elapsed < RATE_WINDOW * 2 { self.created } else { 0 };
             self.created = 0;
-            self.window_began = now;
+            self.window_start = now;
         }
     }
 
-    /// How many leases were given in the present or the last window.
+    /// Leases assigned in the current or previous window.
     fn rate(&self, now: LocalTime) -> u64 {
-        match now.saturating_since(self.window_began) {
+        match now.saturating_since(self.window_start) {
             since if since < RATE_WINDOW => self.created.max(self.created_before),
             since if since < RATE_WINDOW * 2 => self.created,
             _ => 0,
         }
     }
 
-    /// How many ranges the first request asks for.
+    /// Number of ranges in the first request.
     fn first_request(&self) -> u64 {
         let share = if self.scale.scarce { FIRST_SHARE_SCARCE } else { SHARE };
         FIRST_SLOTS.div_ceil(self.scale.range_slots).min(self.scale.pool_ranges.div_ceil(share)).max(1)
@@ -223,41 +216,41 @@ impl Demand {
     }
 
     fn low_water(&self, now: LocalTime, stock: Stock) -> u64 {
-        let least = if self.scale.scarce { self.first_request_slots() / 4 } else { stock.slots / 4 };
-        least.max(self.rate(now)).max(1)
+        let floor = if self.scale.scarce { self.first_request_slots() / 4 } else { stock.slots / 4 };
+        floor.max(self.rate(now)).max(1)
     }
 
-    /// Notes that a client names an address in a range without an owner. Returns whether the range may be granted.
-    pub(in crate::engine::leases) fn name(&self, now: LocalTime, slice: u64) -> bool {
-        self.named.borrow_mut().name(now, slice, self.scale.pool_ranges)
+    /// Records a client's hint for an address in an unowned range. Returns whether the range may be granted.
+    pub(in crate::engine::leases) fn request_hinted(&self, now: LocalTime, range_index: u64) -> bool {
+        self.hinted.borrow_mut().request(now, range_index, self.scale.pool_ranges)
     }
 
-    /// How many ranges to ask for now, for the reserve alone.
+    /// How many ranges to request now just to fill the reserve.
     pub(super) fn due_for_reserve(&self, now: LocalTime, stock: Stock) -> Option<u32> {
         let slots = self
             .reserve
-            .due(now, stock.free.saturating_add(stock.unread))
+            .due(now, stock.free.saturating_add(stock.unscanned))
             .filter(|_| self.outstanding.is_none())?;
-        let most = self.scale.pool_ranges.div_ceil(SHARE).min(RANGES_MAX);
-        u32::try_from((slots / self.scale.range_slots).min(most)).ok().filter(|ranges| *ranges > 0)
+        let max = self.scale.pool_ranges.div_ceil(SHARE).min(RANGES_MAX);
+        u32::try_from((slots / self.scale.range_slots).min(max)).ok().filter(|ranges| *ranges > 0)
     }
 
-    /// A batch that asked for ranges by number was answered, or its answer will not come.
-    pub(in crate::engine::leases) fn named_answered(&mut self) {
-        self.named.get_mut().answered();
+    /// Called when a batch that requested specific ranges is answered or its response is lost.
+    pub(in crate::engine::leases) fn on_hinted_response(&mut self) {
+        self.hinted.get_mut().on_response();
     }
 
-    /// How many ranges to ask for now, if any.
+    /// How many ranges to request now, if any.
     pub(super) fn due(&self, now: LocalTime, stock: Stock) -> Option<u32> {
-        if self.outstanding.is_some() || now < self.not_before || self.content.get() {
+        if self.outstanding.is_some() || now < self.not_before || self.paused.get() {
             return None;
         }
         if stock.ranges > 0 && !self.starved.get() {
-            // In a scarce pool, the partner's ranges are asked for only if a client needs one. Otherwise the partners
-            // would ask each other in turns, and a client could come during the pause between two requests.
-            let is_left_to_partner = self.scale.scarce && self.reserve.outlook.ungranted == 0;
-            let expected = if self.missed.get() == 0 { stock.unread } else { 0 };
-            if is_left_to_partner || stock.free.saturating_add(expected) >= self.low_water(now, stock) {
+            // In a scarce pool, request the partner's ranges only when a client needs one. Otherwise the partners
+            // would pass ranges back and forth, and a client could arrive during the delay between requests.
+            let is_fully_granted = self.scale.scarce && self.reserve.supply.ungranted == 0;
+            let expected = if self.missed.get() == 0 { stock.unscanned } else { 0 };
+            if is_fully_granted || stock.free.saturating_add(expected) >= self.low_water(now, stock) {
                 return None;
             }
         }
@@ -273,38 +266,39 @@ impl Demand {
         u32::try_from(ranges).ok()
     }
 
-    /// How many free slots of a scarce pool to give back: idle ones above the high-water mark, and part of the reserve
-    /// as the store runs out. So one partner can get what the other does not need.
+    /// How many free slots of a scarce pool to return for the partner's use: idle ones above the high-water mark, and
+    /// part of the reserve as the store runs low.
     pub(super) fn idle(&self, now: LocalTime, stock: Stock) -> u64 {
         if !self.scale.scarce || now < self.return_not_before || self.outstanding.is_some() {
             return 0;
         }
-        let low = self.low_water(now, stock).saturating_mul(HIGH_WATER_TIMES);
+        let low = self.low_water(now, stock).saturating_mul(HIGH_WATER_FACTOR);
         let high = low.saturating_add(self.first_request_slots());
         if self.reserve.is_configured() {
-            let level = self.reserve.level();
-            let is_too_much = stock.free > high.max(level + level / 4);
-            return if is_too_much { (stock.free - level.max(high)).div_ceil(2) } else { 0 };
+            let level = self.reserve.target();
+            let has_excess = stock.free > high.max(level + level / 4);
+            return if has_excess { (stock.free - level.max(high)).div_ceil(2) } else { 0 };
         }
         let is_quiet = now >= self.active_at.get() + IDLE_AFTER;
         if is_quiet { stock.free.saturating_sub(high) } else { 0 }
     }
 
-    /// Notes that idle ranges were looked for. `found`: some are given back. `has_offers`: others may be idle soon.
-    pub(super) fn idle_looked_for(&mut self, now: LocalTime, found: bool, has_offers: bool) {
+    /// Schedules the next check for idle ranges. `found`: some are being returned. `has_offers`: others may be idle
+    /// soon.
+    pub(super) fn schedule_idle_check(&mut self, now: LocalTime, found: bool, has_offers: bool) {
         let pause = match (found, has_offers) {
-            (true, _) => RETURN_EVERY,
-            (false, true) => WAITS_FOR_CLIENT,
+            (true, _) => RETURN_INTERVAL,
+            (false, true) => OFFER_GRACE,
             (false, false) => IDLE_AFTER,
         };
         self.return_not_before = now + pause;
     }
 
-    /// Whether the last range with free slots must be kept, because a client waits for a lease.
+    /// Whether the last range with free slots must be kept for a waiting client.
     pub(super) fn keeps_last(&self, now: LocalTime) -> bool {
         self.granted_at.is_some_and(|granted| {
-            now < granted + WAITS_FOR_CLIENT
-                && self.missed_at.get().is_some_and(|missed| granted <= missed + WAITS_FOR_CLIENT)
+            now < granted + OFFER_GRACE
+                && self.missed_at.get().is_some_and(|missed| granted <= missed + OFFER_GRACE)
         })
     }
 
@@ -313,45 +307,45 @@ impl Demand {
         if self.outstanding.is_some() { None } else { Some(self.not_before) }
     }
 
-    pub(super) fn asked(&mut self, batch: UpdateSeq) {
+    pub(super) fn on_request(&mut self, batch: UpdateSeq) {
         self.outstanding = Some(batch);
         self.granted_since = false;
         self.starved.set(false);
         self.missed.set(0);
     }
 
-    /// The request was answered, or its answer will not come.
-    pub(in crate::engine::leases) fn answered(&mut self, now: LocalTime) {
+    /// Called when the request is answered or its response is lost.
+    pub(in crate::engine::leases) fn on_response(&mut self, now: LocalTime) {
         self.outstanding = None;
         if !self.granted_since {
-            self.not_before = self.not_before.max(now + SILENCE_RETRY);
-            self.may_come_until = now + GRANT_TAKES;
+            self.not_before = self.not_before.max(now + NO_GRANT_RETRY);
+            self.grant_deadline = now + GRANT_TIMEOUT;
         }
     }
 
-    pub(super) fn granted(&mut self, now: LocalTime) {
+    pub(super) fn on_grant(&mut self, now: LocalTime) {
         self.granted_since = true;
-        self.reserve.granted();
+        self.reserve.on_grant();
         self.not_before = LocalTime::ZERO;
-        self.dry = false;
+        self.exhausted = false;
         self.granted_at = Some(now);
-        self.stir(now);
+        self.mark_active(now);
     }
 
-    pub(in crate::engine::leases) fn note_dry(&mut self, now: LocalTime, dry: bool) {
-        self.dry = dry;
-        self.not_before = if dry { now + DRY_RETRY } else { LocalTime::ZERO };
-        self.content.set(dry);
+    pub(in crate::engine::leases) fn set_exhausted(&mut self, now: LocalTime, exhausted: bool) {
+        self.exhausted = exhausted;
+        self.not_before = if exhausted { now + EXHAUSTED_RETRY } else { LocalTime::ZERO };
+        self.paused.set(exhausted);
     }
 
-    /// Another session's range became free, so this session may ask again at once.
-    pub(super) fn opened(&mut self) {
+    /// Allows an immediate request, for example because another session's range became free.
+    pub(super) fn resume(&mut self) {
         self.not_before = LocalTime::ZERO;
-        self.content.set(false);
+        self.paused.set(false);
     }
 
-    /// Notes that ranges went to the partner.
-    pub(super) fn gave(&mut self) {
-        self.content.set(true);
+    /// Pauses requests after returning ranges for the partner.
+    pub(super) fn pause(&mut self) {
+        self.paused.set(true);
     }
 }

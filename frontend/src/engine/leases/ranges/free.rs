@@ -1,20 +1,17 @@
-//! Which slots of a range are free, which of them are kept for their last clients, and which ranges of a pool have any.
-//!
-//! Knows nothing of leases and records.
+//! Sets of free slots, of slots kept for their previous clients, and of ranges that have either.
 
 use leasehold_proto::time::ClusterTime;
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, BinaryHeap};
 
-/// At most this many ranges are compared for one relay. Why a limit: a packet must not cost more in a frontend that
-/// owns very many ranges. Those that are compared all have free slots.
-const WEIGHED_MAX: usize = 256;
+/// Maximum number of non-full ranges compared for one relay. Bounds the cost per packet when a frontend owns many
+/// ranges.
+const CANDIDATES_MAX: usize = 256;
 
-/// A set of numbers below a limit. It finds the next member from a start, and goes on at 0 after the end.
+/// A hierarchical bitmap that finds the next free slot in constant time, however full it is.
 ///
-/// Bitmaps in several levels do this in constant time, however full the range is. Level 0 has a bit for each slot. A
-/// bit of each higher level says whether the word of 64 bits below it has any bit set. 2^16 slots need three levels and
-/// 8.3 KiB.
+/// Level 0 has one bit per slot. Each higher bit is set if the 64-bit word below it is non-zero. 2^16 slots need
+/// three levels and 8.3 KiB.
 pub(super) struct FreeMap {
     levels: Vec<Vec<u64>>,
     len: usize,
@@ -47,7 +44,6 @@ impl FreeMap {
         self.free
     }
 
-    /// How many slots there are.
     pub(super) fn len(&self) -> usize {
         self.len
     }
@@ -98,7 +94,7 @@ impl FreeMap {
         *self = larger;
     }
 
-    /// The first free slot at or after `start`; after the end it goes on at 0.
+    /// The first free slot at or after `start`, wrapping around.
     pub(super) fn next_from(&self, start: usize) -> Option<usize> {
         self.first_from(start).or_else(|| self.first_from(0))
     }
@@ -122,12 +118,11 @@ impl FreeMap {
     }
 }
 
-/// The free slots of one range that are kept for their last clients (affinity), by their offset in the range, and when
-/// each may go to anybody.
+/// A range's free slots that are kept for their previous clients (affinity), by offset, with their expiry times.
 ///
-/// A slot is kept from when its record is read as free, for the pool's affinity time. A slot stands in the queue at
-/// most once, however often it is leased and freed, so the queue is never longer than the range. Whoever takes a slot
-/// out of the queue asks the records whether the slot is still kept. All times are cluster time.
+/// A slot is kept for the pool's affinity time from when its record is read as free. It is queued at most once,
+/// however often it is leased and freed, so the queue never outgrows the range. After popping a slot, the caller must
+/// check its record to see whether it is still kept.
 pub(super) struct KeptSlots {
     map: FreeMap,
     queue: BinaryHeap<Reverse<(ClusterTime, u32)>>,
@@ -135,7 +130,7 @@ pub(super) struct KeptSlots {
 }
 
 impl KeptSlots {
-    /// No kept slots, in a range of `len` slots.
+    /// An empty set for a range of `len` slots.
     pub(super) fn new(len: usize) -> Self {
         Self { map: FreeMap::new(len, false), queue: BinaryHeap::new(), queued: FreeMap::new(len, false) }
     }
@@ -149,8 +144,7 @@ impl KeptSlots {
         self.map.is_free(offset)
     }
 
-    /// Keeps a slot until this time. If the slot stands in the queue already, its place there stays, and it is checked
-    /// at that earlier time.
+    /// Keeps a slot until `until`. An already queued slot keeps its earlier entry and is rechecked then.
     pub(super) fn keep(&mut self, offset: usize, until: ClusterTime) {
         self.map.set(offset, true);
         if let Ok(slot) = u32::try_from(offset)
@@ -160,12 +154,12 @@ impl KeptSlots {
         }
     }
 
-    /// The slot was leased, or may go to anybody now. Its entry stays in the queue and is ignored when its time comes.
-    pub(super) fn forget(&mut self, offset: usize) {
+    /// Stops keeping a slot. Its queue entry remains and is ignored when due.
+    pub(super) fn remove(&mut self, offset: usize) {
         self.map.set(offset, false);
     }
 
-    /// The first kept slot at or after `start`; after the end it goes on at 0.
+    /// The first kept slot at or after `start`, wrapping around.
     pub(super) fn next_from(&self, start: usize) -> Option<usize> {
         self.map.next_from(start)
     }
@@ -175,7 +169,7 @@ impl KeptSlots {
         self.queue.peek().map(|Reverse((until, _))| *until)
     }
 
-    /// Takes the slot that is due first out of the queue.
+    /// Dequeues the slot that is due first.
     pub(super) fn pop(&mut self) -> Option<usize> {
         let Reverse((_, slot)) = self.queue.pop()?;
         let offset = slot as usize;
@@ -184,55 +178,54 @@ impl KeptSlots {
     }
 }
 
-/// Which of a pool's owned ranges have free slots of one kind, by their index, and in which of them the search for a
-/// new lease begins.
+/// The positions of a pool's owned ranges that have free slots of one kind.
 ///
-/// There are three orders: from a hashed place (SV-214), the lowest range first, or always the same ranges for all
-/// prefixes behind one relay, so that the relay's routes aggregate. For the last one, each range gets a weight from a
-/// keyed hash of relay and range (rendezvous hashing), so a change in the ranges moves few relays.
+/// Supports three search orders: from a hashed position (SV-214), lowest range first, or by relay, so that prefixes
+/// behind one relay aggregate. The last uses rendezvous hashing with a keyed hash of relay and range, so a change in
+/// ranges moves few relays.
 pub(super) struct RangesWithRoom {
-    places: FreeMap,
-    /// The same, ordered by slice. Kept only if the pool gives leases in order.
+    positions: FreeMap,
+    /// The same set, ordered by range index. Maintained only for pools that assign in order.
     in_order: Option<BTreeSet<(u64, usize)>>,
 }
 
 impl RangesWithRoom {
     pub(super) fn new(in_order: bool) -> Self {
-        Self { places: FreeMap::new(0, false), in_order: in_order.then(BTreeSet::new) }
+        Self { positions: FreeMap::new(0, false), in_order: in_order.then(BTreeSet::new) }
     }
 
-    /// Sets how many ranges are owned at most.
-    pub(super) fn grow(&mut self, places: usize) {
-        self.places.grow(places);
+    /// Grows the set to hold this many ranges.
+    pub(super) fn grow(&mut self, positions: usize) {
+        self.positions.grow(positions);
     }
 
-    /// Notes whether a range has free slots.
-    pub(super) fn set(&mut self, place: usize, slice: u64, has_room: bool) {
-        if self.places.set(place, has_room)
+    pub(super) fn set(&mut self, position: usize, range_index: u64, has_room: bool) {
+        if self.positions.set(position, has_room)
             && let Some(in_order) = &mut self.in_order
         {
             if has_room {
-                in_order.insert((slice, place));
+                in_order.insert((range_index, position));
             } else {
-                in_order.remove(&(slice, place));
+                in_order.remove(&(range_index, position));
             }
         }
     }
 
-    /// The next range with free slots at or after `start`; after the end it goes on at 0.
+    /// The next range with free slots at or after `start`, wrapping around.
     pub(super) fn next_from(&self, start: usize) -> Option<usize> {
-        self.places.next_from(start)
+        self.positions.next_from(start)
     }
 
-    /// The n-th lowest range with free slots; only if the pool gives leases in order.
+    /// The n-th lowest range with free slots. Only for pools that assign in order.
     pub(super) fn lowest(&self, n: usize) -> Option<usize> {
-        self.in_order.as_ref()?.iter().nth(n).map(|(_, place)| *place)
+        self.in_order.as_ref()?.iter().nth(n).map(|(_, position)| *position)
     }
 
     /// The range with the highest weight.
     pub(super) fn heaviest(&self, weight: impl Fn(usize) -> u64) -> Option<usize> {
-        let places = std::iter::successors(self.places.first_from(0), |at| self.places.first_from(at + 1));
-        places.take(WEIGHED_MAX).max_by_key(|place| weight(*place))
+        let positions =
+            std::iter::successors(self.positions.first_from(0), |at| self.positions.first_from(at + 1));
+        positions.take(CANDIDATES_MAX).max_by_key(|position| weight(*position))
     }
 }
 
@@ -271,7 +264,7 @@ mod tests {
     }
 
     #[test]
-    fn the_last_of_65536_is_found_and_lost() {
+    fn finds_last_free_slot_of_65536() {
         let mut map = FreeMap::new(1 << 16, true);
         for slot in (0..1 << 16).filter(|s| *s != 40_000) {
             assert!(map.set(slot, false));
@@ -284,15 +277,15 @@ mod tests {
     }
 
     #[test]
-    fn a_slot_stands_in_the_queue_once() {
+    fn slot_is_queued_once() {
         let mut kept = KeptSlots::new(16);
         for n in 1..100 {
             kept.keep(3, ClusterTime::from_millis(n));
-            kept.forget(3);
+            kept.remove(3);
         }
         kept.keep(3, ClusterTime::from_millis(100));
         assert_eq!((kept.len(), kept.queue.len()), (1, 1));
-        assert_eq!(kept.next_due(), Some(ClusterTime::from_millis(1)), "looked at early, and kept on");
+        assert_eq!(kept.next_due(), Some(ClusterTime::from_millis(1)), "the earliest entry remains");
         assert_eq!((kept.pop(), kept.pop()), (Some(3), None));
         assert!(kept.contains(3));
     }

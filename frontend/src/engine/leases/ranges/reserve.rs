@@ -1,34 +1,31 @@
-//! Free slots that new clients get while the store is out of reach.
+//! The reserve: free slots for new clients while the store is unreachable.
 //!
-//! In a small pool, or one with a configured reserve, a frontend holds more free slots than clients need now: as many
-//! as the store has left, and at most the configured part of the pool. While a range of the pool is closed, the reserve
-//! does not grow, so that several crashes in a row do not close the whole pool.
-//!
-//! Does not know how many slots clients need (`demand`).
+//! In a small pool, or one with a configured reserve, a frontend holds more free slots than it currently needs: as
+//! many as the store has left, up to the configured share of the pool. The reserve does not grow while any range of
+//! the pool is closed, so that repeated crashes cannot close the whole pool.
 
 use leasehold_proto::pool::Pool;
 use leasehold_proto::time::LocalTime;
 use std::time::Duration;
 
-/// If nothing was granted for the reserve, the store is asked again after this time.
+/// Retry delay after a request for the reserve is granted nothing.
 const RETRY: Duration = Duration::from_secs(5);
 
-/// The state of all ranges of a pool, as far as this frontend has read the store's events.
+/// A pool-wide summary of range ownership, as of the last event applied.
 #[derive(Debug, Clone, Copy, Default)]
-pub(super) struct Outlook {
+pub(super) struct Supply {
     /// The number of slots in ranges without an owner.
     pub(super) ungranted: u64,
-    /// A range is closed.
     pub(super) is_any_closed: bool,
 }
 
 /// The reserve of one pool.
 #[derive(Debug)]
 pub(in crate::engine::leases) struct Reserve {
-    most: u64,
-    pub(super) outlook: Outlook,
-    /// A batch asks for ranges for the reserve, and is not answered yet.
-    is_asked: bool,
+    max: u64,
+    pub(super) supply: Supply,
+    /// A request for the reserve is in flight.
+    is_requested: bool,
     /// A range was granted since the last request.
     is_granted: bool,
     not_before: LocalTime,
@@ -37,59 +34,62 @@ pub(in crate::engine::leases) struct Reserve {
 impl Reserve {
     pub(super) fn of(pool: &Pool) -> Self {
         Self {
-            most: configured(pool),
-            outlook: Outlook::default(),
-            is_asked: false,
+            max: configured(pool),
+            supply: Supply::default(),
+            is_requested: false,
             is_granted: false,
             not_before: LocalTime::ZERO,
         }
     }
 
-    /// The pool has other settings.
-    pub(super) fn reshape(&mut self, pool: &Pool) {
-        self.most = configured(pool);
+    /// Applies new pool settings.
+    pub(super) fn reconfigure(&mut self, pool: &Pool) {
+        self.max = configured(pool);
     }
 
     pub(super) fn is_configured(&self) -> bool {
-        self.most > 0
+        self.max > 0
     }
 
-    /// The reserve's present target in free slots: the configured size, but no more than the store has left.
-    pub(super) fn level(&self) -> u64 {
-        self.most.min(self.outlook.ungranted)
+    /// The target number of free slots: the configured size, capped at what the store has left.
+    pub(super) fn target(&self) -> u64 {
+        self.max.min(self.supply.ungranted)
     }
 
-    /// How many more free slots to ask for now. `free`: how many there are.
+    /// How many more slots to request now, given `free` available ones.
     pub(super) fn due(&self, now: LocalTime, free: u64) -> Option<u64> {
-        let level = self.level();
-        if self.outlook.is_any_closed || self.is_asked || now < self.not_before || free >= level - level / 8 {
+        let target = self.target();
+        if self.supply.is_any_closed
+            || self.is_requested
+            || now < self.not_before
+            || free >= target - target / 8
+        {
             return None;
         }
-        // After this, the store has as many slots left as this session.
-        let even = (self.outlook.ungranted - free) / 2;
-        Some(even.min(level - free))
+        // This amount leaves the store with as many free slots as this session.
+        let even = (self.supply.ungranted - free) / 2;
+        Some(even.min(target - free))
     }
 
-    /// The batch that is being made asks for ranges for the reserve.
-    pub(super) fn asked(&mut self) {
-        (self.is_asked, self.is_granted) = (true, false);
+    pub(super) fn on_request(&mut self) {
+        (self.is_requested, self.is_granted) = (true, false);
     }
 
-    pub(super) fn granted(&mut self) {
+    pub(super) fn on_grant(&mut self) {
         self.is_granted = true;
     }
 
-    /// The batch was answered, or its answer will not come.
-    pub(in crate::engine::leases) fn answered(&mut self, now: LocalTime) {
-        self.is_asked = false;
-        // If nothing was granted, another answer would differ only after ranges have changed their owners.
+    /// Called when the batch is answered or its response is lost.
+    pub(in crate::engine::leases) fn on_response(&mut self, now: LocalTime) {
+        self.is_requested = false;
+        // If nothing was granted, a retry can succeed only after ranges change owner.
         if !self.is_granted {
             self.not_before = now + RETRY;
         }
     }
 }
 
-/// The configured part of a pool, in slots.
+/// The configured reserve, in slots.
 fn configured(pool: &Pool) -> u64 {
     let slots = u128::from(pool.geometry.last_slot()) + 1;
     u64::try_from(slots * u128::from(pool.reserve_permille) / 1000).unwrap_or(u64::MAX)

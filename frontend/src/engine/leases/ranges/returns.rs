@@ -1,203 +1,199 @@
-//! Ranges that are given back: because the partner has no free addresses, because they are idle, or because this
-//! frontend is drained.
+//! Returns ranges to the store when the partner has run out, they are idle, or this frontend is draining.
 //!
-//! Owns which ranges go back and when. A range can go back when nothing in it is dirty or in flight (FO-606) and all
-//! its leases are known. It may contain leases: ownership matters only for new ones, and the partner knows all leases
-//! before it reads that it got the range. Once a range is put into a batch, no new lease comes from it until that batch
-//! is answered, whatever the store's records still say. Does not know why a partner has no free addresses.
+//! A range can be returned once nothing in it is dirty or in flight (FO-606) and all its leases are known. It may
+//! contain leases: ownership matters only for new ones, and the partner sees all leases before it sees the grant.
+//! Once a return is in a batch, nothing is assigned from the range until that batch is answered, regardless of the
+//! store's records.
 
 use super::Ranges;
 use super::pool::PoolRanges;
 use crate::engine::leases::Leases;
 use leasehold_proto::time::LocalTime;
-use leasehold_proto::words::{Epoch, PoolId, RangeId};
+use leasehold_proto::types::{Epoch, PoolId, RangeId};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-/// If the store's wish for ranges cannot be met, it is forgotten after this time. The store asks again if it still
-/// needs them.
-const WISH_KEPT: Duration = Duration::from_secs(30);
-/// Time between two searches for ranges to give back.
-const LOOK_EVERY: Duration = Duration::from_millis(100);
-/// At most this many idle ranges of one pool go back in one step.
+/// An unmet return request expires after this time. The store repeats it if necessary.
+const REQUEST_TTL: Duration = Duration::from_secs(30);
+/// Interval between checks for ranges to return.
+const CHECK_INTERVAL: Duration = Duration::from_millis(100);
+/// Maximum idle ranges returned per pool in one step.
 const IDLE_STEP: usize = 64;
-/// If more updates than this are waiting, no ranges are looked for: going through all updates would delay packets.
-const WAITING_MAX: usize = 8192;
+/// The check is skipped if more updates than this are queued, because scanning them would delay packets.
+const QUEUED_MAX: usize = 8192;
 
-/// The store's wish to get ranges back for the partner.
+/// The store's request to return ranges for the partner.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Wish {
+pub(super) struct ReturnRequest {
     ranges: u32,
     until: LocalTime,
 }
 
-/// A range of which the store has been told everything.
+/// A range without pending updates.
 struct Spare {
-    slice: u64,
+    range_index: u64,
     free: u64,
     is_empty: bool,
-    /// A client may be about to request a lease of it.
+    /// A client may be about to request a lease in it.
     has_offer: bool,
 }
 
 impl PoolRanges {
-    /// Usable ranges of which the store has been told everything, the emptiest first. Those with offers come last.
+    /// Usable ranges without pending updates, emptiest first. Those with offers come last.
     fn spares(&self, now: LocalTime, id: PoolId, busy: &BTreeSet<RangeId>) -> Vec<Spare> {
         let mut spares: Vec<Spare> = self
             .usable()
-            .filter(|(slice, _)| !busy.contains(&RangeId { pool: id, slice: *slice }))
-            .map(|(slice, range)| Spare {
-                slice,
+            .filter(|(range_index, _)| !busy.contains(&RangeId { pool: id, index: *range_index }))
+            .map(|(range_index, range)| Spare {
+                range_index,
                 free: range.free(),
                 is_empty: range.is_empty(),
                 has_offer: range.has_offer(now),
             })
             .filter(|spare| spare.free > 0)
             .collect();
-        spares.sort_by_key(|s| std::cmp::Reverse((!s.has_offer, s.is_empty, s.free, s.slice)));
+        spares.sort_by_key(|s| std::cmp::Reverse((!s.has_offer, s.is_empty, s.free, s.range_index)));
         spares
     }
 
-    /// The ranges that go to the partner: half of the free slots. If only one range has free slots, it goes as a
+    /// Chooses ranges with half of the free slots for the partner. If only one range has free slots, it is returned
     /// whole, so that a pool of one address goes to whichever partner has a client (FO-211).
-    fn for_partner(&self, now: LocalTime, wish: Wish, spares: &[Spare]) -> Vec<u64> {
+    fn for_partner(&self, now: LocalTime, request: ReturnRequest, spares: &[Spare]) -> Vec<u64> {
         let is_last = self.usable().filter(|(_, range)| range.free() > 0).nth(1).is_none();
         if is_last {
             let last = spares.first().filter(|_| !self.demand.keeps_last(now));
-            return last.map(|spare| spare.slice).into_iter().collect();
+            return last.map(|spare| spare.range_index).into_iter().collect();
         }
         let keep = self.free() / 2;
         let mut left = self.free();
-        let mut given = Vec::new();
+        let mut returned = Vec::new();
         for spare in spares {
-            if given.len() < wish.ranges as usize && left.saturating_sub(spare.free) >= keep {
+            if returned.len() < request.ranges as usize && left.saturating_sub(spare.free) >= keep {
                 left -= spare.free;
-                given.push(spare.slice);
+                returned.push(spare.range_index);
             }
         }
-        given
+        returned
     }
 }
 
 impl Ranges {
-    /// Notes that the store wants ranges of a pool back for the partner.
-    pub(in crate::engine::leases) fn wish_back(&mut self, now: LocalTime, pool: PoolId, ranges: u32) {
+    /// Records the store's request to return ranges for the partner.
+    pub(in crate::engine::leases) fn request_return(&mut self, now: LocalTime, pool: PoolId, ranges: u32) {
         if let Some(pool) = self.pool_mut(pool) {
-            pool.wish = (ranges > 0).then_some(Wish { ranges, until: now + WISH_KEPT });
-            self.look_at = LocalTime::ZERO;
+            pool.return_request = (ranges > 0).then_some(ReturnRequest { ranges, until: now + REQUEST_TTL });
+            self.next_return_check = LocalTime::ZERO;
         }
     }
 
-    /// Whether to look for ranges to give back now.
-    fn is_to_look(&self, now: LocalTime) -> bool {
-        now >= self.look_at
-            && self
-                .pools()
-                .any(|(_, p)| p.wish.is_some_and(|w| now < w.until) || p.demand.idle(now, p.stock()) > 0)
+    fn is_check_due(&self, now: LocalTime) -> bool {
+        now >= self.next_return_check
+            && self.pools().any(|(_, p)| {
+                p.return_request.is_some_and(|w| now < w.until) || p.demand.idle(now, p.stock()) > 0
+            })
     }
 
     /// Chooses ranges for the partner, and idle ranges.
-    fn spare(&mut self, now: LocalTime, busy: &BTreeSet<RangeId>) -> Vec<RangeId> {
+    fn choose_returns(&mut self, now: LocalTime, busy: &BTreeSet<RangeId>) -> Vec<RangeId> {
         let mut chosen = Vec::new();
         for (id, pool) in self.pools_mut() {
-            let wish = pool.wish.filter(|wish| now < wish.until);
+            let request = pool.return_request.filter(|request| now < request.until);
             let idle = pool.demand.idle(now, pool.stock());
-            if wish.is_none() && idle == 0 {
+            if request.is_none() && idle == 0 {
                 continue;
             }
             let spares = pool.spares(now, id, busy);
-            let slices = match wish {
-                Some(wish) => pool.for_partner(now, wish, &spares),
-                None => idle_of(&spares, idle),
+            let indexes = match request {
+                Some(request) => pool.for_partner(now, request, &spares),
+                None => idle_ranges(&spares, idle),
             };
-            match wish {
-                Some(_) if slices.is_empty() => {}
+            match request {
+                Some(_) if indexes.is_empty() => {}
                 Some(_) => {
-                    pool.wish = None;
-                    pool.demand.gave();
+                    pool.return_request = None;
+                    pool.demand.pause();
                 }
                 None => {
                     let has_offers = spares.iter().any(|spare| spare.has_offer);
-                    pool.demand.idle_looked_for(now, !slices.is_empty(), has_offers);
+                    pool.demand.schedule_idle_check(now, !indexes.is_empty(), has_offers);
                 }
             }
-            chosen.extend(slices.into_iter().map(|slice| RangeId { pool: id, slice }));
+            chosen.extend(indexes.into_iter().map(|range_index| RangeId { pool: id, index: range_index }));
         }
         chosen
     }
 
-    /// All ranges of a session of which the store has been told everything. If a pool is not configured, or a range
-    /// lies past the end of its pool, it is not known which updates lie in the range. Such a range goes back once no
-    /// update is waiting at all.
-    fn all_told(&self, me: Epoch, busy: &BTreeSet<RangeId>, nothing_untold: bool) -> Vec<RangeId> {
-        let mut all = self.mine(me);
+    /// The session's ranges without pending updates. Updates cannot be attributed to a range whose pool is not
+    /// configured or that lies past the end of its pool, so such a range qualifies only if nothing at all is pending.
+    fn synced_ranges(&self, me: Epoch, busy: &BTreeSet<RangeId>, all_synced: bool) -> Vec<RangeId> {
+        let mut all = self.owned_by(me);
         let is_configured = |range: &RangeId| {
-            self.pool(range.pool).is_some_and(|p| p.geometry.slots_of(range.slice).is_some())
+            self.pool(range.pool).is_some_and(|p| p.geometry.slots_of(range.index).is_some())
         };
-        all.retain(|range| !busy.contains(range) && (nothing_untold || is_configured(range)));
+        all.retain(|range| !busy.contains(range) && (all_synced || is_configured(range)));
         all
     }
 }
 
 /// Idle ranges that are entirely free and have no open offer. Together they have at most `above` slots, so that the
 /// free slots stay above the high-water mark.
-fn idle_of(spares: &[Spare], mut above: u64) -> Vec<u64> {
-    let mut slices = Vec::new();
+fn idle_ranges(spares: &[Spare], mut above: u64) -> Vec<u64> {
+    let mut indexes = Vec::new();
     for spare in spares.iter().filter(|spare| spare.is_empty && !spare.has_offer) {
-        if slices.len() < IDLE_STEP && spare.free <= above {
+        if indexes.len() < IDLE_STEP && spare.free <= above {
             above -= spare.free;
-            slices.push(spare.slice);
+            indexes.push(spare.range_index);
         }
     }
-    slices
+    indexes
 }
 
 impl Leases {
-    /// The ranges that the next batch gives back. No new lease comes from them from now on.
+    /// Chooses the ranges that the next batch returns, and stops assigning from them.
     pub(in crate::engine::leases) fn ranges_to_return(&mut self, now: LocalTime) -> Vec<RangeId> {
         if !self.is_loaded() || !self.session.may_return_ranges() {
             return Vec::new();
         }
-        self.ranges.look_out();
+        self.ranges.refresh_supply();
         let me = self.session.epoch();
         let is_draining = self.session.is_draining();
-        let is_to_look = if is_draining {
-            now >= self.ranges.look_at && self.ranges.has_any(me)
+        let is_check_due = if is_draining {
+            now >= self.ranges.next_return_check && self.ranges.has_any(me)
         } else {
-            self.ranges.is_to_look(now)
+            self.ranges.is_check_due(now)
         };
-        if !is_to_look {
+        if !is_check_due {
             return Vec::new();
         }
-        self.ranges.look_at = now + LOOK_EVERY;
+        self.ranges.next_return_check = now + CHECK_INTERVAL;
         let Some(busy) = self.busy_ranges() else { return Vec::new() };
         let chosen = if is_draining {
-            self.ranges.all_told(me, &busy, self.unacknowledged() == 0)
+            self.ranges.synced_ranges(me, &busy, self.unacknowledged() == 0)
         } else {
-            self.ranges.spare(now, &busy)
+            self.ranges.choose_returns(now, &busy)
         };
         for range in &chosen {
-            self.ranges.begin_return(*range, self.session.next_sequence());
+            self.ranges.start_return(*range, self.session.next_sequence());
         }
         chosen
     }
 
-    /// Begins or ends draining. A drained frontend gives all ranges back and gives no new leases, but still renews.
-    /// When draining ends, it asks for ranges again.
+    /// Starts or stops draining. A draining frontend returns all ranges and assigns no new leases, but still renews.
+    /// Afterwards it requests ranges again.
     pub(in crate::engine::leases) fn set_draining(&mut self, on: bool) {
         if self.session.set_draining(on) {
-            self.ranges.look_at = LocalTime::ZERO;
+            self.ranges.next_return_check = LocalTime::ZERO;
             for (_, pool) in self.ranges.pools_mut() {
-                pool.demand.opened();
+                pool.demand.resume();
             }
         }
     }
 
-    /// Ranges in which something is dirty or in flight. `None` means that no range can go back now: there are too many
-    /// updates to go through, or one lies past the end of a pool that was cut, perhaps in a range that was cut in two.
+    /// Ranges with dirty or in-flight updates. `None` means that no range can be returned now: there are too many
+    /// updates to scan, or one lies past the end of a shrunk pool, possibly in a truncated range.
     fn busy_ranges(&self) -> Option<BTreeSet<RangeId>> {
-        let untold = self.untold(WAITING_MAX)?;
-        let configured = untold.filter_map(|(pool, prefix)| Some((self.network.pool(pool)?, prefix)));
+        let pending = self.pending_leases(QUEUED_MAX)?;
+        let configured = pending.filter_map(|(pool, prefix)| Some((self.network.pool(pool)?, prefix)));
         configured.map(|(pool, prefix)| pool.range_of(prefix)).collect()
     }
 }

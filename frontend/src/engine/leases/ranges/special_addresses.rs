@@ -1,11 +1,11 @@
-//! Addresses that are never given to a new client: reserved interface ids (SV-213), and the subnet-router anycast
+//! Addresses that are never assigned to a new client: reserved interface ids (SV-213), and the subnet-router anycast
 //! address of each on-link prefix, whatever its length. A client that got one under an older configuration keeps it.
 //!
-//! A prefix of 127 or 128 bits has no such address and no interface ids: it is a link between two routers, or a single
-//! host. Source: RFC 4291 §2.6.1; RFC 5453 §3 and the IANA registry it founded; RFC 6164 §5.
+//! A /127 or /128 has neither, because it is a link between two routers or a single host. See RFC 4291 §2.6.1, RFC
+//! 5453 §3 and its IANA registry, and RFC 6164 §5.
 
 use leasehold_proto::pool::Pool;
-use leasehold_proto::words::{IaKind, Prefix};
+use leasehold_proto::types::{IaKind, Prefix};
 
 /// Reserved interface ids: subnet-router anycast; reserved subnet anycast; the block under IANA's Ethernet OUI.
 const RESERVED: [(u64, u64); 3] =
@@ -43,8 +43,7 @@ impl SpecialAddresses {
         special
     }
 
-    /// Whether this is a special address.
-    pub(in crate::engine::leases) fn has(&self, prefix: Prefix) -> bool {
+    pub(in crate::engine::leases) fn contains(&self, prefix: Prefix) -> bool {
         const IID: u128 = u64::MAX as u128;
         if self.kind == IaKind::Pd {
             return false;

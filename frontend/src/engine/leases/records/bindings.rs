@@ -1,7 +1,7 @@
-//! Which record belongs to which binding, and which binding to which client.
+//! Links records to bindings, and bindings to clients.
 //!
-//! Every record stands in one of two lists of its binding: held, or free. A binding belongs to a client on a link. The
-//! newest binding of a client comes first: a machine that uses a new IAID at each boot leaves old bindings behind.
+//! Every record is in its binding's held list or free list. A binding belongs to a client on a link. A client's
+//! bindings are listed newest first, because a machine that uses a new IAID at each boot leaves old ones behind.
 
 use super::counts::{LeaseCounts, LeaseUse};
 use super::hash::HashKey;
@@ -9,10 +9,10 @@ use super::slab::NONE;
 use super::{Record, Records};
 use crate::engine::leases::IaRef;
 use leasehold_proto::lease::LeaseState;
-use leasehold_proto::words::{BindingKey, Duid, LinkId, Prefix};
+use leasehold_proto::types::{BindingKey, Duid, LinkId, Prefix};
 
-/// At most this many held leases are read in one look-up, and at most as many bindings of one client. A binding has
-/// more only after the partners were cut off from each other, or if its client is hostile.
+/// Maximum held leases, and bindings of one client, read per lookup. A binding has more only after a partition
+/// between the partners, or if its client is hostile.
 ///
 /// A client with more IAs than this does not receive the options of pools that only its older IAs use.
 const HELD_MAX: usize = 64;
@@ -24,12 +24,12 @@ pub(super) struct Binding {
     pub(super) client: u32,
     held: u32,
     free: u32,
-    /// The previous binding in the list of its client.
+    /// The previous binding in the client's list.
     prev: u32,
     next: u32,
 }
 
-/// Its link and its DUID are those of its bindings, of which it has at least one.
+/// A client on a link. It always has at least one binding, which stores its link and DUID.
 pub(super) struct Client {
     /// The newest binding of this client.
     first: u32,
@@ -43,7 +43,7 @@ impl Records {
 
     /// Whether the record belongs to this IA's binding.
     pub(in crate::engine::leases) fn belongs(&self, at: u32, ia: IaRef<'_>) -> bool {
-        self.binding_of(at).is_some_and(|key| is(key, ia))
+        self.binding_of(at).is_some_and(|key| matches_ia(key, ia))
     }
 
     /// Records of an IA that are not Free, at most 64.
@@ -51,12 +51,12 @@ impl Records {
         self.held_and_free(ia).0
     }
 
-    /// Free records that this IA had last, except those that it refused. At most 16 are read.
+    /// Free records last held by this IA, except those that it refused. Reads at most 16.
     pub(in crate::engine::leases) fn free(&self, ia: IaRef<'_>) -> impl Iterator<Item = &Record> {
         self.held_and_free(ia).1
     }
 
-    /// What [`Records::held`] and [`Records::free`] give, with one look-up.
+    /// [`Records::held`] and [`Records::free`] in one lookup.
     pub(in crate::engine::leases) fn held_and_free(
         &self,
         ia: IaRef<'_>,
@@ -67,8 +67,8 @@ impl Records {
         (self.chain(held).take(HELD_MAX), free)
     }
 
-    /// Leases of a client on a link that are not Free, with their bindings. `hash`: the client's hash. At most 64
-    /// bindings are read, and at most 64 leases are given.
+    /// A client's non-Free leases on a link, with their bindings. `hash` is the client's hash. Reads at most 64
+    /// bindings and yields at most 64 leases.
     pub(in crate::engine::leases) fn held_by_client(
         &self,
         link: LinkId,
@@ -90,12 +90,12 @@ impl Records {
         self.find_client(link, duid, self.key.client(link, duid)).is_some()
     }
 
-    /// The DUID of an IA's client, shared with the records if it is known there.
+    /// A shared copy of the client's DUID, if the client has a record.
     pub(in crate::engine::leases) fn shared_duid(&self, ia: IaRef<'_>) -> Option<Duid> {
         Some(self.bindings.get(self.client_of(ia)?.first)?.key.duid.clone())
     }
 
-    /// Whether the client of an IA found this address in use by somebody else, and nobody has held it since.
+    /// Whether the IA's client found this address in use, and it has not been leased since.
     pub(in crate::engine::leases) fn is_refused_by(&self, ia: IaRef<'_>, prefix: Prefix) -> bool {
         let at = self.find(prefix);
         at.is_some_and(|at| self.slab.get(at).is_some_and(|r| r.usage == LeaseUse::Refused))
@@ -106,14 +106,15 @@ impl Records {
         std::iter::successors(self.slab.get(head), |r| self.slab.get(r.next))
     }
 
-    /// The hash of a client; computed if the IA does not bring it.
+    /// The IA's cached client hash, or a freshly computed one.
     fn client_hash(&self, ia: IaRef<'_>) -> u64 {
         ia.client_hash.unwrap_or_else(|| self.key.client(ia.link, ia.duid))
     }
 
-    /// Where the search for a new lease of an IA begins. `found_taken`: how many addresses its client found in use.
-    pub(in crate::engine::leases) fn search_start(&self, ia: IaRef<'_>, found_taken: u32) -> u64 {
-        self.key.search_start(self.client_hash(ia), ia.kind, ia.iaid, found_taken)
+    /// Where the search for an IA's new lease starts. `declines` is the number of addresses that its client found in
+    /// use.
+    pub(in crate::engine::leases) fn search_start(&self, ia: IaRef<'_>, declines: u32) -> u64 {
+        self.key.search_start(self.client_hash(ia), ia.kind, ia.iaid, declines)
     }
 
     /// The client of an IA, if there is any record of it.
@@ -123,7 +124,7 @@ impl Records {
 
     fn find_binding(&self, ia: IaRef<'_>) -> Option<u32> {
         let hash = HashKey::binding(self.client_hash(ia), ia.kind, ia.iaid);
-        self.by_binding.find(hash, |b| self.bindings.get(b).is_some_and(|b| is(&b.key, ia)))
+        self.by_binding.find(hash, |b| self.bindings.get(b).is_some_and(|b| matches_ia(&b.key, ia)))
     }
 
     fn find_client(&self, link: LinkId, duid: &[u8], hash: u64) -> Option<u32> {
@@ -132,17 +133,17 @@ impl Records {
         self.by_client.find(hash, same)
     }
 
-    pub(super) fn binding_for(&mut self, wanted: &BindingKey) -> u32 {
-        let client_hash = self.key.client(wanted.link, wanted.duid.as_bytes());
-        let ia = IaRef { client_hash: Some(client_hash), ..IaRef::of(wanted) };
+    pub(super) fn binding_for(&mut self, key: &BindingKey) -> u32 {
+        let client_hash = self.key.client(key.link, key.duid.as_bytes());
+        let ia = IaRef { client_hash: Some(client_hash), ..IaRef::of(key) };
         if let Some(at) = self.find_binding(ia) {
             return at;
         }
-        let client = self.client_for(wanted, client_hash);
+        let client = self.client_for(key, client_hash);
         // The new binding goes to the head of its client's list.
         let next = self.clients.get(client).map_or(NONE, |c| c.first);
         let at = self.bindings.insert(Binding {
-            key: wanted.clone(),
+            key: key.clone(),
             client,
             held: NONE,
             free: NONE,
@@ -155,12 +156,12 @@ impl Records {
         if let Some(c) = self.clients.get_mut(client) {
             c.first = at;
         }
-        self.by_binding.insert(HashKey::binding(client_hash, wanted.kind, wanted.iaid), at);
+        self.by_binding.insert(HashKey::binding(client_hash, key.kind, key.iaid), at);
         at
     }
 
-    fn client_for(&mut self, wanted: &BindingKey, hash: u64) -> u32 {
-        if let Some(at) = self.find_client(wanted.link, wanted.duid.as_bytes(), hash) {
+    fn client_for(&mut self, key: &BindingKey, hash: u64) -> u32 {
+        if let Some(at) = self.find_client(key.link, key.duid.as_bytes(), hash) {
             return at;
         }
         let new = Client { first: NONE, leases: LeaseCounts::default() };
@@ -212,7 +213,7 @@ impl Records {
         self.count(at);
     }
 
-    /// Takes a record out of its binding's list. The binding stays, even when empty.
+    /// Removes a record from its binding's list. The binding remains even if empty.
     pub(super) fn unlink(&mut self, at: u32) {
         let Some(record) = self.slab.get(at) else { return };
         let (from, state, prev, next) = (record.binding, record.state, record.prev, record.next);
@@ -246,6 +247,6 @@ impl<'a> IaRef<'a> {
     }
 }
 
-fn is(key: &BindingKey, ia: IaRef<'_>) -> bool {
+fn matches_ia(key: &BindingKey, ia: IaRef<'_>) -> bool {
     key.iaid == ia.iaid && key.link == ia.link && key.kind == ia.kind && key.duid.as_bytes() == ia.duid
 }

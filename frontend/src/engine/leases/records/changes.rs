@@ -1,7 +1,6 @@
-//! How a record changes when a lease is given, and by what the store says: its own record of the lease, or its answer
-//! to an update.
+//! Updates records on assignment, and from the store's lease records and update outcomes.
 //!
-//! Decides nothing: whose word counts is decided by the callers, who know what this session has promised meanwhile.
+//! Callers decide which version wins, because they know what this session has promised in the meantime.
 
 use super::Records;
 use super::counts::LeaseUse;
@@ -9,10 +8,10 @@ use leasehold_proto::lease::{Lease, LeaseExtra, LeaseState, LeaseUpdate, UpdateK
 use leasehold_proto::lifetimes::Promise;
 use leasehold_proto::sabotage::{Mechanism, is_off};
 use leasehold_proto::time::ClusterTime;
-use leasehold_proto::words::{BindingKey, LogIndex, PoolId, Prefix};
+use leasehold_proto::types::{BindingKey, LogIndex, PoolId, Prefix};
 
-/// A lease that begins now: what its client is promised, and how the client was reached.
-pub(in crate::engine::leases) struct NewHolding<'h> {
+/// The promise and client details of a new lease.
+pub(in crate::engine::leases) struct NewAssignment<'h> {
     pub(in crate::engine::leases) pool: PoolId,
     pub(in crate::engine::leases) promise: &'h Promise,
     pub(in crate::engine::leases) contact: ClusterTime,
@@ -20,18 +19,17 @@ pub(in crate::engine::leases) struct NewHolding<'h> {
 }
 
 impl Records {
-    /// Gives a lease to a client, and with it begins a new holding. `known`: the record of this prefix, if there is
-    /// one. Returns the number of the record.
-    pub(in crate::engine::leases) fn give(
+    /// Starts a new assignment and returns the record's index. `known` is the prefix's existing record, if any.
+    pub(in crate::engine::leases) fn start_assignment(
         &mut self,
         known: Option<u32>,
         prefix: Prefix,
         binding: &BindingKey,
-        new: NewHolding<'_>,
+        new: NewAssignment<'_>,
     ) -> u32 {
         let at = match known {
             Some(at) => {
-                self.assign(at, binding, LeaseState::Active);
+                self.set_binding(at, binding, LeaseState::Active);
                 at
             }
             None => self.insert(prefix, new.pool, binding, LeaseState::Active),
@@ -41,11 +39,11 @@ impl Records {
         let load = self.load;
         if let Some(record) = self.slab.get_mut(at) {
             record.pool = new.pool;
-            // Nothing that was acknowledged for the last holding counts.
-            if !is_off(Mechanism::AcknowledgedPerHolding) {
+            // Acknowledgements of the previous assignment do not carry over.
+            if !is_off(Mechanism::AckPerAssignment) {
                 record.acked_until = ClusterTime::ZERO;
             }
-            record.born = LogIndex(0);
+            record.created = LogIndex(0);
             record.promises_in_flight = 0;
             record.valid_until = new.promise.valid_until;
             record.preferred = new.promise.preferred;
@@ -56,20 +54,20 @@ impl Records {
         at
     }
 
-    /// Another pool offers the address of this lease now.
+    /// Moves a lease to the pool that now contains its address.
     pub(in crate::engine::leases) fn set_pool(&mut self, at: u32, pool: PoolId) {
         if let Some(record) = self.slab.get_mut(at) {
             record.pool = pool;
         }
     }
 
-    /// A load begins, which will name all leases and registrations that the store has.
-    pub(in crate::engine::leases) fn begin_load(&mut self) {
+    /// Starts a load, which will confirm every lease and registration in the store.
+    pub(in crate::engine::leases) fn start_load(&mut self) {
         self.load = self.load.wrapping_add(1);
-        self.registered.begin_load();
+        self.registered.start_load();
     }
 
-    /// The store has named the lease of this record. Returns the version that was known of it.
+    /// Marks a record as confirmed by the store. Returns its locally known version.
     pub(in crate::engine::leases) fn confirm(&mut self, at: u32) -> Option<LogIndex> {
         let load = self.load;
         let record = self.slab.get_mut(at)?;
@@ -77,20 +75,20 @@ impl Records {
         Some(record.version)
     }
 
-    /// Whether the load has not named this record, and no update of it is under way.
+    /// Whether the load has not confirmed this record and it has no pending update.
     pub(in crate::engine::leases) fn is_unconfirmed(&self, at: u32) -> bool {
-        self.slab.get(at).is_some_and(|record| record.load != self.load && record.is_told())
+        self.slab.get(at).is_some_and(|record| record.load != self.load && record.is_synced())
     }
 
-    /// Takes over the store's record of a lease that had none here.
+    /// Inserts a lease from the store that has no local record.
     pub(in crate::engine::leases) fn add(&mut self, lease: &Lease) {
         let at = self.insert(lease.prefix, lease.pool, &lease.binding, lease.state);
         self.copy(at, lease);
     }
 
-    /// Takes over the store's record of a lease. Nothing that this session has promised counts.
+    /// Overwrites a record with the store's lease, discarding this session's promises.
     pub(in crate::engine::leases) fn replace(&mut self, at: u32, lease: &Lease) {
-        self.assign(at, &lease.binding, lease.state);
+        self.set_binding(at, &lease.binding, lease.state);
         self.copy(at, lease);
     }
 
@@ -104,7 +102,7 @@ impl Records {
         record.preferred = lease.preferred;
         record.valid = lease.valid;
         record.version = lease.version;
-        record.born = lease.born;
+        record.created = lease.created;
         record.store_state = lease.state;
         record.since = lease.state_since;
         record.load = load;
@@ -114,10 +112,9 @@ impl Records {
         self.set_extra(at, lease.extra.clone());
     }
 
-    /// Takes the store's record of a lease whose latest promise the store does not know yet. The promise is to the
-    /// client that the store names, or took a lease that the store calls free. `with_extra`: whether the store's rare
-    /// fields count.
-    pub(in crate::engine::leases) fn merge_under_promise(
+    /// Merges the store's lease into a record with an unacknowledged promise. The store's lease must be free or
+    /// belong to the same client. Its extra fields are copied only if `with_extra` is set.
+    pub(in crate::engine::leases) fn merge_keeping_promise(
         &mut self,
         at: u32,
         lease: &Lease,
@@ -129,13 +126,13 @@ impl Records {
         record.store_state = lease.state;
         record.acked_until = lease.acked_until;
         match lease.state {
-            // The promise began a new holding. Nothing that was acknowledged for the last one counts.
+            // The promise started a new assignment, so earlier acknowledgements do not carry over.
             LeaseState::Free => {
                 record.acked_until = ClusterTime::ZERO;
                 record.since = lease.state_since;
             }
             state => {
-                record.born = lease.born;
+                record.created = lease.created;
                 record.valid_until = record.valid_until.max(lease.valid_until);
                 record.contact = record.contact.max(lease.client_last_contact);
                 if with_extra {
@@ -148,20 +145,21 @@ impl Records {
         }
     }
 
-    /// Takes the store's record of a lease whose end the store does not know yet.
-    pub(in crate::engine::leases) fn merge_under_end(&mut self, at: u32, lease: &Lease) {
+    /// Merges the store's lease into a record with an unacknowledged Release or Decline.
+    pub(in crate::engine::leases) fn merge_keeping_end(&mut self, at: u32, lease: &Lease) {
         if let Some(record) = self.slab.get_mut(at) {
             record.pool = lease.pool;
             record.version = lease.version;
-            record.born = lease.born;
+            record.created = lease.created;
             record.store_state = lease.state;
             record.acked_until = lease.acked_until;
             record.valid_until = record.valid_until.max(lease.valid_until);
         }
     }
 
-    /// An update was answered, or its answer is lost. Returns whether the lease is still that client's.
-    pub(in crate::engine::leases) fn update_answered(
+    /// Marks an update as no longer in flight, whether its response arrived or was lost. Returns whether the lease
+    /// still belongs to `client`.
+    pub(in crate::engine::leases) fn finish_update(
         &mut self,
         at: u32,
         kind: UpdateKind,
@@ -176,16 +174,17 @@ impl Records {
         is_same_client
     }
 
-    /// The store has taken an update at this log index. `born`: when the holding counts as begun, if this is the first
-    /// that the store hears of it. `with_extra`: whether the rare fields that were told still count.
+    /// Applies an update that the store accepted at `index`. `created` is the assignment's creation index, used if
+    /// this is its first update. `with_extra` is whether the update's extra fields are still current.
     ///
-    /// Returns false if the load was ahead of the stream. Then the record includes this update and perhaps later ones.
-    pub(in crate::engine::leases) fn update_taken(
+    /// Returns false if the load was ahead of the stream, in which case the record already includes this update and
+    /// possibly later ones.
+    pub(in crate::engine::leases) fn apply_accepted(
         &mut self,
         at: u32,
         update: &LeaseUpdate,
         index: LogIndex,
-        born: LogIndex,
+        created: LogIndex,
         with_extra: bool,
     ) -> bool {
         if self.confirm(at).is_some_and(|known| known > index) {
@@ -199,8 +198,8 @@ impl Records {
         match update.kind {
             UpdateKind::Promise | UpdateKind::Adopt => {
                 record.store_state = LeaseState::Active;
-                if record.born == LogIndex(0) {
-                    record.born = born;
+                if record.created == LogIndex(0) {
+                    record.created = created;
                 }
                 if record.state != LeaseState::Free {
                     record.acked_until = record.acked_until.max(update.ack_until);
@@ -212,8 +211,8 @@ impl Records {
         true
     }
 
-    /// Goes back to the state in the store's record, unless an update of this session is still undecided.
-    pub(in crate::engine::leases) fn stand_back(&mut self, at: u32) {
+    /// Reverts to the store's state, unless an update of this session is still undecided.
+    pub(in crate::engine::leases) fn revert_state(&mut self, at: u32) {
         let Some(record) = self.slab.get(at) else { return };
         let (state, is_decided) =
             (record.store_state, record.dirty_at == 0 && record.promises_in_flight == 0);
@@ -222,9 +221,13 @@ impl Records {
         }
     }
 
-    /// The store has adopted a lease (R7). The lease's record comes earlier, in the stream; if it is missing, it is
-    /// made here. Returns whether the record was changed.
-    pub(in crate::engine::leases) fn adopted(&mut self, update: &LeaseUpdate, index: LogIndex) -> bool {
+    /// Applies an adoption (R7). The record normally arrives earlier in the stream, and is created here if missing.
+    /// Returns whether it changed.
+    pub(in crate::engine::leases) fn apply_adoption(
+        &mut self,
+        update: &LeaseUpdate,
+        index: LogIndex,
+    ) -> bool {
         let known = self.find(update.prefix);
         if known.is_some_and(|at| self.binding_of(at) != Some(&update.binding)) {
             return false;

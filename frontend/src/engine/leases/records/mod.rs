@@ -1,11 +1,10 @@
-//! The lease records by prefix, by binding and by client, and the registrations.
+//! Lease records, indexed by prefix, binding and client, and address registrations.
 //!
-//! Owns the records, the links between them, and every change of them: other modules say what has happened to a lease.
-//! Every record belongs to the binding that holds it or held it last. The leases of each client, port and link are
-//! counted with each change. Look-ups allocate nothing. It knows only one rule, R2's: an address is free if it has no
-//! record, or one that was read as Free.
+//! All changes to records go through this module, which also maintains the lease counts per client, port and link.
+//! Every record belongs to its current or most recent binding. Lookups do not allocate. The only rule enforced here
+//! is R2: an address is free if it has no record, or one that the store reported as Free.
 //!
-//! A record takes 112 octets; with its binding, its client and the indexes it takes about 250.
+//! A record takes 112 bytes, or about 250 with its binding, client and index entries.
 
 mod bindings;
 mod changes;
@@ -14,13 +13,13 @@ mod hash;
 mod index;
 mod ports;
 mod record;
-mod registered;
+mod registration;
 mod registry;
 mod reservations;
 mod slab;
 
-pub(super) use changes::NewHolding;
-pub(super) use counts::{ENDED_TIMES, LeaseUse};
+pub(super) use changes::NewAssignment;
+pub(super) use counts::{ENDED_LIMIT_FACTOR, LeaseUse};
 pub(super) use hash::HashKey;
 pub(in crate::engine) use ports::{path_to_port, write_path};
 pub(super) use record::Record;
@@ -29,19 +28,18 @@ pub(super) use slab::NONE;
 
 use super::ranges::Vacancy;
 use bindings::{Binding, Client};
-use counts::Crowds;
+use counts::LinkCountTable;
 use index::Index;
 use leasehold_proto::lease::{LeaseExtra, LeaseState};
 use leasehold_proto::time::{ClusterTime, Lifetime};
-use leasehold_proto::words::{BindingKey, LogIndex, PoolId, Prefix};
+use leasehold_proto::types::{BindingKey, LogIndex, PoolId, Prefix};
 use ports::Ports;
-use registry::Registered;
+use registry::Registry;
 use slab::Slab;
 
 /// How many records or bindings are freed in one step.
 const FREED_PER_STEP: usize = 8192;
 
-/// All records.
 pub(super) struct Records {
     key: HashKey,
     slab: Slab<Record>,
@@ -51,13 +49,13 @@ pub(super) struct Records {
     by_binding: Index,
     by_client: Index,
     ports: Ports,
-    crowds: Crowds,
-    /// Number of the present load; it wraps around. 0 before the first.
+    link_counts: LinkCountTable,
+    /// Generation of the current load; wraps around. 0 before the first.
     load: u16,
-    /// Addresses that clients chose themselves.
-    pub(super) registered: Registered,
+    /// Self-assigned addresses that clients have registered.
+    pub(super) registered: Registry,
     pub(super) reservations: Reservations,
-    /// Records of sessions that are over; their memory is freed piece by piece.
+    /// Records of ended sessions, which are deallocated incrementally.
     to_free: Vec<Records>,
 }
 
@@ -72,19 +70,19 @@ impl Records {
             by_binding: Index::default(),
             by_client: Index::default(),
             ports: Ports::new(key),
-            crowds: Crowds::default(),
+            link_counts: LinkCountTable::default(),
             load: 0,
-            registered: Registered::default(),
+            registered: Registry::default(),
             reservations: Reservations::default(),
             to_free: Vec::new(),
         }
     }
 
-    /// Forgets all leases, because their session is over. Registrations and reservations belong to no session.
-    pub(super) fn forget_leases(&mut self) {
+    /// Drops all leases at the end of a session. Registrations and reservations outlive sessions.
+    pub(super) fn clear_leases(&mut self) {
         let empty = Self::new(self.key);
         let mut old = std::mem::replace(self, empty);
-        self.ports.begin(old.ports.kinds(), 0);
+        self.ports.set_kinds(old.ports.kinds(), 0);
         self.registered = std::mem::take(&mut old.registered);
         self.reservations = std::mem::take(&mut old.reservations);
         self.to_free = std::mem::take(&mut old.to_free);
@@ -111,13 +109,12 @@ impl Records {
         self.by_binding = Index::default();
         self.by_client = Index::default();
         self.ports = Ports::new(self.key);
-        self.crowds = Crowds::default();
+        self.link_counts = LinkCountTable::default();
         let records = self.slab.free_some(count);
         let bindings = self.bindings.free_some(count);
         self.clients.free_some(count) && records && bindings
     }
 
-    /// The key of all hashes.
     pub(super) fn key(&self) -> HashKey {
         self.key
     }
@@ -126,7 +123,7 @@ impl Records {
         self.slab.len()
     }
 
-    /// One above the highest number of a record. With it, all records can be gone through piece by piece.
+    /// Exclusive upper bound of the record indexes, for incremental scans.
     pub(super) fn end(&self) -> u32 {
         self.slab.end()
     }
@@ -152,24 +149,23 @@ impl Records {
         self.slab.get(self.find(prefix)?)
     }
 
-    /// R2: whether a client that does not hold this prefix may get it, as far as records tell. Nobody gets a
-    /// registered or reserved address.
+    /// R2: whether the records allow assigning this prefix to a new client. Registered and reserved addresses are
+    /// never free.
     pub(super) fn is_free(&self, prefix: Prefix) -> bool {
         self.vacancy(prefix).is_free()
     }
 
-    /// Whether others may get a prefix, as far as records tell.
     pub(super) fn vacancy(&self, prefix: Prefix) -> Vacancy {
         match self.of(prefix) {
-            _ if prefix.is_address() && self.registered.has(prefix.bits()) => Vacancy::Taken,
+            _ if prefix.is_address() && self.registered.contains(prefix.bits()) => Vacancy::Taken,
             _ if self.reservations.overlap(prefix) => Vacancy::Taken,
             None => Vacancy::Vacant,
-            Some(record) if record.state == LeaseState::Free => Vacancy::Left(record.since),
+            Some(record) if record.state == LeaseState::Free => Vacancy::Freed(record.since),
             Some(_) => Vacancy::Taken,
         }
     }
 
-    /// Adds a record. It is not dirty, and the store does not know it.
+    /// Adds a record that is not dirty and has no store version.
     fn insert(&mut self, prefix: Prefix, pool: PoolId, binding: &BindingKey, state: LeaseState) -> u32 {
         let to = self.binding_for(binding);
         let at = self.slab.insert(Record {
@@ -178,7 +174,7 @@ impl Records {
             acked_until: ClusterTime::ZERO,
             contact: ClusterTime::ZERO,
             version: LogIndex(0),
-            born: LogIndex(0),
+            created: LogIndex(0),
             dirty_at: 0,
             since: ClusterTime::ZERO,
             extra: None,
@@ -210,16 +206,16 @@ impl Records {
         self.drop_binding_if_empty(binding);
     }
 
-    /// Gives a record to a binding, with this state. If that is another client's, no promise to the former client
-    /// counts.
-    fn assign(&mut self, at: u32, binding: &BindingKey, state: LeaseState) {
+    /// Moves a record to a binding and sets its state. If the binding changes, promises to the previous one no longer
+    /// count.
+    fn set_binding(&mut self, at: u32, binding: &BindingKey, state: LeaseState) {
         let Some(record) = self.slab.get(at) else { return };
         let old = record.binding;
         self.unlink(at);
         let new = self.binding_for(binding);
         if let Some(record) = self.slab.get_mut(at) {
             if new == old {
-                record.usage = record.usage.under(state);
+                record.usage = record.usage.after(state);
             } else {
                 (record.usage, record.promises_in_flight) = (LeaseUse::New, 0);
             }
@@ -239,7 +235,7 @@ impl Records {
             self.uncount(at);
         }
         if let Some(record) = self.slab.get_mut(at) {
-            (record.state, record.usage) = (state, record.usage.under(state));
+            (record.state, record.usage) = (state, record.usage.after(state));
         }
         if is_relinked {
             self.link(at);
@@ -248,7 +244,6 @@ impl Records {
         }
     }
 
-    /// Notes how the client has used a lease.
     pub(super) fn set_usage(&mut self, at: u32, usage: LeaseUse) {
         if self.slab.get(at).is_none_or(|record| record.usage == usage) {
             return;
@@ -260,7 +255,7 @@ impl Records {
         self.count(at);
     }
 
-    /// Sets the rare fields of a record. If they are the same as before, no port is counted again.
+    /// Sets a record's extra fields, and updates the port counts if they changed.
     pub(super) fn set_extra(&mut self, at: u32, extra: Option<LeaseExtra>) {
         if self.slab.get(at).is_some_and(|record| record.extra == extra) {
             return;

@@ -1,11 +1,12 @@
-//! How many leases the clients behind each port have (SEC-02). What relays say of a client names its port: its
-//! link-layer address, the relay's Interface-Id, or the Remote-Id.
+//! Lease counts per port (SEC-02). Relays identify a port by the client's link-layer address, an Interface-Id or a
+//! Remote-Id.
 //!
-//! Owns the counts. Each port is known by a keyed hash of 64 bits, since the names are long, come from outside, and are
-//! not needed. The counts follow from the records and the relay data stored with them, so they are the same after a
-//! restart and at the partner. Only names for which some link has a limit are counted. When that changes, all records
-//! are counted again piece by piece; until that is complete, a count may be too low. Knows nothing of records: it is
-//! told of each change. There is at most one entry for each record and kind.
+//! Only a keyed 64-bit hash of each identifier is stored, because identifiers are long and untrusted. There is at
+//! most one entry per record and kind. The counts derive from the relay data in the records, so they are the same
+//! after a restart and on the partner.
+//!
+//! Only kinds that have a limit on some link are counted. When that set changes, all records are recounted
+//! incrementally, and counts may be too low in the meantime.
 
 use super::counts::LeaseCounts;
 use super::hash::HashKey;
@@ -15,11 +16,11 @@ use crate::engine::leases::LimitCorrection;
 use hashbrown::HashTable;
 use leasehold_proto::lease::RelayData;
 use leasehold_proto::network::Limits;
-use leasehold_proto::words::LinkId;
+use leasehold_proto::types::LinkId;
 use siphasher::sip::SipHasher13;
 use std::hash::Hasher;
 
-/// Which names of ports are counted.
+/// Which kinds of port identifier are counted.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct PortKinds {
     link_layer: bool,
@@ -28,7 +29,7 @@ pub(super) struct PortKinds {
 }
 
 impl PortKinds {
-    /// The names for which any of these limits is set.
+    /// The kinds that have a limit in any of `limits`.
     pub(super) fn of<'l>(limits: impl Iterator<Item = &'l Limits>) -> Self {
         limits.fold(Self::default(), |kinds, limits| Self {
             link_layer: kinds.link_layer || limits.leases_per_link_layer < u32::MAX,
@@ -42,32 +43,31 @@ impl PortKinds {
     }
 }
 
-/// The three names of a client's port, hashed. `None` for a name that no relay gave or that is not counted.
+/// The hashed identifiers of a client's port. Each is `None` if it is absent or not counted.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-struct PortNames {
+struct PortIds {
     link_layer: Option<u64>,
     interface_id: Option<u64>,
     remote_id: Option<u64>,
 }
 
 struct Port {
-    name: u64,
+    id: u64,
     leases: LeaseCounts,
 }
 
-/// The counts.
 pub(super) struct Ports {
     key: HashKey,
     kinds: PortKinds,
-    /// Records below this number are counted; `None` if all are.
+    /// Records below this index are counted; `None` if all are.
     counted_to: Option<u32>,
     /// Many small tables, as in [`super::index`]. Empty until the first port.
     tables: Vec<HashTable<Port>>,
 }
 
-/// A table takes the lowest and the highest bits of a name.
-fn table_of(name: u64) -> usize {
-    name.to_le_bytes()[5].into()
+/// Uses a middle byte, because the table itself uses the lowest and highest bits.
+fn table_of(id: u64) -> usize {
+    id.to_le_bytes()[5].into()
 }
 
 impl Ports {
@@ -79,8 +79,9 @@ impl Ports {
         self.kinds
     }
 
-    /// Starts to count these names, beginning with record 0. `end`: one above the highest record.
-    pub(super) fn begin(&mut self, kinds: PortKinds, end: u32) {
+    /// Restarts counting from record 0 if `kinds` has changed. `end` is the exclusive upper bound of the record
+    /// indexes.
+    pub(super) fn set_kinds(&mut self, kinds: PortKinds, end: u32) {
         if kinds != self.kinds {
             self.kinds = kinds;
             self.tables = Vec::new();
@@ -89,7 +90,7 @@ impl Ports {
     }
 
     /// Whether this record has been counted.
-    pub(super) fn counts(&self, record: u32) -> bool {
+    pub(super) fn is_counted(&self, record: u32) -> bool {
         self.kinds.any() && self.counted_to.is_none_or(|to| record < to)
     }
 
@@ -102,18 +103,18 @@ impl Ports {
         self.counted_to
     }
 
-    /// Notes that the records below `to` are counted. `end`: one above the highest record.
-    pub(super) fn counted(&mut self, to: u32, end: u32) {
+    /// Marks the records below `to`, out of `end`, as counted.
+    pub(super) fn mark_counted(&mut self, to: u32, end: u32) {
         self.counted_to = (to < end).then_some(to);
     }
 
     /// Changes the counts of a client's ports.
     pub(super) fn change(&mut self, link: LinkId, relay: RelayData<'_>, change: impl Fn(&mut LeaseCounts)) {
-        let names = self.names(link, relay);
-        for name in [names.link_layer, names.interface_id, names.remote_id].into_iter().flatten() {
+        let ids = self.ids(link, relay);
+        for id in [ids.link_layer, ids.interface_id, ids.remote_id].into_iter().flatten() {
             self.tables.resize_with(TABLES, HashTable::new);
-            let entry = self.tables[table_of(name)].entry(name, |port| port.name == name, |port| port.name);
-            let mut entry = entry.or_insert_with(|| Port { name, leases: LeaseCounts::default() });
+            let entry = self.tables[table_of(id)].entry(id, |port| port.id == id, |port| port.id);
+            let mut entry = entry.or_insert_with(|| Port { id, leases: LeaseCounts::default() });
             change(&mut entry.get_mut().leases);
             if entry.get().leases == LeaseCounts::default() {
                 entry.remove();
@@ -121,7 +122,7 @@ impl Ports {
         }
     }
 
-    /// Whether any port of a client has as many leases as its limit allows.
+    /// Whether any of a client's ports has reached its lease limit.
     pub(super) fn is_full(
         &self,
         link: LinkId,
@@ -132,38 +133,38 @@ impl Ports {
         if !self.kinds.any() {
             return false;
         }
-        let names = self.names(link, relay);
-        let reaches = |name: Option<u64>, max: u32| {
-            name.is_some_and(|name| self.leases(name).fills_port(limit_correction.of(max)))
+        let ids = self.ids(link, relay);
+        let reaches = |id: Option<u64>, max: u32| {
+            id.is_some_and(|id| self.leases(id).fills_port(limit_correction.apply(max)))
         };
-        reaches(names.link_layer, limits.leases_per_link_layer)
-            || reaches(names.interface_id, limits.leases_per_interface_id)
-            || reaches(names.remote_id, limits.leases_per_remote_id)
+        reaches(ids.link_layer, limits.leases_per_link_layer)
+            || reaches(ids.interface_id, limits.leases_per_interface_id)
+            || reaches(ids.remote_id, limits.leases_per_remote_id)
     }
 
-    fn leases(&self, name: u64) -> LeaseCounts {
-        let port =
-            self.tables.get(table_of(name)).and_then(|table| table.find(name, |port| port.name == name));
+    fn leases(&self, id: u64) -> LeaseCounts {
+        let port = self.tables.get(table_of(id)).and_then(|table| table.find(id, |port| port.id == id));
         port.map(|port| port.leases).unwrap_or_default()
     }
 
-    fn names(&self, link: LinkId, relay: RelayData<'_>) -> PortNames {
-        // Another release may have stored the chain in another form. Then the port has no name.
-        let Ok(chain) = RelayChain::decode_stored(relay.relay_chain) else { return PortNames::default() };
+    fn ids(&self, link: LinkId, relay: RelayData<'_>) -> PortIds {
+        // Another release may have stored the chain in a different format, in which case the port is unidentified.
+        let Ok(chain) = RelayChain::decode_stored(relay.relay_chain) else { return PortIds::default() };
         let levels = chain.levels();
-        let name = |kind: u8, write: &dyn Fn(&mut SipHasher13)| {
+        let id = |kind: u8, write: &dyn Fn(&mut SipHasher13)| {
             let mut hash = self.key.port(kind, link);
             write(&mut hash);
             hash.finish()
         };
-        let link_layer = || chain.client_link_layer().map(|said| name(1, &|hash| octets(hash, said)));
+        let link_layer = || chain.client_link_layer().map(|value| id(1, &|hash| write_bytes(hash, value)));
         let interface_id = || {
             let path = path_to_port(levels)?;
-            Some(name(2, &|hash| write_path(hash, path)))
+            Some(id(2, &|hash| write_path(hash, path)))
         };
-        let remote_id =
-            || levels.iter().rev().find_map(|l| l.remote_id).map(|said| name(3, &|hash| octets(hash, said)));
-        PortNames {
+        let remote_id = || {
+            levels.iter().rev().find_map(|l| l.remote_id).map(|value| id(3, &|hash| write_bytes(hash, value)))
+        };
+        PortIds {
             link_layer: self.kinds.link_layer.then(link_layer).flatten(),
             interface_id: self.kinds.interface_id.then(interface_id).flatten(),
             remote_id: self.kinds.remote_id.then(remote_id).flatten(),
@@ -171,9 +172,10 @@ impl Ports {
     }
 }
 
-/// The levels that name the port by their Interface-Ids; `None` if no relay gives one. An Interface-Id has a meaning
-/// only at its own relay, and many relays are known only by the interface on which the next relay hears them (RFC
-/// 6221). So the port's name includes all levels from there outward.
+/// The relay levels that identify the port; `None` if none has an Interface-Id.
+///
+/// An Interface-Id is meaningful only to its own relay, and many relays are identified only by the interface on which
+/// the next relay receives them (RFC 6221). The path therefore includes all levels from there outward.
 pub(in crate::engine) fn path_to_port<'r, 'a>(levels: &'r [RelayLevel<'a>]) -> Option<&'r [RelayLevel<'a>]> {
     let at = levels.iter().rposition(|level| level.interface_id.is_some())?;
     Some(&levels[..=at])
@@ -183,12 +185,12 @@ pub(in crate::engine) fn path_to_port<'r, 'a>(levels: &'r [RelayLevel<'a>]) -> O
 pub(in crate::engine) fn write_path(hash: &mut SipHasher13, levels: &[RelayLevel<'_>]) {
     for level in levels {
         hash.write(&level.header.link_address.octets());
-        octets(hash, level.relay_id.unwrap_or_default());
-        octets(hash, level.interface_id.unwrap_or_default());
+        write_bytes(hash, level.relay_id.unwrap_or_default());
+        write_bytes(hash, level.interface_id.unwrap_or_default());
     }
 }
 
-fn octets(hash: &mut SipHasher13, said: &[u8]) {
-    hash.write(&(said.len() as u64).to_be_bytes());
-    hash.write(said);
+fn write_bytes(hash: &mut SipHasher13, value: &[u8]) {
+    hash.write(&(value.len() as u64).to_be_bytes());
+    hash.write(value);
 }

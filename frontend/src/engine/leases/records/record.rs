@@ -1,32 +1,32 @@
-//! One lease record, and the ways in which it changes.
+//! A single lease record.
 //!
-//! Only this folder changes a record's fields. The state, the use and the rare fields are counted, so they change by
-//! way of [`Records`](super::Records) alone.
+//! Only the `records` module modifies its fields. The state, usage and extra fields affect the counts, so they must
+//! be changed through [`Records`](super::Records).
 
 use super::counts::LeaseUse;
 use crate::engine::leases::KnownLease;
 use leasehold_proto::lease::{LeaseExtra, LeaseState, LeaseUpdate, UpdateKind};
 use leasehold_proto::lifetimes::Promise;
 use leasehold_proto::time::{ClusterTime, Lifetime};
-use leasehold_proto::words::{BindingKey, LogIndex, PoolId, Prefix};
+use leasehold_proto::types::{BindingKey, LogIndex, PoolId, Prefix};
 
-/// One address or prefix as this frontend knows it.
+/// This frontend's view of an address or prefix.
 pub(in crate::engine::leases) struct Record {
     pub(super) bits: u128,
-    /// The latest end that the client was promised.
+    /// The latest expiry time promised to the client.
     pub(super) valid_until: ClusterTime,
-    /// Up to when the store has acknowledged this holding.
+    /// The expiry time that the store has acknowledged for this assignment.
     pub(super) acked_until: ClusterTime,
-    /// When the client was last heard.
+    /// When the client was last seen.
     pub(super) contact: ClusterTime,
     /// The version of the store's record as last read; 0 if the store is not known to have one.
     pub(super) version: LogIndex,
-    /// The log index at which this holding began: sessions from then on may know of it (R2). 0 if this session began
-    /// it and the store has not acknowledged it yet.
-    pub(super) born: LogIndex,
-    /// Position of the waiting update in the queue; 0 if there is none.
+    /// The log index at which this assignment was created; sessions from then on may know of it (R2). 0 if this
+    /// session created it and the store has not acknowledged it yet.
+    pub(super) created: LogIndex,
+    /// Queue position of the record's update; 0 if none is queued.
     pub(super) dirty_at: u64,
-    /// Since when the store's record has its state. For a free lease this is when it became free.
+    /// When the store's record entered its state. For a free lease, when it was freed.
     pub(super) since: ClusterTime,
     pub(super) extra: Option<LeaseExtra>,
     pub(super) binding: u32,
@@ -40,7 +40,7 @@ pub(in crate::engine::leases) struct Record {
     pub(super) len_bits: u8,
     pub(super) state: LeaseState,
     pub(super) usage: LeaseUse,
-    /// The state in the store's record as last read. It means nothing while `version` is 0.
+    /// The last known state in the store. Meaningless while `version` is 0.
     pub(super) store_state: LeaseState,
     /// How many batches in flight have an update of this record.
     pub(super) in_flight: u8,
@@ -62,7 +62,7 @@ impl Record {
         self.state
     }
 
-    /// The state in the store's record as last read. It means nothing if the store has no record.
+    /// The last known state in the store. Meaningless if the store has no record.
     pub(in crate::engine::leases) fn store_state(&self) -> LeaseState {
         self.store_state
     }
@@ -71,14 +71,13 @@ impl Record {
         self.usage
     }
 
-    /// The rare fields.
     pub(in crate::engine::leases) fn extra(&self) -> Option<&LeaseExtra> {
         self.extra.as_ref()
     }
 
-    /// The log index at which this holding began; 0 if the store has not acknowledged it yet.
-    pub(in crate::engine::leases) fn born(&self) -> LogIndex {
-        self.born
+    /// The log index at which this assignment was created; 0 if the store has not acknowledged it yet.
+    pub(in crate::engine::leases) fn created(&self) -> LogIndex {
+        self.created
     }
 
     /// The version of the store's record as last read; 0 if the store is not known to have one.
@@ -86,18 +85,17 @@ impl Record {
         self.version
     }
 
-    /// Up to when the store has acknowledged this holding.
     pub(in crate::engine::leases) fn acked_until(&self) -> ClusterTime {
         self.acked_until
     }
 
-    /// When the client was last heard.
+    /// When the client was last seen.
     pub(in crate::engine::leases) fn contact(&self) -> ClusterTime {
         self.contact
     }
 
     pub(in crate::engine::leases) fn known(&self) -> KnownLease {
-        // For its client, an address that it refused counts as if it were in quarantine.
+        // To the client that refused it, the address appears quarantined.
         let is_refused = self.usage == LeaseUse::Refused && self.state.awaits_freeing();
         KnownLease {
             prefix: self.prefix(),
@@ -111,22 +109,21 @@ impl Record {
         }
     }
 
-    /// Extends the holding by a promise to its client, who was heard now.
+    /// Applies a new promise to the client, seen at `contact`.
     pub(in crate::engine::leases) fn extend(&mut self, promise: &Promise, contact: ClusterTime) {
-        // If this Reply is lost, the client still goes by an earlier promise, which may be longer.
+        // If this Reply is lost, the client still relies on an earlier promise, which may be longer.
         self.valid_until = self.valid_until.max(promise.valid_until);
         self.preferred = promise.preferred;
-        // The longest lifetime of this holding, since the store's guard depends on it.
+        // Keep the assignment's longest lifetime, because the store's safety margin depends on it.
         self.valid = self.valid.max(promise.valid);
         self.contact = contact;
     }
 
-    /// Notes when the client was last heard.
-    pub(in crate::engine::leases) fn heard(&mut self, contact: ClusterTime) {
+    pub(in crate::engine::leases) fn set_contact(&mut self, contact: ClusterTime) {
         self.contact = contact;
     }
 
-    /// Position of the waiting update in the queue; 0 if there is none.
+    /// Queue position of the record's update; 0 if none is queued.
     pub(in crate::engine::leases) fn dirty_at(&self) -> u64 {
         self.dirty_at
     }
@@ -135,8 +132,8 @@ impl Record {
         self.dirty_at = position;
     }
 
-    /// The update for the batch that is being made. It counts as in flight from now on.
-    pub(in crate::engine::leases) fn update_sent(
+    /// Builds the update for the next batch and counts it as in flight.
+    pub(in crate::engine::leases) fn start_update(
         &mut self,
         kind: UpdateKind,
         binding: BindingKey,
@@ -171,7 +168,6 @@ impl Record {
         }
     }
 
-    /// Whether a promise is in flight.
     pub(in crate::engine::leases) fn has_promise_in_flight(&self) -> bool {
         self.promises_in_flight > 0
     }
@@ -181,8 +177,8 @@ impl Record {
         self.in_flight > self.promises_in_flight
     }
 
-    /// Whether the store was told everything of this record and has answered.
-    pub(in crate::engine::leases) fn is_told(&self) -> bool {
+    /// Whether the record has no queued or in-flight update.
+    pub(in crate::engine::leases) fn is_synced(&self) -> bool {
         self.dirty_at == 0 && self.in_flight == 0
     }
 }

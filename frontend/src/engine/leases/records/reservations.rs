@@ -2,18 +2,18 @@
 
 use super::slab::Slab;
 use hashbrown::HashMap;
-use leasehold_proto::host::{Lengths, Reservation};
-use leasehold_proto::words::Prefix;
+use leasehold_proto::host::{PrefixLengths, Reservation};
+use leasehold_proto::types::Prefix;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 pub(in crate::engine::leases) struct Reservations {
-    /// Each reservation, with the number of the load during or after which the store last sent it.
+    /// Each reservation with the load generation in which it was last received.
     slab: Slab<(Arc<Reservation>, u32)>,
     by_prefix: HashMap<Prefix, u32>,
-    /// For finding those that lie inside a delegated prefix.
+    /// For finding reservations inside a delegated prefix.
     in_order: BTreeSet<Prefix>,
-    lengths: Lengths,
+    lengths: PrefixLengths,
 }
 
 impl Default for Reservations {
@@ -22,7 +22,7 @@ impl Default for Reservations {
             slab: Slab::new(),
             by_prefix: HashMap::new(),
             in_order: BTreeSet::new(),
-            lengths: Lengths::default(),
+            lengths: PrefixLengths::default(),
         }
     }
 }
@@ -32,7 +32,7 @@ impl Reservations {
         self.at(*self.by_prefix.get(&prefix)?)
     }
 
-    /// A reservation by its number, which is below [`Reservations::end`].
+    /// The reservation at an index below [`Reservations::end`].
     pub(in crate::engine::leases) fn at(&self, at: u32) -> Option<&Reservation> {
         self.slab.get(at).map(|(reservation, _)| reservation.as_ref())
     }
@@ -50,7 +50,7 @@ impl Reservations {
     fn search(&self, prefix: Prefix) -> bool {
         let has_inside =
             || self.in_order.range(prefix..=Prefix::address(prefix.last_bits())).next().is_some();
-        self.lengths.around(prefix).chain([prefix]).any(|outer| self.by_prefix.contains_key(&outer))
+        self.lengths.enclosing(prefix).chain([prefix]).any(|outer| self.by_prefix.contains_key(&outer))
             || !prefix.is_address() && has_inside()
     }
 
@@ -76,6 +76,6 @@ impl Reservations {
     /// The reservations that this load did not include.
     pub(in crate::engine::leases) fn unconfirmed(&self, load: u32) -> Vec<Prefix> {
         let all = (0..self.slab.end()).filter_map(|at| self.slab.get(at));
-        all.filter(|(_, named_in)| *named_in != load).map(|(reservation, _)| reservation.prefix).collect()
+        all.filter(|(_, seen_in)| *seen_in != load).map(|(reservation, _)| reservation.prefix).collect()
     }
 }

@@ -1,28 +1,27 @@
-//! A vector with holes: a value keeps its number while it lives, and free numbers are used again.
+//! A slab with stable, reusable `u32` indexes.
 //!
-//! Numbers have half the size of pointers, and a million leases refer to one another by them. The values lie in pieces,
-//! so that growing never copies more than one piece while packets wait.
+//! Indexes are half the size of pointers, which matters when a million leases link to each other. Values are stored
+//! in chunks, so that growing never stalls packets by copying more than one chunk.
 
-/// No value.
+/// The null index.
 pub(in crate::engine::leases) const NONE: u32 = u32::MAX;
 
-const PIECE_LEN: usize = 4096;
+const CHUNK_LEN: usize = 4096;
 
-/// Values by number.
 pub(super) struct Slab<T> {
     /// All but the last one are full.
-    pieces: Vec<Vec<Option<T>>>,
+    chunks: Vec<Vec<Option<T>>>,
     holes: Vec<u32>,
 }
 
 impl<T> Slab<T> {
     pub(super) const fn new() -> Self {
-        Self { pieces: Vec::new(), holes: Vec::new() }
+        Self { chunks: Vec::new(), holes: Vec::new() }
     }
 
     pub(super) fn insert(&mut self, value: T) -> u32 {
         let at = self.holes.pop().unwrap_or_else(|| self.grow());
-        *self.place(at).expect("a hole is below the end") = Some(value);
+        *self.entry_mut(at).expect("a hole is below the end") = Some(value);
         at
     }
 
@@ -30,23 +29,23 @@ impl<T> Slab<T> {
     fn grow(&mut self) -> u32 {
         let at = self.end();
         assert!(at < NONE, "2^32 leases do not fit into the memory of one machine");
-        match self.pieces.last_mut() {
-            Some(last) if last.len() < PIECE_LEN => last.push(None),
+        match self.chunks.last_mut() {
+            Some(last) if last.len() < CHUNK_LEN => last.push(None),
             last => {
-                let mut piece = Vec::with_capacity(if last.is_some() { PIECE_LEN } else { 0 });
-                piece.push(None);
-                self.pieces.push(piece);
+                let mut chunk = Vec::with_capacity(if last.is_some() { CHUNK_LEN } else { 0 });
+                chunk.push(None);
+                self.chunks.push(chunk);
             }
         }
         at
     }
 
-    fn place(&mut self, at: u32) -> Option<&mut Option<T>> {
-        self.pieces.get_mut(at as usize / PIECE_LEN)?.get_mut(at as usize % PIECE_LEN)
+    fn entry_mut(&mut self, at: u32) -> Option<&mut Option<T>> {
+        self.chunks.get_mut(at as usize / CHUNK_LEN)?.get_mut(at as usize % CHUNK_LEN)
     }
 
     pub(super) fn remove(&mut self, at: u32) -> Option<T> {
-        let value = self.place(at)?.take();
+        let value = self.entry_mut(at)?.take();
         if value.is_some() {
             self.holes.push(at);
         }
@@ -54,30 +53,28 @@ impl<T> Slab<T> {
     }
 
     pub(super) fn get(&self, at: u32) -> Option<&T> {
-        self.pieces.get(at as usize / PIECE_LEN)?.get(at as usize % PIECE_LEN)?.as_ref()
+        self.chunks.get(at as usize / CHUNK_LEN)?.get(at as usize % CHUNK_LEN)?.as_ref()
     }
 
     pub(super) fn get_mut(&mut self, at: u32) -> Option<&mut T> {
-        self.place(at)?.as_mut()
+        self.entry_mut(at)?.as_mut()
     }
 
-    /// How many values there are.
     pub(super) fn len(&self) -> usize {
         self.end() as usize - self.holes.len()
     }
 
-    /// One above the highest number ever used.
+    /// One past the highest index ever used.
     pub(super) fn end(&self) -> u32 {
-        let end = self.pieces.last().map_or(0, |last| (self.pieces.len() - 1) * PIECE_LEN + last.len());
+        let end = self.chunks.last().map_or(0, |last| (self.chunks.len() - 1) * CHUNK_LEN + last.len());
         u32::try_from(end).unwrap_or(NONE)
     }
 
-    /// Frees about `count` values from the end. Afterwards the numbers must not be used. Returns whether nothing is
-    /// left.
+    /// Drops about `count` values from the end, invalidating all indexes. Returns whether the slab is now empty.
     pub(super) fn free_some(&mut self, count: usize) -> bool {
         self.holes = Vec::new();
-        self.pieces.truncate(self.pieces.len().saturating_sub(count.div_ceil(PIECE_LEN)));
-        self.pieces.is_empty()
+        self.chunks.truncate(self.chunks.len().saturating_sub(count.div_ceil(CHUNK_LEN)));
+        self.chunks.is_empty()
     }
 }
 
@@ -86,7 +83,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn values_keep_their_numbers_over_many_pieces() {
+    fn indexes_are_stable_across_chunks() {
         let mut slab = Slab::new();
         assert!((0..10_000).all(|value| slab.insert(value) == value));
         assert_eq!((slab.remove(4096), slab.remove(4096), slab.len()), (Some(4096), None, 9999));

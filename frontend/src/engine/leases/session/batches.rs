@@ -1,41 +1,40 @@
-//! The numbered batches: when one is due, what goes into it, and which are in flight.
+//! Builds, schedules and tracks the session's numbered batches.
 //!
-//! A batch is made once, and its content never changes. It is kept until its answer is read, and is sent again with
-//! the same number after a reconnect (FO-909). Only a few batches are in flight at a time, so a slow store makes
-//! batches larger, not more numerous. So does a high rate of updates (`Limits::gather_max`).
+//! A batch is immutable. It is kept until its response arrives, and resent with the same number after a reconnect
+//! (FO-909). Only a few are in flight at a time, so a slow store makes batches larger rather than more numerous. So
+//! does a high update rate (`Limits::batch_delay_max`).
 
 use super::Session;
-use super::life::{Life, Stop};
+use super::lifecycle::{Lifecycle, Stop};
 use crate::engine::leases::Leases;
 use leasehold_proto::session::SessionBatch;
 use leasehold_proto::time::LocalTime;
-use leasehold_proto::words::{PoolId, Prefix, RangeId, UpdateSeq};
+use leasehold_proto::types::{PoolId, Prefix, RangeId, UpdateSeq};
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The store shuts out a superseded session that sends no batch for ten minutes (R6).
-const SUPERSEDED_TELLS_EVERY: Duration = Duration::from_secs(120);
+/// The store evicts a superseded session that sends no batch for ten minutes (R6).
+const SUPERSEDED_KEEPALIVE: Duration = Duration::from_secs(120);
 
-/// After a batch, updates are gathered for this long for each update that it had. So up to 2,000 updates a second are
-/// told as they come, and a crash loses hardly any. Only at higher rates do the batches grow.
+/// Delay before the next batch, per update in the previous one. Up to 2,000 updates per second are thus sent as they
+/// occur, and a crash loses hardly any. Batches grow only at higher rates.
 ///
-/// Batching pays because each log entry costs every store node a sync and about 1 ms of CPU time, whatever its
-/// size. The wait is capped (`Limits::gather_max`) because a crash loses the updates gathered so far.
-const GATHER_FOR_EACH: Duration = Duration::from_micros(500);
-/// The longest that updates are gathered while Replies wait for them.
+/// Batching pays because each log entry costs every store node a sync and about 1 ms of CPU time, whatever its size.
+/// The delay is capped (`Limits::batch_delay_max`) because a crash loses the updates gathered so far.
+const GATHER_PER_UPDATE: Duration = Duration::from_micros(500);
+/// Maximum batching delay while Replies are waiting for a commit.
 const GATHER_AWAITED_MAX: Duration = Duration::from_millis(5);
 
-/// At most this many batches are in flight.
 const IN_FLIGHT_MAX: usize = 8;
 
 #[derive(Debug)]
 struct InFlight {
-    /// Local time before the batch was first sent. If the batch is sent again, it keeps this time.
+    /// Local time just before the batch was first sent. Resending does not change it.
     first_sent: LocalTime,
     batch: Arc<SessionBatch>,
     /// All updates below this position in the queue are in this batch or in earlier ones.
-    told_before: u64,
+    sent_before: u64,
 }
 
 /// The batches of one session.
@@ -43,15 +42,14 @@ struct InFlight {
 pub(super) struct Batches {
     /// The number of the next batch.
     next: UpdateSeq,
-    /// In the order of their numbers.
+    /// In sequence order.
     in_flight: VecDeque<InFlight>,
     /// The store has decided all updates below this position in the queue.
     decided_before: u64,
     last_sent: Option<LocalTime>,
-    /// How long after that further updates wait for more. `None`: nothing waits.
+    /// How long after `last_sent` to gather updates. `None` sends them immediately.
     gather_for: Option<Duration>,
-    /// Answers to batches below this number prove nothing about time: they were sent before a jump of the clock was
-    /// noticed.
+    /// Earlier batches were sent before a clock jump was detected, so their responses give no time bound.
     fresh_from: UpdateSeq,
 }
 
@@ -70,7 +68,7 @@ impl Default for Batches {
 }
 
 impl Batches {
-    /// The batches that the store has not answered, in the order of their numbers.
+    /// Unanswered batches, in sequence order.
     pub(super) fn in_flight(&self) -> impl DoubleEndedIterator<Item = &Arc<SessionBatch>> {
         self.in_flight.iter().map(|sent| &sent.batch)
     }
@@ -79,19 +77,19 @@ impl Batches {
         self.fresh_from = self.next;
     }
 
-    /// Whether the answer to a batch proves a bound of cluster time.
+    /// Whether the response to this batch gives a bound on cluster time.
     pub(super) fn proves_time(&self, sequence: UpdateSeq) -> bool {
         sequence >= self.fresh_from
     }
 
-    /// Takes the batch that was answered, with the time before it was first sent. Answers come in order. `None` if the
-    /// number is not that of the first batch in flight: then the batch was answered before, or was another session's.
-    pub(super) fn answered(&mut self, sequence: UpdateSeq) -> Option<(LocalTime, Arc<SessionBatch>)> {
+    /// Removes an answered batch and returns it with its first-send time. Responses arrive in order, so any but the
+    /// oldest sequence number is a duplicate or from another session, and returns `None`.
+    pub(super) fn take_answered(&mut self, sequence: UpdateSeq) -> Option<(LocalTime, Arc<SessionBatch>)> {
         self.take_first(|first| first == sequence)
     }
 
-    /// Takes the next batch that the store took but whose answer is lost.
-    pub(super) fn take_untold(&mut self, up_to: UpdateSeq) -> Option<Arc<SessionBatch>> {
+    /// Removes the next batch that the store applied but whose response was lost.
+    pub(super) fn take_applied(&mut self, up_to: UpdateSeq) -> Option<Arc<SessionBatch>> {
         self.take_first(|first| first <= up_to).map(|(_, batch)| batch)
     }
 
@@ -101,7 +99,7 @@ impl Batches {
     ) -> Option<(LocalTime, Arc<SessionBatch>)> {
         self.in_flight.front().filter(|first| is_decided(first.batch.sequence))?;
         let decided = self.in_flight.pop_front()?;
-        self.decided_before = decided.told_before;
+        self.decided_before = decided.sent_before;
         Some((decided.first_sent, decided.batch))
     }
 }
@@ -117,12 +115,11 @@ impl Session {
         self.batches.decided_before
     }
 
-    /// How many updates are in flight.
     pub(in crate::engine::leases) fn updates_in_flight(&self) -> usize {
         self.batches.in_flight().map(|batch| batch.updates.len() + batch.fixed.len()).sum()
     }
 
-    /// Has the waiting updates told without a further wait.
+    /// Makes the queued updates due immediately.
     pub(in crate::engine::leases) fn stop_gathering(&mut self) {
         self.batches.gather_for = None;
     }
@@ -131,33 +128,32 @@ impl Session {
         self.batches.in_flight.len() >= IN_FLIGHT_MAX
     }
 
-    fn sent(&mut self, now: LocalTime, batch: Arc<SessionBatch>, told_before: u64) {
+    fn record_sent(&mut self, now: LocalTime, batch: Arc<SessionBatch>, sent_before: u64) {
         self.batches.next = self.batches.next.next();
         self.batches.last_sent = Some(now);
         self.batches.gather_for =
-            Some(GATHER_FOR_EACH * u32::try_from(batch.updates.len()).unwrap_or(u32::MAX));
+            Some(GATHER_PER_UPDATE * u32::try_from(batch.updates.len()).unwrap_or(u32::MAX));
         self.events.acknowledged = self.events.acknowledged.max(batch.acked_index);
         if batch.closing {
             self.stop = Stop::Closing;
         }
-        self.batches.in_flight.push_back(InFlight { first_sent: now, batch, told_before });
+        self.batches.in_flight.push_back(InFlight { first_sent: now, batch, sent_before });
     }
 }
 
 impl Leases {
-    /// Whether the store has been told every update and has answered all.
-    pub(super) fn has_told_all(&self) -> bool {
-        self.session.batches.in_flight.is_empty() && self.dirty.is_empty() && !self.fixed.has_untold()
+    /// Whether every update has been sent and answered.
+    pub(super) fn is_fully_synced(&self) -> bool {
+        self.session.batches.in_flight.is_empty() && self.dirty.is_empty() && !self.fixed.has_unreported()
     }
 
-    /// How many updates the store was not told or has not answered.
+    /// Number of queued or in-flight updates.
     pub(in crate::engine::leases) fn unacknowledged(&self) -> u64 {
-        (self.dirty.len() + self.fixed.untold() + self.session.updates_in_flight()) as u64
+        (self.dirty.len() + self.fixed.unreported() + self.session.updates_in_flight()) as u64
     }
 
-    /// What the updates are about that the store was not told or has not answered. `None` if more than `max` wait to be
-    /// told.
-    pub(in crate::engine::leases) fn untold(
+    /// The leases with queued or in-flight updates; `None` if more than `max` are queued.
+    pub(in crate::engine::leases) fn pending_leases(
         &self,
         max: usize,
     ) -> Option<impl Iterator<Item = (PoolId, Prefix)>> {
@@ -173,27 +169,27 @@ impl Leases {
             return None;
         }
         if self.session.is_stopping() {
-            if !self.dirty.is_empty() || self.records.registered.is_dirty() || self.fixed.has_untold() {
+            if !self.dirty.is_empty() || self.records.registered.is_dirty() || self.fixed.has_unreported() {
                 return Some(self.make_batch(now, Vec::new(), false));
             }
-            // Ranges are given back only when the store has acknowledged everything in them.
-            return self.has_told_all().then(|| {
-                let all = self.ranges.mine(self.session.epoch);
+            // Ranges are returned only after the store has acknowledged everything in them.
+            return self.is_fully_synced().then(|| {
+                let all = self.ranges.owned_by(self.session.epoch);
                 self.make_batch(now, all, true)
             });
         }
-        self.note_acknowledgeable();
+        self.update_acknowledgeable();
         let returned = self.ranges_to_return(now);
-        let wants_ranges = self.session.is_in_service() && self.ranges.wants(now);
-        let is_due = self.tell_at().is_some_and(|at| at <= now)
+        let wants_ranges = self.session.is_in_service() && self.ranges.wants_ranges(now);
+        let is_due = self.flush_at().is_some_and(|at| at <= now)
             || !returned.is_empty()
             || self.adoptions.is_queued()
             || self.inquiries.wants_batch()
             || self.records.registered.is_dirty()
-            || self.fixed.has_untold()
+            || self.fixed.has_unreported()
             || self.has_more_to_hand_over()
             || wants_ranges
-            || self.needs_proof_of_time(now)
+            || self.needs_time_bound(now)
             || self.needs_batch_to_catch_up()
             || self.extend_at().is_some_and(|at| at <= now)
             || self.session.events.ack_at().is_some_and(|at| at <= now);
@@ -201,7 +197,7 @@ impl Leases {
             return None;
         }
         if self.dirty.is_empty() {
-            self.session.events.last_bare = Some(now);
+            self.session.events.last_empty_batch = Some(now);
         }
         Some(self.make_batch(now, returned, false))
     }
@@ -212,62 +208,63 @@ impl Leases {
             return None;
         }
         let retry = if self.session.is_in_service() { self.ranges.next_retry() } else { None };
-        [self.tell_at(), self.extend_at(), self.session.events.ack_at(), retry].into_iter().flatten().min()
+        [self.flush_at(), self.extend_at(), self.session.events.ack_at(), retry].into_iter().flatten().min()
     }
 
-    /// When the waiting updates are due. After a quiet while, that is at once.
-    fn tell_at(&self) -> Option<LocalTime> {
+    /// When the queued updates are due. After an idle period, that is immediately.
+    fn flush_at(&self) -> Option<LocalTime> {
         let batches = &self.session.batches;
         let gather = match batches.gather_for.filter(|_| self.dirty.len() < self.limits.updates_per_batch_max)
         {
             Some(gather) if !self.dirty.is_awaited() => gather,
-            // Replies wait. They lose less time in one batch after the next answer than in many small ones before it.
+            // For pending replies, one batch after the next response is faster than many small ones before it.
             Some(_) if !batches.in_flight.is_empty() => GATHER_AWAITED_MAX,
             _ => Duration::ZERO,
         };
-        let due = batches.last_sent.map_or(LocalTime::ZERO, |at| at + gather.min(self.limits.gather_max));
+        let due =
+            batches.last_sent.map_or(LocalTime::ZERO, |at| at + gather.min(self.limits.batch_delay_max));
         (!self.dirty.is_empty()).then_some(due)
     }
 
-    /// When the next batch is due that extends the session, or shows that a superseded one still runs.
+    /// When a batch is next due to extend the session, or to keep a superseded one alive.
     fn extend_at(&self) -> Option<LocalTime> {
         let last_sent = self.session.batches.last_sent;
-        let every = match self.session.life {
-            Life::Current => self.network.extend_every(),
-            Life::Superseded { .. } => SUPERSEDED_TELLS_EVERY,
-            Life::Over => return None,
+        let interval = match self.session.lifecycle {
+            Lifecycle::Current => self.network.extend_interval(),
+            Lifecycle::Superseded { .. } => SUPERSEDED_KEEPALIVE,
+            Lifecycle::Lapsed => return None,
         };
-        Some(last_sent.map_or(LocalTime::ZERO, |at| at + every))
+        Some(last_sent.map_or(LocalTime::ZERO, |at| at + interval))
     }
 
-    /// Whether there is no bound of cluster time, and no batch in flight whose answer will prove one.
-    fn needs_proof_of_time(&self, now: LocalTime) -> bool {
+    /// Whether cluster time has no bound, and no in-flight batch will supply one.
+    fn needs_time_bound(&self, now: LocalTime) -> bool {
         let batches = &self.session.batches;
-        let is_under_way =
+        let is_in_flight =
             || batches.in_flight().next_back().is_some_and(|b| batches.proves_time(b.sequence));
-        self.cluster_time_at_most(now).is_none() && !is_under_way()
+        self.cluster_time_at_most(now).is_none() && !is_in_flight()
     }
 
     fn make_batch(&mut self, now: LocalTime, returned: Vec<RangeId>, closing: bool) -> Arc<SessionBatch> {
         let sequence = self.session.batches.next;
         let room = self.limits.updates_per_batch_max;
         let mut updates = Vec::with_capacity(self.dirty.len().min(room));
-        // An update that is queued again during this loop goes into a later batch: a batch has one update for each
-        // lease.
+        // An update requeued during this loop goes into a later batch, because a batch carries one update per lease.
         for _ in 0..self.dirty.len().min(room) {
             let Some(entry) = self.dirty.pop() else { break };
             updates.extend(self.update_of(entry));
         }
-        let told_before = self.dirty.told_before();
+        let sent_before = self.dirty.sent_before();
         let adoptions = self.next_adoptions(room.saturating_sub(updates.len()), &updates);
         updates.extend(adoptions);
-        self.note_acknowledgeable();
+        self.update_acknowledgeable();
         let is_in_service = self.session.is_in_service();
         let requests = if is_in_service { self.ranges.requests(now, sequence) } else { Vec::new() };
         let fixed = self.fixed.next_updates(room);
         // While updates of fixed leases are still queued, the batch acknowledges no new events either.
         let events = &self.session.events;
-        let acked_index = if self.fixed.has_untold() { events.acknowledged } else { events.acknowledgeable };
+        let acked_index =
+            if self.fixed.has_unreported() { events.acknowledged } else { events.acknowledgeable };
         let batch = Arc::new(SessionBatch {
             epoch: self.session.epoch,
             sequence,
@@ -280,8 +277,8 @@ impl Leases {
             registrations: self.records.registered.next_updates(room),
             handover: self.next_handover(room),
         });
-        self.inquiries.batch_made();
-        self.session.sent(now, Arc::clone(&batch), told_before);
+        self.inquiries.on_batch_built();
+        self.session.record_sent(now, Arc::clone(&batch), sent_before);
         batch
     }
 }

@@ -1,40 +1,40 @@
-//! The connection to a store node: what may be sent on it, and when the next heartbeat is due.
+//! Handshake state and heartbeat timing of the connection to a store node.
 //!
-//! A connection begins with Hello, and nothing else is sent before Welcome. Knows nothing of the session that it
-//! carries, which may be replaced meanwhile.
+//! A connection starts with Hello, and nothing else is sent before Welcome. Its state is independent of the session,
+//! which may be replaced in the meantime.
 
 use leasehold_proto::session::InterfaceHealth;
 use leasehold_proto::time::LocalTime;
 use std::time::Duration;
 
 /// Time between heartbeats (docs/design/failover.md#failure-detection).
-const HEARTBEAT_EVERY: Duration = Duration::from_millis(200);
+const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(200);
 
-/// How far the greeting has come.
+/// Progress of the handshake.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 enum Phase {
     /// There is no connection.
     #[default]
     None,
-    /// Hello is to be sent.
+    /// Hello must be sent.
     HelloDue,
     /// Hello was sent, and the store has not answered, or has refused.
-    Greeting,
-    /// The store has answered. Batches in flight are to be sent again before anything else.
+    HelloSent,
+    /// Welcome has arrived. In-flight batches must be resent before anything else.
     Welcomed,
     /// Everything may be sent.
     Open,
 }
 
-/// The present connection, and what its heartbeats say.
+/// The current connection and the contents of its heartbeats.
 #[derive(Debug, Default)]
 pub(in crate::engine::leases) struct Connection {
     phase: Phase,
     heartbeat_at: LocalTime,
-    /// Whether the last heartbeat said that this frontend serves.
-    pub(super) said_serving: bool,
+    /// The `serving` flag of the last heartbeat.
+    pub(super) reported_serving: bool,
     pub(super) interfaces: Vec<InterfaceHealth>,
-    pub(super) relays_heard: Vec<u128>,
+    pub(super) relays_seen: Vec<u128>,
 }
 
 impl Connection {
@@ -43,11 +43,11 @@ impl Connection {
         matches!(self.phase, Phase::Welcomed | Phase::Open)
     }
 
-    pub(super) fn begin(&mut self) {
+    pub(super) fn open(&mut self) {
         self.phase = Phase::HelloDue;
     }
 
-    pub(super) fn end(&mut self) {
+    pub(super) fn close(&mut self) {
         self.phase = Phase::None;
     }
 
@@ -55,16 +55,16 @@ impl Connection {
         self.phase == Phase::HelloDue
     }
 
-    /// Whether Hello is to be sent now. The caller sends it.
+    /// Returns whether the caller must send Hello now.
     pub(super) fn take_hello(&mut self) -> bool {
         let is_due = self.is_hello_due();
         if is_due {
-            self.phase = Phase::Greeting;
+            self.phase = Phase::HelloSent;
         }
         is_due
     }
 
-    /// The store has answered Hello. False if the connection is gone.
+    /// Handles Welcome. Returns false if the connection has closed.
     pub(super) fn welcome(&mut self, now: LocalTime) -> bool {
         if self.phase == Phase::None {
             return false;
@@ -74,14 +74,14 @@ impl Connection {
         true
     }
 
-    /// The store has refused the connection. Nothing more may be sent on it.
+    /// Handles a refusal, after which nothing more may be sent.
     pub(super) fn refuse(&mut self) {
         if self.is_welcomed() {
-            self.phase = Phase::Greeting;
+            self.phase = Phase::HelloSent;
         }
     }
 
-    /// Whether batches in flight are to be sent again now. The caller sends them.
+    /// Returns whether the caller must resend the in-flight batches now.
     pub(super) fn take_resend(&mut self) -> bool {
         let is_due = self.phase == Phase::Welcomed;
         if is_due {
@@ -95,24 +95,23 @@ impl Connection {
         self.heartbeat_at
     }
 
-    /// Whether a heartbeat is to be sent now: its time has come, or this frontend has begun or ceased to serve. The
-    /// caller sends it.
+    /// Returns whether the caller must send a heartbeat now, because it is due or `is_serving` has changed.
     pub(super) fn take_heartbeat(&mut self, now: LocalTime, is_serving: bool) -> bool {
         let is_due = self.heartbeat_at <= now;
         if is_due {
-            self.heartbeat_at = now + HEARTBEAT_EVERY;
+            self.heartbeat_at = now + HEARTBEAT_INTERVAL;
         }
-        is_due | (std::mem::replace(&mut self.said_serving, is_serving) != is_serving)
+        is_due | (std::mem::replace(&mut self.reported_serving, is_serving) != is_serving)
     }
 
-    /// Sets what the next heartbeats say of interfaces and relays. If an interface becomes usable or unusable, the next
-    /// one is due at once (FO-206).
-    pub(super) fn set_health(&mut self, interfaces: Vec<InterfaceHealth>, relays_heard: Vec<u128>) {
+    /// Sets the interfaces and relays for future heartbeats. A change in an interface's usability makes one due
+    /// immediately (FO-206).
+    pub(super) fn set_health(&mut self, interfaces: Vec<InterfaceHealth>, relays_seen: Vec<u128>) {
         let usable =
             |all: &[InterfaceHealth]| -> Vec<bool> { all.iter().map(|i| i.present && i.carrier).collect() };
         if usable(&interfaces) != usable(&self.interfaces) {
             self.heartbeat_at = LocalTime::ZERO;
         }
-        (self.interfaces, self.relays_heard) = (interfaces, relays_heard);
+        (self.interfaces, self.relays_seen) = (interfaces, relays_seen);
     }
 }

@@ -1,25 +1,25 @@
-//! Keeps what this frontend knew of a lost cluster, until it is handed over to the cluster that was founded anew
+//! Preserves this frontend's state from a lost cluster and hands it over to the restored one
 //! (docs/design/safety.md#handover-from-running-frontends).
 
 use crate::engine::leases::Leases;
 use leasehold_proto::lease::{LeaseState, LeaseUpdate, UpdateKind};
 use leasehold_proto::session::{Handover, RangeRecord};
-use leasehold_proto::words::Epoch;
+use leasehold_proto::types::Epoch;
 
-/// All that one session knew, and how much of it the present session has sent.
+/// A snapshot of an earlier session, and the progress in sending it.
 #[derive(Debug)]
-pub(in crate::engine::leases) struct OldKnowledge {
+pub(in crate::engine::leases) struct HandoverState {
     epoch: Epoch,
     network_version: u64,
     leases: Vec<LeaseUpdate>,
     ranges: Vec<RangeRecord>,
-    /// How many leases and ranges were sent. `None`: the last part was sent.
+    /// Number of leases and ranges sent; `None` after the last chunk.
     sent: Option<usize>,
 }
 
 impl Leases {
-    /// The store does not know the session. Keeps what the session knew, since the store may have been founded anew.
-    pub(super) fn keep_for_handover(&mut self) {
+    /// Snapshots a session that the store does not recognise, in case the cluster was restored.
+    pub(super) fn save_for_handover(&mut self) {
         if !self.is_loaded() {
             return;
         }
@@ -30,30 +30,30 @@ impl Leases {
             let update = record.update(kind, self.records.binding_of(at)?.clone(), true);
             Some(LeaseUpdate { ack_until: record.acked_until(), ..update })
         };
-        self.old_knowledge = Some(OldKnowledge {
+        self.handover = Some(HandoverState {
             epoch: self.session.epoch,
             network_version: self.network.version(),
             leases: (0..self.records.end()).filter_map(lease).collect(),
-            ranges: self.ranges.of_others(self.session.epoch),
+            ranges: self.ranges.owned_by_others(self.session.epoch),
             sent: Some(0),
         });
     }
 
-    /// Restarts the handover for a new session. Drops the old knowledge unless the cluster was founded anew.
-    pub(super) fn begin_handover(&mut self, epoch: Epoch) {
-        self.old_knowledge.take_if(|old| old.epoch.incarnation() >= epoch.incarnation());
-        if let Some(old) = &mut self.old_knowledge {
+    /// Restarts the handover for a new session. Drops the snapshot unless the cluster was restored.
+    pub(super) fn start_handover(&mut self, epoch: Epoch) {
+        self.handover.take_if(|old| old.epoch.incarnation() >= epoch.incarnation());
+        if let Some(old) = &mut self.handover {
             old.sent = Some(0);
         }
     }
 
     pub(super) fn has_more_to_hand_over(&self) -> bool {
-        self.old_knowledge.as_ref().is_some_and(|old| old.sent.is_some())
+        self.handover.as_ref().is_some_and(|old| old.sent.is_some())
     }
 
-    /// The next part, of at most `room` leases and ranges.
+    /// The next chunk, of at most `room` leases and ranges.
     pub(super) fn next_handover(&mut self, room: usize) -> Option<Box<Handover>> {
-        let old = self.old_knowledge.as_mut()?;
+        let old = self.handover.as_mut()?;
         let (from, leases) = (old.sent?, old.leases.len());
         let all = leases + old.ranges.len();
         let to = all.min(from + room);

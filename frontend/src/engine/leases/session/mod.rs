@@ -1,100 +1,101 @@
-//! The session with the store: opening, resuming, and what is sent when.
+//! The session with the store: opening, resuming, and scheduling outgoing messages.
 //!
-//! Owns two things. The [`Connection`] to a store node ends and begins again, and carries one session after the other.
-//! The [`Session`] has the numbers and the life of what this process told the store and read from it under one epoch.
-//! It outlives connections, and is replaced as a whole.
+//! A [`Session`] holds the sequence numbers and lifecycle of one epoch. It outlives any single [`Connection`] to a
+//! store node, and is replaced as a whole.
 //!
-//! If the store does not know the session, the session is over. Whatever it had not told the store is void, since the
-//! store waited until no such promise could be in force (R4). A new session is opened. A superseded session (R6)
-//! extends known leases while its autonomy lasts, and gives no new ones. If its successor has ended, it tells the store
-//! everything that it promised, and this process then opens a new session.
+//! If the store does not recognise the session, a new one is opened. Unreported updates are void, because the store
+//! has waited for any such promise to expire (R4). A superseded session (R6) extends known leases while its autonomy
+//! lasts, but assigns no new ones. If its successor ends, it reports all its promises, and the process then opens a
+//! new session.
 
 mod batches;
-mod catching_up;
+mod catch_up;
 mod connection;
+mod cursor;
 mod dirty;
-mod events_read;
 mod handover;
-mod life;
+mod lifecycle;
 mod outcome;
 
-pub(in crate::engine) use catching_up::CATCH_UP_WITHIN;
+pub(in crate::engine) use catch_up::CATCH_UP_TIMEOUT;
 pub(super) use connection::Connection;
 pub(super) use dirty::DirtyQueue;
-pub(super) use handover::OldKnowledge;
+pub(super) use handover::HandoverState;
 
-use super::{Leases, News};
+use super::{Leases, Notification};
 use batches::Batches;
-use catching_up::CatchingUp;
-use events_read::EventsRead;
+use catch_up::CatchUp;
+use cursor::EventCursor;
 use leasehold_proto::pool::Pool;
 use leasehold_proto::session::{Heartbeat, Hello, InterfaceHealth, RefusalReason, Refused, ToStore, Welcome};
 use leasehold_proto::time::LocalTime;
-use leasehold_proto::words::{Epoch, UpdateSeq};
-use life::{Life, Stop};
+use leasehold_proto::types::{Epoch, UpdateSeq};
+use lifecycle::{Lifecycle, Stop};
 use std::sync::Arc;
 
-/// How many kept slots are checked in one turn.
-const KEPT_PER_TURN: u32 = 8192;
+/// Kept slots checked per tick.
+const KEPT_PER_TICK: u32 = 8192;
 
 /// One session of this process.
 #[derive(Debug, Default)]
 pub(super) struct Session {
     epoch: Epoch,
-    life: Life,
+    lifecycle: Lifecycle,
     stop: Stop,
     is_draining: bool,
-    /// Set once the session has told the store everything and the next connection is to open a new one. Nothing is
-    /// promised before this time, since it would have to be told first.
-    reopens: Option<LocalTime>,
-    /// Since when the store has not extended the session because this frontend is in no relationship.
-    left_out_since: Option<LocalTime>,
-    catching_up: Option<CatchingUp>,
-    /// After a resume: the batch whose answer comes after all events that the session has missed.
-    missed_before: Option<UpdateSeq>,
-    events: EventsRead,
+    /// Set once everything is reported and the next connection should open a new session. Nothing is promised before
+    /// this time, because it would have to be reported first.
+    reopen_deadline: Option<LocalTime>,
+    /// When the store stopped extending the session because this frontend is in no relationship.
+    unassigned_since: Option<LocalTime>,
+    catching_up: Option<CatchUp>,
+    /// After a resume, the batch whose response follows all missed events.
+    replay_barrier: Option<UpdateSeq>,
+    events: EventCursor,
     batches: Batches,
 }
 
 impl Session {
-    /// Its number; `Epoch::NONE` before the store has opened it.
+    /// `Epoch::NONE` until the store has opened the session.
     pub(super) fn epoch(&self) -> Epoch {
         self.epoch
     }
 }
 
 impl Leases {
-    /// Notes a new connection to a store node, and queues Hello.
+    /// Records a new connection to a store node and queues Hello.
     pub fn connected(&mut self, _now: LocalTime) {
-        self.connection.begin();
-        // Updates that were made after the session was found to be over are told first.
-        if self.session.reopens.is_some() && self.has_told_all() {
+        self.connection.open();
+        // Updates made after the session was found to have ended must be reported first.
+        if self.session.reopen_deadline.is_some() && self.is_fully_synced() {
             self.replace_session(Epoch::NONE);
         }
-        self.session.goes_on();
+        self.session.on_connect();
     }
 
-    /// Notes that the connection is gone. Batches in flight are kept and sent again.
+    /// Records the loss of the connection. In-flight batches are kept for resending.
     pub fn disconnected(&mut self, now: LocalTime) {
-        self.partners.connected(now, false);
-        self.connection.end();
+        self.partners.set_connected(now, false);
+        self.connection.close();
         self.lookups.clear();
         self.inquiries.clear();
     }
 
-    /// Moves to `out` the messages to send now: Hello, batches sent again and new ones (bounded in number and size),
-    /// look-ups, and a heartbeat when due. Call it after every other change, and at [`Leases::next_deadline`]. Read
-    /// `now` before the messages are handed to the connection.
+    /// Appends the messages that are due to `out`: Hello, resent and new batches (bounded in number and size),
+    /// lookups and a heartbeat.
+    ///
+    /// Call this after every change and at [`Leases::next_deadline`]. `now` must be read before the messages are
+    /// passed to the connection.
     pub fn drain(&mut self, now: LocalTime, out: &mut Vec<ToStore>) {
         self.work();
-        self.release_kept(now, KEPT_PER_TURN);
+        self.release_kept(now, KEPT_PER_TICK);
         if self.connection.take_hello() {
             out.push(ToStore::Hello(Hello {
                 frontend: self.frontend.clone(),
                 resume_epoch: self.session.epoch,
                 resume_index: self.session.events.read,
                 loaded: self.is_loaded(),
-                knows_hosts: true,
+                supports_hosts: true,
                 host: self.host,
             }));
         }
@@ -105,7 +106,7 @@ impl Leases {
             out.extend(self.session.batches.in_flight().map(|batch| ToStore::Batch(Arc::clone(batch))));
         }
         self.lookups.drain(out);
-        // Questions go before the batch that must follow them.
+        // Inquiries must precede their batch.
         self.inquiries.drain(now, out);
         while let Some(batch) = self.next_batch(now) {
             out.push(ToStore::Batch(batch));
@@ -117,7 +118,7 @@ impl Leases {
                 network_version: self.network.version(),
                 dirty_leases: self.unacknowledged(),
                 interfaces: self.connection.interfaces.clone(),
-                relays_heard: self.connection.relays_heard.clone(),
+                relays_seen: self.connection.relays_seen.clone(),
                 serving,
                 // `Engine::drain` fills this in.
                 links: Vec::new(),
@@ -125,16 +126,16 @@ impl Leases {
         }
     }
 
-    /// Whether this frontend answers its clients. It does if all leases are loaded, it is not drained, and it has
-    /// autonomy for some pool. Each heartbeat says so, and a change is told at once: until then the partner answers.
+    /// Whether this frontend is loaded, in service, and autonomous for at least one pool. Every heartbeat carries
+    /// this flag. A change is reported immediately, because the partner answers until then.
     fn is_serving(&self, now: LocalTime) -> bool {
         let is_autonomous = |pool: &Pool| self.time.is_before_deadline(now, pool);
-        // After a step of the clock, autonomy is back within one commit. Handing the clients over and back in that time
-        // would have both partners answer some of them.
-        let is_back_soon = self.connection.said_serving && self.is_catching_up(now);
+        // After a clock step, autonomy returns within one commit. Failing over and back in that time would make both
+        // partners answer some clients.
+        let is_recovering = self.connection.reported_serving && self.is_catching_up(now);
         self.is_loaded()
             && self.session.is_in_service()
-            && (is_back_soon || self.network.pools().any(is_autonomous))
+            && (is_recovering || self.network.pools().any(is_autonomous))
     }
 
     /// When [`Leases::drain`] must be called even if nothing happens. A time in the past means now. `None` if there is
@@ -151,87 +152,91 @@ impl Leases {
         Some(self.next_batch_at().map_or(heartbeat, |at| at.min(heartbeat)))
     }
 
-    /// Sets what the next heartbeats say of this frontend's interfaces and of the relays that it heard recently. If an
-    /// interface becomes usable or unusable, the store is told at once (FO-206).
-    pub fn report_health(&mut self, interfaces: Vec<InterfaceHealth>, relays_heard: Vec<u128>) {
-        self.connection.set_health(interfaces, relays_heard);
+    /// Sets the interface health and recently seen relays for future heartbeats. A change in an interface's usability
+    /// is reported immediately (FO-206).
+    pub fn report_health(&mut self, interfaces: Vec<InterfaceHealth>, relays_seen: Vec<u128>) {
+        self.connection.set_health(interfaces, relays_seen);
     }
 
-    /// Notes that the machine may have been paused (docs/design/safety.md#paused-machines). Nothing is promised, and no
-    /// computed Reply is sent, until the store has answered a batch made after this.
+    /// Handles a suspected pause (docs/design/safety.md#paused-machines). Nothing is promised, and no computed Reply
+    /// is sent, until the store has answered a batch built after this call.
     pub fn clock_jumped(&mut self, now: LocalTime) {
         self.catch_up(now);
-        self.time.forget();
+        self.time.reset();
         self.fixed.clock_jumped();
         self.session.batches.clock_jumped();
     }
 
-    pub(super) fn take_welcome(&mut self, now: LocalTime, welcome: &Welcome, news: &mut Vec<News>) {
+    pub(super) fn handle_welcome(
+        &mut self,
+        now: LocalTime,
+        welcome: &Welcome,
+        notifications: &mut Vec<Notification>,
+    ) {
         if !self.connection.welcome(now) {
             return;
         }
-        self.partners.connected(now, true);
+        self.partners.set_connected(now, true);
         let after_crash = !welcome.supersedes.is_none() && welcome.supersedes != self.session.epoch;
         let is_new_session = welcome.epoch != self.session.epoch;
         if is_new_session {
             self.replace_session(welcome.epoch);
-            self.begin_handover(welcome.epoch);
+            self.start_handover(welcome.epoch);
         }
-        self.session.missed_before = welcome.resumed.then(|| self.session.next_sequence());
+        self.session.replay_barrier = welcome.resumed.then(|| self.session.next_sequence());
         if !welcome.resumed {
-            self.untold_outcomes(now, welcome.applied_sequence, news);
-            self.load.begin(self.records.len() > 0);
-            self.records.begin_load();
-            self.ranges.begin_load();
-            self.begin_load_of_hosts(is_new_session);
+            self.settle_lost_outcomes(now, welcome.applied_sequence, notifications);
+            self.load.start(self.records.len() > 0);
+            self.records.start_load();
+            self.ranges.start_load();
+            self.start_host_load(is_new_session);
             if !welcome.hosts_follow {
-                self.hosts_loaded();
+                self.finish_host_load();
             }
             self.session.events.read = welcome.index;
         }
         self.set_draining(welcome.draining);
         if let Some(secret) = &welcome.reconfigure_secret {
-            let orders = welcome.reconfigure_orders;
-            news.push(News::ReconfigureSecret { secret: secret.clone(), orders });
+            let requests = welcome.reconfigure_commands;
+            notifications.push(Notification::ReconfigureSecret { secret: secret.clone(), requests });
         }
         if let Some(network) = &welcome.network {
-            self.take_network(now, network, news);
+            self.apply_network(now, network, notifications);
         }
-        news.push(News::Welcomed { after_crash });
+        notifications.push(Notification::Welcomed { after_crash });
     }
 
-    pub(super) fn take_refusal(&mut self, refused: &Refused, news: &mut Vec<News>) {
+    pub(super) fn handle_refusal(&mut self, refused: &Refused, notifications: &mut Vec<Notification>) {
         self.connection.refuse();
         match refused.reason {
-            // This session was superseded after everything that it has read of the stream, and it will read nothing
-            // more.
-            RefusalReason::Superseded => self.superseded(self.session.events.read, news),
+            // The session was superseded after the last event that it read, and will receive no more.
+            RefusalReason::Superseded => self.mark_superseded(self.session.events.read, notifications),
             RefusalReason::UnknownSession if !self.session.is_superseded() => {
-                self.keep_for_handover();
+                self.save_for_handover();
                 self.replace_session(Epoch::NONE);
             }
             _ => {}
         }
-        news.push(News::ConnectionRefused(refused.clone()));
+        notifications.push(Notification::ConnectionRefused(refused.clone()));
     }
 
-    /// The session is over, and this one begins; `Epoch::NONE` if the store has yet to open it. Forgets all leases and
-    /// ranges of the old one: nothing that it promised is in force.
+    /// Starts session `epoch`, which is `Epoch::NONE` if the store has yet to open it. Drops the old session's leases
+    /// and ranges, since none of its promises is still valid.
     fn replace_session(&mut self, epoch: Epoch) {
-        self.records.forget_leases();
-        // The latest update first: if an address has several, the latest one counts.
+        self.records.clear_leases();
+        // Newest first, so that the latest update for an address wins.
         for update in self.session.batches.in_flight().rev().flat_map(|b| b.registrations.iter().rev()) {
-            self.records.registered.tell_again(update);
+            self.records.registered.requeue(update);
         }
-        self.dirty.forget();
-        self.fixed.forget();
-        self.ranges.forget(self.network.pools_with_special_addresses());
-        self.load.forget();
-        self.look_for_relays_anew();
+        self.dirty.clear();
+        self.fixed.reset();
+        self.ranges.reset(self.network.pools_with_special_addresses());
+        self.load.reset();
+        self.restart_relay_scan();
         self.lookups.clear();
         self.inquiries.clear();
-        self.adoptions.forget();
-        self.time.forget();
+        self.adoptions.clear();
+        self.time.reset();
         self.session = Session { epoch, stop: self.session.stop.in_next_session(), ..Session::default() };
     }
 }

@@ -1,53 +1,53 @@
-//! Reading the answer to a batch: what is acknowledged now, what was refused, and what it proves about time.
+//! Applies the store's response to a batch: acknowledgements, refusals and the time bound.
 //!
-//! An acknowledgement moves `acked_until` only here (FO-406). If the store refuses an update, the store's record
-//! counts. If it has none, the promise made here is forgotten and counted.
+//! Only this module advances `acked_until` on an acknowledgement (FO-406). After a refusal, the store's record wins.
+//! If it has none, the local promise is dropped and counted.
 
-use super::life::Stop;
-use crate::engine::leases::{Leases, News};
+use super::lifecycle::Stop;
+use crate::engine::leases::{Leases, Notification};
 use leasehold_proto::lease::{LeaseState, LeaseUpdate, UpdateKind};
 use leasehold_proto::sabotage::{Mechanism, is_off};
 use leasehold_proto::session::{BatchOutcome, RangeRequest, SessionBatch, UpdateRefusal};
 use leasehold_proto::time::LocalTime;
-use leasehold_proto::words::{LogIndex, Prefix, UpdateSeq};
+use leasehold_proto::types::{LogIndex, Prefix, UpdateSeq};
 
-/// What became of one update.
+/// The store's decision on one update.
 #[derive(Debug, Clone, Copy)]
 enum Decision {
-    /// Committed, with the log index.
-    Taken(LogIndex),
+    /// Committed at this log index.
+    Accepted(LogIndex),
     Refused(UpdateRefusal),
-    /// The store has decided it, but the answer is lost. The load that follows shows the result.
-    Untold,
+    /// Decided, but the response was lost. The following load shows the result.
+    Unknown,
 }
 
 impl Leases {
-    pub(in crate::engine::leases) fn take_outcome(
+    pub(in crate::engine::leases) fn apply_outcome(
         &mut self,
         now: LocalTime,
         index: LogIndex,
         outcome: &BatchOutcome,
-        news: &mut Vec<News>,
+        notifications: &mut Vec<Notification>,
     ) {
-        let Some((first_sent, batch)) = self.session.batches.answered(outcome.sequence) else { return };
+        let Some((first_sent, batch)) = self.session.batches.take_answered(outcome.sequence) else { return };
         self.counts.acknowledgements.add(now.saturating_since(first_sent));
         if self.cluster_time_at_most(now).is_some_and(|bound| outcome.stamp > bound) {
-            // Both clocks of this machine stood still for a while, as in a virtual machine that was suspended.
+            // Both local clocks stalled, for example in a suspended virtual machine.
             self.clock_jumped(now);
-            news.push(News::ClocksStoodStill);
+            notifications.push(Notification::ClocksStalled);
         }
         if self.session.batches.proves_time(outcome.sequence) {
             let timing = self.timing();
-            self.time.prove(outcome.stamp, first_sent, now, &timing);
+            self.time.tighten_bound(outcome.stamp, first_sent, now, &timing);
             if outcome.extended {
-                let from = if is_off(Mechanism::DeadlineFromBefore) { now } else { first_sent };
-                self.time.extended(from);
+                let from = if is_off(Mechanism::DeadlineFromSendTime) { now } else { first_sent };
+                self.time.record_extension(from);
             }
         }
         if outcome.extended {
-            self.session.left_out_since = None;
+            self.session.unassigned_since = None;
         } else {
-            self.session.was_not_extended(now, self.is_named());
+            self.session.on_not_extended(now, self.has_relationship());
         }
         let mut refused: Vec<(Prefix, UpdateRefusal)> =
             outcome.refused.iter().map(|r| (r.prefix, r.refusal)).collect();
@@ -55,79 +55,84 @@ impl Leases {
         for update in &batch.updates {
             let decision = match refused.binary_search_by_key(&update.prefix, |(prefix, _)| *prefix) {
                 Ok(at) => Decision::Refused(refused[at].1),
-                Err(_) => Decision::Taken(index),
+                Err(_) => Decision::Accepted(index),
             };
-            self.settle(update, decision, news);
+            self.settle(update, decision, notifications);
         }
-        self.fixed_answered(&batch.fixed, news);
-        self.note_caught_up(outcome.sequence, news);
-        self.batch_decided(now, &batch);
+        self.resolve_fixed_claims(&batch.fixed, notifications);
+        self.check_caught_up(outcome.sequence, notifications);
+        self.finish_batch(now, &batch);
     }
 
-    /// The store has taken these batches, but a load follows and their answers will not come.
-    pub(super) fn untold_outcomes(&mut self, now: LocalTime, up_to: UpdateSeq, news: &mut Vec<News>) {
-        while let Some(batch) = self.session.batches.take_untold(up_to) {
+    /// Settles batches that the store applied but will not answer, because a load follows instead.
+    pub(super) fn settle_lost_outcomes(
+        &mut self,
+        now: LocalTime,
+        up_to: UpdateSeq,
+        notifications: &mut Vec<Notification>,
+    ) {
+        while let Some(batch) = self.session.batches.take_applied(up_to) {
             for update in &batch.updates {
-                self.settle(update, Decision::Untold, news);
+                self.settle(update, Decision::Unknown, notifications);
             }
-            self.batch_decided(now, &batch);
+            self.finish_batch(now, &batch);
         }
     }
 
-    fn batch_decided(&mut self, now: LocalTime, batch: &SessionBatch) {
+    fn finish_batch(&mut self, now: LocalTime, batch: &SessionBatch) {
         for request in &batch.requests {
             if let Some(pool) = self.ranges.pool_mut(request.pool) {
                 match request {
-                    RangeRequest { slice: Some(_), .. } => pool.demand.named_answered(),
-                    RangeRequest { is_spare: true, .. } => pool.demand.reserve.answered(now),
-                    _ => pool.demand.answered(now),
+                    RangeRequest { index: Some(_), .. } => pool.demand.on_hinted_response(),
+                    RangeRequest { is_spare: true, .. } => pool.demand.reserve.on_response(now),
+                    _ => pool.demand.on_response(now),
                 }
             }
         }
         for range in &batch.returned {
-            self.ranges.return_answered(*range, batch.sequence);
+            self.ranges.finish_return(*range, batch.sequence);
         }
         if batch.handover.as_ref().is_some_and(|part| part.is_last) {
-            self.old_knowledge = None;
+            self.handover = None;
         }
         if batch.closing {
             self.session.stop = Stop::Closed;
         }
     }
 
-    fn settle(&mut self, update: &LeaseUpdate, decision: Decision, news: &mut Vec<News>) {
+    fn settle(&mut self, update: &LeaseUpdate, decision: Decision, notifications: &mut Vec<Notification>) {
         if let Decision::Refused(reason) = decision {
             *self.counts.refused.entry(reason).or_default() += 1;
         }
         if update.kind == UpdateKind::Adopt {
-            let taken = if let Decision::Taken(index) = decision { Some(index) } else { None };
-            return self.adoption_settled(update, taken, news);
+            let accepted = if let Decision::Accepted(index) = decision { Some(index) } else { None };
+            return self.settle_adoption(update, accepted, notifications);
         }
         let Some(at) = self.records.find(update.prefix) else { return };
-        if !self.records.update_answered(at, update.kind, &update.binding) {
+        if !self.records.finish_update(at, update.kind, &update.binding) {
             return;
         }
         let before = self.records.vacancy(update.prefix);
         match decision {
-            Decision::Taken(index) => self.taken(at, update, index),
-            Decision::Refused(reason) => self.refused(at, update.kind, reason),
-            Decision::Untold => {}
+            Decision::Accepted(index) => self.on_accepted(at, update, index),
+            Decision::Refused(reason) => self.on_refused(at, update.kind, reason),
+            Decision::Unknown => {}
         }
-        self.note_vacancy(update.prefix, before);
+        self.sync_vacancy(update.prefix, before);
     }
 
-    fn taken(&mut self, at: u32, update: &LeaseUpdate, index: LogIndex) {
-        let born = self.session.born_at(index);
-        // Newer rare fields may have been read since the update was sent, and wait to be told.
-        let with_extra = !self.has_untold_extra(at);
-        if !self.records.update_taken(at, update, index, born, with_extra) {
-            self.records.stand_back(at);
+    fn on_accepted(&mut self, at: u32, update: &LeaseUpdate, index: LogIndex) {
+        let created = self.session.creation_index(index);
+        // Newer extra fields may have been queued since the update was sent.
+        let with_extra = !self.has_unreported_extra(at);
+        if !self.records.apply_accepted(at, update, index, created, with_extra) {
+            self.records.revert_state(at);
         }
     }
 
-    fn refused(&mut self, at: u32, kind: UpdateKind, reason: UpdateRefusal) {
+    fn on_refused(&mut self, at: u32, kind: UpdateKind, reason: UpdateRefusal) {
         if kind == UpdateKind::Promise {
-            // The other waiting updates of this lease build on the refused promise.
+            // The lease's queued updates depend on the refused promise.
             self.withdraw(at);
         }
         let Some(record) = self.records.get(at) else { return };
@@ -135,12 +140,12 @@ impl Leases {
             return;
         }
         if record.version().0 > 0 {
-            self.records.stand_back(at);
+            self.records.revert_state(at);
         } else if reason == UpdateRefusal::OtherClient {
-            // The other client's record follows in the stream. Until then nobody may get the address, and the client
-            // that was promised it here must not keep it.
+            // The other client's record follows in the stream. Until then the address must not be assigned, and the
+            // client that was promised it here must not keep it.
             self.records.set_state(at, LeaseState::Reset);
-        } else if record.is_told() {
+        } else if record.is_synced() {
             self.drop_record(at);
         }
     }

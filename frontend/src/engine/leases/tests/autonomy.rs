@@ -1,75 +1,78 @@
-//! R4: the deadline, the check before sending, jumps of the clock.
+//! R4: the autonomy deadline, the check before sending, and clock jumps.
 
 use super::*;
 
-/// Gives client 1 a prefix. Its pool has an hour of autonomy.
-fn delegated(b: &mut Bench) -> Prefix {
+/// Delegates a prefix to client 1, from a pool with one hour of autonomy.
+fn delegate(fx: &mut Fixture) -> Prefix {
     let key = binding(1, IaKind::Pd);
-    b.leases.create(b.now(), IaRef::of(&key), &Wanted::of(&[PREFIXES])).unwrap().prefix
+    fx.leases.create(fx.now(), IaRef::of(&key), &LeaseRequest::of(&[PREFIXES])).unwrap().prefix
 }
 
-fn autonomy_left(b: &Bench) -> std::time::Duration {
-    b.leases.status(b.now()).pools.iter().find(|p| p.pool == PREFIXES).unwrap().autonomy_left
+fn autonomy_left(fx: &Fixture) -> std::time::Duration {
+    fx.leases.status(fx.now()).pools.iter().find(|p| p.pool == PREFIXES).unwrap().autonomy_left
 }
 
 #[test]
 fn r4_deadline_counts_from_before_the_request() {
-    let mut b = Bench::ready();
-    b.ms += 60_000;
-    let sent_at = b.ms;
-    assert_eq!(b.drain().len(), 1);
-    b.ms += 30_000;
-    b.answer_all();
-    b.ms = sent_at;
-    assert_eq!(autonomy_left(&b).as_millis(), u128::from(HOUR));
+    let mut fx = Fixture::ready();
+    fx.ms += 60_000;
+    let sent_at = fx.ms;
+    assert_eq!(fx.drain().len(), 1);
+    fx.ms += 30_000;
+    fx.answer_all();
+    fx.ms = sent_at;
+    assert_eq!(autonomy_left(&fx).as_millis(), u128::from(HOUR));
 }
 
 #[test]
-fn r4_resend_keeps_the_first_moment() {
-    let mut b = Bench::ready();
-    b.ms += 60_000;
-    let first = b.drain().remove(0);
-    let sent_at = b.ms;
-    b.disconnect();
-    b.ms += 120_000;
-    b.batches.clear();
-    b.welcome(ME, true, first.sequence.0 - 1);
-    let again = b.drain();
-    assert_eq!(*again[0], *first);
-    b.batches.truncate(1);
-    b.answer(&[]);
-    b.ms = sent_at;
-    assert_eq!(autonomy_left(&b).as_millis(), u128::from(HOUR));
+fn r4_resend_keeps_first_send_time() {
+    let mut fx = Fixture::ready();
+    fx.ms += 60_000;
+    let first = fx.drain().remove(0);
+    let sent_at = fx.ms;
+    fx.disconnect();
+    fx.ms += 120_000;
+    fx.batches.clear();
+    fx.welcome(ME, true, first.sequence.0 - 1);
+    let resent = fx.drain();
+    assert_eq!(*resent[0], *first);
+    fx.batches.truncate(1);
+    fx.answer(&[]);
+    fx.ms = sent_at;
+    assert_eq!(autonomy_left(&fx).as_millis(), u128::from(HOUR));
 }
 
 #[test]
-fn r4_past_the_deadline_only_what_is_acknowledged_and_nothing_new() {
-    let mut b = Bench::ready();
-    let prefix = delegated(&mut b);
-    b.settle();
-    b.disconnect();
-    b.ms += HOUR - 2000;
+fn r4_past_deadline_only_acknowledged_time_is_promised() {
+    let mut fx = Fixture::ready();
+    let prefix = delegate(&mut fx);
+    fx.settle();
+    fx.disconnect();
+    fx.ms += HOUR - 2000;
     let key = binding(2, IaKind::Pd);
-    assert!(b.leases.create(b.now(), IaRef::of(&key), &Wanted::of(&[PREFIXES])).is_ok());
-    let before = b.extend(1, prefix).unwrap();
-    b.ms += 3000;
+    assert!(fx.leases.create(fx.now(), IaRef::of(&key), &LeaseRequest::of(&[PREFIXES])).is_ok());
+    let before = fx.extend(1, prefix).unwrap();
+    fx.ms += 3000;
     let key = binding(3, IaKind::Pd);
-    assert_eq!(b.leases.create(b.now(), IaRef::of(&key), &Wanted::of(&[PREFIXES])), Err(NoLease::NotNow));
-    // Address pools have a day.
-    assert!(b.create(3).is_ok());
-    let acked = b.known(1, prefix).acked_until;
-    let after = b.extend(1, prefix).unwrap();
-    let acknowledged = acked.saturating_since(b.cluster()).as_secs();
+    assert_eq!(
+        fx.leases.create(fx.now(), IaRef::of(&key), &LeaseRequest::of(&[PREFIXES])),
+        Err(NoLease::Unavailable)
+    );
+    // Address pools have a day of autonomy.
+    assert!(fx.create(3).is_ok());
+    let acked = fx.known(1, prefix).acked_until;
+    let after = fx.extend(1, prefix).unwrap();
+    let acknowledged = acked.saturating_since(fx.cluster()).as_secs();
     assert!(before.valid > after.valid);
     assert!(u64::from(after.valid.to_wire()) <= acknowledged);
     assert!(u64::from(after.valid.to_wire()) + 60 > acknowledged);
-    // Never acknowledged: nothing at all.
-    assert_eq!(b.extend(2, b.known_prefix(2)), None);
-    b.ms += 3 * 24 * HOUR;
-    assert_eq!(b.extend(1, prefix), None);
+    // A lease that was never acknowledged cannot be extended at all.
+    assert_eq!(fx.extend(2, fx.known_prefix(2)), None);
+    fx.ms += 3 * 24 * HOUR;
+    assert_eq!(fx.extend(1, prefix), None);
 }
 
-impl Bench {
+impl Fixture {
     fn known_prefix(&self, client: u8) -> Prefix {
         let key = binding(client, IaKind::Pd);
         let mut out = smallvec::SmallVec::new();
@@ -80,198 +83,198 @@ impl Bench {
 
 #[test]
 fn r4_nothing_is_promised_before_the_store_extended_the_session() {
-    let mut b = Bench::new();
-    b.welcome(ME, false, 0);
-    b.load_done(&[], &[]);
-    b.grant(POOL, 0, true);
-    assert_eq!(b.create(1), Err(NoLease::NotNow));
-    b.drain();
-    let batch = b.batches.remove(0);
-    let not_extended = b.outcome(batch.sequence, false, &[]);
-    b.entry(vec![not_extended]);
-    assert_eq!(b.create(1), Err(NoLease::NotNow));
+    let mut fx = Fixture::new();
+    fx.welcome(ME, false, 0);
+    fx.load_done(&[], &[]);
+    fx.grant(POOL, 0, true);
+    assert_eq!(fx.create(1), Err(NoLease::Unavailable));
+    fx.drain();
+    let batch = fx.batches.remove(0);
+    let not_extended = fx.outcome(batch.sequence, false, &[]);
+    fx.entry(vec![not_extended]);
+    assert_eq!(fx.create(1), Err(NoLease::Unavailable));
 }
 
 #[test]
 fn r4_replies_computed_too_long_ago_or_past_the_deadline_are_not_sent() {
-    let mut b = Bench::ready();
-    assert!(b.now() >= b.leases.send_before());
-    b.leases.batch_begin(b.now());
-    delegated(&mut b);
-    assert!(b.now() < b.leases.send_before());
-    b.ms += 1001;
-    assert!(b.now() >= b.leases.send_before());
+    let mut fx = Fixture::ready();
+    assert!(fx.now() >= fx.leases.send_before());
+    fx.leases.start_batch(fx.now());
+    delegate(&mut fx);
+    assert!(fx.now() < fx.leases.send_before());
+    fx.ms += 1001;
+    assert!(fx.now() >= fx.leases.send_before());
 
-    let mut b = Bench::ready();
-    let left = u64::try_from(autonomy_left(&b).as_millis()).unwrap();
-    b.ms += left - 100;
-    b.leases.batch_begin(b.now());
-    delegated(&mut b);
-    assert!(b.now() < b.leases.send_before());
-    b.ms += 100;
-    assert!(b.now() >= b.leases.send_before());
-    b.leases.batch_begin(b.now());
-    assert!(b.now() < b.leases.send_before());
+    let mut fx = Fixture::ready();
+    let left = u64::try_from(autonomy_left(&fx).as_millis()).unwrap();
+    fx.ms += left - 100;
+    fx.leases.start_batch(fx.now());
+    delegate(&mut fx);
+    assert!(fx.now() < fx.leases.send_before());
+    fx.ms += 100;
+    assert!(fx.now() >= fx.leases.send_before());
+    fx.leases.start_batch(fx.now());
+    assert!(fx.now() < fx.leases.send_before());
 }
 
 #[test]
 fn r4_the_session_is_extended_by_empty_batches() {
-    let mut b = Bench::ready();
-    b.ms += 9_000;
-    assert!(b.drain().is_empty());
-    b.ms += 1_001;
-    let batches = b.drain();
+    let mut fx = Fixture::ready();
+    fx.ms += 9_000;
+    assert!(fx.drain().is_empty());
+    fx.ms += 1_001;
+    let batches = fx.drain();
     assert_eq!(batches.len(), 1);
     assert!(batches[0].updates.is_empty());
-    assert!(b.drain().is_empty());
+    assert!(fx.drain().is_empty());
 }
 
 #[test]
 fn design_4_after_a_clock_jump_nothing_is_promised_until_the_store_answers_a_later_batch() {
-    let mut b = Bench::ready();
-    let prefix = b.create(1).unwrap().prefix;
-    b.leases.batch_begin(b.now());
-    let before = b.drain();
+    let mut fx = Fixture::ready();
+    let prefix = fx.create(1).unwrap().prefix;
+    fx.leases.start_batch(fx.now());
+    let before = fx.drain();
     assert_eq!(before.len(), 1);
-    b.leases.clock_jumped(b.now());
-    assert!(b.now() >= b.leases.send_before());
-    b.answer(&[]);
-    assert_eq!(b.extend(1, prefix), None);
-    assert_eq!(b.create(2), Err(NoLease::NotNow));
-    assert_eq!(b.drain().len(), 1);
-    b.answer(&[]);
-    assert!(b.extend(1, prefix).is_some());
-    assert!(b.create(2).is_ok());
+    fx.leases.clock_jumped(fx.now());
+    assert!(fx.now() >= fx.leases.send_before());
+    fx.answer(&[]);
+    assert_eq!(fx.extend(1, prefix), None);
+    assert_eq!(fx.create(2), Err(NoLease::Unavailable));
+    assert_eq!(fx.drain().len(), 1);
+    fx.answer(&[]);
+    assert!(fx.extend(1, prefix).is_some());
+    assert!(fx.create(2).is_ok());
 }
 
-/// A hypervisor suspended the machine, and none of its clocks counted that.
+/// A hypervisor suspends the machine, and none of its clocks advances.
 #[test]
-fn design_4_time_that_no_clock_here_counted_is_found_out_by_the_stores_next_stamp() {
-    let mut b = Bench::ready();
-    let prefix = b.create(1).unwrap().prefix;
-    let batch = b.drain().remove(0);
-    b.batches.clear();
-    let StoreEvent::Batch(outcome) = b.outcome(batch.sequence, true, &[]) else {
+fn design_4_store_timestamp_reveals_undetected_pause() {
+    let mut fx = Fixture::ready();
+    let prefix = fx.create(1).unwrap().prefix;
+    let batch = fx.drain().remove(0);
+    fx.batches.clear();
+    let StoreEvent::Batch(outcome) = fx.outcome(batch.sequence, true, &[]) else {
         panic!("a batch's outcome")
     };
     let stamp = outcome.stamp + std::time::Duration::from_secs(600);
-    b.entry(vec![StoreEvent::Batch(BatchOutcome { stamp, ..outcome })]);
-    assert_eq!(b.extend(1, prefix), None, "the store's time is not known here");
-    assert_eq!(b.drain().len(), 1);
-    b.answer(&[]);
-    assert!(b.extend(1, prefix).is_some());
+    fx.entry(vec![StoreEvent::Batch(BatchOutcome { stamp, ..outcome })]);
+    assert_eq!(fx.extend(1, prefix), None, "the store's time is not known here");
+    assert_eq!(fx.drain().len(), 1);
+    fx.answer(&[]);
+    assert!(fx.extend(1, prefix).is_some());
 }
 
 #[test]
-fn r6_a_superseded_session_extends_but_creates_nothing_and_asks_for_nothing() {
-    let mut b = Bench::ready();
-    let prefix = b.create(1).unwrap().prefix;
-    b.settle();
-    b.entry(vec![StoreEvent::Superseded { by: Epoch(101), at: LogIndex(b.index) }]);
-    assert!(b.news.contains(&News::Superseded));
-    assert_eq!(b.create(2), Err(NoLease::NotNow));
-    assert!(b.extend(1, prefix).is_some());
-    let batches = b.drain();
+fn r6_superseded_session_only_extends() {
+    let mut fx = Fixture::ready();
+    let prefix = fx.create(1).unwrap().prefix;
+    fx.settle();
+    fx.entry(vec![StoreEvent::Superseded { by: Epoch(101), at: LogIndex(fx.index) }]);
+    assert!(fx.notifications.contains(&Notification::Superseded));
+    assert_eq!(fx.create(2), Err(NoLease::Unavailable));
+    assert!(fx.extend(1, prefix).is_some());
+    let batches = fx.drain();
     assert!(batches.iter().all(|batch| batch.requests.is_empty()));
     assert_eq!(batches[0].updates.len(), 1);
 }
 
 #[test]
-fn r6_a_superseded_session_shows_the_store_that_it_still_runs() {
-    let mut b = Bench::ready();
-    b.entry(vec![StoreEvent::Superseded { by: Epoch(101), at: LogIndex(b.index) }]);
-    b.settle();
-    b.ms += 121_000;
-    assert_eq!(b.drain().len(), 1);
+fn r6_superseded_session_sends_keepalives() {
+    let mut fx = Fixture::ready();
+    fx.entry(vec![StoreEvent::Superseded { by: Epoch(101), at: LogIndex(fx.index) }]);
+    fx.settle();
+    fx.ms += 121_000;
+    assert_eq!(fx.drain().len(), 1);
 }
 
 #[test]
-fn fo_914_a_session_past_its_deadline_is_told_out_and_then_followed_by_another() {
-    let mut b = Bench::ready();
-    b.create(1).unwrap();
-    b.drain();
-    b.create(2).unwrap();
-    let batch = b.batches.remove(0);
-    let late = b.outcome(batch.sequence, false, &[]);
-    b.entry(vec![late]);
-    assert!(!b.news.contains(&News::SessionOver));
-    b.drain();
-    let batch = b.batches.remove(0);
+fn fo_914_lapsed_session_is_flushed_then_replaced() {
+    let mut fx = Fixture::ready();
+    fx.create(1).unwrap();
+    fx.drain();
+    fx.create(2).unwrap();
+    let batch = fx.batches.remove(0);
+    let late = fx.outcome(batch.sequence, false, &[]);
+    fx.entry(vec![late]);
+    assert!(!fx.notifications.contains(&Notification::SessionOver));
+    fx.drain();
+    let batch = fx.batches.remove(0);
     assert_eq!(batch.updates.len(), 1);
-    let late = b.outcome(batch.sequence, false, &[]);
-    b.entry(vec![late]);
-    assert!(b.news.contains(&News::SessionOver));
-    b.disconnect();
-    b.connect();
-    assert_eq!(b.hellos.last().unwrap().resume_epoch, Epoch::NONE);
+    let late = fx.outcome(batch.sequence, false, &[]);
+    fx.entry(vec![late]);
+    assert!(fx.notifications.contains(&Notification::SessionOver));
+    fx.disconnect();
+    fx.connect();
+    assert_eq!(fx.hellos.last().unwrap().resume_epoch, Epoch::NONE);
 }
 
 #[test]
-fn r4_a_deadline_that_is_past_stays_past_when_the_autonomy_is_raised() {
-    let mut b = Bench::ready();
-    let prefix = delegated(&mut b);
-    b.settle();
-    b.disconnect();
-    b.ms += 2 * HOUR;
+fn r4_raising_autonomy_does_not_revive_expired_deadline() {
+    let mut fx = Fixture::ready();
+    let prefix = delegate(&mut fx);
+    fx.settle();
+    fx.disconnect();
+    fx.ms += 2 * HOUR;
     let key = binding(1, IaKind::Pd);
-    let before = b
+    let before = fx
         .leases
-        .offer_extension(b.now(), IaRef::of(&key), prefix, LifetimeWish::default())
-        .expect("what was acknowledged");
+        .offer_extension(fx.now(), IaRef::of(&key), prefix, LifetimeHint::default())
+        .expect("acknowledged time remains");
     let raised = network_with(|n| {
         n.version += 1;
         n.pools.iter_mut().for_each(|p| p.autonomy_ms = u64::MAX);
     });
-    b.welcome_with(ME, false, u64::MAX, &raised);
-    assert!(autonomy_left(&b).is_zero(), "the store may have judged by the old one");
-    let after = b.leases.offer_extension(b.now(), IaRef::of(&key), prefix, LifetimeWish::default());
+    fx.welcome_with(ME, false, u64::MAX, &raised);
+    assert!(autonomy_left(&fx).is_zero(), "the store may have acted on the old autonomy");
+    let after = fx.leases.offer_extension(fx.now(), IaRef::of(&key), prefix, LifetimeHint::default());
     assert!(after.is_none_or(|after| after.valid <= before.valid));
-    b.load_done(&[], &[]);
-    b.drain();
-    b.answer_all();
-    assert!(!autonomy_left(&b).is_zero());
+    fx.load_done(&[], &[]);
+    fx.drain();
+    fx.answer_all();
+    assert!(!autonomy_left(&fx).is_zero());
 }
 
-/// A session that is over and has told the store everything, between two connections. It has one lease.
-fn over() -> (Bench, Prefix) {
-    let mut b = Bench::ready();
-    let prefix = b.create(1).unwrap().prefix;
-    b.settle();
-    b.ms += HOUR;
-    b.drain();
-    let batch = b.batches.remove(0);
-    let late = b.outcome(batch.sequence, false, &[]);
-    b.entry(vec![late]);
-    assert!(b.news.contains(&News::SessionOver));
-    b.disconnect();
-    (b, prefix)
+/// A lapsed, disconnected session that has reported everything and has one lease.
+fn lapsed_session() -> (Fixture, Prefix) {
+    let mut fx = Fixture::ready();
+    let prefix = fx.create(1).unwrap().prefix;
+    fx.settle();
+    fx.ms += HOUR;
+    fx.drain();
+    let batch = fx.batches.remove(0);
+    let late = fx.outcome(batch.sequence, false, &[]);
+    fx.entry(vec![late]);
+    assert!(fx.notifications.contains(&Notification::SessionOver));
+    fx.disconnect();
+    (fx, prefix)
 }
 
 #[test]
-fn fo_914_a_busy_session_that_is_over_promises_nothing_while_its_successor_is_expected() {
-    let (mut b, prefix) = over();
-    b.ms += 600;
+fn fo_914_lapsed_session_promises_nothing_while_reopening() {
+    let (mut fx, prefix) = lapsed_session();
+    fx.ms += 600;
     assert!(
-        b.extend(1, prefix).is_none() && b.remaining(1, prefix).is_none(),
-        "it would have to be told first"
+        fx.extend(1, prefix).is_none() && fx.remaining(1, prefix).is_none(),
+        "a promise would have to be reported first"
     );
-    b.connect();
-    assert_eq!(b.hellos.last().unwrap().resume_epoch, Epoch::NONE);
+    fx.connect();
+    assert_eq!(fx.hellos.last().unwrap().resume_epoch, Epoch::NONE);
 }
 
 #[test]
-fn fo_914_a_session_that_is_over_goes_on_when_the_store_cannot_be_reached() {
-    let (mut b, prefix) = over();
-    b.ms += 2001;
-    assert!(b.extend(1, prefix).is_some());
+fn fo_914_lapsed_session_extends_if_store_is_unreachable() {
+    let (mut fx, prefix) = lapsed_session();
+    fx.ms += 2001;
+    assert!(fx.extend(1, prefix).is_some());
 }
 
 #[test]
-fn sv_210_a_session_that_stops_leaves_renewals_to_whoever_follows() {
-    let mut b = Bench::ready();
-    let prefix = b.create(1).unwrap().prefix;
-    b.settle();
-    assert!(b.remaining(1, prefix).is_some());
-    b.leases.begin_stop(b.now());
-    assert_eq!(b.remaining(1, prefix), None, "T1 and T2 of what is left would be its end");
+fn sv_210_stopping_session_does_not_answer_renewals() {
+    let mut fx = Fixture::ready();
+    let prefix = fx.create(1).unwrap().prefix;
+    fx.settle();
+    assert!(fx.remaining(1, prefix).is_some());
+    fx.leases.start_shutdown(fx.now());
+    assert_eq!(fx.remaining(1, prefix), None, "T1 and T2 would equal the remaining lifetime");
 }

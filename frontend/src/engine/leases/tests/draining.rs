@@ -1,101 +1,101 @@
-//! A frontend that is drained gives all its ranges back and goes on renewing leases.
+//! A draining frontend returns all its ranges but keeps renewing leases.
 
 use super::ranges::requests;
 use super::*;
 
-fn drain_it(b: &mut Bench, on: bool) {
-    b.entry(vec![StoreEvent::Draining { on }]);
+fn set_draining(fx: &mut Fixture, on: bool) {
+    fx.entry(vec![StoreEvent::Draining { on }]);
 }
 
-fn last_heartbeat(b: &Bench) -> Option<bool> {
-    b.others.iter().rev().find_map(|m| if let ToStore::Heartbeat(h) = m { Some(h.serving) } else { None })
-}
-
-#[test]
-fn fo_913_a_drained_frontend_creates_nothing_renews_on_and_says_at_once_that_it_does_not_serve() {
-    let mut b = Bench::ready();
-    let prefix = b.create(1).unwrap().prefix;
-    b.settle();
-    assert_eq!(last_heartbeat(&b), Some(true));
-    drain_it(&mut b, true);
-    b.drain();
-    assert_eq!(last_heartbeat(&b), Some(false));
-    assert!(b.leases.status(b.now()).is_draining);
-    assert!(b.news.contains(&News::Draining { on: true }));
-    assert_eq!(b.create(2), Err(NoLease::NotNow));
-    assert!(b.extend(1, prefix).is_some(), "nobody else answers it before the store has said so");
+fn last_heartbeat(fx: &Fixture) -> Option<bool> {
+    fx.others.iter().rev().find_map(|m| if let ToStore::Heartbeat(h) = m { Some(h.serving) } else { None })
 }
 
 #[test]
-fn fo_606_a_drained_frontend_returns_each_range_once_nothing_in_it_is_untold() {
-    let mut b = Bench::ready();
-    b.create(1).unwrap();
-    b.drain();
-    drain_it(&mut b, true);
-    let returned: Vec<RangeId> = b.drain().iter().flat_map(|batch| batch.returned.clone()).collect();
-    assert_eq!(returned.iter().map(|r| r.pool).collect::<Vec<_>>(), [PREFIXES, VAST]);
-    b.answer_all();
-    b.ms += 200;
-    let batches = b.drain();
-    assert_eq!(batches[0].returned, [RangeId { pool: POOL, slice: 0 }]);
+fn fo_913_draining_frontend_only_renews_and_reports_not_serving() {
+    let mut fx = Fixture::ready();
+    let prefix = fx.create(1).unwrap().prefix;
+    fx.settle();
+    assert_eq!(last_heartbeat(&fx), Some(true));
+    set_draining(&mut fx, true);
+    fx.drain();
+    assert_eq!(last_heartbeat(&fx), Some(false));
+    assert!(fx.leases.status(fx.now()).is_draining);
+    assert!(fx.notifications.contains(&Notification::Draining { on: true }));
+    assert_eq!(fx.create(2), Err(NoLease::Unavailable));
+    assert!(fx.extend(1, prefix).is_some(), "the partner has not taken over yet");
+}
+
+#[test]
+fn fo_606_draining_frontend_returns_each_range_once_synced() {
+    let mut fx = Fixture::ready();
+    fx.create(1).unwrap();
+    fx.drain();
+    set_draining(&mut fx, true);
+    let returned: Vec<RangeId> = fx.drain().iter().flat_map(|batch| batch.returned.clone()).collect();
+    assert_eq!(returned.iter().map(|r| r.pool).collect::<Vec<_>>(), [PREFIXES, LARGE]);
+    fx.answer_all();
+    fx.ms += 200;
+    let batches = fx.drain();
+    assert_eq!(batches[0].returned, [RangeId { pool: POOL, index: 0 }]);
     assert!(!batches[0].closing && batches.iter().all(|batch| batch.requests.is_empty()));
-    b.answer_all();
+    fx.answer_all();
     for _ in 0..20 {
-        b.ms += 200;
-        assert!(b.drain().iter().all(|batch| batch.returned.is_empty() && batch.requests.is_empty()));
-        b.answer_all();
+        fx.ms += 200;
+        assert!(fx.drain().iter().all(|batch| batch.returned.is_empty() && batch.requests.is_empty()));
+        fx.answer_all();
     }
-    assert!(!b.leases.is_stopped());
+    assert!(!fx.leases.is_stopped());
 }
 
 #[test]
-fn a_grant_that_was_under_way_goes_back_too() {
-    let mut b = Bench::ready();
-    drain_it(&mut b, true);
-    b.drain();
-    b.answer_all();
-    b.grant(POOL, 5, true);
-    assert_eq!(b.create(1), Err(NoLease::NotNow));
-    b.ms += 200;
-    assert_eq!(b.drain()[0].returned, [RangeId { pool: POOL, slice: 5 }]);
+fn range_granted_while_draining_is_returned() {
+    let mut fx = Fixture::ready();
+    set_draining(&mut fx, true);
+    fx.drain();
+    fx.answer_all();
+    fx.grant(POOL, 5, true);
+    assert_eq!(fx.create(1), Err(NoLease::Unavailable));
+    fx.ms += 200;
+    assert_eq!(fx.drain()[0].returned, [RangeId { pool: POOL, index: 5 }]);
 }
 
 #[test]
-fn drained_no_more_it_asks_for_ranges_and_serves() {
-    let mut b = Bench::ready();
-    drain_it(&mut b, true);
-    b.drain();
-    b.answer_all();
-    for pool in [POOL, PREFIXES, VAST] {
-        let gone = b.range(pool, 0, Epoch::NONE, false);
-        b.entry(vec![StoreEvent::Range(gone)]);
+fn undrained_frontend_requests_ranges_and_serves() {
+    let mut fx = Fixture::ready();
+    set_draining(&mut fx, true);
+    fx.drain();
+    fx.answer_all();
+    for pool in [POOL, PREFIXES, LARGE] {
+        let unowned = fx.range(pool, 0, Epoch::NONE, false);
+        fx.entry(vec![StoreEvent::Range(unowned)]);
     }
-    drain_it(&mut b, false);
-    let batches = b.drain();
+    set_draining(&mut fx, false);
+    let batches = fx.drain();
     assert_eq!(requests(&batches, POOL), [1]);
-    assert_eq!(last_heartbeat(&b), Some(true));
-    b.grant(POOL, 0, false);
-    assert!(b.create(1).is_ok());
+    assert_eq!(last_heartbeat(&fx), Some(true));
+    fx.grant(POOL, 0, false);
+    assert!(fx.create(1).is_ok());
 }
 
 #[test]
-fn a_session_that_opens_while_drained_knows_it_from_the_start() {
-    let mut b = Bench::new();
-    b.connect();
-    b.apply(FromStore::Welcome(Welcome {
+fn welcome_sets_draining_state() {
+    let mut fx = Fixture::new();
+    fx.connect();
+    fx.apply(FromStore::Welcome(Welcome {
         epoch: ME,
-        index: LogIndex(b.index),
+        index: LogIndex(fx.index),
         resumed: false,
         applied_sequence: UpdateSeq(0),
         network: Some(network()),
         supersedes: Epoch::NONE,
         draining: true,
         reconfigure_secret: None,
-        reconfigure_orders: 0,
+        reconfigure_commands: 0,
         hosts_follow: false,
     }));
-    b.load_done(&[], &[]);
-    assert!(b.drain().iter().all(|batch| batch.requests.is_empty()));
-    b.answer_all();
-    assert_eq!(last_heartbeat(&b), Some(false));
+    fx.load_done(&[], &[]);
+    assert!(fx.drain().iter().all(|batch| batch.requests.is_empty()));
+    fx.answer_all();
+    assert_eq!(last_heartbeat(&fx), Some(false));
 }

@@ -1,10 +1,10 @@
-//! Lifetimes that classes ask for, under R3.
+//! Per-class lifetimes under R3.
 
 use super::*;
 
-/// An address pool with lifetimes of one and two hours by default. Classes may ask for 10 minutes to a day.
-fn ready() -> Bench {
-    let mut b = Bench::ready();
+/// An address pool with default lifetimes of one and two hours. Classes may set 10 minutes to a day.
+fn ready() -> Fixture {
+    let mut fx = Fixture::ready();
     let network = network_with(|wire| {
         wire.version = 2;
         let pool = &mut wire.pools[0];
@@ -17,64 +17,64 @@ fn ready() -> Bench {
             ..v1::Lifetimes::default()
         });
     });
-    b.entry(vec![StoreEvent::Network(network)]);
-    b
+    fx.entry(vec![StoreEvent::Network(network)]);
+    fx
 }
 
-fn wish(preferred: u32, valid: u32) -> LifetimeWish {
+fn class_lifetimes(preferred: u32, valid: u32) -> LifetimeHint {
     let secs = |secs| Some(Lifetime::from_wire(secs));
-    LifetimeWish { preferred: secs(preferred), valid: secs(valid) }
+    LifetimeHint { preferred: secs(preferred), valid: secs(valid) }
 }
 
-fn create(b: &mut Bench, client: u8, lifetimes: LifetimeWish) -> Given {
+fn create(fx: &mut Fixture, client: u8, lifetimes: LifetimeHint) -> LeaseTerms {
     let key = binding(client, IaKind::Na);
-    let wanted = Wanted { lifetimes, ..Wanted::of(&[POOL]) };
-    let offered = b.leases.offer(b.now(), IaRef::of(&key), &wanted).unwrap();
-    let given = b.leases.create(b.now(), IaRef::of(&key), &wanted).unwrap();
-    assert_eq!(offered, given, "SV-303");
-    given
+    let wanted = LeaseRequest { lifetimes, ..LeaseRequest::of(&[POOL]) };
+    let offered = fx.leases.offer(fx.now(), IaRef::of(&key), &wanted).unwrap();
+    let terms = fx.leases.create(fx.now(), IaRef::of(&key), &wanted).unwrap();
+    assert_eq!(offered, terms, "SV-303");
+    terms
 }
 
-fn extend(b: &mut Bench, client: u8, prefix: Prefix, lifetimes: LifetimeWish) -> (u32, u32) {
+fn extend(fx: &mut Fixture, client: u8, prefix: Prefix, lifetimes: LifetimeHint) -> (u32, u32) {
     let key = binding(client, IaKind::Na);
-    let offered = b.leases.offer_extension(b.now(), IaRef::of(&key), prefix, lifetimes).unwrap();
-    let given = b.leases.extend(b.now(), IaRef::of(&key), prefix, lifetimes, None).unwrap();
-    assert_eq!(offered, given, "SV-303");
-    (given.preferred.to_wire(), given.valid.to_wire())
+    let offered = fx.leases.offer_extension(fx.now(), IaRef::of(&key), prefix, lifetimes).unwrap();
+    let terms = fx.leases.extend(fx.now(), IaRef::of(&key), prefix, lifetimes, None).unwrap();
+    assert_eq!(offered, terms, "SV-303");
+    (terms.preferred.to_wire(), terms.valid.to_wire())
 }
 
 #[test]
-fn a_class_gets_what_it_asks_for_within_bounds() {
-    let mut b = ready();
-    let first = create(&mut b, 1, wish(900, 1800));
+fn class_lifetimes_apply_within_pool_bounds() {
+    let mut fx = ready();
+    let first = create(&mut fx, 1, class_lifetimes(900, 1800));
     assert_eq!((first.preferred.to_wire(), first.valid.to_wire()), (900, 1800));
-    let given = create(&mut b, 2, wish(1, 1));
-    assert_eq!((given.preferred.to_wire(), given.valid.to_wire()), (600, 600));
-    b.settle();
+    let terms = create(&mut fx, 2, class_lifetimes(1, 1));
+    assert_eq!((terms.preferred.to_wire(), terms.valid.to_wire()), (600, 600));
+    fx.settle();
     // The client has left the class. It gets MCLT past what was acknowledged, and then the pool's defaults.
-    assert!(extend(&mut b, 1, first.prefix, LifetimeWish::default()).1 < 7200);
-    b.settle();
-    assert_eq!(extend(&mut b, 1, first.prefix, LifetimeWish::default()), (3600, 7200));
+    assert!(extend(&mut fx, 1, first.prefix, LifetimeHint::default()).1 < 7200);
+    fx.settle();
+    assert_eq!(extend(&mut fx, 1, first.prefix, LifetimeHint::default()), (3600, 7200));
 }
 
 #[test]
-fn fo_402_r3_bounds_what_a_class_asks_for_as_anything_else() {
-    let mut b = ready();
-    let given = create(&mut b, 1, wish(u32::MAX, u32::MAX));
-    assert_eq!((given.preferred.to_wire(), given.valid.to_wire()), (3600, 3600), "MCLT first");
-    assert_eq!(extend(&mut b, 1, given.prefix, wish(DAY_SECS, DAY_SECS)), (3600, 3600));
-    b.settle();
-    assert_eq!(extend(&mut b, 1, given.prefix, wish(u32::MAX, u32::MAX)), (DAY_SECS, DAY_SECS));
-    // The store was asked to acknowledge the lifetime of the class (FO-405).
-    let acked = b.known(1, given.prefix).acked_until;
-    assert!(acked >= b.cluster().after_lifetime(Lifetime::from_wire(DAY_SECS)));
+fn fo_402_r3_bounds_class_lifetimes() {
+    let mut fx = ready();
+    let terms = create(&mut fx, 1, class_lifetimes(u32::MAX, u32::MAX));
+    assert_eq!((terms.preferred.to_wire(), terms.valid.to_wire()), (3600, 3600), "MCLT first");
+    assert_eq!(extend(&mut fx, 1, terms.prefix, class_lifetimes(DAY_SECS, DAY_SECS)), (3600, 3600));
+    fx.settle();
+    assert_eq!(extend(&mut fx, 1, terms.prefix, class_lifetimes(u32::MAX, u32::MAX)), (DAY_SECS, DAY_SECS));
+    // The acknowledgement covers the class's lifetime (FO-405).
+    let acked = fx.known(1, terms.prefix).acked_until;
+    assert!(acked >= fx.cluster().after_lifetime(Lifetime::from_wire(DAY_SECS)));
 }
 
 #[test]
-fn a_shorter_lifetime_than_before_does_not_shorten_what_was_promised() {
-    let mut b = ready();
-    let given = create(&mut b, 1, LifetimeWish::default());
-    let before = b.known(1, given.prefix).valid_until;
-    assert_eq!(extend(&mut b, 1, given.prefix, wish(600, 600)), (600, 600));
-    assert_eq!(b.known(1, given.prefix).valid_until, before, "the client may still go by the first Reply");
+fn shorter_lifetime_does_not_shorten_earlier_promise() {
+    let mut fx = ready();
+    let terms = create(&mut fx, 1, LifetimeHint::default());
+    let before = fx.known(1, terms.prefix).valid_until;
+    assert_eq!(extend(&mut fx, 1, terms.prefix, class_lifetimes(600, 600)), (600, 600));
+    assert_eq!(fx.known(1, terms.prefix).valid_until, before, "the client may still rely on the first Reply");
 }

@@ -1,36 +1,36 @@
-//! Tests of a frontend's leases. Each test plays the store.
+//! Tests of a frontend's lease state, in which the test acts as the store.
 
 mod adoption;
 mod affinity;
+mod assignment;
 mod autonomy;
-mod born;
 mod budget;
 mod draining;
-mod give;
+mod duplicate_name;
 mod lifetimes;
 mod load;
 mod merge;
-mod namesakes;
 mod order;
 mod ranges;
 mod returns;
 mod special_addresses;
 mod stop;
+mod superseded;
 
-use super::{Given, IaRef, Leases, News, NoLease, Wanted};
+use super::{IaRef, LeaseRequest, LeaseTerms, Leases, NoLease, Notification};
 use crate::engine::Limits;
 use leasehold_proto::lease::{Lease, LeaseState};
-use leasehold_proto::lifetimes::LifetimeWish;
+use leasehold_proto::lifetimes::LifetimeHint;
 use leasehold_proto::network::{Network, fill_defaults};
 use leasehold_proto::session::{
     BatchOutcome, FromStore, Hello, LoadChunk, RangeRecord, SessionBatch, StoreEvent, StreamEntry, ToStore,
     UpdateOutcome, UpdateRefusal, Welcome,
 };
 use leasehold_proto::time::{ClusterTime, Lifetime, LocalTime};
-use leasehold_proto::v1;
-use leasehold_proto::words::{
+use leasehold_proto::types::{
     BindingKey, Duid, Epoch, FrontendId, IaKind, Iaid, LinkId, LogIndex, PoolId, Prefix, RangeId, UpdateSeq,
 };
+use leasehold_proto::v1;
 use std::sync::Arc;
 
 pub(super) const LINK: LinkId = LinkId(1);
@@ -39,7 +39,7 @@ pub(super) const POOL: PoolId = PoolId(1);
 /// 256 prefixes in ranges of 16, autonomy 1 h.
 pub(super) const PREFIXES: PoolId = PoolId(2);
 /// A whole /64 in ranges of 2^32.
-pub(super) const VAST: PoolId = PoolId(3);
+pub(super) const LARGE: PoolId = PoolId(3);
 /// A pool of a relationship in which this frontend is not a partner.
 pub(super) const FOREIGN: PoolId = PoolId(4);
 
@@ -135,45 +135,45 @@ pub(super) fn binding(client: u8, kind: IaKind) -> BindingKey {
     BindingKey { link: LINK, duid: duid(client), kind, iaid: Iaid(1) }
 }
 
-/// The leases under test, with the time, the log index, and what was sent.
-pub(super) struct Bench {
+/// The leases under test, with a clock, a log index and the messages sent.
+pub(super) struct Fixture {
     pub(super) leases: Leases,
     /// Local time in milliseconds; cluster time runs alongside, 1000 s ahead.
     pub(super) ms: u64,
     pub(super) index: u64,
-    pub(super) news: Vec<News>,
+    pub(super) notifications: Vec<Notification>,
     /// Sent and not answered.
     pub(super) batches: Vec<Arc<SessionBatch>>,
     pub(super) hellos: Vec<Hello>,
     pub(super) others: Vec<ToStore>,
 }
 
-impl Bench {
+impl Fixture {
     /// A frontend that has not connected yet.
     pub(super) fn new() -> Self {
         Self {
             leases: Leases::new(FrontendId::new("fe-a").unwrap(), [7; 16], Limits::default()),
             ms: 1000,
             index: 10,
-            news: Vec::new(),
+            notifications: Vec::new(),
             batches: Vec::new(),
             hellos: Vec::new(),
             others: Vec::new(),
         }
     }
 
-    /// Connected, loaded (nothing there), first batch answered, first range of each pool granted.
+    /// A fixture that is connected, has loaded an empty store, and owns the first range of each pool.
     pub(super) fn ready() -> Self {
-        let mut b = Self::new();
-        b.welcome(ME, false, 0);
-        b.load_done(&[], &[]);
-        b.drain();
-        b.answer_all();
-        for pool in [POOL, PREFIXES, VAST] {
-            b.grant(pool, 0, true);
+        let mut fx = Self::new();
+        fx.welcome(ME, false, 0);
+        fx.load_done(&[], &[]);
+        fx.drain();
+        fx.answer_all();
+        for pool in [POOL, PREFIXES, LARGE] {
+            fx.grant(pool, 0, true);
         }
-        b.settle();
-        b
+        fx.settle();
+        fx
     }
 
     pub(super) fn now(&self) -> LocalTime {
@@ -185,7 +185,7 @@ impl Bench {
     }
 
     pub(super) fn apply(&mut self, message: FromStore) {
-        self.leases.apply(self.now(), message, &mut self.news);
+        self.leases.apply(self.now(), message, &mut self.notifications);
     }
 
     pub(super) fn connect(&mut self) {
@@ -208,7 +208,7 @@ impl Bench {
             supersedes: Epoch::NONE,
             draining: false,
             reconfigure_secret: None,
-            reconfigure_orders: 0,
+            reconfigure_commands: 0,
             hosts_follow: false,
         };
         self.apply(FromStore::Welcome(welcome));
@@ -229,7 +229,7 @@ impl Bench {
         self.leases.disconnected(self.now());
     }
 
-    /// Takes what is to be sent now. Returns the batches, which are also kept to be answered.
+    /// Collects outgoing messages. Returns the batches, and also keeps them for answering.
     pub(super) fn drain(&mut self) -> Vec<Arc<SessionBatch>> {
         let mut out = Vec::new();
         self.leases.drain(self.now(), &mut out);
@@ -280,7 +280,7 @@ impl Bench {
         }
     }
 
-    /// Answers everything until nothing is under way. This takes one second.
+    /// Answers batches until none is in flight. Advances the clock by one second.
     pub(super) fn settle(&mut self) {
         for _ in 0..50 {
             self.ms += 20;
@@ -290,18 +290,25 @@ impl Bench {
         assert!(self.batches.is_empty());
     }
 
-    pub(super) fn range(&self, pool: PoolId, slice: u64, owner: Epoch, fresh: bool) -> RangeRecord {
+    pub(super) fn range(&self, pool: PoolId, range_index: u64, owner: Epoch, fresh: bool) -> RangeRecord {
         let name = match owner {
             Epoch::NONE => None,
             PARTNER => Some("fe-b"),
             _ => Some("fe-a"),
         };
         let frontend = name.map(|n| FrontendId::new(n).unwrap());
-        RangeRecord { range: RangeId { pool, slice }, owner, frontend, closed: false, fresh, replaced: false }
+        RangeRecord {
+            range: RangeId { pool, index: range_index },
+            owner,
+            frontend,
+            closed: false,
+            fresh,
+            replaced: false,
+        }
     }
 
-    pub(super) fn grant(&mut self, pool: PoolId, slice: u64, fresh: bool) {
-        let record = self.range(pool, slice, ME, fresh);
+    pub(super) fn grant(&mut self, pool: PoolId, range_index: u64, fresh: bool) {
+        let record = self.range(pool, range_index, ME, fresh);
         self.entry(vec![StoreEvent::Range(record)]);
     }
 
@@ -312,7 +319,7 @@ impl Bench {
         }))]);
     }
 
-    /// A record as the store would have it, changed by the partner just now.
+    /// A store record that the partner has just changed.
     pub(super) fn record(
         &self,
         prefix: Prefix,
@@ -335,23 +342,23 @@ impl Bench {
             epoch: PARTNER,
             version: LogIndex(self.index),
             others_version: LogIndex(0),
-            born: LogIndex(0),
+            created: LogIndex(0),
             extra: None,
         }
     }
 
-    pub(super) fn create(&mut self, client: u8) -> Result<Given, NoLease> {
+    pub(super) fn create(&mut self, client: u8) -> Result<LeaseTerms, NoLease> {
         let key = binding(client, IaKind::Na);
-        self.leases.create(self.now(), IaRef::of(&key), &Wanted::of(&[POOL]))
+        self.leases.create(self.now(), IaRef::of(&key), &LeaseRequest::of(&[POOL]))
     }
 
-    pub(super) fn extend(&mut self, client: u8, prefix: Prefix) -> Option<Given> {
+    pub(super) fn extend(&mut self, client: u8, prefix: Prefix) -> Option<LeaseTerms> {
         let kind = if prefix.is_address() { IaKind::Na } else { IaKind::Pd };
         let key = binding(client, kind);
-        self.leases.extend(self.now(), IaRef::of(&key), prefix, LifetimeWish::default(), None)
+        self.leases.extend(self.now(), IaRef::of(&key), prefix, LifetimeHint::default(), None)
     }
 
-    pub(super) fn remaining(&self, client: u8, prefix: Prefix) -> Option<Given> {
+    pub(super) fn remaining(&self, client: u8, prefix: Prefix) -> Option<LeaseTerms> {
         self.leases.remaining(self.now(), IaRef::of(&binding(client, IaKind::Na)), prefix)
     }
 
@@ -361,7 +368,7 @@ impl Bench {
     }
 
     pub(super) fn state(&self, prefix: Prefix) -> Option<LeaseState> {
-        self.leases.holder_of(prefix).map(|(_, state)| state)
+        self.leases.binding_and_state(prefix).map(|(_, state)| state)
     }
 
     pub(super) fn known(&self, client: u8, prefix: Prefix) -> super::KnownLease {

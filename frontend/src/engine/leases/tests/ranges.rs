@@ -1,74 +1,73 @@
-//! Asking for ranges, choosing slots, and who owns a range.
+//! Range requests, slot selection and range ownership.
 
 use super::*;
 use crate::engine::leases::Owner;
 
 pub(super) fn requests(batches: &[Arc<SessionBatch>], pool: PoolId) -> Vec<u32> {
-    batches.iter().flat_map(|b| &b.requests).filter(|r| r.pool == pool).map(|r| r.ranges).collect()
+    batches.iter().flat_map(|fx| &fx.requests).filter(|r| r.pool == pool).map(|r| r.ranges).collect()
 }
 
 #[test]
-fn every_pool_asks_at_once_for_a_first_share() {
-    let mut b = Bench::new();
-    b.welcome(ME, false, 0);
-    let batches = b.drain();
-    // A thirty-second of 16 ranges, but at least one. One range of the vast pool is enough. The foreign pool is not
-    // asked for.
-    assert_eq!((requests(&batches, POOL), requests(&batches, VAST)), (vec![1], vec![1]));
+fn every_pool_requests_initial_ranges() {
+    let mut fx = Fixture::new();
+    fx.welcome(ME, false, 0);
+    let batches = fx.drain();
+    // 1/32 of 16 ranges rounds up to one. One range of the large pool is enough. The foreign pool is not requested.
+    assert_eq!((requests(&batches, POOL), requests(&batches, LARGE)), (vec![1], vec![1]));
     assert_eq!(requests(&batches, FOREIGN), Vec::<u32>::new());
-    assert!(b.drain().is_empty());
+    assert!(fx.drain().is_empty());
 }
 
 #[test]
-fn more_is_asked_for_before_running_dry_and_one_request_at_a_time() {
-    let mut b = Bench::ready();
-    let mut asked = Vec::new();
+fn ranges_are_requested_early_with_one_request_in_flight() {
+    let mut fx = Fixture::ready();
+    let mut requested = Vec::new();
     for client in 0..14 {
-        b.create(client).unwrap();
-        asked.extend(requests(&b.drain(), POOL));
-        if asked.is_empty() {
-            b.answer_all();
+        fx.create(client).unwrap();
+        requested.extend(requests(&fx.drain(), POOL));
+        if requested.is_empty() {
+            fx.answer_all();
         }
     }
-    assert_eq!(asked, [1]);
-    assert!(b.leases.status(b.now()).pools[0].slots_free > 0);
+    assert_eq!(requested, [1]);
+    assert!(fx.leases.status(fx.now()).pools[0].slots_free > 0);
 }
 
 #[test]
-fn only_the_stores_word_makes_a_pool_dry_and_it_is_asked_again_each_5_s() {
-    let mut b = Bench::ready();
+fn only_store_marks_pool_exhausted_and_retry_follows_in_5_s() {
+    let mut fx = Fixture::ready();
     for client in 0..16 {
-        b.create(client).unwrap();
+        fx.create(client).unwrap();
     }
-    assert_eq!(b.create(16), Err(NoLease::NotNow));
-    b.drain();
-    let batch = b.batches.remove(0);
-    let outcome = b.outcome(batch.sequence, true, &[]);
-    b.entry(vec![outcome, StoreEvent::PoolDry { pool: POOL, dry: true }]);
-    assert_eq!(b.create(16), Err(NoLease::Dry));
-    assert!(b.news.contains(&News::PoolWord(POOL)));
-    b.answer_all();
-    b.ms += 4_900;
-    assert_eq!(requests(&b.drain(), POOL), Vec::<u32>::new());
-    b.ms += 100;
-    assert!(b.leases.next_deadline().unwrap() <= b.now());
-    assert_eq!(requests(&b.drain(), POOL), [1]);
-    b.grant(POOL, 1, true);
-    assert!(b.news.contains(&News::RangeGranted(POOL)));
-    assert!(b.create(16).is_ok());
+    assert_eq!(fx.create(16), Err(NoLease::Unavailable));
+    fx.drain();
+    let batch = fx.batches.remove(0);
+    let outcome = fx.outcome(batch.sequence, true, &[]);
+    fx.entry(vec![outcome, StoreEvent::PoolExhausted { pool: POOL, exhausted: true }]);
+    assert_eq!(fx.create(16), Err(NoLease::Exhausted));
+    assert!(fx.notifications.contains(&Notification::PoolStatus(POOL)));
+    fx.answer_all();
+    fx.ms += 4_900;
+    assert_eq!(requests(&fx.drain(), POOL), Vec::<u32>::new());
+    fx.ms += 100;
+    assert!(fx.leases.next_deadline().unwrap() <= fx.now());
+    assert_eq!(requests(&fx.drain(), POOL), [1]);
+    fx.grant(POOL, 1, true);
+    assert!(fx.notifications.contains(&Notification::RangeGranted(POOL)));
+    assert!(fx.create(16).is_ok());
 }
 
 #[test]
-fn sv_213_reserved_interface_ids_are_never_given() {
-    let mut b = Bench::ready();
+fn sv_213_reserved_interface_ids_are_never_assigned() {
+    let mut fx = Fixture::ready();
     let key = binding(1, IaKind::Na);
     let zero = Prefix::address(bits("2001:db8:0:1::"));
-    let given = b
+    let assigned = fx
         .leases
-        .create(b.now(), IaRef::of(&key), &Wanted { hint: Some(zero), ..Wanted::of(&[VAST]) })
+        .create(fx.now(), IaRef::of(&key), &LeaseRequest { hint: Some(zero), ..LeaseRequest::of(&[LARGE]) })
         .unwrap();
-    assert_ne!(given.prefix, zero);
-    // In a range with a map they are left out as well.
+    assert_ne!(assigned.prefix, zero);
+    // They are also excluded from a range with a free map.
     let tiny = network_with(|wire| {
         wire.version = 2;
         wire.pools[3].id = 9;
@@ -77,126 +76,129 @@ fn sv_213_reserved_interface_ids_are_never_given() {
         wire.relationships[0].pools.push("foreign".into());
         wire.relationships.remove(1);
     });
-    b.entry(vec![StoreEvent::Network(tiny)]);
-    b.grant(PoolId(9), 0, true);
+    fx.entry(vec![StoreEvent::Network(tiny)]);
+    fx.grant(PoolId(9), 0, true);
     for client in 10..13 {
         let key = binding(client, IaKind::Na);
-        let given = b.leases.create(b.now(), IaRef::of(&key), &Wanted::of(&[PoolId(9)])).unwrap();
-        assert_ne!(given.prefix, Prefix::address(bits("2001:db8:0:2::")));
+        let assigned = fx.leases.create(fx.now(), IaRef::of(&key), &LeaseRequest::of(&[PoolId(9)])).unwrap();
+        assert_ne!(assigned.prefix, Prefix::address(bits("2001:db8:0:2::")));
     }
     let key = binding(13, IaKind::Na);
-    assert_eq!(b.leases.create(b.now(), IaRef::of(&key), &Wanted::of(&[PoolId(9)])), Err(NoLease::NotNow));
+    assert_eq!(
+        fx.leases.create(fx.now(), IaRef::of(&key), &LeaseRequest::of(&[PoolId(9)])),
+        Err(NoLease::Unavailable)
+    );
 }
 
 #[test]
-fn sv_214_places_depend_on_the_key_and_stay_for_one_client() {
-    let place = |key: u8, client: u8| {
-        let mut b = Bench::new();
-        b.leases = Leases::new(FrontendId::new("fe-a").unwrap(), [key; 16], Limits::default());
-        b.welcome(ME, false, 0);
-        b.load_done(&[], &[]);
-        b.drain();
-        b.answer_all();
-        b.grant(VAST, 0, true);
+fn sv_214_address_choice_is_keyed_and_stable_per_client() {
+    let offer_for = |key: u8, client: u8| {
+        let mut fx = Fixture::new();
+        fx.leases = Leases::new(FrontendId::new("fe-a").unwrap(), [key; 16], Limits::default());
+        fx.welcome(ME, false, 0);
+        fx.load_done(&[], &[]);
+        fx.drain();
+        fx.answer_all();
+        fx.grant(LARGE, 0, true);
         let binding = binding(client, IaKind::Na);
-        b.leases.offer(b.now(), IaRef::of(&binding), &Wanted::of(&[VAST])).unwrap().prefix
+        fx.leases.offer(fx.now(), IaRef::of(&binding), &LeaseRequest::of(&[LARGE])).unwrap().prefix
     };
-    assert_eq!(place(1, 1), place(1, 1));
-    assert_ne!(place(1, 1), place(2, 1));
-    assert_ne!(place(1, 1), place(1, 2));
+    assert_eq!(offer_for(1, 1), offer_for(1, 1));
+    assert_ne!(offer_for(1, 1), offer_for(2, 1));
+    assert_ne!(offer_for(1, 1), offer_for(1, 2));
 }
 
 #[test]
-fn whose_range_an_address_lies_in() {
-    let mut b = Bench::ready();
-    let theirs = b.range(POOL, 1, PARTNER, false);
-    let mut closed = b.range(POOL, 2, PARTNER, false);
+fn owner_of_reports_range_owner() {
+    let mut fx = Fixture::ready();
+    let theirs = fx.range(POOL, 1, PARTNER, false);
+    let mut closed = fx.range(POOL, 2, PARTNER, false);
     closed.closed = true;
-    let older_self = b.range(POOL, 3, Epoch(99), false);
-    b.entry([theirs, closed, older_self].into_iter().map(StoreEvent::Range).collect());
+    let older_self = fx.range(POOL, 3, Epoch(99), false);
+    fx.entry([theirs, closed, older_self].into_iter().map(StoreEvent::Range).collect());
     let partner = FrontendId::new("fe-b").unwrap();
-    assert_eq!(b.leases.owner_of(address(0)), Owner::Me);
-    assert_eq!(b.leases.owner_of(address(16)), Owner::Partner(&partner));
-    assert_eq!(b.leases.owner_of(address(32)), Owner::Closed);
-    assert_eq!(b.leases.owner_of(address(48)), Owner::Closed);
-    assert_eq!(b.leases.owner_of(address(64)), Owner::Nobody);
+    assert_eq!(fx.leases.owner_of(address(0)), Owner::Me);
+    assert_eq!(fx.leases.owner_of(address(16)), Owner::Partner(&partner));
+    assert_eq!(fx.leases.owner_of(address(32)), Owner::Closed);
+    assert_eq!(fx.leases.owner_of(address(48)), Owner::Closed);
+    assert_eq!(fx.leases.owner_of(address(64)), Owner::Nobody);
 }
 
 #[test]
-fn r1_a_range_taken_away_is_not_leased_from_any_more() {
-    let mut b = Bench::ready();
-    let mut record = b.range(POOL, 0, ME, false);
+fn r1_closed_range_is_not_used() {
+    let mut fx = Fixture::ready();
+    let mut record = fx.range(POOL, 0, ME, false);
     record.closed = true;
-    b.entry(vec![StoreEvent::Range(record)]);
-    assert_eq!(b.create(1), Err(NoLease::NotNow));
+    fx.entry(vec![StoreEvent::Range(record)]);
+    assert_eq!(fx.create(1), Err(NoLease::Unavailable));
 }
 
 #[test]
-fn a_full_range_gives_its_last_address() {
-    let mut b = Bench::ready();
-    for slice in 1..16 {
-        b.grant(POOL, slice, true);
+fn every_address_can_be_assigned() {
+    let mut fx = Fixture::ready();
+    for range_index in 1..16 {
+        fx.grant(POOL, range_index, true);
     }
-    let mut given = std::collections::BTreeSet::new();
+    let mut assigned = std::collections::BTreeSet::new();
     for client in 0..=255u8 {
-        given.insert(b.create(client).unwrap().prefix);
+        assigned.insert(fx.create(client).unwrap().prefix);
     }
-    assert_eq!(given.len(), 256);
-    assert_eq!(b.leases.status(b.now()).pools[0].slots_free, 0);
+    assert_eq!(assigned.len(), 256);
+    assert_eq!(fx.leases.status(fx.now()).pools[0].slots_free, 0);
 }
 
-/// A frontend without ranges, in whose pool of 256 addresses a third is held in reserve.
-fn with_reserve() -> Bench {
-    let mut b = Bench::new();
-    b.welcome_with(ME, false, 0, &network_with(|wire| wire.pools[0].reserve_permille = None));
-    b.load_done(&[], &[]);
-    b
+/// A frontend without ranges, configured to hold a third of its 256-address pool in reserve.
+fn with_reserve() -> Fixture {
+    let mut fx = Fixture::new();
+    fx.welcome_with(ME, false, 0, &network_with(|wire| wire.pools[0].reserve_permille = None));
+    fx.load_done(&[], &[]);
+    fx
 }
 
 #[test]
 fn fo_605_a_third_of_a_small_pool_is_held_in_reserve() {
-    let mut b = with_reserve();
+    let mut fx = with_reserve();
     let mut owned = 0;
-    while let Some(ranges) = requests(&b.drain(), POOL).first().copied() {
+    while let Some(ranges) = requests(&fx.drain(), POOL).first().copied() {
         for _ in 0..ranges {
-            b.grant(POOL, owned, true);
+            fx.grant(POOL, owned, true);
             owned += 1;
         }
-        b.answer_all();
+        fx.answer_all();
         assert!(owned < 16);
     }
     assert_eq!(owned, 5, "of 16 ranges");
-    b.ms += 120_000;
-    assert!(b.drain().iter().all(|batch| batch.returned.is_empty()), "it is not idle");
+    fx.ms += 120_000;
+    assert!(fx.drain().iter().all(|batch| batch.returned.is_empty()), "it is not idle");
 }
 
 #[test]
-fn while_a_range_is_closed_no_more_is_asked_for_than_clients_need() {
-    let mut b = with_reserve();
-    let range = RangeId { pool: POOL, slice: 9 };
+fn reserve_does_not_grow_while_a_range_is_closed() {
+    let mut fx = with_reserve();
+    let range = RangeId { pool: POOL, index: 9 };
     let frontend = Some(FrontendId::new("fe-b").unwrap());
     let closed =
         RangeRecord { range, owner: Epoch(3), frontend, closed: true, fresh: false, replaced: false };
-    b.entry(vec![StoreEvent::Range(closed)]);
-    assert_eq!(requests(&b.drain(), POOL), [1]);
-    b.grant(POOL, 0, true);
-    b.answer_all();
-    assert_eq!(requests(&b.drain(), POOL), Vec::<u32>::new());
+    fx.entry(vec![StoreEvent::Range(closed)]);
+    assert_eq!(requests(&fx.drain(), POOL), [1]);
+    fx.grant(POOL, 0, true);
+    fx.answer_all();
+    assert_eq!(requests(&fx.drain(), POOL), Vec::<u32>::new());
 }
 
-/// The primary in hot standby uses up the pool. What its partner holds in reserve must not lie idle meanwhile.
+/// In hot standby the primary uses up the pool, so the partner's reserve must not stay idle.
 #[test]
-fn fo_605_the_reserve_goes_back_as_the_store_runs_out() {
-    let mut b = with_reserve();
-    for slice in 0..5 {
-        b.grant(POOL, slice, true);
+fn fo_605_reserve_is_returned_as_store_runs_out() {
+    let mut fx = with_reserve();
+    for range_index in 0..5 {
+        fx.grant(POOL, range_index, true);
     }
-    b.answer_all();
-    b.ms += 1000;
-    assert!(b.drain().iter().all(|batch| batch.returned.is_empty()));
+    fx.answer_all();
+    fx.ms += 1000;
+    assert!(fx.drain().iter().all(|batch| batch.returned.is_empty()));
     let frontend = Some(FrontendId::new("fe-b").unwrap());
-    for slice in 5..16 {
-        let range = RangeId { pool: POOL, slice };
+    for range_index in 5..16 {
+        let range = RangeId { pool: POOL, index: range_index };
         let granted = RangeRecord {
             range,
             owner: Epoch(3),
@@ -205,64 +207,64 @@ fn fo_605_the_reserve_goes_back_as_the_store_runs_out() {
             fresh: false,
             replaced: false,
         };
-        b.entry(vec![StoreEvent::Range(granted)]);
+        fx.entry(vec![StoreEvent::Range(granted)]);
     }
     let mut returned = 0;
     for _ in 0..10 {
-        b.ms += 1000;
-        returned += b.drain().iter().map(|batch| batch.returned.len()).sum::<usize>();
-        b.answer_all();
+        fx.ms += 1000;
+        returned += fx.drain().iter().map(|batch| batch.returned.len()).sum::<usize>();
+        fx.answer_all();
     }
     assert!((2..5).contains(&returned), "{returned} of 5, and the rest when the partner asks");
 }
 
 #[test]
-fn what_the_partner_has_is_asked_for_only_if_a_client_needs_it() {
-    let mut b = Bench::ready();
-    for slice in 1..16 {
-        b.entry(vec![StoreEvent::Range(b.range(POOL, slice, Epoch(3), true))]);
+fn partner_ranges_are_requested_only_when_needed() {
+    let mut fx = Fixture::ready();
+    for range_index in 1..16 {
+        fx.entry(vec![StoreEvent::Range(fx.range(POOL, range_index, Epoch(3), true))]);
     }
     for client in 0..16 {
-        b.create(client).unwrap();
-        assert_eq!(requests(&b.drain(), POOL), Vec::<u32>::new(), "client {client}");
-        b.answer_all();
+        fx.create(client).unwrap();
+        assert_eq!(requests(&fx.drain(), POOL), Vec::<u32>::new(), "client {client}");
+        fx.answer_all();
     }
-    assert_eq!(b.create(16), Err(NoLease::NotNow));
-    assert_eq!(requests(&b.drain(), POOL).len(), 1);
+    assert_eq!(fx.create(16), Err(NoLease::Unavailable));
+    assert_eq!(requests(&fx.drain(), POOL).len(), 1);
 }
 
-/// Clients ask for what they are offered up to a second later (RFC 9915 §18.2.1).
+/// Clients request an offer up to a second later (RFC 9915 §18.2.1).
 #[test]
-fn sv_303_a_range_with_an_offer_is_there_when_the_client_requests_it() {
-    let mut b = with_reserve();
-    b.drain();
-    b.answer_all();
-    for slice in (0..5).chain([14, 15]) {
-        b.grant(POOL, slice, true);
+fn sv_303_range_with_open_offer_is_not_returned() {
+    let mut fx = with_reserve();
+    fx.drain();
+    fx.answer_all();
+    for range_index in (0..5).chain([14, 15]) {
+        fx.grant(POOL, range_index, true);
     }
-    for slice in 5..10 {
-        let partners = b.range(POOL, slice, PARTNER, true);
-        b.entry(vec![StoreEvent::Range(partners)]);
+    for range_index in 5..10 {
+        let partners = fx.range(POOL, range_index, PARTNER, true);
+        fx.entry(vec![StoreEvent::Range(partners)]);
     }
     let (key, hint) = (binding(1, IaKind::Na), address(0xf5));
-    let wanted = Wanted { hint: Some(hint), ..Wanted::of(&[POOL]) };
-    assert_eq!(b.leases.offer(b.now(), IaRef::of(&key), &wanted).unwrap().prefix, hint);
-    b.ms += 1_000;
-    let returned: Vec<_> = b.drain().iter().flat_map(|batch| batch.returned.clone()).collect();
+    let wanted = LeaseRequest { hint: Some(hint), ..LeaseRequest::of(&[POOL]) };
+    assert_eq!(fx.leases.offer(fx.now(), IaRef::of(&key), &wanted).unwrap().prefix, hint);
+    fx.ms += 1_000;
+    let returned: Vec<_> = fx.drain().iter().flat_map(|batch| batch.returned.clone()).collect();
     assert!(!returned.is_empty(), "others are idle");
-    b.answer_all();
-    assert_eq!(b.leases.create(b.now(), IaRef::of(&key), &wanted).unwrap().prefix, hint);
+    fx.answer_all();
+    assert_eq!(fx.leases.create(fx.now(), IaRef::of(&key), &wanted).unwrap().prefix, hint);
 }
 
 #[test]
-fn beside_a_range_that_waits_for_the_load_another_is_asked_for_only_if_a_client_needs_it() {
-    let mut b = Bench::new();
-    b.welcome(ME, false, 0);
-    b.drain();
-    b.answer_all();
-    b.grant(POOL, 0, false);
-    assert_eq!(requests(&b.drain(), POOL), Vec::<u32>::new());
-    b.answer_all();
-    assert!(b.create(1).is_err());
-    assert_eq!(requests(&b.drain(), POOL), [1]);
+fn unscanned_range_counts_as_free_until_allocation_fails() {
+    let mut fx = Fixture::new();
+    fx.welcome(ME, false, 0);
+    fx.drain();
+    fx.answer_all();
+    fx.grant(POOL, 0, false);
+    assert_eq!(requests(&fx.drain(), POOL), Vec::<u32>::new());
+    fx.answer_all();
+    assert!(fx.create(1).is_err());
+    assert_eq!(requests(&fx.drain(), POOL), [1]);
 }

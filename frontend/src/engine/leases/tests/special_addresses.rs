@@ -1,4 +1,4 @@
-//! Addresses that are never given to a new client: SV-213.
+//! SV-213: addresses that are never assigned to a new client.
 
 use super::*;
 use crate::engine::leases::ranges::SpecialAddresses;
@@ -17,7 +17,7 @@ fn is_reserved(address: &str, prefixes: &[&str]) -> bool {
         wire.pools[0].range_bits = Some(32);
     });
     let reserved = SpecialAddresses::of(network.pool(POOL).unwrap(), &on_link(prefixes));
-    reserved.has(Prefix::address(bits(address)))
+    reserved.contains(Prefix::address(bits(address)))
 }
 
 #[test]
@@ -33,31 +33,31 @@ fn sv_213_reserved_interface_ids() {
         assert!(is_reserved(reserved, &[]), "{reserved}");
         assert!(is_reserved(reserved, &["2001:db8::/64"]), "{reserved}");
     }
-    for fine in
+    for allowed in
         ["2001:db8::1", "2001:db8::fdff:ffff:ffff:ff7f", "2001:db8::fe00:0:0:0", "2001:db8::200:5eff:ff00:0"]
     {
-        assert!(!is_reserved(fine, &["2001:db8::/64"]), "{fine}");
+        assert!(!is_reserved(allowed, &["2001:db8::/64"]), "{allowed}");
     }
     let prefixes = SpecialAddresses::of(network().pool(PREFIXES).unwrap(), &on_link(&["2001:db8:1::/56"]));
-    assert!(!prefixes.has("2001:db8:1::/56".parse().unwrap()));
+    assert!(!prefixes.contains("2001:db8:1::/56".parse().unwrap()));
 }
 
 #[test]
-fn sv_213_the_anycast_address_of_every_on_link_prefix_but_of_the_smallest() {
+fn sv_213_anycast_is_reserved_except_in_127_and_128_prefixes() {
     let long = ["2001:db8::/64", "2001:db8::100/120", "2001:db8::200/126"];
     assert!(is_reserved("2001:db8::100", &long) && is_reserved("2001:db8::200", &long));
     assert!(!is_reserved("2001:db8::101", &long) && !is_reserved("2001:db8::204", &long));
-    // Both addresses of a link between two routers can be used, and the one of a host (RFC 6164).
+    // Both addresses of a /127 are usable, as is that of a /128 (RFC 6164).
     for small in ["2001:db8::/127", "2001:db8::/128", "2001:db8::100/127"] {
         let first = small.split('/').next().unwrap();
         assert!(!is_reserved(first, &[small]), "{small}");
     }
-    assert!(is_reserved("2001:db8::", &["2001:db8::/127", "2001:db8::/64"]), "it is that of the larger one");
+    assert!(is_reserved("2001:db8::", &["2001:db8::/127", "2001:db8::/64"]), "anycast address of the /64");
 }
 
-/// A frontend whose pool of 256 addresses is an on-link prefix of its own. It owns the first range.
-fn ready(allocator: v1::Allocator) -> Bench {
-    let mut b = Bench::ready();
+/// A frontend that owns the first range of a 256-address pool, which is also an on-link prefix.
+fn ready(allocator: v1::Allocator) -> Fixture {
+    let mut fx = Fixture::ready();
     let network = network_with(|wire| {
         wire.version = 2;
         wire.links[0]
@@ -65,42 +65,42 @@ fn ready(allocator: v1::Allocator) -> Bench {
             .push(v1::Prefix { address: bits(ANYCAST).to_be_bytes().to_vec(), length_bits: 120 });
         wire.pools[0].allocator = allocator.into();
     });
-    b.entry(vec![StoreEvent::Network(network)]);
-    b.settle();
-    b
+    fx.entry(vec![StoreEvent::Network(network)]);
+    fx.settle();
+    fx
 }
 
 #[test]
-fn sv_213_neither_allocator_gives_an_anycast_address_nor_does_a_hint() {
+fn sv_213_anycast_is_not_assigned_by_allocator_or_hint() {
     let anycast = Prefix::address(bits(ANYCAST));
     for allocator in [v1::Allocator::Hashed, v1::Allocator::InOrder] {
-        let mut b = ready(allocator);
-        let mut given = Vec::new();
+        let mut fx = ready(allocator);
+        let mut assigned = Vec::new();
         for client in 0..15 {
             let key = binding(client, IaKind::Na);
-            let wanted = Wanted { hint: Some(anycast), ..Wanted::of(&[POOL]) };
-            given.push(b.leases.create(b.now(), IaRef::of(&key), &wanted).unwrap().prefix);
+            let wanted = LeaseRequest { hint: Some(anycast), ..LeaseRequest::of(&[POOL]) };
+            assigned.push(fx.leases.create(fx.now(), IaRef::of(&key), &wanted).unwrap().prefix);
         }
-        assert!(!given.contains(&anycast), "{allocator:?}");
+        assert!(!assigned.contains(&anycast), "{allocator:?}");
         // The range has sixteen addresses, and none is left.
-        assert_eq!(b.create(15), Err(NoLease::NotNow), "{allocator:?}");
+        assert_eq!(fx.create(15), Err(NoLease::Unavailable), "{allocator:?}");
     }
 }
 
 #[test]
-fn sv_213_who_has_an_anycast_address_keeps_it_until_it_ends() {
+fn sv_213_existing_anycast_lease_is_kept_until_it_ends() {
     let anycast = Prefix::address(bits(ANYCAST));
-    let mut b = ready(v1::Allocator::InOrder);
-    let held = b.record(anycast, 1, LeaseState::Active, b.cluster());
-    b.lease(&held);
+    let mut fx = ready(v1::Allocator::InOrder);
+    let held = fx.record(anycast, 1, LeaseState::Active, fx.cluster());
+    fx.lease(&held);
     let key = binding(1, IaKind::Na);
     let extended =
-        b.leases.extend(b.now(), IaRef::of(&key), anycast, LifetimeWish::default(), None).expect("renewed");
+        fx.leases.extend(fx.now(), IaRef::of(&key), anycast, LifetimeHint::default(), None).expect("renewed");
     assert_eq!(extended.prefix, anycast);
-    b.settle();
-    let freed = b.record(anycast, 1, LeaseState::Free, b.cluster());
-    b.lease(&freed);
-    b.settle();
-    let again = b.create(1).expect("a lease");
-    assert_ne!(again.prefix, anycast, "it had it last");
+    fx.settle();
+    let freed = fx.record(anycast, 1, LeaseState::Free, fx.cluster());
+    fx.lease(&freed);
+    fx.settle();
+    let again = fx.create(1).expect("a lease");
+    assert_ne!(again.prefix, anycast, "not even for its previous client");
 }

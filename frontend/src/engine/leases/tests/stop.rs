@@ -1,42 +1,42 @@
-//! The clean stop.
+//! Clean shutdown.
 
 use super::*;
 
 #[test]
-fn a_clean_stop_tells_everything_then_gives_back_all_ranges() {
-    let mut b = Bench::ready();
-    let prefix = b.create(1).unwrap().prefix;
-    b.leases.begin_stop(b.now());
-    assert_eq!(b.create(2), Err(NoLease::NotNow));
-    assert_eq!(b.extend(1, prefix), None);
-    let batches = b.drain();
+fn shutdown_reports_updates_then_returns_all_ranges() {
+    let mut fx = Fixture::ready();
+    let prefix = fx.create(1).unwrap().prefix;
+    fx.leases.start_shutdown(fx.now());
+    assert_eq!(fx.create(2), Err(NoLease::Unavailable));
+    assert_eq!(fx.extend(1, prefix), None);
+    let batches = fx.drain();
     assert!(batches.iter().all(|batch| !batch.closing));
     assert_eq!(batches.iter().map(|batch| batch.updates.len()).sum::<usize>(), 1);
-    // Nothing is given back while anything is unacknowledged.
-    assert!(b.drain().is_empty());
-    b.answer_all();
-    let closing = b.drain().remove(0);
+    // No range is returned while any update is unacknowledged.
+    assert!(fx.drain().is_empty());
+    fx.answer_all();
+    let closing = fx.drain().remove(0);
     assert!(closing.closing);
     assert_eq!(closing.returned.len(), 3);
-    assert!(!b.leases.is_stopped());
-    b.answer_all();
-    assert!(b.leases.is_stopped());
-    assert!(b.drain().is_empty());
+    assert!(!fx.leases.is_stopped());
+    fx.answer_all();
+    assert!(fx.leases.is_stopped());
+    assert!(fx.drain().is_empty());
 }
 
 #[test]
-fn without_a_session_there_is_nothing_to_stop() {
-    let mut b = Bench::new();
-    b.leases.begin_stop(b.now());
-    assert!(b.leases.is_stopped());
+fn shutdown_without_session_is_immediate() {
+    let mut fx = Fixture::new();
+    fx.leases.start_shutdown(fx.now());
+    assert!(fx.leases.is_stopped());
 }
 
 #[test]
-fn a_closing_batch_that_was_taken_before_the_connection_broke_counts() {
-    let mut b = Bench::ready();
-    b.leases.begin_stop(b.now());
-    let closing = b.drain().remove(0);
-    b.disconnect();
-    b.welcome(ME, false, closing.sequence.0);
-    assert!(b.leases.is_stopped());
+fn closing_batch_applied_before_disconnect_completes_shutdown() {
+    let mut fx = Fixture::ready();
+    fx.leases.start_shutdown(fx.now());
+    let closing = fx.drain().remove(0);
+    fx.disconnect();
+    fx.welcome(ME, false, closing.sequence.0);
+    assert!(fx.leases.is_stopped());
 }

@@ -1,21 +1,21 @@
-//! Sessions' updates of fixed leases: promises, releases, declines, and claims of clients on a port.
+//! Applies updates to fixed leases: promises, releases, declines and claims of port reservations.
 //!
-//! A host may use several DUIDs or IAIDs, and the record names the latest binding. The record's `acked_until` is when
-//! the promises to the other bindings end.
+//! A host may use several DUIDs or IAIDs. The record holds the latest binding, and its `acked_until` is when the
+//! promises to the other bindings end.
 
 use super::record::ReservationRecord;
 use crate::machine::Machine;
 use crate::machine::outcome::Applied;
 use leasehold_proto::host::{Access, Reservation};
 use leasehold_proto::lease::{Lease, LeaseState, LeaseUpdate, UpdateKind};
-use leasehold_proto::lifetimes::LifetimeWish;
+use leasehold_proto::lifetimes::LifetimeHint;
 use leasehold_proto::time::ClusterTime;
-use leasehold_proto::words::{Epoch, LogIndex, PoolId, Prefix};
+use leasehold_proto::types::{Epoch, LogIndex, PoolId, Prefix};
 use std::sync::Arc;
 
 impl Machine {
-    /// Takes the updates of one batch. An update that comes too late changes nothing, and its session is not told.
-    pub(in crate::machine) fn take_fixed(
+    /// Applies a batch's fixed lease updates. Stale updates are silently ignored.
+    pub(in crate::machine) fn apply_fixed(
         &mut self,
         epoch: Epoch,
         updates: &[LeaseUpdate],
@@ -24,34 +24,34 @@ impl Machine {
         for update in updates {
             let Some(old) = self.reservations.get(&update.prefix) else { continue };
             let new = match update.kind {
-                UpdateKind::Promise => self.promised(epoch, update, old.clone()),
-                UpdateKind::Release => self.given_up(epoch, update, old.clone(), LeaseState::Released),
-                UpdateKind::Decline => self.given_up(epoch, update, old.clone(), LeaseState::Abandoned),
-                UpdateKind::Adopt => self.claimed(update, old.clone()),
+                UpdateKind::Promise => self.promise_fixed(epoch, update, old.clone()),
+                UpdateKind::Release => self.release_fixed(epoch, update, old.clone(), LeaseState::Released),
+                UpdateKind::Decline => self.release_fixed(epoch, update, old.clone(), LeaseState::Abandoned),
+                UpdateKind::Adopt => self.claim_port(update, old.clone()),
             };
             let Some(new) = new else { continue };
-            let is_told = !is_only_renewed(&old.shared, &new.shared);
+            let notify = !is_plain_renewal(&old.shared, &new.shared);
             if let Some(lease) = new.shared.lease.as_deref().filter(|_| update.kind != UpdateKind::Adopt) {
-                self.list_lease(old.shared.lease.clone(), lease);
+                self.record_lease_change(old.shared.lease.clone(), lease);
             }
-            if is_told { self.reservations.put(new, out) } else { self.reservations.put_untold(new) }
+            if notify { self.reservations.put(new, out) } else { self.reservations.put_silently(new) }
         }
     }
 
-    fn promised(
+    fn promise_fixed(
         &self,
         epoch: Epoch,
         update: &LeaseUpdate,
         mut record: ReservationRecord,
     ) -> Option<ReservationRecord> {
-        // A promise with a `base_version` before `oldest` is over: an earlier wait has outlasted it.
+        // A promise based on a version before `oldest` has already run out during an earlier wait.
         let former = record.wait.as_ref().and_then(|wait| wait.former);
         let oldest = former.map_or(record.shared.since, |former| former.since);
         if !(oldest..=record.shared.since).contains(&update.base_version) {
             return None;
         }
-        // A broken frontend must not hold an address for ever.
-        let latest = self.all_fixed_over_from_now();
+        // A faulty frontend must not be able to block an address forever.
+        let latest = self.max_fixed_expiry_from_now();
         let mut lease = Lease {
             prefix: update.prefix,
             pool: PoolId(0),
@@ -66,26 +66,26 @@ impl Machine {
             epoch,
             version: self.applied,
             others_version: LogIndex(0),
-            born: update.base_version,
+            created: update.base_version,
             extra: update.extra.clone(),
         };
         if let Some(old) = record.shared.lease.as_deref().filter(|old| old.state != LeaseState::Released) {
             // A late or shorter promise must not hide a longer one (R2).
             lease.valid_until = lease.valid_until.max(old.valid_until);
             lease.valid = lease.valid.max(old.valid);
-            let of_others = if old.binding == lease.binding { old.acked_until } else { old.valid_until };
-            lease.acked_until = lease.acked_until.max(of_others);
-            lease.born = lease.born.max(old.born);
+            let others_until = if old.binding == lease.binding { old.acked_until } else { old.valid_until };
+            lease.acked_until = lease.acked_until.max(others_until);
+            lease.created = lease.created.max(old.created);
             lease.others_version = changed_by_others(old, epoch);
             if old.state == LeaseState::Active && old.binding == lease.binding && self.time < old.valid_until
             {
                 lease.state_since = old.state_since;
             }
         }
-        // Lifetimes of the network may have grown since the reservation was made.
+        // Configured lifetimes may have increased since the reservation was created.
         let host = record.shared.host.as_ref().and_then(|key| self.host_with(key));
         let terms = host.zip(self.network.as_ref()).map(|(host, network)| {
-            network.fixed_terms(host, record.link, update.prefix, LifetimeWish::default())
+            network.fixed_terms(host, record.link, update.prefix, LifetimeHint::default())
         });
         let shared = record.shared_mut();
         shared.bounds = terms.map_or(shared.bounds, |terms| terms.bounds.at_least(shared.bounds));
@@ -93,9 +93,9 @@ impl Machine {
         Some(record)
     }
 
-    /// Takes a Release or Decline, unless another session's promise was committed that the sender had not read (R2). A
-    /// Release is also ignored while a promise to another binding of the host may be in force.
-    fn given_up(
+    /// Applies a Release or Decline, unless another session has committed a promise that the sender had not seen
+    /// (R2). A Release is also ignored while a promise to another binding of the host may be valid.
+    fn release_fixed(
         &self,
         epoch: Epoch,
         update: &LeaseUpdate,
@@ -106,25 +106,27 @@ impl Machine {
         if lease.binding != update.binding || changed_by_others(lease, epoch) > update.base_version {
             return None;
         }
-        let others_over = self.fixed_lease_over(&Lease { valid_until: lease.acked_until, ..lease.clone() });
-        if state == LeaseState::Released && lease.acked_until > ClusterTime::ZERO && self.time < others_over {
+        let others_expiry =
+            self.fixed_lease_expiry(&Lease { valid_until: lease.acked_until, ..lease.clone() });
+        if state == LeaseState::Released && lease.acked_until > ClusterTime::ZERO && self.time < others_expiry
+        {
             return None;
         }
         (lease.state, lease.state_since) = (state, self.time);
         Some(record)
     }
 
-    /// Takes a client's claim of a port's reservation. Ignores the claim while another client's lease lasts.
+    /// Applies a client's claim of a port reservation, unless another client's lease is still valid.
     ///
     /// Ignored claims are not recorded, so `admin hosts` shows no wait for a replacement router. After a frontend
     /// crash, a Release does not end that wait; `admin lease free` does.
-    fn claimed(&self, update: &LeaseUpdate, mut record: ReservationRecord) -> Option<ReservationRecord> {
+    fn claim_port(&self, update: &LeaseUpdate, mut record: ReservationRecord) -> Option<ReservationRecord> {
         if !record.is_port() || update.base_version != record.shared.since {
             return None;
         }
         let duid = update.binding.duid.clone();
         let is_in_use =
-            record.shared.lease.as_ref().is_some_and(|lease| self.time < self.fixed_lease_over(lease));
+            record.shared.lease.as_ref().is_some_and(|lease| self.time < self.fixed_lease_expiry(lease));
         match record.shared.access.clone() {
             Access::Open => record.allow(Access::Only(duid), self.applied),
             Access::Paused(last) if last == duid => record.allow(Access::Only(duid), self.applied),
@@ -137,8 +139,8 @@ impl Machine {
         Some(record)
     }
 
-    /// Records the fixed lease that another server gave, so that the reservation does not end before it.
-    pub(in crate::machine) fn take_imported_fixed(&mut self, mut lease: Lease, out: &mut Applied) {
+    /// Records a fixed lease assigned by another server, so that the reservation does not end before it.
+    pub(in crate::machine) fn import_fixed(&mut self, mut lease: Lease, out: &mut Applied) {
         let held = self.reservation(lease.prefix).and_then(|reserved| reserved.lease.as_ref());
         if held.is_some_and(|held| held.binding.duid != lease.binding.duid) {
             self.end_imported_fixed(lease.prefix, out);
@@ -151,30 +153,30 @@ impl Machine {
                 lease =
                     Lease { valid_until: lease.valid_until, valid: lease.valid.max(old.valid), ..old.clone() }
             }
-            None => lease.born = record.shared.since,
+            None => lease.created = record.shared.since,
         }
         let is_open_port = record.is_port() && record.shared.access == Access::Open;
         if is_open_port || matches!(record.shared.access, Access::Only(_) | Access::Paused(_)) {
             record.allow(Access::Only(lease.binding.duid.clone()), self.applied);
         }
-        record.given_since = record.given_since.or(Some(self.applied));
-        self.list_lease(old, &lease);
+        record.assigned_since = record.assigned_since.or(Some(self.applied));
+        self.record_lease_change(old, &lease);
         record.shared_mut().lease = Some(Arc::new(lease));
         self.reservations.put(record, out);
     }
 
-    /// Ends a fixed lease, since the other server has ended it or given its address to another client.
+    /// Ends a fixed lease that the other server has ended or reassigned.
     pub(in crate::machine) fn end_imported_fixed(&mut self, prefix: Prefix, out: &mut Applied) {
         let Some(mut record) = self.reservations.get(&prefix).cloned() else { return };
         let Some(old) = record.shared_mut().lease.take() else { return };
         let ended = Lease { state: LeaseState::PendingFree, epoch: Epoch::NONE, ..Lease::clone(&old) };
-        self.list_lease(Some(old), &ended);
+        self.record_lease_change(Some(old), &ended);
         self.reservations.put(record, out);
     }
 
-    /// An operator says that nobody has a fixed lease of this address, whatever sessions that are gone may have
-    /// promised. Returns whether that changes anything.
-    pub(in crate::machine) fn free_fixed_by_order(&mut self, prefix: Prefix, out: &mut Applied) -> bool {
+    /// Operator override: frees a fixed lease regardless of what terminated sessions may have promised. Returns
+    /// whether anything changed.
+    pub(in crate::machine) fn force_free_fixed(&mut self, prefix: Prefix, out: &mut Applied) -> bool {
         let Some(mut record) = self.reservations.get(&prefix).cloned() else { return false };
         if let Some(former) = record.wait.as_mut().and_then(|wait| wait.former.as_mut()) {
             former.is_overridden = true;
@@ -183,7 +185,7 @@ impl Machine {
             record.shared_mut().lease.as_mut().filter(|lease| lease.state != LeaseState::Released)
         {
             let ended = Lease { state: LeaseState::PendingFree, epoch: Epoch::NONE, ..Lease::clone(lease) };
-            self.list_lease(Some(Arc::clone(lease)), &ended);
+            self.record_lease_change(Some(Arc::clone(lease)), &ended);
             let lease = Arc::make_mut(lease);
             (lease.state, lease.state_since) = (LeaseState::Released, self.time);
         }
@@ -194,17 +196,17 @@ impl Machine {
         changes
     }
 
-    /// The lease of a reservation as operators are shown it. No log entry marks one as expired.
+    /// A reservation's lease as shown to operators. Expiry is computed here, because no log entry records it.
     #[must_use]
     pub fn fixed_lease(&self, reservation: &Reservation) -> Option<Arc<Lease>> {
         let mut lease = reservation.lease.clone()?;
         if lease.acked_until > ClusterTime::ZERO {
             Arc::make_mut(&mut lease).acked_until = ClusterTime::ZERO;
         }
-        let over = self.fixed_lease_over(&lease);
-        if lease.state == LeaseState::Active && over <= self.time {
+        let expiry = self.fixed_lease_expiry(&lease);
+        if lease.state == LeaseState::Active && expiry <= self.time {
             let lease = Arc::make_mut(&mut lease);
-            (lease.state, lease.state_since) = (LeaseState::Expired, over);
+            (lease.state, lease.state_since) = (LeaseState::Expired, expiry);
         }
         Some(lease)
     }
@@ -215,8 +217,8 @@ fn changed_by_others(lease: &Lease, epoch: Epoch) -> LogIndex {
     if lease.epoch == epoch { lease.others_version } else { lease.version }
 }
 
-/// Whether only the lease's times differ. Frontends are not told of a plain renewal, since it would go to all of them.
-fn is_only_renewed(old: &Reservation, new: &Reservation) -> bool {
+/// Whether only the lease's times differ. Plain renewals emit no event, because it would go to every frontend.
+fn is_plain_renewal(old: &Reservation, new: &Reservation) -> bool {
     let is_same = |(old, new): (&Lease, &Lease)| {
         (&old.binding, old.state, old.state_since, &old.extra)
             == (&new.binding, new.state, new.state_since, &new.extra)

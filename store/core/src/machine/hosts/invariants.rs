@@ -1,11 +1,11 @@
-//! What must hold of hosts and reservations after every apply.
+//! Invariants of hosts and reservations.
 
 use super::record::ReservationRecord;
 use crate::machine::Machine;
 use leasehold_proto::host::Access;
 
 impl Machine {
-    /// Errors: names the host or reservation, and what is wrong with it.
+    /// Returns a description of the first violation.
     pub(in crate::machine) fn check_hosts(&self) -> Result<(), String> {
         self.hosts.check()?;
         self.reservations.check()?;
@@ -19,25 +19,26 @@ impl Machine {
             }
         }
         self.reservations.iter().try_for_each(|(prefix, record)| {
-            self.fault_of(record).map_or(Ok(()), |fault| Err(format!("the reservation of {prefix} {fault}")))
+            self.reservation_fault(record)
+                .map_or(Ok(()), |fault| Err(format!("the reservation of {prefix} {fault}")))
         })
     }
 
-    fn fault_of(&self, record: &ReservationRecord) -> Option<&'static str> {
+    fn reservation_fault(&self, record: &ReservationRecord) -> Option<&'static str> {
         let (shared, waits) = (&record.shared, record.wait.is_some());
         let Some(key) = &shared.host else {
             return (!waits || shared.access != Access::Nobody).then_some("has no host, and does not end");
         };
-        let fits = match shared.access {
+        let access_valid = match shared.access {
             Access::Nobody => waits,
-            Access::Open => !waits && (key.is_port() || record.given_since.is_some()),
-            Access::Only(_) => (waits || key.is_port()) && record.given_since.is_some(),
+            Access::Open => !waits && (key.is_port() || record.assigned_since.is_some()),
+            Access::Only(_) => (waits || key.is_port()) && record.assigned_since.is_some(),
             Access::Paused(_) => waits && key.is_port(),
         };
         let others =
             || self.reservations.overlapping(shared.prefix).filter(|r| r.shared.prefix != shared.prefix);
         let faults = [
-            (!fits, "has an access that does not fit its state"),
+            (!access_valid, "has an access that does not fit its state"),
             (
                 self.host_with(key).is_none_or(|host| !host.fixed.contains(&shared.prefix)),
                 "is not its host's",
@@ -45,10 +46,10 @@ impl Machine {
             (others().any(|other| other.shared.host.is_some()), "overlaps with one that does not end"),
             (!waits && others().any(|other| other.shared.lease.is_some()), "overlaps with a fixed lease"),
             (
-                !waits && self.leases_of_pools(shared.prefix).next().is_some(),
+                !waits && self.pool_lease_obstacles(shared.prefix).next().is_some(),
                 "overlaps with a lease of a pool",
             ),
         ];
-        faults.into_iter().find_map(|(is_so, fault)| is_so.then_some(fault))
+        faults.into_iter().find_map(|(violated, fault)| violated.then_some(fault))
     }
 }

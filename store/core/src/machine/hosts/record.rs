@@ -3,42 +3,42 @@
 use leasehold_proto::convert::ConvertError;
 use leasehold_proto::host::{Access, Reservation};
 use leasehold_proto::time::ClusterTime;
+use leasehold_proto::types::{Duid, LinkId, LogIndex};
 use leasehold_proto::v1;
-use leasehold_proto::words::{Duid, LinkId, LogIndex};
 use std::sync::Arc;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(in crate::machine) struct ReservationRecord {
-    /// The part that frontends know.
+    /// The part sent to frontends.
     pub(super) shared: Arc<Reservation>,
     /// The link of its host, or of its last host if the reservation is ending.
     pub(super) link: LinkId,
-    /// The log index since which sessions may have given it to some client.
-    pub(super) given_since: Option<LogIndex>,
-    /// Set while the reservation waits to begin, to go to another client, or to end.
+    /// The log index from which sessions may have assigned it to a client.
+    pub(super) assigned_since: Option<LogIndex>,
+    /// Set while the reservation is waiting to start, change clients or end.
     pub(super) wait: Option<Box<Wait>>,
 }
 
 /// Whose promises a reservation waits for.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Wait {
-    /// The log index at which the address was taken from the pools. `None` once no pool can have a lease there.
+    /// The log index at which the address was withdrawn from the pools. `None` once no pool lease can exist there.
     pub(super) taken_from_pools: Option<LogIndex>,
-    pub(super) former: Option<Former>,
+    pub(super) former: Option<FormerLeases>,
     /// The client on the host's port that gets the reservation next.
     pub(super) claimed_by: Option<Duid>,
 }
 
-/// Fixed leases that sessions may have given to a client that is losing the reservation.
+/// Fixed leases that sessions may have assigned to a client that is losing the reservation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Former {
-    /// The earliest `since` of the reservation under which sessions may have given them.
+pub(super) struct FormerLeases {
+    /// The earliest reservation `since` under which they may have been assigned.
     pub(super) since: LogIndex,
-    /// When the sessions were told to stop.
+    /// When sessions were instructed to stop assigning it.
     pub(super) stopped_at: ClusterTime,
-    /// The link on which they were given. `None`: several links.
+    /// The link on which they were assigned, or `None` if there were several.
     pub(super) link: Option<LinkId>,
-    /// An operator has said not to wait for sessions that are gone.
+    /// An operator has overridden the wait for terminated sessions.
     pub(super) is_overridden: bool,
 }
 
@@ -49,23 +49,24 @@ impl ReservationRecord {
 
     /// Sets which clients may get the reserved address, from log index `at` on.
     pub(super) fn allow(&mut self, access: Access, at: LogIndex) {
-        let is_given = match access {
+        let is_assignable = match access {
             Access::Only(_) => true,
             Access::Open => !self.is_port(),
             Access::Nobody | Access::Paused(_) => false,
         };
-        self.given_since = self.given_since.or(is_given.then_some(at));
+        self.assigned_since = self.assigned_since.or(is_assignable.then_some(at));
         self.shared_mut().access = access;
     }
 
-    /// Closes the reservation to all clients, and begins the wait for what sessions have promised.
+    /// Closes the reservation to all clients and starts waiting for outstanding promises.
     pub(super) fn stop(&mut self, at: LogIndex, now: ClusterTime) -> &mut Wait {
         self.allow(Access::Nobody, at);
         let before = std::mem::replace(&mut self.shared_mut().since, at);
         let wait = self.wait.get_or_insert_default();
         let link = Some(self.link).filter(|link| wait.former.is_none_or(|former| former.link == Some(*link)));
         let since = wait.former.map_or(before, |former| former.since);
-        wait.former = self.given_since.map(|_| Former { since, stopped_at: now, link, is_overridden: false });
+        wait.former =
+            self.assigned_since.map(|_| FormerLeases { since, stopped_at: now, link, is_overridden: false });
         wait.claimed_by = None;
         wait
     }
@@ -86,7 +87,7 @@ impl ReservationRecord {
         v1::ReservationRow {
             reservation: Some(self.shared.as_ref().into()),
             link: self.link.0,
-            given_since: self.given_since.map(|index| index.0),
+            given_since: self.assigned_since.map(|index| index.0),
             wait: self.wait.as_deref().map(wait),
         }
     }
@@ -95,7 +96,7 @@ impl ReservationRecord {
         let wait = |wait: &v1::ReservationWait| -> Result<_, ConvertError> {
             Ok(Box::new(Wait {
                 taken_from_pools: wait.taken_from_pools.map(LogIndex),
-                former: wait.stopped_at_ms.map(|ms| Former {
+                former: wait.stopped_at_ms.map(|ms| FormerLeases {
                     since: LogIndex(wait.former_since),
                     stopped_at: ClusterTime::from_millis(ms),
                     link: wait.former_link.map(LinkId),
@@ -109,7 +110,7 @@ impl ReservationRecord {
                 row.reservation.as_ref().ok_or(ConvertError::Missing("reservation"))?.try_into()?,
             ),
             link: LinkId(row.link),
-            given_since: row.given_since.map(LogIndex),
+            assigned_since: row.given_since.map(LogIndex),
             wait: row.wait.as_ref().map(wait).transpose()?,
         })
     }

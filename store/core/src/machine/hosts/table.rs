@@ -1,4 +1,4 @@
-//! The table of the store's own hosts, and the look-up of hosts. The network file's hosts are kept in the network.
+//! The table of store-managed hosts, and host lookup. Hosts from the network file are kept in the network.
 
 use crate::machine::Machine;
 use crate::machine::records::Records;
@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Bound, Deref};
 use std::sync::Arc;
 
-/// The hosts. They are read as a map by the numbers of their rows.
+/// Dereferences to a map by row number.
 #[derive(Debug, Default)]
 pub(in crate::machine) struct HostTable {
     records: Records<u64, Arc<Host>>,
@@ -29,11 +29,11 @@ impl HostTable {
         self.records.get(self.by_name.get(name)?)
     }
 
-    pub(super) fn with(&self, key: &HostKey) -> Option<&Arc<Host>> {
+    pub(super) fn with_key(&self, key: &HostKey) -> Option<&Arc<Host>> {
         self.records.get(self.by_key.get(key)?)
     }
 
-    /// Adds a host whose name and key no other has.
+    /// Adds a host. Its name and key must be unique.
     pub(super) fn add(&mut self, host: Arc<Host>) {
         let number = self.records.keys().next_back().map_or(0, |last| last + 1);
         self.index(number, &host);
@@ -46,11 +46,11 @@ impl HostTable {
         Some(host)
     }
 
-    /// Adds a host as its row has it.
-    pub(in crate::machine) fn read(&mut self, number: u64, host: FromDisk<Host>) {
+    /// Loads a host from its row.
+    pub(in crate::machine) fn load(&mut self, number: u64, host: FromDisk<Host>) {
         let host = host.into_record();
         self.index(number, &host);
-        self.records.read(number, Arc::new(host));
+        self.records.load(number, Arc::new(host));
     }
 
     fn index(&mut self, number: u64, host: &Host) {
@@ -58,10 +58,10 @@ impl HostTable {
         self.by_key.insert(host.key.clone(), number);
     }
 
-    /// Errors: an index has more or fewer entries than there are hosts.
+    /// Checks that each index has one entry per host.
     pub(super) fn check(&self) -> Result<(), String> {
-        let fits = [self.by_name.len(), self.by_key.len()] == [self.records.len(); 2];
-        fits.then_some(()).ok_or_else(|| "the indexes of hosts do not fit the records".to_owned())
+        let consistent = [self.by_name.len(), self.by_key.len()] == [self.records.len(); 2];
+        consistent.then_some(()).ok_or_else(|| "the indexes of hosts do not fit the records".to_owned())
     }
 
     pub(in crate::machine) fn take_changed(&mut self) -> BTreeSet<u64> {
@@ -70,25 +70,25 @@ impl HostTable {
 }
 
 impl Machine {
-    /// A host of the store or of the network file.
+    /// Finds a host by name, in the store or the network file.
     #[must_use]
     pub fn host_named(&self, name: &str) -> Option<&Arc<Host>> {
         self.hosts.named(name).or_else(|| self.network.as_ref()?.host_named(name))
     }
 
-    /// The host with this key, of the store or of the network file.
+    /// Finds a host by key, in the store or the network file.
     #[must_use]
     pub fn host_with(&self, key: &HostKey) -> Option<&Arc<Host>> {
-        self.hosts.with(key).or_else(|| self.network.as_ref()?.host_with(key))
+        self.hosts.with_key(key).or_else(|| self.network.as_ref()?.host_by_key(key))
     }
 
-    /// The store's own hosts whose names come after this one. The caller holds a lock, so read them in pieces.
+    /// Store-managed hosts after `name`, in name order. Read them in chunks to avoid holding the lock for long.
     pub fn hosts_after(&self, name: &str) -> impl Iterator<Item = &Arc<Host>> + use<'_> {
         let after = self.hosts.by_name.range::<str, _>((Bound::Excluded(name), Bound::Unbounded));
         after.filter_map(|(_, number)| self.hosts.get(number))
     }
 
-    /// The store's own hosts from a row's number on, for a load.
+    /// Store-managed hosts starting at a row number, for a load.
     pub fn hosts_from(&self, number: u64) -> impl Iterator<Item = (&u64, &Arc<Host>)> {
         self.hosts.range(number..)
     }

@@ -1,11 +1,11 @@
-//! R7, adoption: a lease that was promised in the last moments of a session and never committed.
+//! R7: adoption of leases that a session assigned but never committed.
 //!
-//! A client renews an address of which nobody has a record. The store believes the client only where nothing else can
-//! be true of an honest client: the address never had a record, and its range was granted and never taken back from a
-//! session that did not close cleanly. The Reply waits for the commit of this command, so an adopted lease is on record
-//! before its client hears of it. Where the range has no owner, or one that serves, frontends ask for no adoption but
-//! send an inquiry. [`Machine::promiser_of`] says who can answer it. Does not know how often a frontend asks: frontends
-//! limit the rate.
+//! When a client renews an unrecorded address, the store accepts the claim only if an honest client could have no
+//! other reason to make it: the address never had a record, and its range was granted and never reclaimed from a
+//! session that did not close cleanly. The Reply waits for the commit, so the lease is recorded before the client
+//! receives it. Frontends rate-limit these requests.
+//!
+//! If the range has no owner or a serving one, frontends send an inquiry instead; see [`Machine::promiser_of`].
 
 use super::update::LeasePool;
 use crate::machine::Machine;
@@ -14,24 +14,23 @@ use crate::machine::ranges::RangeUse;
 use leasehold_proto::lease::{Lease, LeaseState, LeaseUpdate};
 use leasehold_proto::sabotage::{Mechanism, is_off};
 use leasehold_proto::session::{Inquiry, UpdateRefusal};
-use leasehold_proto::words::{Epoch, LogIndex};
+use leasehold_proto::types::{Epoch, LogIndex};
 
-/// The most records that are looked at to see whether another pool holds something at the address in question.
-const LOOK_MAX: usize = 16;
+/// Maximum records scanned to check whether another pool holds the address.
+const SCAN_MAX: usize = 16;
 
-/// Who can have promised a lease to a client, when the store has no record of it.
+/// Who may have assigned a lease that the store has no record of.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Promiser {
-    /// Nobody.
     Nobody,
-    /// The session that owns its range, and that alone.
+    /// Only the session that owns the range.
     Owner(Epoch),
-    /// The store cannot tell: whoever may have promised it cannot be asked, or the lease's own record gives the answer.
+    /// The possible assigner cannot be queried, or the lease's own record answers the inquiry.
     Unknown,
 }
 
 impl Machine {
-    /// R7. An address that the record already gives to this client needs no adoption.
+    /// R7. An address already recorded for this client is simply extended.
     pub(super) fn adopt(
         &mut self,
         epoch: Epoch,
@@ -42,36 +41,34 @@ impl Machine {
     ) -> Result<(), UpdateRefusal> {
         match record {
             _ if is_off(Mechanism::AdoptionConditions) => {}
-            // It may be a fixed lease, which the asking frontend has not read of.
+            // It may be a fixed lease that the requesting frontend has not seen.
             _ if self.reservations_at(update.prefix).next().is_some() => {
                 return Err(UpdateRefusal::NotAdopted);
             }
-            // An address that is free again is not adopted. The owner of its range may have given it to another client
-            // since, and not told the store yet.
-            Some(record) if self.is_same_holding(record, update) && record.state != LeaseState::Free => {
-                return self.promise_on_record(epoch, update, record, home, out);
+            // A freed address is not adopted: the range owner may have reassigned it without reporting that yet.
+            Some(record) if self.is_same_assignment(record, update) && record.state != LeaseState::Free => {
+                return self.promise_existing(epoch, update, record, home, out);
             }
             None if self.may_have_been_promised(epoch, update) => {}
             Some(_) | None => return Err(UpdateRefusal::NotAdopted),
         }
         let mut lease = self.fresh_lease(epoch, update, home);
-        // The session that first promised the lease, without telling the store, may have been superseded since. It
-        // still knows the lease (R2).
-        lease.born = LogIndex(0);
-        self.note_two_addresses(epoch, &lease);
+        // The session that originally assigned the lease may have been superseded since, but still knows it (R2).
+        lease.created = LogIndex(0);
+        self.record_two_addresses(epoch, &lease);
         self.end_registrations_in(&lease, out);
         self.put_lease(lease);
         self.counters.adopted += 1;
-        // The adopter gets the record before the answer to its batch.
-        self.tell_lease(update, Audience::Relationship(home.relationship), out);
+        // The adopting session receives the record before its batch outcome.
+        self.emit_lease(update, Audience::Relationship(home.relationship), out);
         Ok(())
     }
 
-    /// Who can have promised a lease of which the client's frontend found no record, as of the last entry applied.
+    /// Who may have assigned an unrecorded lease, as of the last applied entry.
     ///
-    /// Nobody promises anything from a range without an owner (R1). What former owners promised there is on record if
-    /// they gave the range back, and over if they are dead for certain (R4). Neither holds for owners in another pool
-    /// that has or had the same addresses, nor for sessions of a cluster from whose backup this one was founded.
+    /// Nothing is assigned from an unowned range (R1). Former owners' leases are recorded if they returned the range,
+    /// and have run out if they fully expired (R4). Neither holds for owners in another pool with the same addresses,
+    /// or for sessions from before a restore.
     #[must_use]
     pub fn promiser_of(&self, inquiry: &Inquiry) -> Promiser {
         let Some(pool) = self.pools.get(&inquiry.pool).filter(|p| p.offers(inquiry.prefix)) else {
@@ -81,26 +78,26 @@ impl Machine {
             return Promiser::Unknown;
         }
         if let Some(lease) = self.leases.get(&inquiry.prefix).filter(|l| l.state != LeaseState::Free) {
-            // Until this lease is free, nobody else is given the address (R2).
-            let is_theirs = lease.binding == inquiry.binding;
-            return if is_theirs { Promiser::Unknown } else { Promiser::Nobody };
+            // The address cannot be reassigned until this lease is free (R2).
+            let same_binding = lease.binding == inquiry.binding;
+            return if same_binding { Promiser::Unknown } else { Promiser::Nobody };
         }
         let range = pool.pool.range_of(inquiry.prefix).and_then(|range| self.ranges.get(&range));
         match range.map(|range| range.used) {
             Some(RangeUse::Closed(_)) => Promiser::Unknown,
             Some(RangeUse::Granted(owner)) => Promiser::Owner(owner),
-            Some(RangeUse::Free | RangeUse::PassedOver) | None => {
+            Some(RangeUse::Free | RangeUse::Skipped) | None => {
                 let (first, last) = (inquiry.prefix.bits(), inquiry.prefix.last_bits());
-                let mut budget = LOOK_MAX;
+                let mut budget = SCAN_MAX;
                 let is_held = self.held_by_others(inquiry.pool, first, last, &mut budget);
                 if is_held || self.old_promises_may_hold() { Promiser::Unknown } else { Promiser::Nobody }
             }
         }
     }
 
-    /// Whether an honest client can hold an address without a record. Its range must have an owner, and everything
-    /// promised from the range must have been told or still be in force. The session that asks must not be the owner:
-    /// it has told everything.
+    /// Whether an honest client can hold this unrecorded address. The range must have an owner, and every promise
+    /// from it must be either reported or still valid. The requester must not be the owner, because it has reported
+    /// all its own leases.
     fn may_have_been_promised(&self, epoch: Epoch, update: &LeaseUpdate) -> bool {
         self.pools
             .get(&update.pool)

@@ -1,68 +1,62 @@
-//! The record of conflicts that the store finds: R8, one address and two clients; R9, one binding and two addresses.
+//! Records the latest [`CONFLICTS_MAX`] conflicts for `admin conflicts`. The records affect no decisions.
 //!
-//! Owns the record of both for operators (`admin conflicts`). It decides nothing. R8 can happen only after an override
-//! or with a clock outside rho. The lease that was committed first stays, and the other client learns this at its next
-//! Renew (FO-810). R9 is ordinary after a partition: the client's next Renew shows which of the two addresses it uses.
-//! A late update of a session that is dead for certain is no conflict: the store refuses it. The latest
-//! [`CONFLICTS_MAX`] conflicts are kept.
+//! R8 (one address, two clients) requires an override or clock drift beyond the configured limit. The lease committed
+//! first wins, and the other client finds out at its next Renew (FO-810). R9 (one binding, two addresses) is normal
+//! after a partition; the next Renew shows which address the client uses. A late update from a fully expired session
+//! is refused and is not a conflict.
 
 use crate::machine::Machine;
 use crate::machine::command::FORMAT_LEASES_FOLLOW;
 use leasehold_proto::convert::{self, ConvertError};
 use leasehold_proto::lease::{Lease, LeaseState, LeaseUpdate};
 use leasehold_proto::time::ClusterTime;
+use leasehold_proto::types::{BindingKey, Epoch, FrontendId, Prefix};
 use leasehold_proto::v1;
-use leasehold_proto::words::{BindingKey, Epoch, FrontendId, Prefix};
 
-/// The most conflicts that are kept.
 const CONFLICTS_MAX: usize = 1000;
 
-/// Which kind of conflict.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ConflictKind {
-    /// Two clients were promised one address (R8). The lease that was committed first stays.
+    /// One address was promised to two clients (R8). The lease committed first wins.
     TwoClients {
         /// The binding that loses the address.
         lost: BindingKey,
         /// The end of the lifetime that this binding was promised.
         valid_until: ClusterTime,
     },
-    /// One binding was given two addresses by two sessions (R9).
+    /// Two sessions assigned different addresses to one binding (R9).
     TwoAddresses {
-        /// The address that was on record before.
+        /// The address recorded first.
         earlier: Prefix,
     },
 }
 
-/// One conflict.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Conflict {
-    /// When the store found it.
+    /// When the store detected it.
     pub at: ClusterTime,
     /// The address in conflict. If one binding has two, the later one.
     pub prefix: Prefix,
-    /// The binding that has the address by the record.
+    /// The binding recorded for the address.
     pub kept: BindingKey,
-    /// The frontend whose update showed the conflict.
+    /// The frontend whose update revealed the conflict.
     pub frontend: FrontendId,
     /// The session of that frontend.
     pub epoch: Epoch,
-    /// The kind of the conflict.
     pub kind: ConflictKind,
 }
 
 impl Machine {
-    /// R8: an update promised an address that another client has by the record. The lease that was committed first
-    /// stays.
-    pub(super) fn note_two_clients(&mut self, epoch: Epoch, update: &LeaseUpdate, record: &Lease) {
+    /// R8: records that an update promised another client's address.
+    pub(super) fn record_two_clients(&mut self, epoch: Epoch, update: &LeaseUpdate, record: &Lease) {
         let kind = ConflictKind::TwoClients { lost: update.binding.clone(), valid_until: update.valid_until };
-        self.note_conflict(epoch, update.prefix, record.binding.clone(), kind);
+        self.record_conflict(epoch, update.prefix, record.binding.clone(), kind);
     }
 
-    /// R9: a session gave the binding an address, and the binding still has another one from another session. That is
-    /// as it should be if the other one's pool was taken out.
-    pub(super) fn note_two_addresses(&mut self, epoch: Epoch, lease: &Lease) {
-        let is_due = |lease: &Lease| {
+    /// R9: records a conflict if the binding still has another address from another session, unless that address's
+    /// pool was removed.
+    pub(super) fn record_two_addresses(&mut self, epoch: Epoch, lease: &Lease) {
+        let is_offered = |lease: &Lease| {
             let (kind, link) = (lease.binding.kind, lease.binding.link);
             let mut pools = self.pools.values().filter(|p| (p.pool.kind, p.pool.link) == (kind, link));
             self.format < FORMAT_LEASES_FOLLOW || pools.any(|pool| pool.offers(lease.prefix))
@@ -71,11 +65,11 @@ impl Machine {
             .leases
             .of_binding(&lease.binding)
             .find(|l| {
-                l.prefix != lease.prefix && l.state == LeaseState::Active && l.epoch != epoch && is_due(l)
+                l.prefix != lease.prefix && l.state == LeaseState::Active && l.epoch != epoch && is_offered(l)
             })
             .map(|l| l.prefix);
         if let Some(earlier) = earlier {
-            self.note_conflict(
+            self.record_conflict(
                 epoch,
                 lease.prefix,
                 lease.binding.clone(),
@@ -84,7 +78,7 @@ impl Machine {
         }
     }
 
-    fn note_conflict(&mut self, epoch: Epoch, prefix: Prefix, kept: BindingKey, kind: ConflictKind) {
+    fn record_conflict(&mut self, epoch: Epoch, prefix: Prefix, kept: BindingKey, kind: ConflictKind) {
         let Some(frontend) = self.sessions.get(&epoch).map(|s| s.frontend.clone()) else { return };
         match kind {
             ConflictKind::TwoClients { .. } => self.counters.conflicts_two_clients += 1,

@@ -1,13 +1,13 @@
-//! The rows of names, the queue of each zone, and the index by name.
+//! DNS name rows, with per-zone queues and an index by name.
 
 use crate::machine::records::Records;
 use crate::machine::rows::FromDisk;
+use leasehold_proto::types::LogIndex;
 use leasehold_proto::v1::{NameRow, UpdateState, ZoneUpdate};
-use leasehold_proto::words::LogIndex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Deref;
 
-/// The rows by address. They are read as a map.
+/// Dereferences to a map by address.
 #[derive(Debug, Default)]
 pub(in crate::machine) struct NameTable {
     rows: Records<u128, NameRow>,
@@ -23,9 +23,9 @@ pub(in crate::machine) struct NameTable {
 pub struct NameCounts {
     /// All their records are in the DNS.
     pub done: u64,
-    /// An update is yet to be answered.
+    /// An update is pending.
     pub waiting: u64,
-    /// The name is somebody else's.
+    /// The name belongs to another owner.
     pub taken: u64,
     /// A server has refused an update.
     pub refused: u64,
@@ -63,10 +63,10 @@ impl NameTable {
         }
     }
 
-    fn index(&mut self, address: u128, row: &NameRow, comes: bool) {
+    fn index(&mut self, address: u128, row: &NameRow, added: bool) {
         for (update, _) in ready(row) {
             let queue = self.queues.entry(update.zone.clone()).or_default();
-            if comes {
+            if added {
                 queue.insert((row.version, address));
             } else if queue.remove(&(row.version, address)) && queue.is_empty() {
                 self.queues.remove(&update.zone);
@@ -78,7 +78,7 @@ impl NameTable {
             UpdateState::Refused => &mut self.counts.refused,
             UpdateState::Waiting | UpdateState::Unspecified => &mut self.counts.waiting,
         };
-        if comes {
+        if added {
             *count += 1;
             self.by_name.insert((row.fqdn.clone(), row.duid.clone(), address));
         } else {
@@ -101,7 +101,7 @@ impl NameTable {
         rest.take_while(move |(other, ..)| *other == fqdn).filter_map(|(.., address)| self.row_at(*address))
     }
 
-    /// The rows with the name and the client of this one.
+    /// The rows with the same name and client as `row`.
     pub(super) fn siblings(&self, row: &NameRow) -> impl Iterator<Item = (u128, &NameRow)> {
         let [first, last] = [0, u128::MAX].map(|address| (row.fqdn.clone(), row.duid.clone(), address));
         self.by_name.range(first..=last).filter_map(|(.., address)| self.row_at(*address))
@@ -111,13 +111,13 @@ impl NameTable {
         Some((address, self.rows.get(&address)?))
     }
 
-    pub(in crate::machine) fn read(&mut self, address: u128, row: FromDisk<NameRow>) {
+    pub(in crate::machine) fn load(&mut self, address: u128, row: FromDisk<NameRow>) {
         let row = row.into_record();
         self.index(address, &row, true);
-        self.rows.read(address, row);
+        self.rows.load(address, row);
     }
 
-    /// Takes the log index of an old cluster out of a row that was read.
+    /// Replaces the old cluster's log index in a restored row.
     pub(in crate::machine) fn detach(&mut self, address: u128, applied: LogIndex) {
         self.set(address, self.rows.get(&address).map(|row| NameRow { version: applied.0, ..row.clone() }));
     }

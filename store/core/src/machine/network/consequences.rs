@@ -1,54 +1,53 @@
-//! What a configuration would mean for clients, before it is applied. Changes nothing.
+//! Previews a configuration's effect on clients.
 //!
-//! Reads only the leases in the parts of pools that change, since the caller holds a lock.
+//! Runs under the lock, so it scans only the parts of pools that change.
 //!
-//! Not reported: a `leases_per_link` below current usage, pool leases that hosts give up for fixed ones, and
-//! clients that move because another restricted pool admits them.
+//! Not reported: a `leases_per_link` below current usage, pool leases that hosts give up for fixed ones, and clients
+//! that move because another restricted pool admits them.
 
 use super::pool::PoolState;
 use crate::machine::Machine;
 use leasehold_proto::convert;
 use leasehold_proto::lease::LeaseState;
+use leasehold_proto::types::{PoolId, Prefix};
 use leasehold_proto::v1;
-use leasehold_proto::words::{PoolId, Prefix};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The addresses of a pool in the new configuration, and its server's DUID if that is known already.
-struct Offered<'w> {
+struct NewPool<'w> {
     first: u128,
     last: u128,
     server: Option<&'w [u8]>,
-    /// Empty: it is for all clients.
+    /// Empty if the pool is open to all clients.
     classes: &'w [String],
 }
 
 /// By link, kind and length, in the order of addresses.
-type Offers<'w> = BTreeMap<(&'w str, i32, u32), Vec<Offered<'w>>>;
+type NewPools<'w> = BTreeMap<(&'w str, i32, u32), Vec<NewPool<'w>>>;
 
 impl Machine {
-    /// The pools in force whose leases would end or go to another server if this configuration, as written, were
-    /// applied.
+    /// The active pools whose leases would end or move to another server under this configuration.
     #[must_use]
     pub fn consequences(&self, written: &v1::Network) -> Vec<v1::PoolChange> {
-        let Ok(concrete) = self.made_concrete(written) else { return Vec::new() };
-        let in_force = self.pools.values().filter(|state| state.retired.is_none());
+        let Ok(concrete) = self.expand_network(written) else { return Vec::new() };
+        let active = self.pools.values().filter(|state| state.retired.is_none());
         let offers = self.offered(&concrete);
         let (same_classes, reserved) = (self.same_classes(&concrete), self.newly_reserved(&concrete));
         let (open_before, open) =
-            (open_pools(in_force.clone().map(|state| &state.wire)), open_pools(&concrete.pools));
-        let all = in_force.map(|state| {
-            // Clients that have left the classes of their pool stay in it as long as no other one is open to them.
+            (open_pools(active.clone().map(|state| &state.wire)), open_pools(&concrete.pools));
+        let all = active.map(|state| {
+            // Clients that no longer match their pool's classes stay in it unless another pool is open to them.
             let link = (state.wire.link.as_str(), state.wire.kind);
             let can_move = open.contains(&link) && !open_before.contains(&link);
             let same_classes = if can_move { &BTreeSet::new() } else { &same_classes };
             let offered = offers.get(&shape(&state.wire)).map_or(&[][..], Vec::as_slice);
             let reserved = reserved.get(&state.pool.id).copied().unwrap_or(0);
-            v1::PoolChange { reserved, ..self.change_to(state, offered, same_classes) }
+            v1::PoolChange { reserved, ..self.pool_change(state, offered, same_classes) }
         });
         all.filter(|pool| pool.run_out + pool.other_server + pool.by_class + pool.reserved > 0).collect()
     }
 
-    /// The classes whose tests stay as they are.
+    /// The classes whose tests are unchanged.
     fn same_classes<'w>(&self, new: &'w v1::Network) -> BTreeSet<&'w str> {
         let old = self.network.iter().flat_map(|network| &network.to_wire().classes);
         let old: BTreeMap<&str, _> =
@@ -57,7 +56,7 @@ impl Machine {
         let same = new.classes.iter().filter(|class| {
             let is_same = old.get(class.name.as_str()) == Some(&(&class.tests, &class.test));
             has_changed |= !is_same;
-            // An expression may ask for an earlier class.
+            // An expression may refer to an earlier class.
             is_same && !(has_changed && class.test.contains("member"))
         });
         same.map(|class| class.name.as_str()).collect()
@@ -84,11 +83,11 @@ impl Machine {
         counts
     }
 
-    /// `offered`: what the new configuration offers on the link of the pool, for the same kind of lease.
-    fn change_to(
+    /// `offered` lists the new pools with the same link and lease kind.
+    fn pool_change(
         &self,
         state: &PoolState,
-        offered: &[Offered<'_>],
+        offered: &[NewPool<'_>],
         same_classes: &BTreeSet<&str>,
     ) -> v1::PoolChange {
         let (id, geometry) = (state.pool.id, &state.pool.geometry);
@@ -96,27 +95,27 @@ impl Machine {
         let before = self.network.as_ref().and_then(|n| n.relationship(state.pool.relationship));
         let before = before.map(|relationship| relationship.server_duid.as_bytes());
         let (mut run_out, mut other_server, mut by_class) = (0, 0, 0);
-        // The first address of which nothing is known yet.
+        // The first address not yet accounted for.
         let mut next = Some(geometry.first_bits());
-        let heirs = offered.partition_point(|heir| heir.last < geometry.first_bits());
-        for heir in &offered[heirs..] {
+        let start = offered.partition_point(|successor| successor.last < geometry.first_bits());
+        for successor in &offered[start..] {
             let Some(from) = next.filter(|from| *from <= end) else { break };
-            if heir.last < from || heir.first > end {
+            if successor.last < from || successor.first > end {
                 continue;
             }
-            if heir.first > from {
-                run_out += self.active_between(id, from, heir.first - 1);
+            if successor.first > from {
+                run_out += self.active_between(id, from, successor.first - 1);
             }
-            if before != heir.server {
-                other_server += self.active_between(id, heir.first.max(from), heir.last.min(end));
+            if before != successor.server {
+                other_server += self.active_between(id, successor.first.max(from), successor.last.min(end));
             }
             let stays =
-                |class: &String| heir.classes.contains(class) && same_classes.contains(class.as_str());
+                |class: &String| successor.classes.contains(class) && same_classes.contains(class.as_str());
             let admitted = &state.wire.classes;
-            if !heir.classes.is_empty() && (admitted.is_empty() || !admitted.iter().all(stays)) {
-                by_class += self.active_between(id, heir.first.max(from), heir.last.min(end));
+            if !successor.classes.is_empty() && (admitted.is_empty() || !admitted.iter().all(stays)) {
+                by_class += self.active_between(id, successor.first.max(from), successor.last.min(end));
             }
-            next = heir.last.checked_add(1);
+            next = successor.last.checked_add(1);
         }
         if let Some(from) = next.filter(|from| *from <= end) {
             run_out += self.active_between(id, from, end);
@@ -125,19 +124,19 @@ impl Machine {
         v1::PoolChange { pool: state.pool.name.clone(), leases, run_out, other_server, by_class, reserved: 0 }
     }
 
-    /// What the new configuration offers.
-    fn offered<'w>(&'w self, new: &'w v1::Network) -> Offers<'w> {
+    /// Indexes the pools of the new configuration.
+    fn offered<'w>(&'w self, new: &'w v1::Network) -> NewPools<'w> {
         let mut servers = BTreeMap::new();
         for server in &new.relationships {
             servers.extend(server.pools.iter().map(|pool| (pool.as_str(), self.duid_of(server))));
         }
-        let mut offers = Offers::new();
+        let mut offers = NewPools::new();
         for pool in &new.pools {
-            let Ok((first, last)) = convert::ends(pool) else { continue };
+            let Ok((first, last)) = convert::pool_bounds(pool) else { continue };
             let unit = 1u128.checked_shl(128u32.saturating_sub(pool.length_bits));
             let last = last | unit.map_or(u128::MAX, |unit| unit - 1);
             let server = servers.get(pool.name.as_str()).copied().flatten();
-            offers.entry(shape(pool)).or_default().push(Offered {
+            offers.entry(shape(pool)).or_default().push(NewPool {
                 first,
                 last,
                 server,
@@ -148,7 +147,7 @@ impl Machine {
         offers
     }
 
-    /// The DUID of a logical server of the new configuration. None if it gets one of its own.
+    /// A relationship's server DUID in the new configuration, or `None` if one will be generated.
     fn duid_of<'w>(&'w self, server: &'w v1::Relationship) -> Option<&'w [u8]> {
         if !server.server_duid.is_empty() {
             return Some(&server.server_duid);

@@ -1,24 +1,26 @@
-//! The network configuration: its numbers, and pools that change while they serve.
+//! The network configuration and live changes to pools.
 //!
-//! `numbering` puts a configuration in force. `pool` has the state of a pool generation. `reshaping` grows, cuts and
-//! retires pools, and `settling` releases what they lost. `granted_before` remembers which addresses former pools had
-//! granted (R7). `heirs` passes leases on to the pools that have their addresses now. `spans` knows which MCLT and
-//! autonomy a session may still use, and `allowances` which guard counts. `spreading` makes the `[auto]` relationships
-//! concrete. `consequences` tells operators what a change would mean for clients. `versions` keeps what operators
-//! applied.
+//! - `apply`, `versions`: activate a configuration and keep earlier ones.
+//! - `pool`: the state of a pool generation.
+//! - `reshape`, `cleanup`: grow, truncate and retire pools, then release what they lost.
+//! - `successors`: migrates leases to the pools that now cover them.
+//! - `granted_before`: addresses granted by former pools (R7).
+//! - `limits`, `margins`: the MCLT, autonomy and safety margin that apply during a change.
+//! - `rebalance`: expands `[auto]` relationships.
+//! - `consequences`: previews a change's effect on clients.
 
-mod allowances;
+mod apply;
+mod cleanup;
 mod consequences;
 mod granted_before;
-mod heirs;
-mod numbering;
+mod limits;
+mod margins;
 mod pool;
-mod reshaping;
-mod settling;
-mod spans;
-mod spreading;
+mod rebalance;
+mod reshape;
+mod successors;
 mod versions;
 
-pub(super) use allowances::Allowances;
+pub(super) use cleanup::PendingCleanup;
+pub(super) use margins::Margins;
 pub(super) use pool::{PoolState, PoolTable};
-pub(super) use settling::Unsettled;

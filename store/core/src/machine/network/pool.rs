@@ -1,58 +1,58 @@
 //! The table of pool generations, their states and rows.
 
-use super::spans::{Spans, Unread};
+use super::limits::{PromiseLimits, UnackedLimits};
 use crate::machine::records::Records;
 use crate::machine::rows::FromDisk;
 use leasehold_proto::convert::address;
 use leasehold_proto::network::stored_pool;
 use leasehold_proto::pool::Pool;
 use leasehold_proto::time::{ClusterTime, Lifetime};
+use leasehold_proto::types::{Epoch, LinkId, LogIndex, PoolId, Prefix, RelationshipId};
 use leasehold_proto::v1;
-use leasehold_proto::words::{Epoch, LinkId, LogIndex, PoolId, Prefix, RelationshipId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Deref;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// A pool generation. `pool` may reach further than what is offered: a pool that was cut keeps its extent while leases
-/// and ranges past its new end run out.
+/// A pool generation. `pool` may extend beyond the offered addresses: a truncated pool keeps its extent until the
+/// leases and ranges past its new end have run out.
 #[derive(Debug, Clone, PartialEq)]
 pub(in crate::machine) struct PoolState {
     pub(in crate::machine) pool: Arc<Pool>,
     pub(in crate::machine) wire: v1::Pool,
-    /// The log index of the configuration that took it out.
+    /// The log index of the configuration that removed it.
     pub(in crate::machine) retired: Option<LogIndex>,
-    /// The largest MCLT that the pool ever had; `autonomy_max` is the same for its autonomy. They bound the times that
-    /// sessions tell.
+    /// The pool's largest MCLT so far. With `autonomy_max`, it bounds the times that sessions report.
     pub(in crate::machine) mclt_max: Duration,
     pub(in crate::machine) autonomy_max: Duration,
-    /// The MCLT and autonomy that silent sessions may still use (R4). None for log entries of a format before 3.
-    pub(super) unread: Option<Unread>,
-    /// The longest valid lifetime that the pool ever had. A session that is cut off may have promised it.
+    /// The MCLT and autonomy that disconnected sessions may still use (R4). `None` before format 3.
+    pub(super) unacked: Option<UnackedLimits>,
+    /// The pool's longest valid lifetime so far, which a disconnected session may have promised.
     pub(in crate::machine) valid_max: Lifetime,
-    /// Slices below this number were granted before.
-    pub(in crate::machine) fresh_slices_used: u64,
-    /// When a partner was last asked to give ranges back. Zero if never.
-    pub(in crate::machine) asked_back_at: ClusterTime,
-    /// The session for which the partner was asked, until that session is granted a range.
-    pub(in crate::machine) asked_for: Epoch,
+    /// Ranges below this index have been granted or skipped.
+    pub(in crate::machine) next_fresh_index: u64,
+    /// When a partner was last asked to return ranges. Zero if never.
+    pub(in crate::machine) return_requested_at: ClusterTime,
+    /// The session on whose behalf the return was requested, until it is granted a range.
+    pub(in crate::machine) return_requested_for: Epoch,
     /// The last slot that is offered. Nothing past it is granted or extended.
     pub(in crate::machine) offered_last_slot: u64,
-    /// The log index of the configuration that cut it, until nothing past its end is left.
-    pub(in crate::machine) cut: Option<LogIndex>,
-    /// Addresses in slices below this number may have been promised before these slices were granted (R7). Set only for
-    /// the pools of an old cluster's rows. Otherwise `granted_before` knows.
+    /// The log index of the configuration that truncated it, until nothing remains past the new end.
+    pub(in crate::machine) truncated: Option<LogIndex>,
+    /// Ranges below this index may contain promises that predate their grant (R7). Set only for restored pools;
+    /// `granted_before` covers the other cases.
     pub(in crate::machine) unclean_below: u64,
-    /// Free records from this address on are still to be dropped, if their addresses are not offered any more.
+    /// Where to resume dropping free records whose addresses are no longer offered.
     pub(in crate::machine) sweep_from: Option<u128>,
-    /// The passed-over slice that is checked next.
-    pub(in crate::machine) look_from: u64,
-    /// After a restore, the next slice that the old cluster cannot have granted (`ranges/ahead`). 0 if there is none.
+    /// The index of the next skipped range to recheck.
+    pub(in crate::machine) recheck_from: u64,
+    /// After a restore, the next range index that the old cluster cannot have granted (`ranges/ahead`), or 0 if there
+    /// is none.
     pub(in crate::machine) ahead_next: u64,
 }
 
-/// The longest valid lifetime that a pool gives to anybody.
-pub(super) fn longest(pool: &Pool) -> Lifetime {
+/// The longest valid lifetime that a pool can assign.
+pub(super) fn max_lifetime(pool: &Pool) -> Lifetime {
     pool.valid.max(pool.valid_bounds.1)
 }
 
@@ -64,23 +64,23 @@ impl PoolState {
             retired: None,
             mclt_max: Duration::ZERO,
             autonomy_max: Duration::ZERO,
-            unread: None,
+            unacked: None,
             valid_max: Lifetime::ZERO,
-            fresh_slices_used: 0,
-            asked_back_at: ClusterTime::ZERO,
-            asked_for: Epoch::NONE,
+            next_fresh_index: 0,
+            return_requested_at: ClusterTime::ZERO,
+            return_requested_for: Epoch::NONE,
             offered_last_slot: pool.geometry.last_slot(),
-            cut: None,
+            truncated: None,
             unclean_below: 0,
             sweep_from: None,
-            look_from: 0,
+            recheck_from: 0,
             ahead_next: 0,
         }
     }
 
     /// Whether the pool still has something to release: everything, or what lies past its end.
     pub(super) fn is_unsettled(&self) -> bool {
-        self.retired.is_some() || self.cut.is_some() || self.sweep_from.is_some()
+        self.retired.is_some() || self.truncated.is_some() || self.sweep_from.is_some()
     }
 
     /// Whether this address or prefix of the pool may still be leased.
@@ -89,20 +89,20 @@ impl PoolState {
             && self.pool.geometry.slot_of(prefix).is_some_and(|slot| slot <= self.offered_last_slot)
     }
 
-    /// The last slice that has offered addresses.
-    pub(in crate::machine) fn offered_last_slice(&self) -> u64 {
-        self.pool.geometry.slice_of(self.offered_last_slot)
+    /// The index of the last range with offered addresses.
+    pub(in crate::machine) fn last_offered_index(&self) -> u64 {
+        self.pool.geometry.range_index_of(self.offered_last_slot)
     }
 
-    /// Whether a slice has addresses that are not offered any more.
-    pub(in crate::machine) fn reaches_past_offer(&self, slice: u64) -> bool {
-        self.pool.geometry.slots_of(slice).is_none_or(|(_, last)| last > self.offered_last_slot)
+    /// Whether a range includes addresses that are no longer offered.
+    pub(in crate::machine) fn reaches_past_offer(&self, index: u64) -> bool {
+        self.pool.geometry.slots_of(index).is_none_or(|(_, last)| last > self.offered_last_slot)
     }
 
-    /// The first and last address that a slice offers.
-    pub(in crate::machine) fn offered_bounds(&self, slice: u64) -> Option<(u128, u128)> {
+    /// The first and last offered address of a range.
+    pub(in crate::machine) fn offered_bounds(&self, index: u64) -> Option<(u128, u128)> {
         let geometry = &self.pool.geometry;
-        let (first, last) = geometry.slots_of(slice)?;
+        let (first, last) = geometry.slots_of(index)?;
         let last = last.min(self.offered_last_slot);
         (first <= last).then(|| (geometry.prefix_at(first).bits(), geometry.prefix_at(last).last_bits()))
     }
@@ -117,15 +117,15 @@ impl PoolState {
             mclt_secs_max,
             autonomy_ms_max,
             valid_secs_max: Some(self.valid_max.to_wire()),
-            fresh_slices_used: self.fresh_slices_used,
-            asked_back_ms: self.asked_back_at.as_millis(),
-            asked_for: self.asked_for.0,
+            fresh_slices_used: self.next_fresh_index,
+            asked_back_ms: self.return_requested_at.as_millis(),
+            asked_for: self.return_requested_for.0,
             offered_last_slot: Some(self.offered_last_slot),
-            cut_index: self.cut.unwrap_or_default().0,
+            cut_index: self.truncated.unwrap_or_default().0,
             unclean_below: self.unclean_below,
             sweep_from: self.sweep_from.map(|bits| bits.to_be_bytes().to_vec()).unwrap_or_default(),
-            look_from: self.look_from,
-            unread: self.unread.map(Unread::to_row),
+            look_from: self.recheck_from,
+            unread: self.unacked.map(UnackedLimits::to_row),
             ahead_next: self.ahead_next,
         }
     }
@@ -136,32 +136,31 @@ impl PoolState {
             .map_err(|e| e.to_string())?;
         let sweep_from = match row.sweep_from.as_slice() {
             [] => None,
-            octets => Some(address(octets, "sweep_from").map_err(|e| e.to_string())?),
+            bytes => Some(address(bytes, "sweep_from").map_err(|e| e.to_string())?),
         };
-        let ever = Spans::from_wire(row.mclt_secs_max, row.autonomy_ms_max);
+        let max = PromiseLimits::from_wire(row.mclt_secs_max, row.autonomy_ms_max);
         Ok(Self {
-            valid_max: row.valid_secs_max.map_or(longest(&pool), Lifetime::from_wire),
+            valid_max: row.valid_secs_max.map_or(max_lifetime(&pool), Lifetime::from_wire),
             offered_last_slot: row.offered_last_slot.unwrap_or(pool.geometry.last_slot()),
-            cut: (row.cut_index != 0).then_some(LogIndex(row.cut_index)),
+            truncated: (row.cut_index != 0).then_some(LogIndex(row.cut_index)),
             unclean_below: row.unclean_below,
             sweep_from,
-            look_from: row.look_from,
-            unread: row.unread.map(Unread::from_row),
+            recheck_from: row.look_from,
+            unacked: row.unread.map(UnackedLimits::from_row),
             ahead_next: row.ahead_next,
-            asked_for: Epoch(row.asked_for),
+            return_requested_for: Epoch(row.asked_for),
             pool: Arc::new(pool),
             wire,
             retired: (row.retired_index != 0).then_some(LogIndex(row.retired_index)),
-            mclt_max: ever.mclt,
-            autonomy_max: ever.autonomy,
-            fresh_slices_used: row.fresh_slices_used,
-            asked_back_at: ClusterTime::from_millis(row.asked_back_ms),
+            mclt_max: max.mclt,
+            autonomy_max: max.autonomy,
+            next_fresh_index: row.fresh_slices_used,
+            return_requested_at: ClusterTime::from_millis(row.asked_back_ms),
         })
     }
 }
 
-/// All pool generations. They are read as a map. Each change that does not come from the configuration has a method
-/// here.
+/// All pool generations. Dereferences to a read-only map; changes other than reconfiguration have dedicated methods.
 #[derive(Debug, Default)]
 pub(in crate::machine) struct PoolTable {
     records: Records<PoolId, PoolState>,
@@ -180,73 +179,79 @@ impl PoolTable {
         self.records.insert(id, state);
     }
 
-    pub(super) fn change(&mut self, id: PoolId) -> Option<&mut PoolState> {
-        self.records.change(&id)
+    pub(super) fn get_mut(&mut self, id: PoolId) -> Option<&mut PoolState> {
+        self.records.get_mut(&id)
     }
 
     pub(super) fn remove(&mut self, id: PoolId) {
         self.records.remove(&id);
     }
 
-    /// Notes that a slice that was never granted is used now.
-    pub(in crate::machine) fn use_fresh_slice(&mut self, id: PoolId) {
-        if let Some(state) = self.change(id) {
-            state.fresh_slices_used += 1;
+    /// Consumes the next never-granted range.
+    pub(in crate::machine) fn use_fresh_range(&mut self, id: PoolId) {
+        if let Some(state) = self.get_mut(id) {
+            state.next_fresh_index += 1;
         }
     }
 
-    /// Notes which slice is the next that an old cluster cannot have granted.
+    /// Sets the next range index that the old cluster cannot have granted.
     pub(in crate::machine) fn set_ahead(&mut self, id: PoolId, next: u64) {
-        if let Some(state) = self.change(id) {
+        if let Some(state) = self.get_mut(id) {
             state.ahead_next = next;
         }
     }
 
-    /// Notes which passed-over slice is checked next.
-    pub(in crate::machine) fn look_from(&mut self, id: PoolId, slice: u64) {
-        if let Some(state) = self.change(id) {
-            state.look_from = slice;
+    /// Sets the next skipped range to recheck.
+    pub(in crate::machine) fn set_recheck_from(&mut self, id: PoolId, index: u64) {
+        if let Some(state) = self.get_mut(id) {
+            state.recheck_from = index;
         }
     }
 
-    /// Notes that a partner was asked to give ranges back, for this session.
-    pub(in crate::machine) fn asked(&mut self, id: PoolId, on_behalf_of: Epoch, at: ClusterTime) {
-        if let Some(state) = self.change(id) {
-            state.asked_for = on_behalf_of;
-            state.asked_back_at = at;
+    /// Records that a partner was asked to return ranges on behalf of a session.
+    pub(in crate::machine) fn record_return_request(
+        &mut self,
+        id: PoolId,
+        on_behalf_of: Epoch,
+        at: ClusterTime,
+    ) {
+        if let Some(state) = self.get_mut(id) {
+            state.return_requested_for = on_behalf_of;
+            state.return_requested_at = at;
         }
     }
 
-    /// Notes that the session for which a partner was asked has got a range. `asked_back_at`: when the partner counts
-    /// as asked from now on; zero for never.
-    pub(in crate::machine) fn served(&mut self, id: PoolId, asked_back_at: ClusterTime) {
-        if let Some(state) = self.change(id) {
-            state.asked_for = Epoch::NONE;
-            state.asked_back_at = asked_back_at;
+    /// Records that the waiting session was granted a range, and resets the time of the last request (zero for
+    /// never).
+    pub(in crate::machine) fn clear_return_request(&mut self, id: PoolId, return_requested_at: ClusterTime) {
+        if let Some(state) = self.get_mut(id) {
+            state.return_requested_for = Epoch::NONE;
+            state.return_requested_at = return_requested_at;
         }
     }
 
-    /// Adds a pool as its row has it.
-    pub(in crate::machine) fn read(&mut self, id: PoolId, state: FromDisk<PoolState>) {
+    /// Loads a pool from its row.
+    pub(in crate::machine) fn load(&mut self, id: PoolId, state: FromDisk<PoolState>) {
         let state = state.into_record();
-        self.records.read(id, state);
+        self.records.load(id, state);
     }
 
-    /// Takes sessions and log indexes of an old cluster out of a pool that was read.
+    /// Clears the old cluster's sessions and log indexes from a restored pool.
     pub(in crate::machine) fn detach(&mut self, id: PoolId, applied: LogIndex) {
-        if let Some(state) = self.change(id) {
+        if let Some(state) = self.get_mut(id) {
             state.retired = state.retired.map(|_| applied);
-            state.cut = state.cut.map(|_| applied);
-            state.asked_for = Epoch::NONE;
-            // Leases from slices that these rows do not know may have been promised. They are not adopted (R7).
+            state.truncated = state.truncated.map(|_| applied);
+            state.return_requested_for = Epoch::NONE;
+            // The old cluster may have assigned leases from ranges that the export does not show. Do not adopt them
+            // (R7).
             state.unclean_below = u64::MAX;
         }
     }
 
-    /// The sessions of a new cluster know no earlier configuration than this one.
-    pub(in crate::machine) fn all_know_spans(&mut self, id: PoolId) {
-        if let Some(state) = self.change(id) {
-            state.unread = Some(Unread::all_read(state.spans_unread()));
+    /// Marks the current limits as seen by all sessions, since a restored cluster has no older sessions.
+    pub(in crate::machine) fn mark_limits_acked(&mut self, id: PoolId) {
+        if let Some(state) = self.get_mut(id) {
+            state.unacked = Some(UnackedLimits::all_acked(state.worst_case_limits()));
         }
     }
 

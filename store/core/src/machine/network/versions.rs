@@ -1,44 +1,41 @@
-//! The versions of the configuration that operators applied, for `admin network history` and related commands.
+//! Retains the configurations that operators applied, for `admin network history` and related commands, and detects
+//! concurrent changes.
 //!
-//! Decides which versions are kept, and whether a change is based on the latest one. A change that the store makes by
-//! itself (`spreading`) raises the version too, but is not kept: no operator would look for it. Does not know what
-//! differs between two versions.
+//! Automatic changes (`rebalance`) also increment the version, but are not retained.
 
-use super::spreading::clear_numbers;
+use super::rebalance::clear_ids;
 use crate::machine::Machine;
 use crate::machine::command::FORMAT_VERSIONS_KEPT;
 use crate::machine::outcome::NetworkRefusal;
 use leasehold_proto::v1;
 use prost::Message;
 
-/// The most versions that are kept.
 const VERSIONS_MAX: usize = 100;
-/// The most octets of all kept versions together. The latest version is always kept; it has at most 8 MiB.
-const OCTETS_MAX: usize = 16 << 20;
+/// Maximum total size of the retained versions. The latest, at most 8 MiB, is always retained.
+const BYTES_MAX: usize = 16 << 20;
 
 impl Machine {
-    /// Keeps the configuration that an operator has just put in force, and drops the oldest versions if there are too
-    /// many.
-    pub(super) fn keep_version(&mut self, about: v1::VersionNote) {
+    /// Saves the configuration just applied, dropping the oldest versions beyond the limits.
+    pub(super) fn save_version(&mut self, about: v1::VersionNote) {
         if self.format < FORMAT_VERSIONS_KEPT {
             return;
         }
         let Some(mut network) = self.written_network() else { return };
-        clear_numbers(&mut network);
+        clear_ids(&mut network);
         let row = v1::VersionRow { about: Some(about), network: network.encode_to_vec() };
         self.versions.insert(network.version, row);
-        let mut octets: usize = self.versions.values().map(Message::encoded_len).sum();
-        while self.versions.len() > VERSIONS_MAX || octets > OCTETS_MAX && self.versions.len() > 1 {
+        let mut bytes: usize = self.versions.values().map(Message::encoded_len).sum();
+        while self.versions.len() > VERSIONS_MAX || bytes > BYTES_MAX && self.versions.len() > 1 {
             let Some(oldest) = self.versions.keys().next().copied() else { break };
-            octets -= self.versions.remove(&oldest).map_or(0, |row| row.encoded_len());
+            bytes -= self.versions.remove(&oldest).map_or(0, |row| row.encoded_len());
         }
     }
 
-    /// Keeps the configuration in force if no version is kept yet, because an older format kept none. Operators can
-    /// then go back to it after their first change. Who applied it is unknown.
-    pub(in crate::machine) fn keep_unknown_version(&mut self) {
+    /// Saves the current configuration, without an author, if an older format retained none. Operators can then roll
+    /// back their first change.
+    pub(in crate::machine) fn save_initial_version(&mut self) {
         if self.versions.is_empty() {
-            self.keep_version(v1::VersionNote::default());
+            self.save_version(v1::VersionNote::default());
         }
     }
 

@@ -1,14 +1,13 @@
-//! Ranges: who owns which part of a pool (R1).
+//! Range ownership (R1).
 //!
-//! [`RangeTable`] owns the records and what follows from them. `granting` decides how many ranges a session gets,
-//! `slices` which ones, and `ahead` which ones after a restore. `ownership` grants and takes back, closes and opens
-//! again.
+//! [`RangeTable`] holds the records and indexes. `grants` decides how many ranges a session gets, `selection` which
+//! ones, and `ahead` which ones after a restore. `ownership` grants, reclaims, closes and reopens them.
 
 mod ahead;
 mod closed;
-mod granting;
+mod grants;
 mod ownership;
-mod slices;
+mod selection;
 mod table;
 
 pub(super) use ahead::AHEAD_BY;

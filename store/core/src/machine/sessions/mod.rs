@@ -1,16 +1,18 @@
-//! Sessions: one life of a frontend each, as the store knows it.
+//! Sessions, each the store's record of one run of a frontend. [`SessionTable`] holds the records.
 //!
-//! [`SessionTable`] owns the records. `order` opens sessions (R6) and takes their batches in order. `life` has
-//! deadlines, extension and death (R4), `ending` ends autonomy early. `belonging` knows which frontends the
-//! configuration names, and what one that left may still tell. `draining` takes a frontend out of service.
+//! - `batches`: opens sessions (R6) and applies their batches in order.
+//! - `lifecycle`: deadlines, extension and full expiry (R4).
+//! - `termination`, `eviction`: end autonomy early and evict superseded sessions.
+//! - `membership`: configured and former frontends.
+//! - `draining`: takes a frontend out of service.
 
-mod belonging;
+mod batches;
 mod draining;
-mod ending;
-mod life;
-mod order;
-mod shutting_out;
+mod eviction;
+mod lifecycle;
+mod membership;
 mod table;
+mod termination;
 
-pub(super) use belonging::Members;
+pub(super) use membership::Members;
 pub(super) use table::{Session, SessionTable};

@@ -1,11 +1,11 @@
-//! The table of sessions, and which of them is the current one of its frontend.
+//! The session table, which also tracks each frontend's current session.
 
 use crate::machine::records::Records;
 use crate::machine::rows::FromDisk;
 use leasehold_proto::session::HostProof;
 use leasehold_proto::time::ClusterTime;
+use leasehold_proto::types::{Epoch, FrontendId, LogIndex, UpdateSeq};
 use leasehold_proto::v1;
-use leasehold_proto::words::{Epoch, FrontendId, LogIndex, UpdateSeq};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Deref;
 
@@ -29,17 +29,17 @@ pub(in crate::machine) struct Session {
     pub(in crate::machine) superseded_by: Option<Epoch>,
     /// The log index at which the session was superseded. 0 if it was not.
     pub(in crate::machine) superseded_index: LogIndex,
-    /// A proof of the machine on which the frontend runs, if it sent one.
+    /// Proof of the host that the frontend runs on, if it sent one.
     pub(in crate::machine) host: Option<HostProof>,
     /// When a later process on the same host showed that it holds this session's lock (R6).
-    pub(in crate::machine) proven_gone: Option<ClusterTime>,
-    /// When an operator said that the frontend is down (R4).
+    pub(in crate::machine) proven_terminated: Option<ClusterTime>,
+    /// When an operator declared the frontend down (R4).
     pub(in crate::machine) declared_down: Option<ClusterTime>,
-    /// The latest `acked_until` that the session can know of. Set once it learns nothing more: its process is proven
-    /// gone, an operator removed the frontend, or the session was shut out.
+    /// The highest `acked_until` that the session can have seen. Set once it is proven terminated, removed or
+    /// evicted.
     pub(in crate::machine) knows_until: Option<ClusterTime>,
-    /// When its last batch was taken since it was superseded. Zero if none was.
-    pub(in crate::machine) told_at: ClusterTime,
+    /// When its last batch was applied after it was superseded, or zero if none was.
+    pub(in crate::machine) last_batch_at: ClusterTime,
     pub(in crate::machine) closed: bool,
     pub(in crate::machine) ended: bool,
     pub(in crate::machine) opened_at: ClusterTime,
@@ -55,10 +55,10 @@ impl Session {
             superseded_by: None,
             superseded_index: LogIndex(0),
             host,
-            proven_gone: None,
+            proven_terminated: None,
             declared_down: None,
             knows_until: None,
-            told_at: ClusterTime::ZERO,
+            last_batch_at: ClusterTime::ZERO,
             closed: false,
             ended: false,
             opened_at: now,
@@ -66,13 +66,13 @@ impl Session {
     }
 
     /// Whether the session was superseded or has ended. It will never be extended again.
-    pub(in crate::machine) fn is_gone(&self) -> bool {
+    pub(in crate::machine) fn is_terminated(&self) -> bool {
         self.superseded_by.is_some() || self.ended
     }
 
     /// When its autonomy was ended early (R4). None if it was not.
     pub(in crate::machine) fn autonomy_ended(&self) -> Option<ClusterTime> {
-        match (self.proven_gone, self.declared_down) {
+        match (self.proven_terminated, self.declared_down) {
             (Some(a), Some(b)) => Some(a.min(b)),
             (a, b) => a.or(b),
         }
@@ -91,10 +91,10 @@ impl Session {
             opened_at_ms: self.opened_at.as_millis(),
             superseded_index: self.superseded_index.0,
             host: self.host.as_ref().map(Into::into),
-            proven_gone_ms: self.proven_gone.map(ClusterTime::as_millis),
+            proven_gone_ms: self.proven_terminated.map(ClusterTime::as_millis),
             declared_down_ms: self.declared_down.map(ClusterTime::as_millis),
             removed_ms: self.knows_until.map(ClusterTime::as_millis),
-            told_at_ms: self.told_at.as_millis(),
+            told_at_ms: self.last_batch_at.as_millis(),
         }
     }
 
@@ -107,10 +107,10 @@ impl Session {
             superseded_by: (row.superseded_by != 0).then_some(Epoch(row.superseded_by)),
             superseded_index: LogIndex(row.superseded_index),
             host: row.host.as_ref().map(HostProof::try_from).transpose().map_err(|e| e.to_string())?,
-            proven_gone: row.proven_gone_ms.map(ClusterTime::from_millis),
+            proven_terminated: row.proven_gone_ms.map(ClusterTime::from_millis),
             declared_down: row.declared_down_ms.map(ClusterTime::from_millis),
             knows_until: row.removed_ms.map(ClusterTime::from_millis),
-            told_at: ClusterTime::from_millis(row.told_at_ms),
+            last_batch_at: ClusterTime::from_millis(row.told_at_ms),
             closed: row.closed,
             ended: row.ended,
             opened_at: ClusterTime::from_millis(row.opened_at_ms),
@@ -118,7 +118,7 @@ impl Session {
     }
 }
 
-/// All sessions that may still matter, and the latest one of each frontend. They are read as a map.
+/// All sessions that may still matter, plus each frontend's latest. Dereferences to a read-only map.
 #[derive(Debug, Default)]
 pub(in crate::machine) struct SessionTable {
     records: Records<Epoch, Session>,
@@ -134,15 +134,15 @@ impl Deref for SessionTable {
 }
 
 impl SessionTable {
-    /// Adds the new session of a frontend. Returns the one that was its current one before.
+    /// Adds a frontend's new session and returns its previous one.
     pub(super) fn open(&mut self, epoch: Epoch, session: Session) -> Option<Epoch> {
         let before = self.current.insert(session.frontend.clone(), epoch);
         self.records.insert(epoch, session);
         before
     }
 
-    pub(super) fn change(&mut self, epoch: Epoch) -> Option<&mut Session> {
-        self.records.change(&epoch)
+    pub(super) fn get_mut(&mut self, epoch: Epoch) -> Option<&mut Session> {
+        self.records.get_mut(&epoch)
     }
 
     /// Forgets a session that was superseded, or whose frontend was removed.
@@ -160,17 +160,17 @@ impl SessionTable {
     }
 
     /// Whether every session has acknowledged a log index, or has stopped cleanly.
-    pub(in crate::machine) fn all_have_read(&self, index: LogIndex) -> bool {
+    pub(in crate::machine) fn all_acked(&self, index: LogIndex) -> bool {
         self.records.values().all(|session| session.closed || session.acked_index >= index)
     }
 
-    /// Adds a session as its row has it.
-    pub(in crate::machine) fn read(&mut self, epoch: Epoch, session: FromDisk<Session>) {
+    /// Loads a session from its row.
+    pub(in crate::machine) fn load(&mut self, epoch: Epoch, session: FromDisk<Session>) {
         let session = session.into_record();
         if session.superseded_by.is_none() {
             self.current.insert(session.frontend.clone(), epoch);
         }
-        self.records.read(epoch, session);
+        self.records.load(epoch, session);
     }
 
     pub(in crate::machine) fn take_changed(&mut self) -> BTreeSet<Epoch> {

@@ -1,155 +1,155 @@
 //! R7: adopting a lease that was promised and never committed.
 
-use super::lab::{AUTONOMY_SECS, Lab, address};
+use super::fixture::{AUTONOMY_SECS, Fixture, address};
 use leasehold_proto::lease::{LeaseState, UpdateKind};
 use leasehold_proto::session::{StoreEvent, UpdateRefusal};
-use leasehold_proto::words::Epoch;
+use leasehold_proto::types::Epoch;
 
 /// `a` has crashed and opened a new session, and its old range is closed. `b` is its partner.
-fn after_a_crash() -> (Lab, Epoch, Epoch) {
-    let mut lab = Lab::new();
-    let (old, b) = (lab.open("a"), lab.open("b"));
-    lab.grant(old, 1);
-    let a = lab.open("a");
-    (lab, a, b)
+fn after_a_crash() -> (Fixture, Epoch, Epoch) {
+    let mut fx = Fixture::new();
+    let (old, b) = (fx.open("a"), fx.open("b"));
+    fx.grant(old, 1);
+    let a = fx.open("a");
+    (fx, a, b)
 }
 
 #[test]
-fn fo_209_r7_a_lease_promised_in_the_last_moment_is_adopted_by_either_partner() {
+fn fo_209_r7_either_partner_adopts_lease_lost_in_crash() {
     for by_the_partner in [false, true] {
-        let (mut lab, a, b) = after_a_crash();
+        let (mut fx, a, b) = after_a_crash();
         let by = if by_the_partner { b } else { a };
-        let applied = lab.tell(by, lab.update(UpdateKind::Adopt, address(0x10), 1)).unwrap();
-        assert_eq!(lab.state(address(0x10)), LeaseState::Active);
-        assert!(lab.lease(address(0x10)).acked_until > lab.now());
-        // Everyone learns of it, the adopter too.
+        let applied = fx.report(by, fx.update(UpdateKind::Adopt, address(0x10), 1)).unwrap();
+        assert_eq!(fx.state(address(0x10)), LeaseState::Active);
+        assert!(fx.lease(address(0x10)).acked_until > fx.now());
+        // All sessions are notified, including the adopter.
         assert!(applied.events.iter().any(|e| matches!(&e.event, StoreEvent::Lease(l) if l.epoch == by)));
-        assert_eq!(lab.machine.counters().adopted, 1);
+        assert_eq!(fx.machine.counters().adopted, 1);
     }
 }
 
 #[test]
-fn r7_what_has_or_had_a_record_is_not_adopted() {
-    let (mut lab, a, b) = after_a_crash();
-    lab.tell(a, lab.update(UpdateKind::Adopt, address(0x10), 1)).unwrap();
-    let refused = lab.tell(b, lab.update(UpdateKind::Adopt, address(0x10), 2)).unwrap_err();
+fn r7_address_that_ever_had_a_record_is_not_adopted() {
+    let (mut fx, a, b) = after_a_crash();
+    fx.report(a, fx.update(UpdateKind::Adopt, address(0x10), 1)).unwrap();
+    let refused = fx.report(b, fx.update(UpdateKind::Adopt, address(0x10), 2)).unwrap_err();
     assert_eq!(refused, UpdateRefusal::NotAdopted);
     // For the same client nothing is refused, since its lease is adopted already.
-    lab.tell(b, lab.update(UpdateKind::Adopt, address(0x10), 1)).unwrap();
+    fx.report(b, fx.update(UpdateKind::Adopt, address(0x10), 1)).unwrap();
     // A lease that was freed had a record once.
-    let own = lab.grant(b, 1);
+    let own = fx.grant(b, 1);
     assert_eq!(own.len(), 1);
-    lab.promise(b, address(0x14), 3).unwrap();
-    let mut release = lab.update(UpdateKind::Release, address(0x14), 3);
-    release.base_version = lab.index();
-    lab.tell(b, release).unwrap();
-    lab.acknowledge(a);
-    lab.acknowledge(b);
-    assert_eq!(lab.state(address(0x14)), LeaseState::Free);
-    let refused = lab.tell(a, lab.update(UpdateKind::Adopt, address(0x14), 4)).unwrap_err();
+    fx.promise(b, address(0x14), 3).unwrap();
+    let mut release = fx.update(UpdateKind::Release, address(0x14), 3);
+    release.base_version = fx.index();
+    fx.report(b, release).unwrap();
+    fx.acknowledge(a);
+    fx.acknowledge(b);
+    assert_eq!(fx.state(address(0x14)), LeaseState::Free);
+    let refused = fx.report(a, fx.update(UpdateKind::Adopt, address(0x14), 4)).unwrap_err();
     assert_eq!(refused, UpdateRefusal::NotAdopted);
 }
 
 #[test]
-fn r7_nothing_is_adopted_out_of_ranges_that_nobody_can_have_promised_from() {
-    let (mut lab, a, b) = after_a_crash();
+fn r7_adoption_requires_range_owned_by_another_session() {
+    let (mut fx, a, b) = after_a_crash();
     // The range was never granted.
-    let refused = lab.tell(a, lab.update(UpdateKind::Adopt, address(0x1f), 1)).unwrap_err();
+    let refused = fx.report(a, fx.update(UpdateKind::Adopt, address(0x1f), 1)).unwrap_err();
     assert_eq!(refused, UpdateRefusal::NotAdopted);
-    // The session that asks owns the range, and knows what it promised.
-    lab.grant(a, 1);
-    let refused = lab.tell(a, lab.update(UpdateKind::Adopt, address(0x14), 1)).unwrap_err();
+    // The requester owns the range, so it knows its own promises.
+    fx.grant(a, 1);
+    let refused = fx.report(a, fx.update(UpdateKind::Adopt, address(0x14), 1)).unwrap_err();
     assert_eq!(refused, UpdateRefusal::NotAdopted);
-    // Another session owns the range. It may have promised the lease, and not told the store yet.
-    lab.tell(b, lab.update(UpdateKind::Adopt, address(0x15), 1)).unwrap();
+    // Another session owns the range and may have an unreported promise.
+    fx.report(b, fx.update(UpdateKind::Adopt, address(0x15), 1)).unwrap();
 }
 
 #[test]
-fn r7_a_range_once_taken_back_uncleanly_is_never_adopted_from() {
-    let (mut lab, _, b) = after_a_crash();
-    lab.pass_with(b, 3 * AUTONOMY_SECS);
-    let again = lab.open("a");
-    assert!(!lab.grant(again, 1).is_empty(), "the closed range is open again");
+fn r7_uncleanly_reclaimed_range_allows_no_adoption() {
+    let (mut fx, _, b) = after_a_crash();
+    fx.advance_with(b, 3 * AUTONOMY_SECS);
+    let again = fx.open("a");
+    assert!(!fx.grant(again, 1).is_empty(), "the closed range is open again");
     for by in [b, again] {
-        let refused = lab.tell(by, lab.update(UpdateKind::Adopt, address(0x10), 1)).unwrap_err();
-        assert_eq!(refused, UpdateRefusal::NotAdopted, "its client's promise is over, another may have it");
+        let refused = fx.report(by, fx.update(UpdateKind::Adopt, address(0x10), 1)).unwrap_err();
+        assert_eq!(refused, UpdateRefusal::NotAdopted, "the address may have been reassigned");
     }
 }
 
 #[test]
 fn r7_the_late_promise_of_the_crashed_session_merges_into_the_adopted_lease() {
-    let mut lab = Lab::new();
-    let (old, b) = (lab.open("a"), lab.open("b"));
-    lab.grant(old, 1);
-    lab.open("a");
-    lab.tell(b, lab.update(UpdateKind::Adopt, address(0x10), 1)).unwrap();
-    let before = lab.lease(address(0x10)).acked_until;
-    lab.promise(old, address(0x10), 1).unwrap();
-    assert!(lab.lease(address(0x10)).acked_until >= before);
-    assert_eq!(lab.machine.conflicts().count(), 0);
+    let mut fx = Fixture::new();
+    let (old, b) = (fx.open("a"), fx.open("b"));
+    fx.grant(old, 1);
+    fx.open("a");
+    fx.report(b, fx.update(UpdateKind::Adopt, address(0x10), 1)).unwrap();
+    let before = fx.lease(address(0x10)).acked_until;
+    fx.promise(old, address(0x10), 1).unwrap();
+    assert!(fx.lease(address(0x10)).acked_until >= before);
+    assert_eq!(fx.machine.conflicts().count(), 0);
 }
 
 /// The session that promised the lease first was superseded before the adoption. It may still extend the lease.
 #[test]
-fn r2_r7_who_promised_an_adopted_lease_first_holds_its_freeing_back() {
-    let mut lab = Lab::new();
-    let (old, b) = (lab.open("a"), lab.open("b"));
-    lab.grant(old, 1);
-    let a = lab.open("a");
-    lab.tell(a, lab.update(UpdateKind::Adopt, address(0x10), 1)).unwrap();
-    let mut release = lab.update(UpdateKind::Release, address(0x10), 1);
-    release.base_version = lab.index();
-    lab.tell(b, release).unwrap();
-    lab.acknowledge(a);
-    lab.acknowledge(b);
+fn r2_r7_original_session_blocks_freeing_of_adopted_lease() {
+    let mut fx = Fixture::new();
+    let (old, b) = (fx.open("a"), fx.open("b"));
+    fx.grant(old, 1);
+    let a = fx.open("a");
+    fx.report(a, fx.update(UpdateKind::Adopt, address(0x10), 1)).unwrap();
+    let mut release = fx.update(UpdateKind::Release, address(0x10), 1);
+    release.base_version = fx.index();
+    fx.report(b, release).unwrap();
+    fx.acknowledge(a);
+    fx.acknowledge(b);
     assert_eq!(
-        lab.state(address(0x10)),
+        fx.state(address(0x10)),
         LeaseState::Released,
-        "the old session may be extending it, cut off"
+        "the old session may be extending it while disconnected"
     );
-    lab.acknowledge(old);
-    assert_eq!(lab.state(address(0x10)), LeaseState::Free);
+    fx.acknowledge(old);
+    assert_eq!(fx.state(address(0x10)), LeaseState::Free);
 }
 
-/// The owner of the range may have given the free address to another client, and not told the store yet.
+/// The range owner may have reassigned the free address without reporting it yet.
 #[test]
-fn r7_what_is_free_again_is_not_adopted_for_whoever_had_it_last() {
-    let mut lab = Lab::new();
-    let a = lab.open("a");
-    lab.grant(a, 1);
-    lab.promise(a, address(0x10), 1).unwrap();
-    let mut release = lab.update(UpdateKind::Release, address(0x10), 1);
-    release.base_version = lab.index();
-    lab.tell(a, release).unwrap();
-    lab.acknowledge(a);
-    assert_eq!(lab.state(address(0x10)), LeaseState::Free);
-    let refused = lab.tell(a, lab.update(UpdateKind::Adopt, address(0x10), 1)).unwrap_err();
+fn r7_freed_address_is_not_adopted_for_its_last_client() {
+    let mut fx = Fixture::new();
+    let a = fx.open("a");
+    fx.grant(a, 1);
+    fx.promise(a, address(0x10), 1).unwrap();
+    let mut release = fx.update(UpdateKind::Release, address(0x10), 1);
+    release.base_version = fx.index();
+    fx.report(a, release).unwrap();
+    fx.acknowledge(a);
+    assert_eq!(fx.state(address(0x10)), LeaseState::Free);
+    let refused = fx.report(a, fx.update(UpdateKind::Adopt, address(0x10), 1)).unwrap_err();
     assert_eq!(refused, UpdateRefusal::NotAdopted);
-    lab.promise(a, address(0x10), 2).unwrap();
+    fx.promise(a, address(0x10), 2).unwrap();
 }
 
-/// The entry whose stamp makes a session dead for certain may also bring its closing batch. The updates in it are
-/// refused, so the session's ranges must not count as given back cleanly.
+/// A session may fully expire in the same entry that carries its closing batch. The batch's updates are refused, so
+/// its ranges must not count as cleanly returned.
 #[test]
-fn r4_r7_a_session_that_is_dead_for_certain_does_not_close_cleanly() {
-    let mut lab = Lab::new();
-    let (old, b) = (lab.open("a"), lab.open("b"));
-    lab.grant(old, 1);
-    let a = lab.open("a");
+fn r4_r7_fully_expired_session_cannot_close_cleanly() {
+    let mut fx = Fixture::new();
+    let (old, b) = (fx.open("a"), fx.open("b"));
+    fx.grant(old, 1);
+    let a = fx.open("a");
     for _ in 0..20 {
-        lab.pass(10);
+        fx.advance(10);
         for partner in [a, b] {
-            lab.acknowledge(partner);
+            fx.acknowledge(partner);
         }
     }
-    lab.wait(3 * AUTONOMY_SECS);
-    let mut last = lab.batch(old);
-    last.updates.push(lab.update(UpdateKind::Promise, address(0x10), 1));
+    fx.wait(3 * AUTONOMY_SECS);
+    let mut last = fx.batch(old);
+    last.updates.push(fx.update(UpdateKind::Promise, address(0x10), 1));
     last.closing = true;
-    let (outcome, _) = lab.send(last);
+    let (outcome, _) = fx.send(last);
     assert_eq!(outcome.refused.iter().map(|r| r.refusal).collect::<Vec<_>>(), [UpdateRefusal::Fenced]);
-    let (a, b) = (lab.open("a"), lab.open("b"));
-    assert!(lab.grant(b, 1).iter().any(|range| range.slice == 0));
-    let refused = lab.tell(a, lab.update(UpdateKind::Adopt, address(0x10), 1)).unwrap_err();
-    assert_eq!(refused, UpdateRefusal::NotAdopted, "its new owner may have given it to another, untold");
+    let (a, b) = (fx.open("a"), fx.open("b"));
+    assert!(fx.grant(b, 1).iter().any(|range| range.index == 0));
+    let refused = fx.report(a, fx.update(UpdateKind::Adopt, address(0x10), 1)).unwrap_err();
+    assert_eq!(refused, UpdateRefusal::NotAdopted, "the new owner may have an unreported lease");
 }

@@ -1,6 +1,6 @@
-//! Formats of log entries and rows: which are read, and that entries of an earlier release do what they did.
+//! Supported log and row formats, and backward compatibility of older entries.
 
-use super::lab::{Lab, address, applying, network};
+use super::fixture::{Fixture, address, network, network_command};
 use crate::machine::{
     Command, CommandBatch, CommandError, FORMAT_FIRST, FORMAT_VERSION, FormatError, Machine, NetworkRefusal,
     Outcome,
@@ -28,15 +28,15 @@ fn formats_before_the_first_release_and_after_this_one_are_refused() {
 }
 
 #[test]
-fn what_is_refused_by_now_applies_where_it_was_taken_before_and_cannot_be_proposed_again() {
-    let mut lab = Lab::new();
+fn formerly_valid_configuration_still_applies_but_cannot_be_proposed() {
+    let mut fx = Fixture::new();
     // Two links with the same selector, which an earlier release accepted.
     let mut wire = network();
     let selector = v1::LinkSelector { interface_id: b"port 7".to_vec(), ..Default::default() };
     wire.links[0].selectors = vec![selector.clone()];
     wire.links.push(v1::Link { name: "b".into(), selectors: vec![selector], ..Default::default() });
-    assert_eq!(lab.configure(&wire).outcomes, [Outcome::NetworkApplied { version: 2 }]);
-    let rows: Vec<_> = lab.machine.rows().collect();
+    assert_eq!(fx.configure(&wire).outcomes, [Outcome::NetworkApplied { version: 2 }]);
+    let rows: Vec<_> = fx.machine.rows().collect();
     let restored = Machine::from_rows(&mut rows.clone().into_iter()).unwrap();
     assert_eq!(restored.rows().collect::<Vec<_>>(), rows);
     fill_defaults(&mut wire);
@@ -46,47 +46,47 @@ fn what_is_refused_by_now_applies_where_it_was_taken_before_and_cannot_be_propos
     assert_eq!(restored.check_network(&wire), Ok(()));
 }
 
-/// Takes a pool out by an entry of format `out`, and puts it back by one of format `back`. Returns whether an address
-/// that it had granted is adopted then.
-fn is_adopted_after(out: u32, back: u32) -> bool {
-    let mut lab = Lab::new();
-    let (a, b) = (lab.open("a"), lab.open("b"));
-    lab.grant(a, 2);
+/// Removes a pool in format `remove_format` and adds it again in `add_format`. Returns whether a previously granted
+/// address is then adopted.
+fn is_adopted_after(remove_format: u32, add_format: u32) -> bool {
+    let mut fx = Fixture::new();
+    let (a, b) = (fx.open("a"), fx.open("b"));
+    fx.grant(a, 2);
     let mut elsewhere = network();
     elsewhere.pools[0].name = "other".into();
     elsewhere.pools[0].first[14] = 1;
     elsewhere.pools[0].last[14] = 1;
     elsewhere.relationships[0].pools = vec!["other".into()];
-    lab.promise(a, address(0x11), 1).unwrap();
-    lab.apply_as(out, vec![applying(elsewhere)]);
+    fx.promise(a, address(0x11), 1).unwrap();
+    fx.apply_as(remove_format, vec![network_command(elsewhere)]);
     for epoch in [a, b] {
-        let mut batch = lab.batch(epoch);
-        batch.acked_index = lab.index();
-        lab.apply_as(out, vec![Command::Session(Arc::new(batch))]);
+        let mut batch = fx.batch(epoch);
+        batch.acked_index = fx.index();
+        fx.apply_as(remove_format, vec![Command::Session(Arc::new(batch))]);
     }
     assert_eq!(
-        lab.machine.rows().filter(|(key, _)| key[0] == 12).count(),
+        fx.machine.rows().filter(|(key, _)| key[0] == 12).count(),
         1,
-        "the pool's addresses are noted"
+        "the pool's addresses are recorded"
     );
-    lab.apply_as(back, vec![applying(network())]);
-    let pool = lab.pool();
+    fx.apply_as(add_format, vec![network_command(network())]);
+    let pool = fx.pool();
     for _ in 0..3 {
-        lab.pass(100);
-        lab.acknowledge(a);
-        lab.acknowledge(b);
+        fx.advance(100);
+        fx.acknowledge(a);
+        fx.acknowledge(b);
     }
-    let state = lab.machine.lease(address(0x11)).map(|lease| lease.state);
+    let state = fx.machine.lease(address(0x11)).map(|lease| lease.state);
     assert!(matches!(state, None | Some(LeaseState::Free)), "it has run out: {state:?}");
-    let mut batch = lab.batch(a);
+    let mut batch = fx.batch(a);
     batch.requests.push(RangeRequest::new(pool, 4));
-    lab.apply_as(back, vec![Command::Session(Arc::new(batch))]);
-    let claim = lab.update(UpdateKind::Adopt, address(0x11), 1);
-    lab.tell(b, claim).is_ok()
+    fx.apply_as(add_format, vec![Command::Session(Arc::new(batch))]);
+    let claim = fx.update(UpdateKind::Adopt, address(0x11), 1);
+    fx.report(b, claim).is_ok()
 }
 
 #[test]
-fn r7_what_a_pool_granted_that_was_taken_out_is_not_adopted_whichever_release_did_it() {
+fn r7_grants_of_removed_pool_are_not_adopted_in_any_format() {
     for (out, back) in [(2, 2), (2, 3), (3, 2), (3, 3)] {
         assert!(!is_adopted_after(out, back), "format {out}, then {back}");
     }

@@ -1,33 +1,33 @@
-//! The rules of docs/design/safety.md at the machine's boundary: commands in, outcomes, events and rows out.
+//! Tests of the rules in docs/design/safety.md, through the state machine's commands, outcomes, events and rows.
 
 mod adoption;
-mod allowances;
-mod belonging;
 mod changes;
 mod configuration;
 mod conflicts;
-mod ending;
-mod forgetting;
 mod formats;
 mod handover;
-mod heirs;
 mod hosts;
 mod imported;
+mod margins;
+mod membership;
+mod retention;
+mod successors;
+mod termination;
 
-mod lab;
+mod clamp;
+mod fixture;
 mod leases;
 mod names;
 mod quarantine;
+mod rebalance;
 mod reconfigure;
 mod registrations;
-mod removing;
+mod removal;
 mod replicas;
-mod reshaping;
-mod reshaping_property;
+mod reshape;
+mod reshape_property;
 mod restore;
-mod reviving;
+mod revival;
 mod scarcity;
 mod sessions;
-mod spreading;
-mod told_times;
 mod versions;

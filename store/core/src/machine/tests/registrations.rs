@@ -1,49 +1,51 @@
-//! SV-381 at the machine's boundary: addresses that clients registered (RFC 9686).
+//! SV-381: address registration (RFC 9686).
 
-use super::lab::{Lab, address, bits, network};
-use crate::machine::{Applied, Audience, Command, FORMAT_VERSION, Found, Machine, Outcome, Restored};
+use super::fixture::{Fixture, address, bits, network};
+use crate::machine::{
+    Applied, Audience, Bootstrap, Command, FORMAT_VERSION, Machine, Outcome, RestoreOptions,
+};
 use leasehold_proto::lease::{LeaseExtra, LeaseState, RelayData, UpdateKind};
-use leasehold_proto::registration::{FORMER_LIFETIME_MAX, Registration, RegistrationUpdate};
+use leasehold_proto::registration::{LEGACY_LIFETIME_MAX, Registration, RegistrationUpdate};
 use leasehold_proto::session::StoreEvent;
 use leasehold_proto::time::ClusterTime;
+use leasehold_proto::types::{Duid, Epoch, IaKind, LinkId, Prefix};
 use leasehold_proto::v1;
-use leasehold_proto::words::{Duid, Epoch, IaKind, LinkId, Prefix};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The usual two partners, on a link that registers addresses.
-fn lab() -> (Lab, Epoch, Epoch) {
-    let mut lab = Lab::new();
+/// Two partners on a link with address registration enabled.
+fn setup() -> (Fixture, Epoch, Epoch) {
+    let mut fx = Fixture::new();
     let mut network = network();
     network.links[0].register_addresses = true;
-    lab.configure(&network);
-    let (a, b) = (lab.open("a"), lab.open("b"));
-    (lab, a, b)
+    fx.configure(&network);
+    let (a, b) = (fx.open("a"), fx.open("b"));
+    (fx, a, b)
 }
 
-fn update(lab: &Lab, last: u16, client: u8, secs: u64) -> RegistrationUpdate {
+fn update(fx: &Fixture, last: u16, client: u8, secs: u64) -> RegistrationUpdate {
     RegistrationUpdate {
         address: address(last).bits(),
-        link: lab.machine.network().unwrap().links[0].id,
+        link: fx.machine.network().unwrap().links[0].id,
         duid: Duid::new(&[0, 3, 0, 1, client]).unwrap(),
-        valid_until: if secs == 0 { ClusterTime::ZERO } else { lab.now() + Duration::from_secs(secs) },
+        valid_until: if secs == 0 { ClusterTime::ZERO } else { fx.now() + Duration::from_secs(secs) },
         extra: None,
     }
 }
 
-fn tell(lab: &mut Lab, epoch: Epoch, last: u16, client: u8, secs: u64) -> Applied {
-    let update = update(lab, last, client, secs);
-    tell_update(lab, epoch, update)
+fn report(fx: &mut Fixture, epoch: Epoch, last: u16, client: u8, secs: u64) -> Applied {
+    let update = update(fx, last, client, secs);
+    report_update(fx, epoch, update)
 }
 
-fn tell_update(lab: &mut Lab, epoch: Epoch, update: RegistrationUpdate) -> Applied {
-    let mut batch = lab.batch(epoch);
+fn report_update(fx: &mut Fixture, epoch: Epoch, update: RegistrationUpdate) -> Applied {
+    let mut batch = fx.batch(epoch);
     batch.registrations.push(update);
-    lab.send(batch).1
+    fx.send(batch).1
 }
 
-/// The events about registrations, and to whom they go.
-fn said(applied: &Applied) -> Vec<(Audience, Arc<Registration>)> {
+/// The registration events and their recipients.
+fn emitted(applied: &Applied) -> Vec<(Audience, Arc<Registration>)> {
     let events = applied.events.iter().filter_map(|e| match &e.event {
         StoreEvent::Registration(r) => Some((e.audience, Arc::clone(r))),
         _ => None,
@@ -51,79 +53,79 @@ fn said(applied: &Applied) -> Vec<(Audience, Arc<Registration>)> {
     events.collect()
 }
 
-fn is_registered(lab: &Lab, last: u16) -> bool {
-    lab.machine.registration(address(last).bits()).is_some()
+fn is_registered(fx: &Fixture, last: u16) -> bool {
+    fx.machine.registration(address(last).bits()).is_some()
 }
 
 #[test]
-fn sv_381_a_registration_is_recorded_told_to_the_links_partners_and_ends_in_time() {
-    let (mut lab, a, _) = lab();
-    let relationship = lab.machine.network().unwrap().relationships[0].id;
-    let applied = tell(&mut lab, a, 0x99, 1, 100);
-    let said = said(&applied);
-    let [(Audience::Relationship(told), registration)] = &said[..] else { panic!("{said:?}") };
-    assert_eq!(*told, relationship, "who told it hears of it too");
+fn sv_381_registration_is_recorded_broadcast_and_expires() {
+    let (mut fx, a, _) = setup();
+    let relationship = fx.machine.network().unwrap().relationships[0].id;
+    let applied = report(&mut fx, a, 0x99, 1, 100);
+    let emitted = emitted(&applied);
+    let [(Audience::Relationship(audience), registration)] = &emitted[..] else { panic!("{emitted:?}") };
+    assert_eq!(*audience, relationship, "the reporter is notified too");
     assert_eq!(registration.duid.as_bytes(), [0, 3, 0, 1, 1]);
-    assert_eq!((registration.epoch, registration.version), (a, lab.index()));
-    assert_eq!(registration.valid_until, lab.now() + Duration::from_secs(100));
-    assert_eq!(lab.machine.next_due().unwrap(), registration.valid_until);
-    lab.pass(99);
-    assert!(is_registered(&lab, 0x99));
-    let events = lab.pass(1);
-    assert!(!is_registered(&lab, 0x99));
-    let over = |e: &StoreEvent| matches!(e, StoreEvent::Registration(r) if r.is_over());
+    assert_eq!((registration.epoch, registration.version), (a, fx.index()));
+    assert_eq!(registration.valid_until, fx.now() + Duration::from_secs(100));
+    assert_eq!(fx.machine.next_due().unwrap(), registration.valid_until);
+    fx.advance(99);
+    assert!(is_registered(&fx, 0x99));
+    let events = fx.advance(1);
+    assert!(!is_registered(&fx, 0x99));
+    let over = |e: &StoreEvent| matches!(e, StoreEvent::Registration(r) if r.has_ended());
     assert_eq!(events.iter().filter(|e| over(e)).count(), 1, "{events:?}");
 }
 
 #[test]
 fn sv_381_a_refresh_extends_and_only_its_client_ends_a_registration() {
-    let (mut lab, a, b) = lab();
-    tell(&mut lab, a, 0x99, 1, 100);
-    let since = lab.now();
-    lab.pass(50);
-    tell(&mut lab, b, 0x99, 1, 100);
-    // `a` heard the client earlier, and reports this late.
-    tell(&mut lab, a, 0x99, 1, 10);
-    let known = lab.machine.registration(address(0x99).bits()).unwrap();
-    assert_eq!((known.since, known.valid_until), (since, lab.now() + Duration::from_secs(100)));
-    // Another client cannot end the registration, and the session is told what the store has. But another client can
-    // register the address for itself, since the latest report counts.
-    let applied = tell(&mut lab, a, 0x99, 2, 0);
-    assert!(matches!(&said(&applied)[..], [(Audience::Session(to), r)] if *to == a && !r.is_over()));
-    tell(&mut lab, a, 0x99, 2, 30);
-    let known = lab.machine.registration(address(0x99).bits()).unwrap();
-    assert_eq!((known.duid.as_bytes()[4], known.valid_until), (2, lab.now() + Duration::from_secs(30)));
-    let applied = tell(&mut lab, b, 0x99, 2, 0);
-    assert!(matches!(&said(&applied)[..], [(Audience::Relationship(_), r)] if r.is_over()));
-    assert!(!is_registered(&lab, 0x99));
+    let (mut fx, a, b) = setup();
+    report(&mut fx, a, 0x99, 1, 100);
+    let since = fx.now();
+    fx.advance(50);
+    report(&mut fx, b, 0x99, 1, 100);
+    // `a` reports an earlier message late.
+    report(&mut fx, a, 0x99, 1, 10);
+    let known = fx.machine.registration(address(0x99).bits()).unwrap();
+    assert_eq!((known.since, known.valid_until), (since, fx.now() + Duration::from_secs(100)));
+    // Another client cannot end the registration; the session is sent the store's record instead. It can register the
+    // address for itself, because the latest report wins.
+    let applied = report(&mut fx, a, 0x99, 2, 0);
+    assert!(matches!(&emitted(&applied)[..], [(Audience::Session(to), r)] if *to == a && !r.has_ended()));
+    report(&mut fx, a, 0x99, 2, 30);
+    let known = fx.machine.registration(address(0x99).bits()).unwrap();
+    assert_eq!((known.duid.as_bytes()[4], known.valid_until), (2, fx.now() + Duration::from_secs(30)));
+    let applied = report(&mut fx, b, 0x99, 2, 0);
+    assert!(matches!(&emitted(&applied)[..], [(Audience::Relationship(_), r)] if r.has_ended()));
+    assert!(!is_registered(&fx, 0x99));
 }
 
 #[test]
-fn sv_381_a_registration_lasts_as_long_as_it_says() {
-    let (mut lab, a, _) = lab();
-    let mut endless = update(&lab, 0x99, 1, 1);
-    endless.valid_until = ClusterTime::NEVER;
-    tell_update(&mut lab, a, endless.clone());
-    lab.pass(400 * 86_400);
-    assert!(is_registered(&lab, 0x99));
+fn sv_381_registration_lasts_for_its_reported_lifetime() {
+    let (mut fx, a, _) = setup();
+    let mut infinite = update(&fx, 0x99, 1, 1);
+    infinite.valid_until = ClusterTime::NEVER;
+    report_update(&mut fx, a, infinite.clone());
+    fx.advance(400 * 86_400);
+    assert!(is_registered(&fx, 0x99));
     // A shorter time counts if the same session reported the longer one, since it reports in order.
-    let b = lab.open("b");
-    tell(&mut lab, b, 0x99, 1, 100);
-    assert_eq!(lab.machine.registration(endless.address).unwrap().valid_until, ClusterTime::NEVER);
-    tell(&mut lab, b, 0x99, 1, 100);
-    lab.pass(100);
-    assert!(!is_registered(&lab, 0x99));
+    let b = fx.open("b");
+    report(&mut fx, b, 0x99, 1, 100);
+    assert_eq!(fx.machine.registration(infinite.address).unwrap().valid_until, ClusterTime::NEVER);
+    report(&mut fx, b, 0x99, 1, 100);
+    fx.advance(100);
+    assert!(!is_registered(&fx, 0x99));
     // An entry of format 2 bounds the time.
-    let mut batch = lab.batch(b);
-    batch.registrations.push(endless.clone());
-    lab.apply_as(2, vec![Command::Session(Arc::new(batch))]);
-    let until = lab.machine.registration(endless.address).unwrap().valid_until;
-    assert_eq!(until, lab.now() + FORMER_LIFETIME_MAX);
+    let mut batch = fx.batch(b);
+    batch.registrations.push(infinite.clone());
+    fx.apply_as(2, vec![Command::Session(Arc::new(batch))]);
+    let until = fx.machine.registration(infinite.address).unwrap().valid_until;
+    assert_eq!(until, fx.now() + LEGACY_LIFETIME_MAX);
 }
 
 #[test]
 fn sv_381_a_client_may_register_addresses_in_the_prefix_that_it_was_delegated() {
-    let mut lab = Lab::new();
+    let mut fx = Fixture::new();
     let mut network = network();
     network.links[0].register_addresses = true;
     let mut prefixes = network.pools[0].clone();
@@ -134,154 +136,154 @@ fn sv_381_a_client_may_register_addresses_in_the_prefix_that_it_was_delegated() 
     prefixes.length_bits = 56;
     network.pools.push(prefixes);
     network.relationships[0].pools.push("prefixes".into());
-    lab.configure(&network);
-    let a = lab.open("a");
-    let pool = lab.machine.network().unwrap().pools.iter().find(|p| p.name == "prefixes").unwrap().id;
-    lab.ask(a, pool, 4);
+    fx.configure(&network);
+    let a = fx.open("a");
+    let pool = fx.machine.network().unwrap().pools.iter().find(|p| p.name == "prefixes").unwrap().id;
+    fx.request(a, pool, 4);
     let prefix: Prefix = "2001:db8:8000:100::/56".parse().unwrap();
-    let promise = |lab: &mut Lab, client| {
-        let mut update = lab.update(UpdateKind::Promise, prefix, client);
+    let promise = |fx: &mut Fixture, client| {
+        let mut update = fx.update(UpdateKind::Promise, prefix, client);
         update.pool = pool;
         update.binding.kind = IaKind::Pd;
-        lab.tell(a, update)
+        fx.report(a, update)
     };
-    let register = |lab: &mut Lab, client| {
-        let mut inside = update(lab, 0, client, 100_000);
+    let register = |fx: &mut Fixture, client| {
+        let mut inside = update(fx, 0, client, 100_000);
         inside.address = bits("2001:db8:8000:100::7");
         let address = inside.address;
-        tell_update(lab, a, inside);
-        lab.machine.registration(address).map(|r| r.duid.as_bytes()[4])
+        report_update(fx, a, inside);
+        fx.machine.registration(address).map(|r| r.duid.as_bytes()[4])
     };
-    assert_eq!(register(&mut lab, 1), None, "nobody's, and not of the link");
-    promise(&mut lab, 1).unwrap();
-    assert_eq!(register(&mut lab, 2), None);
-    assert_eq!(register(&mut lab, 1), Some(1));
-    promise(&mut lab, 1).unwrap();
-    assert_eq!(register(&mut lab, 2), Some(1), "a renewal changes nothing");
+    assert_eq!(register(&mut fx, 1), None, "neither delegated nor on-link");
+    promise(&mut fx, 1).unwrap();
+    assert_eq!(register(&mut fx, 2), None);
+    assert_eq!(register(&mut fx, 1), Some(1));
+    promise(&mut fx, 1).unwrap();
+    assert_eq!(register(&mut fx, 2), Some(1), "a renewal changes nothing");
     // Once the prefix is free, its former client's registration in it ends.
-    let mut release = lab.update(UpdateKind::Release, prefix, 1);
-    (release.pool, release.binding.kind, release.base_version) = (pool, IaKind::Pd, lab.index());
-    lab.tell(a, release).unwrap();
-    assert_eq!(register(&mut lab, 2), Some(1), "not free yet");
-    lab.acknowledge(a);
-    assert!(lab.machine.registration(bits("2001:db8:8000:100::7")).is_none());
+    let mut release = fx.update(UpdateKind::Release, prefix, 1);
+    (release.pool, release.binding.kind, release.base_version) = (pool, IaKind::Pd, fx.index());
+    fx.report(a, release).unwrap();
+    assert_eq!(register(&mut fx, 2), Some(1), "not free yet");
+    fx.acknowledge(a);
+    assert!(fx.machine.registration(bits("2001:db8:8000:100::7")).is_none());
 }
 
 #[test]
 fn sv_381_a_leased_address_is_not_registered_until_it_is_free() {
-    let (mut lab, a, b) = lab();
-    lab.grant(a, 1);
-    lab.promise(a, address(0x10), 1).unwrap();
-    let refused = |lab: &mut Lab, session| {
+    let (mut fx, a, b) = setup();
+    fx.grant(a, 1);
+    fx.promise(a, address(0x10), 1).unwrap();
+    let refused = |fx: &mut Fixture, session| {
         // The client that has leased the address cannot register it either.
         for client in [1, 2] {
-            let applied = tell(lab, session, 0x10, client, 100);
+            let applied = report(fx, session, 0x10, client, 100);
             assert!(
-                matches!(&said(&applied)[..], [(Audience::Session(to), r)] if *to == session && r.is_over())
+                matches!(&emitted(&applied)[..], [(Audience::Session(to), r)] if *to == session && r.has_ended())
             );
         }
-        assert!(!is_registered(lab, 0x10));
+        assert!(!is_registered(fx, 0x10));
     };
-    refused(&mut lab, b);
-    let mut release = lab.update(UpdateKind::Release, address(0x10), 1);
-    release.base_version = lab.index();
-    lab.tell(a, release).unwrap();
-    refused(&mut lab, b);
-    lab.acknowledge(a);
-    lab.acknowledge(b);
-    assert_eq!(lab.state(address(0x10)), LeaseState::Free);
-    tell(&mut lab, b, 0x10, 2, 100);
-    assert!(is_registered(&lab, 0x10));
-    assert_eq!(lab.machine.counters().registrations_refused, 4);
+    refused(&mut fx, b);
+    let mut release = fx.update(UpdateKind::Release, address(0x10), 1);
+    release.base_version = fx.index();
+    fx.report(a, release).unwrap();
+    refused(&mut fx, b);
+    fx.acknowledge(a);
+    fx.acknowledge(b);
+    assert_eq!(fx.state(address(0x10)), LeaseState::Free);
+    report(&mut fx, b, 0x10, 2, 100);
+    assert!(is_registered(&fx, 0x10));
+    assert_eq!(fx.machine.counters().registrations_refused, 4);
 }
 
 #[test]
-fn sv_381_a_lease_given_by_who_was_not_told_yet_ends_a_registration() {
-    let (mut lab, a, b) = lab();
-    lab.grant(a, 1);
-    tell(&mut lab, b, 0x10, 2, 100);
-    let applied = lab.promise(a, address(0x10), 1).unwrap();
-    assert!(matches!(&said(&applied)[..], [(Audience::Relationship(_), r)] if r.is_over()));
-    assert!(!is_registered(&lab, 0x10));
-    assert_eq!(lab.state(address(0x10)), LeaseState::Active);
-    // Within one batch, too, a lease goes before a registration.
-    let mut batch = lab.batch(a);
-    batch.registrations.push(update(&lab, 0x11, 2, 100));
-    batch.updates.push(lab.update(UpdateKind::Promise, address(0x11), 1));
-    assert!(lab.send(batch).0.refused.is_empty());
-    assert!(!is_registered(&lab, 0x11));
+fn sv_381_concurrent_lease_ends_registration() {
+    let (mut fx, a, b) = setup();
+    fx.grant(a, 1);
+    report(&mut fx, b, 0x10, 2, 100);
+    let applied = fx.promise(a, address(0x10), 1).unwrap();
+    assert!(matches!(&emitted(&applied)[..], [(Audience::Relationship(_), r)] if r.has_ended()));
+    assert!(!is_registered(&fx, 0x10));
+    assert_eq!(fx.state(address(0x10)), LeaseState::Active);
+    // A lease also takes precedence within one batch.
+    let mut batch = fx.batch(a);
+    batch.registrations.push(update(&fx, 0x11, 2, 100));
+    batch.updates.push(fx.update(UpdateKind::Promise, address(0x11), 1));
+    assert!(fx.send(batch).0.refused.is_empty());
+    assert!(!is_registered(&fx, 0x11));
 }
 
 #[test]
-fn sv_381_only_addresses_of_links_that_register_them_are_taken() {
-    let (mut lab, a, _) = lab();
-    let mut elsewhere = update(&lab, 0x99, 1, 100);
+fn sv_381_registration_requires_an_enabled_link() {
+    let (mut fx, a, _) = setup();
+    let mut elsewhere = update(&fx, 0x99, 1, 100);
     elsewhere.address = "2001:db8:2::1".parse::<std::net::Ipv6Addr>().unwrap().to_bits();
-    let mut unknown = update(&lab, 0x99, 1, 100);
+    let mut unknown = update(&fx, 0x99, 1, 100);
     unknown.link = LinkId(99);
     for update in [elsewhere, unknown] {
         let address = update.address;
-        let applied = tell_update(&mut lab, a, update);
-        assert!(matches!(&said(&applied)[..], [(Audience::Session(_), r)] if r.is_over()));
-        assert!(lab.machine.registration(address).is_none());
+        let applied = report_update(&mut fx, a, update);
+        assert!(matches!(&emitted(&applied)[..], [(Audience::Session(_), r)] if r.has_ended()));
+        assert!(fx.machine.registration(address).is_none());
     }
-    // A frontend that has no pool on the link has no say there.
-    let stranger = lab.open("stranger");
-    tell(&mut lab, stranger, 0x99, 1, 100);
-    assert!(!is_registered(&lab, 0x99));
-    tell(&mut lab, a, 0x99, 1, 100);
-    lab.configure(&network());
-    tell(&mut lab, a, 0x98, 1, 100);
-    assert!(!is_registered(&lab, 0x98), "the link registers none any more");
-    assert!(!is_registered(&lab, 0x99), "what was registered is over");
+    // A frontend with no pool on the link cannot register addresses there.
+    let stranger = fx.open("stranger");
+    report(&mut fx, stranger, 0x99, 1, 100);
+    assert!(!is_registered(&fx, 0x99));
+    report(&mut fx, a, 0x99, 1, 100);
+    fx.configure(&network());
+    report(&mut fx, a, 0x98, 1, 100);
+    assert!(!is_registered(&fx, 0x98), "registration is disabled");
+    assert!(!is_registered(&fx, 0x99), "existing registrations have ended");
 }
 
 #[test]
-fn sv_381_a_batch_sent_again_registers_nothing_anew() {
-    let (mut lab, a, _) = lab();
-    let mut batch = lab.batch(a);
-    batch.registrations.push(update(&lab, 0x99, 1, 100));
+fn sv_381_resent_batch_does_not_register_again() {
+    let (mut fx, a, _) = setup();
+    let mut batch = fx.batch(a);
+    batch.registrations.push(update(&fx, 0x99, 1, 100));
     let again = Command::Session(Arc::new(batch.clone()));
-    lab.send(batch);
-    tell(&mut lab, a, 0x99, 1, 0);
-    let applied = lab.apply(vec![again]);
+    fx.send(batch);
+    report(&mut fx, a, 0x99, 1, 0);
+    let applied = fx.apply(vec![again]);
     assert!(matches!(applied.outcomes[..], [Outcome::BatchRepeated { .. }]));
-    assert!(!is_registered(&lab, 0x99));
+    assert!(!is_registered(&fx, 0x99));
 }
 
 #[test]
-fn sv_381_registrations_survive_a_restart_and_a_cluster_founded_anew() {
-    let (mut lab, a, _) = lab();
-    tell(&mut lab, a, 0x99, 1, 100);
-    tell(&mut lab, a, 0x98, 1, 50);
-    let rows: Vec<_> = lab.machine.rows().collect();
-    lab.machine = Machine::from_rows(&mut rows.clone().into_iter()).unwrap();
-    assert!(lab.machine.rows().eq(rows.clone()));
-    lab.pass(50);
+fn sv_381_registrations_survive_restart_and_restore() {
+    let (mut fx, a, _) = setup();
+    report(&mut fx, a, 0x99, 1, 100);
+    report(&mut fx, a, 0x98, 1, 50);
+    let rows: Vec<_> = fx.machine.rows().collect();
+    fx.machine = Machine::from_rows(&mut rows.clone().into_iter()).unwrap();
+    assert!(fx.machine.rows().eq(rows.clone()));
+    fx.advance(50);
     assert_eq!(
-        (is_registered(&lab, 0x98), is_registered(&lab, 0x99)),
+        (is_registered(&fx, 0x98), is_registered(&fx, 0x99)),
         (false, true),
-        "the reminders are there"
+        "the timers were rebuilt"
     );
 
-    let mut new = Lab::blank(lab.now());
+    let mut new = Fixture::empty(fx.now());
     new.apply(vec![Command::RestoreRows {
         first: true,
-        rows: crate::machine::OldRows(lab.machine.rows().collect()),
+        rows: crate::machine::OldRows(fx.machine.rows().collect()),
     }]);
-    let restored = Some(Restored::default());
-    let found = Found { cluster: "test".into(), incarnation: 2, server_duid_seed: [7; 16], restored };
-    assert_eq!(new.apply(vec![Command::Found(found)]).outcomes, [Outcome::Founded]);
+    let restored = Some(RestoreOptions::default());
+    let bootstrap = Bootstrap { cluster: "test".into(), incarnation: 2, server_duid_seed: [7; 16], restored };
+    assert_eq!(new.apply(vec![Command::Bootstrap(bootstrap)]).outcomes, [Outcome::Bootstrapped]);
     assert!(is_registered(&new, 0x99));
-    new.pass(50);
+    new.advance(50);
     assert!(!is_registered(&new, 0x99));
 }
 
 #[test]
-fn sv_381_a_row_of_a_newer_program_is_refused() {
-    let (mut lab, a, _) = lab();
-    tell(&mut lab, a, 0x99, 1, 100);
-    let mut rows: Vec<_> = lab.machine.rows().collect();
+fn sv_381_row_from_newer_release_is_refused() {
+    let (mut fx, a, _) = setup();
+    report(&mut fx, a, 0x99, 1, 100);
+    let mut rows: Vec<_> = fx.machine.rows().collect();
     // The first field of the row is its version.
     let (_, value) = rows.iter_mut().find(|(key, _)| key[0] == 11).unwrap();
     assert_eq!((value[0], u32::from(value[1])), (8, FORMAT_VERSION));
@@ -291,64 +293,65 @@ fn sv_381_a_row_of_a_newer_program_is_refused() {
 }
 
 #[test]
-fn sec_01_refreshes_without_end_leave_nothing_behind() {
-    let (mut lab, a, _) = lab();
-    let before = lab.machine.due.len();
+fn sec_01_repeated_refreshes_do_not_leak_timers() {
+    let (mut fx, a, _) = setup();
+    let before = fx.machine.timers.len();
     for n in 0..50 {
-        tell(&mut lab, a, 0x99, 1, 1000 + n);
+        report(&mut fx, a, 0x99, 1, 1000 + n);
     }
     // Two clients take the address from each other.
     for n in 0..50 {
-        tell(&mut lab, a, 0x99, (n % 2) as u8 + 1, 2000 - n);
+        report(&mut fx, a, 0x99, (n % 2) as u8 + 1, 2000 - n);
     }
-    assert_eq!(lab.machine.due.len(), before + 1, "one reminder for one registration");
-    tell(&mut lab, a, 0x99, 2, 0);
-    assert!(!is_registered(&lab, 0x99));
-    assert_eq!(lab.machine.due.len(), before);
+    assert_eq!(fx.machine.timers.len(), before + 1, "one timer per registration");
+    report(&mut fx, a, 0x99, 2, 0);
+    assert!(!is_registered(&fx, 0x99));
+    assert_eq!(fx.machine.timers.len(), before);
 }
 
 #[test]
-fn sv_381_the_history_has_who_registered_an_address_and_how_that_ended() {
+fn sv_381_history_records_registrations_and_their_ends() {
     use v1::ChangeKind::{Ended, Expired, Registered, Released, Renewed};
-    let (mut lab, a, _) = lab();
+    let (mut fx, a, _) = setup();
     for (client, secs) in [(1, 100), (1, 101), (1, 1000), (2, 100), (2, 0), (3, 100)] {
-        tell(&mut lab, a, 0x99, client, secs);
+        report(&mut fx, a, 0x99, client, secs);
     }
-    lab.pass(100);
-    assert_eq!(lab.take_changes(), [Registered, Renewed, Ended, Registered, Released, Registered, Expired]);
+    fx.advance(100);
+    assert_eq!(fx.take_changes(), [Registered, Renewed, Ended, Registered, Released, Registered, Expired]);
 }
 
 #[test]
-fn a_registration_is_listed_when_it_gets_shorter_moves_or_is_first_heard_after_a_restore() {
+fn history_records_shortened_moved_and_restored_registrations() {
     use v1::ChangeKind::{Registered, Renewed};
-    let (mut lab, a, _) = lab();
+    let (mut fx, a, _) = setup();
     for secs in [200, 201, 3] {
-        tell(&mut lab, a, 0x900, 1, secs);
+        report(&mut fx, a, 0x900, 1, secs);
     }
     let relay =
         Some(RelayData { peer_address: 9.into(), relay_chain: &[], relay_source: Some((1.into(), 547)) });
     let extra = Some(LeaseExtra::new(relay, false, None));
-    let moved = RegistrationUpdate { extra, ..update(&lab, 0x900, 1, 100) };
-    tell_update(&mut lab, a, moved.clone());
-    assert_eq!(lab.take_changes(), [Registered, Renewed, Renewed]);
-    assert_eq!(lab.machine.registration(moved.address).unwrap().extra, moved.extra);
+    let moved = RegistrationUpdate { extra, ..update(&fx, 0x900, 1, 100) };
+    report_update(&mut fx, a, moved.clone());
+    assert_eq!(fx.take_changes(), [Registered, Renewed, Renewed]);
+    assert_eq!(fx.machine.registration(moved.address).unwrap().extra, moved.extra);
 
-    let mut new = super::restore::founded_as(&lab, Restored { without_waiting: true, ahead_seed: None });
+    let mut new =
+        super::restore::restore_with(&fx, RestoreOptions { without_waiting: true, ahead_seed: None });
     let a = new.open("a");
-    tell_update(&mut new, a, moved.clone());
-    tell_update(&mut new, a, moved);
+    report_update(&mut new, a, moved.clone());
+    report_update(&mut new, a, moved);
     assert_eq!(new.take_changes(), [Renewed]);
 }
 
 #[test]
 fn registered_addresses_fill_their_pool() {
-    let (mut lab, a, _) = lab();
-    lab.grant(a, 1);
-    lab.promise(a, address(0x10), 9).unwrap();
+    let (mut fx, a, _) = setup();
+    fx.grant(a, 1);
+    fx.promise(a, address(0x10), 9).unwrap();
     for last in [0x11, 0x12, 0xffff] {
-        tell(&mut lab, a, last, 1, 200);
+        report(&mut fx, a, last, 1, 200);
     }
-    let mut pools = crate::hub::FullPools::default();
-    pools.count(&lab.machine);
-    assert_eq!(pools.fills(&lab.machine).next().unwrap().used, 3);
+    let mut pools = crate::manager::FullPools::default();
+    pools.count(&fx.machine);
+    assert_eq!(pools.fills(&fx.machine).next().unwrap().used, 3);
 }

@@ -1,12 +1,11 @@
-//! Replicas: the same entries give the same rows; a machine rebuilt from rows stays equal to one that applied every
-//! entry.
+//! Determinism: a replica rebuilt from rows stays identical to one that applied every entry.
 
-use super::lab::{address, applying, frontend, network};
-use crate::machine::{Command, CommandBatch, Found, Machine, invariants};
+use super::fixture::{address, frontend, network, network_command};
+use crate::machine::{Bootstrap, Command, CommandBatch, Machine, invariants};
 use leasehold_proto::lease::{LeaseUpdate, UpdateKind};
 use leasehold_proto::session::{HostProof, RangeRequest, SessionBatch};
 use leasehold_proto::time::{ClusterTime, Lifetime};
-use leasehold_proto::words::{BindingKey, Duid, FrontendId, IaKind, Iaid, LogIndex, RangeId, UpdateSeq};
+use leasehold_proto::types::{BindingKey, Duid, FrontendId, IaKind, Iaid, LogIndex, RangeId, UpdateSeq};
 use proptest::prelude::*;
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,7 +21,7 @@ enum Step {
         first: bool,
         on: bool,
     },
-    Pass(u64),
+    Advance(u64),
     Batch {
         session: usize,
         kind: UpdateKind,
@@ -34,7 +33,7 @@ enum Step {
         back: bool,
     },
     Configure(u8),
-    Respread,
+    Rebalance,
 }
 
 fn step() -> impl Strategy<Value = Step> {
@@ -49,22 +48,23 @@ fn step() -> impl Strategy<Value = Step> {
         1 => (any::<bool>(), 0..3u8).prop_map(|(first, host)| Step::Open(first, host)),
         1 => (any::<bool>(), any::<bool>()).prop_map(|(first, withdraw)| Step::DeclareDown { first, withdraw }),
         1 => (any::<bool>(), any::<bool>()).prop_map(|(first, on)| Step::Drain { first, on }),
-        3 => (1..200u64).prop_map(Step::Pass),
+        3 => (1..200u64).prop_map(Step::Advance),
         12 => batch.prop_map(|(session, kind, slot, client, ack, ranges, closing, back)| Step::Batch {
             session, kind, slot, client, ack, ranges, closing: closing == 0, back: back == 0,
         }),
         2 => (0..9u8).prop_map(Step::Configure),
-        1 => Just(Step::Respread),
+        1 => Just(Step::Rebalance),
     ]
 }
 
-/// Turns steps into commands by looking at a machine, so that most of them make sense.
+/// Builds the commands for a step from the current state, so that most are valid.
 fn command(machine: &Machine, step: &Step) -> Vec<Command> {
     match step {
         Step::Open(first, host) => {
             // Host 0 sends no proof.
-            let holding = machine.sessions().map(|s| s.epoch.0).max().unwrap_or_default();
-            let host = (*host > 0).then_some(HostProof { boot_id: [*host; 16], lock_id: [1; 16], holding });
+            let generation = machine.sessions().map(|s| s.epoch.0).max().unwrap_or_default();
+            let host =
+                (*host > 0).then_some(HostProof { boot_id: [*host; 16], lock_id: [1; 16], generation });
             vec![Command::OpenSession { frontend: partner(*first), host }]
         }
         Step::DeclareDown { first, withdraw: false } => {
@@ -74,8 +74,8 @@ fn command(machine: &Machine, step: &Step) -> Vec<Command> {
             vec![Command::WithdrawDown { frontend: partner(*first) }]
         }
         Step::Drain { first, on } => vec![Command::Drain { frontend: partner(*first), on: *on }],
-        Step::Respread => vec![Command::Respread],
-        Step::Pass(_) => Vec::new(),
+        Step::Rebalance => vec![Command::Rebalance],
+        Step::Advance(_) => Vec::new(),
         Step::Configure(variant) => {
             let mut network = network();
             match variant {
@@ -85,8 +85,7 @@ fn command(machine: &Machine, step: &Step) -> Vec<Command> {
                     network.timing =
                         Some(leasehold_proto::v1::Timing { rho_ppm: 500, flight_ms: 1000, send_ms: 500 })
                 }
-                // 3 cuts the pool within a slice, 4 makes it larger, 5 and 6 leave it to the store, with two or three
-                // frontends.
+                // 3 truncates the pool mid-range, 4 grows it, and 5 and 6 use `[auto]` with two or three frontends.
                 3 => network.pools[0].last = address(0x19).bits().to_be_bytes().to_vec(),
                 4 => network.pools[0].last = address(0x26).bits().to_be_bytes().to_vec(),
                 5 | 6 => {
@@ -100,7 +99,7 @@ fn command(machine: &Machine, step: &Step) -> Vec<Command> {
                 }
                 _ => {}
             }
-            vec![applying(network)]
+            vec![network_command(network)]
         }
         Step::Batch { session, kind, slot, client, ack, ranges, closing, back } => {
             let sessions: Vec<_> = machine.sessions().collect();
@@ -109,7 +108,7 @@ fn command(machine: &Machine, step: &Step) -> Vec<Command> {
             };
             let Some(network) = machine.network() else { return Vec::new() };
             let configured = &network.pools[usize::from(*client) % network.pools.len()];
-            // The stored pool includes the part that was cut off. Late updates about that part are taken.
+            // The stored pool includes the truncated part, for which late updates are accepted.
             let Some(pool) = machine.pool(configured.id) else { return Vec::new() };
             let now = machine.time();
             let prefix = pool.geometry.prefix_at((*slot).min(pool.geometry.last_slot()));
@@ -141,7 +140,7 @@ fn command(machine: &Machine, step: &Step) -> Vec<Command> {
                 sequence: UpdateSeq(view.applied_sequence.0 + 1),
                 updates: vec![update],
                 requests: vec![RangeRequest {
-                    slice: (ranges % 3 == 2).then(|| u64::from(*ranges)),
+                    index: (ranges % 3 == 2).then(|| u64::from(*ranges)),
                     is_spare: ranges % 5 == 1,
                     ..RangeRequest::new(pool.id, *ranges)
                 }],
@@ -175,10 +174,10 @@ proptest! {
         let mut restored: Option<Machine> = None;
         let mut copy = std::collections::BTreeMap::new();
         let mut now = 1000u64;
-        let found = Found { cluster: "test".into(), incarnation: 1, server_duid_seed: [7; 16], restored: None };
-        let mut script = [vec![Command::Found(found)], vec![applying(network())]];
-        for (n, step) in std::iter::repeat_n(&Step::Pass(0), 2).chain(&steps).enumerate() {
-            if let Step::Pass(secs) = step { now += secs * 1000 }
+        let bootstrap = Bootstrap { cluster: "test".into(), incarnation: 1, server_duid_seed: [7; 16], restored: None };
+        let mut script = [vec![Command::Bootstrap(bootstrap)], vec![network_command(network())]];
+        for (n, step) in std::iter::repeat_n(&Step::Advance(0), 2).chain(&steps).enumerate() {
+            if let Step::Advance(secs) = step { now += secs * 1000 }
             let commands = if n < 2 { std::mem::take(&mut script[n]) } else { command(&machine, step) };
             let batch = CommandBatch::new(ClusterTime::from_millis(now), commands);
             let index = LogIndex(n as u64 + 1);
@@ -206,7 +205,7 @@ proptest! {
 }
 
 #[test]
-fn rows_of_a_newer_program_are_refused() {
+fn rows_from_newer_release_are_refused() {
     let mut rows = vec![(vec![99u8], vec![])].into_iter();
     assert!(Machine::from_rows(&mut rows).is_err());
     let newer = leasehold_proto::v1::ClusterRow { format_version: 99, ..Default::default() };

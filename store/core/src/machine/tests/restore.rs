@@ -1,157 +1,161 @@
-//! FO-907: a cluster founded anew from the rows of an old one.
+//! FO-907: restoring a cluster from the rows of an old one.
 
-use super::lab::{AUTONOMY_SECS, Lab, MCLT_SECS, VALID_SECS, address, bits, frontend, network};
+use super::fixture::{AUTONOMY_SECS, Fixture, MCLT_SECS, VALID_SECS, address, bits, frontend, network};
 use crate::machine::ranges::AHEAD_BY;
-use crate::machine::{Command, CommandBatch, Found, Machine, OldRows, Outcome, Restored, invariants};
+use crate::machine::{
+    Bootstrap, Command, CommandBatch, Machine, OldRows, Outcome, RestoreOptions, invariants,
+};
 use leasehold_proto::lease::{LeaseState, UpdateKind};
 use leasehold_proto::session::{RangeRequest, StoreEvent, UpdateRefusal};
 use leasehold_proto::time::ClusterTime;
+use leasehold_proto::types::{Epoch, LogIndex};
 use leasehold_proto::v1;
-use leasehold_proto::words::{Epoch, LogIndex};
 use std::num::NonZeroU64;
 use std::ops::Bound;
 use std::time::Duration;
 
 /// A cluster with an active lease, and one that waits to become free. `b` is drained.
-fn old_cluster() -> Lab {
-    let mut lab = Lab::new();
-    let (a, b) = (lab.open("a"), lab.open("b"));
-    lab.grant(a, 1);
-    lab.grant(b, 1);
-    lab.promise(a, address(0x10), 1).unwrap();
-    lab.promise(a, address(0x11), 2).unwrap();
-    let mut release = lab.update(UpdateKind::Release, address(0x11), 2);
-    release.base_version = lab.index();
-    lab.tell(a, release).unwrap();
-    lab.apply(vec![Command::Drain { frontend: frontend("b"), on: true }]);
-    lab.pass(30);
-    lab
+fn old_cluster() -> Fixture {
+    let mut fx = Fixture::new();
+    let (a, b) = (fx.open("a"), fx.open("b"));
+    fx.grant(a, 1);
+    fx.grant(b, 1);
+    fx.promise(a, address(0x10), 1).unwrap();
+    fx.promise(a, address(0x11), 2).unwrap();
+    let mut release = fx.update(UpdateKind::Release, address(0x11), 2);
+    release.base_version = fx.index();
+    fx.report(a, release).unwrap();
+    fx.apply(vec![Command::Drain { frontend: frontend("b"), on: true }]);
+    fx.advance(30);
+    fx
 }
 
-fn rows(lab: &Lab) -> Vec<(Vec<u8>, Vec<u8>)> {
-    lab.machine.rows().collect()
+fn rows(fx: &Fixture) -> Vec<(Vec<u8>, Vec<u8>)> {
+    fx.machine.rows().collect()
 }
 
-fn whole(lab: &Lab) -> Command {
-    Command::RestoreRows { first: true, rows: OldRows(rows(lab)) }
+fn stage_all(fx: &Fixture) -> Command {
+    Command::RestoreRows { first: true, rows: OldRows(rows(fx)) }
 }
 
-fn found(without_waiting: bool) -> Command {
-    found_as(Restored { without_waiting, ahead_seed: None })
+fn bootstrap(without_waiting: bool) -> Command {
+    bootstrap_with(RestoreOptions { without_waiting, ahead_seed: None })
 }
 
-fn found_as(how: Restored) -> Command {
-    Command::Found(Found {
+fn bootstrap_with(options: RestoreOptions) -> Command {
+    Command::Bootstrap(Bootstrap {
         cluster: "test".into(),
         incarnation: 2,
         server_duid_seed: [7; 16],
-        restored: Some(how),
+        restored: Some(options),
     })
 }
 
-fn founded_anew(old: &Lab, without_waiting: bool) -> Lab {
-    founded_as(old, Restored { without_waiting, ahead_seed: None })
+fn restore(old: &Fixture, without_waiting: bool) -> Fixture {
+    restore_with(old, RestoreOptions { without_waiting, ahead_seed: None })
 }
 
-/// Founds a new cluster from the rows of an old one, which come in pieces of three.
-pub(super) fn founded_as(old: &Lab, how: Restored) -> Lab {
-    let mut lab = Lab::blank(old.now());
-    for (place, piece) in rows(old).chunks(3).enumerate() {
-        let applied =
-            lab.apply(vec![Command::RestoreRows { first: place == 0, rows: OldRows(piece.to_vec()) }]);
-        assert_eq!(applied.outcomes, [Outcome::RowsTaken]);
+/// Restores a cluster from an old one's rows, in chunks of three.
+pub(super) fn restore_with(old: &Fixture, options: RestoreOptions) -> Fixture {
+    let mut fx = Fixture::empty(old.now());
+    for (i, chunk) in rows(old).chunks(3).enumerate() {
+        let applied = fx.apply(vec![Command::RestoreRows { first: i == 0, rows: OldRows(chunk.to_vec()) }]);
+        assert_eq!(applied.outcomes, [Outcome::RowsStaged]);
     }
-    assert!(lab.machine.is_restoring() && lab.machine.cluster().is_none());
-    let applied = lab.apply(vec![found_as(how)]);
-    assert_eq!(applied.outcomes, [Outcome::Founded]);
-    lab
+    assert!(fx.machine.is_restoring() && fx.machine.cluster().is_none());
+    let applied = fx.apply(vec![bootstrap_with(options)]);
+    assert_eq!(applied.outcomes, [Outcome::Bootstrapped]);
+    fx
 }
 
 pub(super) fn wait_secs() -> u64 {
-    let span = AUTONOMY_SECS + u64::from(VALID_SECS / 4 + VALID_SECS + MCLT_SECS);
-    span + 6 + span / 1000 + 1
+    let secs = AUTONOMY_SECS + u64::from(VALID_SECS / 4 + VALID_SECS + MCLT_SECS);
+    secs + 6 + secs / 1000 + 1
 }
 
 #[test]
-fn fo_907_leases_configuration_and_server_duids_are_taken_over_and_sessions_are_not() {
+fn fo_907_restore_keeps_leases_configuration_and_duids_but_not_sessions() {
     let old = old_cluster();
-    let mut lab = founded_anew(&old, false);
-    let duid = |lab: &Lab| lab.machine.network().unwrap().relationships[0].server_duid.clone();
-    assert_eq!(duid(&lab), duid(&old));
-    assert_eq!(lab.machine.network().unwrap().version, old.machine.network().unwrap().version);
-    assert_eq!(lab.machine.cluster(), Some(("test", 2)));
-    assert!(lab.machine.time() >= old.machine.time(), "cluster time never goes back");
-    let (was, is) = (old.lease(address(0x10)), lab.lease(address(0x10)));
-    assert_eq!((&is.binding, is.state, is.acked_until), (&was.binding, LeaseState::Active, was.acked_until));
-    assert!(is.version <= lab.index(), "numbered by the new log");
-    assert_eq!(lab.machine.sessions().count(), 0);
-    assert!(lab.machine.is_draining(&frontend("b")));
-    // Sessions of the old cluster may have extended either lease, and nothing is known of them here. So both wait.
-    lab.pass(wait_secs() - 5);
-    assert_eq!(lab.state(address(0x10)), LeaseState::Active);
-    assert_eq!(lab.state(address(0x11)), LeaseState::Released);
-    lab.pass(10);
-    assert_eq!(lab.state(address(0x11)), LeaseState::Free);
-    assert_eq!(lab.state(address(0x10)), LeaseState::Free);
-    invariants::check(&lab.machine).unwrap();
-    let again = Machine::from_rows(&mut lab.machine.rows()).unwrap();
-    assert!(again.rows().eq(lab.machine.rows()));
+    let mut fx = restore(&old, false);
+    let duid = |fx: &Fixture| fx.machine.network().unwrap().relationships[0].server_duid.clone();
+    assert_eq!(duid(&fx), duid(&old));
+    assert_eq!(fx.machine.network().unwrap().version, old.machine.network().unwrap().version);
+    assert_eq!(fx.machine.cluster(), Some(("test", 2)));
+    assert!(fx.machine.time() >= old.machine.time(), "cluster time never goes back");
+    let (before, after) = (old.lease(address(0x10)), fx.lease(address(0x10)));
+    assert_eq!(
+        (&after.binding, after.state, after.acked_until),
+        (&before.binding, LeaseState::Active, before.acked_until)
+    );
+    assert!(after.version <= fx.index(), "numbered by the new log");
+    assert_eq!(fx.machine.sessions().count(), 0);
+    assert!(fx.machine.is_draining(&frontend("b")));
+    // Unknown sessions of the old cluster may have extended either lease, so both wait.
+    fx.advance(wait_secs() - 5);
+    assert_eq!(fx.state(address(0x10)), LeaseState::Active);
+    assert_eq!(fx.state(address(0x11)), LeaseState::Released);
+    fx.advance(10);
+    assert_eq!(fx.state(address(0x11)), LeaseState::Free);
+    assert_eq!(fx.state(address(0x10)), LeaseState::Free);
+    invariants::check(&fx.machine).unwrap();
+    let again = Machine::from_rows(&mut fx.machine.rows()).unwrap();
+    assert!(again.rows().eq(fx.machine.rows()));
 }
 
 #[test]
 fn fo_907_nothing_is_granted_until_the_old_promises_are_over_and_known_leases_are_renewed() {
-    let mut lab = founded_anew(&old_cluster(), false);
-    let a = lab.open("a");
+    let mut fx = restore(&old_cluster(), false);
+    let a = fx.open("a");
     assert!(a > Epoch::new(1, u64::MAX >> 16), "above all epochs of the old cluster");
-    assert_eq!(lab.grant(a, 1), []);
-    lab.promise(a, address(0x10), 1).unwrap();
-    // An address without a record may have been promised all the same. So it is neither granted nor adopted.
-    let refused = lab.tell(a, lab.update(UpdateKind::Adopt, address(0x12), 5)).unwrap_err();
+    assert_eq!(fx.grant(a, 1), []);
+    fx.promise(a, address(0x10), 1).unwrap();
+    // An unrecorded address may still have been promised, so it is neither granted nor adopted.
+    let refused = fx.report(a, fx.update(UpdateKind::Adopt, address(0x12), 5)).unwrap_err();
     assert_eq!(refused, UpdateRefusal::NotAdopted);
     for _ in 0..(wait_secs() - 5) / 100 {
-        lab.pass(100);
-        lab.acknowledge(a);
-        assert_eq!(lab.grant(a, 1), [], "at {:?}", lab.now());
+        fx.advance(100);
+        fx.acknowledge(a);
+        assert_eq!(fx.grant(a, 1), [], "at {:?}", fx.now());
     }
-    lab.pass(wait_secs() % 100 + 100);
-    assert!(!lab.grant(a, 1).is_empty());
+    fx.advance(wait_secs() % 100 + 100);
+    assert!(!fx.grant(a, 1).is_empty());
 }
 
-/// The old cluster may have gone on after the export, with pools that the export does not have or has smaller.
+/// The old cluster may have added or grown pools after the export.
 #[test]
 fn fo_907_r7_nothing_is_adopted_where_the_old_cluster_may_have_grown_after_the_export() {
-    let mut old = Lab::new();
+    let mut old = Fixture::new();
     let mut shorter = network();
     shorter.pools[0].last = address(0x15).bits().to_be_bytes().to_vec();
     old.configure(&shorter);
-    let mut lab = Lab::blank(old.now());
+    let mut fx = Fixture::empty(old.now());
     let (network_row, others): (Vec<_>, Vec<_>) = rows(&old).into_iter().partition(|(key, _)| key[0] < 4);
-    for (first, piece) in [(true, network_row), (false, others)] {
-        lab.apply(vec![Command::RestoreRows { first, rows: OldRows(piece) }]);
+    for (first, chunk) in [(true, network_row), (false, others)] {
+        fx.apply(vec![Command::RestoreRows { first, rows: OldRows(chunk) }]);
     }
-    lab.apply(vec![found(true)]);
-    lab.configure(&network());
-    let (a, b) = (lab.open("a"), lab.open("b"));
-    assert_eq!(lab.grant(a, 8).len(), 4);
+    fx.apply(vec![bootstrap(true)]);
+    fx.configure(&network());
+    let (a, b) = (fx.open("a"), fx.open("b"));
+    assert_eq!(fx.grant(a, 8).len(), 4);
     for last in [0x10, 0x14, 0x19, 0x1f] {
-        let claim = lab.update(UpdateKind::Adopt, address(last), 5);
-        assert_eq!(lab.tell(b, claim).unwrap_err(), UpdateRefusal::NotAdopted, "{last:x}");
+        let claim = fx.update(UpdateKind::Adopt, address(last), 5);
+        assert_eq!(fx.report(b, claim).unwrap_err(), UpdateRefusal::NotAdopted, "{last:x}");
     }
 }
 
 /// The pool is the whole /64 of the link, in ranges of the default size.
-fn whole_link() -> Lab {
+fn whole_link() -> Fixture {
     let mut wire = network();
     wire.pools[0].first = bits("2001:db8:1::").to_be_bytes().to_vec();
     wire.pools[0].last = bits("2001:db8:1:0:ffff:ffff:ffff:ffff").to_be_bytes().to_vec();
     wire.pools[0].range_bits = None;
-    let mut lab = Lab::new();
-    lab.configure(&wire);
-    lab
+    let mut fx = Fixture::new();
+    fx.configure(&wire);
+    fx
 }
 
-fn same_network(seed: u64) -> Restored {
-    Restored { without_waiting: false, ahead_seed: NonZeroU64::new(seed) }
+fn same_network(seed: u64) -> RestoreOptions {
+    RestoreOptions { without_waiting: false, ahead_seed: NonZeroU64::new(seed) }
 }
 
 /// Clients may have leases of the first cluster.
@@ -159,15 +163,15 @@ fn same_network(seed: u64) -> Restored {
 fn fo_907_two_clusters_from_one_export_grant_different_ranges_at_once() {
     let old = whole_link();
     let granted = [1 << 40, 77].map(|seed| {
-        let mut lab = founded_as(&old, same_network(seed));
-        let a = lab.open("a");
-        lab.grant(a, 5)
+        let mut fx = restore_with(&old, same_network(seed));
+        let a = fx.open("a");
+        fx.grant(a, 5)
     });
     assert!(granted.iter().all(|ranges| !ranges.is_empty()), "{granted:?}");
     assert!(granted[0].iter().all(|range| !granted[1].contains(range)), "{granted:?}");
 }
 
-/// Who owned ranges of the former pool is not known any more.
+/// The owners of the former pool's ranges are unknown after a restore.
 #[test]
 fn fo_907_a_pool_waits_if_a_former_one_had_some_of_its_addresses() {
     let mut old = whole_link();
@@ -176,135 +180,142 @@ fn fo_907_a_pool_waits_if_a_former_one_had_some_of_its_addresses() {
     let mut wire = old.machine.written_network().unwrap();
     wire.pools[0].range_bits = Some(20);
     old.configure(&wire);
-    assert_eq!(founded_as(&old, same_network(1)).machine.pools_ahead().count(), 0);
+    assert_eq!(restore_with(&old, same_network(1)).machine.pools_ahead().count(), 0);
 }
 
 #[test]
-fn fo_907_what_is_leased_after_the_restore_ends_as_ever() {
-    let mut lab = founded_as(&whole_link(), same_network(1));
-    let a = lab.open("a");
-    let range = lab.grant(a, 1)[0];
-    let geometry = lab.machine.pool(range.pool).unwrap().geometry;
-    let new = geometry.prefix_at(geometry.slots_of(range.slice).unwrap().0);
-    lab.promise(a, new, 1).unwrap();
-    lab.pass_with(a, 2 * u64::from(MCLT_SECS) + 60);
-    assert!(lab.now() < lab.machine.grants_held_until());
-    assert_eq!(lab.state(new), LeaseState::Free);
+fn fo_907_leases_created_after_restore_expire_normally() {
+    let mut fx = restore_with(&whole_link(), same_network(1));
+    let a = fx.open("a");
+    let range = fx.grant(a, 1)[0];
+    let geometry = fx.machine.pool(range.pool).unwrap().geometry;
+    let new = geometry.prefix_at(geometry.slots_of(range.index).unwrap().0);
+    fx.promise(a, new, 1).unwrap();
+    fx.advance_with(a, 2 * u64::from(MCLT_SECS) + 60);
+    assert!(fx.now() < fx.machine.grants_held_until());
+    assert_eq!(fx.state(new), LeaseState::Free);
 }
 
 #[test]
-fn fo_907_a_cluster_that_is_lost_while_it_waits_hands_its_wait_on() {
-    let mut lab = founded_anew(&old_cluster(), false);
-    let waits = lab.machine.grants_held_until();
+fn fo_907_second_restore_inherits_the_wait() {
+    let mut fx = restore(&old_cluster(), false);
+    let held_until = fx.machine.grants_held_until();
     let mut shorter = network();
     let pool = &mut shorter.pools[0];
     (pool.autonomy_ms, pool.valid_lifetime_secs) = (1000, 60);
     (pool.preferred_lifetime_secs, pool.mclt_secs) = (60, 10);
-    lab.configure(&shorter);
-    assert!(founded_anew(&lab, false).machine.grants_held_until() >= waits);
+    fx.configure(&shorter);
+    assert!(restore(&fx, false).machine.grants_held_until() >= held_until);
 }
 
 #[test]
-fn fo_907_a_pool_as_large_as_a_64_grants_at_once_where_the_old_cluster_cannot_have_come() {
+fn fo_907_slash_64_pool_grants_ahead_immediately() {
     let same_network = same_network(1 << 40);
     let mut old = whole_link();
     let a = old.open("a");
     let known = old.grant(a, 3);
     old.promise(a, address(0x10), 1).unwrap();
-    let mut lab = founded_as(&old, same_network);
-    assert_eq!(lab.machine.pools_ahead().collect::<Vec<_>>(), ["pool"]);
-    // The old cluster went on after the export, and so did a frontend that had ranges.
+    let mut fx = restore_with(&old, same_network);
+    assert_eq!(fx.machine.pools_ahead().collect::<Vec<_>>(), ["pool"]);
+    // The old cluster kept granting ranges after the export.
     let lost = old.grant(a, 200);
-    let (a, b) = (lab.open("a"), lab.open("b"));
-    let (ahead, more) = (lab.grant(a, 2), lab.grant(b, 2));
+    let (a, b) = (fx.open("a"), fx.open("b"));
+    let (ahead, more) = (fx.grant(a, 2), fx.grant(b, 2));
     assert_eq!((ahead.len(), more.len()), (2, 2));
     for range in ahead.iter().chain(&more) {
-        assert!(!known.contains(range) && !lost.contains(range) && range.slice > AHEAD_BY, "{range}");
+        assert!(!known.contains(range) && !lost.contains(range) && range.index > AHEAD_BY, "{range}");
     }
-    lab.give_back(a, &ahead);
-    assert_eq!(lab.grant(b, 2), ahead, "what was given back is granted before others");
-    let mut named = lab.batch(b);
-    named.requests.push(RangeRequest { slice: Some(5), ..RangeRequest::new(lab.pool(), 1) });
-    let told = lab.send(named).1.events;
-    assert!(!told.iter().any(|e| matches!(e.event, StoreEvent::Range(_))), "of the old cluster: {told:?}");
-    // A node that is restarted goes on, and so does a cluster that is lost again.
-    let mut restarted = lab.restarted();
-    assert_eq!(restarted.grant(b, 1), lab.grant(b, 1));
-    let mut again = founded_as(&lab, same_network);
+    fx.return_ranges(a, &ahead);
+    assert_eq!(fx.grant(b, 2), ahead, "returned ranges are granted first");
+    let mut specific = fx.batch(b);
+    specific.requests.push(RangeRequest { index: Some(5), ..RangeRequest::new(fx.pool(), 1) });
+    let events = fx.send(specific).1.events;
+    assert!(
+        !events.iter().any(|e| matches!(e.event, StoreEvent::Range(_))),
+        "of the old cluster: {events:?}"
+    );
+    // Granting ahead continues after a restart, and after a second restore.
+    let mut restarted = fx.restarted();
+    assert_eq!(restarted.grant(b, 1), fx.grant(b, 1));
+    let mut again = restore_with(&fx, same_network);
     let c = again.open("a");
-    assert!(again.grant(c, 1)[0].slice > ahead[0].slice + AHEAD_BY);
-    // Once the old promises are over, ranges are granted from below as ever.
-    lab.pass_with(b, wait_secs() + 60);
-    assert_eq!(lab.machine.pools_ahead().count(), 0);
-    let below = lab.grant(b, 4);
-    assert!(below.iter().any(|range| range.slice < 1 << 20), "{below:?}");
+    assert!(again.grant(c, 1)[0].index > ahead[0].index + AHEAD_BY);
+    // Once the old promises have run out, grants resume from the bottom.
+    fx.advance_with(b, wait_secs() + 60);
+    assert_eq!(fx.machine.pools_ahead().count(), 0);
+    let below = fx.grant(b, 4);
+    assert!(below.iter().any(|range| range.index < 1 << 20), "{below:?}");
 }
 
 #[test]
-fn fo_907_smaller_pools_wait_and_so_do_all_if_the_network_may_have_changed() {
-    for (old, how) in [(whole_link(), Restored::default()), (old_cluster(), same_network(1))] {
-        let mut lab = founded_as(&old, how);
-        let a = lab.open("a");
-        assert_eq!(lab.grant(a, 1), []);
+fn fo_907_granting_ahead_needs_large_pool_and_unchanged_network() {
+    for (old, options) in [(whole_link(), RestoreOptions::default()), (old_cluster(), same_network(1))] {
+        let mut fx = restore_with(&old, options);
+        let a = fx.open("a");
+        assert_eq!(fx.grant(a, 1), []);
     }
 }
 
 #[test]
 fn fo_907_an_operator_may_override_the_wait() {
-    let mut lab = founded_anew(&old_cluster(), true);
-    assert_eq!(lab.machine.grants_held_until(), ClusterTime::ZERO);
-    let a = lab.open("a");
-    assert!(!lab.grant(a, 1).is_empty());
+    let mut fx = restore(&old_cluster(), true);
+    assert_eq!(fx.machine.grants_held_until(), ClusterTime::ZERO);
+    let a = fx.open("a");
+    assert!(!fx.grant(a, 1).is_empty());
 }
 
 #[test]
 fn fo_907_unlimited_autonomy_waits_for_an_override() {
-    let mut old = Lab::new();
+    let mut old = Fixture::new();
     let mut unlimited = network();
     unlimited.pools[0].autonomy_ms = u64::MAX;
     old.configure(&unlimited);
-    assert_eq!(founded_anew(&old, false).machine.grants_held_until(), ClusterTime::NEVER);
+    assert_eq!(restore(&old, false).machine.grants_held_until(), ClusterTime::NEVER);
 }
 
 #[test]
-fn a_restoring_that_broke_off_is_begun_again_and_nothing_else_is_founded_meanwhile() {
+fn interrupted_restore_can_be_retried_and_blocks_empty_bootstrap() {
     let old = old_cluster();
-    let mut lab = Lab::blank(old.now());
+    let mut fx = Fixture::empty(old.now());
     // The first attempt uses another export, which has more records.
     let mut other = old_cluster();
     let a = other.machine.sessions().next().unwrap().epoch;
     other.promise(a, address(0x12), 9).unwrap();
     other.apply(vec![Command::Drain { frontend: frontend("a"), on: true }]);
-    lab.apply(vec![whole(&other)]);
-    let mut blank = found(false);
-    if let Command::Found(found) = &mut blank {
+    fx.apply(vec![stage_all(&other)]);
+    let mut empty = bootstrap(false);
+    if let Command::Bootstrap(found) = &mut empty {
         found.restored = None;
     }
-    assert_eq!(lab.apply(vec![blank]).outcomes, [Outcome::RestoringUnfinished]);
-    // A node that was rebuilt from its disk can go on.
-    let applied = lab.apply(vec![whole(&old)]);
-    assert_eq!(applied.outcomes, [Outcome::RowsTaken]);
-    let mut rebuilt = Machine::from_rows(&mut lab.machine.rows()).unwrap();
+    assert_eq!(fx.apply(vec![empty]).outcomes, [Outcome::RestoreIncomplete]);
+    // A node restarted mid-restore can complete it.
+    let applied = fx.apply(vec![stage_all(&old)]);
+    assert_eq!(applied.outcomes, [Outcome::RowsStaged]);
+    let mut rebuilt = Machine::from_rows(&mut fx.machine.rows()).unwrap();
     assert!(rebuilt.is_restoring());
-    lab.apply(vec![found(false)]);
-    let batch = CommandBatch::new(lab.now(), vec![found(false)]);
-    rebuilt.apply(LogIndex(lab.index().0), &batch);
-    assert!(rebuilt.rows().eq(lab.machine.rows()));
+    fx.apply(vec![bootstrap(false)]);
+    let batch = CommandBatch::new(fx.now(), vec![bootstrap(false)]);
+    rebuilt.apply(LogIndex(fx.index().0), &batch);
+    assert!(rebuilt.rows().eq(fx.machine.rows()));
     invariants::check(&rebuilt).unwrap();
-    let mut in_one_go = Lab::blank(old.now());
-    in_one_go.apply(vec![whole(&old)]);
-    in_one_go.apply(vec![found(false)]);
-    let leases = |lab: &Lab| lab.machine.leases_from(Bound::Unbounded).map(|l| l.prefix).collect::<Vec<_>>();
-    assert_eq!(leases(&lab), leases(&in_one_go), "nothing of the first attempt is left");
-    assert!(!lab.machine.is_draining(&frontend("a")));
-    let mut founded = founded_anew(&old, false);
-    let applied = founded.apply(vec![whole(&old)]);
-    assert_eq!(applied.outcomes, [Outcome::AlreadyFounded], "a cluster that lives is not overwritten");
-    // Without the rows there is nothing to be founded from.
-    assert_eq!(Lab::blank(old.now()).apply(vec![found(false)]).outcomes, [Outcome::RestoringUnfinished]);
-    let nonsense = vec![(vec![77u8], vec![1u8])];
+    let mut uninterrupted = Fixture::empty(old.now());
+    uninterrupted.apply(vec![stage_all(&old)]);
+    uninterrupted.apply(vec![bootstrap(false)]);
+    let leases =
+        |fx: &Fixture| fx.machine.leases_from(Bound::Unbounded).map(|l| l.prefix).collect::<Vec<_>>();
+    assert_eq!(leases(&fx), leases(&uninterrupted), "nothing of the first attempt is left");
+    assert!(!fx.machine.is_draining(&frontend("a")));
+    let mut running = restore(&old, false);
+    let applied = running.apply(vec![stage_all(&old)]);
+    assert_eq!(applied.outcomes, [Outcome::AlreadyBootstrapped], "a running cluster is not overwritten");
+    // A restore without staged rows fails.
+    assert_eq!(
+        Fixture::empty(old.now()).apply(vec![bootstrap(false)]).outcomes,
+        [Outcome::RestoreIncomplete]
+    );
+    let invalid = vec![(vec![77u8], vec![1u8])];
     let applied =
-        Lab::blank(old.now()).apply(vec![Command::RestoreRows { first: true, rows: OldRows(nonsense) }]);
+        Fixture::empty(old.now()).apply(vec![Command::RestoreRows { first: true, rows: OldRows(invalid) }]);
     assert!(matches!(&applied.outcomes[..], [Outcome::RowRefused(why)] if why.contains("newer")));
 }
 
@@ -317,25 +328,25 @@ fn fo_907_the_wait_covers_what_was_acknowledged_under_a_longer_lifetime() {
     shorter.pools[0].valid_lifetime_secs = 60;
     shorter.pools[0].autonomy_ms = 1000;
     old.configure(&shorter);
-    let lab = founded_anew(&old, false);
-    let over = acked_until + Duration::from_secs(u64::from(MCLT_SECS));
-    assert!(lab.machine.grants_held_until() >= over);
+    let fx = restore(&old, false);
+    let expiry = acked_until + Duration::from_secs(u64::from(MCLT_SECS));
+    assert!(fx.machine.grants_held_until() >= expiry);
 }
 
 #[test]
 fn fo_907_the_wait_follows_the_t1_that_is_configured() {
     let held_until = |t1_permille| {
-        let mut old = Lab::new();
+        let mut old = Fixture::new();
         let mut network = network();
         network.pools[0].lifetimes =
             Some(v1::Lifetimes { t1_permille, t2_permille: 1000, ..v1::Lifetimes::default() });
         old.configure(&network);
-        founded_anew(&old, false).machine.grants_held_until()
+        restore(&old, false).machine.grants_held_until()
     };
     // The preferred lifetime is half the valid one. If no T1 is configured, it is half the preferred lifetime.
     assert_eq!(held_until(0), held_until(500));
     let later = held_until(1000).saturating_since(held_until(500));
-    let guard = Duration::from_secs(u64::from(VALID_SECS / 4) / 1000 + 1);
+    let margin = Duration::from_secs(u64::from(VALID_SECS / 4) / 1000 + 1);
     let expected = Duration::from_secs(u64::from(VALID_SECS / 4));
-    assert!((expected..=expected + guard).contains(&later), "{later:?}");
+    assert!((expected..=expected + margin).contains(&later), "{later:?}");
 }

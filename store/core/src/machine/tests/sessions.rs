@@ -1,178 +1,178 @@
-//! Order, extension, death for certain, superseding, grants.
+//! Batch ordering, extension, full expiry, superseding and grants.
 
-use super::lab::{AUTONOMY_SECS, Lab, MCLT_SECS, address};
+use super::fixture::{AUTONOMY_SECS, Fixture, MCLT_SECS, address};
 use crate::machine::{Command, Outcome, RangeStatus};
 use leasehold_proto::lifetimes::Timing;
 use leasehold_proto::session::{RangeRequest, StoreEvent, UpdateRefusal};
-use leasehold_proto::words::{LogIndex, UpdateSeq};
+use leasehold_proto::types::{LogIndex, UpdateSeq};
 use std::sync::Arc;
 use std::time::Duration;
 
 #[test]
-fn fo_803_fo_909_a_batch_sent_again_changes_the_state_once() {
-    let mut lab = Lab::new();
-    let a = lab.open("a");
-    lab.grant(a, 1);
-    let mut batch = lab.batch(a);
-    batch.updates.push(lab.update(leasehold_proto::lease::UpdateKind::Promise, address(0x10), 1));
+fn fo_803_fo_909_resent_batch_is_applied_once() {
+    let mut fx = Fixture::new();
+    let a = fx.open("a");
+    fx.grant(a, 1);
+    let mut batch = fx.batch(a);
+    batch.updates.push(fx.update(leasehold_proto::lease::UpdateKind::Promise, address(0x10), 1));
     let again = batch.clone();
-    lab.send(batch);
-    let before = lab.lease(address(0x10)).clone();
-    let applied = lab.apply(vec![Command::Session(Arc::new(again))]);
+    fx.send(batch);
+    let before = fx.lease(address(0x10)).clone();
+    let applied = fx.apply(vec![Command::Session(Arc::new(again))]);
     assert_eq!(applied.outcomes, [Outcome::BatchRepeated { applied: UpdateSeq(2) }]);
-    assert_eq!(*lab.lease(address(0x10)), before);
+    assert_eq!(*fx.lease(address(0x10)), before);
 }
 
 #[test]
 fn order_a_gap_is_refused() {
-    let mut lab = Lab::new();
-    let a = lab.open("a");
-    let _lost = lab.batch(a);
-    let batch = lab.batch(a);
-    let applied = lab.apply(vec![Command::Session(Arc::new(batch))]);
+    let mut fx = Fixture::new();
+    let a = fx.open("a");
+    let _lost = fx.batch(a);
+    let batch = fx.batch(a);
+    let applied = fx.apply(vec![Command::Session(Arc::new(batch))]);
     assert_eq!(applied.outcomes, [Outcome::BatchOutOfOrder { applied: UpdateSeq(0) }]);
 }
 
 #[test]
 fn r1_ranges_have_one_owner() {
-    let mut lab = Lab::new();
-    let (a, b) = (lab.open("a"), lab.open("b"));
-    let (of_a, of_b) = (lab.grant(a, 3), lab.grant(b, 3));
-    assert_eq!((of_a.len(), of_b.len()), (3, 1));
-    assert!(of_a.iter().all(|r| !of_b.contains(r)));
+    let mut fx = Fixture::new();
+    let (a, b) = (fx.open("a"), fx.open("b"));
+    let (a_ranges, b_ranges) = (fx.grant(a, 3), fx.grant(b, 3));
+    assert_eq!((a_ranges.len(), b_ranges.len()), (3, 1));
+    assert!(a_ranges.iter().all(|r| !b_ranges.contains(r)));
 }
 
 #[test]
 fn r6_a_new_session_supersedes_the_old_and_gets_other_ranges() {
-    let mut lab = Lab::new();
-    let old = lab.open("a");
-    let of_old = lab.grant(old, 1);
-    let new = lab.open("a");
-    assert!(lab.machine.session(old).is_some_and(|s| !s.current));
-    let of_new = lab.grant(new, 1);
-    assert_ne!(of_old, of_new);
-    // The old session's ranges are closed. It is granted nothing and not extended, but its late updates are taken.
-    assert!(lab.machine.ranges().any(|r| r.range == of_old[0] && r.status == RangeStatus::Closed));
-    assert_eq!(lab.grant(old, 1), []);
-    let mut batch = lab.batch(old);
-    batch.updates.push(lab.update(leasehold_proto::lease::UpdateKind::Promise, address(0x10), 1));
-    let (outcome, _) = lab.send(batch);
+    let mut fx = Fixture::new();
+    let old = fx.open("a");
+    let old_grant = fx.grant(old, 1);
+    let new = fx.open("a");
+    assert!(fx.machine.session(old).is_some_and(|s| !s.current));
+    let new_grant = fx.grant(new, 1);
+    assert_ne!(old_grant, new_grant);
+    // The old session's ranges are closed. It gets no grants or extensions, but its late updates are accepted.
+    assert!(fx.machine.ranges().any(|r| r.range == old_grant[0] && r.status == RangeStatus::Closed));
+    assert_eq!(fx.grant(old, 1), []);
+    let mut batch = fx.batch(old);
+    batch.updates.push(fx.update(leasehold_proto::lease::UpdateKind::Promise, address(0x10), 1));
+    let (outcome, _) = fx.send(batch);
     assert!(!outcome.extended && outcome.refused.is_empty());
-    // The new session may not create in the old one's range.
-    assert_eq!(lab.promise(new, address(0x11), 2).unwrap_err(), UpdateRefusal::NotGranted);
+    // The new session may not assign from the old one's range.
+    assert_eq!(fx.promise(new, address(0x11), 2).unwrap_err(), UpdateRefusal::NotGranted);
 }
 
 #[test]
-fn r4_closed_ranges_open_again_when_the_owner_is_dead_for_certain_and_not_before() {
-    let mut lab = Lab::new();
-    let old = lab.open("a");
-    let of_old = lab.grant(old, 1)[0];
-    let extended_at = lab.now();
-    lab.open("a");
+fn r4_closed_ranges_reopen_exactly_at_full_expiry() {
+    let mut fx = Fixture::new();
+    let old = fx.open("a");
+    let old_grant = fx.grant(old, 1)[0];
+    let extended_at = fx.now();
+    fx.open("a");
     let wait = AUTONOMY_SECS + u64::from(MCLT_SECS);
-    let guard = Timing::default().guard(Duration::from_secs(wait)).as_secs();
-    let status = |lab: &Lab| lab.machine.ranges().find(|r| r.range == of_old).map(|r| r.status).unwrap();
-    lab.pass(wait + guard - 1);
-    assert_eq!(status(&lab), RangeStatus::Closed);
-    lab.pass(2);
-    assert_eq!(status(&lab), RangeStatus::Free);
-    assert!(lab.now().saturating_since(extended_at) >= Duration::from_secs(wait + guard));
+    let margin = Timing::default().margin(Duration::from_secs(wait)).as_secs();
+    let status = |fx: &Fixture| fx.machine.ranges().find(|r| r.range == old_grant).map(|r| r.status).unwrap();
+    fx.advance(wait + margin - 1);
+    assert_eq!(status(&fx), RangeStatus::Closed);
+    fx.advance(2);
+    assert_eq!(status(&fx), RangeStatus::Free);
+    assert!(fx.now().saturating_since(extended_at) >= Duration::from_secs(wait + margin));
     // Nothing is left to wait for, so the store has forgotten the session.
-    let batch = lab.batch(old);
-    let applied = lab.apply(vec![Command::Session(Arc::new(batch))]);
+    let batch = fx.batch(old);
+    let applied = fx.apply(vec![Command::Session(Arc::new(batch))]);
     assert_eq!(applied.outcomes, [Outcome::UnknownSession]);
 }
 
 #[test]
-fn r4_late_updates_of_a_session_that_is_dead_for_certain_change_nothing() {
-    let mut lab = Lab::new();
-    let a = lab.open("a");
-    lab.grant(a, 1);
-    lab.promise(a, address(0x10), 1).unwrap();
-    let b = lab.open("b");
+fn r4_updates_from_fully_expired_session_are_fenced() {
+    let mut fx = Fixture::new();
+    let a = fx.open("a");
+    fx.grant(a, 1);
+    fx.promise(a, address(0x10), 1).unwrap();
+    let b = fx.open("b");
     for _ in 0..30 {
-        lab.pass(60);
-        lab.acknowledge(b);
+        fx.advance(60);
+        fx.acknowledge(b);
     }
-    assert!(lab.machine.session(a).is_some_and(|s| s.ended && s.current));
-    let before = lab.lease(address(0x10)).clone();
+    assert!(fx.machine.session(a).is_some_and(|s| s.ended && s.current));
+    let before = fx.lease(address(0x10)).clone();
     for slot in [0x10, 0x11] {
-        assert_eq!(lab.promise(a, address(slot), 1).unwrap_err(), UpdateRefusal::Fenced);
+        assert_eq!(fx.promise(a, address(slot), 1).unwrap_err(), UpdateRefusal::Fenced);
     }
-    assert_eq!(*lab.lease(address(0x10)), before);
+    assert_eq!(*fx.lease(address(0x10)), before);
 }
 
 #[test]
 fn r4_a_session_past_its_deadline_is_never_extended_again() {
-    let mut lab = Lab::new();
-    let a = lab.open("a");
-    lab.grant(a, 1);
-    lab.pass(AUTONOMY_SECS - 1);
-    let batch = lab.batch(a);
-    assert!(lab.send(batch).0.extended);
-    lab.pass(AUTONOMY_SECS + 1);
-    let batch = lab.batch(a);
-    assert!(!lab.send(batch).0.extended);
-    assert_eq!(lab.grant(a, 1), []);
+    let mut fx = Fixture::new();
+    let a = fx.open("a");
+    fx.grant(a, 1);
+    fx.advance(AUTONOMY_SECS - 1);
+    let batch = fx.batch(a);
+    assert!(fx.send(batch).0.extended);
+    fx.advance(AUTONOMY_SECS + 1);
+    let batch = fx.batch(a);
+    assert!(!fx.send(batch).0.extended);
+    assert_eq!(fx.grant(a, 1), []);
 }
 
 #[test]
 fn r4_a_clean_stop_leaves_nothing_to_wait_for() {
-    let mut lab = Lab::new();
-    let a = lab.open("a");
-    let of_a = lab.grant(a, 4);
-    assert_eq!(of_a.len(), 4);
-    let b = lab.open("b");
-    assert_eq!(lab.grant(b, 1), []);
-    let mut batch = lab.batch(a);
-    batch.returned = of_a;
+    let mut fx = Fixture::new();
+    let a = fx.open("a");
+    let a_ranges = fx.grant(a, 4);
+    assert_eq!(a_ranges.len(), 4);
+    let b = fx.open("b");
+    assert_eq!(fx.grant(b, 1), []);
+    let mut batch = fx.batch(a);
+    batch.returned = a_ranges;
     batch.closing = true;
-    lab.send(batch);
-    assert_eq!(lab.grant(b, 4).len(), 4);
+    fx.send(batch);
+    assert_eq!(fx.grant(b, 4).len(), 4);
 }
 
 #[test]
 fn fo_906_cluster_time_never_goes_back() {
-    let mut lab = Lab::new();
-    lab.pass(100);
-    let time = lab.machine.time();
-    let index = LogIndex(lab.index().0 + 1);
+    let mut fx = Fixture::new();
+    fx.advance(100);
+    let time = fx.machine.time();
+    let index = LogIndex(fx.index().0 + 1);
     let batch = crate::machine::CommandBatch::new(Default::default(), Vec::new());
-    lab.machine.apply(index, &batch);
-    assert_eq!(lab.machine.time(), time);
+    fx.machine.apply(index, &batch);
+    assert_eq!(fx.machine.time(), time);
 }
 
 #[test]
 fn crash_looping_leaves_half_of_a_pool_to_the_partner() {
-    let mut lab = Lab::new();
+    let mut fx = Fixture::new();
     let mut got = 0;
     for _ in 0..20 {
-        let a = lab.open("a");
-        got += lab.grant(a, 1).len();
+        let a = fx.open("a");
+        got += fx.grant(a, 1).len();
     }
     assert_eq!(got, 2, "of four");
-    let b = lab.open("b");
-    assert_eq!(lab.grant(b, 4).len(), 2);
+    let b = fx.open("b");
+    assert_eq!(fx.grant(b, 4).len(), 2);
 }
 
-/// A client names an address in a range that nobody has, since another service gave it.
+/// Needed when a client presents an address from another server that lies in an unowned range.
 #[test]
-fn r1_a_range_is_granted_by_its_number() {
-    let named = |lab: &mut Lab, epoch, slice| {
-        let mut batch = lab.batch(epoch);
-        batch.requests.push(RangeRequest { slice: Some(slice), ..RangeRequest::new(lab.pool(), 1) });
-        let (_, applied) = lab.send(batch);
+fn r1_range_can_be_requested_by_index() {
+    let request = |fx: &mut Fixture, epoch, index| {
+        let mut batch = fx.batch(epoch);
+        batch.requests.push(RangeRequest { index: Some(index), ..RangeRequest::new(fx.pool(), 1) });
+        let (_, applied) = fx.send(batch);
         let granted = applied.events.into_iter().filter_map(|event| match event.event {
-            StoreEvent::Range(range) if range.owner == epoch => Some(range.range.slice),
+            StoreEvent::Range(range) if range.owner == epoch => Some(range.range.index),
             _ => None,
         });
         granted.collect::<Vec<_>>()
     };
-    let mut lab = Lab::new();
-    let (a, b) = (lab.open("a"), lab.open("b"));
-    assert_eq!(named(&mut lab, a, 2), [2]);
-    assert_eq!(named(&mut lab, b, 2), [0; 0], "it has an owner");
-    assert_eq!(named(&mut lab, b, 99), [0; 0], "there is no such range");
-    let others: Vec<u64> = lab.grant(b, 4).iter().map(|range| range.slice).collect();
+    let mut fx = Fixture::new();
+    let (a, b) = (fx.open("a"), fx.open("b"));
+    assert_eq!(request(&mut fx, a, 2), [2]);
+    assert_eq!(request(&mut fx, b, 2), [0; 0], "it has an owner");
+    assert_eq!(request(&mut fx, b, 99), [0; 0], "there is no such range");
+    let others: Vec<u64> = fx.grant(b, 4).iter().map(|range| range.index).collect();
     assert_eq!(others, [0, 1, 3], "those before it are granted as well");
 }

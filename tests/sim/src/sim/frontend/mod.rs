@@ -1,49 +1,48 @@
-//! The frontends: the real engine in a shell of the simulation.
+//! Simulated frontends: the real engine in a simulated I/O shell.
 //!
-//! The shell passes packets and store messages to the engine in rounds, passes the engine's messages to the connection,
-//! sends replies after R4's last check, reconnects, crashes, pauses and stops. A frontend has two slots, so that a
-//! second process of the same name can run. A round may be paused between computing and sending, for which R4's last
-//! check is made.
+//! The shell feeds packets and store messages to the engine in rounds, forwards its messages to the store and sends
+//! replies after R4's final check. It also reconnects, crashes, pauses and stops. Each frontend has two slots, so
+//! that two processes can run under one name. A round can pause between computing and sending, which is the case R4's
+//! final check exists for.
 
-mod life;
+mod lifecycle;
 
 use super::claims::Claims;
 use super::clock::{DriftClock, Nanos, ms, secs};
 use super::faults::{Fault, Path};
 use super::network::{DIRECT, Datagram, LINK_INTERFACE, RELAY_INTERFACE, RELAYED};
-use super::registered::Registered;
-use super::world::{Event, World, note};
+use super::registration_checks::KnownRegistrations;
+use super::world::{Event, World, trace};
 use leasehold_frontend::codec::Discard;
 use leasehold_frontend::codec::wire::SERVER_PORT;
-use leasehold_frontend::engine::leases::News;
+use leasehold_frontend::engine::leases::Notification;
 use leasehold_frontend::engine::{Engine, Interface, Limits, Packet, ReplySink, ReplyTo, Settings};
 use leasehold_proto::network::Network;
 use leasehold_proto::session::{
     FromStore, HostProof, InterfaceHealth, RefusalReason, SessionBatch, StoreEvent, ToStore,
 };
 use leasehold_proto::time::{ClusterTime, LocalTime};
+use leasehold_proto::types::{Epoch, FrontendId, UpdateSeq};
 use leasehold_proto::v1;
-use leasehold_proto::words::{Epoch, FrontendId, UpdateSeq};
 use prost::Message;
 use rand::Rng;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// At most this many inputs are taken in one round.
+/// Maximum inputs per round.
 const ROUND_MAX: usize = 8;
-/// At most this many inputs are kept while paused, since a socket's buffer is bounded.
+/// Maximum inputs queued while paused. Models the socket buffer.
 const INBOX_MAX: usize = 4096;
-/// Shortest time between two wakings by the clock.
+/// Minimum interval between timer wakeups.
 const WAKE_MIN: Nanos = ms(1);
 
-/// What a frontend's process is given.
 #[derive(Debug)]
 pub(super) enum Input {
     Datagram(Datagram),
     Connected { connection: u64 },
     Store { connection: u64, bytes: Arc<[u8]> },
-    Gone { connection: u64 },
+    Disconnected { connection: u64 },
 }
 
 /// Replies of one round.
@@ -68,86 +67,86 @@ impl ReplySink for Sink {
 pub(super) struct Front {
     pub(super) id: FrontendId,
     pub(super) clock: DriftClock,
-    pub(super) life: u64,
+    pub(super) generation: u64,
     pub(super) up: bool,
     pub(super) engine: Engine,
     pub(super) connection: Option<u64>,
     pub(super) leader_hint: Option<String>,
     pub(super) next_node: usize,
     pub(super) dialling: bool,
-    /// How many faults keep it from hearing clients, by path.
-    pub(super) deaf: [u32; 2],
-    /// How many faults keep clients from hearing it, by path.
-    pub(super) mute: [u32; 2],
-    /// How many faults have taken the carrier of its clients' link.
+    /// Number of active faults that block traffic from clients, by path.
+    pub(super) rx_blocked: [u32; 2],
+    /// Number of active faults that block traffic to clients, by path.
+    pub(super) tx_blocked: [u32; 2],
+    /// Number of active faults that remove the carrier from the client link.
     pub(super) link_down: u32,
-    /// Configurations before the present one, of this and the last round; a Reply may have been computed by any.
+    /// Configurations replaced during this round or the last. A Reply may be based on any of them.
     pub(super) networks_before: Vec<Arc<Network>>,
-    /// Its upper bound of cluster time before it last read from the store; a Reply may have been computed by it.
+    /// The upper bound on cluster time before the last store message. A Reply may be based on it.
     pub(super) bound_before: Option<ClusterTime>,
-    /// How far its clock is behind because it stood still for moments that nobody noticed.
-    pub(super) behind: Duration,
+    /// Clock lag accumulated from undetected pauses.
+    pub(super) clock_lag: Duration,
     /// The session for which it last got a Welcome.
     pub(super) session: Epoch,
     pub(super) claims: Claims,
-    /// How many orders to reconfigure clients it has read.
-    pub(super) orders_read: u64,
-    /// The same number when its round began.
-    pub(super) orders_read_before: u64,
+    /// Number of reconfigure requests read.
+    pub(super) requests_read: u64,
+    /// `requests_read` at the start of the round.
+    pub(super) requests_read_before: u64,
     /// Addresses that it knows to be registered.
-    pub(super) registered: Registered,
-    /// The proof for the store. Only one process at a time can hold the lock of its slot.
+    pub(super) registered: KnownRegistrations,
+    /// Sent to the store as proof of the slot's lock, which only one process can hold at a time.
     host: HostProof,
-    /// When each relay was heard last.
+    /// When each relay was last seen.
     relays: BTreeMap<u128, LocalTime>,
-    heard: u64,
+    packets_seen: u64,
     health_at: LocalTime,
     pub(super) stopping: bool,
     paused: bool,
-    /// The end of the present or the last pause.
+    /// End of the current or most recent pause.
     pub(super) paused_until: Nanos,
     /// When its machine was paused together with its clock.
     clock_stopped_at: Option<Nanos>,
     inbox: VecDeque<Input>,
     sink: Sink,
     wake_at: Nanos,
-    /// Batches that were sent and not answered, for checking the answers.
+    /// Unacknowledged batches, kept to check the store's responses.
     batches: BTreeMap<(Epoch, UpdateSeq), Arc<SessionBatch>>,
     exiting: bool,
 }
 
 impl Front {
-    /// A slot in which nothing runs.
+    /// Creates a slot with no running process.
     pub(super) fn new(name: &str, slot: usize, clock: DriftClock) -> Self {
-        let id = FrontendId::new(name).expect("plans name frontends well");
+        let id = FrontendId::new(name).expect("plans use valid frontend names");
         Self {
             engine: engine(&id, 0, Limits::default()),
             id,
             clock,
-            life: 0,
+            generation: 0,
             up: false,
             connection: None,
             leader_hint: None,
             next_node: 0,
             dialling: false,
-            deaf: [0; 2],
-            mute: [0; 2],
+            rx_blocked: [0; 2],
+            tx_blocked: [0; 2],
             link_down: 0,
             networks_before: Vec::new(),
             bound_before: None,
-            behind: Duration::ZERO,
+            clock_lag: Duration::ZERO,
             session: Epoch::NONE,
             claims: Claims::default(),
-            orders_read: 0,
-            orders_read_before: 0,
-            registered: Registered::default(),
+            requests_read: 0,
+            requests_read_before: 0,
+            registered: KnownRegistrations::default(),
             host: HostProof {
                 boot_id: [1; 16],
                 lock_id: [u8::try_from(slot).expect("a run has a handful of frontends"); 16],
-                holding: 0,
+                generation: 0,
             },
             relays: BTreeMap::new(),
-            heard: 0,
+            packets_seen: 0,
             health_at: LocalTime::ZERO,
             stopping: false,
             paused: false,
@@ -166,9 +165,9 @@ impl Front {
     }
 }
 
-fn engine(id: &FrontendId, life: u64, limits: Limits) -> Engine {
+fn engine(id: &FrontendId, generation: u64, limits: Limits) -> Engine {
     let mut hash_key = [3; 16];
-    hash_key[..8].copy_from_slice(&life.to_be_bytes());
+    hash_key[..8].copy_from_slice(&generation.to_be_bytes());
     let mut engine = Engine::new(Settings { frontend: id.clone(), hash_key, limits });
     let interface = |index, name: &str, link: Option<&str>| Interface {
         index,
@@ -184,24 +183,24 @@ fn engine(id: &FrontendId, life: u64, limits: Limits) -> Engine {
 }
 
 impl World {
-    /// A datagram reaches a frontend's machine.
+    /// Delivers a datagram to a frontend's machine.
     pub(super) fn datagram(&mut self, slot: usize, datagram: Datagram) {
         let direct = datagram.interface_index == LINK_INTERFACE;
         let front = &mut self.fronts[slot];
-        if front.deaf[if direct { DIRECT } else { RELAYED }] > 0 || (direct && front.link_down > 0) {
+        if front.rx_blocked[if direct { DIRECT } else { RELAYED }] > 0 || (direct && front.link_down > 0) {
             self.counts.datagrams_lost += 1;
             return;
         }
-        front.heard += u64::from(direct);
+        front.packets_seen += u64::from(direct);
         if !direct {
             let local = front.clock.local(self.now);
             front.relays.insert(datagram.source.to_bits(), local);
         }
-        self.front_takes(slot, Input::Datagram(datagram));
+        self.front_deliver(slot, Input::Datagram(datagram));
     }
 
-    /// Gives an input to a frontend's process.
-    pub(super) fn front_takes(&mut self, slot: usize, input: Input) {
+    /// Queues an input and runs the process.
+    pub(super) fn front_deliver(&mut self, slot: usize, input: Input) {
         let front = &mut self.fronts[slot];
         if !front.up {
             return;
@@ -213,15 +212,15 @@ impl World {
         self.front_rounds(slot);
     }
 
-    /// Wakes a process because something is due.
-    pub(super) fn front_wake(&mut self, slot: usize, life: u64) {
+    /// Handles a timer wakeup.
+    pub(super) fn front_wake(&mut self, slot: usize, generation: u64) {
         let front = &mut self.fronts[slot];
-        if front.life != life || !front.up || front.wake_at > self.now {
+        if front.generation != generation || !front.up || front.wake_at > self.now {
             return;
         }
         front.wake_at = Nanos::MAX;
         self.front_rounds(slot);
-        self.give_up_silent(slot);
+        self.check_keepalive(slot);
     }
 
     /// Runs rounds until no input is left.
@@ -235,19 +234,19 @@ impl World {
                 break;
             }
         }
-        self.plan_wake(slot);
+        self.schedule_wake(slot);
     }
 
     fn front_round(&mut self, slot: usize) {
         let now = self.fronts[slot].clock.local(self.now);
         let front = &mut self.fronts[slot];
-        front.registered.begin_round();
+        front.registered.start_round();
         let old = front.networks_before.len().saturating_sub(1);
         front.networks_before.drain(..old);
-        front.orders_read_before = front.orders_read;
+        front.requests_read_before = front.requests_read;
         self.report_health(slot, now);
-        self.fronts[slot].engine.woke(now);
-        self.fronts[slot].engine.batch_begin(now);
+        self.fronts[slot].engine.on_wake(now);
+        self.fronts[slot].engine.begin_batch(now);
         for _ in 0..ROUND_MAX {
             let Some(input) = self.fronts[slot].inbox.pop_front() else { break };
             self.front_input(slot, now, input);
@@ -256,31 +255,31 @@ impl World {
             }
         }
         let front = &mut self.fronts[slot];
-        front.engine.turn(now, &mut front.sink);
+        front.engine.tick(now, &mut front.sink);
         self.drain_front(slot, now);
-        // Judged as computed: even if a Reply is dropped before sending, the frontend has recorded its promise.
+        // Check before sending: even if a Reply is dropped, the frontend has recorded its promise.
         let computed: Vec<Vec<u8>> =
             self.fronts[slot].sink.replies.iter().map(|(_, bytes)| bytes.clone()).collect();
-        computed.iter().for_each(|bytes| self.judge_reply(slot, bytes));
+        computed.iter().for_each(|bytes| self.check_reply(slot, bytes));
         if !self.fronts[slot].sink.replies.is_empty()
             && self.healed_at.is_none()
-            && self.rng.random_bool(self.plan.held_up)
+            && self.rng.random_bool(self.plan.send_stall_probability)
         {
             // The process is stopped between computing and sending.
-            let span = self.rng.random_range(ms(100)..secs(20));
+            let duration = self.rng.random_range(ms(100)..secs(20));
             self.counts.frontend_pauses += 1;
-            self.front_pause(slot, span, false);
-            if self.plan.deaf_while_held_up {
+            self.front_pause(slot, duration, false);
+            if self.plan.drop_while_stalled {
                 let fault = Fault::ClientCut { slot, path: Path::All, deaf: true, mute: false };
-                self.break_it(fault);
-                self.after(span, Event::Mend(fault));
+                self.inject_fault(fault);
+                self.after(duration, Event::ClearFault(fault));
             }
             return;
         }
         self.send_replies(slot);
     }
 
-    /// Tells the engine what its next heartbeats say of interfaces and relays.
+    /// Updates the interface and relay status for the engine's next heartbeats.
     fn report_health(&mut self, slot: usize, now: LocalTime) {
         let front = &mut self.fronts[slot];
         if now < front.health_at {
@@ -293,7 +292,7 @@ impl World {
             link: "direct".to_owned(),
             present: true,
             carrier: front.link_down == 0,
-            packets_seen: front.heard,
+            packets_seen: front.packets_seen,
             ..InterfaceHealth::default()
         };
         front.engine.report_health(vec![health], front.relays.keys().copied().collect());
@@ -315,19 +314,19 @@ impl World {
             Input::Connected { connection } if front.connection == Some(connection) => {
                 front.engine.connected(now)
             }
-            Input::Gone { connection } if front.connection == Some(connection) => {
+            Input::Disconnected { connection } if front.connection == Some(connection) => {
                 front.connection = None;
                 front.engine.disconnected(now);
                 self.dial_later(slot);
             }
             Input::Store { connection, bytes } if front.connection == Some(connection) => {
-                self.front_hears(slot, now, &bytes);
+                self.front_receive(slot, now, &bytes);
             }
-            Input::Connected { .. } | Input::Gone { .. } | Input::Store { .. } => {}
+            Input::Connected { .. } | Input::Disconnected { .. } | Input::Store { .. } => {}
         }
     }
 
-    fn front_hears(&mut self, slot: usize, now: LocalTime, bytes: &[u8]) {
+    fn front_receive(&mut self, slot: usize, now: LocalTime, bytes: &[u8]) {
         let message = v1::StoreMessage::decode(bytes).map_err(|e| e.to_string());
         let message = match message.and_then(|m| FromStore::try_from(&m).map_err(|e| e.to_string())) {
             Ok(message) => message,
@@ -336,7 +335,7 @@ impl World {
                 return;
             }
         };
-        self.judge_message(slot, &message);
+        self.check_store_message(slot, &message);
         let front = &mut self.fronts[slot];
         let before = front.engine.network().cloned();
         front.bound_before = front.engine.cluster_time_at_most(now);
@@ -344,40 +343,40 @@ impl World {
         if front.engine.network().map(|n| n.version) != before.as_ref().map(|n| n.version) {
             front.networks_before.extend(before);
         }
-        self.note_claims(slot, &message);
-        self.note_orders_read(slot, &message);
-        self.note_registered(slot, &message);
+        self.record_claims(slot, &message);
+        self.record_requests_read(slot, &message);
+        self.record_known_registrations(slot, &message);
         let front = &mut self.fronts[slot];
-        let news: Vec<News> = front.engine.news().to_vec();
-        for item in news {
+        let notifications: Vec<Notification> = front.engine.notifications().to_vec();
+        for item in notifications {
             match item {
-                News::ConnectionRefused(refused) => {
-                    note!(self, "frontend {slot} is refused: {:?}, {}", refused.reason, refused.detail);
+                Notification::ConnectionRefused(refused) => {
+                    trace!(self, "frontend {slot} is refused: {:?}, {}", refused.reason, refused.detail);
                     if refused.reason == RefusalReason::Protocol {
                         self.fail(format!("the store refused frontend {slot}: {}", refused.detail));
                     }
                     self.fronts[slot].leader_hint = refused.leader_address;
                     self.hang_up(slot, now);
                 }
-                News::SessionOver => {
-                    note!(self, "the session of frontend {slot} is over");
+                Notification::SessionOver => {
+                    trace!(self, "the session of frontend {slot} is over");
                     self.hang_up(slot, now);
                 }
-                News::Superseded => {
-                    note!(self, "frontend {slot} is superseded");
-                    self.leave_later(slot);
+                Notification::Superseded => {
+                    trace!(self, "frontend {slot} is superseded");
+                    self.schedule_exit(slot);
                 }
                 _ => {}
             }
         }
     }
 
-    /// A superseded process goes on serving known leases for a while, then ends.
-    fn leave_later(&mut self, slot: usize) {
+    /// Schedules the exit of a superseded process, which keeps serving known leases until then.
+    fn schedule_exit(&mut self, slot: usize) {
         if !std::mem::replace(&mut self.fronts[slot].exiting, true) {
-            let life = self.fronts[slot].life;
+            let generation = self.fronts[slot].generation;
             let delay = self.rng.random_range(self.plan.lingering.clone());
-            self.after(delay, Event::FrontExit { slot, life });
+            self.after(delay, Event::FrontExit { slot, generation });
         }
     }
 
@@ -387,14 +386,14 @@ impl World {
         self.close_from_front(id);
     }
 
-    /// Checks the store's answers before the engine reads them.
-    fn judge_message(&mut self, slot: usize, message: &FromStore) {
+    /// Checks a store message before the engine reads it.
+    fn check_store_message(&mut self, slot: usize, message: &FromStore) {
         match message {
             FromStore::Welcome(welcome) => {
                 self.counts.sessions_resumed += u64::from(welcome.resumed);
-                note!(
+                trace!(
                     self,
-                    "frontend {slot} is welcome: session {}, index {}, resumed {}",
+                    "frontend {slot} received Welcome: session {}, index {}, resumed {}",
                     welcome.epoch.0 & 0xffff,
                     welcome.index,
                     welcome.resumed
@@ -406,7 +405,7 @@ impl World {
                         let epoch = self.fronts[slot].session;
                         let key = (epoch, outcome.sequence);
                         if let Some(batch) = self.fronts[slot].batches.remove(&key) {
-                            self.judge_outcome(slot, &batch, outcome, entry.index);
+                            self.check_outcome(slot, &batch, outcome, entry.index);
                         }
                     }
                 }
@@ -422,16 +421,16 @@ impl World {
         let stopping = self.fronts[slot].stopping;
         for mut message in out {
             if let ToStore::Hello(hello) = &mut message {
-                hello.host = self
-                    .plan
-                    .host_proofs
-                    .then_some(HostProof { holding: self.fronts[slot].life, ..self.fronts[slot].host });
+                hello.host = self.plan.host_proofs.then_some(HostProof {
+                    generation: self.fronts[slot].generation,
+                    ..self.fronts[slot].host
+                });
             }
             if let ToStore::Batch(batch) = &message {
                 let known =
                     self.fronts[slot].batches.insert((batch.epoch, batch.sequence), Arc::clone(batch));
                 if known.is_none() {
-                    self.note_returned(slot, batch.sequence, &batch.returned);
+                    self.record_returned(slot, batch.sequence, &batch.returned);
                     self.counts.ranges_given_back += if stopping { 0 } else { batch.returned.len() as u64 };
                 }
                 if known.is_some_and(|known| known != *batch) {
@@ -447,11 +446,11 @@ impl World {
         }
         let front = &self.fronts[slot];
         if front.stopping && front.engine.is_stopped() {
-            let life = front.life;
+            let generation = front.generation;
             self.counts.clean_stops += 1;
-            note!(self, "frontend {slot} has stopped cleanly");
+            trace!(self, "frontend {slot} has stopped cleanly");
             self.fronts[slot].stopping = false;
-            self.after(ms(1), Event::FrontExit { slot, life });
+            self.after(ms(1), Event::FrontExit { slot, generation });
         }
     }
 
@@ -464,27 +463,27 @@ impl World {
         }
         let now = front.clock.local(self.now);
         if now >= front.engine.send_before() {
-            front.engine.dropped_unsent(replies.len() as u64);
+            front.engine.record_late_replies(replies.len() as u64);
             self.counts.replies_kept_back += replies.len() as u64;
             return;
         }
         for (to, bytes) in replies {
-            let bytes = self.sabotaged(slot, bytes);
+            let bytes = self.sabotage_reply(slot, bytes);
             self.send_to_client(slot, to, &bytes);
         }
     }
 
-    fn plan_wake(&mut self, slot: usize) {
+    fn schedule_wake(&mut self, slot: usize) {
         let now = self.now;
         let front = &mut self.fronts[slot];
-        // Without a deadline the shell still looks at its connection now and then.
-        let lazily = now + ms(500);
-        let due = front.engine.next_deadline().map_or(lazily, |d| front.clock.when(d)).min(lazily);
+        // Without a deadline, the shell still polls its connection periodically.
+        let next_poll = now + ms(500);
+        let due = front.engine.next_deadline().map_or(next_poll, |d| front.clock.when(d)).min(next_poll);
         let at = due.max(now + WAKE_MIN);
         if at < front.wake_at {
             front.wake_at = at;
-            let life = front.life;
-            self.at(at, Event::FrontWake { slot, life });
+            let generation = front.generation;
+            self.at(at, Event::FrontWake { slot, generation });
         }
     }
 

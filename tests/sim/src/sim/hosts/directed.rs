@@ -1,4 +1,4 @@
-//! Runs written by hand, one for each mechanism of R10. Some clients share one port and a pool of one address.
+//! Scripted runs, one for each safeguard of R10. Several clients share one port and a pool of one address.
 
 use super::HostEdit;
 use crate::sim::client::{Attachment, ClientPlan};
@@ -7,22 +7,22 @@ use crate::sim::faults::Fault;
 use crate::sim::plan::{Flavour, Plan, Step};
 
 impl Plan {
-    /// The address is reserved when a client has it, while one of the partners is cut off.
+    /// The address is reserved while a client holds it and one partner is disconnected.
     #[must_use]
     pub fn reserved_in_use(seed: u64) -> Self {
-        Self::one_address(seed).reserving(100, 0, false)
+        Self::one_address(seed).with_reservation(100, 0, false)
     }
 
-    /// A host has the address. It goes to another host, while one of the partners is cut off.
+    /// The reservation moves to another host while one partner is disconnected.
     #[must_use]
-    pub fn reserved_anew(seed: u64) -> Self {
-        Self::one_address(seed).reserving(0, 0, false).reserving(100, 1, false)
+    pub fn reservation_moved(seed: u64) -> Self {
+        Self::one_address(seed).with_reservation(0, 0, false).with_reservation(100, 1, false)
     }
 
     /// The address is reserved for the port.
     #[must_use]
     pub fn shared_port(seed: u64) -> Self {
-        Self::one_address(seed).reserving(0, 0, true)
+        Self::one_address(seed).with_reservation(0, 0, true)
     }
 
     fn one_address(seed: u64) -> Self {
@@ -34,11 +34,11 @@ impl Plan {
         plan.network.relationships[0].pools = vec![plan.network.pools[0].name.clone()];
         plan.faults_for = secs(300);
         let slot = if seed.is_multiple_of(2) { 0 } else { 2 };
-        plan.script.push((secs(90), Step::Break(Fault::StoreCut { slot, up: true, down: true })));
+        plan.script.push((secs(90), Step::Inject(Fault::StoreCut { slot, up: true, down: true })));
         plan
     }
 
-    fn reserving(mut self, at_secs: u64, client: usize, by_port: bool) -> Self {
+    fn with_reservation(mut self, at_secs: u64, client: usize, by_port: bool) -> Self {
         self.script.push((secs(at_secs), Step::Host(HostEdit::FirstAddress { client, by_port })));
         self
     }

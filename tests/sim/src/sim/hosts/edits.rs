@@ -1,10 +1,10 @@
 //! Operators add, change and remove hosts, in the store and in the network file.
 
 use crate::sim::client::Attachment;
-use crate::sim::world::{World, note};
+use crate::sim::world::{World, trace};
 use leasehold_proto::host::Host;
+use leasehold_proto::types::{IaKind, Prefix};
 use leasehold_proto::v1;
-use leasehold_proto::words::{IaKind, Prefix};
 use leasehold_store_core::machine::Command;
 use rand::rngs::SmallRng;
 use rand::seq::IndexedRandom;
@@ -14,95 +14,101 @@ use std::net::Ipv6Addr;
 /// Hosts share this many names, so that pools keep room for the other clients.
 const NAMES: u8 = 6;
 
-/// What an operator does.
 #[derive(Debug, Clone, Copy)]
 pub(in crate::sim) enum HostEdit {
-    /// Anything.
-    Drawn { seed: u64 },
-    /// The first address of the first pool is for this client from now on, or for its port.
+    /// A random edit.
+    Random { seed: u64 },
+    /// Reserves the first address of the first pool for this client or its port.
     FirstAddress { client: usize, by_port: bool },
 }
 
-fn checked(host: &v1::Host) -> Host {
-    Host::try_from(host).expect("its prefixes were checked ones")
+fn validate(host: &v1::Host) -> Host {
+    Host::try_from(host).expect("its prefixes are valid")
 }
 
-/// Whether two hosts cannot stand beside each other.
-fn clash(one: &Host, other: &Host) -> bool {
+fn conflicts(one: &Host, other: &Host) -> bool {
     let overlap = one.fixed.iter().any(|p| other.fixed.iter().any(|q| p.overlaps(*q)));
     one.name == other.name || one.key == other.key || overlap
 }
 
-fn first_of(pool: &v1::Pool) -> u128 {
+fn first_address(pool: &v1::Pool) -> u128 {
     u128::from_be_bytes(pool.first.as_slice().try_into().expect("an address"))
 }
 
 impl World {
     pub(in crate::sim) fn edit_hosts(&mut self, edit: HostEdit) {
         match edit {
-            HostEdit::Drawn { seed } => self.draw_edit(&mut SmallRng::seed_from_u64(seed)),
+            HostEdit::Random { seed } => self.draw_edit(&mut SmallRng::seed_from_u64(seed)),
             HostEdit::FirstAddress { client, by_port } => {
-                let fixed = vec![Prefix::address(first_of(&self.plan.network.pools[0])).into()];
+                let fixed = vec![Prefix::address(first_address(&self.plan.network.pools[0])).into()];
                 let host = v1::Host { name: "printer".into(), fixed, ..self.key_of(client, by_port) };
-                self.ask(Command::PutHosts { hosts: vec![host], replace: true });
+                self.submit(Command::PutHosts { hosts: vec![host], replace: true });
             }
         }
     }
 
-    /// The hosts with which a site moves in.
+    /// Generates the hosts for the initial import.
     pub(in crate::sim) fn draw_first_hosts(&mut self, rng: &mut SmallRng) -> Vec<v1::Host> {
         for _ in 0..rng.random_range(0..NAMES) {
             let host = self.draw_host(rng);
-            if !self.hosts.written.iter().any(|other| clash(&checked(other), &checked(&host))) {
-                self.hosts.written.push(host);
+            if !self.hosts.defined.iter().any(|other| conflicts(&validate(other), &validate(&host))) {
+                self.hosts.defined.push(host);
             }
         }
-        self.hosts.written.clone()
+        self.hosts.defined.clone()
     }
 
     fn draw_edit(&mut self, rng: &mut SmallRng) {
-        let recent = self.hosts.written.len().saturating_sub(usize::from(NAMES));
-        let host = match (rng.random_range(0..10), self.hosts.written[recent..].choose(rng).cloned()) {
-            (0 | 1, Some(old)) => return self.replace_hosts(&checked(&old), None, false),
-            // It is put back, or moves between store and file.
+        let recent = self.hosts.defined.len().saturating_sub(usize::from(NAMES));
+        let host = match (rng.random_range(0..10), self.hosts.defined[recent..].choose(rng).cloned()) {
+            (0 | 1, Some(old)) => return self.replace_hosts(&validate(&old), None, false),
+            // Re-add the host, or move it between store and file.
             (2, Some(old)) => old,
-            // Its leases go to another client, or it is known in another way.
+            // Move its leases to another client, or identify the same client differently.
             (choice @ 3..=5, Some(old)) => {
-                let key = checked(&old).key;
+                let key = validate(&old).key;
                 let is_on_link = |c: &usize| self.clients[*c].plan.attachment.link() == old.link;
                 let on_link = (0..self.clients.len()).filter(is_on_link);
-                let clients: Vec<usize> = on_link.filter(|c| choice < 5 || self.fits(*c, &key)).collect();
+                let clients: Vec<usize> =
+                    on_link.filter(|c| choice < 5 || self.matches_host(*c, &key)).collect();
                 let client = *clients.choose(rng).expect("the host was made for a client");
                 v1::Host { name: old.name, fixed: old.fixed, ..self.draw_key(client, rng) }
             }
             _ => self.draw_host(rng),
         };
-        self.hosts.written.push(host.clone());
-        self.replace_hosts(&checked(&host), Some(host), rng.random_bool(0.3));
+        self.hosts.defined.push(host.clone());
+        self.replace_hosts(&validate(&host), Some(host), rng.random_bool(0.3));
     }
 
-    /// Removes the hosts that clash with `gone`, and adds `new`. Commands get lost, so the store may still find a clash.
-    fn replace_hosts(&mut self, gone: &Host, mut new: Option<v1::Host>, in_file: bool) {
-        note!(self, "an operator edits host {} with {:?}; kept: {}", gone.name, gone.fixed, new.is_some());
-        let of_file = new.take_if(|_| in_file);
-        let of_store = self.store.reference.hosts_after("").filter(|host| clash(host, gone));
-        let removed = of_store.filter(|host| new.is_none() || host.name != gone.name);
-        self.ask(Command::RemoveHosts(removed.map(|host| host.name.to_string()).collect()));
-        let kept = self.plan.network.hosts.iter().filter(|host| !clash(&checked(host), gone));
-        let file: Vec<v1::Host> = kept.cloned().chain(of_file).collect();
+    /// Removes the hosts that conflict with `target` and adds `new`. Commands can be lost, so the store may still
+    /// find a conflict.
+    fn replace_hosts(&mut self, target: &Host, mut new: Option<v1::Host>, in_file: bool) {
+        trace!(
+            self,
+            "an operator edits host {} with {:?}; kept: {}",
+            target.name,
+            target.fixed,
+            new.is_some()
+        );
+        let file_host = new.take_if(|_| in_file);
+        let store_hosts = self.store.reference.hosts_after("").filter(|host| conflicts(host, target));
+        let removed = store_hosts.filter(|host| new.is_none() || host.name != target.name);
+        self.submit(Command::RemoveHosts(removed.map(|host| host.name.to_string()).collect()));
+        let kept = self.plan.network.hosts.iter().filter(|host| !conflicts(&validate(host), target));
+        let file: Vec<v1::Host> = kept.cloned().chain(file_host).collect();
         if file != self.plan.network.hosts {
             self.counts.host_files += 1;
-            self.set_hosts_of_file(file);
+            self.set_file_hosts(file);
             let network = Box::new(self.operator.network.clone());
-            self.ask(Command::ApplyNetwork { expected_version: 0, network, about: Default::default() });
+            self.submit(Command::ApplyNetwork { expected_version: 0, network, about: Default::default() });
         }
         if let Some(host) = new {
-            self.ask(Command::PutHosts { hosts: vec![host], replace: true });
+            self.submit(Command::PutHosts { hosts: vec![host], replace: true });
         }
     }
 
-    /// These hosts also stay when the operator takes other changes back.
-    pub(in crate::sim) fn set_hosts_of_file(&mut self, hosts: Vec<v1::Host>) {
+    /// Sets the network file's hosts. They survive when the operator reverts other changes.
+    pub(in crate::sim) fn set_file_hosts(&mut self, hosts: Vec<v1::Host>) {
         self.operator.network.hosts.clone_from(&hosts);
         self.plan.network.hosts = hosts;
     }
@@ -143,7 +149,7 @@ impl World {
         }
     }
 
-    /// What the client has, what another one has, something of a pool, or something outside the pools.
+    /// Picks the client's own lease, another client's lease, a pool slot, or a prefix outside the pools.
     fn draw_fixed(&self, client: usize, kind: IaKind, rng: &mut SmallRng) -> Prefix {
         let link = self.clients[client].plan.attachment.link();
         let len = if kind == IaKind::Na { 128 } else { 60 };
@@ -156,8 +162,8 @@ impl World {
             self.plan.network.pools.iter().filter(|p| p.link == link && p.length_bits == len).collect();
         let (first, slots) = match (choice, held.choose(rng), pools.choose(rng)) {
             (0 | 1, Some((prefix, _)), _) => (prefix.bits(), 1),
-            // Some of these lie where the end of a small pool moves to and fro.
-            (0..=2, _, Some(pool)) => (first_of(pool), [4, 20][rng.random_range(0..2)]),
+            // Some of these fall in the region where a small pool grows and shrinks.
+            (0..=2, _, Some(pool)) => (first_address(pool), [4, 20][rng.random_range(0..2)]),
             _ if kind == IaKind::Na => (Ipv6Addr::new(0x2001, 0xdb8, subnet, 0, 0, 0, 0, 0x100).to_bits(), 4),
             _ => (Ipv6Addr::new(0x2001, 0xdba, subnet, 0, 0, 0, 0, 0).to_bits(), 4),
         };

@@ -1,11 +1,10 @@
-//! Fixed leases that come and go (R10): what operators write down, and how the result is judged.
+//! Host reservations (R10): operator edits and checks on their results.
 //!
-//! The random choices have their own generator, so a run without hosts is the same as without this module. The oracle knows
-//! nothing of hosts.
+//! Edits use a separate RNG, so this module does not affect runs without hosts. The oracle is unaware of hosts.
 
+mod checker;
 mod directed;
 mod edits;
-mod judge;
 mod known;
 
 pub(super) use edits::HostEdit;
@@ -14,29 +13,29 @@ use super::clock::{Nanos, secs};
 use super::plan::{Plan, Step};
 use super::world::World;
 use leasehold_proto::host::{Access, HostKey, KeyField, Reservation};
+use leasehold_proto::types::Prefix;
 use leasehold_proto::v1;
-use leasehold_proto::words::Prefix;
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// Makes this random generator different from all others of the same seed.
+/// Separates this RNG from the others derived from the same seed.
 const STREAM: u64 = 0x68_6f73_7473;
 
-/// What a run remembers of hosts.
+/// The host reservation state of a run.
 #[derive(Default)]
 pub(super) struct Hosts {
-    /// Every host that an operator wrote down.
-    written: Vec<v1::Host>,
-    /// The reservations by the log, each with the time at which its host or its access last changed.
+    /// Every host that an operator has defined.
+    defined: Vec<v1::Host>,
+    /// Committed reservations, each with the time its host or access last changed.
     committed: BTreeMap<Prefix, (Arc<Reservation>, Nanos)>,
     /// What the processes of each slot have read.
-    known: BTreeMap<usize, known::Known>,
+    known: BTreeMap<usize, known::KnownReservations>,
 }
 
 impl Plan {
-    /// In half of the runs, operators edit hosts as long as faults last.
+    /// In half of the runs, makes operators edit hosts throughout the fault phase.
     pub(super) fn with_hosts(mut self) -> Self {
         let mut rng = SmallRng::seed_from_u64(self.seed ^ STREAM);
         if rng.random_bool(0.5) {
@@ -46,8 +45,8 @@ impl Plan {
         let gap = secs(rng.random_range(10..90));
         let mut at = secs(5);
         while at < self.faults_for {
-            self.script.push((at, Step::Host(HostEdit::Drawn { seed: rng.random() })));
-            // Some edits follow each other at once, even in one log entry.
+            self.script.push((at, Step::Host(HostEdit::Random { seed: rng.random() })));
+            // Some edits come back to back, even within one log entry.
             at += rng.random_range(0..gap * 2) >> [0, 0, 0, 5, 30][rng.random_range(0..5)];
         }
         self
@@ -60,18 +59,19 @@ impl World {
         format!("port-{}", 7 + self.identity(client) % self.plan.ports).into_bytes()
     }
 
-    pub(super) fn fits(&self, client: usize, key: &HostKey) -> bool {
-        let is = |field: KeyField, value: &[u8]| [&[], value].contains(&key.fields()[field as usize]);
+    pub(super) fn matches_host(&self, client: usize, key: &HostKey) -> bool {
+        let field_matches =
+            |field: KeyField, value: &[u8]| [&[], value].contains(&key.fields()[field as usize]);
         let duid = &self.clients[client].duid;
         key.link() == self.clients[client].plan.attachment.link()
-            && is(KeyField::Duid, duid)
-            && is(KeyField::LinkLayer, &duid[2..])
-            && is(KeyField::InterfaceId, &self.port_of(client))
+            && field_matches(KeyField::Duid, duid)
+            && field_matches(KeyField::LinkLayer, &duid[2..])
+            && field_matches(KeyField::InterfaceId, &self.port_of(client))
     }
 
     /// Whether a reservation allows a fixed lease for this client.
     fn is_open_to(&self, client: usize, reservation: &Reservation) -> bool {
-        let key = reservation.host.as_ref().filter(|key| self.fits(client, key));
+        let key = reservation.host.as_ref().filter(|key| self.matches_host(client, key));
         key.is_some_and(|key| match &reservation.access {
             Access::Open => !key.is_port(),
             Access::Only(duid) => duid.as_bytes() == self.clients[client].duid,
@@ -79,9 +79,9 @@ impl World {
         })
     }
 
-    /// Whether the host of `other` fits a client better than the host of `reservation`.
-    fn fits_better(&self, client: usize, other: &Reservation, reservation: &Reservation) -> bool {
+    /// Whether the host of `other` matches a client more specifically than the host of `reservation`.
+    fn matches_better(&self, client: usize, other: &Reservation, reservation: &Reservation) -> bool {
         let keys = other.host.as_ref().zip(reservation.host.as_ref());
-        keys.is_some_and(|(other, key)| other.shape() > key.shape() && self.fits(client, other))
+        keys.is_some_and(|(other, key)| other.shape() > key.shape() && self.matches_host(client, other))
     }
 }

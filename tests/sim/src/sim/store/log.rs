@@ -1,27 +1,27 @@
-//! The log of the model of Raft: what is proposed, appended, committed and applied.
+//! The log of the Raft model: proposing, appending, committing and applying entries.
 //!
-//! A committed entry is the same on every node for ever, and is really encoded and decoded on each.
+//! A committed entry never changes. Entries use the real encoding, and each node decodes them itself.
 
 use super::Pending;
 use crate::sim::clock::ms;
-use crate::sim::world::{Event, World, note};
-use leasehold_proto::words::LogIndex;
-use leasehold_store_core::hub::Token;
+use crate::sim::world::{Event, World, trace};
+use leasehold_proto::types::LogIndex;
 use leasehold_store_core::machine::{Command, CommandBatch, Outcome};
+use leasehold_store_core::manager::Token;
 use rand::Rng;
 use std::hash::Hash;
 use std::sync::Arc;
 
-/// At most this many entries are missing on a disk.
+/// Maximum number of applied entries not yet written to disk.
 const UNFLUSHED_MAX: usize = 40;
 /// Entries between two checks of the reference machine's invariants.
 const CHECK_EVERY: u64 = 64;
 
 impl World {
-    /// The leader puts everything that was proposed since the last entry into a new one.
-    pub(in crate::sim) fn flush(&mut self, node: usize, life: u64) {
+    /// Appends the leader's queued proposals as one entry.
+    pub(in crate::sim) fn flush(&mut self, node: usize, generation: u64) {
         let state = &mut self.store.nodes[node];
-        if state.life != life {
+        if state.generation != generation {
             return;
         }
         state.flush_due = false;
@@ -61,7 +61,11 @@ impl World {
         }
     }
 
-    pub(super) fn append_committed(&mut self, payload: Arc<[u8]>, by: Option<(usize, Vec<Option<Token>>)>) {
+    pub(super) fn append_committed(
+        &mut self,
+        payload: Arc<[u8]>,
+        proposer: Option<(usize, Vec<Option<Token>>)>,
+    ) {
         self.store.log.push(Arc::clone(&payload));
         self.counts.entries += 1;
         (self.now, &payload).hash(&mut self.digest);
@@ -74,50 +78,55 @@ impl World {
             }
         };
         if batch.encode() != payload[..] {
-            self.fail(format!("entry {index} is other octets when it is written again"));
+            self.fail(format!("entry {index} does not re-encode to the same bytes"));
         }
         let before = self.store.reference.time();
-        let outside = self.outside_grants(&batch);
+        let outside = self.ungranted_updates(&batch);
         let applied = self.store.reference.apply(index, &batch);
         if self.store.reference.time() < before {
             self.fail("cluster time went back".to_owned());
         }
-        self.judge_outside(&outside, index);
-        self.judge_entry(&batch, &applied, index);
+        self.check_ungranted(&outside, index);
+        self.check_entry(&batch, &applied, index);
         if index.0.is_multiple_of(CHECK_EVERY) {
             self.check_reference();
         }
-        note!(self, "entry {index} at {} ms: {}", self.store.reference.time().as_millis(), brief(&batch));
-        let leader = by.as_ref().map(|(leader, _)| *leader);
-        if let Some((leader, tokens)) = by {
+        trace!(
+            self,
+            "entry {index} at {} ms: {}",
+            self.store.reference.time().as_millis(),
+            summarize(&batch)
+        );
+        let leader = proposer.as_ref().map(|(leader, _)| *leader);
+        if let Some((leader, tokens)) = proposer {
             let outcomes = self.apply_up_to(leader, index);
             let now = self.store.nodes[leader].clock.local(self.now);
             let node = &mut self.store.nodes[leader];
             for (token, outcome) in tokens.into_iter().zip(outcomes) {
                 if let Some(token) = token {
-                    node.hub.proposed(now, token, Ok(outcome), &node.machine);
+                    node.manager.on_proposal_outcome(now, token, Ok(outcome), &node.machine);
                 }
             }
-            self.pump_hub(leader);
+            self.pump_manager(leader);
         }
         for node in 0..self.store.nodes.len() {
             if Some(node) != leader {
                 let delay = self.rng.random_range(ms(1)..ms(40));
-                let life = self.store.nodes[node].life;
-                self.after(delay, Event::Apply { node, life });
+                let generation = self.store.nodes[node].generation;
+                self.after(delay, Event::Apply { node, generation });
             }
         }
     }
 
-    /// A follower applies the entries that it learns to be committed.
-    pub(in crate::sim) fn apply_committed(&mut self, node: usize, life: u64) {
+    /// Applies committed entries on a follower.
+    pub(in crate::sim) fn apply_committed(&mut self, node: usize, generation: u64) {
         let state = &self.store.nodes[node];
-        if state.life != life || !state.up || state.cut > 0 {
+        if state.generation != generation || !state.up || state.cut > 0 {
             return;
         }
         let last = LogIndex(self.store.log.len() as u64);
         self.apply_up_to(node, last);
-        self.pump_hub(node);
+        self.pump_manager(node);
     }
 
     /// Applies entries on one node; returns the outcomes of the last entry.
@@ -133,7 +142,7 @@ impl World {
             };
             let state = &mut self.store.nodes[node];
             let applied = state.machine.apply(index, &batch);
-            state.hub.applied(now, index, &applied, &state.machine);
+            state.manager.on_applied(now, index, &applied, &state.machine);
             state.unflushed.push_back(applied.rows);
             if state.unflushed.len() > UNFLUSHED_MAX {
                 let keep = self.rng.random_range(0..UNFLUSHED_MAX);
@@ -158,7 +167,7 @@ impl World {
     }
 }
 
-fn brief(batch: &CommandBatch) -> String {
+fn summarize(batch: &CommandBatch) -> String {
     let commands = batch.commands.iter().map(|command| match command {
         Command::Session(b) => {
             let updates: Vec<String> = b
@@ -178,7 +187,7 @@ fn brief(batch: &CommandBatch) -> String {
                 b.epoch.0 & 0xffff,
                 b.sequence,
                 b.acked_index,
-                if b.requests.is_empty() { "" } else { " asks" },
+                if b.requests.is_empty() { "" } else { " requests" },
                 if b.returned.is_empty() { "" } else { " returns" },
                 if b.closing { " closes" } else { "" },
                 updates.join(", ")

@@ -1,37 +1,36 @@
-//! The store: three or five nodes with the real machine and hub, and a model of Raft between them.
+//! The simulated store: three or five nodes that run the real state machine and session manager over a model of Raft.
 //!
-//! The log is a model. An entry is committed once a majority of nodes that are up and hear each other has it; then it
-//! is never lost. Before that, a change of leader may lose it or keep it. The rest is real: entries are encoded and
-//! decoded, and each node applies them to a machine of its own. Each node writes the changed rows to a disk of its
-//! own, with a delay, and rebuilds the machine from that disk after a crash. A deposed leader may not know it for a
-//! while. The reference is a machine that never crashes and applies every entry as it is committed. Replicas are
-//! compared with it.
+//! In the model, an entry is committed, and never lost, once a quorum of running, connected nodes has it. Until then
+//! a leader change may keep or drop it. A deposed leader may take a while to notice.
+//!
+//! The rest is real: entries are encoded and decoded, and each node applies them to its own machine, writes changed
+//! rows to its own disk after a delay, and rebuilds from that disk after a crash. Replicas are compared with a
+//! reference machine that never crashes and applies every entry on commit.
 
-mod founded_anew;
-mod leaders;
+mod election;
 mod log;
 mod nodes;
+mod restore;
 
 use super::clock::{DriftClock, ms};
 use super::plan::Plan;
 use super::world::World;
 use leasehold_proto::time::ClusterTime;
-use leasehold_store_core::hub::{Hub, HubSettings, LeaderClock, Token};
-use leasehold_store_core::machine::{Command, CommandBatch, Found, Machine};
+use leasehold_store_core::machine::{Bootstrap, Command, CommandBatch, Machine};
+use leasehold_store_core::manager::{LeaderClock, ManagerSettings, SessionManager, Token};
 use leasehold_store_core::row::Rows;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-/// One node.
 pub(super) struct Node {
     pub(super) clock: DriftClock,
-    pub(super) life: u64,
+    pub(super) generation: u64,
     pub(super) up: bool,
-    /// How many faults cut it off from its peers.
+    /// Number of active faults that partition it from its peers.
     pub(super) cut: u32,
     pub(super) machine: Machine,
-    pub(super) hub: Hub,
-    /// It lost its disk. It comes back as a new incarnation, with the rows of another node.
+    pub(super) manager: SessionManager,
+    /// If set, the node restarts as a new incarnation from another node's rows.
     disk_lost: bool,
     leader_clock: Option<LeaderClock>,
     disk: BTreeMap<Vec<u8>, Vec<u8>>,
@@ -68,11 +67,11 @@ impl Store {
     pub(super) fn new(plan: &Plan, mut clock: impl FnMut() -> DriftClock) -> Self {
         let node = |clock| Node {
             clock,
-            life: 0,
+            generation: 0,
             up: true,
             cut: 0,
             machine: Machine::default(),
-            hub: Hub::new(hub_settings(plan.load_piece_len)),
+            manager: SessionManager::new(manager_settings(plan.load_chunk_len)),
             disk_lost: false,
             leader_clock: None,
             disk: BTreeMap::new(),
@@ -98,14 +97,14 @@ impl Store {
     }
 }
 
-/// Low limits, so that reloads occur and loads come in several parts.
-pub(super) fn hub_settings(load_piece_len: usize) -> HubSettings {
-    HubSettings {
+/// Low limits, to force reloads and split loads into several chunks.
+pub(super) fn manager_settings(load_chunk_len: usize) -> ManagerSettings {
+    ManagerSettings {
         history_entries_max: 200,
         history_events_max: 400,
-        load_piece_len,
-        replay_piece_len: 7,
-        ..HubSettings::default()
+        load_chunk_len,
+        replay_chunk_len: 7,
+        ..ManagerSettings::default()
     }
 }
 
@@ -120,10 +119,10 @@ pub(super) fn node_of(name: &str) -> Option<usize> {
 }
 
 impl World {
-    /// Founds the cluster and applies the configuration, as the first entry.
-    pub(super) fn found_store(&mut self) {
+    /// Commits the first entry, which bootstraps the cluster and applies the configuration.
+    pub(super) fn bootstrap_store(&mut self) {
         let mut commands = vec![
-            Command::Found(Found {
+            Command::Bootstrap(Bootstrap {
                 cluster: "sim".to_owned(),
                 incarnation: 1,
                 server_duid_seed: [7; 16],
@@ -137,7 +136,7 @@ impl World {
         ];
         // The secret comes before the first link that needs it, as in the real service.
         if let Some(secret) = self.plan.secret() {
-            commands.insert(1, Command::KeepSecret(secret));
+            commands.insert(1, Command::InitSecret(secret));
         }
         let payload = CommandBatch::new(ClusterTime::ZERO, commands).encode().into();
         self.append_committed(payload, None);

@@ -1,20 +1,19 @@
-//! The nodes of the store: their ticks, the output of their hubs, crashes, restarts, and lost disks.
+//! Store nodes: ticks, session manager output, crashes, restarts and disk loss.
 //!
-//! A node that was away for long, or lost its disk, is restored from another node's rows, as by a snapshot. Otherwise
-//! it starts from its own rows and goes on with the log.
+//! A node that is far behind or has lost its disk copies another node's rows, as if installing a snapshot. Otherwise
+//! it starts from its own rows and replays the log.
 
-use super::{Pending, hub_settings, node_name};
+use super::{Pending, manager_settings, node_name};
 use crate::sim::clock::{Nanos, ms};
-use crate::sim::world::{Event, World, note};
+use crate::sim::world::{Event, World, trace};
 use leasehold_proto::session::ToStore;
-use leasehold_store_core::hub::{ConnectionId, Hub, HubOutput, Token};
 use leasehold_store_core::machine::{Command, CommandBatch, Machine};
+use leasehold_store_core::manager::{ConnectionId, ManagerOutput, SessionManager, Token};
 use rand::Rng;
 
 /// Time between two ticks of a node.
 const TICK: Nanos = ms(50);
-/// If a node is this many entries behind, it takes a snapshot. Raft would wait for more; the number is low so that
-/// snapshots occur.
+/// A node this many entries behind installs a snapshot. Lower than in real Raft, to exercise snapshots.
 const SNAPSHOT_BEHIND: u64 = 50;
 
 impl World {
@@ -22,26 +21,26 @@ impl World {
         let state = &mut self.store.nodes[node];
         if !state.tick_pending {
             state.tick_pending = true;
-            let life = state.life;
-            self.after(TICK, Event::StoreTick { node, life });
+            let generation = state.generation;
+            self.after(TICK, Event::StoreTick { node, generation });
         }
     }
 
-    /// The regular tick of a leader: it checks liveness, loads, and what has become due.
-    pub(in crate::sim) fn store_tick(&mut self, node: usize, life: u64) {
+    /// The leader's periodic tick, which drives liveness checks, loads and timers.
+    pub(in crate::sim) fn store_tick(&mut self, node: usize, generation: u64) {
         let state = &mut self.store.nodes[node];
-        if state.life != life || !state.up {
+        if state.generation != generation || !state.up {
             return;
         }
         state.tick_pending = false;
         let Some(clock) = state.leader_clock else { return };
         let now = state.clock.local(self.now);
-        state.hub.turn(now, &state.machine);
-        self.operate(node);
+        state.manager.tick(now, &state.machine);
+        self.propose_pending(node);
         let state = &mut self.store.nodes[node];
         let is_due = state.machine.next_due().is_some_and(|due| due <= clock.stamp(now));
         if is_due && !state.flush_due && self.store.leader == Some(node) && self.store.tail.is_empty() {
-            // There is no command, but an entry must carry the time.
+            // Without commands, an empty entry is needed to advance cluster time.
             let stamp = clock.stamp(now);
             if state.proposed.is_empty() {
                 let payload = CommandBatch::new(stamp, Vec::new()).encode().into();
@@ -52,35 +51,35 @@ impl World {
                 self.after(ms(3), Event::Commit { term, upto: number });
             }
         }
-        self.pump_hub(node);
+        self.pump_manager(node);
         self.start_ticking(node);
     }
 
-    /// A message of a frontend reaches the node's hub.
-    pub(in crate::sim) fn store_hears(&mut self, node: usize, connection: u64, message: ToStore) {
+    /// Delivers a frontend's message to the node's session manager.
+    pub(in crate::sim) fn store_receive(&mut self, node: usize, connection: u64, message: ToStore) {
         let state = &mut self.store.nodes[node];
         let now = state.clock.local(self.now);
-        state.hub.receive(now, ConnectionId(connection), message, &state.machine);
-        self.pump_hub(node);
+        state.manager.receive(now, ConnectionId(connection), message, &state.machine);
+        self.pump_manager(node);
     }
 
-    /// A node notices that a connection is gone.
-    pub(in crate::sim) fn store_loses(&mut self, node: usize, connection: u64) {
+    /// Notifies a node that a connection has closed.
+    pub(in crate::sim) fn store_disconnect(&mut self, node: usize, connection: u64) {
         let state = &mut self.store.nodes[node];
         let now = state.clock.local(self.now);
-        state.hub.disconnected(now, ConnectionId(connection));
-        self.pump_hub(node);
+        state.manager.on_disconnected(now, ConnectionId(connection));
+        self.pump_manager(node);
     }
 
-    /// Carries out what a hub asks for.
-    pub(in crate::sim) fn pump_hub(&mut self, node: usize) {
+    /// Processes the session manager's output.
+    pub(in crate::sim) fn pump_manager(&mut self, node: usize) {
         let mut out = Vec::new();
-        self.store.nodes[node].hub.drain(&mut out);
+        self.store.nodes[node].manager.drain(&mut out);
         for output in out {
             match output {
-                HubOutput::Send(connection, message) => self.send_down(connection.0, &message),
-                HubOutput::Close(connection) => self.close_from_store(connection.0),
-                HubOutput::Propose { token, command } => self.propose(node, Some(token), command),
+                ManagerOutput::Send(connection, message) => self.send_down(connection.0, &message),
+                ManagerOutput::Close(connection) => self.close_from_store(connection.0),
+                ManagerOutput::Propose { token, command } => self.propose(node, Some(token), command),
             }
         }
     }
@@ -91,39 +90,39 @@ impl World {
         state.proposed.push((token, command));
         if !state.flush_due {
             state.flush_due = true;
-            let life = state.life;
+            let generation = state.generation;
             let delay = self.rng.random_range(0..ms(3));
-            self.after(delay, Event::Flush { node, life });
+            self.after(delay, Event::Flush { node, generation });
         }
     }
 
-    /// Kills a node's process. Its memory is lost, and also what was not on its disk yet.
+    /// Kills a node's process, losing its memory and unflushed rows.
     pub(in crate::sim) fn crash_node(&mut self, node: usize) {
         if !self.store.nodes[node].up {
             return;
         }
         self.counts.store_crashes += 1;
-        note!(self, "store node {node} crashes");
+        trace!(self, "store node {node} crashes");
         let behind = self.store.nodes[node].unflushed.len();
         let keep = self.rng.random_range(0..=behind);
         self.flush_disk(node, keep);
         let state = &mut self.store.nodes[node];
         state.up = false;
-        state.life += 1;
+        state.generation += 1;
         state.unflushed.clear();
         state.proposed.clear();
         state.leader_clock = None;
         state.flush_due = false;
         state.tick_pending = false;
-        state.hub = Hub::new(hub_settings(self.plan.load_piece_len));
+        state.manager = SessionManager::new(manager_settings(self.plan.load_chunk_len));
         self.break_connections_of_node(node);
         if self.store.leader == Some(node) {
             self.depose(true);
         }
     }
 
-    /// A node's disk is lost too. It has lost its data and must not vote by what it remembers. A majority always keeps
-    /// its disks: otherwise committed entries would be lost, which nothing could repair.
+    /// Crashes a node and erases its disk, after which it must not vote on its old state. A majority always keeps its
+    /// disks, since committed entries would otherwise be irrecoverably lost.
     pub(in crate::sim) fn lose_disk(&mut self, node: usize) {
         self.crash_node(node);
         let nodes = &self.store.nodes;
@@ -135,7 +134,7 @@ impl World {
         state.disk.clear();
         state.disk_lost = true;
         self.counts.store_disks_lost += 1;
-        note!(self, "store node {node} lost its disk");
+        trace!(self, "store node {node} lost its disk");
     }
 
     /// Starts a node from its disk. If the disk was lost, it starts from a peer's rows, as soon as there is a peer.
@@ -152,35 +151,35 @@ impl World {
         } else {
             self.store.nodes[node].disk.iter().map(|(k, v)| (k.clone(), v.clone())).collect()
         };
-        if !self.node_takes_rows(node, &rows) {
+        if !self.install_rows(node, &rows) {
             return;
         }
         let state = &mut self.store.nodes[node];
         state.disk_lost = false;
         state.up = true;
-        state.life += 1;
+        state.generation += 1;
         self.counts.rebuilt_from_disk += 1;
-        note!(self, "store node {node} starts at index {}", self.store.nodes[node].machine.applied());
+        trace!(self, "store node {node} starts at index {}", self.store.nodes[node].machine.applied());
         self.install_if_behind(node);
         self.rejoin_node(node);
     }
 
-    /// The most advanced peer that hears the other nodes.
+    /// The most up-to-date connected peer.
     fn donor_for(&self, node: usize) -> Option<usize> {
         let nodes = &self.store.nodes;
-        let able = (0..nodes.len()).filter(|n| *n != node && nodes[*n].up && nodes[*n].cut == 0);
-        able.max_by_key(|n| nodes[*n].machine.applied())
+        let candidates = (0..nodes.len()).filter(|n| *n != node && nodes[*n].up && nodes[*n].cut == 0);
+        candidates.max_by_key(|n| nodes[*n].machine.applied())
     }
 
     /// Replaces the whole state of a node by these rows.
-    fn node_takes_rows(&mut self, node: usize, rows: &[(Vec<u8>, Vec<u8>)]) -> bool {
+    fn install_rows(&mut self, node: usize, rows: &[(Vec<u8>, Vec<u8>)]) -> bool {
         match Machine::from_rows(&mut rows.iter().cloned()) {
             Ok(machine) => {
                 let state = &mut self.store.nodes[node];
                 state.machine = machine;
                 state.disk = rows.iter().cloned().collect();
                 state.unflushed.clear();
-                state.hub.restored(&state.machine);
+                state.manager.on_restored(&state.machine);
                 true
             }
             Err(error) => {
@@ -190,7 +189,7 @@ impl World {
         }
     }
 
-    /// A node that is far behind takes a peer's snapshot instead of the missing entries.
+    /// Installs a peer's snapshot on a node that is far behind.
     fn install_if_behind(&mut self, node: usize) {
         let behind = self.store.log.len() as u64 - self.store.nodes[node].machine.applied().0;
         if behind < SNAPSHOT_BEHIND || self.store.nodes[node].cut > 0 {
@@ -199,40 +198,40 @@ impl World {
         let Some(donor) = self.donor_for(node) else { return };
         if self.store.nodes[donor].machine.applied() > self.store.nodes[node].machine.applied() {
             let rows: Vec<(Vec<u8>, Vec<u8>)> = self.store.nodes[donor].machine.rows().collect();
-            self.node_takes_rows(node, &rows);
+            self.install_rows(node, &rows);
             self.counts.snapshots_installed += 1;
-            note!(self, "store node {node} takes the snapshot of node {donor}");
+            trace!(self, "store node {node} installs the snapshot of node {donor}");
         }
     }
 
-    /// A node hears its peers again.
+    /// Reconnects a node to its peers.
     pub(in crate::sim) fn rejoin_node(&mut self, node: usize) {
         let state = &self.store.nodes[node];
         if !state.up || state.cut > 0 {
             return;
         }
-        let life = state.life;
+        let generation = state.generation;
         if self.store.leader != Some(node) && state.leader_clock.is_some() {
-            self.step_down(node, life);
+            self.step_down(node, generation);
         }
         if self.store.leader != Some(node) {
             self.install_if_behind(node);
         }
-        self.after(ms(20), Event::Apply { node, life });
+        self.after(ms(20), Event::Apply { node, generation });
         self.retry_commit();
         if self.store.leader.is_none() {
             self.request_election(ms(200));
         } else if self.store.leader != Some(node) {
             let leader = self.store.leader.map(node_name);
-            self.store.nodes[node].hub.follow(leader);
-            self.pump_hub(node);
+            self.store.nodes[node].manager.become_follower(leader);
+            self.pump_manager(node);
         }
     }
 
-    /// Cuts a node off from its peers. If it is the leader, it may go on for a while without knowing.
-    pub(in crate::sim) fn cut_node(&mut self, node: usize) {
+    /// Partitions a node from its peers. A leader may take a while to notice.
+    pub(in crate::sim) fn partition_node(&mut self, node: usize) {
         self.counts.store_partitions += 1;
-        note!(self, "store node {node} is cut off from its peers");
+        trace!(self, "store node {node} is partitioned from its peers");
         self.store.nodes[node].cut += 1;
         if self.store.leader == Some(node) {
             self.depose(false);

@@ -1,106 +1,110 @@
-//! When a lease may go to another client, and from which pool (FO-501 to FO-606).
+//! When an address may be reassigned, and from which pool (FO-501 to FO-606).
 
-use super::{BOTH, LONG, PATIENCE, frontend, renews, secs};
+use super::{BOTH, LONG, TIMEOUT, assert_renews, frontend, secs};
 use leasehold_frontend::codec::wire::msg;
 use leasehold_proto::lease::LeaseState;
 use leasehold_sim::pair::{Client, Pair, network};
 use leasehold_store_core::machine::Command;
 
 #[test]
-fn fo_501_fo_502_fo_503_fo_604_a_released_address_goes_to_another_client_once_both_partners_have_read_so() {
+fn fo_501_fo_502_fo_503_fo_604_released_address_is_reused_after_both_partners_acknowledge() {
     let mut pair = Pair::serving(network(1, 0), &BOTH);
     let mut one = Client::new(1);
-    let address = one.obtain(&mut pair, PATIENCE).unwrap().lease().unwrap();
+    let address = one.obtain(&mut pair, TIMEOUT).unwrap().lease().unwrap();
     pair.advance(secs(2));
-    pair.stopped("fe-b", true);
-    one.ask_at(&mut pair, Some("fe-a"), msg::RELEASE, PATIENCE).expect("released");
+    pair.set_paused("fe-b", true);
+    one.exchange_at(&mut pair, Some("fe-a"), msg::RELEASE, TIMEOUT).expect("released");
     pair.advance(secs(3));
-    assert_eq!(pair.state(address), Some(LeaseState::Released), "fe-b may extend it yet");
+    assert_eq!(pair.state(address), Some(LeaseState::Released), "fe-b could still extend it");
     let mut two = Client::new(2);
     assert_eq!(two.obtain_at(&mut pair, Some("fe-a"), secs(8)), None);
-    pair.stopped("fe-b", false);
-    pair.until("both have read it", |p| p.state(address) == Some(LeaseState::Free));
-    assert_eq!(two.obtain_at(&mut pair, Some("fe-a"), PATIENCE).unwrap().lease(), Some(address));
+    pair.set_paused("fe-b", false);
+    pair.run_until("both have read it", |p| p.state(address) == Some(LeaseState::Free));
+    assert_eq!(two.obtain_at(&mut pair, Some("fe-a"), TIMEOUT).unwrap().lease(), Some(address));
 }
 
 #[test]
-fn fo_504_fo_505_fo_506_fo_507_fo_508_what_a_silent_partner_may_have_promised_is_waited_for_and_then_opens() {
+fn fo_504_fo_505_fo_506_fo_507_fo_508_crashed_partners_range_reopens_after_full_expiry() {
     let mut pair = Pair::serving(network(1, 0), &BOTH);
     let mut one = Client::new(1);
-    let address = one.obtain_at(&mut pair, Some("fe-b"), PATIENCE).unwrap().lease().unwrap();
+    let address = one.obtain_at(&mut pair, Some("fe-b"), TIMEOUT).unwrap().lease().unwrap();
     pair.crash("fe-b");
     let mut two = Client::new(2);
-    assert_eq!(two.obtain(&mut pair, secs(40)), None, "MCLT alone is not enough: fe-b may live, cut off");
-    // Autonomy (300 s), MCLT (60 s) and guard are over. Then the range is open.
+    assert_eq!(
+        two.obtain(&mut pair, secs(40)),
+        None,
+        "MCLT alone is not enough: fe-b may only be disconnected"
+    );
+    // The range reopens after autonomy (300 s), MCLT (60 s) and the safety margin.
     pair.advance(LONG);
-    assert_eq!(two.obtain(&mut pair, PATIENCE).unwrap().lease(), Some(address));
+    assert_eq!(two.obtain(&mut pair, TIMEOUT).unwrap().lease(), Some(address));
 }
 
 #[test]
 fn fo_704_declaring_a_dead_frontend_down_opens_its_ranges_after_its_last_promises() {
     let mut pair = Pair::serving(network(1, 0), &BOTH);
-    Client::new(1).obtain_at(&mut pair, Some("fe-b"), PATIENCE).unwrap();
+    Client::new(1).obtain_at(&mut pair, Some("fe-b"), TIMEOUT).unwrap();
     pair.advance(secs(100));
     pair.crash("fe-b");
     let newest = pair.machine.newest_epoch();
     pair.command(Command::DeclareDown { frontend: frontend("fe-b"), newest });
     pair.advance(secs(60 + 30));
     let mut two = Client::new(2);
-    let early = two.obtain(&mut pair, PATIENCE).is_some();
+    let early = two.obtain(&mut pair, TIMEOUT).is_some();
     if !early {
         // The first client's lease was acknowledged for a longer time, and holds its address until then.
         pair.advance(secs(1000));
-        assert!(two.obtain(&mut pair, PATIENCE).is_some());
+        assert!(two.obtain(&mut pair, TIMEOUT).is_some());
     }
 }
 
 #[test]
-fn fo_509_a_declined_address_is_left_alone() {
+fn fo_509_declined_address_is_quarantined() {
     let mut pair = Pair::serving(network(16, 0), &BOTH);
     let mut one = Client::new(1);
-    let address = one.obtain(&mut pair, PATIENCE).unwrap().lease().unwrap();
+    let address = one.obtain(&mut pair, TIMEOUT).unwrap().lease().unwrap();
     pair.advance(secs(1));
-    one.ask(&mut pair, msg::DECLINE, PATIENCE).expect("declined");
+    one.exchange(&mut pair, msg::DECLINE, TIMEOUT).expect("declined");
     pair.advance(secs(5));
     assert_eq!(pair.state(address), Some(LeaseState::Abandoned));
     for number in 2..=16 {
-        let said = Client::new(number).obtain(&mut pair, PATIENCE);
-        assert_ne!(said.and_then(|s| s.lease()), Some(address));
+        let reply = Client::new(number).obtain(&mut pair, TIMEOUT);
+        assert_ne!(reply.and_then(|s| s.lease()), Some(address));
     }
     pair.advance(secs(1100));
     assert_eq!(pair.state(address), Some(LeaseState::Free), "the quarantine is over");
 }
 
 #[test]
-fn fo_601_fo_602_fo_603_each_partner_gives_out_of_its_own_ranges_only() {
+fn fo_601_fo_602_fo_603_each_partner_assigns_only_from_its_own_ranges() {
     let mut pair = Pair::serving(network(64, 0), &BOTH);
     for number in 1..=12 {
         let side = BOTH[usize::from(number % 2)];
         let mut client = Client::new(number);
-        let given = client.obtain_at(&mut pair, Some(side), PATIENCE).unwrap().lease().unwrap();
+        let assigned = client.obtain_at(&mut pair, Some(side), TIMEOUT).unwrap().lease().unwrap();
         pair.advance(secs(1));
-        let lease = pair.lease(given).expect("told");
-        let range = pair.machine.pool(lease.pool).unwrap().range_of(given).unwrap();
+        let lease = pair.lease(assigned).expect("reported");
+        let range = pair.machine.pool(lease.pool).unwrap().range_of(assigned).unwrap();
         let owner = pair.machine.ranges().find(|r| r.range == range).and_then(|r| r.owner).unwrap();
         assert_eq!(owner.1, frontend(side));
     }
 }
 
 #[test]
-fn fo_605_fo_606_a_needy_partner_gets_spare_ranges_and_leased_ones_keep_their_leases() {
+fn fo_605_fo_606_rebalancing_moves_spare_ranges_and_keeps_leases() {
     let mut pair = Pair::serving(network(16, 0), &BOTH);
     let mut clients = Vec::new();
     for number in 1..=10 {
         let mut client = Client::new(number);
-        client.obtain_at(&mut pair, Some("fe-a"), PATIENCE).expect("fe-a has, or gets, what it needs");
+        client.obtain_at(&mut pair, Some("fe-a"), TIMEOUT).expect("fe-a has, or gets, what it needs");
         clients.push(client);
     }
     for number in 11..=16 {
         let mut client = Client::new(number);
-        client.obtain_at(&mut pair, Some("fe-b"), PATIENCE).expect("the rest goes to fe-b");
+        client.obtain_at(&mut pair, Some("fe-b"), TIMEOUT).expect("the rest goes to fe-b");
         clients.push(client);
     }
     for client in &mut clients {
-        renews(&mut pair, client);
+        assert_renews(&mut pair, client);
     }
 }

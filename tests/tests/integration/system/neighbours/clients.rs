@@ -8,12 +8,12 @@ use std::time::{Duration, Instant};
 use anyhow::{Result, ensure};
 use leasehold_frontend::codec::reply::{ServerMessage, unwrap_relay_reply};
 use leasehold_frontend::codec::wire::msg;
-use leasehold_tests::moving::clients::option;
+use leasehold_tests::migration::clients::option;
 use leasehold_tests::netns::{Lab, Node, Side};
 
-use super::PATIENCE;
+use super::TIMEOUT;
 
-/// The most messages without an answer.
+/// Maximum messages in flight.
 const WINDOW: usize = 50;
 
 #[derive(Clone, Debug, Default)]
@@ -33,7 +33,7 @@ pub(crate) struct Clients<'lab> {
     pub(crate) link_address: Ipv6Addr,
     /// The frontends to which the relay sends.
     pub(crate) sides: Vec<Side>,
-    /// Is part of each transaction id, so that a late answer is not taken for another message's.
+    /// Part of each transaction ID, so that a late response is not matched to a newer message.
     round: u8,
 }
 
@@ -55,7 +55,7 @@ impl<'lab> Clients<'lab> {
         })
     }
 
-    pub(crate) fn come(&mut self, numbers: Range<u16>) -> Result<()> {
+    pub(crate) fn add(&mut self, numbers: Range<u16>) -> Result<()> {
         for number in numbers.clone() {
             self.all.insert(number, Client { name: format!("pc{number}"), flags: 1, ..Client::default() });
         }
@@ -63,30 +63,30 @@ impl<'lab> Clients<'lab> {
     }
 
     fn obtain(&mut self, numbers: &[u16]) -> Result<()> {
-        self.ask(msg::SOLICIT, numbers)?;
-        self.ask(msg::REQUEST, numbers)?;
-        ensure!(self.lacking().is_empty(), "without leases: {:?}", self.lacking());
+        self.exchange(msg::SOLICIT, numbers)?;
+        self.exchange(msg::REQUEST, numbers)?;
+        ensure!(self.unbound().is_empty(), "without leases: {:?}", self.unbound());
         Ok(())
     }
 
-    fn lacking(&self) -> Vec<u16> {
-        let lacking = self.all.iter().filter(|(_, client)| client.address.and(client.prefix).is_none());
-        lacking.map(|(number, _)| *number).collect()
+    fn unbound(&self) -> Vec<u16> {
+        let unbound = self.all.iter().filter(|(_, client)| client.address.and(client.prefix).is_none());
+        unbound.map(|(number, _)| *number).collect()
     }
 
     pub(crate) fn renew(&mut self, numbers: Range<u16>, change: impl Fn(&mut Client)) -> Result<()> {
         self.all.range_mut(numbers.clone()).for_each(|(_, client)| change(client));
-        self.ask(msg::RENEW, &numbers.collect::<Vec<_>>())
+        self.exchange(msg::RENEW, &numbers.collect::<Vec<_>>())
     }
 
-    /// All rebind. Those whose leases a crash has lost begin anew.
+    /// Rebinds all clients. Those whose leases were lost in a crash solicit again.
     pub(crate) fn rebind(&mut self) -> Result<()> {
-        self.ask(msg::REBIND, &self.all.keys().copied().collect::<Vec<_>>())?;
-        self.obtain(&self.lacking())
+        self.exchange(msg::REBIND, &self.all.keys().copied().collect::<Vec<_>>())?;
+        self.obtain(&self.unbound())
     }
 
-    pub(crate) fn leave(&mut self, numbers: Range<u16>) -> Result<()> {
-        self.ask(msg::RELEASE, &numbers.clone().collect::<Vec<_>>())?;
+    pub(crate) fn release(&mut self, numbers: Range<u16>) -> Result<()> {
+        self.exchange(msg::RELEASE, &numbers.clone().collect::<Vec<_>>())?;
         self.all.retain(|number, _| !numbers.contains(number));
         Ok(())
     }
@@ -97,11 +97,11 @@ impl<'lab> Clients<'lab> {
             |code, inner: Option<Vec<u8>>| option(code, &[vec![0; 12], inner.unwrap_or_default()].concat());
         let name =
             [&[client.flags, u8::try_from(client.name.len()).unwrap()], client.name.as_bytes()].concat();
-        let names_server = !matches!(kind, msg::SOLICIT | msg::REBIND);
+        let has_server_id = !matches!(kind, msg::SOLICIT | msg::REBIND);
         let message = [
             [&[kind, self.round][..], &number.to_be_bytes()].concat(),
             option(1, &duid(number)),
-            if names_server { option(2, &client.server) } else { Vec::new() },
+            if has_server_id { option(2, &client.server) } else { Vec::new() },
             option(8, &u16::try_from(elapsed.as_millis() / 10).unwrap().to_be_bytes()),
             option(6, &[0, 39]),
             option(39, &name),
@@ -119,30 +119,31 @@ impl<'lab> Clients<'lab> {
         relay.concat()
     }
 
-    /// Sends each client's message until it is answered, and keeps what the first answer gives.
-    fn ask(&mut self, kind: u8, numbers: &[u16]) -> Result<()> {
+    /// Retransmits each client's message until it is answered, and applies the first response.
+    fn exchange(&mut self, kind: u8, numbers: &[u16]) -> Result<()> {
         self.round = self.round.wrapping_add(1);
         let mut buffer = [0; 2048];
-        for mut left in numbers.chunks(WINDOW).map(<[u16]>::to_vec) {
-            let began = Instant::now();
-            while !left.is_empty() {
-                ensure!(began.elapsed() < PATIENCE, "messages of type {kind} get no answer: {left:?}");
+        for mut pending in numbers.chunks(WINDOW).map(<[u16]>::to_vec) {
+            let started = Instant::now();
+            while !pending.is_empty() {
+                ensure!(started.elapsed() < TIMEOUT, "messages of type {kind} get no answer: {pending:?}");
                 for (number, side) in
-                    left.iter().flat_map(|number| self.sides.iter().map(|side| (*number, *side)))
+                    pending.iter().flat_map(|number| self.sides.iter().map(|side| (*number, *side)))
                 {
                     self.socket.send_to(
-                        &self.message(kind, number, began.elapsed()),
+                        &self.message(kind, number, started.elapsed()),
                         (self.lab.near_address(side), 547),
                     )?;
                 }
-                while let Some(len) = (!left.is_empty()).then(|| self.socket.recv(&mut buffer).ok()).flatten()
+                while let Some(len) =
+                    (!pending.is_empty()).then(|| self.socket.recv(&mut buffer).ok()).flatten()
                 {
-                    let answer = ServerMessage::decode(unwrap_relay_reply(&buffer[..len])?.payload)?;
-                    let [round, number @ ..] = answer.transaction_id.0;
+                    let response = ServerMessage::decode(unwrap_relay_reply(&buffer[..len])?.payload)?;
+                    let [round, number @ ..] = response.transaction_id.0;
                     let number = u16::from_be_bytes(number);
-                    if round == self.round && left.contains(&number) {
-                        left.retain(|other| *other != number);
-                        self.all.get_mut(&number).unwrap().take(&answer);
+                    if round == self.round && pending.contains(&number) {
+                        pending.retain(|other| *other != number);
+                        self.all.get_mut(&number).unwrap().apply(&response);
                     }
                 }
             }
@@ -152,14 +153,14 @@ impl<'lab> Clients<'lab> {
 }
 
 impl Client {
-    fn take(&mut self, answer: &ServerMessage<'_>) {
-        let given = |len_bits| {
-            let mut leases = answer.ias.iter().flat_map(|ia| ia.leases());
+    fn apply(&mut self, response: &ServerMessage<'_>) {
+        let assigned = |len_bits| {
+            let mut leases = response.ias.iter().flat_map(|ia| ia.leases());
             leases
                 .find(|lease| lease.valid_secs > 0 && lease.len_bits == len_bits)
                 .map(|lease| lease.bits.into())
         };
-        (self.address, self.prefix) = (given(128), given(56));
-        self.server = answer.options.first(2).unwrap_or_default().to_vec();
+        (self.address, self.prefix) = (assigned(128), assigned(56));
+        self.server = response.options.first(2).unwrap_or_default().to_vec();
     }
 }

@@ -1,14 +1,14 @@
-//! BIND, Knot and PowerDNS from Debian, set up as docs/guides/integrations.md says.
+//! BIND, Knot and PowerDNS from Debian, configured as in docs/guides/integrations.md.
 
 use std::collections::BTreeSet;
 use std::ffi::OsString;
 
 use anyhow::Result;
 use leasehold_tests::debian;
-use leasehold_tests::interop::Added;
+use leasehold_tests::interop::ExtraConfig;
 use leasehold_tests::netns::{Lab, Node, Proc, wait_until};
 
-use super::{PATIENCE, command, file, in_folder};
+use super::{TIMEOUT, command, expand_lab_dir, file};
 
 pub(crate) const SECRET: &str = "b25seSB0ZXN0cyBzaWduIHdpdGggdGhpcyBzZWNyZXQ=";
 const ZONES: [&str; 2] = ["dyn.example", "8.b.d.0.1.0.0.2.ip6.arpa"];
@@ -81,14 +81,14 @@ allow-axfr-ips=fd00:5::c
 
 pub(crate) struct DnsServer<'lab> {
     lab: &'lab Lab,
-    words: Vec<OsString>,
+    argv: Vec<OsString>,
     pub(crate) running: Proc,
 }
 
-/// What a cluster needs in its files to update the server.
-pub(crate) fn added(lab: &Lab) -> Added {
-    let store = in_folder(lab, "[dns]\nkeys = \"$LAB/dns.keys\"");
-    Added { store, network: NETWORK.to_owned(), ..Added::default() }
+/// The cluster configuration for sending updates to this server.
+pub(crate) fn extra_config(lab: &Lab) -> ExtraConfig {
+    let store = expand_lab_dir(lab, "[dns]\nkeys = \"$LAB/dns.keys\"");
+    ExtraConfig { store, network: NETWORK.to_owned(), ..ExtraConfig::default() }
 }
 
 /// Makes PowerDNS's database with the zones and the key.
@@ -98,12 +98,12 @@ fn prepare_power_dns(lab: &Lab) -> Result<()> {
     file(lab, "pdns.conf", &POWER_DNS.replace("ROOT", &root).replace("ARCH", std::env::consts::ARCH))?;
     let load = "import sqlite3, sys; sqlite3.connect(sys.argv[1]).executescript(open(sys.argv[2]).read())";
     let schema = format!("{root}/usr/share/pdns-backend-sqlite3/schema/schema.sqlite3.sql");
-    lab.run(Node::Core, &["/usr/bin/python3", "-c", load, &in_folder(lab, "$LAB/pdns.db"), &schema])?;
-    let of_zone = |zone| {
+    lab.run(Node::Core, &["/usr/bin/python3", "-c", load, &expand_lab_dir(lab, "$LAB/pdns.db"), &schema])?;
+    let zone_steps = |zone| {
         [format!("load-zone {zone} $LAB/{zone}.zone"), format!("set-meta {zone} TSIG-ALLOW-DNSUPDATE dhcp")]
     };
     for step in
-        ZONES.into_iter().flat_map(of_zone).chain([format!("import-tsig-key dhcp hmac-sha256 {SECRET}")])
+        ZONES.into_iter().flat_map(zone_steps).chain([format!("import-tsig-key dhcp hmac-sha256 {SECRET}")])
     {
         lab.run(Node::Core, &command(lab, "pdnsutil", &format!("--config-dir=$LAB {step}"))?)?;
     }
@@ -128,16 +128,14 @@ impl<'lab> DnsServer<'lab> {
             "knotd" => format!("-c {}", file(lab, "knot.conf", &KNOT.replace("SECRET", SECRET))?),
             _ => prepare_power_dns(lab).map(|()| "--config-dir=$LAB".to_owned())?,
         };
-        let words = command(lab, program, &arguments)?;
-        let server = Self { lab, running: lab.spawn(Node::Core, &words)?, words };
-        wait_until("the zones", PATIENCE, || {
-            Ok(server.records().ok().filter(|records| !records.is_empty()))
-        })?;
+        let argv = command(lab, program, &arguments)?;
+        let server = Self { lab, running: lab.spawn(Node::Core, &argv)?, argv };
+        wait_until("the zones", TIMEOUT, || Ok(server.records().ok().filter(|records| !records.is_empty())))?;
         Ok(server)
     }
 
-    pub(crate) fn start_again(&mut self) -> Result<()> {
-        self.running = self.lab.spawn(Node::Core, &self.words)?;
+    pub(crate) fn restart(&mut self) -> Result<()> {
+        self.running = self.lab.spawn(Node::Core, &self.argv)?;
         Ok(())
     }
 

@@ -1,4 +1,4 @@
-//! Leasequeries of scapy, and an active one through failovers.
+//! Leasequery with scapy as the requestor, and Active Leasequery across failovers.
 
 use std::collections::BTreeMap;
 use std::io::{Read as _, Write as _};
@@ -6,38 +6,40 @@ use std::net::{Ipv6Addr, TcpStream};
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
-use leasehold_tests::interop::{Added, Deployment};
-use leasehold_tests::moving::clients::option;
+use leasehold_tests::interop::{Deployment, ExtraConfig};
+use leasehold_tests::migration::clients::option;
 use leasehold_tests::netns::{Lab, Node, Side, in_lab, wait_until};
 
 use super::clients::Clients;
-use super::{PATIENCE, cluster, file, in_folder};
+use super::{TIMEOUT, cluster, expand_lab_dir, file};
 
-fn allowing(more: &str) -> Added {
-    let frontend = format!("[leasequery]\nallow = [\"2001:db8:1::9\"]\nbulk = true\n{more}");
-    Added { frontend, ..Added::default() }
+fn leasequery_config(extra: &str) -> ExtraConfig {
+    let frontend = format!("[leasequery]\nallow = [\"2001:db8:1::9\"]\nbulk = true\n{extra}");
+    ExtraConfig { frontend, ..ExtraConfig::default() }
 }
 
 /// Waits until the store has an address and a prefix for each client, and no other lease.
 fn wait_for_store(cluster: &Deployment<'_>, clients: usize) -> Result<()> {
-    wait_until("the store to have all leases", PATIENCE, || {
-        Ok(cluster.active().is_ok_and(|active| active.len() == 2 * clients).then_some(()))
+    wait_until("the store to have all leases", TIMEOUT, || {
+        Ok(cluster.active_leases().is_ok_and(|active| active.len() == 2 * clients).then_some(()))
     })
 }
 
-/// Has the frontend that did not give the leases answer the checks of `requestor.py` with this name.
-fn ask_the_survivor(lab: &Lab, config: &str, checks: &str) -> Result<()> {
-    let (mut cluster, mut clients) = (cluster(lab, allowing(config))?, Clients::new(lab)?);
-    clients.come(0..30)?;
+/// Runs the named checks of `requestor.py` against the frontend that did not assign the leases.
+fn query_survivor(lab: &Lab, config: &str, checks: &str) -> Result<()> {
+    let (mut cluster, mut clients) = (cluster(lab, leasequery_config(config))?, Clients::new(lab)?);
+    clients.add(0..30)?;
     clients.link_address = "2001:db8:1::9".parse()?;
-    clients.come(8..9)?;
+    clients.add(8..9)?;
     wait_for_store(&cluster, 31)?;
     cluster.kill_node(Node::Frontend(Side::A))?;
     lab.run(Node::Relay, &["ip", "address", "add", "2001:db8:1::bad/64", "dev", "up0", "nodad"])?;
     let client = &clients.all[&7];
     let [address, prefix] = [client.address, client.prefix].map(|lease| lease.unwrap().to_string());
-    let (script, certificates) =
-        (file(lab, "requestor.py", include_str!("requestor.py"))?, in_folder(lab, "$LAB/leasehold/certs"));
+    let (script, certificates) = (
+        file(lab, "requestor.py", include_str!("requestor.py"))?,
+        expand_lab_dir(lab, "$LAB/leasehold/certs"),
+    );
     let program = leasehold_tests::cluster::binary().display().to_string();
     print!(
         "{}",
@@ -51,9 +53,9 @@ fn ask_the_survivor(lab: &Lab, config: &str, checks: &str) -> Result<()> {
 
 #[test]
 #[ignore = "needs root"]
-fn lq_02_lq_04_lq_05_lq_06_lq_07_lq_08_lq_09_lq_10_lq_11_lq_15_lq_16_scapy_asks_singly_and_in_bulk()
+fn lq_02_lq_04_lq_05_lq_06_lq_07_lq_08_lq_09_lq_10_lq_11_lq_15_lq_16_scapy_single_and_bulk_queries()
 -> Result<()> {
-    in_lab("leasequeries of scapy", |lab| ask_the_survivor(lab, "", "plain"))
+    in_lab("leasequeries of scapy", |lab| query_survivor(lab, "", "plain"))
 }
 
 #[test]
@@ -62,31 +64,31 @@ fn lq_12_lq_14_an_active_leasequery_needs_tls_and_a_certificate() -> Result<()> 
     let tls = "ca = \"certs/ca.pem\"\ncert = \"certs/frontend-fe-b.pem\"\nkey = \"certs/frontend-fe-b.key\"\n\
                crl = \"certs/crl.pem\"";
     in_lab("leasequeries in TLS", |lab| {
-        ask_the_survivor(lab, &format!("active = true\n[leasequery.tls]\n{tls}"), "tls")
+        query_survivor(lab, &format!("active = true\n[leasequery.tls]\n{tls}"), "tls")
     })
 }
 
 #[test]
 #[ignore = "needs root"]
-fn lq_08_requestors_that_do_not_read_hold_up_no_other() -> Result<()> {
+fn lq_08_stalled_requestors_do_not_block_others() -> Result<()> {
     in_lab("bulk requestors that do not read", |lab| {
-        let (cluster, mut clients) = (cluster(lab, allowing(""))?, Clients::new(lab)?);
-        clients.come(0..3000)?;
+        let (cluster, mut clients) = (cluster(lab, leasequery_config(""))?, Clients::new(lab)?);
+        clients.add(0..3000)?;
         wait_for_store(&cluster, 3000)?;
         let query =
             option(44, &[&[4][..], &lab.relay_link_address().octets(), &option(6, &[0, 47])].concat());
         let message = option(0, &[vec![14, 0, 0, 1], option(1, b"\0\x03\0\x01asking"), query].concat());
         let server = (lab.near_address(Side::A), 547);
-        let ask = |times| {
+        let send_queries = |times| {
             let mut stream = lab.inside(Node::Relay, || TcpStream::connect(server))??;
-            stream.set_read_timeout(Some(PATIENCE))?;
+            stream.set_read_timeout(Some(TIMEOUT))?;
             stream.write_all(&message[2..].repeat(times))?;
             anyhow::Ok(stream)
         };
-        let stalled = (0..8).map(|_| ask(20)).collect::<Result<Vec<_>>>()?;
-        // Their buffers are full when each has got something, and none gets more for a second.
+        let stalled = (0..8).map(|_| send_queries(20)).collect::<Result<Vec<_>>>()?;
+        // The buffers are full once each has received data and none has grown for a second.
         let (mut buffer, mut seen, mut since) = (vec![0; 1 << 24], Vec::new(), Instant::now());
-        wait_until("the buffers of the requestors to fill", PATIENCE, || {
+        wait_until("the buffers of the requestors to fill", TIMEOUT, || {
             let unread =
                 stalled.iter().map(|stream| stream.peek(&mut buffer)).collect::<Result<Vec<_>, _>>()?;
             if unread != seen {
@@ -94,8 +96,8 @@ fn lq_08_requestors_that_do_not_read_hold_up_no_other() -> Result<()> {
             }
             Ok((since.elapsed() > Duration::from_secs(1)).then_some(()))
         })?;
-        let (mut stream, mut requestor) = (ask(1)?, Requestor::default());
-        while requestor.told.len() < 6000 {
+        let (mut stream, mut requestor) = (send_queries(1)?, Requestor::default());
+        while requestor.received.len() < 6000 {
             requestor.read(&mut stream)?;
         }
         Ok(())
@@ -115,15 +117,15 @@ fn options(mut rest: &[u8]) -> impl Iterator<Item = (u16, &[u8])> {
 #[derive(Default)]
 struct Requestor {
     base_time: Option<Vec<u8>>,
-    /// How often each address or prefix was told as given, and as ended.
-    told: BTreeMap<(Ipv6Addr, bool), usize>,
+    /// How often each address or prefix was reported as assigned (`false`) or ended (`true`).
+    received: BTreeMap<(Ipv6Addr, bool), usize>,
 }
 
 impl Requestor {
     fn connect(&mut self, lab: &Lab, side: Side) -> Result<TcpStream> {
         let server = (lab.near_address(side), 547);
         let mut stream = lab.inside(Node::Relay, || TcpStream::connect(server))??;
-        stream.set_read_timeout(Some(PATIENCE))?;
+        stream.set_read_timeout(Some(TIMEOUT))?;
         let start = self.base_time.as_ref().map(|time| option(101, time)).unwrap_or_default();
         let message =
             [vec![22, 0, 0, 1], option(1, b"\0\x03\0\x01asking"), option(6, &[0, 100]), start].concat();
@@ -153,7 +155,10 @@ impl Requestor {
             26 => (&lease[9..25], &lease[4..8]),
             _ => return,
         };
-        *self.told.entry((<[u8; 16]>::try_from(address).unwrap().into(), valid == [0; 4])).or_default() += 1;
+        *self
+            .received
+            .entry((<[u8; 16]>::try_from(address).unwrap().into(), valid == [0; 4]))
+            .or_default() += 1;
     }
 }
 
@@ -162,25 +167,25 @@ impl Requestor {
 fn lq_13_lq_14_an_active_leasequery_misses_and_repeats_nothing_through_ten_failovers() -> Result<()> {
     in_lab("an active leasequery through failovers", |lab| {
         let (mut cluster, mut clients) =
-            (cluster(lab, allowing("active = true\ninsecure = true"))?, Clients::new(lab)?);
-        let (mut requestor, mut wanted) = (Requestor::default(), BTreeMap::new());
+            (cluster(lab, leasequery_config("active = true\ninsecure = true"))?, Clients::new(lab)?);
+        let (mut requestor, mut expected) = (Requestor::default(), BTreeMap::new());
         let mut change = |cluster: &Deployment<'_>, first: u16, serving| {
-            // A partner that takes over would answer these messages again, which makes changes of its own.
+            // A partner that takes over would answer these messages again and cause extra changes.
             clients.sides = vec![serving];
-            clients.come(first..first + 40)?;
+            clients.add(first..first + 40)?;
             wait_for_store(cluster, clients.all.len())?;
             for (number, client) in clients.all.range(first..) {
                 for lease in client.address.into_iter().chain(client.prefix) {
-                    wanted.extend([((lease, false), 1), ((lease, *number < first + 10), 1)]);
+                    expected.extend([((lease, false), 1), ((lease, *number < first + 10), 1)]);
                 }
             }
-            clients.leave(first..first + 10)?;
+            clients.release(first..first + 10)?;
             wait_for_store(cluster, clients.all.len())
         };
         let mut stream = requestor.connect(lab, Side::A)?;
-        // The store cannot replay the second in which it was founded, so the base time has to leave that.
+        // The store cannot replay the second in which it was bootstrapped, so move the base time past it.
         change(&cluster, 0, Side::A)?;
-        while requestor.told.len() < 100 {
+        while requestor.received.len() < 100 {
             requestor.read(&mut stream)?;
         }
         for round in 1..=10 {
@@ -196,18 +201,18 @@ fn lq_13_lq_14_an_active_leasequery_misses_and_repeats_nothing_through_ten_failo
             cluster.run(Node::Frontend(dying))?;
             cluster.wait_serving(&[dying])?;
         }
-        let began = Instant::now();
+        let started = Instant::now();
         stream.set_read_timeout(Some(Duration::from_secs(3)))?;
         while requestor.read(&mut stream).is_ok()
-            || requestor.told.len() < wanted.len() && began.elapsed() < PATIENCE
+            || requestor.received.len() < expected.len() && started.elapsed() < TIMEOUT
         {}
-        let missed = wanted.keys().filter(|change| !requestor.told.contains_key(change)).count();
-        let double = requestor.told.values().filter(|count| **count > 1).count();
+        let missed = expected.keys().filter(|change| !requestor.received.contains_key(change)).count();
+        let duplicates = requestor.received.values().filter(|count| **count > 1).count();
         println!(
-            "active leasequery through ten failovers: {} changes, {missed} missed, {double} double",
-            wanted.len()
+            "active leasequery through ten failovers: {} changes, {missed} missed, {duplicates} double",
+            expected.len()
         );
-        ensure!(requestor.told == wanted, "{missed} missed, {double} double");
+        ensure!(requestor.received == expected, "{missed} missed, {duplicates} double");
         Ok(())
     })
 }

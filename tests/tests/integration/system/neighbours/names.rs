@@ -1,4 +1,4 @@
-//! Names in real DNS servers.
+//! DNS updates against real DNS servers.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -9,29 +9,33 @@ use leasehold_tests::interop::Deployment;
 use leasehold_tests::netns::{Lab, Node, Place, Side, in_lab, wait_until};
 
 use super::clients::Clients;
-use super::dns_server::{DnsServer, SECRET, added};
-use super::{PATIENCE, cluster, command, file, in_folder, machine};
+use super::dns_server::{DnsServer, SECRET, extra_config};
+use super::{TIMEOUT, cluster, command, expand_lab_dir, file, machine};
 
-/// The operator's own record, which a client asks for.
+/// A manually created record whose name a client requests.
 const PRINTER: &str = "printer.dyn.example. AAAA 2001:db8::631";
 
 fn wait_for_records(dns: &DnsServer<'_>, clients: &Clients<'_>, program: &str) -> Result<()> {
-    let mut wanted = BTreeSet::from([PRINTER.to_owned()]);
+    let mut expected = BTreeSet::from([PRINTER.to_owned()]);
     for client in clients.all.values().filter(|client| client.flags != FLAG_N && client.name != "printer") {
         let (name, address) = (format!("{}.dyn.example.", client.name), client.address.unwrap());
         let ptr = format!("{}. PTR {name}", reverse_name(address.to_bits(), 32));
-        wanted.extend([format!("{name} AAAA {address}"), format!("{name} DHCID"), ptr]);
+        expected.extend([format!("{name} AAAA {address}"), format!("{name} DHCID"), ptr]);
     }
-    let (began, mut wrong) = (Instant::now(), Vec::new());
-    wait_until("the zones to be right", PATIENCE, || {
+    let (started, mut wrong) = (Instant::now(), Vec::new());
+    wait_until("the zones to be right", TIMEOUT, || {
         std::thread::sleep(Duration::from_millis(500));
-        wrong = dns.records().unwrap_or_default().symmetric_difference(&wanted).cloned().collect();
+        wrong = dns.records().unwrap_or_default().symmetric_difference(&expected).cloned().collect();
         Ok(wrong.is_empty().then_some(()))
     })
     .with_context(|| {
         format!("{} are missing or left over: {:#?}", wrong.len(), &wrong[..wrong.len().min(20)])
     })?;
-    println!("{program}: {} records, none wrong or left over, after {:.1?}", wanted.len(), began.elapsed());
+    println!(
+        "{program}: {} records, none wrong or left over, after {:.1?}",
+        expected.len(),
+        started.elapsed()
+    );
     Ok(())
 }
 
@@ -45,8 +49,8 @@ fn crash_frontends(cluster: &mut Deployment<'_>, clients: &mut Clients<'_>) -> R
 
 fn names_follow_a_thousand_clients(lab: &Lab, program: &str) -> Result<()> {
     let mut dns = DnsServer::start(lab, program)?;
-    let (mut cluster, mut clients) = (cluster(lab, added(lab))?, Clients::new(lab)?);
-    clients.come(0..1000)?;
+    let (mut cluster, mut clients) = (cluster(lab, extra_config(lab))?, Clients::new(lab)?);
+    clients.add(0..1000)?;
     crash_frontends(&mut cluster, &mut clients)?;
     wait_for_records(&dns, &clients, program)?;
 
@@ -56,14 +60,14 @@ fn names_follow_a_thousand_clients(lab: &Lab, program: &str) -> Result<()> {
     clients.renew(500..550, |client| client.flags = FLAG_N)?;
     clients.renew(550..551, |client| client.name = "printer".to_owned())?;
     crash_frontends(&mut cluster, &mut clients)?;
-    clients.leave(800..1000)?;
+    clients.release(800..1000)?;
     cluster.move_leader()?;
-    dns.start_again()?;
+    dns.restart()?;
     clients.renew(400..500, |client| client.name += "-c")?;
     cluster.move_leader()?;
     wait_for_records(&dns, &clients, program)?;
 
-    clients.leave(0..800)?;
+    clients.release(0..800)?;
     wait_for_records(&dns, &clients, program)
 }
 
@@ -98,18 +102,18 @@ const D2: &str = r#"{ "DhcpDdns": {
 
 #[test]
 #[ignore = "needs root"]
-fn fo_114_dn_06_dhclient_has_one_name_for_its_leases_from_kea_and_from_here() -> Result<()> {
+fn fo_114_dn_06_dhclient_shares_one_name_between_kea_and_leasehold() -> Result<()> {
     in_lab("a name shared with Kea's D2", |lab| {
         let dns = DnsServer::start(lab, "named")?;
         let (_cluster, kea, client) =
-            (cluster(lab, added(lab))?, machine(lab)?, lab.add_client(Place::Direct)?);
+            (cluster(lab, extra_config(lab))?, machine(lab)?, lab.add_client(Place::Direct)?);
         lab.run(kea, &["ip", "address", "add", "192.0.2.1/24", "dev", "up0"])?;
         let start = |program, config: &str, ready| {
-            let folders = ["env", "KEA_PIDFILE_DIR=$LAB", "KEA_LOCKFILE_DIR=$LAB"]
-                .map(|word| in_folder(lab, word).into());
-            let words = command(lab, program, &format!("-c {}", file(lab, program, config)?))?;
-            let mut running = lab.spawn(kea, &[folders.to_vec(), words].concat())?;
-            running.wait_output(ready, PATIENCE).map(|()| running)
+            let env = ["env", "KEA_PIDFILE_DIR=$LAB", "KEA_LOCKFILE_DIR=$LAB"]
+                .map(|arg| expand_lab_dir(lab, arg).into());
+            let args = command(lab, program, &format!("-c {}", file(lab, program, config)?))?;
+            let mut running = lab.spawn(kea, &[env.to_vec(), args].concat())?;
+            running.wait_output(ready, TIMEOUT).map(|()| running)
         };
         let _d2 = start("kea-dhcp-ddns", &D2.replace("SECRET", SECRET), "DHCP_DDNS_STARTED")?;
         let _kea = start("kea-dhcp4", KEA, "DHCP4_STARTED")?;
@@ -117,25 +121,26 @@ fn fo_114_dn_06_dhclient_has_one_name_for_its_leases_from_kea_and_from_here() ->
             "send fqdn.fqdn \"laptop.dyn.example.\";\nsend fqdn.encoded on;\nsend fqdn.server-update on;\n";
         file(lab, "dhclient.conf", &format!("{config}lease-id-format hex;\n"))?;
         file(lab, "leases-4", "").and(file(lab, "leases-6", ""))?;
-        let dhclient = |family, how| {
+        let dhclient = |family, mode| {
             let files = format!("-cf $LAB/dhclient.conf -lf $LAB/leases{family} --no-pid -sf /bin/true");
-            lab.spawn(client, &command(lab, "dhclient", &format!("{family} {how} -d -D LL {files} eth0"))?)
+            lab.spawn(client, &command(lab, "dhclient", &format!("{family} {mode} -d -D LL {files} eth0"))?)
         };
         let wait_for = |kinds: &[&str]| {
-            wait_until(&format!("the records {kinds:?}"), PATIENCE, || {
+            wait_until(&format!("the records {kinds:?}"), TIMEOUT, || {
                 let records = dns.records()?;
-                let of_name = records.iter().filter_map(|record| record.strip_prefix("laptop.dyn.example. "));
-                Ok(of_name.filter_map(|rest| rest.split(' ').next()).eq(kinds.iter().copied()).then_some(()))
+                let matching =
+                    records.iter().filter_map(|record| record.strip_prefix("laptop.dyn.example. "));
+                Ok(matching.filter_map(|rest| rest.split(' ').next()).eq(kinds.iter().copied()).then_some(()))
             })
         };
-        // With `-i`, it uses its DUID in DHCPv4 too (RFC 4361).
+        // With `-i`, dhclient also uses its DUID in DHCPv4 (RFC 4361).
         let _v4 = dhclient("-4", "-i")?;
         wait_for(&["A", "DHCID"])?;
         let mut v6 = dhclient("-6", "-N")?;
         wait_for(&["A", "AAAA", "DHCID"])?;
-        v6.wait_output("Bound to lease", PATIENCE)?;
+        v6.wait_output("Bound to lease", TIMEOUT)?;
         v6.kill()?;
-        dhclient("-6", "-r")?.wait_exit(PATIENCE)?;
+        dhclient("-6", "-r")?.wait_exit(TIMEOUT)?;
         wait_for(&["A", "DHCID"])
     })
 }

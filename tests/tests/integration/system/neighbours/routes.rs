@@ -1,4 +1,4 @@
-//! Routes of delegated prefixes in a router's kernel, and at its BGP neighbour through the examples of deploy/.
+//! Routes for delegated prefixes in a router's kernel and at its BGP neighbour, using the examples in deploy/.
 
 use std::collections::BTreeSet;
 use std::ffi::OsString;
@@ -8,11 +8,11 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
 use leasehold_tests::cluster::binary;
-use leasehold_tests::interop::Added;
+use leasehold_tests::interop::ExtraConfig;
 use leasehold_tests::netns::{Lab, Node, Proc, Side, in_lab};
 
 use super::clients::Clients;
-use super::{PATIENCE, cluster, command, file, in_folder, machine};
+use super::{TIMEOUT, cluster, command, expand_lab_dir, file, machine};
 
 const NEIGHBOUR: Node = Node::Frontend(Side::A);
 const NEIGHBOUR_CONFIG: &str = "
@@ -23,20 +23,20 @@ protocol bgp { local as 64500; neighbor 2001:db8:1::7 as 64501; ipv6 { import al
 ";
 
 /// Waits until a kernel has routes for exactly these prefixes.
-fn wait_for_routes(lab: &Lab, node: Node, wanted: &BTreeSet<Ipv6Addr>, since: Instant) -> Result<Duration> {
+fn wait_for_routes(lab: &Lab, node: Node, expected: &BTreeSet<Ipv6Addr>, since: Instant) -> Result<Duration> {
     loop {
         let table = lab.inside(node, || fs::read_to_string("/proc/thread-self/net/ipv6_route"))??;
-        let of_prefixes = table.lines().filter(|line| &line[32..36] == " 38 ");
-        let there: BTreeSet<Ipv6Addr> =
-            of_prefixes.map(|line| u128::from_str_radix(&line[..32], 16).unwrap().into()).collect();
-        if there == *wanted {
+        let prefix_routes = table.lines().filter(|line| &line[32..36] == " 38 ");
+        let actual: BTreeSet<Ipv6Addr> =
+            prefix_routes.map(|line| u128::from_str_radix(&line[..32], 16).unwrap().into()).collect();
+        if actual == *expected {
             return Ok(since.elapsed());
         }
         ensure!(
-            since.elapsed() < PATIENCE,
+            since.elapsed() < TIMEOUT,
             "{node} has {} routes, and should have {}",
-            there.len(),
-            wanted.len()
+            actual.len(),
+            expected.len()
         );
         std::thread::sleep(Duration::from_millis(2));
     }
@@ -47,11 +47,13 @@ fn bird(lab: &Lab, node: Node, config: &str) -> Result<Proc> {
     lab.spawn(node, &command(lab, "bird", &format!("-f -c {config} -s $LAB/bird-{node}.socket"))?)
 }
 
-/// FRR insists on a group of its own, which it finds in a private copy of /etc/group.
+/// FRR requires its own group, so it gets a private copy of /etc/group.
 fn frr(lab: &Lab, node: Node) -> Result<Vec<Proc>> {
     file(lab, "group", "root:x:0:\nfrrvty:x:999:root\n")?;
-    let private =
-        in_folder(lab, "mount --bind $LAB/group /etc/group && mount -t tmpfs none /var/tmp && exec \"$@\"");
+    let private = expand_lab_dir(
+        lab,
+        "mount --bind $LAB/group /etc/group && mount -t tmpfs none /var/tmp && exec \"$@\"",
+    );
     let start = |(daemon, config): (&str, &str)| {
         let config = file(lab, &format!("{daemon}.conf"), config)?;
         let files = format!("-f {config} -i $LAB/{daemon}.pid -z $LAB/zebra.socket --vty_socket $LAB");
@@ -66,24 +68,24 @@ fn frr(lab: &Lab, node: Node) -> Result<Vec<Proc>> {
 
 fn routes_follow(lab: &Lab, daemon: &str, start: impl Fn(Node) -> Result<Vec<Proc>>) -> Result<()> {
     let (mut cluster, mut clients, router) =
-        (cluster(lab, Added::default())?, Clients::new(lab)?, machine(lab)?);
+        (cluster(lab, ExtraConfig::default())?, Clients::new(lab)?, machine(lab)?);
     let _daemons = (bird(lab, NEIGHBOUR, NEIGHBOUR_CONFIG)?, start(router)?);
-    let admin = in_folder(lab, "$LAB/leasehold/admin.toml");
-    let words = [binary().into_os_string(), "routes".into(), "--kernel".into(), "-c".into(), admin.into()];
-    let mut routes = lab.spawn(router, &words)?;
-    let both = |clients: &Clients<'_>, since| {
-        let wanted = clients.all.values().filter_map(|client| client.prefix).collect();
+    let admin = expand_lab_dir(lab, "$LAB/leasehold/admin.toml");
+    let args = [binary().into_os_string(), "routes".into(), "--kernel".into(), "-c".into(), admin.into()];
+    let mut routes = lab.spawn(router, &args)?;
+    let wait_for_both = |clients: &Clients<'_>, since| {
+        let expected = clients.all.values().filter_map(|client| client.prefix).collect();
         anyhow::Ok([
-            wait_for_routes(lab, router, &wanted, since)?,
-            wait_for_routes(lab, NEIGHBOUR, &wanted, since)?,
+            wait_for_routes(lab, router, &expected, since)?,
+            wait_for_routes(lab, NEIGHBOUR, &expected, since)?,
         ])
     };
-    clients.come(0..1000)?;
-    both(&clients, Instant::now())?;
+    clients.add(0..1000)?;
+    wait_for_both(&clients, Instant::now())?;
     let mut times = [Vec::new(), Vec::new()];
     for number in 1000..1021 {
-        clients.come(number..number + 1)?;
-        times.iter_mut().zip(both(&clients, Instant::now())?).for_each(|(all, time)| all.push(time));
+        clients.add(number..number + 1)?;
+        times.iter_mut().zip(wait_for_both(&clients, Instant::now())?).for_each(|(all, time)| all.push(time));
     }
     let medians = times.map(|mut all| *all.select_nth_unstable(10).1);
     println!(
@@ -96,20 +98,20 @@ fn routes_follow(lab: &Lab, daemon: &str, start: impl Fn(Node) -> Result<Vec<Pro
     lab.run(router, &["ip", "-6", "route", "flush", "proto", "200"])?;
     wait_for_routes(lab, NEIGHBOUR, &BTreeSet::new(), Instant::now())?;
     clients.rebind()?;
-    clients.leave(0..21)?;
-    let began = Instant::now();
-    let _routes = lab.spawn(router, &words)?;
-    println!("{daemon}: from the command's start to 1,000 routes: {:.0?}", both(&clients, began)?);
+    clients.release(0..21)?;
+    let started = Instant::now();
+    let _routes = lab.spawn(router, &args)?;
+    println!("{daemon}: from the command's start to 1,000 routes: {:.0?}", wait_for_both(&clients, started)?);
 
-    // Whichever node the router follows is cut off in one of these rounds, as the leader or not.
+    // One of these rounds partitions the node that the router is watching, whether or not it is the leader.
     for number in 1..=3 {
         let node = Node::Store(number);
         lab.cut(node, "eth1")?;
         let first = 2000 + u16::from(number);
-        clients.come(first..first + 1)?;
+        clients.add(first..first + 1)?;
         println!(
             "{daemon}: with {node} cut off, from a Reply to its route: {:.0?}",
-            both(&clients, Instant::now())?
+            wait_for_both(&clients, Instant::now())?
         );
         lab.heal(node)?;
         cluster.wait_caught_up(node)?;
@@ -134,22 +136,22 @@ fn frr_announces_the_delegated_prefixes_through_failures() -> Result<()> {
 
 #[test]
 #[ignore = "needs root"]
-fn the_feed_tells_of_a_wrong_link_a_foreign_revision_and_a_leader_without_followers() -> Result<()> {
+fn feed_reports_unknown_link_unknown_revision_and_lost_quorum() -> Result<()> {
     in_lab("the feed of routes", |lab| {
-        let mut cluster = cluster(lab, Added::default())?;
+        let mut cluster = cluster(lab, ExtraConfig::default())?;
         let leader = cluster.leader()?;
         let Node::Store(number) = leader else { unreachable!() };
         let routes = |arguments: &str| {
             let arguments = format!("routes -c $LAB/leasehold/admin-store-{number}.toml {arguments}");
-            let words = arguments.split(' ').map(|word| in_folder(lab, word).into());
-            lab.spawn(Node::Core, &[binary().into_os_string()].into_iter().chain(words).collect::<Vec<_>>())
+            let args = arguments.split(' ').map(|arg| expand_lab_dir(lab, arg).into());
+            lab.spawn(Node::Core, &[binary().into_os_string()].into_iter().chain(args).collect::<Vec<_>>())
         };
-        routes("--interface eth0=lann")?.wait_output("no link `lann`", PATIENCE)?;
+        routes("--interface eth0=lann")?.wait_output("no link `lann`", TIMEOUT)?;
         let mut feed = routes("--after 1.999999")?;
-        feed.wait_output("reset", PATIENCE)?;
+        feed.wait_output("reset", TIMEOUT)?;
         for follower in (1..=3).map(Node::Store).filter(|node| *node != leader) {
             cluster.kill_node(follower)?;
         }
-        feed.wait_output("this node has no leader", PATIENCE)
+        feed.wait_output("this node has no leader", TIMEOUT)
     })
 }

@@ -1,25 +1,25 @@
-//! The index of leases by their bindings.
+//! Index of leases by binding.
 //!
-//! It keeps a hash in place of the binding, which is a fifth of its size. A client's first leases are in hash tables,
-//! where a search misses the processor's cache once. Further ones are in a tree, so a client with many slows nobody.
-//! Answers are sorted: no order comes from the tables.
+//! Stores a hash instead of the binding, at a fifth of the size. A client's first leases are in hash tables, where a
+//! lookup costs one cache miss. The rest overflow into a tree, so a client with many leases does not slow others
+//! down. Results are sorted, so hash table order never leaks.
 //!
-//! The hash is not secret, since a pure core has no entropy. It need not be: hashbrown places it by a seed of its own,
-//! so only equal hashes cost time, and each further client under one hash takes some 2^48 tries to find. One client can
-//! choose IAIDs with one hash, but the limits on its leases bound that.
+//! The hash is unkeyed because the core has no entropy. That is safe: hashbrown rehashes it with its own seed, so
+//! only full collisions cost time, and each colliding client takes about 2^48 attempts to find. A client can choose
+//! colliding IAIDs, but its lease limits bound the effect.
 
 use hashbrown::{DefaultHashBuilder, HashTable};
-use leasehold_proto::words::{BindingKey, Duid, IaKind, LinkId, Prefix};
+use leasehold_proto::types::{BindingKey, Duid, IaKind, LinkId, Prefix};
 use siphasher::sip::SipHasher13;
 use smallvec::SmallVec;
 use std::collections::BTreeSet;
 use std::hash::BuildHasher;
 
-/// A table that grows moves all its entries at once. With ten million leases, one of 256 takes under a millisecond.
+/// Sharding bounds the pause when a table grows: under a millisecond with ten million leases.
 const TABLES: usize = 256;
-/// The most entries of one client in its table.
+/// Maximum hash table entries per client.
 const IN_TABLE_MAX: usize = 4;
-/// The low bits of a hash stand for the IA, and the others for the client. So a client's leases lie side by side.
+/// The low bits of a hash identify the IA and the rest the client, so a client's leases are adjacent.
 const IA_BITS: u64 = 0xffff;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -30,21 +30,22 @@ struct Entry {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct ByBinding {
+pub(super) struct BindingIndex {
     /// Empty until the first entry.
     tables: Vec<HashTable<Entry>>,
-    placing: Placing,
-    further: BTreeSet<Entry>,
+    placement: Placement,
+    overflow: BTreeSet<Entry>,
 }
 
 #[derive(Debug, Default)]
-struct Placing(DefaultHashBuilder);
+struct Placement(DefaultHashBuilder);
 
-impl Placing {
-    /// The table of a client, and its hash there. A table goes by the lowest and the highest bits.
-    fn of(&self, hash: u64) -> (usize, u64) {
-        let place = self.0.hash_one(hash & !IA_BITS);
-        (place.to_le_bytes()[5].into(), place)
+impl Placement {
+    /// Returns a client's table and its hash within it. The table is chosen by middle bits, because hashbrown uses
+    /// the lowest and highest.
+    fn locate(&self, hash: u64) -> (usize, u64) {
+        let table_hash = self.0.hash_one(hash & !IA_BITS);
+        (table_hash.to_le_bytes()[5].into(), table_hash)
     }
 }
 
@@ -58,55 +59,55 @@ fn hash(binding: &BindingKey) -> u64 {
     client_hash(binding.link, &binding.duid) | ia & IA_BITS
 }
 
-impl ByBinding {
-    pub(super) fn of<'l>(leases: impl ExactSizeIterator<Item = (&'l BindingKey, Prefix)>) -> Self {
+impl BindingIndex {
+    pub(super) fn from_leases<'l>(leases: impl ExactSizeIterator<Item = (&'l BindingKey, Prefix)>) -> Self {
         let tables = (0..TABLES).map(|_| HashTable::with_capacity(leases.len() / TABLES)).collect();
         let mut index = Self { tables, ..Self::default() };
         leases.for_each(|(binding, prefix)| index.insert(binding, prefix));
         index
     }
 
-    /// Whether it has these leases and no others.
-    pub(super) fn is_of<'l>(
+    /// Whether the index contains exactly these leases.
+    pub(super) fn contains_exactly<'l>(
         &self,
         mut leases: impl ExactSizeIterator<Item = (&'l BindingKey, Prefix)>,
     ) -> bool {
-        self.tables.iter().map(HashTable::len).sum::<usize>() + self.further.len() == leases.len()
-            && leases.all(|(binding, prefix)| self.near_binding(binding).any(|found| found == prefix))
+        self.tables.iter().map(HashTable::len).sum::<usize>() + self.overflow.len() == leases.len()
+            && leases.all(|(binding, prefix)| self.binding_candidates(binding).any(|found| found == prefix))
     }
 
-    /// Adds a lease that is not there yet.
+    /// Adds a lease, which must not be indexed yet.
     pub(super) fn insert(&mut self, binding: &BindingKey, prefix: Prefix) {
         let entry = Entry { hash: hash(binding), prefix };
         if self.in_table(entry.hash & !IA_BITS, entry.hash | IA_BITS).count() >= IN_TABLE_MAX {
-            self.further.insert(entry);
+            self.overflow.insert(entry);
             return;
         }
-        let (table, place) = self.placing.of(entry.hash);
+        let (table, table_hash) = self.placement.locate(entry.hash);
         self.tables.resize_with(TABLES, HashTable::new);
-        self.tables[table].insert_unique(place, entry, |entry| self.placing.of(entry.hash).1);
+        self.tables[table].insert_unique(table_hash, entry, |entry| self.placement.locate(entry.hash).1);
     }
 
     pub(super) fn remove(&mut self, binding: &BindingKey, prefix: Prefix) {
         let entry = Entry { hash: hash(binding), prefix };
-        let (table, place) = self.placing.of(entry.hash);
+        let (table, table_hash) = self.placement.locate(entry.hash);
         if let Some(Ok(found)) =
-            self.tables.get_mut(table).map(|table| table.find_entry(place, |e| *e == entry))
+            self.tables.get_mut(table).map(|table| table.find_entry(table_hash, |e| *e == entry))
         {
             found.remove();
         } else {
-            self.further.remove(&entry);
+            self.overflow.remove(&entry);
         }
     }
 
-    /// The leases of a binding in the order of addresses, and rarely those of another one among them.
-    pub(super) fn near_binding(&self, binding: &BindingKey) -> impl Iterator<Item = Prefix> {
+    /// The leases of a binding in address order, with rare false positives.
+    pub(super) fn binding_candidates(&self, binding: &BindingKey) -> impl Iterator<Item = Prefix> {
         let hash = hash(binding);
         self.between(hash, hash)
     }
 
-    /// The leases of a client, and rarely those of another one among them.
-    pub(super) fn near_client(&self, link: LinkId, duid: &Duid) -> impl Iterator<Item = Prefix> {
+    /// The leases of a client, with rare false positives.
+    pub(super) fn client_candidates(&self, link: LinkId, duid: &Duid) -> impl Iterator<Item = Prefix> {
         let first = client_hash(link, duid);
         self.between(first, first | IA_BITS)
     }
@@ -116,28 +117,29 @@ impl ByBinding {
         let mut in_table: SmallVec<[&Entry; IN_TABLE_MAX]> = self.in_table(first, last).collect();
         in_table.sort_unstable_by(|one, other| other.cmp(one));
         in_table.dedup();
-        let from_first = self.further.range(Entry { hash: first, prefix: Prefix::address(0) }..);
-        let mut further = from_first.take_while(move |entry| entry.hash <= last).peekable();
+        let from_first = self.overflow.range(Entry { hash: first, prefix: Prefix::address(0) }..);
+        let mut overflow = from_first.take_while(move |entry| entry.hash <= last).peekable();
         std::iter::from_fn(move || {
-            let lower = further.next_if(|entry| in_table.last().is_none_or(|next| entry < next));
+            let lower = overflow.next_if(|entry| in_table.last().is_none_or(|next| entry < next));
             lower.or_else(|| in_table.pop()).map(|entry| entry.prefix)
         })
     }
 
     fn in_table(&self, first: u64, last: u64) -> impl Iterator<Item = &Entry> {
-        let (table, place) = self.placing.of(first);
-        let near = self.tables.get(table).into_iter().flat_map(move |table| table.iter_hash(place));
-        near.filter(move |entry| first <= entry.hash && entry.hash <= last)
+        let (table, table_hash) = self.placement.locate(first);
+        let candidates =
+            self.tables.get(table).into_iter().flat_map(move |table| table.iter_hash(table_hash));
+        candidates.filter(move |entry| first <= entry.hash && entry.hash <= last)
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use leasehold_proto::words::Iaid;
+    use leasehold_proto::types::Iaid;
 
     #[test]
-    fn leases_come_in_order_however_they_lie_in_tables_and_tree() {
+    fn results_are_sorted_across_tables_and_overflow() {
         let binding = |at: u32| BindingKey {
             link: LinkId(1),
             duid: Duid::new(&(at % 40).to_be_bytes()).unwrap(),
@@ -145,7 +147,7 @@ mod tests {
             iaid: Iaid(at % 3),
         };
         let address = |at: &u32| Prefix::address((*at).into());
-        let (mut index, mut held) = (ByBinding::default(), BTreeSet::new());
+        let (mut index, mut held) = (BindingIndex::default(), BTreeSet::new());
         for at in (0..5000_u32).map(|step| (step.wrapping_mul(0x9e37_79b9) >> 9) % 500) {
             let key = binding(at);
             if held.remove(&at) {
@@ -154,12 +156,14 @@ mod tests {
                 held.insert(at);
                 index.insert(&key, address(&at));
             }
-            let of_client = held.iter().filter(|other| *other % 40 == at % 40);
-            assert_eq!(index.near_client(key.link, &key.duid).count(), of_client.clone().count());
+            let client_leases = held.iter().filter(|other| *other % 40 == at % 40);
+            assert_eq!(index.client_candidates(key.link, &key.duid).count(), client_leases.clone().count());
             assert!(
-                index.near_binding(&key).eq(of_client.filter(|other| binding(**other) == key).map(address))
+                index
+                    .binding_candidates(&key)
+                    .eq(client_leases.filter(|other| binding(**other) == key).map(address))
             );
         }
-        assert!(!index.further.is_empty());
+        assert!(!index.overflow.is_empty());
     }
 }

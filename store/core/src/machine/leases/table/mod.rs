@@ -1,7 +1,6 @@
-//! The table of leases: records, the index by binding, counts, and the queues of ended leases.
+//! The lease table: records, the binding index, counts, and the queues of ended leases.
 //!
-//! Only the table changes or removes a record. So its row is written, and counts, index and queues follow, whatever
-//! the reason of the change. Does not know that reason.
+//! All mutations go through the table, which keeps rows, counts, index and queues consistent.
 
 mod bindings;
 mod queues;
@@ -9,31 +8,31 @@ mod queues;
 use crate::machine::network::{PoolState, PoolTable};
 use crate::machine::ranges::RangeTable;
 use crate::machine::rows::FromDisk;
-use bindings::ByBinding;
+use bindings::BindingIndex;
 use leasehold_proto::lease::{Lease, LeaseState};
 use leasehold_proto::time::ClusterTime;
-use leasehold_proto::words::{BindingKey, Duid, Epoch, LinkId, LogIndex, PoolId, Prefix, RelationshipId};
+use leasehold_proto::types::{BindingKey, Duid, Epoch, LinkId, LogIndex, PoolId, Prefix, RelationshipId};
 use queues::FreeingQueues;
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Deref;
 use std::sync::Arc;
 
-/// All lease records. They are read as a map by address or prefix.
+/// All lease records. Dereferences to a map by address or prefix.
 #[derive(Debug, Default)]
 pub(in crate::machine) struct LeaseTable {
     records: BTreeMap<Prefix, Arc<Lease>>,
-    /// The latest `acked_until` that any lease ever had. It limits how long a dead session can matter.
+    /// The highest `acked_until` of any lease so far. Bounds how long a terminated session can matter.
     acked_until_max: ClusterTime,
-    by_binding: ByBinding,
+    by_binding: BindingIndex,
     counts: LeaseCounts,
     /// The changes since [`LeaseTable::take_changed`], in their order.
     changed: Vec<LeaseChange>,
-    /// Every lease that ended and is not free yet. Others can sort them, but cannot add or remove one.
+    /// Ended leases that are not yet free. Other modules can move them between queues, but not add or remove them.
     pub(super) queues: FreeingQueues,
 }
 
-/// A record before and after a change. Rows and watches are made of these, without another search in the table.
+/// A record before and after a change. Lets rows and watch events be built without another lookup.
 #[derive(Debug)]
 pub(in crate::machine) struct LeaseChange {
     pub(in crate::machine) prefix: Prefix,
@@ -41,10 +40,10 @@ pub(in crate::machine) struct LeaseChange {
     pub(in crate::machine) new: Option<Arc<Lease>>,
 }
 
-/// How many records there are, so that nobody has to walk them.
+/// Record counts, maintained incrementally to avoid scans.
 #[derive(Debug, Default)]
 struct LeaseCounts {
-    of_pools: BTreeMap<PoolId, PoolLeases>,
+    by_pool: BTreeMap<PoolId, PoolLeases>,
     free_on_link: BTreeMap<LinkId, u64>,
     /// The free records of each pool, by when they became free.
     free_by_age: BTreeSet<(PoolId, ClusterTime, Prefix)>,
@@ -81,10 +80,10 @@ fn relationship_of(lease: &Lease, pools: &PoolTable) -> Option<RelationshipId> {
 }
 
 impl LeaseTable {
-    /// Adds a record, or stores it in place of the one before, which it returns.
+    /// Inserts or replaces a record, and returns the previous one.
     ///
-    /// A record that becomes free is removed at once in two cases. Its address is not offered any more: then nothing
-    /// needs the record, and other pools wait until it is gone. Or its link has `free_max` free records already.
+    /// A freed record is removed immediately if its link already has `free_max` free records, or if its address is no
+    /// longer offered, in which case it would only block other pools.
     pub(super) fn put(
         &mut self,
         lease: &Arc<Lease>,
@@ -94,14 +93,14 @@ impl LeaseTable {
     ) -> Option<Arc<Lease>> {
         let prefix = lease.prefix;
         self.acked_until_max = self.acked_until_max.max(lease.acked_until);
-        let place = self.records.entry(prefix);
-        let old = if let Entry::Occupied(old) = &place { Some(Arc::clone(old.get())) } else { None };
+        let entry = self.records.entry(prefix);
+        let old = if let Entry::Occupied(old) = &entry { Some(Arc::clone(old.get())) } else { None };
         if let Some(old) = &old {
             self.counts.count(old, pools, false);
             if old.state.awaits_freeing()
                 && let Some(relationship) = relationship_of(old, pools)
             {
-                self.queues.leave(relationship, (old.version, prefix));
+                self.queues.remove(relationship, (old.version, prefix));
             }
         }
         if lease.state == LeaseState::Free {
@@ -114,7 +113,7 @@ impl LeaseTable {
         } else if lease.state.awaits_freeing()
             && let Some(relationship) = relationship_of(lease, pools)
         {
-            self.queues.enter(relationship, (lease.version, prefix));
+            self.queues.insert(relationship, (lease.version, prefix));
         }
         self.counts.count(lease, pools, true);
         if old.as_ref().is_none_or(|old| old.binding != lease.binding) {
@@ -123,13 +122,13 @@ impl LeaseTable {
             }
             self.by_binding.insert(&lease.binding, prefix);
         }
-        place.insert_entry(Arc::clone(lease));
+        entry.insert_entry(Arc::clone(lease));
         self.changed.push(LeaseChange { prefix, old: old.clone(), new: Some(Arc::clone(lease)) });
         old
     }
 
-    /// A record. It takes no search if it is the one that has changed last.
-    pub(super) fn just_changed(&self, prefix: Prefix) -> Option<&Arc<Lease>> {
+    /// Looks up a record, with a fast path for the most recently changed one.
+    pub(super) fn get_recent(&self, prefix: Prefix) -> Option<&Arc<Lease>> {
         match self.changed.last() {
             Some(last) if last.prefix == prefix => last.new.as_ref(),
             _ => self.records.get(&prefix),
@@ -152,14 +151,14 @@ impl LeaseTable {
     fn remove(&mut self, prefix: Prefix, pools: &PoolTable, ranges: &mut RangeTable) {
         let Some(lease) = self.records.remove(&prefix) else { return };
         self.by_binding.remove(&lease.binding, prefix);
-        // R7 adopts only addresses that never had a record. So the range notes that there was one.
+        // R7 adopts only addresses that never had a record, so mark the range.
         if let Some(range) = pools.get(&lease.pool).and_then(|p| p.pool.range_of(prefix)) {
-            ranges.distrust(range);
+            ranges.mark_unclean(range);
         }
         self.changed.push(LeaseChange { prefix, old: Some(lease), new: None });
     }
 
-    /// Counts again the records past the end of what a pool offers, after the pool was cut or grew.
+    /// Recounts the records past a pool's offered end after it is resized.
     pub(in crate::machine) fn count_past_end(&mut self, state: &PoolState) {
         let (id, geometry) = (state.pool.id, &state.pool.geometry);
         let next = state.offered_last_slot.checked_add(1);
@@ -168,11 +167,11 @@ impl LeaseTable {
             let span = geometry.prefix_at(slot)..=Prefix::address(geometry.last_bits());
             self.records.range(span).filter(|(_, l)| l.pool == id).count()
         });
-        self.counts.of_pools.entry(id).or_default().past_end = u64::try_from(counted).unwrap_or(u64::MAX);
+        self.counts.by_pool.entry(id).or_default().past_end = u64::try_from(counted).unwrap_or(u64::MAX);
     }
 
     pub(in crate::machine) fn of_pool(&self, pool: PoolId) -> PoolLeases {
-        self.counts.of_pools.get(&pool).copied().unwrap_or_default()
+        self.counts.by_pool.get(&pool).copied().unwrap_or_default()
     }
 
     /// The lease of a pool that has been free for the longest time.
@@ -183,13 +182,14 @@ impl LeaseTable {
 
     /// Drops the counts of a pool that has no records left.
     pub(in crate::machine) fn forget_pool(&mut self, pool: PoolId) {
-        self.counts.of_pools.remove(&pool);
+        self.counts.by_pool.remove(&pool);
     }
 
     /// The leases of one binding.
     pub(super) fn of_binding(&self, binding: &BindingKey) -> impl Iterator<Item = &Arc<Lease>> {
-        let near = self.by_binding.near_binding(binding).filter_map(|prefix| self.records.get(&prefix));
-        near.filter(move |lease| lease.binding == *binding)
+        let candidates =
+            self.by_binding.binding_candidates(binding).filter_map(|prefix| self.records.get(&prefix));
+        candidates.filter(move |lease| lease.binding == *binding)
     }
 
     /// Every lease of one client on one link, in the order of bindings and addresses.
@@ -198,9 +198,10 @@ impl LeaseTable {
         link: LinkId,
         duid: &Duid,
     ) -> impl Iterator<Item = &Arc<Lease>> {
-        let near = self.by_binding.near_client(link, duid).filter_map(|prefix| self.records.get(&prefix));
+        let candidates =
+            self.by_binding.client_candidates(link, duid).filter_map(|prefix| self.records.get(&prefix));
         let mut own: Vec<_> =
-            near.filter(|lease| lease.binding.link == link && lease.binding.duid == *duid).collect();
+            candidates.filter(|lease| lease.binding.link == link && lease.binding.duid == *duid).collect();
         own.sort_by_key(|lease| (lease.binding.kind, lease.binding.iaid, lease.prefix));
         own.into_iter()
     }
@@ -209,61 +210,62 @@ impl LeaseTable {
         self.acked_until_max
     }
 
-    /// Adds a record as its row has it. [`LeaseTable::index_anew`] and [`LeaseTable::queue_anew`] have to follow.
-    pub(in crate::machine) fn read(&mut self, lease: FromDisk<Lease>) {
+    /// Loads a record from its row. Must be followed by [`LeaseTable::rebuild_indexes`] and
+    /// [`LeaseTable::rebuild_queues`].
+    pub(in crate::machine) fn load(&mut self, lease: FromDisk<Lease>) {
         let lease = lease.into_record();
         self.records.insert(lease.prefix, Arc::new(lease));
     }
 
-    /// Adds many records as their rows have them. That takes no searches, and the tree's nodes are full.
-    pub(in crate::machine) fn read_all(&mut self, leases: FromDisk<Vec<(Prefix, Arc<Lease>)>>) {
+    /// Bulk-loads records, which avoids searches and produces full tree nodes.
+    pub(in crate::machine) fn load_all(&mut self, leases: FromDisk<Vec<(Prefix, Arc<Lease>)>>) {
         self.records.append(&mut leases.into_record().into_iter().collect());
     }
 
-    pub(in crate::machine) fn read_acked_until_max(&mut self, acked_until_max: ClusterTime) {
+    pub(in crate::machine) fn load_acked_until_max(&mut self, acked_until_max: ClusterTime) {
         self.acked_until_max = acked_until_max;
     }
 
-    /// Takes sessions and log indexes of an old cluster out of a record that was read.
+    /// Clears the old cluster's sessions and log indexes from a restored record.
     pub(in crate::machine) fn detach(&mut self, prefix: Prefix, applied: LogIndex) {
         let Some(record) = self.records.get_mut(&prefix) else { return };
         let lease = Arc::make_mut(record);
         lease.epoch = Epoch::NONE;
         lease.version = applied;
         lease.others_version = LogIndex(0);
-        lease.born = LogIndex(0);
+        lease.created = LogIndex(0);
         // Only its row changes: for its client the lease is the same.
         let same = Some(Arc::clone(record));
         self.changed.push(LeaseChange { prefix, old: same.clone(), new: same });
     }
 
-    /// A tree that was filled one by one in the order of its keys is half empty. One that is collected is full.
+    /// Rebuilds the tree with full nodes. Inserting keys one at a time in order leaves them half empty.
     pub(in crate::machine) fn compact(&mut self) {
         self.records = std::mem::take(&mut self.records).into_iter().collect();
     }
 
-    /// Makes the index and the counts anew from the records.
-    pub(in crate::machine) fn index_anew(&mut self, pools: &PoolTable) {
-        self.by_binding = ByBinding::of(self.bindings());
-        self.count_anew(pools);
+    /// Rebuilds the binding index and the counts.
+    pub(in crate::machine) fn rebuild_indexes(&mut self, pools: &PoolTable) {
+        self.by_binding = BindingIndex::from_leases(self.bindings());
+        self.recount(pools);
     }
 
     fn bindings(&self) -> impl ExactSizeIterator<Item = (&BindingKey, Prefix)> {
         self.records.iter().map(|(prefix, lease)| (&lease.binding, *prefix))
     }
 
-    fn count_anew(&mut self, pools: &PoolTable) {
+    fn recount(&mut self, pools: &PoolTable) {
         self.counts = LeaseCounts::default();
         for lease in self.records.values() {
             self.counts.count(lease, pools, true);
         }
     }
 
-    pub(super) fn queue_anew(&mut self, pools: &PoolTable) {
+    pub(super) fn rebuild_queues(&mut self, pools: &PoolTable) {
         self.queues = FreeingQueues::default();
         for lease in self.records.values().filter(|l| l.state.awaits_freeing()) {
             if let Some(relationship) = relationship_of(lease, pools) {
-                self.queues.enter(relationship, (lease.version, lease.prefix));
+                self.queues.insert(relationship, (lease.version, lease.prefix));
             }
         }
     }
@@ -282,10 +284,10 @@ impl LeaseTable {
         changed
     }
 
-    /// Checks that the index, the counts and the queues are what the records say.
+    /// Checks the index, counts and queues against the records.
     ///
     /// # Errors
-    /// Names the lease or pool.
+    /// Identifies the inconsistent lease or pool.
     pub(in crate::machine) fn check(&self, pools: &PoolTable) -> Result<(), String> {
         let mut counts = LeaseCounts::default();
         let mut ended = 0;
@@ -297,22 +299,21 @@ impl LeaseTable {
             if lease.state.awaits_freeing() {
                 ended += 1;
                 let relationship = relationship_of(lease, pools);
-                if !relationship.is_some_and(|r| self.queues.has(r, (lease.version, *prefix))) {
+                if !relationship.is_some_and(|r| self.queues.contains(r, (lease.version, *prefix))) {
                     return Err(format!("{prefix} is {} and not queued for freeing", lease.state.name()));
                 }
             }
         }
-        if !self.by_binding.is_of(self.bindings()) {
-            return Err("the index of bindings is not what the records say".to_owned());
+        if !self.by_binding.contains_exactly(self.bindings()) {
+            return Err("the index of bindings does not match the records".to_owned());
         }
         if self.counts.free_by_age != counts.free_by_age {
-            return Err("the index of free leases is not what the records say".to_owned());
+            return Err("the index of free leases does not match the records".to_owned());
         }
         if self.queues.len() != ended {
             return Err(format!("{} leases are queued for freeing, {ended} ended", self.queues.len()));
         }
-        let counted =
-            |counts: &LeaseCounts, id: &PoolId| counts.of_pools.get(id).copied().unwrap_or_default();
+        let counted = |counts: &LeaseCounts, id: &PoolId| counts.by_pool.get(id).copied().unwrap_or_default();
         match pools.keys().find(|id| counted(&counts, id) != counted(&self.counts, id)) {
             Some(id) => Err(format!("pool {id} counts {:?}", counted(&self.counts, id))),
             None => Ok(()),
@@ -321,23 +322,23 @@ impl LeaseTable {
 }
 
 impl LeaseCounts {
-    fn count(&mut self, lease: &Lease, pools: &PoolTable, comes: bool) {
-        let change = |count: &mut u64| *count = if comes { *count + 1 } else { count.saturating_sub(1) };
+    fn count(&mut self, lease: &Lease, pools: &PoolTable, added: bool) {
+        let change = |count: &mut u64| *count = if added { *count + 1 } else { count.saturating_sub(1) };
         if lease.state == LeaseState::Free {
             change(self.free_on_link.entry(lease.binding.link).or_default());
             let key = (lease.pool, lease.state_since, lease.prefix);
-            if comes {
+            if added {
                 self.free_by_age.insert(key);
             } else {
                 self.free_by_age.remove(&key);
             }
         }
-        let of_pool = self.of_pools.entry(lease.pool).or_default();
-        if let Some(count) = of_pool.by_state.get_mut(lease.state as usize) {
+        let pool_counts = self.by_pool.entry(lease.pool).or_default();
+        if let Some(count) = pool_counts.by_state.get_mut(lease.state as usize) {
             change(count);
         }
         if pools.get(&lease.pool).is_some_and(|p| p.retired.is_none() && !p.offers(lease.prefix)) {
-            change(&mut of_pool.past_end);
+            change(&mut pool_counts.past_end);
         }
     }
 }

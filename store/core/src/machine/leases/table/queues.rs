@@ -1,51 +1,49 @@
-//! The queues of leases that ended and wait to become free (R2), one pair for each relationship.
+//! Per-relationship queues of ended leases waiting to be freed (R2).
 
-use leasehold_proto::words::{LogIndex, Prefix, RelationshipId};
+use leasehold_proto::types::{LogIndex, Prefix, RelationshipId};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A lease in a queue: the log index at which it ended, which is the version of its record, and its address or prefix.
-type Ended = (LogIndex, Prefix);
+/// The log index at which a lease ended (its version), and its address or prefix.
+type QueueKey = (LogIndex, Prefix);
 
 #[derive(Debug, Default)]
 pub(in crate::machine::leases) struct FreeingQueues {
-    /// Leases that become free as sessions acknowledge their end. As far as they were looked through, no gone session
-    /// holds them back.
-    awaiting: BTreeMap<RelationshipId, BTreeSet<Ended>>,
-    /// Leases that gone sessions hold back. Each has a reminder for the moment at which these are dead for certain.
-    held_back: BTreeMap<RelationshipId, BTreeSet<Ended>>,
-    /// The log index up to which `awaiting` was searched for leases that gone sessions hold back.
-    looked: BTreeMap<RelationshipId, LogIndex>,
+    /// Leases awaiting acknowledgements. Those up to `scanned` are not blocked by any terminated session.
+    awaiting: BTreeMap<RelationshipId, BTreeSet<QueueKey>>,
+    /// Leases blocked by terminated sessions. Each has a timer for their full expiry.
+    blocked: BTreeMap<RelationshipId, BTreeSet<QueueKey>>,
+    /// The log index up to which `awaiting` has been scanned for blocked leases.
+    scanned: BTreeMap<RelationshipId, LogIndex>,
 }
 
 impl FreeingQueues {
-    /// Has a lease wait for acknowledgements. If it ended before leases that were searched already, these are searched
-    /// again.
-    pub(super) fn enter(&mut self, relationship: RelationshipId, ended: Ended) {
-        self.awaiting.entry(relationship).or_default().insert(ended);
-        let before = LogIndex(ended.0.0.saturating_sub(1));
-        if let Some(looked) = self.looked.get_mut(&relationship) {
-            *looked = before.min(*looked);
+    /// Queues a lease for acknowledgements, rewinding the scan position if necessary.
+    pub(super) fn insert(&mut self, relationship: RelationshipId, key: QueueKey) {
+        self.awaiting.entry(relationship).or_default().insert(key);
+        let before = LogIndex(key.0.0.saturating_sub(1));
+        if let Some(scanned) = self.scanned.get_mut(&relationship) {
+            *scanned = before.min(*scanned);
         }
     }
 
-    pub(super) fn leave(&mut self, relationship: RelationshipId, ended: Ended) {
-        for queues in [&mut self.awaiting, &mut self.held_back] {
+    pub(super) fn remove(&mut self, relationship: RelationshipId, key: QueueKey) {
+        for queues in [&mut self.awaiting, &mut self.blocked] {
             if let Some(queue) = queues.get_mut(&relationship) {
-                queue.remove(&ended);
+                queue.remove(&key);
             }
         }
     }
 
-    /// Has a lease wait until the gone sessions that hold it back are dead for certain.
-    pub(in crate::machine::leases) fn hold_back(&mut self, relationship: RelationshipId, ended: Ended) {
-        self.leave(relationship, ended);
-        self.held_back.entry(relationship).or_default().insert(ended);
+    /// Moves a lease to the blocked queue.
+    pub(in crate::machine::leases) fn block(&mut self, relationship: RelationshipId, key: QueueKey) {
+        self.remove(relationship, key);
+        self.blocked.entry(relationship).or_default().insert(key);
     }
 
-    /// Has a lease that was held back wait for acknowledgements, and be looked at again once they are there.
-    pub(in crate::machine::leases) fn await_again(&mut self, relationship: RelationshipId, ended: Ended) {
-        self.leave(relationship, ended);
-        self.enter(relationship, ended);
+    /// Moves a blocked lease back to await acknowledgements and be rescanned.
+    pub(in crate::machine::leases) fn requeue(&mut self, relationship: RelationshipId, key: QueueKey) {
+        self.remove(relationship, key);
+        self.insert(relationship, key);
     }
 
     /// The relationships that have leases waiting for acknowledgements.
@@ -63,39 +61,38 @@ impl FreeingQueues {
         (index <= acknowledged).then_some(prefix)
     }
 
-    /// The leases whose end is acknowledged up to this log index, and that were not searched yet. They count as
-    /// searched from now on.
-    pub(in crate::machine::leases) fn search(
+    /// Returns the unscanned leases that ended at or before `acknowledged`, and marks them as scanned.
+    pub(in crate::machine::leases) fn scan(
         &mut self,
         relationship: RelationshipId,
         acknowledged: LogIndex,
     ) -> Vec<Prefix> {
-        let looked = self.looked.get(&relationship).copied().unwrap_or_default();
-        let Some(queue) = self.awaiting.get(&relationship).filter(|_| acknowledged > looked) else {
+        let scanned = self.scanned.get(&relationship).copied().unwrap_or_default();
+        let Some(queue) = self.awaiting.get(&relationship).filter(|_| acknowledged > scanned) else {
             return Vec::new();
         };
-        let after = (LogIndex(looked.0.saturating_add(1)), Prefix::address(0));
-        let passed: Vec<Ended> =
+        let after = (LogIndex(scanned.0.saturating_add(1)), Prefix::address(0));
+        let passed: Vec<QueueKey> =
             queue.range(after..).take_while(|(index, _)| *index <= acknowledged).copied().collect();
         if let Some((last, _)) = passed.last() {
-            self.looked.insert(relationship, *last);
+            self.scanned.insert(relationship, *last);
         }
         passed.into_iter().map(|(_, prefix)| prefix).collect()
     }
 
-    /// Has the leases of a relationship searched again.
-    pub(in crate::machine::leases) fn search_again(&mut self, relationship: RelationshipId) {
-        self.looked.remove(&relationship);
-        if let Some(held) = self.held_back.remove(&relationship) {
-            self.awaiting.entry(relationship).or_default().extend(held);
+    /// Requeues a relationship's blocked leases and resets its scan position.
+    pub(in crate::machine::leases) fn rescan(&mut self, relationship: RelationshipId) {
+        self.scanned.remove(&relationship);
+        if let Some(blocked) = self.blocked.remove(&relationship) {
+            self.awaiting.entry(relationship).or_default().extend(blocked);
         }
     }
 
-    /// Has all leases searched again.
-    pub(in crate::machine::leases) fn search_all_again(&mut self) {
-        self.looked.clear();
-        for (relationship, held) in std::mem::take(&mut self.held_back) {
-            self.awaiting.entry(relationship).or_default().extend(held);
+    /// Like [`Self::rescan`], for all relationships.
+    pub(in crate::machine::leases) fn rescan_all(&mut self) {
+        self.scanned.clear();
+        for (relationship, blocked) in std::mem::take(&mut self.blocked) {
+            self.awaiting.entry(relationship).or_default().extend(blocked);
         }
     }
 
@@ -107,12 +104,12 @@ impl FreeingQueues {
 
     /// The number of leases in all queues.
     pub(super) fn len(&self) -> usize {
-        self.awaiting.values().chain(self.held_back.values()).map(BTreeSet::len).sum()
+        self.awaiting.values().chain(self.blocked.values()).map(BTreeSet::len).sum()
     }
 
     /// Whether a lease is in exactly one queue.
-    pub(super) fn has(&self, relationship: RelationshipId, ended: Ended) -> bool {
-        let queues = self.awaiting.get(&relationship).into_iter().chain(self.held_back.get(&relationship));
-        queues.filter(|queue| queue.contains(&ended)).count() == 1
+    pub(super) fn contains(&self, relationship: RelationshipId, key: QueueKey) -> bool {
+        let queues = self.awaiting.get(&relationship).into_iter().chain(self.blocked.get(&relationship));
+        queues.filter(|queue| queue.contains(&key)).count() == 1
     }
 }

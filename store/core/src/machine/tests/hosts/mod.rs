@@ -1,20 +1,21 @@
-//! R10: hosts and reservations. The lab's clock begins at 1,000 ms; the guard is 6 s and a thousandth of the span.
+//! R10: hosts and reservations. The fixture's clock starts at 1,000 ms, and the margin is 6 s plus 0.1% of the
+//! duration.
 
-mod editing;
+mod edit;
 mod imported;
+mod lifecycle;
 mod ports;
 mod rows;
-mod waiting;
 
-use super::lab::{Lab, VALID_SECS, address};
+use super::fixture::{Fixture, VALID_SECS, address};
 use crate::machine::{Applied, Command, Obstacle, Outcome};
 use leasehold_proto::host::{Access, Reservation};
 use leasehold_proto::lease::{LeaseState, LeaseUpdate, UpdateKind};
 use leasehold_proto::time::{ClusterTime, Lifetime};
+use leasehold_proto::types::{Duid, Epoch, PoolId, Prefix};
 use leasehold_proto::v1::{self, HostChange};
-use leasehold_proto::words::{Duid, Epoch, PoolId, Prefix};
 
-/// The first address of the pool, and one of no pool.
+/// The pool's first address, and one outside any pool.
 const INSIDE: u16 = 0x10;
 const OUTSIDE: u16 = 0x100;
 
@@ -31,16 +32,16 @@ fn port(name: &str, at: u16) -> v1::Host {
     v1::Host { duid: Vec::new(), interface_id: name.into(), ..host(name, 0, at) }
 }
 
-/// Two sessions that have read of this host.
-fn serving(host: v1::Host) -> (Lab, Epoch, Epoch) {
-    let mut lab = Lab::new();
-    let (a, b) = (lab.open("a"), lab.open("b"));
-    lab.put(host).unwrap();
-    lab.all_read([a, b]);
-    (lab, a, b)
+/// Two sessions that have acknowledged this host.
+fn serving(host: v1::Host) -> (Fixture, Epoch, Epoch) {
+    let mut fx = Fixture::new();
+    let (a, b) = (fx.open("a"), fx.open("b"));
+    fx.put(host).unwrap();
+    fx.acknowledge_all([a, b]);
+    (fx, a, b)
 }
 
-impl Lab {
+impl Fixture {
     fn edit(&mut self, command: Command) -> Result<HostChange, String> {
         match &self.apply(vec![command]).outcomes[..] {
             [Outcome::Hosts(results)] if results[0].refusal.is_empty() => Ok(results[0].change()),
@@ -57,7 +58,7 @@ impl Lab {
         self.edit(Command::RemoveHosts(vec![name.into()]))
     }
 
-    fn all_read(&mut self, sessions: [Epoch; 2]) {
+    fn acknowledge_all(&mut self, sessions: [Epoch; 2]) {
         for epoch in sessions {
             self.acknowledge(epoch);
         }
@@ -75,8 +76,8 @@ impl Lab {
         self.machine.fixed_lease(self.reserved(at)).unwrap().state
     }
 
-    /// The obstacles, each with the millisecond at which it is over.
-    fn waits(&self, prefix: Prefix) -> Vec<String> {
+    /// The obstacles, each with the time in milliseconds at which it clears.
+    fn obstacles(&self, prefix: Prefix) -> Vec<String> {
         let name = |obstacle| match obstacle {
             Obstacle::Restore => "restore".to_owned(),
             Obstacle::Lease(_) => "lease".to_owned(),
@@ -89,7 +90,7 @@ impl Lab {
             .collect()
     }
 
-    /// What a session that has read everything would tell now.
+    /// A fixed lease update from a fully caught-up session.
     fn fixed(&self, kind: UpdateKind, at: u16, client: u8) -> LeaseUpdate {
         let is_end = matches!(kind, UpdateKind::Release | UpdateKind::Decline);
         let base_version = if is_end { self.index() } else { self.reserved(at).since };
@@ -105,24 +106,24 @@ impl Lab {
         }
     }
 
-    fn tell_fixed(&mut self, epoch: Epoch, update: LeaseUpdate) -> Applied {
+    fn report_fixed(&mut self, epoch: Epoch, update: LeaseUpdate) -> Applied {
         let mut batch = self.batch(epoch);
         batch.fixed.push(update);
         self.send(batch).1
     }
 
-    fn tell_now(&mut self, epoch: Epoch, kind: UpdateKind, at: u16, client: u8) -> Applied {
-        self.tell_fixed(epoch, self.fixed(kind, at, client))
+    fn report_now(&mut self, epoch: Epoch, kind: UpdateKind, at: u16, client: u8) -> Applied {
+        self.report_fixed(epoch, self.fixed(kind, at, client))
     }
 
-    /// Checks that the machine asks for an entry at this millisecond, and changes the access no earlier. Returns the new one.
+    /// Asserts that work is due at `ms` and that the access does not change earlier. Returns the new access.
     fn changes_at(&mut self, at: u16, ms: u64) -> Option<Access> {
-        let (before, span_ms) = (self.access(at), ms - 1 - self.now().as_millis());
-        (0..span_ms % 1000).for_each(|_| self.tick());
-        self.pass(span_ms / 1000);
+        let (before, remaining_ms) = (self.access(at), ms - 1 - self.now().as_millis());
+        (0..remaining_ms % 1000).for_each(|_| self.tick());
+        self.advance(remaining_ms / 1000);
         self.tick();
         assert_eq!((self.access(at), self.machine.next_due()), (before, Some(self.now())));
-        self.pass(0);
+        self.advance(0);
         self.access(at)
     }
 }

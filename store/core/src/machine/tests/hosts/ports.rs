@@ -1,50 +1,51 @@
 //! A port serves one client at a time.
 
 use super::{OUTSIDE, duid, port, serving};
-use crate::machine::tests::lab::{Lab, address};
+use crate::machine::tests::fixture::{Fixture, address};
 use leasehold_proto::host::Access::{Only, Paused};
 use leasehold_proto::lease::LeaseUpdate;
 use leasehold_proto::lease::UpdateKind::{Adopt, Promise, Release};
-use leasehold_proto::words::Epoch;
+use leasehold_proto::types::Epoch;
 
-/// Client 1 has released the lease, and client 2 has claimed it. One session has not read that, and may have a promise to tell.
-pub(super) fn claimed_by_another() -> (Lab, Epoch, LeaseUpdate) {
-    let (mut lab, a, b) = serving(port("flat", OUTSIDE));
-    lab.tell_now(a, Adopt, OUTSIDE, 1);
-    lab.tell_now(a, Promise, OUTSIDE, 1);
-    lab.tell_now(b, Adopt, OUTSIDE, 2);
-    assert_eq!(lab.access(OUTSIDE), Some(Only(duid(1))), "its lease lasts");
-    lab.tell_now(a, Release, OUTSIDE, 1);
-    let untold = lab.fixed(Promise, OUTSIDE, 1);
-    lab.tell_now(a, Adopt, OUTSIDE, 2);
-    lab.acknowledge(a);
-    assert_eq!(lab.access(OUTSIDE), Some(Paused(duid(1))));
-    (lab, b, untold)
+/// Client 1 has released the lease and client 2 has claimed it. One session has not seen that and has an unreported
+/// promise.
+pub(super) fn claimed_by_another() -> (Fixture, Epoch, LeaseUpdate) {
+    let (mut fx, a, b) = serving(port("flat", OUTSIDE));
+    fx.report_now(a, Adopt, OUTSIDE, 1);
+    fx.report_now(a, Promise, OUTSIDE, 1);
+    fx.report_now(b, Adopt, OUTSIDE, 2);
+    assert_eq!(fx.access(OUTSIDE), Some(Only(duid(1))), "its lease is still valid");
+    fx.report_now(a, Release, OUTSIDE, 1);
+    let unreported = fx.fixed(Promise, OUTSIDE, 1);
+    fx.report_now(a, Adopt, OUTSIDE, 2);
+    fx.acknowledge(a);
+    assert_eq!(fx.access(OUTSIDE), Some(Paused(duid(1))));
+    (fx, b, unreported)
 }
 
 #[test]
 fn r10_a_port_goes_to_the_next_client_when_all_have_acknowledged() {
-    let (mut lab, b, _) = claimed_by_another();
-    lab.tell_now(b, Adopt, OUTSIDE, 3);
-    lab.acknowledge(b);
-    assert_eq!((lab.access(OUTSIDE), &lab.reserved(OUTSIDE).lease), (Some(Only(duid(2))), &None));
+    let (mut fx, b, _) = claimed_by_another();
+    fx.report_now(b, Adopt, OUTSIDE, 3);
+    fx.acknowledge(b);
+    assert_eq!((fx.access(OUTSIDE), &fx.reserved(OUTSIDE).lease), (Some(Only(duid(2))), &None));
 }
 
 #[test]
-fn r10_the_next_client_of_a_port_waits_for_a_promise_that_was_untold() {
-    let (mut lab, b, untold) = claimed_by_another();
-    lab.tell_fixed(b, untold);
-    lab.acknowledge(b);
-    assert_eq!(lab.changes_at(OUTSIDE, 607_600), Some(Only(duid(2))));
+fn r10_next_client_of_port_waits_for_late_promise() {
+    let (mut fx, b, unreported) = claimed_by_another();
+    fx.report_fixed(b, unreported);
+    fx.acknowledge(b);
+    assert_eq!(fx.changes_at(OUTSIDE, 607_600), Some(Only(duid(2))));
 }
 
 #[test]
 fn r10_the_first_client_of_a_port_claims_it_back() {
-    let (mut lab, b, _) = claimed_by_another();
-    lab.tell_now(b, Adopt, OUTSIDE, 1);
-    lab.acknowledge(b);
-    assert_eq!(lab.access(OUTSIDE), Some(Only(duid(1))));
-    assert!(!lab.machine.reservation_waits(address(OUTSIDE)));
+    let (mut fx, b, _) = claimed_by_another();
+    fx.report_now(b, Adopt, OUTSIDE, 1);
+    fx.acknowledge(b);
+    assert_eq!(fx.access(OUTSIDE), Some(Only(duid(1))));
+    assert!(!fx.machine.is_reservation_waiting(address(OUTSIDE)));
 }
 
 #[test]

@@ -1,16 +1,16 @@
-//! Reservations on a node that restarts, and in a cluster that is founded anew.
+//! Reservations across restarts and restores.
 
 use super::ports::claimed_by_another;
 use super::{OUTSIDE, duid, host, port, serving};
-use crate::machine::tests::lab::{Lab, address};
-use crate::machine::{Command, Found, HOSTS_AT_ONCE, OldRows, Restored, STEP_MAX};
+use crate::machine::tests::fixture::{Fixture, address};
+use crate::machine::{Bootstrap, Command, HOSTS_PER_COMMAND, OldRows, RestoreOptions, STEP_MAX};
 use leasehold_proto::host::Access::{Nobody, Only, Open};
 use leasehold_proto::v1;
 
 #[test]
-fn r10_a_restarted_node_ends_a_wait_at_the_same_moment() {
-    let (lab, ..) = claimed_by_another();
-    let mut nodes = [lab.restarted(), lab];
+fn r10_restarted_node_ends_wait_at_the_same_time() {
+    let (fx, ..) = claimed_by_another();
+    let mut nodes = [fx.restarted(), fx];
     for node in &mut nodes {
         assert_eq!(node.changes_at(OUTSIDE, 907_900), Some(Only(duid(2))));
     }
@@ -19,38 +19,38 @@ fn r10_a_restarted_node_ends_a_wait_at_the_same_moment() {
 
 #[test]
 fn r10_many_reservations_end_in_steps_and_a_restart_between_them_changes_nothing() {
-    let (mut lab, a, b) = serving(host("printer", 1, 5));
+    let (mut fx, a, b) = serving(host("printer", 1, 5));
     let numbered = |n: u16| v1::Host { interface_id: n.to_be_bytes().into(), ..host(&format!("h{n}"), 2, n) };
     let hosts: Vec<_> = (OUTSIDE..).take(STEP_MAX + 52).map(numbered).collect();
-    let pieces = || hosts.chunks(HOSTS_AT_ONCE);
-    lab.apply(pieces().map(|hosts| Command::PutHosts { hosts: hosts.to_vec(), replace: false }).collect());
-    lab.apply(
-        pieces().map(|hosts| Command::RemoveHosts(hosts.iter().map(|h| h.name.clone()).collect())).collect(),
+    let chunks = || hosts.chunks(HOSTS_PER_COMMAND);
+    fx.apply(chunks().map(|hosts| Command::PutHosts { hosts: hosts.to_vec(), replace: false }).collect());
+    fx.apply(
+        chunks().map(|hosts| Command::RemoveHosts(hosts.iter().map(|h| h.name.clone()).collect())).collect(),
     );
-    lab.all_read([a, b]);
-    assert_eq!(lab.machine.next_due().map(|due| due.as_millis()), Some(1210), "the pause between rounds");
+    fx.acknowledge_all([a, b]);
+    assert_eq!(fx.machine.next_due().map(|due| due.as_millis()), Some(1210), "the pause between rounds");
     for (secs, left) in [(0, STEP_MAX + 52), (1, 52), (0, 0)] {
-        lab.wait(secs);
-        let mut restarted = lab.restarted();
-        assert_eq!(lab.apply(Vec::new()).events, restarted.apply(Vec::new()).events);
-        assert!(lab.machine.rows().eq(restarted.machine.rows()));
-        assert_eq!(lab.machine.waiting_reservations_above(None).count(), left);
+        fx.wait(secs);
+        let mut restarted = fx.restarted();
+        assert_eq!(fx.apply(Vec::new()).events, restarted.apply(Vec::new()).events);
+        assert!(fx.machine.rows().eq(restarted.machine.rows()));
+        assert_eq!(fx.machine.waiting_reservations_above(None).count(), left);
     }
 }
 
 #[test]
-fn r10_after_a_restore_reservations_go_on_and_none_begins_or_ends_before_the_longest_promise_is_over() {
+fn r10_restore_keeps_reservations_and_defers_changes_until_promises_run_out() {
     let (mut old, ..) = serving(v1::Host { valid_lifetime_secs: 9700, ..host("printer", 1, OUTSIDE) });
     old.put(port("flat", 5)).unwrap();
     old.put(host("camera", 2, 6)).unwrap();
-    let mut lab = Lab::blank(old.now());
-    lab.apply(vec![Command::RestoreRows { first: true, rows: OldRows(old.machine.rows().collect()) }]);
-    let restored = Some(Restored { without_waiting: false, ahead_seed: None });
-    let found = Found { cluster: "test".into(), incarnation: 2, server_duid_seed: [7; 16], restored };
-    lab.apply(vec![Command::Found(found)]);
-    lab.put(host("camera", 2, 7)).unwrap();
-    assert_eq!([OUTSIDE, 5, 6, 7].map(|at| lab.access(at)), [Open, Nobody, Nobody, Nobody].map(Some));
-    assert_eq!(lab.waits(address(6)), ["restore 10017000"]);
-    assert_eq!(lab.changes_at(6, 10_017_000), None);
-    assert_eq!([5, 7].map(|at| lab.access(at)), [Open, Open].map(Some));
+    let mut fx = Fixture::empty(old.now());
+    fx.apply(vec![Command::RestoreRows { first: true, rows: OldRows(old.machine.rows().collect()) }]);
+    let restored = Some(RestoreOptions { without_waiting: false, ahead_seed: None });
+    let bootstrap = Bootstrap { cluster: "test".into(), incarnation: 2, server_duid_seed: [7; 16], restored };
+    fx.apply(vec![Command::Bootstrap(bootstrap)]);
+    fx.put(host("camera", 2, 7)).unwrap();
+    assert_eq!([OUTSIDE, 5, 6, 7].map(|at| fx.access(at)), [Open, Nobody, Nobody, Nobody].map(Some));
+    assert_eq!(fx.obstacles(address(6)), ["restore 10017000"]);
+    assert_eq!(fx.changes_at(6, 10_017_000), None);
+    assert_eq!([5, 7].map(|at| fx.access(at)), [Open, Open].map(Some));
 }

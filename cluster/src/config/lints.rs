@@ -1,0 +1,231 @@
+//! Warnings about node files and admin profiles: missing or mismatched certificates, an even number of store nodes,
+//! and insecure settings. Some depend on the local machine.
+//!
+//! Only `config check` reports these. A starting node does its own checks of certificates and insecure settings,
+//! taking the network configuration into account.
+
+use std::collections::BTreeSet;
+use std::io::ErrorKind;
+use std::net::IpAddr;
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use leasehold_proto::identity::Role;
+use leasehold_proto::tls::{Material, SecurityConfig, TlsError, TlsFiles};
+use leasehold_store::history::LinesConfig;
+
+use super::document::Table;
+use super::error::{Problems, Source};
+use super::syntax::parse;
+use super::{AnyConfig, FrontendFile, StoreFile};
+
+/// Warn if a certificate expires sooner than this.
+const DAYS_LEFT_MIN: i64 = 30;
+const DAY_SECS: i64 = 86_400;
+
+/// Adds warnings about a checked file to its source.
+pub(super) fn check(source: &Source, config: &AnyConfig) {
+    let problems = Problems::new(source);
+    if let Some(document) = parse(&problems) {
+        let mut root = Table::root(&document, &problems);
+        if let AnyConfig::Store(store) = config
+            && let Some(table) = root.table("store")
+        {
+            check_node_count(&table, store);
+            check_locations(&table, store);
+            check_secrets(&mut root, store);
+        }
+        if let AnyConfig::Frontend(frontend) = config {
+            check_relays(&mut root, frontend);
+        }
+        for key in ["frontend", "admin"] {
+            if let Some(mut table) = root.table(key) {
+                check_duplicate_addresses(&mut table);
+            }
+        }
+        let (security, expected) = match config {
+            AnyConfig::Store(StoreFile { process: c, .. }) => {
+                (&c.security, Some((c.cluster.as_str(), Role::Store, c.name.as_str())))
+            }
+            AnyConfig::Frontend(c) => {
+                (&c.security, Some((c.cluster.as_str(), Role::Frontend, c.name.as_str())))
+            }
+            AnyConfig::Admin(profile) => (&profile.security, None),
+            AnyConfig::Network(_) => return,
+        };
+        match security {
+            SecurityConfig::Tls(files) => {
+                if let Some(table) = root.table("tls") {
+                    check_certificates(&table, files, expected);
+                }
+            }
+            // An administrator's file opens no port.
+            SecurityConfig::InsecureLoopback if expected.is_some() => root.warning(
+                root.offset("insecure_loopback"),
+                "insecure_loopback",
+                "any user of this machine can impersonate a store node, frontend or administrator; \
+                 configure [tls] unless this is a test setup",
+            ),
+            SecurityConfig::InsecureLoopback => {}
+        }
+    }
+    // The document was parsed before, so there are no errors. The warnings go to the source.
+    let _ = problems.finish(Some(()));
+}
+
+/// Warns about a single node or an even count: four nodes tolerate no more failures than three.
+fn check_node_count(table: &Table<'_>, store: &StoreFile) {
+    let nodes = store.process.nodes.len();
+    if nodes == 1 {
+        let message = "only one node is listed: its disk holds the only copy of the leases, and frontends cannot \
+             start or be granted ranges while it is down; use three nodes in production";
+        return table.warning(table.offset("node"), "node", message);
+    }
+    if nodes.is_multiple_of(2) {
+        let message = format!(
+            "a cluster of {nodes} nodes has a quorum of {}, so it tolerates no more failures than a cluster \
+             of {}; use three or five nodes",
+            nodes / 2 + 1,
+            nodes - 1
+        );
+        table.warning(table.offset("node"), "node", message);
+    }
+}
+
+/// Warns about `~` in the data directory and about wildcard node addresses.
+fn check_locations(table: &Table<'_>, store: &StoreFile) {
+    if store.process.data_dir.iter().any(|part| part == "~") {
+        let message = "`~` is not expanded; use the full path of the home directory";
+        table.warning(table.offset("data"), "data", message);
+    }
+    for node in &store.process.nodes {
+        let host = node.address.rsplit_once(':').map_or("", |(host, _)| host.trim_matches(['[', ']']));
+        if host.parse::<IpAddr>().is_ok_and(|address| address.is_unspecified()) {
+            let message = format!(
+                "{} is unreachable at the wildcard address {}; use the address of its machine",
+                node.name, node.address
+            );
+            table.warning(table.offset("node"), "node", message);
+        }
+    }
+}
+
+/// Warns about a history hash key or DNS keys that would prevent startup.
+fn check_secrets(root: &mut Table<'_>, store: &StoreFile) {
+    let lines = store.process.history.as_ref().and_then(|history| history.lines.as_ref());
+    if let (Some(Err(error)), Some(table)) = (lines.map(LinesConfig::check), root.table("history")) {
+        table.warning(table.offset("hash_key"), "hash_key", error.to_string());
+    }
+    if let (Err(error), Some(table)) = (store.process.check_dns_keys(), root.table("dns")) {
+        table.warning(table.offset("keys"), "keys", error.to_string());
+    }
+}
+
+/// Warns about a duplicate address, which is probably a typo for another node.
+fn check_duplicate_addresses(table: &mut Table<'_>) {
+    let mut listed = BTreeSet::new();
+    for address in table.list("store", |text| Ok(text.to_owned())) {
+        if !listed.insert(address.value.clone()) {
+            let message = format!("`{}` is listed twice; did you mean a different node?", address.value);
+            table.warning(address.at, "store", message);
+        }
+    }
+}
+
+/// Warns of interfaces that serve clients and relays, since any client there can pass as a relay.
+fn check_relays(root: &mut Table<'_>, frontend: &FrontendFile) {
+    for (table, interface) in root.tables("interface").iter().zip(&frontend.interfaces) {
+        if interface.relays && interface.link.is_some() {
+            let message = format!(
+                "{} also serves clients directly, so any host on it can pose as a relay and obtain or \
+                 release leases on any link; use a separate interface for relays, or list them in `relays` \
+                 under [server] in the network file",
+                interface.name
+            );
+            table.warning(table.offset("relays"), "relays", message);
+        }
+    }
+}
+
+/// The `[tls]` key that an error refers to.
+fn key_of(error: &TlsError, files: &TlsFiles) -> &'static str {
+    match error {
+        TlsError::KeyExposed { .. } | TlsError::KeyMismatch { .. } => "key",
+        // Two keys may refer to the same file.
+        TlsError::Read { what, .. } | TlsError::Content { what, .. } if what.starts_with("certificate") => {
+            "cert"
+        }
+        TlsError::Read { path, .. } | TlsError::Content { path, .. } if *path == files.ca => "ca",
+        TlsError::Read { path, .. } | TlsError::Content { path, .. } if *path == files.key => "key",
+        TlsError::Read { path, .. } | TlsError::Content { path, .. } if Some(path) == files.crl.as_ref() => {
+            "crl"
+        }
+        _ => "cert",
+    }
+}
+
+fn check_certificates(table: &Table<'_>, files: &TlsFiles, expected: Option<(&str, Role, &str)>) {
+    let each = [
+        ("ca", Some(&files.ca)),
+        ("cert", Some(&files.cert)),
+        ("key", Some(&files.key)),
+        ("crl", files.crl.as_ref()),
+    ];
+    let mut all_readable = true;
+    for (key, path) in each.into_iter().filter_map(|(key, path)| Some((key, path?))) {
+        if let Err(error) = std::fs::File::open(path) {
+            all_readable = false;
+            let why = match error.kind() {
+                ErrorKind::NotFound => "does not exist on this machine".to_owned(),
+                _ => format!("cannot be read: {error}"),
+            };
+            table.warning(table.offset(key), key, format!("{} {why}", path.display()));
+        }
+    }
+    if files.crl.is_none() && expected.is_some() {
+        let message = "not set, so revoked certificates are accepted; set it to the CA's crl.pem";
+        table.warning(table.at, "crl", message);
+    }
+    if !all_readable {
+        return;
+    }
+    let material = match Material::load(files) {
+        Ok(material) => material,
+        Err(error) => {
+            let key = key_of(&error, files);
+            return table.warning(table.offset(key), key, error.to_string());
+        }
+    };
+    let found = material.identity();
+    if let Some((cluster, role, name)) = expected
+        && (found.cluster(), found.role(), found.name()) != (cluster, role, name)
+    {
+        let message = format!(
+            "the certificate was issued to {found}, but this file configures \
+             leasehold://{cluster}/{role}/{name}; correct the name or issue a new certificate"
+        );
+        table.warning(table.offset("cert"), "cert", message);
+    }
+    if expected.is_none() && !Role::READERS.contains(&found.role()) {
+        let message = format!(
+            "the certificate was issued to {found}, but the admin, operator or viewer role is required; \
+             issue one with `--role admin`, `operator` or `viewer`"
+        );
+        table.warning(table.offset("cert"), "cert", message);
+    }
+    if let Some(why) = material.rejection_reason() {
+        let message = format!(
+            "every node will reject this certificate ({why}); issue a new one with `leasehold certs issue`"
+        );
+        table.warning(table.offset("cert"), "cert", message);
+    }
+    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
+    let left = material.not_after_unix_secs().saturating_sub(i64::try_from(now).unwrap_or(i64::MAX));
+    match left.div_euclid(DAY_SECS) {
+        DAYS_LEFT_MIN.. => {}
+        days @ 0.. => {
+            let message = format!("expires in {days} days; renew it with `leasehold certs renew`");
+            table.warning(table.offset("cert"), "cert", message);
+        }
+        _ => table.warning(table.offset("cert"), "cert", "expired; renew it with `leasehold certs renew`"),
+    }
+}

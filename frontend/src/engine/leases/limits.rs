@@ -1,0 +1,157 @@
+//! SEC-02: lease limits per client, port and link.
+//!
+//! Checks the counts kept by `records`, collects refused clients and nearly full links for the log, and drops excess
+//! free records. Without the link limit, a host that invents DUIDs could take any number of leases.
+//!
+//! A client may have forgotten a lease that it never renewed: network boot programs use a new IAID at each start and
+//! release nothing. Such a lease counts against the client's limit only if the current message includes its IA, and
+//! is otherwise limited to a share of the pool. It is never reclaimed early, because cloned machines share a DUID and
+//! each may be using its own lease.
+//!
+//! A lease assigned while the store was unreachable may count as never renewed until its next renewal.
+
+use super::records::{ENDED_LIMIT_FACTOR, LeaseUse, Record};
+use super::{IaRef, LeaseRequest, Leases};
+use crate::codec::Ia;
+use leasehold_proto::lease::{Lease, LeaseState};
+use leasehold_proto::network::Limits;
+use leasehold_proto::types::{Duid, Iaid, LinkId, LogIndex, PoolId, Prefix};
+
+/// A client's never-renewed leases may take up an eighth of a pool.
+const SHARE_OF_POOL: u64 = 8;
+/// Absolute cap on a client's never-renewed leases. A machine that reboots every 30 seconds takes fewer in a day.
+const UNRENEWED_MAX: u32 = 4096;
+
+/// A client that was refused a lease because it has reached its limit on a link.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ClientAtLimit {
+    pub link: LinkId,
+    pub duid: Duid,
+    /// The limit (`leases_per_client`).
+    pub max: u32,
+}
+
+/// A link that is close to its lease limit.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct CrowdedLink {
+    /// The name of the link.
+    pub link: String,
+    /// Known leases on the link that are not free.
+    pub leases: u32,
+    /// The limit (`leases_per_link`).
+    pub max: u32,
+}
+
+impl CrowdedLink {
+    /// Whether new clients are refused on this link.
+    #[must_use]
+    pub fn is_full(&self) -> bool {
+        self.leases >= self.max
+    }
+}
+
+impl Leases {
+    /// Records a refusal for the log if the client's own limit may be the cause. Keeps one client per link.
+    #[cold]
+    pub fn record_refusal(&mut self, ia: IaRef<'_>) {
+        let max = self.network.limits_of(ia).leases_per_client;
+        let is_at_limit = self.records.counts_of_client(ia).is_some_and(|client| client.active() >= max);
+        if is_at_limit && let Ok(duid) = Duid::new(ia.duid) {
+            self.clients_at_limit.entry(ia.link).or_insert(ClientAtLimit { link: ia.link, duid, max });
+        }
+    }
+
+    /// Takes the clients refused because of their limit since the last call.
+    pub fn take_clients_at_limit(&mut self) -> Vec<ClientAtLimit> {
+        std::mem::take(&mut self.clients_at_limit).into_values().collect()
+    }
+
+    /// Links that have reached three quarters of their lease limit.
+    #[must_use]
+    pub fn crowded_links(&self) -> Vec<CrowdedLink> {
+        let links = self.network().into_iter().flat_map(|network| &network.links);
+        let crowded = links.filter(|link| link.limits.leases_per_link < u32::MAX).filter_map(|link| {
+            let (leases, max) = (self.records.counts_of_link(link.id).leases, link.limits.leases_per_link);
+            let is_crowded = u64::from(leases) * 4 >= u64::from(max) * 3;
+            is_crowded.then(|| CrowdedLink { link: link.name.clone(), leases, max })
+        });
+        crowded.collect()
+    }
+
+    /// Drops a newly freed record if its link's free records exceed the lease limit. The store does the same.
+    pub(super) fn trim_free_records(&mut self, lease: &Lease, as_of: LogIndex) {
+        let max = self.network.limits(lease.binding.link).leases_per_link;
+        if max < u32::MAX && self.records.counts_of_link(lease.binding.link).free > max {
+            self.forget_free(lease.prefix, as_of);
+        }
+    }
+
+    /// Drops a free record that the store has dropped, unless this session has reassigned the address.
+    pub(super) fn forget_free(&mut self, prefix: Prefix, as_of: LogIndex) {
+        let Some(at) = self.records.find(prefix) else { return };
+        let Some(record) = self.records.get(at).filter(|r| r.state() == LeaseState::Free) else { return };
+        // Keep the record during a load, because an older version of it may still arrive.
+        if record.is_synced() && self.is_loaded() && record.version() <= as_of {
+            self.drop_record(at);
+        }
+    }
+
+    /// Whether a new lease for this IA would exceed the limit of its link, its client, or its port.
+    pub(super) fn new_lease_exceeds_limits(&self, ia: IaRef<'_>, wanted: &LeaseRequest<'_>) -> bool {
+        let limits = self.network.limits_of(ia);
+        self.records.counts_of_link(ia.link).leases >= wanted.limit_correction.apply(limits.leases_per_link)
+            || self.exceeds(&limits, ia, wanted)
+    }
+
+    /// Whether a lease that the client claims would exceed the limit of the client or of its port. A full link does
+    /// not matter, since a known client keeps its lease.
+    pub(super) fn claim_exceeds_limits(&self, ia: IaRef<'_>, wanted: &LeaseRequest<'_>) -> bool {
+        self.exceeds(&self.network.limits_of(ia), ia, wanted)
+    }
+
+    fn exceeds(&self, limits: &Limits, ia: IaRef<'_>, wanted: &LeaseRequest<'_>) -> bool {
+        let relay = wanted.extra.and_then(|extra| extra.relay());
+        self.exceeds_client_limit(ia, wanted, limits.leases_per_client)
+            || relay.is_some_and(|relay| {
+                self.records.is_port_full(ia.link, limits, relay, wanted.limit_correction)
+            })
+    }
+
+    fn exceeds_client_limit(&self, ia: IaRef<'_>, wanted: &LeaseRequest<'_>, bound: u32) -> bool {
+        let Some(client) = self.records.counts_of_client(ia) else {
+            return wanted.limit_correction.apply(bound) == 0;
+        };
+        let max = wanted.limit_correction.apply(bound);
+        if client.active() >= max {
+            let counted = client.renewed().saturating_add(self.count_unrenewed(ia, wanted.ias));
+            if counted >= max
+                || client.never_renewed(ia.kind)
+                    >= wanted.limit_correction.apply(self.unrenewed_limit(ia, wanted.pools).max(bound))
+            {
+                return true;
+            }
+        }
+        let ended_max = max.saturating_mul(ENDED_LIMIT_FACTOR);
+        client.ended() >= ended_max && client.ended() >= self.unrenewed_limit(ia, wanted.pools)
+    }
+
+    /// Counts the client's never-renewed leases in `ias`.
+    fn count_unrenewed(&self, client: IaRef<'_>, ias: &[Ia<'_>]) -> u32 {
+        let is_new =
+            |record: &&Record| record.state() == LeaseState::Active && record.usage() != LeaseUse::Renewed;
+        let of_ia = |ia: &Ia<'_>| {
+            let ia = IaRef { kind: ia.kind, iaid: Iaid(ia.iaid), ..client };
+            self.records.held(ia).filter(is_new).count()
+        };
+        u32::try_from(ias.iter().map(of_ia).sum::<usize>()).unwrap_or(u32::MAX)
+    }
+
+    /// How many leases of these pools one client may have without renewing them.
+    fn unrenewed_limit(&self, ia: IaRef<'_>, pools: &[PoolId]) -> u32 {
+        let matching =
+            pools.iter().filter_map(|id| self.network.pool(*id)).filter(|pool| pool.kind == ia.kind);
+        let slots =
+            matching.fold(0u64, |sum, pool| sum.saturating_add(pool.geometry.last_slot()).saturating_add(1));
+        u32::try_from(slots / SHARE_OF_POOL).unwrap_or(UNRENEWED_MAX).min(UNRENEWED_MAX)
+    }
+}

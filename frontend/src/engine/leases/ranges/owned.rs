@@ -1,0 +1,365 @@
+//! Tracks the assignable slots of one range granted to this session.
+//!
+//! Ranges of up to 2^16 slots have a free map. Larger ones are searched by keyed probing against the records. Slots
+//! kept for their previous clients (affinity) have a separate map, and are reassigned only when the pool has nothing
+//! else. A previously owned range is usable only after the load is complete and its slots have been scanned. Reserved
+//! addresses are never free (SV-213).
+
+use super::demand::OFFER_GRACE;
+use super::free::{FreeMap, KeptSlots};
+use super::special_addresses::SpecialAddresses;
+use leasehold_proto::pool::Geometry;
+use leasehold_proto::time::{ClusterTime, LocalTime};
+use leasehold_proto::types::Prefix;
+use std::cell::Cell;
+use std::time::Duration;
+
+/// Ranges of up to this many bits have a map.
+pub(super) const DENSE_BITS_MAX: u8 = 16;
+const DENSE_SLOTS_MAX: u64 = 1 << DENSE_BITS_MAX;
+/// How many slots of a map are tried before another range. The map is exact, so normally the first one is free.
+const DENSE_TRIES: usize = 16;
+/// How many slots are tried in a large range.
+const SPARSE_TRIES: u64 = 64;
+
+/// Whether a slot can be assigned to another client.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(in crate::engine::leases) enum Vacancy {
+    /// Leased, or this session has not yet seen it freed (R2).
+    Taken,
+    /// Free, with no previous client.
+    Vacant,
+    /// Previously leased, and free since this time.
+    Freed(ClusterTime),
+}
+
+impl Vacancy {
+    pub(in crate::engine::leases) fn is_free(self) -> bool {
+        self != Self::Taken
+    }
+
+    /// When the previous client's affinity expires, if there is any.
+    pub(in crate::engine::leases) fn kept_until(self, affinity: Duration) -> Option<ClusterTime> {
+        match self {
+            Self::Freed(since) if affinity > Duration::ZERO => Some(since + affinity),
+            _ => None,
+        }
+    }
+}
+
+/// Which free slots are searched.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(in crate::engine::leases) enum SlotKind {
+    /// Slots available to any client.
+    Common,
+    /// Slots kept for their previous clients.
+    Kept,
+}
+
+/// Callbacks through which a search consults the records.
+pub(in crate::engine::leases) struct SlotCheck<'r> {
+    /// Whether a lease is free, and since when.
+    pub(in crate::engine::leases) vacancy: &'r dyn Fn(Prefix) -> Vacancy,
+    /// Whether a lease with this vacancy is kept for its last client now.
+    pub(in crate::engine::leases) is_kept: &'r dyn Fn(Vacancy) -> bool,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Readiness {
+    /// The range had a previous owner, and the leases are not loaded yet.
+    AwaitingLoad,
+    /// Being scanned; holds the next offset.
+    Scanning(u64),
+    Ready,
+}
+
+enum Slots {
+    /// Generally available slots, and kept slots. The second map is allocated lazily.
+    Dense(FreeMap, Option<Box<KeptSlots>>),
+    /// An estimate of the taken slots.
+    Sparse { taken: u64 },
+}
+
+/// A range granted to this session.
+pub(super) struct OwnedRange {
+    first: u64,
+    last: u64,
+    readiness: Readiness,
+    /// A load is in progress and may show that the range has changed owner.
+    suspended: bool,
+    /// The store has granted another range for new clients. This one is used only for hinted addresses.
+    replaced: bool,
+    slots: Slots,
+    /// How many slots are not special addresses; 0 in a range without a map.
+    usable: u64,
+    /// When a slot of this range was last picked for a client.
+    offered_at: Cell<Option<LocalTime>>,
+}
+
+impl OwnedRange {
+    /// `fresh`: the range never had an owner before, so there are no leases in it.
+    pub(super) fn new(
+        geometry: &Geometry,
+        special: &SpecialAddresses,
+        range_index: u64,
+        fresh: bool,
+        loaded: bool,
+    ) -> Option<Self> {
+        let (first, last) = geometry.slots_of(range_index)?;
+        let size = last - first;
+        let slots = if size < DENSE_SLOTS_MAX {
+            // At most 2^16, by the comparison above.
+            let mut map = FreeMap::new(usize::try_from(size).unwrap_or(0) + 1, true);
+            for offset in 0..map.len() {
+                if special.contains(geometry.prefix_at(first + offset as u64)) {
+                    map.set(offset, false);
+                }
+            }
+            Slots::Dense(map, None)
+        } else {
+            Slots::Sparse { taken: 0 }
+        };
+        let readiness = match (fresh, loaded) {
+            (true, _) => Readiness::Ready,
+            (false, true) => Readiness::Scanning(0),
+            (false, false) => Readiness::AwaitingLoad,
+        };
+        let usable = match &slots {
+            Slots::Dense(map, _) => map.free() as u64,
+            Slots::Sparse { .. } => 0,
+        };
+        let offered_at = Cell::default();
+        Some(Self { first, last, readiness, suspended: false, replaced: false, slots, usable, offered_at })
+    }
+
+    /// Records that a slot was picked for a client.
+    pub(super) fn record_offer(&self, now: LocalTime) {
+        self.offered_at.set(Some(now));
+    }
+
+    /// Whether a client may be about to request what it was offered.
+    pub(super) fn has_offer(&self, now: LocalTime) -> bool {
+        self.offered_at.get().is_some_and(|at| now < at + OFFER_GRACE)
+    }
+
+    pub(super) fn is_ready(&self) -> bool {
+        self.readiness == Readiness::Ready && !self.suspended
+    }
+
+    /// Sets whether the range has to wait for the load before it can be used.
+    pub(super) fn suspend(&mut self, suspended: bool) {
+        self.suspended = suspended;
+    }
+
+    /// Excludes the range from allocation.
+    pub(super) fn mark_replaced(&mut self) {
+        self.replaced = true;
+    }
+
+    pub(super) fn finish_load(&mut self) {
+        if self.readiness == Readiness::AwaitingLoad {
+            self.readiness = Readiness::Scanning(0);
+        }
+    }
+
+    /// The size of the range until it has been scanned, then 0.
+    pub(super) fn unscanned(&self) -> u64 {
+        if self.readiness == Readiness::Ready { 0 } else { self.size_in_stock() }
+    }
+
+    pub(super) fn is_scanning(&self) -> bool {
+        matches!(self.readiness, Readiness::Scanning(_))
+    }
+
+    /// Scans up to `budget` slots for leases of previous owners. Returns the number scanned.
+    pub(super) fn scan(
+        &mut self,
+        geometry: &Geometry,
+        affinity: Duration,
+        budget: u64,
+        vacancy: &dyn Fn(Prefix) -> Vacancy,
+    ) -> u64 {
+        let Readiness::Scanning(from) = self.readiness else { return 0 };
+        let Slots::Dense(map, kept) = &mut self.slots else {
+            // Too large to scan. Probing checks the records directly.
+            self.readiness = Readiness::Ready;
+            return 0;
+        };
+        let to = (from + budget).min(self.last - self.first + 1);
+        for slot in from..to {
+            let offset = usize::try_from(slot).unwrap_or(usize::MAX);
+            let found = vacancy(geometry.prefix_at(self.first + slot));
+            if let Some(until) = found.kept_until(affinity).filter(|_| map.is_free(offset)) {
+                keep(map, kept, offset, until);
+            } else if !found.is_free() {
+                map.set(offset, false);
+            }
+        }
+        self.readiness = if to > self.last - self.first { Readiness::Ready } else { Readiness::Scanning(to) };
+        to - from
+    }
+
+    /// Number of slots.
+    pub(super) fn size(&self) -> u64 {
+        (self.last - self.first).saturating_add(1)
+    }
+
+    /// The slots that count when the frontend decides whether it needs more ranges.
+    pub(super) fn size_in_stock(&self) -> u64 {
+        if self.replaced { 0 } else { self.size() }
+    }
+
+    /// Number of free slots of one kind; 0 while the range is unusable. Without a map this is an estimate, and no
+    /// slot counts as kept.
+    pub(super) fn room(&self, kind: SlotKind) -> u64 {
+        match (&self.slots, kind) {
+            _ if !self.is_ready() || self.replaced => 0,
+            (Slots::Dense(map, _), SlotKind::Common) => map.free() as u64,
+            (Slots::Dense(_, kept), SlotKind::Kept) => kept.as_ref().map_or(0, |kept| kept.len() as u64),
+            (Slots::Sparse { taken }, SlotKind::Common) => self.size().saturating_sub(*taken),
+            (Slots::Sparse { .. }, SlotKind::Kept) => 0,
+        }
+    }
+
+    /// Free slots, including the kept ones.
+    pub(super) fn free(&self) -> u64 {
+        self.room(SlotKind::Common) + self.room(SlotKind::Kept)
+    }
+
+    /// Whether the range is usable and has no leases. Without a map this is an estimate.
+    pub(super) fn is_empty(&self) -> bool {
+        match &self.slots {
+            _ if !self.is_ready() => false,
+            Slots::Dense(..) => self.free() == self.usable,
+            Slots::Sparse { taken } => *taken == 0,
+        }
+    }
+
+    /// The first slot.
+    pub(super) fn first(&self) -> u64 {
+        self.first
+    }
+
+    /// When the next kept slot has to be checked.
+    pub(super) fn next_due(&self) -> Option<ClusterTime> {
+        match &self.slots {
+            Slots::Dense(_, Some(kept)) => kept.next_due(),
+            _ => None,
+        }
+    }
+
+    /// Releases the kept slot that is due first, or requeues it if its affinity has been extended.
+    pub(super) fn release_next(
+        &mut self,
+        geometry: &Geometry,
+        affinity: Duration,
+        now: ClusterTime,
+        vacancy: &dyn Fn(Prefix) -> Vacancy,
+    ) {
+        let Slots::Dense(map, Some(kept)) = &mut self.slots else { return };
+        let Some(offset) = kept.pop().filter(|offset| kept.contains(*offset)) else { return };
+        let slot = self.first + offset as u64;
+        match vacancy(geometry.prefix_at(slot)).kept_until(affinity) {
+            Some(until) if until > now => kept.keep(offset, until),
+            _ => {
+                kept.remove(offset);
+                map.set(offset, true);
+            }
+        }
+    }
+
+    /// Records a change in a slot's vacancy.
+    pub(super) fn set(
+        &mut self,
+        geometry: &Geometry,
+        special: &SpecialAddresses,
+        affinity: Duration,
+        slot: u64,
+        (before, now): (Vacancy, Vacancy),
+    ) {
+        let Some(offset) = slot.checked_sub(self.first).filter(|_| slot <= self.last) else { return };
+        match &mut self.slots {
+            Slots::Dense(map, kept) => {
+                let offset = usize::try_from(offset).unwrap_or(usize::MAX);
+                let is_free = now.is_free() && !special.contains(geometry.prefix_at(slot));
+                match now.kept_until(affinity).filter(|_| is_free) {
+                    Some(until) => keep(map, kept, offset, until),
+                    None => {
+                        map.set(offset, is_free);
+                        if let Some(kept) = kept {
+                            kept.remove(offset);
+                        }
+                    }
+                }
+            }
+            Slots::Sparse { taken } => match (before.is_free(), now.is_free()) {
+                (false, true) => *taken = taken.saturating_sub(1),
+                (true, false) => *taken = taken.saturating_add(1),
+                _ => {}
+            },
+        }
+    }
+
+    /// R1: whether this slot may be assigned to a new client. The caller checks the records.
+    pub(super) fn may_create(&self, geometry: &Geometry, special: &SpecialAddresses, slot: u64) -> bool {
+        let Some(offset) = slot.checked_sub(self.first).filter(|_| slot <= self.last) else { return false };
+        self.is_ready()
+            && match &self.slots {
+                Slots::Dense(map, kept) => usize::try_from(offset)
+                    .is_ok_and(|o| map.is_free(o) || kept.as_ref().is_some_and(|kept| kept.contains(o))),
+                Slots::Sparse { .. } => !special.contains(geometry.prefix_at(slot)),
+            }
+    }
+
+    /// Finds a free slot of one kind, searching from `start`: a hash, or 0 for the lowest slot. Ranges without a map
+    /// use `is_kept` to identify kept slots.
+    pub(super) fn pick(
+        &self,
+        geometry: &Geometry,
+        special: &SpecialAddresses,
+        kind: SlotKind,
+        start: u64,
+        check: &SlotCheck<'_>,
+    ) -> Option<Prefix> {
+        if !self.is_ready() {
+            return None;
+        }
+        match &self.slots {
+            Slots::Dense(map, kept) => {
+                let next_from = |at| match kind {
+                    SlotKind::Common => map.next_from(at),
+                    SlotKind::Kept => kept.as_ref()?.next_from(at),
+                };
+                let len = map.len();
+                let mut at = usize::try_from(start % len as u64).unwrap_or(0);
+                for _ in 0..DENSE_TRIES {
+                    at = next_from(at)?;
+                    let prefix = geometry.prefix_at(self.first + at as u64);
+                    if (check.vacancy)(prefix).is_free() {
+                        return Some(prefix);
+                    }
+                    at = (at + 1) % len;
+                }
+                None
+            }
+            Slots::Sparse { .. } => {
+                let last = self.last - self.first;
+                let is_eligible =
+                    |found: Vacancy| found.is_free() && (kind == SlotKind::Kept || !(check.is_kept)(found));
+                // An odd step reaches every slot if the size of the range is a power of two.
+                let step = start.rotate_left(32) | 1;
+                (0..SPARSE_TRIES)
+                    .map(|n| start.wrapping_add(n.wrapping_mul(step)))
+                    .map(|h| if last == u64::MAX { h } else { h % (last + 1) })
+                    .map(|offset| geometry.prefix_at(self.first + offset))
+                    .find(|prefix| !special.contains(*prefix) && is_eligible((check.vacancy)(*prefix)))
+            }
+        }
+    }
+}
+
+/// Keeps a free slot for its last client.
+fn keep(map: &mut FreeMap, kept: &mut Option<Box<KeptSlots>>, offset: usize, until: ClusterTime) {
+    map.set(offset, false);
+    kept.get_or_insert_with(|| Box::new(KeptSlots::new(map.len()))).keep(offset, until);
+}

@@ -1,0 +1,64 @@
+//! Moves leases from a removed or shrunk pool to its successor: the pool of this frontend that now contains their
+//! addresses. They are then extended as before (PD-14). The store makes the same decision independently, so no update
+//! is sent.
+
+use super::Leases;
+use super::records::Record;
+use leasehold_proto::types::{PoolId, RelationshipId};
+use std::collections::BTreeMap;
+
+impl Leases {
+    /// Each pool's relationship and last slot, for detecting configuration changes.
+    pub(super) fn pool_shapes(&self) -> BTreeMap<PoolId, (RelationshipId, u64)> {
+        self.network.pools().map(|p| (p.id, (p.relationship, p.geometry.last_slot()))).collect()
+    }
+
+    /// Moves leases to their successor pools after a change from the pools in `before`.
+    ///
+    /// A record is trusted only if its pool is in `before`. Otherwise this frontend may have missed changes to the
+    /// lease, and the store resends it if it still exists.
+    pub(super) fn move_all_to_successors(&mut self, before: &BTreeMap<PoolId, (RelationshipId, u64)>) {
+        for at in 0..self.records.end() {
+            let Some((pool, is_synced)) = self.records.get(at).map(|r| (r.pool(), r.is_synced())) else {
+                continue;
+            };
+            let Some(successor) = self.successor_of(at) else { continue };
+            match before.get(&pool) {
+                Some((server, _)) => {
+                    self.records.set_pool(at, successor);
+                    if self.network.pool(successor).is_some_and(|pool| pool.relationship != *server) {
+                        self.drop_reconfigure_key(at);
+                    }
+                }
+                None if is_synced => self.drop_record(at),
+                None => {}
+            }
+        }
+    }
+
+    /// Drops the Reconfigure key: the lease has moved to another logical server, for which its client has no key.
+    fn drop_reconfigure_key(&mut self, at: u32) {
+        let extra = self.records.get(at).and_then(Record::extra).filter(|extra| extra.reconfigure());
+        if let Some(extra) = extra.map(|extra| extra.without_key()) {
+            self.records.set_extra(at, Some(extra));
+        }
+    }
+
+    /// Moves a lease just received from the store to its successor pool, if any.
+    pub(super) fn move_to_successor(&mut self, at: u32) {
+        if let Some(successor) = self.successor_of(at) {
+            self.records.set_pool(at, successor);
+        }
+    }
+
+    fn successor_of(&self, at: u32) -> Option<PoolId> {
+        let record = self.records.get(at)?;
+        let prefix = record.prefix();
+        if self.pool_contains(record.pool(), prefix) {
+            return None;
+        }
+        let binding = self.records.binding_of(at)?;
+        let successor = self.network.pool_of(prefix)?;
+        ((successor.kind, successor.link) == (binding.kind, binding.link)).then_some(successor.id)
+    }
+}

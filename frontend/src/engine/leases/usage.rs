@@ -1,0 +1,59 @@
+//! Pool usage, for the log message about an exhausted pool.
+//!
+//! Small pools are counted slot by slot; larger ones use the result of the last scan. The store may grant nothing
+//! even if a pool is not full, because its free addresses can be in closed ranges or the partner's.
+
+use super::Leases;
+use super::ranges::SpecialAddresses;
+use leasehold_proto::time::LocalTime;
+use leasehold_proto::types::PoolId;
+use std::time::Duration;
+
+/// Largest pool that is counted slot by slot, which takes under a millisecond.
+const EXACT_COUNT_MAX: u64 = 4096;
+
+/// How much of a pool is taken.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct PoolUsage {
+    /// Addresses or prefixes that are leased, declined or registered, or whose lease has ended but is not free yet.
+    pub taken: u64,
+    /// The part of `taken` whose leases have ended. They become free once all promises have expired.
+    pub ended: u64,
+    /// Total number of assignable addresses or prefixes.
+    pub size: u64,
+    /// Time until more ranges may be requested.
+    pub retry_in: Duration,
+}
+
+impl PoolUsage {
+    /// Whether no address is left in any range.
+    #[must_use]
+    pub fn is_full(&self) -> bool {
+        self.taken >= self.size
+    }
+}
+
+impl Leases {
+    /// Returns `None` if the pool is outside this frontend's relationships.
+    #[must_use]
+    pub fn pool_usage(&self, now: LocalTime, pool: PoolId) -> Option<PoolUsage> {
+        let retry_at = self.ranges.pool(pool)?.demand.not_before();
+        let retry_in = retry_at.map_or(Duration::ZERO, |at| at.saturating_since(now));
+        let pool = self.network.pool(pool)?;
+        let last = pool.geometry.last_slot();
+        if last >= EXACT_COUNT_MAX {
+            let taken = self.lease_totals(now, pool.id).map_or(0, |known| known.active);
+            return Some(PoolUsage { taken, ended: 0, size: last.saturating_add(1), retry_in });
+        }
+        let on_link = self.network()?.link(pool.link).map_or(&[][..], |link| &link.prefixes);
+        let special = SpecialAddresses::of(pool, on_link);
+        let slots = (0..=last).map(|slot| pool.geometry.prefix_at(slot));
+        let (mut taken, mut ended, mut size) = (0, 0, 0);
+        for prefix in slots.filter(|prefix| !special.contains(*prefix)) {
+            size += 1;
+            taken += u64::from(!self.records.is_free(prefix));
+            ended += u64::from(self.records.of(prefix).is_some_and(|record| record.state().awaits_freeing()));
+        }
+        Some(PoolUsage { taken, ended, size, retry_in })
+    }
+}

@@ -1,0 +1,49 @@
+//! Checks that the API is backward compatible with each release's `.proto` files in `tests/released`.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+
+/// Lists every RPC, field and enum value in a directory of `.proto` files, as `message Lease: uint32 iaid = 3`.
+fn api(dir: &Path) -> BTreeSet<String> {
+    let mut found = BTreeSet::new();
+    for entry in std::fs::read_dir(dir.join("leasehold/v1")).unwrap() {
+        let text = std::fs::read_to_string(entry.unwrap().path()).unwrap();
+        // Format 1 was never released, so its fields may be removed.
+        let lines = text.lines().filter(|line| !line.contains("format 1 only"));
+        let code: String = lines.map(|line| line.split("//").next().unwrap().to_owned() + " ").collect();
+        let mut scopes: Vec<String> = Vec::new();
+        let mut rest = code.as_str();
+        while let Some(end) = rest.find([';', '{', '}']) {
+            let statement = rest[..end].split_whitespace().collect::<Vec<_>>().join(" ");
+            match rest.as_bytes()[end] {
+                b'{' => scopes.push(statement),
+                b'}' => drop(scopes.pop()),
+                // Skip top-level statements such as `package` and `import`.
+                _ if scopes.is_empty() || statement.is_empty() => {}
+                _ => {
+                    // On the wire, a `oneof` member is an ordinary field.
+                    let path = scopes.iter().filter(|part| !part.starts_with("oneof "));
+                    let path = path.map(String::as_str).collect::<Vec<_>>().join(".");
+                    found.insert(format!("{path}: {statement}"));
+                }
+            }
+            rest = &rest[end + 1..];
+        }
+    }
+    found
+}
+
+#[test]
+fn api_is_backward_compatible() {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let current = api(&root.join("proto"));
+    for release in std::fs::read_dir(root.join("../tests/released")).unwrap() {
+        let dir = release.unwrap().path().join("proto");
+        if dir.is_dir() {
+            let released = api(&dir);
+            assert!(released.len() > 400, "{}: {} calls, fields and values", dir.display(), released.len());
+            let missing: Vec<&String> = released.difference(&current).collect();
+            assert!(missing.is_empty(), "{}: removed or changed: {missing:#?}", dir.display());
+        }
+    }
+}

@@ -1,0 +1,210 @@
+//! Single-pass parser for option types. Nesting is limited to [`super::DEPTH_MAX`].
+
+use super::{Count, DEPTH_MAX, Field, SubOption, Type};
+
+pub(super) fn parse(text: &str) -> Result<Type, String> {
+    let mut parser = Parser { rest: text, depth: 0 };
+    let ty = parser.record(None)?;
+    parser.skip_space();
+    if parser.rest.is_empty() { Ok(ty) } else { Err(parser.unexpected()) }
+}
+
+struct Parser<'t> {
+    rest: &'t str,
+    depth: usize,
+}
+
+impl<'t> Parser<'t> {
+    fn skip_space(&mut self) {
+        self.rest = self.rest.trim_start();
+    }
+
+    fn unexpected(&self) -> String {
+        match self.rest.chars().next() {
+            Some(_) => format!("syntax error at `{}`", self.rest),
+            None => "unexpected end of type".to_owned(),
+        }
+    }
+
+    fn eat(&mut self, token: &str) -> bool {
+        self.skip_space();
+        let found = self.rest.strip_prefix(token);
+        self.rest = found.unwrap_or(self.rest);
+        found.is_some()
+    }
+
+    fn expect(&mut self, token: &str) -> Result<(), String> {
+        if self.eat(token) { Ok(()) } else { Err(self.unexpected()) }
+    }
+
+    /// A word: letters, digits and `_`, beginning with a letter.
+    fn word(&mut self) -> Option<&'t str> {
+        self.skip_space();
+        let is_word = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '_';
+        let end = self.rest.find(|c| !is_word(c)).unwrap_or(self.rest.len());
+        let (word, rest) = self.rest.split_at(end);
+        if !word.starts_with(|c: char| c.is_ascii_lowercase()) {
+            return None;
+        }
+        self.rest = rest;
+        Some(word)
+    }
+
+    fn number(&mut self) -> Result<Option<u32>, String> {
+        self.skip_space();
+        let end = self.rest.find(|c: char| !c.is_ascii_digit()).unwrap_or(self.rest.len());
+        let (digits, rest) = self.rest.split_at(end);
+        if digits.is_empty() {
+            return Ok(None);
+        }
+        self.rest = rest;
+        digits.parse().map(Some).map_err(|_| format!("number `{digits}` is too large"))
+    }
+
+    /// Reads items up to a closing bracket or the end. A single item without a name is not a record.
+    fn record(&mut self, close: Option<&str>) -> Result<Type, String> {
+        self.depth += 1;
+        if self.depth > DEPTH_MAX {
+            return Err(format!("brackets are nested more than {DEPTH_MAX} levels deep"));
+        }
+        let mut fields = Vec::new();
+        let mut required = None;
+        loop {
+            if self.eat("[") {
+                required = Some(fields.len());
+                fields.push(self.field()?);
+                while self.eat(",") {
+                    fields.push(self.field()?);
+                }
+                self.expect("]")?;
+                break;
+            }
+            fields.push(self.field()?);
+            if !self.eat(",") {
+                break;
+            }
+        }
+        if let Some(close) = close {
+            self.expect(close)?;
+        }
+        self.depth -= 1;
+        match (&mut fields[..], required) {
+            ([Field { name: None, .. }], None) => Ok(fields.swap_remove(0).ty),
+            _ => Ok(Type::Record { required: required.unwrap_or(fields.len()), fields }),
+        }
+    }
+
+    fn field(&mut self) -> Result<Field, String> {
+        let before = self.rest;
+        let name = self.word().filter(|_| self.eat(":")).map(str::to_owned);
+        if name.is_none() {
+            self.rest = before;
+        }
+        Ok(Field { name, ty: self.item()? })
+    }
+
+    fn item(&mut self) -> Result<Type, String> {
+        let ty = self.part()?;
+        let non_empty = self.eat("+");
+        if non_empty || self.eat("*") { Ok(Type::List { item: Box::new(ty), non_empty }) } else { Ok(ty) }
+    }
+
+    fn part(&mut self) -> Result<Type, String> {
+        if self.eat("(") {
+            return self.record(Some(")"));
+        }
+        if self.eat("{") {
+            return self.sub_options(false);
+        }
+        self.skip_space();
+        let at = self.rest;
+        let Some(word) = self.word() else { return Err(self.unexpected()) };
+        Ok(match word {
+            "u8" => self.unsigned(1)?,
+            "u16" => self.unsigned(2)?,
+            "u32" => self.unsigned(4)?,
+            "bool" => Type::Bool,
+            "empty" => Type::Empty,
+            "address" => Type::Address,
+            "ipv4" => Type::Ipv4,
+            "prefix" => Type::Prefix,
+            "prefix4" => Type::Prefix4,
+            "name" => Type::Name,
+            "string" => Type::String,
+            "opaque" => Type::Opaque,
+            "len8" | "len16" => {
+                let width = if word == "len8" { 1 } else { 2 };
+                self.expect("(")?;
+                Type::Sized { width, inner: Box::new(self.record(Some(")"))?) }
+            }
+            "one" => {
+                self.expect("{")?;
+                self.sub_options(true)?
+            }
+            _ => {
+                self.rest = at;
+                let known = "u8, u16, u32, bool, empty, address, ipv4, prefix, prefix4, name, string, opaque, len8(), \
+                             len16(), (), {} and one{}";
+                return Err(format!("unknown type `{word}`; the supported types are {known}"));
+            }
+        })
+    }
+
+    /// Parses an integer type's optional bounds.
+    fn unsigned(&mut self, width: usize) -> Result<Type, String> {
+        let limit = match width {
+            1 => u32::from(u8::MAX),
+            2 => u32::from(u16::MAX),
+            _ => u32::MAX,
+        };
+        let (mut min, mut max) = (0, limit);
+        if self.eat("(") {
+            min = self.number()?.unwrap_or(0);
+            self.expect("..")?;
+            max = self.number()?.unwrap_or(limit);
+            self.expect(")")?;
+            if min > max || max > limit {
+                return Err(format!("invalid bounds {min}..{max} for a {width}-byte integer"));
+            }
+        }
+        Ok(Type::Unsigned { width, min, max })
+    }
+
+    /// Reads sub-options, after the opening bracket.
+    fn sub_options(&mut self, exactly_one: bool) -> Result<Type, String> {
+        self.depth += 1;
+        if self.depth > DEPTH_MAX {
+            return Err(format!("brackets are nested more than {DEPTH_MAX} levels deep"));
+        }
+        let mut known = Vec::new();
+        if !self.eat("}") {
+            loop {
+                known.push(self.sub_option()?);
+                if !self.eat(",") {
+                    break;
+                }
+            }
+            self.expect("}")?;
+        }
+        self.depth -= 1;
+        known.sort_by_key(|sub: &SubOption| sub.code);
+        Ok(Type::SubOptions { known, exactly_one })
+    }
+
+    fn sub_option(&mut self) -> Result<SubOption, String> {
+        let Some(code) = self.number()? else { return Err(self.unexpected()) };
+        let code = u16::try_from(code).map_err(|_| format!("code {code} exceeds the maximum of 65535"))?;
+        let name = self.word().ok_or_else(|| self.unexpected())?.to_owned();
+        let count = if self.eat("!") {
+            Count::One
+        } else if self.eat("*") {
+            Count::Any
+        } else if self.eat("+") {
+            Count::AtLeastOne
+        } else {
+            Count::AtMostOne
+        };
+        self.expect(":")?;
+        Ok(SubOption { code, name, count, ty: self.item()? })
+    }
+}

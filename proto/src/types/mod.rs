@@ -1,0 +1,17 @@
+//! Basic domain types: DUIDs, prefixes, binding keys and identifiers.
+//!
+//! Every identifier is a newtype, and constructors validate external input.
+
+mod binding;
+mod duid;
+mod ids;
+mod prefix;
+mod suggest;
+
+pub use binding::{BindingKey, IaKind};
+pub use duid::{Duid, DuidError, parse_hex};
+pub use ids::{
+    Epoch, FrontendId, Iaid, InvalidName, LinkId, LogIndex, PoolId, RangeId, RelationshipId, UpdateSeq,
+};
+pub use prefix::{Prefix, PrefixError};
+pub use suggest::{did_you_mean, nearest};

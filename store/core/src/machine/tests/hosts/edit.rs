@@ -1,0 +1,125 @@
+//! Conflicts between hosts in the store and the network file.
+
+use super::{INSIDE, OUTSIDE, duid, host, serving};
+use crate::machine::tests::fixture::network;
+use crate::machine::{Command, NetworkRefusal, Outcome};
+use leasehold_proto::host::Access::{Nobody, Only, Open};
+use leasehold_proto::lease::{LeaseUpdate, UpdateKind};
+use leasehold_proto::network::fill_defaults;
+use leasehold_proto::types::Prefix;
+use leasehold_proto::v1::{self, HostChange};
+
+#[test]
+fn r10_a_host_that_clashes_is_refused_with_the_name_of_the_other() {
+    let (mut fx, ..) = serving(host("printer", 1, OUTSIDE));
+    fx.configure(&v1::Network { hosts: vec![host("camera", 2, INSIDE)], ..network() });
+    for (new, reason) in [
+        (host("new", 1, 5), "host `printer` in the store matches the same client: keep only one of the two"),
+        (host("new", 3, INSIDE), "is already reserved for host `camera` in the network file"),
+        (host("camera", 3, 5), "host `camera` is defined in the network file: change it there"),
+        (host("printer", 3, 5), "host `printer` already exists: use --replace, or choose another name"),
+    ] {
+        let refusal = fx.edit(Command::PutHosts { hosts: vec![new], replace: false }).unwrap_err();
+        assert!(refusal.ends_with(reason), "{refusal}");
+    }
+    assert_eq!(fx.put(host("printer", 1, OUTSIDE)), Ok(HostChange::Unchanged));
+    assert_eq!(fx.remove_host("new"), Err("there is no host `new`".into()));
+    let applied = fx.configure(&v1::Network { hosts: vec![host("camera", 1, 5)], ..network() });
+    let reason = "host `camera` in the network file: host `printer` in the store matches the same client: keep only one of the two";
+    assert_eq!(applied.outcomes, [Outcome::NetworkRefused(NetworkRefusal::Invalid(vec![reason.into()]))]);
+    assert_eq!([5, INSIDE, OUTSIDE].map(|at| fx.access(at)), [None, Some(Open), Some(Open)]);
+}
+
+#[test]
+fn r10_swapping_file_hosts_waits_and_leaves_store_hosts_alone() {
+    let (mut fx, a, b) = serving(host("printer", 1, OUTSIDE));
+    let file = |x, y| v1::Network { hosts: vec![host("x", 2, x), host("y", 3, y)], ..network() };
+    fx.configure(&file(5, 6));
+    fx.configure(&file(6, 5));
+    assert_eq!([5, 6, OUTSIDE].map(|at| fx.access(at)), [Nobody, Nobody, Open].map(Some));
+    fx.acknowledge_all([a, b]);
+    assert_eq!([5, 6].map(|at| fx.access(at)), [Open, Open].map(Some));
+    fx.configure(&network());
+    fx.acknowledge_all([a, b]);
+    assert_eq!([5, 6, OUTSIDE].map(|at| fx.access(at)), [None, None, Some(Open)]);
+}
+
+#[test]
+fn r10_fixed_prefix_may_not_cover_a_link() {
+    let prefix = |text: &str| vec![text.parse::<Prefix>().unwrap().into()];
+    let router = |text| v1::Host {
+        fixed: prefix(text),
+        link: network().links[0].name.clone(),
+        ..host("router", 1, 0)
+    };
+    let (mut fx, ..) = serving(router("fd00:1::/48"));
+    let with_link = |text| {
+        let mut wire = network();
+        wire.links.push(v1::Link { name: "new".into(), prefixes: prefix(text), ..Default::default() });
+        fill_defaults(&mut wire);
+        wire
+    };
+    let refusal = format!("{:?}", fx.machine.check_network(&with_link("fd00:1::/64")));
+    assert!(refusal.contains("host `router` in the store needs fd00:1::/48"), "{refusal}");
+    fx.configure(&with_link("fd00:2::/64"));
+    assert!(
+        fx.put(router("fd00:2::/48"))
+            .unwrap_err()
+            .contains("contains the on-link prefix fd00:2::/64 of link `new`")
+    );
+}
+
+#[test]
+fn r10_resized_prefix_is_immediately_available_only_to_its_client() {
+    let [small, large]: [Prefix; 2] = ["fd00:1::/56", "fd00:1::/48"].map(|text| text.parse().unwrap());
+    let link = network().links[0].name.clone();
+    let router = |client, prefix: Prefix| v1::Host {
+        fixed: vec![prefix.into()],
+        link: link.clone(),
+        ..host("router", client, 0)
+    };
+    let (mut fx, a, b) = serving(host("printer", 9, OUTSIDE));
+    for (prefix, access) in [(small, Open), (large, Only(duid(1)))] {
+        fx.put(router(1, prefix)).unwrap();
+        let reservation = fx.machine.reservation(prefix).unwrap();
+        assert_eq!(reservation.access, access);
+        let promise = LeaseUpdate {
+            prefix,
+            base_version: reservation.since,
+            ..fx.fixed(UpdateKind::Promise, OUTSIDE, 1)
+        };
+        fx.report_fixed(a, promise);
+        fx.advance(100);
+        fx.acknowledge_all([a, b]);
+    }
+    fx.put(router(2, small)).unwrap();
+    fx.acknowledge_all([a, b]);
+    assert_eq!(fx.obstacles(small), ["lease 607600", "fd00:1::/48 707600"]);
+}
+
+#[test]
+fn pd_08_fixed_prefix_with_exclusion_needs_pool_length_and_may_cover_uplink() {
+    let prefix = |text: &str| text.parse::<Prefix>().unwrap();
+    let mut wire = network();
+    wire.links[0].prefixes.push(prefix("fd00:1::/64").into());
+    wire.pools.push(v1::Pool {
+        name: "prefixes".into(),
+        kind: v1::IaKind::Pd.into(),
+        first: prefix("fd00:1::/56").bits().to_be_bytes().to_vec(),
+        last: prefix("fd00:1:0:ff00::/56").bits().to_be_bytes().to_vec(),
+        length_bits: 56,
+        exclude: Some(v1::PrefixExclude { length_bits: 64, subnet: 0 }),
+        ..wire.pools[0].clone()
+    });
+    wire.relationships[0].pools.push("prefixes".into());
+    let (mut fx, ..) = serving(host("printer", 9, OUTSIDE));
+    fx.configure(&wire);
+    let router =
+        |text| v1::Host { fixed: vec![prefix(text).into()], link: "lan".into(), ..host("router", 1, 0) };
+    assert!(
+        fx.put(router("fd00:1::/52"))
+            .unwrap_err()
+            .contains("must have the delegated length of pool `prefixes`")
+    );
+    assert_eq!(fx.put(router("fd00:1::/56")), Ok(HostChange::Added));
+}

@@ -1,0 +1,297 @@
+//! PD-14: clients keep their leases across pool changes as long as the address is still offered.
+
+use super::fixture::{AUTONOMY_SECS, Fixture, address, ending_at, network, network_command};
+use crate::machine::Audience;
+use leasehold_proto::lease::{LeaseState, LeaseUpdate, UpdateKind};
+use leasehold_proto::session::{StoreEvent, UpdateRefusal};
+use leasehold_proto::types::{Epoch, PoolId, Prefix};
+use leasehold_proto::v1;
+
+fn bits_of(last: u16) -> Vec<u8> {
+    address(last).bits().to_be_bytes().to_vec()
+}
+
+fn with_pool_bounds(first: u16, last: u16) -> v1::Network {
+    let mut network = ending_at(last);
+    network.pools[0].first = bits_of(first);
+    network
+}
+
+/// The default pool split in two after 0x17.
+fn divided() -> v1::Network {
+    let mut two = ending_at(0x17);
+    let second =
+        v1::Pool { name: "second".into(), first: bits_of(0x18), last: bits_of(0x1f), ..two.pools[0].clone() };
+    two.pools.push(second);
+    two.relationships[0].pools.push("second".into());
+    two
+}
+
+/// The default pool moved to a relationship of `c` and `d`; `a` and `b` get another pool.
+fn moved() -> v1::Network {
+    let mut moved = network();
+    let other = v1::Pool {
+        name: "other".into(),
+        first: bits_of(0x50),
+        last: bits_of(0x5f),
+        ..moved.pools[0].clone()
+    };
+    moved.pools.push(other);
+    moved.relationships[0].pools = vec!["other".into()];
+    moved.relationships.push(v1::Relationship {
+        name: "cd".into(),
+        primary: "c".into(),
+        secondary: "d".into(),
+        pools: vec!["pool".into()],
+        ..v1::Relationship::default()
+    });
+    moved
+}
+
+/// An update for the pool that currently has the address.
+fn current_update(fx: &Fixture, kind: UpdateKind, prefix: Prefix, client: u8) -> LeaseUpdate {
+    let pools = &fx.machine.network().unwrap().pools;
+    let pool = pools.iter().find(|pool| pool.geometry.slot_of(prefix).is_some()).unwrap().id;
+    LeaseUpdate { pool, ..fx.update(kind, prefix, client) }
+}
+
+/// Requests ranges from every active pool and returns the total granted.
+fn granted(fx: &mut Fixture, epoch: Epoch) -> usize {
+    let pools: Vec<PoolId> = fx.machine.network().unwrap().pools.iter().map(|pool| pool.id).collect();
+    let is_grant =
+        |event: &(Audience, StoreEvent)| matches!(&event.1, StoreEvent::Range(r) if r.owner == epoch);
+    pools
+        .into_iter()
+        .map(|pool| fx.request(epoch, pool, 99).iter().filter(|event| is_grant(event)).count())
+        .sum()
+}
+
+#[test]
+fn clients_keep_offered_addresses_across_pool_changes() {
+    let renamed = {
+        let mut renamed = network();
+        renamed.pools[0].name = "customers".into();
+        renamed.relationships[0].pools = vec!["customers".into()];
+        renamed
+    };
+    let other_ranges = {
+        let mut other = network();
+        other.pools[0].range_bits = Some(1);
+        other
+    };
+    for (case, before, after, ranges) in [
+        ("it begins earlier", network(), with_pool_bounds(0x04, 0x1f), 7),
+        ("it begins later", network(), with_pool_bounds(0x0c, 0x1f), 5),
+        ("it grows at both ends", network(), with_pool_bounds(0x04, 0x2f), 11),
+        // Same generation, so `a` still owns its ranges.
+        ("it gets another name", network(), renamed, 0),
+        ("it gets another range size", network(), other_ranges, 8),
+        // The first part is the truncated original, so `a` still owns its ranges.
+        ("it is divided", network(), divided(), 2),
+        ("two become one", divided(), network(), 2),
+    ] {
+        let mut fx = Fixture::new();
+        fx.configure(&before);
+        let (a, b) = (fx.open("a"), fx.open("b"));
+        granted(&mut fx, a);
+        for (client, last) in [(1, 0x11), (2, 0x1c)] {
+            fx.report(a, current_update(&fx, UpdateKind::Promise, address(last), client)).unwrap();
+        }
+        fx.configure(&after);
+        for (client, last) in [(1, 0x11), (2, 0x1c)] {
+            // `b` has seen the change, but `a` has not.
+            fx.report(a, fx.update(UpdateKind::Promise, address(last), client)).expect(case);
+            fx.report(b, current_update(&fx, UpdateKind::Promise, address(last), client)).expect(case);
+            assert_eq!(fx.state(address(last)), LeaseState::Active, "{case}");
+        }
+        fx.acknowledge(a);
+        fx.acknowledge(b);
+        // The remaining ranges can be granted.
+        assert_eq!(granted(&mut fx, b), ranges, "{case}");
+        let other_client = current_update(&fx, UpdateKind::Promise, address(0x11), 9);
+        assert_eq!(fx.report(b, other_client).unwrap_err(), UpdateRefusal::OtherClient, "{case}");
+        assert!(fx.machine.pool_views().all(|pool| !pool.retired), "{case}: the old pool is gone");
+    }
+}
+
+#[test]
+fn readded_larger_pool_inherits_remaining_leases() {
+    let mut fx = Fixture::new();
+    let a = fx.open("a");
+    fx.grant(a, 1);
+    fx.promise(a, address(0x11), 1).unwrap();
+    let mut without = network();
+    without.pools.clear();
+    without.relationships[0].pools.clear();
+    fx.configure(&without);
+    fx.acknowledge(a);
+    fx.configure(&with_pool_bounds(0x04, 0x2f));
+    fx.promise(a, address(0x11), 1).unwrap();
+    assert_eq!(fx.lease(address(0x11)).pool, fx.pool());
+}
+
+#[test]
+fn r5_new_relationship_receives_migrated_leases() {
+    let mut fx = Fixture::new();
+    let a = fx.open("a");
+    fx.grant(a, 1);
+    fx.promise(a, address(0x11), 1).unwrap();
+    let applied = fx.configure(&moved());
+    let cd = fx.machine.network().unwrap().relationships[1].id;
+    let events = applied.events.iter().filter(|event| event.audience == Audience::Relationship(cd));
+    let is_lease = |event: &StoreEvent| matches!(event, StoreEvent::Lease(l) if l.prefix == address(0x11));
+    assert_eq!(events.filter(|event| is_lease(&event.event)).count(), 1);
+    let c = fx.open("c");
+    fx.report(c, current_update(&fx, UpdateKind::Promise, address(0x11), 1)).unwrap();
+    assert_eq!(granted(&mut fx, c), 3, "`a` may assign from its range until it sees the change");
+    fx.acknowledge(a);
+    assert_eq!(granted(&mut fx, c), 1);
+}
+
+/// R2, R4: a frontend that has not seen its pool move may keep extending leases.
+#[test]
+fn r2_migrated_lease_waits_for_former_partners() {
+    let release = |fx: &mut Fixture, by: Epoch| {
+        let released = current_update(fx, UpdateKind::Release, address(0x11), 1);
+        fx.report(by, LeaseUpdate { base_version: fx.index(), ..released }).unwrap();
+        fx.acknowledge(by);
+    };
+    let mut fx = Fixture::new();
+    let (a, b) = (fx.open("a"), fx.open("b"));
+    fx.grant(a, 1);
+    fx.promise(a, address(0x11), 1).unwrap();
+    fx.acknowledge(b);
+    fx.configure(&moved());
+    let c = fx.open("c");
+    fx.acknowledge(c);
+    fx.acknowledge(b);
+    release(&mut fx, c);
+    assert_eq!(fx.state(address(0x11)), LeaseState::Released);
+    // `a` reports its promise and then acknowledges everything.
+    fx.promise(a, address(0x11), 1).unwrap();
+    assert_eq!(fx.state(address(0x11)), LeaseState::Active);
+    fx.acknowledge(a);
+    fx.acknowledge(c);
+    release(&mut fx, c);
+    assert_eq!(fx.state(address(0x11)), LeaseState::Free);
+    assert_eq!(fx.promise(a, address(0x11), 1).unwrap_err(), UpdateRefusal::NotGranted);
+}
+
+#[test]
+fn r4_silent_former_partner_blocks_leases_until_fully_expired() {
+    let mut fx = Fixture::new();
+    let (a, b) = (fx.open("a"), fx.open("b"));
+    fx.grant(a, 1);
+    fx.promise(a, address(0x11), 1).unwrap();
+    fx.acknowledge(b);
+    // The new pool has a shorter autonomy, but `a` still uses the old one.
+    let mut moved = moved();
+    moved.pools[0].autonomy_ms = 1000;
+    fx.configure(&moved);
+    let c = fx.open("c");
+    fx.acknowledge(b);
+    let released = current_update(&fx, UpdateKind::Release, address(0x11), 1);
+    fx.report(c, LeaseUpdate { base_version: fx.index(), ..released }).unwrap();
+    let mut waited = 0;
+    while fx.state(address(0x11)) != LeaseState::Free {
+        assert!(waited < 10 * AUTONOMY_SECS, "the wait must end");
+        fx.advance(10);
+        fx.acknowledge(b);
+        fx.acknowledge(c);
+        waited += 10;
+    }
+    assert!(waited > AUTONOMY_SECS, "{waited}");
+}
+
+/// A pool was replaced before the upgrade. The first entry in the new format migrates its leases, also on a restarted
+/// node.
+#[test]
+fn leases_migrate_on_upgrade_identically_on_all_nodes() {
+    let mut fx = Fixture::new();
+    let (a, b) = (fx.open("a"), fx.open("b"));
+    fx.grant(a, 1);
+    fx.promise(a, address(0x11), 1).unwrap();
+    fx.apply_as(2, vec![network_command(moved())]);
+    fx.acknowledge(b);
+    fx.apply_as(2, Vec::new());
+    let mut restarted = fx.restarted();
+    for fx in [&mut fx, &mut restarted] {
+        fx.catch_up(100_000);
+        fx.apply(Vec::new());
+        assert_eq!(fx.lease(address(0x11)).pool, fx.pool());
+    }
+    assert!(fx.machine.rows().eq(restarted.machine.rows()));
+}
+
+#[test]
+fn r6_closed_ranges_count_for_successor_pool() {
+    let mut fx = Fixture::new();
+    let a = fx.open("a");
+    assert_eq!(fx.grant(a, 2).len(), 2);
+    let again = fx.open("a");
+    let mut other = network();
+    other.pools[0].range_bits = Some(1);
+    fx.configure(&other);
+    // Two ranges of four addresses are closed, which is half of the pool.
+    let view = fx.machine.pool_views().find(|view| !view.retired).unwrap();
+    assert_eq!((view.slots, view.free), (16, 8));
+    assert_eq!(fx.grant(again, 8).len(), 1, "the rest is kept for its partner");
+}
+
+#[test]
+fn r6_closed_ranges_outside_smaller_pool_do_not_count() {
+    let truncated = ending_at(0x13);
+    let mut replaced = truncated.clone();
+    replaced.pools[0].range_bits = Some(1);
+    for smaller in [truncated, replaced] {
+        let mut fx = Fixture::new();
+        let (a, b) = (fx.open("a"), fx.open("b"));
+        let first = fx.grant(b, 1);
+        assert_eq!(fx.grant(a, 3).len(), 3);
+        fx.return_ranges(b, &first);
+        let again = fx.open("a");
+        fx.configure(&smaller);
+        let view = fx.machine.pool_views().find(|view| !view.retired).unwrap();
+        assert_eq!((view.slots, view.free), (4, 4), "nothing of this pool is closed");
+        assert!(!fx.grant(again, 1).is_empty());
+    }
+}
+
+#[test]
+fn r4_later_edits_do_not_lengthen_the_wait_for_a_session_that_knew_the_pool() {
+    let mut fx = Fixture::new();
+    let (a, b) = (fx.open("a"), fx.open("b"));
+    fx.grant(a, 1);
+    fx.promise(a, address(0x11), 1).unwrap();
+    // The lease stays in its pool until it ends.
+    let mut other = with_pool_bounds(0x18, 0x1f);
+    other.pools[0].range_bits = Some(1);
+    other.pools[0].autonomy_ms = 10_000;
+    fx.configure(&other);
+    fx.acknowledge(a);
+    fx.acknowledge(b);
+    fx.grant(a, 1);
+    fx.open("a");
+    let closed_until =
+        |fx: &Fixture| fx.machine.pool_views().find(|view| !view.retired).unwrap().closed_until.unwrap().last;
+    let before = closed_until(&fx);
+    assert!(before.saturating_since(fx.now()).as_secs() < AUTONOMY_SECS);
+    other.relationships[0].preference = 7;
+    fx.configure(&other);
+    assert_eq!(closed_until(&fx), before);
+}
+
+#[test]
+fn r6_closed_ranges_past_truncated_end_do_not_count() {
+    let mut fx = Fixture::new();
+    let a = fx.open("a");
+    assert_eq!(fx.grant(a, 2).len(), 2);
+    fx.promise(a, address(0x11), 1).unwrap();
+    let again = fx.open("a");
+    fx.configure(&with_pool_bounds(0x04, 0x1f));
+    // The lease past the end keeps the pool's extent.
+    fx.configure(&with_pool_bounds(0x04, 0x0f));
+    let view = fx.machine.pool_views().find(|view| !view.retired).unwrap();
+    assert_eq!((view.slots, view.free), (12, 12));
+    assert!(!fx.grant(again, 1).is_empty());
+}

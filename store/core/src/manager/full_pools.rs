@@ -1,0 +1,112 @@
+//! Emits journal events when pools fill up or recover. The state is kept only in the current leader's memory.
+
+use super::JournalEvent;
+use crate::machine::{Machine, PoolFill};
+use leasehold_proto::time::ClusterTime;
+use leasehold_proto::types::PoolId;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// Utilisation at which a pool is nearly full.
+pub const NEARLY_FULL_PERCENT: u8 = 95;
+/// How long a pool must stay below [`RECOVERY_PERCENT`] to recover. Stops client churn from flooding the journal.
+const RECOVERY_DELAY: Duration = Duration::from_secs(60);
+const RECOVERY_PERCENT: u8 = 90;
+/// Counting blocks the state machine, so a pass stops after the pool in which it reaches this many slots.
+const SLOTS_PER_PASS: usize = 8192;
+
+/// Tracks pools reported as full or nearly full.
+#[derive(Debug, Default)]
+pub struct FullPools {
+    /// By pool name: whether it was reported full, and when it was last at or above [`RECOVERY_PERCENT`].
+    reported: BTreeMap<String, (bool, ClusterTime)>,
+    /// Slots set aside per pool at the last count.
+    set_aside: BTreeMap<PoolId, u128>,
+    /// The last pool counted, if the previous pass stopped early.
+    cursor: Option<PoolId>,
+}
+
+impl FullPools {
+    /// Counts the slots set aside, resuming where the previous pass stopped.
+    pub fn count(&mut self, machine: &Machine) {
+        let (after, mut found) = (self.cursor.take(), 0);
+        self.set_aside.retain(|id, _| machine.pool(*id).is_some());
+        for pool in machine.pool_fills().filter(|pool| Some(pool.id) > after) {
+            let slots = machine.slots_set_aside(pool.id).len();
+            self.set_aside.insert(pool.id, slots as u128);
+            found += slots;
+            if found >= SLOTS_PER_PASS {
+                self.cursor = Some(pool.id);
+                return;
+            }
+        }
+    }
+
+    /// How many slots of a pool were set aside at the last count.
+    #[must_use]
+    pub fn set_aside(&self, pool: PoolId) -> u128 {
+        self.set_aside.get(&pool).copied().unwrap_or(0)
+    }
+
+    /// Utilisation of each pool, including slots set aside.
+    pub fn fills<'m>(&self, machine: &'m Machine) -> impl Iterator<Item = PoolFill<'m>> {
+        machine.pool_fills().map(|pool| {
+            let used = pool.used + self.set_aside(pool.id);
+            PoolFill { used: used.min(pool.slots), ..pool }
+        })
+    }
+
+    /// Checks all pools and returns the new events.
+    pub fn evaluate<'m>(
+        &mut self,
+        at: ClusterTime,
+        pools: impl Iterator<Item = PoolFill<'m>>,
+    ) -> Vec<JournalEvent> {
+        let mut before = std::mem::take(&mut self.reported);
+        let mut events = Vec::new();
+        for pool in pools {
+            let mut emit = |what, is_alarm| {
+                let reason =
+                    format!("{} of {} are leased, reserved or waiting to be freed", pool.used, pool.slots);
+                events.push(JournalEvent::new(at, pool.name, what, &reason, is_alarm));
+            };
+            let reported = match before.remove(pool.name) {
+                None | Some((false, _)) if pool.reaches(100) => {
+                    emit("FULL", true);
+                    (true, at)
+                }
+                None if pool.reaches(NEARLY_FULL_PERCENT) => {
+                    emit("NEARLY-FULL", true);
+                    (false, at)
+                }
+                None => continue,
+                Some((is_full, _)) if pool.reaches(RECOVERY_PERCENT) => (is_full, at),
+                Some(reported) if at < reported.1 + RECOVERY_DELAY => reported,
+                Some(_) => {
+                    emit("HAS-ROOM", false);
+                    continue;
+                }
+            };
+            self.reported.insert(pool.name.to_owned(), reported);
+        }
+        events
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn full_pool_is_reported_once_despite_churn() {
+        let mut pools = FullPools::default();
+        let mut evaluate = |secs: u64, used| {
+            let pool = PoolFill { name: "lan", id: PoolId(1), used, slots: 100 };
+            let events = pools.evaluate(ClusterTime::from_millis(secs * 1000), [pool].into_iter());
+            events.into_iter().map(|event| event.what).collect::<String>()
+        };
+        let reported = [(0, 94), (1, 95), (2, 96), (3, 100), (4, 0), (5, 100), (64, 0), (65, 89), (66, 89)];
+        let reported = reported.map(|(secs, used)| evaluate(secs, used));
+        assert_eq!(reported, ["", "NEARLY-FULL", "", "FULL", "", "", "", "HAS-ROOM", ""]);
+    }
+}

@@ -1,0 +1,305 @@
+//! Opens and resumes sessions, and dispatches their messages after the Welcome.
+
+use super::connection::{Connection, Load, Progress, Proposal, Stream};
+use super::eviction::has_ended;
+use super::hosts::needs_hosts;
+use super::{ConnectionId, ManagerOutput, SessionManager, Token};
+use crate::machine::{Command, Machine, SessionView};
+use leasehold_proto::session::{FromStore, Hello, RefusalReason, StoreEvent, StreamEntry, ToStore, Welcome};
+use leasehold_proto::time::LocalTime;
+use leasehold_proto::types::{Epoch, FrontendId, LogIndex};
+use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
+
+/// How long a previously serving frontend still counts as serving while it reloads its leases.
+const RELOAD_GRACE: Duration = Duration::from_millis(300);
+
+impl SessionManager {
+    pub(super) fn handle_hello(&mut self, now: LocalTime, id: ConnectionId, hello: Hello, machine: &Machine) {
+        let frontend = hello.frontend.clone();
+        if !machine.admits(&frontend, hello.resume_epoch) {
+            self.refuse_unknown_frontend(id, &frontend);
+            return;
+        }
+        let inquiries = VecDeque::new();
+        let connection = Connection {
+            frontend: frontend.clone(),
+            supports_hosts: hello.supports_hosts,
+            stream: None,
+            in_flight: 0,
+            waiting_since: now,
+            may_give_up_until: now,
+            inquiries,
+        };
+        self.connections.insert(id, connection);
+        if self.refuse_if_outdated(id, machine) {
+            return;
+        }
+        if hello.resume_epoch.is_none() {
+            self.propose(now, id, Proposal::Open, Command::OpenSession { frontend, host: hello.host });
+            return;
+        }
+        if hello.resume_epoch.incarnation() < machine.newest_epoch().incarnation() {
+            let detail = format!("session {} was opened before the cluster was restored", hello.resume_epoch);
+            self.refuse(id, RefusalReason::UnknownSession, &detail);
+            return;
+        }
+        if hello.resume_epoch > machine.newest_epoch() || hello.resume_index > machine.applied() {
+            // The frontend has read further in the log than this node, so this node is a stale leader. A Welcome
+            // would make the frontend forget acknowledgements that it has received since (FO-905).
+            self.refuse(
+                id,
+                RefusalReason::NotLeader,
+                "this node is behind the session: another node is the leader",
+            );
+            return;
+        }
+        match machine.session(hello.resume_epoch) {
+            None => self.refuse_evicted(id, hello.resume_epoch, machine),
+            Some(session) if session.frontend != frontend => {
+                let detail =
+                    format!("session {} belongs to frontend `{}`", hello.resume_epoch, session.frontend);
+                self.refuse(id, RefusalReason::Forbidden, &detail);
+            }
+            Some(_) => {
+                let resume = self.can_resume(&hello).then_some(hello.resume_index);
+                self.welcome(now, id, hello.resume_epoch, resume, machine);
+            }
+        }
+    }
+
+    /// Refuses a frontend that is not in the configuration, so that it receives neither the configuration nor the
+    /// cluster's secret. The frontend retries automatically.
+    pub(super) fn refuse_unknown_frontend(&mut self, id: ConnectionId, frontend: &FrontendId) {
+        let detail = format!(
+            "frontend `{frontend}` is not in the network configuration: add it to a [[relationship]] or \
+             to [auto]; no restart is needed"
+        );
+        self.refuse(id, RefusalReason::Forbidden, &detail);
+    }
+
+    /// Whether the stream can resume: the session must have finished loading, and the history must hold every entry
+    /// since.
+    fn can_resume(&self, hello: &Hello) -> bool {
+        hello.loaded
+            && (hello.supports_hosts
+                || !self.history.above(hello.resume_index).any(|entry| needs_hosts(&entry.events)))
+            && self.history.reaches_back_to(hello.resume_index)
+            && self.joined.get(&hello.frontend).is_none_or(|since| *since <= hello.resume_index)
+    }
+
+    pub(super) fn propose(&mut self, now: LocalTime, id: ConnectionId, proposal: Proposal, command: Command) {
+        self.last_token += 1;
+        let token = Token(self.last_token);
+        self.tokens.insert(token, (id, proposal));
+        if let Some(connection) = self.connections.get_mut(&id) {
+            connection.record_proposal(now);
+        }
+        self.out.push(ManagerOutput::Propose { token, command });
+    }
+
+    /// Sends a Welcome on this connection and closes any older connection of the same session.
+    pub(super) fn welcome(
+        &mut self,
+        now: LocalTime,
+        id: ConnectionId,
+        epoch: Epoch,
+        resume: Option<LogIndex>,
+        machine: &Machine,
+    ) {
+        let Some(session) = machine.session(epoch).filter(|_| !machine.is_evicted(epoch)) else {
+            self.refuse_evicted(id, epoch, machine);
+            return;
+        };
+        // The configuration may have changed since the Hello.
+        if !machine.admits(&session.frontend, epoch) {
+            self.refuse_unknown_frontend(id, &session.frontend);
+            return;
+        }
+        if self.refuse_if_outdated(id, machine) {
+            return;
+        }
+        if let Some(older) = self.by_epoch.get(&epoch).copied().filter(|o| *o != id) {
+            self.close(older);
+        }
+        self.by_epoch.insert(epoch, id);
+        // Most loads take milliseconds. A takeover for so short a time would make the partner answer messages that
+        // this frontend has already answered.
+        let served_before = session.applied_sequence.0 > 0 && self.liveness.is_live(&session.frontend);
+        let reloads_until = (resume.is_none() && served_before).then(|| now + RELOAD_GRACE);
+        if let Some(connection) = self.connections.get_mut(&id) {
+            connection.stream = Some(Stream {
+                epoch,
+                welcomed_at: now,
+                catching_up: resume,
+                load: resume.is_none().then(|| Load::first(machine)),
+                paused: false,
+                reloads_until,
+                sent_liveness: BTreeMap::new(),
+                sent_traces: Vec::new(),
+                heartbeat: None,
+                draining: Progress { applied: session.applied_sequence, at: now },
+            });
+        }
+        match resume {
+            Some(index) => {
+                let network = self.history.network_at(index, machine.network());
+                let applied_sequence = session.applied_sequence;
+                let supersedes = Epoch::NONE;
+                let draining = self.was_draining(index, &session.frontend, machine);
+                let welcome = Welcome {
+                    epoch,
+                    index,
+                    resumed: true,
+                    hosts_follow: false,
+                    applied_sequence,
+                    network,
+                    supersedes,
+                    draining,
+                    // These are the current values, not those as of `index`. Replaying the remaining events converges
+                    // on the same values.
+                    reconfigure_secret: machine.reconfigure_secret().cloned(),
+                    reconfigure_commands: machine.reconfigure_requests(),
+                };
+                self.out.push(ManagerOutput::Send(id, FromStore::Welcome(welcome)));
+            }
+            None => self.welcome_with_load(id, &session, machine),
+        }
+        if session.current && !session.closed {
+            // A resumed session was already serving. A new one has no state yet and reports when it is ready.
+            match resume {
+                Some(_) => self.liveness.mark_live(&session.frontend, now),
+                None if reloads_until.is_some() => {}
+                None => self.liveness.mark_down(&session.frontend),
+            }
+        }
+        self.send_liveness(id);
+        self.send_traces(id);
+        // A short backlog is sent immediately.
+        self.send_next_chunk(id, machine);
+    }
+
+    fn welcome_with_load(&mut self, id: ConnectionId, session: &SessionView, machine: &Machine) {
+        let epoch = session.epoch;
+        let applied = machine.applied();
+        let superseded_by = (!session.current).then(|| newest_session(machine, &session.frontend)).flatten();
+        // The session may have missed its `Superseded` event, so resend it under the last applied index. Nothing
+        // above that index has been sent yet.
+        let index = match superseded_by {
+            Some(_) => LogIndex(applied.0.saturating_sub(1)),
+            None => applied,
+        };
+        let welcome = Welcome {
+            epoch,
+            index,
+            resumed: false,
+            hosts_follow: machine.has_hosts(),
+            applied_sequence: session.applied_sequence,
+            network: machine.network().cloned(),
+            supersedes: unclean_predecessor(machine, epoch),
+            draining: machine.is_draining(&session.frontend),
+            reconfigure_secret: machine.reconfigure_secret().cloned(),
+            reconfigure_commands: machine.reconfigure_requests(),
+        };
+        self.out.push(ManagerOutput::Send(id, FromStore::Welcome(welcome)));
+        if let Some(by) = superseded_by {
+            let at = session.superseded_index;
+            let entry = StreamEntry { index: applied, events: vec![StoreEvent::Superseded { by, at }] };
+            self.out.push(ManagerOutput::Send(id, FromStore::Entry(entry)));
+        }
+    }
+
+    /// Whether a frontend was draining as of the resume index. Later changes arrive on the stream.
+    fn was_draining(&self, index: LogIndex, frontend: &FrontendId, machine: &Machine) -> bool {
+        let now = machine.is_draining(frontend);
+        let changed = self.history.above(index).flat_map(|e| e.events.iter()).find_map(|e| match e.event {
+            StoreEvent::Draining { on } if machine.concerns_frontend(e.audience, frontend) => Some(!on),
+            _ => None,
+        });
+        changed.unwrap_or(now)
+    }
+
+    /// Handles a message that a connection sends after its Hello.
+    pub(super) fn handle_session_message(
+        &mut self,
+        now: LocalTime,
+        id: ConnectionId,
+        message: ToStore,
+        machine: &Machine,
+    ) {
+        let Some(connection) = self.connections.get(&id) else { return };
+        let Some(stream) = connection.stream.as_ref() else {
+            self.refuse(id, RefusalReason::Protocol, "unexpected message before Welcome");
+            return;
+        };
+        let (epoch, frontend) = (stream.epoch, connection.frontend.clone());
+        let sent = stream.catching_up.unwrap_or(machine.applied());
+        match message {
+            ToStore::Batch(batch) if batch.epoch == epoch => {
+                let proposal = Proposal::Batch { closing: batch.closing };
+                self.propose(now, id, proposal, Command::Session(batch));
+            }
+            // The frontend was removed from the configuration, has acknowledged that, and has nothing left to report.
+            ToStore::Heartbeat(_) if !machine.admits(&frontend, epoch) => {
+                self.refuse_unknown_frontend(id, &frontend);
+            }
+            ToStore::Heartbeat(heartbeat) if heartbeat.epoch == epoch => {
+                self.handle_heartbeat(now, id, &frontend, heartbeat, machine);
+                let successor_ended = has_ended_successor(machine, &frontend, epoch);
+                let response = FromStore::HeartbeatAck { log_index: sent, successor_ended };
+                self.out.push(ManagerOutput::Send(id, response));
+            }
+            ToStore::Lookup { link, duid } => {
+                // Omit leases of other relationships: the frontend would receive no updates for them.
+                let is_relevant = |l: &&std::sync::Arc<leasehold_proto::lease::Lease>| {
+                    machine.pool_concerns(l.pool, &frontend)
+                };
+                let leases = machine.leases_of_client(link, &duid).filter(is_relevant).cloned().collect();
+                let response = FromStore::Lookup { link, duid, leases, index: machine.applied() };
+                self.out.push(ManagerOutput::Send(id, response));
+            }
+            ToStore::Trace(report) => self.handle_trace_report(&frontend, report),
+            ToStore::Inquire(inquiry) => self.queue_inquiry(id, inquiry),
+            ToStore::Denied(inquiry) => self.forward_denial(id, inquiry, machine),
+            ToStore::Batch(_) | ToStore::Heartbeat(_) | ToStore::Hello(_) => {
+                self.refuse(id, RefusalReason::Protocol, "the message belongs to a different session");
+            }
+        }
+    }
+
+    /// Called when a session's closing batch has been applied. Its partner may take over immediately.
+    pub(super) fn handle_clean_stop(&mut self, id: ConnectionId) {
+        let Some(connection) = self.connections.get(&id) else { return };
+        let frontend = connection.frontend.clone();
+        let newer = connection.stream.as_ref().is_some_and(|s| self.has_newer(&frontend, s.epoch));
+        if !newer {
+            self.liveness.mark_down(&frontend);
+        }
+    }
+
+    /// Whether a newer session of the same frontend is connected.
+    pub(super) fn has_newer(&self, frontend: &FrontendId, epoch: Epoch) -> bool {
+        let above = (std::ops::Bound::Excluded(epoch), std::ops::Bound::Unbounded);
+        let mut newer = self.by_epoch.range(above);
+        newer.any(|(_, id)| self.connections.get(id).is_some_and(|c| c.frontend == *frontend))
+    }
+}
+
+/// Whether a session was superseded by one that has stopped cleanly, was declared down, or is past its deadline.
+fn has_ended_successor(machine: &Machine, frontend: &FrontendId, epoch: Epoch) -> bool {
+    if machine.session(epoch).is_none_or(|session| session.current) {
+        return false;
+    }
+    let mut current = machine.sessions().filter(|s| s.current && s.frontend == *frontend);
+    current.next().is_some_and(|s| has_ended(&s))
+}
+
+fn newest_session(machine: &Machine, frontend: &FrontendId) -> Option<Epoch> {
+    machine.sessions().filter(|s| s.frontend == *frontend).map(|s| s.epoch).max()
+}
+
+/// The session that this one superseded, if it did not stop cleanly and its record still exists.
+fn unclean_predecessor(machine: &Machine, epoch: Epoch) -> Epoch {
+    let mut superseded = machine.sessions().filter(|s| s.superseded_by == Some(epoch) && !s.closed);
+    superseded.next().map_or(Epoch::NONE, |s| s.epoch)
+}

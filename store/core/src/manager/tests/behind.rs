@@ -1,0 +1,57 @@
+//! Tests for sessions that are ahead of the node, and for the scope of lookups.
+
+use super::world::{World, id, network, with_standalone};
+use leasehold_proto::session::{FromStore, RefusalReason, ToStore};
+use leasehold_proto::types::LogIndex;
+
+/// If a stale leader resumed the session, the frontend would forget acknowledgements from the new leader.
+#[test]
+fn fo_905_a_node_that_is_behind_a_session_refuses_to_resume_it() {
+    let mut w = World::new();
+    let a = w.open(id(1), "fe-a");
+    w.disconnect(id(1));
+    let ahead = LogIndex(w.machine.applied().0 + 1);
+    w.hello(id(2), "fe-a", Some((a, ahead)));
+    let sent = w.take(id(2));
+    assert!(matches!(&sent[..], [FromStore::Refused(r)] if r.reason == RefusalReason::NotLeader), "{sent:?}");
+    assert!(w.is_closed(id(2)));
+    w.apply(Vec::new());
+    w.hello(id(3), "fe-a", Some((a, ahead)));
+    assert!(w.welcome(id(3)).resumed, "resumes once the node has caught up");
+}
+
+/// A later leader may have opened the session.
+#[test]
+fn fo_905_lagging_node_does_not_report_newer_session_as_unknown() {
+    let mut w = World::new();
+    let a = w.open(id(1), "fe-a");
+    let later = leasehold_proto::types::Epoch(a.0 + 1);
+    w.hello(id(2), "fe-a", Some((later, w.machine.applied())));
+    let sent = w.take(id(2));
+    assert!(matches!(&sent[..], [FromStore::Refused(r)] if r.reason == RefusalReason::NotLeader), "{sent:?}");
+}
+
+/// The requester receives no updates for other relationships' leases, so they would go stale.
+#[test]
+fn lookup_returns_only_leases_of_own_relationships() {
+    let mut w = World::new();
+    w.apply_network(with_standalone(network("fe-a", "fe-b"), "fe-c"));
+    let a = w.open(id(1), "fe-a");
+    w.open(id(2), "fe-b");
+    w.request_range(id(1), a, 1);
+    let update = w.promise(3);
+    let (link, duid) = (update.binding.link, update.binding.duid.clone());
+    w.batch(id(1), a, 2, |batch| batch.updates.push(update));
+    w.commit();
+    w.open(id(3), "fe-c");
+    w.take(id(2));
+    let mut leases_for = |n| {
+        w.send(id(n), ToStore::Lookup { link, duid: duid.clone() });
+        let answers = w.take(id(n)).into_iter().find_map(|m| match m {
+            FromStore::Lookup { leases, .. } => Some(leases.len()),
+            _ => None,
+        });
+        answers.expect("a lookup response")
+    };
+    assert_eq!((leases_for(2), leases_for(3)), (1, 0));
+}

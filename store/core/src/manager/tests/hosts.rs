@@ -1,0 +1,113 @@
+//! R10: loading hosts and reservations, and refusing frontends without host support.
+
+use super::world::{World, id, name};
+use crate::machine::Command;
+use leasehold_proto::host::HostEvent;
+use leasehold_proto::session::{FromStore, Hello, RefusalReason, StoreEvent, ToStore};
+use leasehold_proto::types::{Epoch, LogIndex};
+use leasehold_proto::v1;
+use std::collections::BTreeMap;
+
+fn put(w: &mut World, numbers: impl IntoIterator<Item = u8>) {
+    let host = |n| v1::Host {
+        name: format!("h{n}"),
+        duid: vec![0, 3, 0, 1, n],
+        fixed: vec![World::address(n).into()],
+        ..Default::default()
+    };
+    w.apply(vec![Command::PutHosts { hosts: numbers.into_iter().map(host).collect(), replace: false }]);
+}
+
+fn remove(w: &mut World, n: u8) {
+    w.apply(vec![Command::RemoveHosts(vec![format!("h{n}")])]);
+}
+
+fn legacy_hello(w: &mut World, connection: u64, resume: Option<(Epoch, LogIndex)>) {
+    let (resume_epoch, resume_index) = resume.unwrap_or_default();
+    let (frontend, loaded) = (name("fe-a"), resume.is_some());
+    let hello = Hello { frontend, resume_epoch, resume_index, loaded, host: None, supports_hosts: false };
+    w.send(id(connection), ToStore::Hello(hello));
+}
+
+fn is_refused(w: &mut World, connection: u64) -> bool {
+    matches!(&w.take(id(connection))[..], [FromStore::Refused(r)] if r.reason == RefusalReason::Forbidden)
+        && w.is_closed(id(connection))
+}
+
+#[test]
+fn r10_load_sends_hosts_and_reservations_before_ranges() {
+    let mut w = World::new();
+    let a = w.open(id(1), "fe-a");
+    w.request_range(id(1), a, 1);
+    put(&mut w, 1..=6);
+    w.hello(id(2), "fe-b", None);
+    w.commit();
+    w.tick_until_idle();
+    assert!(w.welcome(id(2)).hosts_follow);
+    let chunks = w.take(id(2)).into_iter().filter_map(|message| match message {
+        FromStore::Load(chunk) => Some((chunk.hosts.len(), chunk.hosts_done, chunk.ranges.len())),
+        _ => None,
+    });
+    let expected = [(4, false, 0), (2, false, 0), (4, false, 0), (2, true, 0), (0, false, 1)];
+    assert_eq!(chunks.take(5).collect::<Vec<_>>(), expected);
+}
+
+#[test]
+fn r10_edits_between_load_chunks_are_not_missed() {
+    let mut w = World::new();
+    put(&mut w, 11..=26);
+    w.hello(id(1), "fe-a", None);
+    w.commit();
+    for n in 1..=6 {
+        remove(&mut w, 10 + n);
+        remove(&mut w, 27 - n);
+        put(&mut w, [n, 30 + n]);
+        w.tick();
+    }
+    w.tick_until_idle();
+    let host_event = |event| if let StoreEvent::Host(event) = event { Some(event) } else { None };
+    let events = w.take(id(1)).into_iter().flat_map(|message| match message {
+        FromStore::Load(chunk) => chunk.hosts,
+        FromStore::Entry(entry) => entry.events.into_iter().filter_map(host_event).collect(),
+        _ => Vec::new(),
+    });
+    let (mut hosts, mut reservations) = (BTreeMap::new(), BTreeMap::new());
+    for event in events {
+        match event {
+            HostEvent::Host(host) => drop(hosts.insert(host.key.clone(), host)),
+            HostEvent::HostRemoved(key) => drop(hosts.remove(&key)),
+            HostEvent::Reservation(new) => drop(reservations.insert(new.prefix, new)),
+            HostEvent::ReservationEnded(prefix) => drop(reservations.remove(&prefix)),
+        }
+    }
+    assert_eq!((hosts.len(), reservations.len()), (16, 16));
+    assert!(hosts.iter().all(|(key, host)| w.machine.host_with(key) == Some(host)));
+    assert!(reservations.values().eq(w.machine.reservations_above(None)));
+}
+
+#[test]
+fn r10_older_frontend_is_refused_while_hosts_exist_then_reloads() {
+    let mut w = World::new();
+    legacy_hello(&mut w, 1, None);
+    w.commit();
+    w.tick_until_idle();
+    let position = Some((w.welcome(id(1)).epoch, w.machine.applied()));
+    w.take(id(1));
+    assert_eq!(w.hub.frontends_without_hosts().collect::<Vec<_>>(), [&name("fe-a")]);
+    put(&mut w, [1]);
+    legacy_hello(&mut w, 2, position);
+    legacy_hello(&mut w, 3, None);
+    assert_eq!([1, 2, 3].map(|connection| is_refused(&mut w, connection)), [true; 3]);
+    remove(&mut w, 1);
+    legacy_hello(&mut w, 4, position);
+    let welcome = w.welcome(id(4));
+    assert!(!welcome.resumed && !welcome.hosts_follow);
+}
+
+#[test]
+fn r10_older_frontend_is_refused_if_first_host_races_with_open() {
+    let mut w = World::new();
+    legacy_hello(&mut w, 1, None);
+    put(&mut w, [1]);
+    assert!(is_refused(&mut w, 1));
+}

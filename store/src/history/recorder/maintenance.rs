@@ -1,0 +1,67 @@
+//! Lease history maintenance: retention, line output and metrics.
+
+use super::{History, Summary, locked};
+use crate::rocks::{DAY_MS, DiskError};
+
+#[derive(Debug, Clone)]
+pub struct HistoryMetrics {
+    /// Changes written by this process.
+    pub written: u64,
+    /// The size on disk.
+    pub bytes: u64,
+    /// Errors that currently prevent writing changes or lines, one sentence each.
+    pub problems: Vec<String>,
+}
+
+impl History {
+    /// Deletes the days older than `keep`. Blocks.
+    pub fn drop_old(&self, now_unix_ms: u64) -> Result<(), DiskError> {
+        let retained_from = self.retained_from(now_unix_ms);
+        let guard = locked(&self.write_lock);
+        // Deleted days must count as missing if `keep` is raised later.
+        let first_day = retained_from - retained_from % DAY_MS;
+        let mut summary = locked(&self.summary);
+        summary.mark.recorded.retain(|span| span.until_unix_ms >= first_day);
+        summary
+            .mark
+            .recorded
+            .iter_mut()
+            .for_each(|span| span.from_unix_ms = span.from_unix_ms.max(first_day));
+        summary.mark.outages.retain(|outage| outage.until_unix_ms >= first_day);
+        drop((summary, guard));
+        self.db()?.drop_before(retained_from)
+    }
+
+    /// Writes the oldest queued lines. Returns false if there are none or the write fails. Blocks.
+    pub fn write_lines(&self) -> bool {
+        let (Some(lines), Ok(db)) = (&self.lines, self.db()) else { return false };
+        let mut cursor = locked(&self.lines_cursor);
+        let mut write = || -> Result<bool, Box<dyn std::error::Error>> {
+            let Some((number, changes)) = db.outgoing(cursor.0)? else { return Ok(false) };
+            lines.write(&changes, &mut cursor.1)?;
+            db.remove_outgoing(number)?;
+            *cursor = (number + 1, 0);
+            Ok(true)
+        };
+        let written = write().map_err(|error| {
+            format!(
+                "cannot write lease history lines to {}: {error}; they are queued on disk",
+                lines.path().display()
+            )
+        });
+        let before = std::mem::replace(&mut *locked(&self.lines_error), written.clone().err());
+        if let (Err(problem), None) = (&written, before) {
+            // Log reference: Lease history lines cannot be written to `file` or `syslog` and are queued on
+            // disk. Check the path, its permissions and the syslog service.
+            tracing::error!(event = "history_lines_wait", "{problem}");
+        }
+        written.unwrap_or(false)
+    }
+
+    #[must_use]
+    pub fn metrics(&self) -> HistoryMetrics {
+        let Summary { written, write_error, .. } = locked(&self.summary).clone();
+        let problems = write_error.into_iter().chain(locked(&self.lines_error).clone()).collect();
+        HistoryMetrics { written, bytes: self.db().map_or(0, |db| db.bytes()), problems }
+    }
+}

@@ -1,0 +1,128 @@
+//! Queries on a node's lease history: assignments, changes and gaps.
+
+use leasehold_proto::types::Prefix;
+use leasehold_proto::v1::{self, TimeSpan};
+
+use super::{History, Summary, locked};
+use crate::history::assignments::{Assignments, HistoryQuery};
+use crate::history::spans::{self, span};
+use crate::rocks::{DiskError, Subject, change_key};
+
+/// Maximum number of changes per page.
+const PAGE_LEN: usize = 2_000;
+
+impl History {
+    /// Start of the retention period. Uses the earlier of the local clock and the leader's, so that one clock running
+    /// far ahead cannot erase the history on all nodes.
+    pub(super) fn retained_from(&self, now_unix_ms: u64) -> u64 {
+        let keep_ms = u64::try_from(self.config.keep.as_millis()).unwrap_or(u64::MAX);
+        now_unix_ms.min(locked(&self.summary).mark.at_unix_ms).saturating_sub(keep_ms)
+    }
+
+    /// Returns the gaps in the history within `during` (by default, since the first record), up to now. `is_current`
+    /// means that this node has applied all committed entries.
+    #[must_use]
+    pub fn missing(&self, during: Option<TimeSpan>, now_unix_ms: u64, is_current: bool) -> Vec<TimeSpan> {
+        let retained_from = self.retained_from(now_unix_ms);
+        let Summary { mark, is_contiguous, .. } = locked(&self.summary).clone();
+        let mut recorded = mark.recorded;
+        recorded.retain(|span| span.until_unix_ms >= retained_from);
+        recorded.iter_mut().for_each(|span| span.from_unix_ms = span.from_unix_ms.max(retained_from));
+        if is_current && is_contiguous {
+            spans::add(&mut recorded, span(mark.at_unix_ms, u64::MAX));
+        }
+        let during = during.unwrap_or(span(recorded.first().map_or(0, |s| s.from_unix_ms), u64::MAX));
+        // The caller's clock may be ahead of ours. A node that may be lagging reports everything after its last
+        // record as missing.
+        let ends_now = is_current || during.until_unix_ms == u64::MAX;
+        let until = if ends_now { during.until_unix_ms.min(now_unix_ms) } else { during.until_unix_ms };
+        spans::without(span(during.from_unix_ms, until), &recorded)
+    }
+
+    /// Start time of the history.
+    #[must_use]
+    pub fn recorded_from(&self, now_unix_ms: u64) -> u64 {
+        let first = locked(&self.summary).mark.recorded.first().map(|span| span.from_unix_ms);
+        first.unwrap_or(now_unix_ms).max(self.retained_from(now_unix_ms))
+    }
+
+    /// Returns the store outages that overlap or adjoin any of these periods.
+    #[must_use]
+    pub fn outages(&self, during: &[TimeSpan]) -> Vec<TimeSpan> {
+        let mut outages = locked(&self.summary).mark.outages.clone();
+        outages.retain(|outage| during.iter().any(|span| spans::overlap(*span, *outage)));
+        outages
+    }
+
+    /// Returns the gaps between the start of the retention period and the last record.
+    #[must_use]
+    pub fn gaps_to_backfill(&self, now_unix_ms: u64) -> Vec<TimeSpan> {
+        let last = locked(&self.summary).mark.at_unix_ms;
+        self.missing(Some(span(self.retained_from(now_unix_ms), last)), last, false)
+    }
+
+    /// Returns the matching assignments, and whether later ones were omitted. Blocks.
+    ///
+    /// `as_of` is the time and index of a log entry. `current` lists, as renewals, the leases and registrations
+    /// active after that entry, since they may predate the history.
+    pub fn assignments(
+        &self,
+        query: &HistoryQuery,
+        during: TimeSpan,
+        (as_of, mut current): ((u64, u64), Vec<v1::Change>),
+        now_unix_ms: u64,
+    ) -> Result<(Vec<v1::Holding>, bool), DiskError> {
+        let subjects = match query {
+            HistoryQuery::Client(duid) => vec![Subject::client(duid.as_bytes())],
+            HistoryQuery::Address(address) => {
+                let lengths = locked(&self.summary).mark.lengths_bits.clone();
+                let prefixes = lengths.into_iter().filter_map(|bits| Prefix::containing(*address, bits).ok());
+                prefixes.map(|prefix| Subject::prefix(&prefix.into())).collect()
+            }
+        };
+        let from = during.from_unix_ms.max(self.retained_from(now_unix_ms));
+        if from > during.until_unix_ms {
+            return Ok((Vec::new(), false));
+        }
+        let mut assignments = Assignments::new(span(from, during.until_unix_ms));
+        let db = self.db()?;
+        for subject in &subjects {
+            db.scan_subject(subject, |change| {
+                let is_newer = (change.at_unix_ms, change.index) > as_of;
+                // An expired lease adds nothing to its history record, and its times have drifted with each outage.
+                current.retain(|old| {
+                    prefix(old) != prefix(&change) || !is_newer && old.kind() != v1::ChangeKind::Expired
+                });
+                assignments.push(change);
+            })?;
+        }
+        current.into_iter().for_each(|change| assignments.push(change));
+        Ok(assignments.finish(now_unix_ms))
+    }
+
+    /// Returns one page of the changes in `during`, starting at key `from`, and the key of the next page, if any.
+    /// Blocks.
+    pub fn changes(
+        &self,
+        during: TimeSpan,
+        from: &[u8],
+        now_unix_ms: u64,
+    ) -> Result<(Vec<v1::Change>, Vec<u8>), DiskError> {
+        let first = change_key(during.from_unix_ms.max(self.retained_from(now_unix_ms)), 0, 0);
+        let (mut changes, mut next) = (Vec::new(), Vec::new());
+        self.db()?.scan(from.max(&first), |change| {
+            let is_wanted = change.at_unix_ms <= during.until_unix_ms;
+            if is_wanted && changes.len() == PAGE_LEN {
+                next = change_key(change.at_unix_ms, change.index, change.place);
+            } else if is_wanted {
+                changes.push(change);
+            }
+            is_wanted && next.is_empty()
+        })?;
+        Ok((changes, next))
+    }
+}
+
+fn prefix(change: &v1::Change) -> Option<&v1::Prefix> {
+    change.holder.as_ref()?.prefix.as_ref()
+}

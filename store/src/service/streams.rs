@@ -1,0 +1,49 @@
+//! Helpers for the streams that any node serves from its local state.
+
+use super::replica::{Replica, lock};
+use crate::raft::{NodeRole, RaftNode};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
+use tokio::time::timeout;
+use tonic::Status;
+
+/// Maximum number of unapplied entries on a node that counts as current.
+const LAG_MAX: u64 = 64;
+/// How long a caller may leave a chunk unread. Longer than a frontend waits for its Leasequery requestor.
+const READ_TIMEOUT: Duration = Duration::from_secs(360);
+
+pub(super) fn acquire_permit(permits: &Arc<Semaphore>) -> Result<OwnedSemaphorePermit, Status> {
+    Arc::clone(permits)
+        .try_acquire_owned()
+        .map_err(|_| Status::resource_exhausted("too many open streams on this node: try another node"))
+}
+
+/// Returns false if the caller has disconnected or timed out.
+pub(super) async fn send<P>(chunks: &mpsc::Sender<P>, chunk: P) -> bool {
+    matches!(timeout(READ_TIMEOUT, chunks.send(chunk)).await, Ok(Ok(())))
+}
+
+/// Fails if this node may be far behind, unless stale data is acceptable.
+pub(super) fn require_current(node: &RaftNode<Replica>, stale: bool) -> Result<(), Status> {
+    let raft = node.metrics_now();
+    let is_current = raft.leader.is_some()
+        && (raft.role != NodeRole::Leader || raft.has_quorum())
+        && raft.applied.unwrap_or(0) + LAG_MAX >= raft.last_log.unwrap_or(0);
+    if lock(node.replica()).machine.cluster().is_none() {
+        Err(Status::unavailable("this node has not joined a cluster yet"))
+    } else if !stale && !is_current {
+        Err(Status::unavailable("this node has no leader or is lagging"))
+    } else {
+        Ok(())
+    }
+}
+
+/// Like [`require_current`], but also fails without a network configuration, rather than reporting that there are no
+/// leases.
+pub(super) fn require_current_leases(node: &RaftNode<Replica>, stale: bool) -> Result<(), Status> {
+    if lock(node.replica()).machine.network().is_none() {
+        return Err(Status::unavailable("there is no network configuration yet"));
+    }
+    require_current(node, stale)
+}

@@ -1,0 +1,128 @@
+//! Leader election in the Raft model.
+//!
+//! Each term commits entries from only one node. A deposed leader may take a while to notice, and meanwhile serves
+//! frontends from stale state.
+
+use super::node_name;
+use crate::sim::clock::{Nanos, ms, secs};
+use crate::sim::sabotage::Sabotage;
+use crate::sim::world::{Event, World, trace};
+use leasehold_proto::types::LogIndex;
+use leasehold_store_core::machine::{CommandBatch, Machine};
+use leasehold_store_core::manager::LeaderClock;
+use rand::Rng;
+use std::sync::Arc;
+
+impl World {
+    pub(in crate::sim) fn request_election(&mut self, delay: Nanos) {
+        if !self.store.electing {
+            self.store.electing = true;
+            self.after(delay, Event::Elect);
+        }
+    }
+
+    /// Elects a leader if a quorum is connected.
+    pub(in crate::sim) fn elect(&mut self) {
+        self.store.electing = false;
+        if self.store.leader.is_some() {
+            return;
+        }
+        if !self.store.has_quorum() {
+            self.request_election(ms(500));
+            return;
+        }
+        let nodes = self.store.nodes.len();
+        let candidates: Vec<usize> =
+            (0..nodes).filter(|n| self.store.nodes[*n].up && self.store.nodes[*n].cut == 0).collect();
+        let leader = candidates[self.rng.random_range(0..candidates.len())];
+        self.store.term += 1;
+        self.counts.elections += 1;
+        // Uncommitted entries survive only if the new leader has them.
+        let kept = self.rng.random_range(0..=self.store.tail.len());
+        let tail = std::mem::take(&mut self.store.tail);
+        self.counts.entries_lost += (tail.len() - kept) as u64;
+        if self.plan.sabotage == Sabotage::ForgetfulStore && self.store.log.len() > 60 {
+            self.forget_committed();
+        }
+        for pending in tail.into_iter().take(kept) {
+            self.append_committed(pending.payload, None);
+        }
+        let last = LogIndex(self.store.log.len() as u64);
+        self.apply_up_to(leader, last);
+        self.store.leader = Some(leader);
+        trace!(self, "store node {leader} leads in term {} from index {last}", self.store.term);
+        for node in 0..nodes {
+            let now = self.store.nodes[node].clock.local(self.now);
+            let state = &mut self.store.nodes[node];
+            if node == leader {
+                state.proposed.clear();
+                state.leader_clock = Some(LeaderClock::start(state.machine.time(), now));
+                state.manager.become_leader(now, &state.machine);
+            } else if state.up && state.cut == 0 {
+                state.leader_clock = None;
+                state.manager.become_follower(Some(node_name(leader)));
+            }
+            self.pump_manager(node);
+        }
+        self.start_ticking(leader);
+    }
+
+    /// Sabotage: the store loses entries that were committed.
+    fn forget_committed(&mut self) {
+        let lost = self.rng.random_range(5..40);
+        let keep = self.store.log.len() - lost;
+        self.store.log.truncate(keep);
+        let machines: Vec<Machine> = (0..self.store.nodes.len()).map(|_| replay(&self.store.log)).collect();
+        for (node, machine) in self.store.nodes.iter_mut().zip(machines) {
+            node.machine = machine;
+            node.unflushed.clear();
+            node.disk = node.machine.rows().collect();
+            node.manager.on_restored(&node.machine);
+        }
+        self.store.reference = replay(&self.store.log);
+    }
+
+    /// Deposes a crashed or partitioned leader. Unless `aware`, it steps down only after a delay.
+    pub(in crate::sim) fn depose(&mut self, aware: bool) {
+        let Some(leader) = self.store.leader.take() else { return };
+        trace!(self, "store node {leader} is deposed");
+        // Advance the term now, so that none of the old leader's entries commit.
+        self.store.term += 1;
+        let generation = self.store.nodes[leader].generation;
+        if aware {
+            self.step_down(leader, generation);
+        } else {
+            let delay = self.rng.random_range(0..secs(10));
+            self.after(delay, Event::StepDown { node: leader, generation });
+        }
+        let delay = self.rng.random_range(ms(150)..ms(1500));
+        self.request_election(delay);
+    }
+
+    /// Makes a deposed leader step down.
+    pub(in crate::sim) fn step_down(&mut self, node: usize, generation: u64) {
+        if self.store.nodes[node].generation != generation || self.store.leader == Some(node) {
+            return;
+        }
+        let leader = self.store.leader.map(node_name);
+        let now = self.store.nodes[node].clock.local(self.now);
+        let state = &mut self.store.nodes[node];
+        state.leader_clock = None;
+        for (token, _) in std::mem::take(&mut state.proposed) {
+            if let Some(token) = token {
+                state.manager.on_proposal_outcome(now, token, Err(()), &state.machine);
+            }
+        }
+        state.manager.become_follower(leader);
+        self.pump_manager(node);
+    }
+}
+
+fn replay(log: &[Arc<[u8]>]) -> Machine {
+    let mut machine = Machine::default();
+    for (payload, index) in log.iter().zip(1..) {
+        let batch = CommandBatch::decode(payload).expect("the entry was decoded before");
+        machine.apply(LogIndex(index), &batch);
+    }
+    machine
+}
