@@ -222,17 +222,20 @@ fn rolling_upgrade(from: Release) {
 /// A released cluster that has served clients while `store-1`, its only upgraded node, was the leader.
 fn led_by_an_upgraded_node(old: &Path) -> (LocalCluster, tempfile::TempDir) {
     let (mut cluster, dir) = released_cluster(old);
-    replace_binary(&mut cluster, "store-1", &binary());
-    // Either of the other two nodes may be elected, so this takes several attempts.
+    // The first release cannot transfer leadership, so force elections. A follower keeps its random election timeout
+    // until it campaigns or restarts, so store-1 must restart each time or it could lose them all.
     for _ in 0..20 {
+        replace_binary(&mut cluster, "store-1", &binary());
         let leader = cluster.leader().unwrap();
-        if leader == "store-1" {
+        if leader != "store-1" {
+            stop(&mut cluster, &leader);
+            cluster.leader().unwrap();
+            start(&mut cluster, &leader, old);
+            wait_for_store(&mut cluster, &leader);
+        }
+        if cluster.leader().unwrap() == "store-1" {
             break;
         }
-        stop(&mut cluster, &leader);
-        cluster.leader().unwrap();
-        start(&mut cluster, &leader, old);
-        wait_for_store(&mut cluster, &leader);
     }
     assert_eq!(cluster.leader().unwrap(), "store-1");
     let outcome = Run::start(new_client_plan(&cluster, 50, Duration::from_secs(3))).unwrap().join().unwrap();
