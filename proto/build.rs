@@ -1,4 +1,4 @@
-//! Generates the gRPC types with a pure-Rust compiler, so that no `protoc` is needed on the machine.
+//! Generates the Protobuf messages with a pure-Rust compiler, so that no `protoc` is needed on the machine.
 use std::error::Error;
 use std::fs;
 use std::path::PathBuf;
@@ -24,21 +24,20 @@ fn main() -> Result<(), Box<dyn Error>> {
     // The descriptor set feeds the gRPC reflection service.
     let out = PathBuf::from(std::env::var_os("OUT_DIR").ok_or("OUT_DIR is set by cargo")?);
     fs::write(out.join("descriptors.bin"), prost::Message::encode_to_vec(&descriptors))?;
-    let mut builder = tonic_prost_build::configure();
     for (message, field) in KEPT_ENCODED {
         let messages = descriptors.file.iter_mut().flat_map(|file| &mut file.message_type);
         let mut fields = messages.filter(|found| found.name() == message).flat_map(|found| &mut found.field);
         let found =
             fields.find(|found| found.name() == field).ok_or("a field of KEPT_ENCODED does not exist")?;
         (found.r#type, found.type_name) = (Some(TYPE_BYTES), None);
-        builder = builder.bytes(format!(".leasehold.v1.{message}.{field}"));
     }
-    builder
+    let encoded = KEPT_ENCODED.map(|(message, field)| format!(".leasehold.v1.{message}.{field}"));
+    prost_build::Config::new()
         // Without boxing, every lease event would be as large as a whole configuration.
         .boxed(".leasehold.v1.StoreEvent.body.network")
         .boxed(".leasehold.v1.StoreEvent.body.host")
         .boxed(".leasehold.v1.StoreEvent.body.registration")
-        .bytes(".leasehold.v1.RaftEntry.payload")
+        .bytes(encoded.iter().map(String::as_str).chain([".leasehold.v1.RaftEntry.payload"]))
         // These may contain the cluster secret. `src/redact.rs` has their `Debug` implementations (SEC-07).
         .skip_debug([
             ".leasehold.v1.ReconfigureSecret",

@@ -1,10 +1,7 @@
 //! The status that a process reports to the leader: version, clock, CAs and warnings.
 
-use std::time::{SystemTime, UNIX_EPOCH};
-
 use crate::histogram::BUCKETS_US;
-use crate::tls::Security;
-use crate::v1::{FrontendActivity, ProcessInfo, Warning, WarningCode};
+use crate::v1::{FrontendActivity, ProcessInfo, Warning};
 
 pub const VERSION: &str = env!("CARGO_PKG_VERSION");
 /// Assumed for processes that report no version, as in the first release.
@@ -19,23 +16,6 @@ const CAS_MAX: usize = 16;
 const CA_CHARS_MAX: usize = 200;
 
 impl ProcessInfo {
-    /// The status of this process. Callers add their own problems.
-    #[must_use]
-    pub fn current(security: &Security) -> Self {
-        let material = security.material();
-        let mut info = Self {
-            version: VERSION.to_owned(),
-            unix_ms: unix_ms(),
-            authority: material.as_ref().and_then(|info| info.ca()).unwrap_or_default().to_owned(),
-            trusted: material.as_ref().map(|info| info.trusted().to_vec()).unwrap_or_default(),
-            ..Self::default()
-        };
-        info.add_problems(
-            security.expiry_warning().map(|text| Warning::new(WarningCode::CertificateExpiring, text)),
-        );
-        info
-    }
-
     /// Adds problems, both with their codes and as the plain text that older releases read.
     pub fn add_problems(&mut self, problems: impl IntoIterator<Item = Warning>) {
         for problem in problems {
@@ -80,13 +60,6 @@ impl ProcessInfo {
     }
 }
 
-/// Wall-clock time in milliseconds since the Unix epoch.
-#[must_use]
-pub fn unix_ms() -> u64 {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
-}
-
 /// A version's numeric components, for ordering releases.
 #[must_use]
 pub fn release_order(version: &str) -> Vec<u64> {
@@ -96,6 +69,7 @@ pub fn release_order(version: &str) -> Vec<u64> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::v1::WarningCode;
 
     #[test]
     fn peer_status_is_truncated_and_versions_sort_numerically() {

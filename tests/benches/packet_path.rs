@@ -5,9 +5,9 @@
 //! microseconds. Run with `cargo bench --features bench --bench packet_path`.
 
 use criterion::{Criterion, Throughput, criterion_group, criterion_main};
-use leasehold_frontend::codec::wire::{msg, opt};
-use leasehold_frontend::engine::admission::{Admission, Arrival, Bounds};
-use leasehold_frontend::engine::{Engine, Interface, Limits, Packet, ReplySink, ReplyTo, Settings};
+use leasehold_frontend_core::codec::wire::{msg, opt};
+use leasehold_frontend_core::engine::admission::{Admission, Arrival, Bounds};
+use leasehold_frontend_core::engine::{Engine, Interface, Limits, Packet, ReplySink, ReplyTo, Settings};
 use leasehold_proto::host::{Access, FixedBounds, Host, HostEvent, Reservation};
 use leasehold_proto::network::{Network, fill_defaults};
 use leasehold_proto::session::{
@@ -324,7 +324,7 @@ fn admission(c: &mut Criterion) {
 
 /// The address in a Reply.
 fn assigned_address(reply: &[u8]) -> [u8; 16] {
-    let reply = leasehold_frontend::codec::reply::ServerMessage::decode(reply).expect("a valid Reply");
+    let reply = leasehold_frontend_core::codec::reply::ServerMessage::decode(reply).expect("a valid Reply");
     let lease = reply.ias[0].leases().next().expect("an address");
     lease.bits.to_be_bytes()
 }

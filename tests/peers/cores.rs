@@ -10,7 +10,7 @@ use std::os::fd::AsRawFd as _;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use leasehold_frontend::codec::wire::{msg, opt};
+use leasehold_frontend_core::codec::wire::{msg, opt};
 use leasehold_tests::interop::Deployment;
 use leasehold_tests::netns::{Lab, Node, Side, wait_until};
 use nix::sys::signal::Signal;

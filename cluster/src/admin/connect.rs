@@ -9,9 +9,9 @@ use std::error::Error as _;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use leasehold_proto::feed::Feed;
-use leasehold_proto::tls::{ExpectedServer, Security, TlsError, channel, connector, endpoint};
-use leasehold_proto::v1::admin_client::AdminClient;
+use leasehold_proto_grpc::feed::Feed;
+use leasehold_proto_grpc::services::admin_client::AdminClient;
+use leasehold_proto_grpc::tls::{ExpectedServer, Security, TlsError, channel, connector, endpoint};
 use tokio::task::JoinSet;
 use tonic::transport::Channel;
 use tonic::{Code, Response, Status};

@@ -2,7 +2,7 @@
 
 use std::error::Error;
 
-use leasehold_proto::unavailable::Unavailable;
+use leasehold_proto_grpc::unavailable::Unavailable;
 use tonic::{Code, ConnectError, Status};
 
 /// Summarises the errors from one pass over the nodes.

@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use clap::Subcommand;
 use leasehold_proto::event::event_label;
-use leasehold_proto::feed::FeedError;
 use leasehold_proto::time::format_millis;
 use leasehold_proto::types::Duid;
 use leasehold_proto::v1::{self, lease_selection::By, watch_leases_request::From};
+use leasehold_proto_grpc::feed::FeedError;
 use leasehold_store::history::format_timestamp;
 use serde::Serialize;
 

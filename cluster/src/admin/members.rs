@@ -7,7 +7,7 @@ use std::cell::Cell;
 
 use clap::Subcommand;
 use leasehold_proto::v1;
-use leasehold_proto::v1::members_client::MembersClient;
+use leasehold_proto_grpc::services::members_client::MembersClient;
 use serde::Serialize;
 use tonic::transport::Channel;
 use tonic::{Response, Status};

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
 use clap::Args;
-use leasehold_proto::tls::{SecurityConfig, TlsFiles};
+use leasehold_proto_grpc::tls::{SecurityConfig, TlsFiles};
 
 use super::connect::StoreAccess;
 use crate::config::{AdminProfile, PACKAGE_DIR, is_loopback, peer_address};

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use leasehold_proto::v1;
-use leasehold_proto::v1::admin_client::AdminClient;
+use leasehold_proto_grpc::services::admin_client::AdminClient;
 use tokio::time::timeout;
 use tonic::transport::Channel;
 use tonic::{Response, Status, Streaming};

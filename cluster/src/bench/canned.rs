@@ -6,11 +6,11 @@ use std::net::SocketAddrV6;
 use std::sync::Arc;
 
 use clap::Args;
-use leasehold_frontend::codec::wire::{msg, opt};
 use leasehold_frontend::io::{
     InterfaceTable, Outbox, PacketHandler, PacketLoop, Received, ReplyPath, SendLimit, ServerSocket,
     SocketConfig, Waker,
 };
+use leasehold_frontend_core::codec::wire::{msg, opt};
 use leasehold_proto::time::LocalTime;
 
 use crate::exit::{ExitKind, Failure};
@@ -125,7 +125,7 @@ impl PacketHandler for CannedServer {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use leasehold_frontend::codec::reply::{ServerMessage, unwrap_relay_reply};
+    use leasehold_frontend_core::codec::reply::{ServerMessage, unwrap_relay_reply};
 
     #[test]
     fn answers_complete_messages_and_ignores_truncated_ones() {

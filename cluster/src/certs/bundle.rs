@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use leasehold_proto::tls::{certificate_info, explain_pem};
+use leasehold_proto_grpc::tls::{certificate_info, explain_pem};
 use rcgen::KeyPair;
 use rustls::RootCertStore;
 use rustls::crypto::ring;

@@ -10,8 +10,8 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use leasehold_proto::identity::{Identity, Role, check_name};
-use leasehold_proto::tls::{TlsFiles, explain_pem};
+use leasehold_proto_grpc::identity::{Identity, Role, check_name};
+use leasehold_proto_grpc::tls::{TlsFiles, explain_pem};
 use rcgen::{
     BasicConstraints, Certificate, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose,
     IsCa, Issuer, KeyPair, KeyUsagePurpose, PublicKeyData, SanType, date_time_ymd,
@@ -184,7 +184,7 @@ impl CertificateAuthority {
         if identity.role() == Role::Store {
             params
                 .subject_alt_names
-                .push(SanType::DnsName(leasehold_proto::identity::STORE_HOST_NAME.try_into()?));
+                .push(SanType::DnsName(leasehold_proto_grpc::identity::STORE_HOST_NAME.try_into()?));
         }
         params.use_authority_key_identifier_extension = true;
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];

@@ -3,7 +3,7 @@
 use std::io;
 use std::path::PathBuf;
 
-use leasehold_proto::identity::{Identity, IdentityError};
+use leasehold_proto_grpc::identity::{Identity, IdentityError};
 
 use super::ca::MAX_DAYS;
 

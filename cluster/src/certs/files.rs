@@ -8,7 +8,7 @@ use std::io::{self, Write};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt, chown};
 use std::path::{Path, PathBuf};
 
-use leasehold_proto::tls::pem_text;
+use leasehold_proto_grpc::tls::pem_text;
 
 use super::error::CertsError;
 

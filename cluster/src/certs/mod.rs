@@ -1,5 +1,5 @@
 //! `leasehold certs`: issues, renews, revokes and rotates a cluster's certificates. They are verified in
-//! `leasehold_proto::tls`.
+//! `leasehold_proto_grpc::tls`.
 //!
 //! Files are overwritten only by renewal, revocation (the list only grows) and rotation. New keys have mode 0600.
 
@@ -19,8 +19,8 @@ mod tests;
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
-use leasehold_proto::identity::Role;
-use leasehold_proto::tls::TlsFiles;
+use leasehold_proto_grpc::identity::Role;
+use leasehold_proto_grpc::tls::TlsFiles;
 
 pub(crate) use bundle::ca_expiry_unix_secs;
 pub use ca::{CertificateAuthority, DEFAULT_DAYS, IssuedCert, Validity};

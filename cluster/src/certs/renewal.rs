@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
-use leasehold_proto::identity::Identity;
-use leasehold_proto::tls::certificate_info;
+use leasehold_proto_grpc::identity::Identity;
+use leasehold_proto_grpc::tls::certificate_info;
 use rcgen::SubjectPublicKeyInfo;
 
 use super::ca::{CertificateAuthority, Validity, first_certificate};

@@ -2,8 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
-use leasehold_proto::identity::{Identity, Role};
-use leasehold_proto::tls::certificate_info;
+use leasehold_proto_grpc::identity::{Identity, Role};
+use leasehold_proto_grpc::tls::certificate_info;
 
 use super::bundle::{Bundle, Item};
 use super::ca::{

@@ -5,7 +5,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
 use clap::Parser;
-use leasehold_proto::tls::{
+use leasehold_proto_grpc::tls::{
     ConnectionLimits, ExpectedServer, Material, Security, connector, endpoint, listen, server,
 };
 use tempfile::TempDir;

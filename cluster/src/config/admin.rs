@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use leasehold_proto::tls::{SecurityConfig, TlsFiles};
+use leasehold_proto_grpc::tls::{SecurityConfig, TlsFiles};
 use serde::Serialize;
 
 use super::common::{peer_address, read_security, security_text};

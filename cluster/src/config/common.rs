@@ -5,8 +5,8 @@
 
 use std::net::{Ipv6Addr, SocketAddr};
 
-use leasehold_proto::identity::check_name;
-use leasehold_proto::tls::{SecurityConfig, TlsFiles};
+use leasehold_proto_grpc::identity::check_name;
+use leasehold_proto_grpc::tls::{SecurityConfig, TlsFiles};
 use serde::Serialize;
 
 use super::document::{Located, Table};

@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 
 use leasehold_frontend::leasequery::LeasequeryConfig;
 use leasehold_frontend::process::{FrontendInterface, Overload};
-use leasehold_proto::tls::{SecurityConfig, TlsFiles};
 use leasehold_proto::types::FrontendId;
+use leasehold_proto_grpc::tls::{SecurityConfig, TlsFiles};
 use serde::Serialize;
 
 use super::common::{

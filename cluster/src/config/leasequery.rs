@@ -1,7 +1,7 @@
 //! `[leasequery]` in the file of a frontend.
 
 use leasehold_frontend::leasequery::LeasequeryConfig;
-use leasehold_proto::tls::TlsFiles;
+use leasehold_proto_grpc::tls::TlsFiles;
 use serde::Serialize;
 
 use super::common::read_tls;

@@ -9,8 +9,8 @@ use std::io::ErrorKind;
 use std::net::IpAddr;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use leasehold_proto::identity::Role;
-use leasehold_proto::tls::{Material, SecurityConfig, TlsError, TlsFiles};
+use leasehold_proto_grpc::identity::Role;
+use leasehold_proto_grpc::tls::{Material, SecurityConfig, TlsError, TlsFiles};
 use leasehold_store::history::LinesConfig;
 
 use super::document::Table;

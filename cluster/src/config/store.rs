@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::time::Duration;
 
-use leasehold_proto::tls::TlsFiles;
+use leasehold_proto_grpc::tls::TlsFiles;
 use leasehold_store::raft::{NodeAddress, OnDamage, Timing};
 use leasehold_store::rocks::DiskLimits;
 use leasehold_store::service::StoreConfig;

@@ -5,7 +5,7 @@ mod storage;
 use std::io::Write;
 
 use clap::{Args, Subcommand};
-use leasehold_proto::tls::SecurityConfig;
+use leasehold_proto_grpc::tls::SecurityConfig;
 use serde::Serialize;
 
 use crate::admin::table::{table, text};

@@ -4,7 +4,7 @@
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
-use leasehold_proto::identity::check_name;
+use leasehold_proto_grpc::identity::check_name;
 
 use crate::config::Source;
 use crate::exit::{ExitKind, Failure};

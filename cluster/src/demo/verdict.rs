@@ -149,7 +149,7 @@ impl fmt::Display for Verdict {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use leasehold_frontend::codec::ia::IaKind;
+    use leasehold_frontend_core::codec::ia::IaKind;
 
     fn committed(entries: &[(u128, u8)]) -> Committed {
         entries.iter().map(|(bits, client)| (Prefix::address(*bits), vec![*client])).collect()

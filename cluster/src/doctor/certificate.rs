@@ -3,9 +3,9 @@
 use std::io::ErrorKind;
 use std::path::PathBuf;
 
-use leasehold_proto::process::unix_ms;
 use leasehold_proto::time::format_millis;
-use leasehold_proto::tls::{Security, TlsError, TlsFiles};
+use leasehold_proto_grpc::process::unix_ms;
+use leasehold_proto_grpc::tls::{Security, TlsError, TlsFiles};
 
 use super::report::{Verdict, finding};
 use crate::certs::ca_expiry_unix_secs;

@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
-use leasehold_proto::identity::Role;
+use leasehold_proto_grpc::identity::Role;
 
 use super::site::{Node, STORE_PORT, Site};
 use crate::certs::{CertificateAuthority, DEFAULT_DAYS, Validity};

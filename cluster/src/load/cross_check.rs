@@ -6,10 +6,10 @@
 
 use dhcproto::v6::{self, DhcpOption, DhcpOptions, MessageType, OptionCode};
 use dhcproto::{Decodable, Decoder};
-use leasehold_frontend::codec::ia::{IaKind, IaLease};
-use leasehold_frontend::codec::options::Options;
-use leasehold_frontend::codec::reply::{ServerIa, ServerMessage, ServerMessageKind, Status};
-use leasehold_frontend::codec::wire::opt;
+use leasehold_frontend_core::codec::ia::{IaKind, IaLease};
+use leasehold_frontend_core::codec::options::Options;
+use leasehold_frontend_core::codec::reply::{ServerIa, ServerMessage, ServerMessageKind, Status};
+use leasehold_frontend_core::codec::wire::opt;
 
 /// Options that dhcproto may misparse at any nesting level.
 const MISPARSED: [u16; 7] = [
@@ -103,10 +103,10 @@ fn is_same_lease(option: &DhcpOption, lease: &IaLease<'_>) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use leasehold_frontend::codec::encode::Writer;
-    use leasehold_frontend::codec::ia::{LeaseTimes, Timers};
-    use leasehold_frontend::codec::message::TransactionId;
-    use leasehold_frontend::codec::wire::msg;
+    use leasehold_frontend_core::codec::encode::Writer;
+    use leasehold_frontend_core::codec::ia::{LeaseTimes, Timers};
+    use leasehold_frontend_core::codec::message::TransactionId;
+    use leasehold_frontend_core::codec::wire::msg;
 
     use super::*;
 

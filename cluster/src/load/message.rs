@@ -4,10 +4,10 @@ use dhcproto::v6::{
     self, DhcpOption, DhcpOptions, IAAddr, IANA, IAPD, IAPrefix, MessageType, ORO, OptionCode,
 };
 use dhcproto::{Encodable, Encoder};
-use leasehold_frontend::codec::encode::{EncodeError, Writer};
-use leasehold_frontend::codec::ia::IaKind;
-use leasehold_frontend::codec::message::{MessageKind, TransactionId};
-use leasehold_frontend::codec::wire::opt;
+use leasehold_frontend_core::codec::encode::{EncodeError, Writer};
+use leasehold_frontend_core::codec::ia::IaKind;
+use leasehold_frontend_core::codec::message::{MessageKind, TransactionId};
+use leasehold_frontend_core::codec::wire::opt;
 use leasehold_proto::types::Prefix;
 
 use super::oracle::ClientNumber;

@@ -27,9 +27,9 @@ use std::net::SocketAddrV6;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use leasehold_frontend::codec::ia::IaKind;
 use leasehold_frontend::io::packet_loop::{PacketLoop, PacketLoopError, PacketThread};
 use leasehold_frontend::io::{InterfaceTable, PacketStats, ServerSocket, SocketConfig, SocketError, Waker};
+use leasehold_frontend_core::codec::ia::IaKind;
 use leasehold_proto::types::Prefix;
 
 pub use avalanche::{Avalanche, AvalancheReport};

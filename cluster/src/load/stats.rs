@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use hdrhistogram::Histogram;
-use leasehold_frontend::codec::message::MessageKind;
+use leasehold_frontend_core::codec::message::MessageKind;
 use serde::Serialize;
 
 use super::validation::Fault;

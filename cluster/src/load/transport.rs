@@ -5,14 +5,14 @@
 
 use std::net::{Ipv6Addr, SocketAddrV6};
 
-use leasehold_frontend::codec::encode::{EncodeError, Writer};
-use leasehold_frontend::codec::options::RawOption;
-use leasehold_frontend::codec::relay::RelayHeader;
-use leasehold_frontend::codec::relay_encode::{ForwardLevel, encode_relay_forward};
-use leasehold_frontend::codec::reply::unwrap_relay_reply;
-use leasehold_frontend::codec::wire::{CLIENT_PORT, SERVER_PORT, opt};
 use leasehold_frontend::io::ReplyPath;
 use leasehold_frontend::io::socket::ALL_RELAYS_AND_SERVERS;
+use leasehold_frontend_core::codec::encode::{EncodeError, Writer};
+use leasehold_frontend_core::codec::options::RawOption;
+use leasehold_frontend_core::codec::relay::RelayHeader;
+use leasehold_frontend_core::codec::relay_encode::{ForwardLevel, encode_relay_forward};
+use leasehold_frontend_core::codec::reply::unwrap_relay_reply;
+use leasehold_frontend_core::codec::wire::{CLIENT_PORT, SERVER_PORT, opt};
 
 use super::oracle::ClientNumber;
 

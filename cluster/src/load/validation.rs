@@ -2,9 +2,9 @@
 //!
 //! Conflicts between clients are detected by [`super::oracle`].
 
-use leasehold_frontend::codec::ia::IaKind;
-use leasehold_frontend::codec::reply::{ServerIa, ServerMessage};
-use leasehold_frontend::codec::wire::status;
+use leasehold_frontend_core::codec::ia::IaKind;
+use leasehold_frontend_core::codec::reply::{ServerIa, ServerMessage};
+use leasehold_frontend_core::codec::wire::status;
 use leasehold_proto::time::Lifetime;
 use leasehold_proto::types::Prefix;
 

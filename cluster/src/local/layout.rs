@@ -6,8 +6,8 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use leasehold_proto::identity::Role;
-use leasehold_proto::tls::TlsError;
+use leasehold_proto_grpc::identity::Role;
+use leasehold_proto_grpc::tls::TlsError;
 
 use crate::certs::{CertificateAuthority, CertsError, Validity};
 use crate::config::{ConfigErrors, SOCKET_PATH_MAX};

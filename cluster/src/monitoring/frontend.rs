@@ -3,14 +3,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use leasehold_frontend::codec::{Discard, MessageKind};
-use leasehold_frontend::engine::Cause;
-use leasehold_frontend::engine::budget::{PoolBudget, StoreReachability};
 use leasehold_frontend::io::clock;
 use leasehold_frontend::leasequery::{LeasequeryCounts, QueryOutcome};
 use leasehold_frontend::process::FrontendMetrics;
+use leasehold_frontend_core::codec::{Discard, MessageKind};
+use leasehold_frontend_core::engine::Cause;
+use leasehold_frontend_core::engine::budget::{PoolBudget, StoreReachability};
 use leasehold_proto::session::UpdateRefusal;
-use leasehold_proto::tls::Security;
+use leasehold_proto_grpc::tls::Security;
 use tokio::sync::watch;
 
 use super::{MetricSet, Monitored, write_common};

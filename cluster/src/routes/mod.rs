@@ -13,10 +13,10 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use clap::Args;
-use leasehold_proto::feed::{Feed, FeedError, Watch};
 use leasehold_proto::types::Prefix;
 use leasehold_proto::v1::watch_leases_request::From;
 use leasehold_proto::v1::{HeldLease, LeaseSelection, Revision, ShowNetworkRequest};
+use leasehold_proto_grpc::feed::{Feed, FeedError, Watch};
 
 use crate::admin::connect::StoreAccess;
 use crate::admin::{Output, StoreArguments};

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use leasehold_frontend::codec::reply::{ServerIa, ServerMessage, ServerMessageKind, Status};
-use leasehold_frontend::codec::wire::opt;
-use leasehold_frontend::codec::{ClientMessage, IaKind, IaLease, MessageKind};
+use leasehold_frontend_core::codec::reply::{ServerIa, ServerMessage, ServerMessageKind, Status};
+use leasehold_frontend_core::codec::wire::opt;
+use leasehold_frontend_core::codec::{ClientMessage, IaKind, IaLease, MessageKind};
 use leasehold_proto::network::Network;
 use leasehold_proto::options::Dictionary;
 use leasehold_proto::types::Prefix;

@@ -1,9 +1,9 @@
 //! Keeps the twin's leases in step with the live server's, so that both handle a client's next message from the same
 //! state.
 
-use leasehold_frontend::codec::reply::{ServerMessage, ServerMessageKind};
-use leasehold_frontend::codec::wire::status;
-use leasehold_frontend::codec::{ClientMessage, IaKind, IaLease, MessageKind};
+use leasehold_frontend_core::codec::reply::{ServerMessage, ServerMessageKind};
+use leasehold_frontend_core::codec::wire::status;
+use leasehold_frontend_core::codec::{ClientMessage, IaKind, IaLease, MessageKind};
 use leasehold_proto::types::Prefix;
 use leasehold_proto::v1;
 use leasehold_store_core::machine::Command;

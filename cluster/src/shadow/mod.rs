@@ -21,10 +21,10 @@ use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
 use clap::{ArgGroup, Args};
-use leasehold_frontend::codec::decode;
-use leasehold_frontend::codec::reply::ServerMessage;
-use leasehold_frontend::codec::wire::opt;
-use leasehold_frontend::engine::{Interface, Packet};
+use leasehold_frontend_core::codec::decode;
+use leasehold_frontend_core::codec::reply::ServerMessage;
+use leasehold_frontend_core::codec::wire::opt;
+use leasehold_frontend_core::engine::{Interface, Packet};
 use leasehold_proto::network::Network;
 use leasehold_proto::options::Dictionary;
 use leasehold_proto::types::did_you_mean;

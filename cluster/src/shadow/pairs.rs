@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::net::Ipv6Addr;
 use std::time::Duration;
 
-use leasehold_frontend::codec::wire::{CLIENT_HEADER_LEN, RELAY_HEADER_LEN, RELAY_LEVELS_MAX, msg, opt};
+use leasehold_frontend_core::codec::wire::{CLIENT_HEADER_LEN, RELAY_HEADER_LEN, RELAY_LEVELS_MAX, msg, opt};
 
 use super::capture::{Datagram, SERVER_PORT};
 

@@ -26,7 +26,7 @@ use super::senders::{Round, SendLimit, Senders};
 use super::socket::ServerSocket;
 use super::stats::{PacketStats, add};
 use super::waker::Waker;
-use crate::engine::admission::Bounds;
+use leasehold_frontend_core::engine::admission::Bounds;
 
 /// Maximum poll timeout. Kernel timeouts stop during suspend but deadlines do not, so an unbounded wait could
 /// overshoot by the length of the suspend.

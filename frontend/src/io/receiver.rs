@@ -21,7 +21,7 @@ use super::packet_loop::{PacketHandler, PacketLoop, PacketLoopError};
 use super::receive::{BATCH_LEN, Received, RecvBatch};
 use super::senders::Round;
 use super::stats::{PacketStats, add, store};
-use crate::engine::admission::{Admission, Arrival, is_too_old};
+use leasehold_frontend_core::engine::admission::{Admission, Arrival, is_too_old};
 
 /// Consecutive receive errors after which the socket is considered broken. Transient errors (memory, ICMP) clear
 /// sooner.

@@ -9,16 +9,16 @@
 use std::io;
 use std::time::Duration;
 
-use leasehold_proto::feed::{FeedError, Watch};
 use leasehold_proto::v1::watch_leases_request::From;
 use leasehold_proto::v1::{HeldLease, LeasePiece, LeaseSelection};
+use leasehold_proto_grpc::feed::{FeedError, Watch};
 use tokio::io::AsyncReadExt;
 use tokio::time::{Instant, sleep};
 
 use super::answer::{Content, EPOCH_SECS, ResponseEncoder, clients};
 use super::tcp::{Connection, NO_LINK, NO_STORE};
 use super::{Handler, QueryOutcome};
-use crate::codec::wire::{msg, status};
+use leasehold_frontend_core::codec::wire::{msg, status};
 
 /// This and [`SEND_TIMEOUT`] are from RFC 7653 §6.4.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);

@@ -6,8 +6,8 @@ use leasehold_proto::types::{Duid, Prefix};
 use leasehold_proto::v1::{self, HeldLease};
 
 use super::query::{Query, Status};
-use crate::codec::wire::{msg, opt};
-use crate::codec::{EncodeError, LeaseTimes, RelayChain, Writer};
+use leasehold_frontend_core::codec::wire::{msg, opt};
+use leasehold_frontend_core::codec::{EncodeError, LeaseTimes, RelayChain, Writer};
 
 /// The DHCPv6 epoch, 2000-01-01, in Unix seconds.
 pub(super) const EPOCH_SECS: u64 = 946_684_800;

@@ -17,10 +17,10 @@ use std::net::{Ipv6Addr, SocketAddrV6};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use leasehold_proto::feed::Feed;
 use leasehold_proto::network::Network;
-use leasehold_proto::tls::{Security, TlsFiles};
 use leasehold_proto::types::{Duid, FrontendId, Prefix};
+use leasehold_proto_grpc::feed::Feed;
+use leasehold_proto_grpc::tls::{Security, TlsFiles};
 use tokio::runtime::Runtime;
 use tokio::sync::watch;
 

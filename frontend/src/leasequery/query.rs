@@ -3,9 +3,9 @@
 use leasehold_proto::v1::LeaseSelection;
 use leasehold_proto::v1::lease_selection::By;
 
-use crate::codec::options::OptionBudget;
-use crate::codec::wire::{DUID_LEN_MAX, DUID_LEN_MIN, msg, opt, status};
-use crate::codec::{Options, TransactionId};
+use leasehold_frontend_core::codec::options::OptionBudget;
+use leasehold_frontend_core::codec::wire::{DUID_LEN_MAX, DUID_LEN_MIN, msg, opt, status};
+use leasehold_frontend_core::codec::{Options, TransactionId};
 
 const BY_ADDRESS: u8 = 1;
 const BY_CLIENT_ID: u8 = 2;

@@ -6,8 +6,8 @@ use std::net::{Ipv6Addr, SocketAddr, SocketAddrV6};
 use std::sync::Arc;
 use std::time::Duration;
 
-use leasehold_proto::feed::FeedError;
 use leasehold_proto::v1::LeaseSelection;
+use leasehold_proto_grpc::feed::FeedError;
 use rustls::pki_types::CertificateDer;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
@@ -17,8 +17,8 @@ use tokio::time::{sleep, timeout};
 use super::answer::{Content, EPOCH_SECS, ResponseEncoder, clients, retain_valid};
 use super::query::{Query, Status};
 use super::{Handler, QueryOutcome, active, tls};
-use crate::codec::wire::{msg, status};
-use crate::codec::{EncodeError, TransactionId, Writer};
+use leasehold_frontend_core::codec::wire::{msg, status};
+use leasehold_frontend_core::codec::{EncodeError, TransactionId, Writer};
 
 /// Read and write timeout (RFC 5460 §5.6).
 const DATA_TIMEOUT: Duration = Duration::from_secs(300);

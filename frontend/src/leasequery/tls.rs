@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use leasehold_proto::tls::{TlsFiles, explain_pem, pem_text};
+use leasehold_proto_grpc::tls::{TlsFiles, explain_pem, pem_text};
 use rustls::crypto::CryptoProvider;
 use rustls::crypto::ring::default_provider;
 use rustls::pki_types::pem::{Error, PemObject};

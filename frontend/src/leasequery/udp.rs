@@ -4,21 +4,21 @@ use std::net::SocketAddrV6;
 use std::sync::Arc;
 use std::time::Duration;
 
-use leasehold_proto::feed::FeedError;
 use leasehold_proto::network::Network;
 use leasehold_proto::v1::{HeldLease, LeaseSelection};
+use leasehold_proto_grpc::feed::FeedError;
 use tokio::runtime::Handle;
 use tokio::sync::{mpsc, watch};
 
 use super::answer::{Content, ResponseEncoder, clients, retain_valid};
 use super::query::Query;
 use super::{Handler, QueryOutcome};
-use crate::codec::options::OptionBudget;
-use crate::codec::wire::{msg, status};
-use crate::codec::{RelayChain, Writer, encode_relay_reply};
-use crate::engine::admission::type_of;
 use crate::io::outbox::REPLY_LEN_MAX;
 use crate::io::{Outbox, Received, ReplyPath, Waker};
+use leasehold_frontend_core::codec::options::OptionBudget;
+use leasehold_frontend_core::codec::wire::{msg, status};
+use leasehold_frontend_core::codec::{RelayChain, Writer, encode_relay_reply};
+use leasehold_frontend_core::engine::admission::type_of;
 
 /// Maximum queries in progress, including answers not yet sent.
 const PENDING_MAX: usize = 128;

@@ -3,8 +3,8 @@
 use std::net::{Ipv6Addr, SocketAddrV6};
 use std::path::PathBuf;
 
-use leasehold_proto::tls::Security;
 use leasehold_proto::types::FrontendId;
+use leasehold_proto_grpc::tls::Security;
 use serde::Serialize;
 
 use crate::io::socket::{RECEIVE_BUFFER_LEN, SERVER_PORT};

@@ -1,6 +1,6 @@
 //! Startup errors, worded for the operator.
 
-use leasehold_proto::tls::TlsError;
+use leasehold_proto_grpc::tls::TlsError;
 
 use super::status_socket::StatusSocketError;
 use crate::io::{SocketError, packet_loop::PacketLoopError};

@@ -13,11 +13,11 @@ use tokio::sync::watch;
 use super::handler::{EngineHandler, HandlerRequest, StopOutcome};
 use super::metrics::FrontendMetrics;
 use super::status_socket::SocketFile;
-use crate::engine::{Counters, EngineStatus};
 use crate::io::packet_loop::PacketLoopError;
 use crate::io::{InterfaceMonitorThread, PacketThread, Waker};
 use crate::leasequery::{Leasequery, LeasequeryCounts};
 use crate::session::SessionState;
+use leasehold_frontend_core::engine::{Counters, EngineStatus};
 
 /// The timeout for a graceful shutdown.
 pub const STOP_TIMEOUT: Duration = Duration::from_secs(5);

@@ -29,15 +29,17 @@ use super::send_log::SendLog;
 use super::shed::ShedReporter;
 use super::status_socket::LatestBudget;
 use super::survival_log::SurvivalLog;
-use crate::engine::budget::{StoreReachability, SurvivalBudget};
-use crate::engine::leases::Notification;
-use crate::engine::{Counters, Engine, EngineStatus, Interface, Packet, ReplySink, ReplyTo};
 use crate::io::clock::{ClockPair, PAUSE_SUSPECTED_AFTER, wall_time};
 use crate::io::{
     InterfaceTable, Outbox, PacketCounts, PacketHandler, PacketStats, Received, ReplyPath, SendLimit,
 };
 use crate::leasequery::UdpQueries;
 use crate::session::{FromSession, SendError, SessionState, StoreSender};
+use leasehold_frontend_core::engine::budget::{StoreReachability, SurvivalBudget};
+use leasehold_frontend_core::engine::leases::Notification;
+use leasehold_frontend_core::engine::{
+    Counters, Engine, EngineStatus, Interface, Packet, ReplySink, ReplyTo,
+};
 
 /// Maximum store records applied per tick. At about 1 µs each, this delays packets by a few milliseconds.
 const RECORDS_PER_TICK: usize = 4_096;

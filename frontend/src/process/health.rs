@@ -8,8 +8,8 @@ use leasehold_proto::session::InterfaceHealth as ReportedHealth;
 use leasehold_proto::time::LocalTime;
 
 use super::config::FrontendInterface;
-use crate::engine::UnservedInterface;
 use crate::io::{InterfaceHealth, InterfaceState};
+use leasehold_frontend_core::engine::UnservedInterface;
 
 /// Maximum relays tracked, because source addresses can be spoofed. This is one more than the store accepts, so that
 /// it recognises a full list as incomplete and does not treat missing relays as unseen.

@@ -9,8 +9,10 @@ use leasehold_proto::network::Network;
 use leasehold_proto::time::LocalTime;
 use leasehold_proto::types::LinkId;
 
-use crate::engine::Engine;
-use crate::engine::leases::{ClientAtLimit, CrowdedLink, RegistrationLogEntry, RegistrationOutcome};
+use leasehold_frontend_core::engine::Engine;
+use leasehold_frontend_core::engine::leases::{
+    ClientAtLimit, CrowdedLink, RegistrationLogEntry, RegistrationOutcome,
+};
 
 /// The minimum interval between identical lines about a link.
 const LOG_INTERVAL: Duration = Duration::from_secs(600);

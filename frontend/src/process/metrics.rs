@@ -8,10 +8,10 @@ use leasehold_proto::histogram::Histogram;
 use leasehold_proto::time::LocalTime;
 use leasehold_proto::v1::{FrontendActivity, ProcessInfo, Warning, WarningCode};
 
-use crate::engine::budget::SurvivalBudget;
-use crate::engine::leases::LeasesStatus;
-use crate::engine::{Counters, EngineStatus};
 use crate::io::PacketCounts;
+use leasehold_frontend_core::engine::budget::SurvivalBudget;
+use leasehold_frontend_core::engine::leases::LeasesStatus;
+use leasehold_frontend_core::engine::{Counters, EngineStatus};
 
 /// The capacity of [`BacklogAge`]: more than a day at one sample per second.
 const SAMPLES_MAX: usize = 100_000;

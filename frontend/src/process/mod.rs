@@ -36,12 +36,10 @@ pub use metrics::FrontendMetrics;
 use std::sync::Arc;
 use std::time::Duration;
 
-use leasehold_proto::identity::Role;
-use leasehold_proto::tls::{Security, endpoint};
+use leasehold_proto_grpc::identity::Role;
+use leasehold_proto_grpc::tls::{Security, endpoint};
 use tokio::sync::watch;
 
-use crate::engine::admission::Bounds;
-use crate::engine::{Engine, Limits, Settings};
 use crate::io::interfaces::SCAN_PERIOD;
 use crate::io::neighbours::NeighboursMax;
 use crate::io::{
@@ -50,6 +48,8 @@ use crate::io::{
 use crate::leasequery::Leasequery;
 use crate::session::{SessionConfig, SessionState, inbox, maintain};
 use host_lock::{HostLock, HostLockError};
+use leasehold_frontend_core::engine::admission::Bounds;
+use leasehold_frontend_core::engine::{Engine, Limits, Settings};
 
 /// The delay before restarting a panicked session task.
 const RESTART_DELAY: Duration = Duration::from_secs(1);

@@ -8,7 +8,7 @@ use leasehold_proto::network::Network;
 use nix::net::if_::if_indextoname;
 
 use super::config::FrontendInterface;
-use crate::engine::{IgnoreReason, IgnoredRelay, RelayRefusal};
+use leasehold_frontend_core::engine::{IgnoreReason, IgnoredRelay, RelayRefusal};
 
 /// Maximum relays logged for unlisted interfaces.
 const LOGGED_MAX: usize = 64;

@@ -7,11 +7,11 @@ use leasehold_proto::network::Network;
 use leasehold_proto::time::{LocalTime, format_millis};
 use leasehold_proto::types::{FrontendId, LinkId, PoolId};
 
-use crate::codec::Discard;
-use crate::codec::wire::msg;
-use crate::engine::Engine;
-use crate::engine::budget::{StoreReachability, SurvivalBudget};
-use crate::engine::leases::{LeasesStatus, Notification, PoolStatus, PoolUsage};
+use leasehold_frontend_core::codec::Discard;
+use leasehold_frontend_core::codec::wire::msg;
+use leasehold_frontend_core::engine::Engine;
+use leasehold_frontend_core::engine::budget::{StoreReachability, SurvivalBudget};
+use leasehold_frontend_core::engine::leases::{LeasesStatus, Notification, PoolStatus, PoolUsage};
 
 /// Maximum exhausted pools logged per call, because counting their addresses blocks the packet thread. The rest are
 /// logged on the next call.

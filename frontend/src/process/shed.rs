@@ -1,9 +1,9 @@
 //! Accounts for datagrams that never reached the engine. Admission drops are added to the engine's discard counters,
 //! and each second with queue or kernel drops is logged.
 
-use crate::codec::Discard;
-use crate::engine::Engine;
 use crate::io::PacketCounts;
+use leasehold_frontend_core::codec::Discard;
+use leasehold_frontend_core::engine::Engine;
 
 #[derive(Debug, Default)]
 pub(super) struct ShedReporter {

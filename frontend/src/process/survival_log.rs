@@ -2,8 +2,8 @@
 
 use leasehold_proto::time::format_millis;
 
-use crate::engine::budget::SurvivalBudget;
-use crate::engine::budget::notices::{Notice, Notices};
+use leasehold_frontend_core::engine::budget::SurvivalBudget;
+use leasehold_frontend_core::engine::budget::notices::{Notice, Notices};
 
 /// Logs store outages.
 #[derive(Debug, Default)]

@@ -10,10 +10,11 @@ use std::time::Duration;
 use futures::StreamExt;
 use leasehold_proto::convert::ConvertError;
 use leasehold_proto::session::{FromStore, RefusalReason, Refused, StoreEvent, ToStore};
-use leasehold_proto::tls::{ExpectedServer, connector, endpoint};
 use leasehold_proto::types::UpdateSeq;
 use leasehold_proto::v1;
-use leasehold_proto::v1::frontend_session_client::FrontendSessionClient;
+use leasehold_proto_grpc::process::process_info;
+use leasehold_proto_grpc::services::frontend_session_client::FrontendSessionClient;
+use leasehold_proto_grpc::tls::{ExpectedServer, connector, endpoint};
 use tokio::sync::{oneshot, watch};
 use tokio::time::{Instant, timeout};
 use tokio_stream::wrappers::ReceiverStream;
@@ -177,7 +178,7 @@ async fn forward_messages(
         {
             process_due = Instant::now() + PROCESS_INFO_INTERVAL;
             let v1::ProcessInfo { activity, coded_problems, .. } = report.borrow().clone();
-            let own = v1::ProcessInfo { activity, ..v1::ProcessInfo::current(&security) };
+            let own = v1::ProcessInfo { activity, ..process_info(&security) };
             heartbeat.process.insert(own).add_problems(coded_problems);
         }
         raw

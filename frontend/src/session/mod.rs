@@ -24,9 +24,9 @@ mod task;
 #[cfg(test)]
 pub(crate) mod tests;
 
-use leasehold_proto::tls::Security;
 use leasehold_proto::types::Epoch;
 use leasehold_proto::v1::ProcessInfo;
+use leasehold_proto_grpc::tls::Security;
 use tokio::sync::watch;
 
 pub use queues::{FromSession, INBOX_MESSAGES_MAX, Inbox, SEND_QUEUE_MAX, SendError, StoreSender, inbox};

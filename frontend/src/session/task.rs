@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use leasehold_proto::session::RefusalReason;
 use leasehold_proto::time::format_millis;
-use leasehold_proto::tls::Security;
+use leasehold_proto_grpc::tls::Security;
 use tokio::sync::watch;
 use tokio::time::Instant;
 

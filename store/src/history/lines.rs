@@ -91,8 +91,9 @@ impl LineWriter {
 /// Reads the secret as trimmed text, in whichever encoding an editor saved it.
 fn read_key(path: &Path) -> Result<Hmac<Sha256>, HistoryError> {
     let unusable = |detail: String| HistoryError::Key { path: path.to_owned(), detail };
-    let text =
-        leasehold_proto::tls::pem_text(std::fs::read(path).map_err(|error| unusable(error.to_string()))?);
+    let text = leasehold_proto_grpc::tls::pem_text(
+        std::fs::read(path).map_err(|error| unusable(error.to_string()))?,
+    );
     let secret = text.trim_ascii();
     if secret.len() < KEY_LEN_MIN {
         return Err(unusable(format!("the key is shorter than {KEY_LEN_MIN} characters")));

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use futures::{Stream, StreamExt, stream};
 use leasehold_proto::v1;
-use leasehold_proto::v1::raft_client::RaftClient;
+use leasehold_proto_grpc::services::raft_client::RaftClient;
 use openraft::base::{BoxFuture, BoxStream};
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{RPCOption, RaftNetworkV2};
@@ -285,7 +285,7 @@ mod tests {
     use super::super::config::{NodeConfig, connector};
     use super::super::scaling::TimeoutScaler;
     use super::*;
-    use leasehold_proto::tls::Security;
+    use leasehold_proto_grpc::tls::Security;
 
     #[tokio::test]
     async fn fo_913_a_node_that_is_down_is_not_dialled_in_a_loop() {

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use leasehold_proto::v1::raft_client::RaftClient;
+use leasehold_proto_grpc::services::raft_client::RaftClient;
 use openraft::network::RaftNetworkFactory;
 use tonic::Status;
 use tonic::transport::Channel;

@@ -7,7 +7,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use leasehold_proto::tls::{self, ExpectedServer, Security};
+use leasehold_proto_grpc::tls;
+use leasehold_proto_grpc::tls::{ExpectedServer, Security};
 use serde::{Deserialize, Serialize};
 use tonic::transport::Channel;
 

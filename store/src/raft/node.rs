@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use arc_swap::ArcSwap;
 use bytes::Bytes;
 use leasehold_proto::v1;
-use leasehold_proto::v1::raft_server::RaftServer;
+use leasehold_proto_grpc::services::raft_server::RaftServer;
 use openraft::errors::{ClientWriteError, ForwardReason, ForwardToLeader, LinearizableReadError, RaftError};
 use openraft::{Raft, ReadPolicy};
 use tokio::sync::watch;
@@ -104,7 +104,7 @@ impl<R: Replicated> RaftNode<R> {
     /// Opens the data directory, loads `replica` from it and starts Raft. Must be called within a tokio runtime.
     ///
     /// The caller must then serve [`Self::service`] at this node's address, through a listener that attaches the
-    /// peer's identity (`leasehold_proto::identity`), and watch [`Self::stopped`].
+    /// peer's identity (`leasehold_proto_grpc::identity`), and watch [`Self::stopped`].
     pub async fn start(
         config: NodeConfig,
         connector: Connector,

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use leasehold_proto::v1;
-use leasehold_proto::v1::raft_client::RaftClient;
+use leasehold_proto_grpc::services::raft_client::RaftClient;
 use tonic::Status;
 use tonic::transport::Channel;
 

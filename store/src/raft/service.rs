@@ -10,10 +10,10 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::task::Poll;
 
 use futures::{FutureExt, Stream, StreamExt, stream};
-use leasehold_proto::identity::{Caller, Role, require_role};
 use leasehold_proto::v1;
 use leasehold_proto::v1::raft_append_answer::Result as AppendResult;
-use leasehold_proto::v1::raft_server::Raft as RaftApi;
+use leasehold_proto_grpc::identity::{Caller, Role, require_role};
+use leasehold_proto_grpc::services::raft_server::Raft as RaftApi;
 use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, StreamAppendError, StreamAppendResult,
     TransferLeaderRequest, VoteRequest,

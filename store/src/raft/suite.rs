@@ -5,8 +5,8 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures::stream;
-use leasehold_proto::identity::{Caller, PeerInfo};
-use leasehold_proto::tls::Security;
+use leasehold_proto_grpc::identity::{Caller, PeerInfo};
+use leasehold_proto_grpc::tls::Security;
 use openraft::StorageError;
 use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2};
 use openraft::storage::{IOFlushed, RaftLogStorage, RaftStateMachine};

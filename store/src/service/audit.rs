@@ -6,8 +6,8 @@
 
 use super::clock;
 use super::replica::{Replica, SharedReplica, lock};
-use leasehold_proto::identity::{Caller, PeerInfo, Role, require_role};
 use leasehold_proto::v1::{AuditRecord, ChangeHostsAnswer};
+use leasehold_proto_grpc::identity::{Caller, PeerInfo, Role, require_role};
 use leasehold_store_core::machine::{Command, FORMAT_VERSION};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use leasehold_proto::v1::admin_client::AdminClient;
 use leasehold_proto::v1::{ListChangesRequest, TimeSpan};
+use leasehold_proto_grpc::services::admin_client::AdminClient;
 use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};
 

@@ -4,9 +4,10 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use leasehold_proto::tls::Security;
 use leasehold_proto::types::FrontendId;
-use leasehold_proto::v1::{self, ProcessInfo, Warning, WarningCode};
+use leasehold_proto::v1::{self, Warning, WarningCode};
+use leasehold_proto_grpc::process::process_info;
+use leasehold_proto_grpc::tls::Security;
 use tokio::sync::watch;
 
 use super::admin::{view, warnings};
@@ -126,7 +127,7 @@ impl HealthSampler {
     fn sample(&self) -> NodeHealth {
         let (space, history) =
             (Space::of(&self.data_dir), self.history.as_ref().map(|history| history.metrics()));
-        let mut process = ProcessInfo::current(&self.security);
+        let mut process = process_info(&self.security);
         if let Some(space) = space.filter(|space| space.is_nearly_full()) {
             let free_mib = space.free_bytes >> 20;
             let text =

@@ -24,13 +24,14 @@ use crate::raft::{self, MAX_MESSAGE_BYTES, NodeMetrics, RaftNode};
 use crate::rocks::DiskError;
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use leasehold_proto::feed::CHUNK_LEN_MAX;
-use leasehold_proto::tls::{self, ConnectionLimits, Incoming};
-use leasehold_proto::v1::ProcessInfo;
-use leasehold_proto::v1::admin_server::AdminServer;
-use leasehold_proto::v1::frontend_session_server::FrontendSessionServer;
-use leasehold_proto::v1::leases_server::LeasesServer;
-use leasehold_proto::v1::members_server::MembersServer;
+use leasehold_proto_grpc::feed::CHUNK_LEN_MAX;
+use leasehold_proto_grpc::process::process_info;
+use leasehold_proto_grpc::services::admin_server::AdminServer;
+use leasehold_proto_grpc::services::frontend_session_server::FrontendSessionServer;
+use leasehold_proto_grpc::services::leases_server::LeasesServer;
+use leasehold_proto_grpc::services::members_server::MembersServer;
+use leasehold_proto_grpc::tls;
+use leasehold_proto_grpc::tls::{ConnectionLimits, Incoming};
 use leasehold_store_core::manager::ManagerSettings;
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use std::fmt;
@@ -118,7 +119,7 @@ impl StoreProcess {
         lock(&replica).history.clone_from(&history);
         let connector = raft::connector(config.cluster.clone(), security.clone());
         let node = RaftNode::start(config.raft(), Arc::clone(&connector), Arc::clone(&replica)).await?;
-        node.set_process(ProcessInfo::current(&security));
+        node.set_process(process_info(&security));
 
         if config.restore.is_some() && lock(&replica).machine.cluster().is_some() {
             // Log reference: `--restore` was ignored because the data directory is not empty. Remove the flag, or,

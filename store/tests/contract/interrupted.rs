@@ -4,7 +4,7 @@ use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
 use leasehold_proto::v1;
-use leasehold_proto::v1::raft_client::RaftClient;
+use leasehold_proto_grpc::services::raft_client::RaftClient;
 use leasehold_store::raft::{Change, ChangeError, NodeRole, ProposeError};
 use tokio::task::JoinHandle;
 

@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use leasehold_proto::v1;
-use leasehold_proto::v1::raft_client::RaftClient;
+use leasehold_proto_grpc::services::raft_client::RaftClient;
 use leasehold_store::raft::{NodeMetrics, NodeRole, OnDamage, ReadError};
 use tonic::Code;
 use tonic::transport::Channel;

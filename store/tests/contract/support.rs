@@ -8,8 +8,8 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
-use leasehold_proto::identity::{Caller, PeerInfo};
-use leasehold_proto::tls::Security;
+use leasehold_proto_grpc::identity::{Caller, PeerInfo};
+use leasehold_proto_grpc::tls::Security;
 use leasehold_store::raft::{
     Connector, NodeAddress, NodeConfig, NodeMetrics, NodeRole, ProposeError, RaftNode, StartError, Timing,
     connector,

@@ -1,7 +1,7 @@
 //! A test CA in a temporary directory.
 
-use leasehold_proto::identity::{Identity, Role};
-use leasehold_proto::tls::{Security, TlsFiles};
+use leasehold_proto_grpc::identity::{Identity, Role};
+use leasehold_proto_grpc::tls::{Security, TlsFiles};
 use rcgen::{
     BasicConstraints, CertificateParams, CertificateRevocationListParams, DnType, ExtendedKeyUsagePurpose,
     IsCa, Issuer, KeyIdMethod, KeyPair, KeyUsagePurpose, RevokedCertParams, SanType, SerialNumber,

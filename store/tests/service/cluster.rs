@@ -2,10 +2,10 @@
 
 use super::ca::TestCa;
 use crate::addresses::addresses;
-use leasehold_proto::identity::Role;
-use leasehold_proto::tls::{ExpectedServer, Security, SecurityConfig, channel};
 use leasehold_proto::v1;
-use leasehold_proto::v1::admin_client::AdminClient;
+use leasehold_proto_grpc::identity::Role;
+use leasehold_proto_grpc::services::admin_client::AdminClient;
+use leasehold_proto_grpc::tls::{ExpectedServer, Security, SecurityConfig, channel};
 use leasehold_store::raft::{NodeAddress, OnDamage, Timing};
 use leasehold_store::rocks::DiskLimits;
 use leasehold_store::service::{

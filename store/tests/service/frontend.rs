@@ -3,7 +3,6 @@
 
 use super::cluster::{Cluster, TIMEOUT};
 use leasehold_proto::host::{HostEvent, Reservation};
-use leasehold_proto::identity::Role;
 use leasehold_proto::lease::{Lease, LeaseUpdate, UpdateKind};
 use leasehold_proto::network::Network;
 use leasehold_proto::reconfigure::{ReconfigureCommand, ReconfigureSecret};
@@ -18,7 +17,8 @@ use leasehold_proto::types::{
     BindingKey, Duid, Epoch, FrontendId, IaKind, Iaid, LogIndex, Prefix, RangeId, UpdateSeq,
 };
 use leasehold_proto::v1;
-use leasehold_proto::v1::frontend_session_client::FrontendSessionClient;
+use leasehold_proto_grpc::identity::Role;
+use leasehold_proto_grpc::services::frontend_session_client::FrontendSessionClient;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;

@@ -2,9 +2,9 @@
 
 use super::cluster::{Cluster, network};
 use super::frontend::{Connection, Frontend};
-use leasehold_proto::identity::Role;
 use leasehold_proto::session::{RangeRequest, RefusalReason};
 use leasehold_proto::v1;
+use leasehold_proto_grpc::identity::Role;
 use leasehold_store::rocks::DiskLimits;
 use leasehold_store::service::{RestoreFrom, export};
 

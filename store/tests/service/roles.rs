@@ -2,8 +2,8 @@
 
 use super::ca::TestCa;
 use super::cluster::{Cluster, network};
-use leasehold_proto::identity::Role;
 use leasehold_proto::v1;
+use leasehold_proto_grpc::identity::Role;
 use prost::Message;
 use std::collections::BTreeMap;
 use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};

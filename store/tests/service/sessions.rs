@@ -3,9 +3,9 @@
 use super::ca::TestCa;
 use super::cluster::{Cluster, network, until};
 use super::frontend::{Connection, Frontend};
-use leasehold_proto::identity::Role;
 use leasehold_proto::session::{FromStore, PROTOCOL_VERSION, RefusalReason, ToStore};
 use leasehold_proto::v1;
+use leasehold_proto_grpc::identity::Role;
 use std::collections::BTreeSet;
 
 /// Shared by the plain text and TLS tests.

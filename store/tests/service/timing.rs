@@ -3,9 +3,9 @@
 use super::ca::TestCa;
 use super::cluster::{Cluster, network};
 use super::frontend::{Connection, Frontend};
-use leasehold_proto::identity::Role;
 use leasehold_proto::v1;
-use leasehold_proto::v1::admin_client::AdminClient;
+use leasehold_proto_grpc::identity::Role;
+use leasehold_proto_grpc::services::admin_client::AdminClient;
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use std::time::{Duration, Instant};
 use tokio::net::TcpStream;

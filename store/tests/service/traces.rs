@@ -3,13 +3,13 @@
 use super::ca::TestCa;
 use super::cluster::{Cluster, network, redirect_address};
 use super::frontend::Frontend;
-use leasehold_proto::identity::Role;
 use leasehold_proto::session::ToStore;
 use leasehold_proto::trace::TraceReport;
 use leasehold_proto::v1;
-use leasehold_proto::v1::admin_client::AdminClient;
 use leasehold_proto::v1::trace_answer::Body;
 use leasehold_proto::v1::traced_client::Client;
+use leasehold_proto_grpc::identity::Role;
+use leasehold_proto_grpc::services::admin_client::AdminClient;
 use tonic::{Code, Streaming};
 
 fn request(client: Client, span_ms: u64) -> v1::TraceRequest {

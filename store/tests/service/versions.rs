@@ -2,9 +2,9 @@
 
 use super::ca::TestCa;
 use super::cluster::{Cluster, network};
-use leasehold_proto::identity::Role;
 use leasehold_proto::v1;
-use leasehold_proto::v1::admin_client::AdminClient;
+use leasehold_proto_grpc::identity::Role;
+use leasehold_proto_grpc::services::admin_client::AdminClient;
 use tonic::Code;
 
 fn request_with_lifetime(secs: u32, note: &str) -> v1::ApplyNetworkRequest {

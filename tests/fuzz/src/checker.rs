@@ -1,9 +1,9 @@
 //! Invariants of every response: it decodes, fits the size limit, has valid lifetimes and contains only leases from
 //! the pools.
 
-use leasehold_frontend::codec::reply::{ServerMessage, ServerMessageKind, unwrap_relay_reply};
-use leasehold_frontend::codec::wire::{msg, status};
-use leasehold_frontend::codec::{IaKind, MessageKind, RelayHeader, TransactionId, decode};
+use leasehold_frontend_core::codec::reply::{ServerMessage, ServerMessageKind, unwrap_relay_reply};
+use leasehold_frontend_core::codec::wire::{msg, status};
+use leasehold_frontend_core::codec::{IaKind, MessageKind, RelayHeader, TransactionId, decode};
 use leasehold_proto::types::Prefix;
 
 /// The largest UDP payload that every node can reassemble, in bytes (SV-113).

@@ -3,7 +3,7 @@
 //! A refused configuration must come with errors. An accepted one must be usable: its defaults are complete, a
 //! frontend can serve it, and the store can generate its relationships.
 
-use leasehold_frontend::engine::{Engine, Interface, Limits, Packet, ReplySink, ReplyTo, Settings};
+use leasehold_frontend_core::engine::{Engine, Interface, Limits, Packet, ReplySink, ReplyTo, Settings};
 use leasehold_proto::network::auto::{self, Candidates};
 use leasehold_proto::network::{Network, check_complete, fill_defaults};
 use leasehold_proto::session::{FromStore, LoadChunk, Welcome};

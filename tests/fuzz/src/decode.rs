@@ -1,16 +1,16 @@
 //! Fuzzes the codec from both the server's and the client's side.
 
 use crate::budget::{Budget, Cost, measure};
-use leasehold_frontend::codec::relay_encode::ForwardLevel;
-use leasehold_frontend::codec::reply::{ServerMessage, unwrap_relay_reply};
-use leasehold_frontend::codec::wire::{
+use leasehold_frontend_core::codec::relay_encode::ForwardLevel;
+use leasehold_frontend_core::codec::reply::{ServerMessage, unwrap_relay_reply};
+use leasehold_frontend_core::codec::wire::{
     CODES_MAX, DATAGRAM_LEN_MAX, DUID_LEN_MAX, DUID_LEN_MIN, IAS_MAX, OPTIONS_MAX, RELAY_LEVELS_MAX, opt,
 };
-use leasehold_frontend::codec::{
+use leasehold_frontend_core::codec::{
     ClientMessage, Options, RawOption, RelayChain, Writer, decode, encode_relay_forward, encode_relay_reply,
     validate,
 };
-use leasehold_frontend::engine::admission::{Class, class_of};
+use leasehold_frontend_core::engine::admission::{Class, class_of};
 
 /// The limit for reading a datagram. Memory is allocated only for long lists of IAs and relay levels.
 static READ: Budget = Budget::new("reading", Cost { steps: 20_000, allocations: 8, bytes: 16 << 10 });

@@ -4,7 +4,7 @@ use crate::fixture::Fixture;
 use crate::message::{self, CLIENTS, prefix};
 use crate::networks::{ADDRESSES, PREFIXES};
 use crate::script::Script;
-use leasehold_frontend::engine::Packet;
+use leasehold_frontend_core::engine::Packet;
 use leasehold_proto::lease::{Lease, LeaseState};
 use leasehold_proto::session::{FromStore, Liveness, RefusalReason, Refused, StoreEvent, UpdateRefusal};
 use leasehold_proto::types::{FrontendId, LinkId, LogIndex, PoolId, Prefix};

@@ -4,9 +4,9 @@ use crate::budget::{Budget, Cost, live_bytes, measure};
 use crate::checker::{self, RequestFields};
 use crate::message::CLIENTS;
 use crate::networks::{self, ADDRESSES, LAN, PREFIXES};
-use leasehold_frontend::codec::Discard;
-use leasehold_frontend::codec::wire::{IAS_MAX, msg};
-use leasehold_frontend::engine::{Engine, Interface, Limits, Packet, ReplySink, ReplyTo, Settings};
+use leasehold_frontend_core::codec::Discard;
+use leasehold_frontend_core::codec::wire::{IAS_MAX, msg};
+use leasehold_frontend_core::engine::{Engine, Interface, Limits, Packet, ReplySink, ReplyTo, Settings};
 use leasehold_proto::lease::{Lease, LeaseState};
 use leasehold_proto::session::{
     BatchOutcome, FromStore, LoadChunk, RangeRecord, SessionBatch, StoreEvent, StreamEntry, ToStore,

@@ -3,7 +3,7 @@
 
 use crate::networks::{OTHER_SERVER_DUID, SERVER_DUID};
 use crate::script::Script;
-use leasehold_frontend::codec::wire::{DATAGRAM_LEN_MAX, RELAY_HEADER_LEN, msg, opt};
+use leasehold_frontend_core::codec::wire::{DATAGRAM_LEN_MAX, RELAY_HEADER_LEN, msg, opt};
 use leasehold_proto::types::Prefix;
 
 /// A few recurring DUIDs, so that leases get renewed, claimed by other clients and released.

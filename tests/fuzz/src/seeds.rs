@@ -4,10 +4,11 @@
 //! `engine/`, `config/`) instead of fuzzing. Inputs found by fuzzing share these directories under other names.
 
 use crate::networks::{self, OTHER_SERVER_DUID, SERVER_DUID};
-use leasehold_frontend::codec::wire::{DATAGRAM_LEN_MAX, msg, opt};
-use leasehold_frontend::codec::{
+use leasehold_frontend_core::codec::relay_encode::ForwardLevel;
+use leasehold_frontend_core::codec::wire::{DATAGRAM_LEN_MAX, msg, opt};
+use leasehold_frontend_core::codec::{
     EncodeError, IaKind, LeaseTimes, RawOption, RelayHeader, Timers, TransactionId, Writer,
-    encode_relay_forward, relay_encode::ForwardLevel,
+    encode_relay_forward,
 };
 use leasehold_proto::v1;
 use prost::Message;

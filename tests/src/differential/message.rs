@@ -6,7 +6,7 @@ use std::net::Ipv6Addr;
 
 use crate::netns::Prefix;
 
-pub use leasehold_frontend::codec::wire::{msg as kind, opt as code};
+pub use leasehold_frontend_core::codec::wire::{msg as kind, opt as code};
 
 /// Not defined by the frontend's codec (RFC 5007 §4.1).
 pub const LEASEQUERY: u8 = 14;

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, bail};
 use leasehold::certs::{CertificateAuthority, Validity};
-use leasehold_proto::identity::Role;
+use leasehold_proto_grpc::identity::Role;
 
 use super::{INFINITE, Setup};
 use crate::netns::{Lab, Node, Side};

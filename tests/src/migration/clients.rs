@@ -7,9 +7,9 @@ use std::net::{Ipv6Addr, UdpSocket};
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, anyhow, ensure};
-use leasehold_frontend::codec::reply::{ServerMessage, unwrap_relay_reply};
-use leasehold_frontend::codec::wire::msg;
-pub use leasehold_frontend::codec::wire::msg::{REBIND, RENEW};
+use leasehold_frontend_core::codec::reply::{ServerMessage, unwrap_relay_reply};
+use leasehold_frontend_core::codec::wire::msg;
+pub use leasehold_frontend_core::codec::wire::msg::{REBIND, RENEW};
 
 use crate::debian;
 use crate::netns::{Lab, Node, Side};

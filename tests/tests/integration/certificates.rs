@@ -5,7 +5,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use leasehold::certs::{CertificateAuthority, Validity};
 use leasehold::load::Run;
-use leasehold_proto::identity::Role;
+use leasehold_proto_grpc::identity::Role;
 use leasehold_tests::cluster::{binary, expect_clean, renewal_plan, start_serving};
 
 use crate::site::{admin, check_contains, obtain_leases, until};

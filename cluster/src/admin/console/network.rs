@@ -1,8 +1,8 @@
 //! The API of the network file editor: load, validate, review and apply.
 
-use leasehold_proto::identity::Role;
 use leasehold_proto::network::Network;
 use leasehold_proto::v1;
+use leasehold_proto_grpc::identity::Role;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::sync::Semaphore;

@@ -5,8 +5,8 @@ use std::pin::Pin;
 use std::sync::{Arc, Mutex};
 
 use leasehold_proto::v1;
-use leasehold_proto::v1::admin_server::{Admin, AdminServer};
 use leasehold_proto::v1::reconfigure_request::Whom;
+use leasehold_proto_grpc::services::admin_server::{Admin, AdminServer};
 use tokio::net::TcpListener;
 use tokio_stream::wrappers::TcpListenerStream;
 use tokio_stream::{Iter, Stream};

@@ -8,9 +8,9 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 
 use clap::Parser;
-use leasehold_proto::tls::Security;
 use leasehold_proto::v1;
-use leasehold_proto::v1::admin_server::AdminServer;
+use leasehold_proto_grpc::services::admin_server::AdminServer;
+use leasehold_proto_grpc::tls::Security;
 use tokio::net::TcpListener;
 use tokio_stream::wrappers::TcpListenerStream;
 

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use leasehold_proto::identity::Identity;
-use leasehold_proto::tls::certificate_info;
+use leasehold_proto_grpc::identity::Identity;
+use leasehold_proto_grpc::tls::certificate_info;
 use rcgen::KeyPair;
 
 use super::ca_dir::CaDir;

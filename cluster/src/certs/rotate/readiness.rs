@@ -4,8 +4,9 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use leasehold_proto::identity::Role;
 use leasehold_proto::v1;
+use leasehold_proto_grpc::identity::Role;
+use leasehold_proto_grpc::process::process_info;
 
 use crate::admin::StoreArguments;
 use crate::exit::Failure;
@@ -42,7 +43,7 @@ pub(super) fn check(
         std::thread::sleep(POLL);
     };
     found.extend(
-        obstacle(Some(&v1::ProcessInfo::current(access.security())), new, requirement)
+        obstacle(Some(&process_info(access.security())), new, requirement)
             .map(|why| format!("this profile {why}")),
     );
     Ok(found)

@@ -5,8 +5,8 @@ use std::fs;
 use std::path::Path;
 
 use clap::Parser;
-use leasehold_proto::identity::Role;
-use leasehold_proto::tls::{Material, TlsFiles};
+use leasehold_proto_grpc::identity::Role;
+use leasehold_proto_grpc::tls::{Material, TlsFiles};
 use tempfile::TempDir;
 
 use super::*;

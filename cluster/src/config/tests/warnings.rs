@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use leasehold_proto::identity::Role;
+use leasehold_proto_grpc::identity::Role;
 
 use super::super::{AnyConfig, NetworkConfig, lines};
 use crate::certs::{CertificateAuthority, Validity};

@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 
 use futures::future::join_all;
-use leasehold_proto::identity::Role;
-use leasehold_proto::process::unix_ms;
 use leasehold_proto::v1;
+use leasehold_proto_grpc::identity::Role;
+use leasehold_proto_grpc::process::unix_ms;
 
 use crate::admin::connect::{AdminError, StoreAccess};
 use crate::doctor::node::reach;

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use leasehold_proto::identity::Role;
 use leasehold_proto::time::format_millis;
 use leasehold_proto::v1;
+use leasehold_proto_grpc::identity::Role;
 
 use super::scan::{ClusterScan, NodeResponse, UnreachableNode};
 use crate::doctor::report::{Verdict, finding};

@@ -8,8 +8,8 @@ mod session;
 
 use std::path::Path;
 
-use leasehold_proto::identity::Role;
-use leasehold_proto::tls::{ExpectedServer, Security, SecurityConfig};
+use leasehold_proto_grpc::identity::Role;
+use leasehold_proto_grpc::tls::{ExpectedServer, Security, SecurityConfig};
 use leasehold_store::service::StoreConfig;
 
 use super::certificate;

@@ -6,7 +6,7 @@ use std::fs;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 
-use leasehold_proto::identity::Role;
+use leasehold_proto_grpc::identity::Role;
 
 use crate::doctor::report::{Verdict, finding};
 

@@ -3,7 +3,7 @@
 use std::error::Error;
 
 use futures::future::join_all;
-use leasehold_proto::tls::{ConnectError, ExpectedServer, Security, connector, endpoint};
+use leasehold_proto_grpc::tls::{ConnectError, ExpectedServer, Security, connector, endpoint};
 
 use crate::doctor::report::{Verdict, finding};
 

@@ -10,9 +10,9 @@ mod response;
 
 use std::time::Duration;
 
-use leasehold_frontend::codec::encode::{EncodeError, Writer};
-use leasehold_frontend::codec::ia::IaKind;
-use leasehold_frontend::codec::message::{MessageKind, TransactionId};
+use leasehold_frontend_core::codec::encode::{EncodeError, Writer};
+use leasehold_frontend_core::codec::ia::IaKind;
+use leasehold_frontend_core::codec::message::{MessageKind, TransactionId};
 use leasehold_proto::time::LocalTime;
 use leasehold_proto::types::Prefix;
 

@@ -5,10 +5,10 @@
 
 use std::time::Duration;
 
-use leasehold_frontend::codec::ia::IaKind;
-use leasehold_frontend::codec::message::MessageKind;
-use leasehold_frontend::codec::reply::{ServerMessage, ServerMessageKind};
-use leasehold_frontend::codec::wire::{INFINITY_SECS, status};
+use leasehold_frontend_core::codec::ia::IaKind;
+use leasehold_frontend_core::codec::message::MessageKind;
+use leasehold_frontend_core::codec::reply::{ServerMessage, ServerMessageKind};
+use leasehold_frontend_core::codec::wire::{INFINITY_SECS, status};
 use leasehold_proto::lifetimes::t1_t2;
 use leasehold_proto::pool::Timers;
 use leasehold_proto::time::{Lifetime, LocalTime};

@@ -11,9 +11,9 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use leasehold_frontend::codec::encode::Writer;
 use leasehold_frontend::io::receive::Received;
 use leasehold_frontend::io::{Outbox, PacketHandler, ReplyPath, SendLimit, Waker};
+use leasehold_frontend_core::codec::encode::Writer;
 use leasehold_proto::time::LocalTime;
 
 use super::avalanche::{Avalanche, AvalancheReport, AvalancheTally, Cohort};

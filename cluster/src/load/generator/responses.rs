@@ -2,9 +2,9 @@
 
 use std::net::SocketAddrV6;
 
-use leasehold_frontend::codec::message::MessageKind;
-use leasehold_frontend::codec::reply::ServerMessage;
 use leasehold_frontend::io::Outbox;
+use leasehold_frontend_core::codec::message::MessageKind;
+use leasehold_frontend_core::codec::reply::ServerMessage;
 use leasehold_proto::time::LocalTime;
 
 use super::{Generator, Stage};

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use leasehold_frontend::codec::decode;
-use leasehold_frontend::codec::encode::Writer;
-use leasehold_frontend::codec::ia::IaKind;
-use leasehold_frontend::codec::message::MessageKind;
-use leasehold_frontend::codec::reply::ServerMessage;
+use leasehold_frontend_core::codec::decode;
+use leasehold_frontend_core::codec::encode::Writer;
+use leasehold_frontend_core::codec::ia::IaKind;
+use leasehold_frontend_core::codec::message::MessageKind;
+use leasehold_frontend_core::codec::reply::ServerMessage;
 use leasehold_proto::time::{Lifetime, LocalTime};
 
 use super::server::{Quirk, SERVER_DUID, Server, lease_of};

@@ -1,10 +1,10 @@
 //! A minimal DHCPv6 server without sockets, which can inject one kind of fault.
 
-use leasehold_frontend::codec::encode::{EncodeError, Writer};
-use leasehold_frontend::codec::ia::{IaKind, LeaseTimes, Timers};
-use leasehold_frontend::codec::message::{ClientMessage, MessageKind};
-use leasehold_frontend::codec::wire::{msg, opt, status};
-use leasehold_frontend::codec::{decode, encode_relay_reply};
+use leasehold_frontend_core::codec::encode::{EncodeError, Writer};
+use leasehold_frontend_core::codec::ia::{IaKind, LeaseTimes, Timers};
+use leasehold_frontend_core::codec::message::{ClientMessage, MessageKind};
+use leasehold_frontend_core::codec::wire::{msg, opt, status};
+use leasehold_frontend_core::codec::{decode, encode_relay_reply};
 use leasehold_proto::types::Prefix;
 
 /// The fault or refusal to inject.

@@ -23,7 +23,7 @@ use super::socket::{ServerSocket, SocketConfig};
 use super::stats::{PacketCounts, PacketStats};
 use super::waker::Waker;
 use super::{InterfaceConfig, InterfaceMonitor, InterfaceTable, SendLimit};
-use crate::engine::admission::Bounds;
+use leasehold_frontend_core::engine::admission::Bounds;
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 

@@ -4,8 +4,8 @@
 use std::collections::BTreeSet;
 
 use super::*;
-use crate::codec::wire::msg;
-use crate::engine::admission::{Class, class_of};
+use leasehold_frontend_core::codec::wire::msg;
+use leasehold_frontend_core::engine::admission::{Class, class_of};
 
 /// Records what it handles, by round. After the first datagram it waits until the test opens the gate.
 struct Recorder {

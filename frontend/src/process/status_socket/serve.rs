@@ -9,8 +9,8 @@ use tokio::sync::{Semaphore, watch};
 
 use super::BUDGET_REQUEST;
 use super::view::{BudgetView, StatusResponse};
-use crate::engine::budget::SurvivalBudget;
 use crate::io::clock;
+use leasehold_frontend_core::engine::budget::SurvivalBudget;
 
 /// Maximum concurrent connections.
 pub(super) const CONNECTIONS_MAX: usize = 8;

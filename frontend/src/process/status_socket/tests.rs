@@ -12,8 +12,8 @@ use tokio::sync::watch;
 
 use super::serve::CONNECTIONS_MAX;
 use super::*;
-use crate::engine::budget::{StoreReachability, SurvivalBudget};
 use crate::session::tests::with_timeout;
+use leasehold_frontend_core::engine::budget::{StoreReachability, SurvivalBudget};
 
 /// A temporary directory, removed on drop.
 struct TempDir(std::path::PathBuf);

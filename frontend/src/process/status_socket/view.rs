@@ -8,7 +8,7 @@ use leasehold_proto::types::IaKind;
 use serde::{Deserialize, Serialize};
 
 use super::VERSION;
-use crate::engine::budget::{PoolBudget, StoreReachability, SurvivalBudget};
+use leasehold_frontend_core::engine::budget::{PoolBudget, StoreReachability, SurvivalBudget};
 
 /// A response: either a budget or an error.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use tokio::net::UdpSocket;
 
-use crate::codec::reply::{ServerMessage, ServerMessageKind, unwrap_relay_reply};
-use crate::codec::wire::{msg, opt};
 use crate::session::tests::with_timeout;
+use leasehold_frontend_core::codec::reply::{ServerMessage, ServerMessageKind, unwrap_relay_reply};
+use leasehold_frontend_core::codec::wire::{msg, opt};
 
 /// One client and its relay.
 pub(super) struct Client {

@@ -9,8 +9,8 @@ mod survival;
 use std::net::{Ipv6Addr, SocketAddrV6};
 use std::time::Duration;
 
-use leasehold_proto::tls::Security;
 use leasehold_proto::types::FrontendId;
+use leasehold_proto_grpc::tls::Security;
 
 use super::{FrontendConfig, FrontendHandle, FrontendProcess, FrontendStatus, LockFile, Overload};
 use crate::session::tests::TIMEOUT;

@@ -9,11 +9,11 @@ use leasehold_proto::types::{Epoch, Prefix};
 use super::client::Client;
 use super::store::{FIRST_EPOCH, ScriptedStore};
 use super::*;
-use crate::codec::reply::ServerMessageKind;
-use crate::codec::wire::msg;
 use crate::process::ShutdownOutcome;
 use crate::session::SessionState;
 use crate::session::tests::fake_store::FakeStore;
+use leasehold_frontend_core::codec::reply::ServerMessageKind;
+use leasehold_frontend_core::codec::wire::msg;
 
 fn all_reported(status: &FrontendStatus) -> bool {
     let leases = &status.engine.leases;

@@ -3,9 +3,9 @@
 use std::net::SocketAddr;
 
 use leasehold_proto::session::{FromStore, ToStore};
-use leasehold_proto::tls::{ConnectionLimits, Security, listen, server};
 use leasehold_proto::v1;
-use leasehold_proto::v1::frontend_session_server::{FrontendSession, FrontendSessionServer};
+use leasehold_proto_grpc::services::frontend_session_server::{FrontendSession, FrontendSessionServer};
+use leasehold_proto_grpc::tls::{ConnectionLimits, Security, listen, server};
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;

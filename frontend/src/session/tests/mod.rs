@@ -8,8 +8,8 @@ mod windows;
 use std::time::Duration;
 
 use leasehold_proto::session::{FromStore, Hello, ToStore, Welcome};
-use leasehold_proto::tls::Security;
 use leasehold_proto::types::{Epoch, FrontendId, LogIndex, UpdateSeq};
+use leasehold_proto_grpc::tls::Security;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 

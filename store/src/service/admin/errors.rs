@@ -5,7 +5,7 @@ use super::view::is_reachable;
 use crate::raft::{MemberMetrics, NodeAddress, NodeMetrics, NodeRole, ProposeError};
 use leasehold_proto::network::Network;
 use leasehold_proto::reconfigure::ReconfigureMessage;
-use leasehold_proto::unavailable::Unavailable;
+use leasehold_proto_grpc::unavailable::Unavailable;
 use leasehold_store_core::machine::Outcome;
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -5,9 +5,9 @@
 use super::super::clock;
 use super::super::replica::lock;
 use super::{AdminService, errors, warnings};
-use leasehold_proto::identity::Caller;
 use leasehold_proto::network::{Network, complete};
 use leasehold_proto::v1;
+use leasehold_proto_grpc::identity::Caller;
 use leasehold_store_core::machine::{Command, NetworkRefusal, Outcome};
 use tonic::Status;
 

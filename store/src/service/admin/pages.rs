@@ -3,8 +3,8 @@
 use super::super::replica::lock;
 use super::listing::{List, collect};
 use super::{AdminService, view};
-use leasehold_proto::identity::Caller;
 use leasehold_proto::v1;
+use leasehold_proto_grpc::identity::Caller;
 use prost::Message;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

@@ -2,9 +2,10 @@
 
 use super::super::replica::Replica;
 use super::errors::name_list;
-use leasehold_proto::identity::Role;
-use leasehold_proto::process::{release_order, unix_ms};
+use leasehold_proto::process::release_order;
 use leasehold_proto::v1::{HeardProcess, ProcessInfo, Warning, WarningCode};
+use leasehold_proto_grpc::identity::Role;
+use leasehold_proto_grpc::process::unix_ms;
 use std::collections::BTreeMap;
 
 /// Processes by their names.

@@ -41,7 +41,7 @@ impl Keys {
             }
             Ok(_) => {}
         }
-        let text = String::from_utf8_lossy(&leasehold_proto::tls::pem_text(bytes)).into_owned();
+        let text = String::from_utf8_lossy(&leasehold_proto_grpc::tls::pem_text(bytes)).into_owned();
         Self::parse(&text).map_err(|(line, why)| error(Some(line), why.to_owned()))
     }
 

@@ -7,10 +7,11 @@ mod messages;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use leasehold_proto::identity::{Role, check_name};
-use leasehold_proto::unavailable::Unavailable;
-use leasehold_proto::v1::members_server::Members;
-use leasehold_proto::{tls, v1};
+use leasehold_proto::v1;
+use leasehold_proto_grpc::identity::{Role, check_name};
+use leasehold_proto_grpc::services::members_server::Members;
+use leasehold_proto_grpc::tls;
+use leasehold_proto_grpc::unavailable::Unavailable;
 use tonic::{Request, Response, Status};
 
 use super::admin::{AdminService, view};

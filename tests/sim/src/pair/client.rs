@@ -3,9 +3,9 @@
 //! It has at most one IA_NA and one IA_PD, each with IAID 1. It sends only on demand and retransmits every second.
 
 use super::{Pair, SentReply};
-use leasehold_frontend::codec::reply::{ServerMessage, ServerMessageKind};
-use leasehold_frontend::codec::wire::{msg, opt};
-use leasehold_frontend::codec::{IaKind, LeaseTimes, Timers, TransactionId, Writer};
+use leasehold_frontend_core::codec::reply::{ServerMessage, ServerMessageKind};
+use leasehold_frontend_core::codec::wire::{msg, opt};
+use leasehold_frontend_core::codec::{IaKind, LeaseTimes, Timers, TransactionId, Writer};
 use leasehold_proto::types::Prefix;
 use std::net::Ipv6Addr;
 use std::time::Duration;

@@ -10,8 +10,8 @@ mod network;
 pub use client::{Client, Response};
 pub use network::{network, pool_of};
 
-use leasehold_frontend::engine::leases::Notification;
-use leasehold_frontend::engine::{Engine, Interface, Limits, Packet, ReplySink, ReplyTo, Settings};
+use leasehold_frontend_core::engine::leases::Notification;
+use leasehold_frontend_core::engine::{Engine, Interface, Limits, Packet, ReplySink, ReplyTo, Settings};
 use leasehold_proto::lease::{Lease, LeaseState};
 use leasehold_proto::session::{FromStore, HostProof, InterfaceHealth, ToStore};
 use leasehold_proto::time::LocalTime;

@@ -10,7 +10,7 @@ use super::oracle::Owner;
 use super::quirks::Quirk;
 use super::reconfigure_checks::Keys;
 use super::world::{Event, World, trace};
-use leasehold_frontend::codec::wire::msg;
+use leasehold_frontend_core::codec::wire::msg;
 use leasehold_proto::time::LocalTime;
 use leasehold_proto::types::{IaKind, Prefix};
 use rand::Rng;

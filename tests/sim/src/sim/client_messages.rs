@@ -9,10 +9,10 @@ use super::oracle::Owner;
 use super::quirks::Quirk;
 use super::report::Kind;
 use super::world::{World, trace};
-use leasehold_frontend::codec::relay_encode::ForwardLevel;
-use leasehold_frontend::codec::reply::{ServerMessage, ServerMessageKind};
-use leasehold_frontend::codec::wire::{msg, opt, status};
-use leasehold_frontend::codec::{
+use leasehold_frontend_core::codec::relay_encode::ForwardLevel;
+use leasehold_frontend_core::codec::reply::{ServerMessage, ServerMessageKind};
+use leasehold_frontend_core::codec::wire::{msg, opt, status};
+use leasehold_frontend_core::codec::{
     EncodeError, LeaseTimes, RawOption, RelayHeader, Timers, TransactionId, Writer, encode_relay_forward,
 };
 use leasehold_proto::time::LocalTime;

@@ -4,9 +4,9 @@
 
 use super::clock::{Nanos, ms};
 use super::world::{Event, World};
-use leasehold_frontend::codec::reply::unwrap_relay_reply;
-use leasehold_frontend::codec::wire::msg;
-use leasehold_frontend::engine::ReplyTo;
+use leasehold_frontend_core::codec::reply::unwrap_relay_reply;
+use leasehold_frontend_core::codec::wire::msg;
+use leasehold_frontend_core::engine::ReplyTo;
 use rand::Rng;
 use std::hash::Hash;
 use std::net::Ipv6Addr;

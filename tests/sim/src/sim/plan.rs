@@ -10,7 +10,7 @@ use super::networks::{Durations, draw_network, frontends};
 use super::quirks::Quirk;
 use super::sabotage::Sabotage;
 use super::services::Services;
-use leasehold_frontend::engine::Limits;
+use leasehold_frontend_core::engine::Limits;
 use leasehold_proto::sabotage::Mechanism;
 use leasehold_proto::v1;
 use rand::rngs::SmallRng;

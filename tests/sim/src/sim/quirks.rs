@@ -9,7 +9,7 @@ use super::clock::{Nanos, secs};
 use super::network::client_address;
 use super::oracle::{Exemption, Owner};
 use super::world::{Event, World, trace};
-use leasehold_frontend::codec::wire::msg;
+use leasehold_frontend_core::codec::wire::msg;
 use leasehold_proto::time::LocalTime;
 use leasehold_proto::types::Prefix;
 use rand::Rng;

@@ -6,9 +6,9 @@
 
 use super::clock::{Nanos, ms, secs};
 use super::world::{Event, World, trace};
-use leasehold_frontend::codec::reply::ServerMessage;
-use leasehold_frontend::codec::wire::{msg, opt};
-use leasehold_frontend::codec::{EncodeError, TransactionId, Writer};
+use leasehold_frontend_core::codec::reply::ServerMessage;
+use leasehold_frontend_core::codec::wire::{msg, opt};
+use leasehold_frontend_core::codec::{EncodeError, TransactionId, Writer};
 use leasehold_proto::lease::LeaseState;
 use leasehold_proto::types::LogIndex;
 use rand::Rng;

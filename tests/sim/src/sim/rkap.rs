@@ -3,9 +3,9 @@
 //! Written from the RFC, independently of the frontend's code.
 
 use hmac::{Hmac, Mac};
-use leasehold_frontend::codec::Options;
-use leasehold_frontend::codec::options::OptionBudget;
-use leasehold_frontend::codec::wire::{msg, opt};
+use leasehold_frontend_core::codec::Options;
+use leasehold_frontend_core::codec::options::OptionBudget;
+use leasehold_frontend_core::codec::wire::{msg, opt};
 use md5::Md5;
 
 /// A key, or a digest.

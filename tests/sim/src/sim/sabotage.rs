@@ -6,7 +6,7 @@
 use super::plan::Plan;
 use super::report::Kind;
 use super::world::World;
-use leasehold_frontend::codec::reply::{ServerMessage, ServerMessageKind};
+use leasehold_frontend_core::codec::reply::{ServerMessage, ServerMessageKind};
 use leasehold_proto::lease::{LeaseUpdate, UpdateKind};
 use leasehold_proto::session::SessionBatch;
 use leasehold_proto::time::Lifetime;

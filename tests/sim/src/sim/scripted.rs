@@ -9,7 +9,7 @@ use super::plan::{ClientAction, Flavour, Operator, Plan, Step};
 use super::quirks::Quirk;
 use super::sabotage::Sabotage;
 use super::world::World;
-use leasehold_frontend::codec::wire::msg;
+use leasehold_frontend_core::codec::wire::msg;
 
 impl Plan {
     /// A frontend assigns leases while disconnected from the store, then crashes permanently without reporting them.

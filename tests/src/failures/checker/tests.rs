@@ -1,9 +1,9 @@
 //! Tests of the traffic checker.
 
-use leasehold_frontend::codec::encode::Writer;
-use leasehold_frontend::codec::ia::{IaKind, LeaseTimes, Timers};
-use leasehold_frontend::codec::message::TransactionId;
-use leasehold_frontend::codec::wire::{CLIENT_PORT, opt};
+use leasehold_frontend_core::codec::encode::Writer;
+use leasehold_frontend_core::codec::ia::{IaKind, LeaseTimes, Timers};
+use leasehold_frontend_core::codec::message::TransactionId;
+use leasehold_frontend_core::codec::wire::{CLIENT_PORT, opt};
 
 use super::*;
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use leasehold::load::Run;
 use leasehold::local::LocalCluster;
-use leasehold_proto::identity::Role;
+use leasehold_proto_grpc::identity::Role;
 use leasehold_tests::cluster::{active_leases, binary, renewal_plan, start_serving};
 use serde_json::Value;
 

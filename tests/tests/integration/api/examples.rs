@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use leasehold_proto::identity::Role;
+use leasehold_proto_grpc::identity::Role;
 use leasehold_tests::cluster::start_serving;
 
 use super::{BackgroundProcess, issue};

@@ -12,7 +12,7 @@ use std::process::{Command, Stdio};
 
 use leasehold::certs::{CertificateAuthority, Validity};
 use leasehold::local::LocalCluster;
-use leasehold_proto::identity::Role;
+use leasehold_proto_grpc::identity::Role;
 use leasehold_tests::cluster::KillOnDrop;
 
 use crate::site::{check_contains, until};

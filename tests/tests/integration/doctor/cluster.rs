@@ -8,7 +8,7 @@ use std::path::Path;
 
 use leasehold::certs::{CertificateAuthority, Validity};
 use leasehold::local::LocalCluster;
-use leasehold_proto::process::unix_ms;
+use leasehold_proto_grpc::process::unix_ms;
 use leasehold_tests::cluster::{NETWORK, binary, build_preload, configure, lay_out};
 use leasehold_tests::released;
 

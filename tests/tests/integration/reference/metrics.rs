@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use leasehold_frontend::codec::Discard;
+use leasehold_frontend_core::codec::Discard;
 
 use super::{heading, row, table};
 

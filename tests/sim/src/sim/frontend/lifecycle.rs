@@ -4,7 +4,7 @@ use super::{Sink, engine};
 use crate::sim::clock::{Nanos, ms, secs};
 use crate::sim::registration_checks::KnownRegistrations;
 use crate::sim::world::{Event, World, trace};
-use leasehold_frontend::engine::Limits;
+use leasehold_frontend_core::engine::Limits;
 use leasehold_proto::time::LocalTime;
 use rand::Rng;
 use std::time::Duration;

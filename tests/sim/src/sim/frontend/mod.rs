@@ -13,10 +13,10 @@ use super::faults::{Fault, Path};
 use super::network::{DIRECT, Datagram, LINK_INTERFACE, RELAY_INTERFACE, RELAYED};
 use super::registration_checks::KnownRegistrations;
 use super::world::{Event, World, trace};
-use leasehold_frontend::codec::Discard;
-use leasehold_frontend::codec::wire::SERVER_PORT;
-use leasehold_frontend::engine::leases::Notification;
-use leasehold_frontend::engine::{Engine, Interface, Limits, Packet, ReplySink, ReplyTo, Settings};
+use leasehold_frontend_core::codec::Discard;
+use leasehold_frontend_core::codec::wire::SERVER_PORT;
+use leasehold_frontend_core::engine::leases::Notification;
+use leasehold_frontend_core::engine::{Engine, Interface, Limits, Packet, ReplySink, ReplyTo, Settings};
 use leasehold_proto::network::Network;
 use leasehold_proto::session::{
     FromStore, HostProof, InterfaceHealth, RefusalReason, SessionBatch, StoreEvent, ToStore,

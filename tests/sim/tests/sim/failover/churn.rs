@@ -4,8 +4,8 @@
 //! their combined memory use.
 
 use super::BOTH;
-use leasehold_frontend::codec::wire::{msg, opt};
-use leasehold_frontend::codec::{IaKind, Timers, TransactionId, Writer};
+use leasehold_frontend_core::codec::wire::{msg, opt};
+use leasehold_frontend_core::codec::{IaKind, Timers, TransactionId, Writer};
 use leasehold_proto::lease::LeaseState;
 use leasehold_sim::pair::{Client, Pair, STEP, network};
 use std::net::Ipv6Addr;

@@ -1,7 +1,7 @@
 //! Lease lifetimes (FO-401 to FO-411).
 
 use super::{BOTH, LONG, TIMEOUT, assert_renews, secs};
-use leasehold_frontend::codec::wire::msg;
+use leasehold_frontend_core::codec::wire::msg;
 use leasehold_proto::lease::LeaseState;
 use leasehold_sim::pair::{Client, Pair, network};
 

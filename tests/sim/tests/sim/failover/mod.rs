@@ -9,7 +9,7 @@ mod reuse;
 mod survival;
 mod unrecorded;
 
-use leasehold_frontend::codec::wire::msg;
+use leasehold_frontend_core::codec::wire::msg;
 use leasehold_proto::types::FrontendId;
 use leasehold_sim::pair::{Client, Pair};
 use std::time::Duration;

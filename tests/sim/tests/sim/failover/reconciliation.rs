@@ -1,7 +1,7 @@
 //! Updates, conflicts, and the rules of the store (FO-801 to FO-914).
 
 use super::{BOTH, TIMEOUT, assert_renews, bound_clients, frontend, secs};
-use leasehold_frontend::codec::wire::msg;
+use leasehold_frontend_core::codec::wire::msg;
 use leasehold_proto::lease::LeaseState;
 use leasehold_proto::session::HostProof;
 use leasehold_proto::types::Prefix;

@@ -1,7 +1,7 @@
 //! When an address may be reassigned, and from which pool (FO-501 to FO-606).
 
 use super::{BOTH, LONG, TIMEOUT, assert_renews, frontend, secs};
-use leasehold_frontend::codec::wire::msg;
+use leasehold_frontend_core::codec::wire::msg;
 use leasehold_proto::lease::LeaseState;
 use leasehold_sim::pair::{Client, Pair, network};
 use leasehold_store_core::machine::Command;

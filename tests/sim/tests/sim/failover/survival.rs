@@ -1,7 +1,7 @@
 //! Service continuity through crashes, partitions, and both together (FO-101 to FO-214).
 
 use super::{BOTH, TIMEOUT, assert_renews, bound_clients, frontend, secs};
-use leasehold_frontend::codec::wire::{msg, status};
+use leasehold_frontend_core::codec::wire::{msg, status};
 use leasehold_proto::lease::LeaseState;
 use leasehold_proto::network::Network;
 use leasehold_proto::v1;

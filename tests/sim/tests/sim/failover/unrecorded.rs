@@ -2,8 +2,8 @@
 //! know the lease, and replies within milliseconds (R7, SV-334, SV-343).
 
 use super::{BOTH, TIMEOUT, frontend};
-use leasehold_frontend::codec::IaKind;
-use leasehold_frontend::codec::wire::msg;
+use leasehold_frontend_core::codec::IaKind;
+use leasehold_frontend_core::codec::wire::msg;
 use leasehold_proto::types::Prefix;
 use leasehold_sim::pair::{Client, Pair, network};
 use std::time::Duration;

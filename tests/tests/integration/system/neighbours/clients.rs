@@ -6,8 +6,8 @@ use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
-use leasehold_frontend::codec::reply::{ServerMessage, unwrap_relay_reply};
-use leasehold_frontend::codec::wire::msg;
+use leasehold_frontend_core::codec::reply::{ServerMessage, unwrap_relay_reply};
+use leasehold_frontend_core::codec::wire::msg;
 use leasehold_tests::migration::clients::option;
 use leasehold_tests::netns::{Lab, Node, Side};
 

@@ -8,10 +8,10 @@ use tokio::time::timeout;
 use tonic::transport::Channel;
 use tonic::{Code, Status, Streaming};
 
+use crate::services::leases_client::LeasesClient;
 use crate::tls::{ExpectedServer, Security, TlsError, connector, endpoint};
-use crate::v1::leases_client::LeasesClient;
-use crate::v1::watch_leases_request::From;
-use crate::v1::{LeasePiece, LeaseSelection, QueryLeasesRequest, WatchLeasesRequest};
+use leasehold_proto::v1::watch_leases_request::From;
+use leasehold_proto::v1::{LeasePiece, LeaseSelection, QueryLeasesRequest, WatchLeasesRequest};
 
 /// How often a node sends a watch chunk, even if nothing has changed.
 pub const CHUNK_INTERVAL: Duration = Duration::from_millis(500);

@@ -17,7 +17,7 @@ use super::topology::{LinkAt, RelationshipAt, Topology};
 use super::trace_event;
 use crate::codec::{ClientMessage, Discard, IaKind, MessageKind};
 use crate::engine::leases::{IaRef, ServiceStatus};
-use crate::engine::{Cause, Packet, ReplySink};
+use crate::engine::{Cause, Packet};
 use leasehold_proto::network::{BucketMode, Relationship};
 use leasehold_proto::types::{Iaid, LinkId};
 use std::hash::Hasher as _;
@@ -59,7 +59,7 @@ pub(super) struct Claim<'t> {
     pub(super) went_unanswered: bool,
 }
 
-impl<S: ReplySink> Handler<'_, S> {
+impl Handler<'_> {
     /// Finds the message's logical server and decides whether to answer for it now. Returns `None` if the message is
     /// held instead.
     pub(super) fn claim<'t>(

@@ -14,9 +14,9 @@ use super::{
 };
 use crate::codec::wire::CLIENT_PORT;
 use crate::codec::{RelayChain, Writer, encode_relay_reply};
+use crate::engine::ReplyTo;
 use crate::engine::exchange::reply::PAYLOAD_LEN_MAX;
 use crate::engine::leases::Acceptor;
-use crate::engine::{ReplySink, ReplyTo};
 use leasehold_proto::lease::RelayData;
 use leasehold_proto::reconfigure::{ReconfigureCommand, ReconfigureMessage, ReconfigureScope};
 use leasehold_proto::types::PoolId;
@@ -35,7 +35,7 @@ enum SendOutcome {
     Cancelled,
 }
 
-impl<S: ReplySink> Handler<'_, S> {
+impl Handler<'_> {
     /// Queues a request from the store.
     pub(in crate::engine) fn enqueue_reconfigure(&mut self, request: Arc<ReconfigureCommand>) {
         if !self.exchange.reconfigures.enqueue(request, self.leases.records_epoch()) {

@@ -174,7 +174,7 @@ impl Engine {
     }
 
     /// Answers, holds or discards a datagram, and counts the outcome.
-    pub fn handle(&mut self, now: LocalTime, packet: &Packet<'_>, replies: &mut impl ReplySink) {
+    pub fn handle(&mut self, now: LocalTime, packet: &Packet<'_>, replies: &mut dyn ReplySink) {
         let origin_discards = self.counters.origin_discards();
         self.handler(now, replies).handle(packet);
         if self.counters.origin_discards() != origin_discards
@@ -189,7 +189,7 @@ impl Engine {
     }
 
     /// Applies a message from the store, which may cause held messages to be answered.
-    pub fn apply(&mut self, now: LocalTime, message: FromStore, replies: &mut impl ReplySink) {
+    pub fn apply(&mut self, now: LocalTime, message: FromStore, replies: &mut dyn ReplySink) {
         let mut notifications = std::mem::take(&mut self.notifications);
         notifications.clear();
         if let FromStore::Traces(filters) = &message {
@@ -273,7 +273,7 @@ impl Engine {
     }
 
     /// Runs due timers, for example to answer or drop held messages.
-    pub fn tick(&mut self, now: LocalTime, replies: &mut impl ReplySink) {
+    pub fn tick(&mut self, now: LocalTime, replies: &mut dyn ReplySink) {
         self.handler(now, replies).tick();
     }
 
@@ -379,7 +379,7 @@ impl Engine {
         }
     }
 
-    fn handler<'e, S: ReplySink>(&'e mut self, now: LocalTime, replies: &'e mut S) -> Handler<'e, S> {
+    fn handler<'e>(&'e mut self, now: LocalTime, replies: &'e mut dyn ReplySink) -> Handler<'e> {
         Handler {
             now,
             local: &self.local,

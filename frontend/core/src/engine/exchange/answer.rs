@@ -21,8 +21,8 @@ use super::{
 };
 use crate::codec::wire::opt;
 use crate::codec::{Discard, MessageKind, TemporaryIa};
+use crate::engine::Cause;
 use crate::engine::leases::{Leases, NoLease};
-use crate::engine::{Cause, ReplySink};
 use leasehold_proto::network::auto::configured_name;
 use leasehold_proto::time::Lifetime;
 use leasehold_proto::types::{BindingKey, PoolId};
@@ -41,7 +41,7 @@ struct Inbound<'a, 'm> {
     trigger: Trigger<'a>,
 }
 
-impl<S: ReplySink> Handler<'_, S> {
+impl Handler<'_> {
     /// Answers a message, or holds it until its claims are decided.
     pub(super) fn answer(
         &mut self,

@@ -35,7 +35,7 @@ const PARTS_MAX: usize = 12;
 const TEST_CHARS_MAX: usize = 1200;
 
 /// Starts the event for a message if its client is traced.
-pub(super) fn start<S>(handler: &mut Handler<'_, S>, packet: &Packet<'_>, trigger: &'static str) {
+pub(super) fn start(handler: &mut Handler<'_>, packet: &Packet<'_>, trigger: &'static str) {
     let cluster_at_most = handler.leases.cluster_time_at_most(handler.now);
     let interfaces = handler.local.interfaces();
     handler.trace.begin(TracedMessage { now: handler.now, packet, interfaces, cluster_at_most, trigger });

@@ -10,13 +10,13 @@ use super::hold_queue::WaitReason;
 use super::responder::{OfferedBy, Selection};
 use crate::codec::{ClientMessage, MessageKind};
 use crate::engine::leases::{IaRef, Owner};
-use crate::engine::{Cause, Packet, ReplySink};
+use crate::engine::{Cause, Packet};
 use leasehold_proto::lease::LeaseState;
 use leasehold_proto::network::Answering;
 use leasehold_proto::time::LocalTime;
 use leasehold_proto::types::{FrontendId, Iaid, LinkId, LogIndex, Prefix};
 
-impl<S: ReplySink> Handler<'_, S> {
+impl Handler<'_> {
     /// The partner that owns the ranges of the leases listed in a Request or Solicit. If both own some, leases that
     /// are already assigned are ignored, because either partner may extend them. `None` if that is still
     /// inconclusive.

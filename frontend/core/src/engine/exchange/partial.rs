@@ -11,8 +11,8 @@ use super::handler::Handler;
 use super::plan::Plan;
 use super::responder::is_preferred;
 use crate::codec::{ClientMessage, Discard, MessageKind};
+use crate::engine::Cause;
 use crate::engine::leases::{Leases, NoLease, ServiceStatus};
-use crate::engine::{Cause, ReplySink};
 use hashbrown::HashMap;
 use leasehold_proto::network::Answering;
 use leasehold_proto::time::LocalTime;
@@ -54,7 +54,7 @@ impl DeferredClients {
     }
 }
 
-impl<S: ReplySink> Handler<'_, S> {
+impl Handler<'_> {
     /// Whether to withhold a partial response. Only the preferred responder does so, which leaves the other partner
     /// to answer.
     #[cold]

@@ -84,7 +84,7 @@ pub(super) enum Disposition {
 }
 
 /// [`Exchange`] together with the network, leases, counters and sink that one call needs.
-pub(in crate::engine) struct Handler<'e, S> {
+pub(in crate::engine) struct Handler<'e> {
     pub(in crate::engine) now: LocalTime,
     pub(in crate::engine) local: &'e LocalNetwork,
     pub(in crate::engine) exchange: &'e mut Exchange,
@@ -92,10 +92,10 @@ pub(in crate::engine) struct Handler<'e, S> {
     pub(in crate::engine) counters: &'e mut Counters,
     /// Collects events for traced clients.
     pub(in crate::engine) trace: &'e mut TraceLog,
-    pub(in crate::engine) replies: &'e mut S,
+    pub(in crate::engine) replies: &'e mut dyn ReplySink,
 }
 
-impl<'e, S: ReplySink> Handler<'e, S> {
+impl<'e> Handler<'e> {
     /// Answers, holds or discards one datagram, and counts the outcome.
     pub(in crate::engine) fn handle(&mut self, packet: &Packet<'_>) {
         self.counters.packets += 1;

@@ -85,7 +85,7 @@ pub struct RelayChain<'a> {
 
 impl<'a> RelayChain<'a> {
     /// Unwraps all levels of a datagram that begins with a Relay-forward.
-    pub(crate) fn decode(bytes: &'a [u8], budget: &mut OptionBudget) -> Result<Self, Discard> {
+    pub fn decode(bytes: &'a [u8], budget: &mut OptionBudget) -> Result<Self, Discard> {
         let mut chain = Self::new(bytes);
         while chain.has_level()? {
             chain.payload = chain.unwrap_level(budget)?.ok_or(Discard::RelayWithoutMessage)?;

@@ -13,13 +13,12 @@ use super::pending::PendingReply;
 use super::topology::Topology;
 use super::trace_event;
 use crate::codec::Discard;
-use crate::engine::ReplySink;
 use leasehold_proto::types::{FrontendId, LinkId, PoolId};
 
 /// A new range is offered to waiting messages, oldest first, until it has failed to help this many.
 const MISSES_MAX: usize = 8;
 
-impl<S: ReplySink> Handler<'_, S> {
+impl Handler<'_> {
     /// Re-evaluates deferred messages, optionally only those of one link, after a frontend's status has changed.
     ///
     /// The partner may already have answered some of them, which can leave a client with an unused lease (R9). Ruling

@@ -1,0 +1,21 @@
+//! How Leasehold's processes talk to each other: gRPC over mutual TLS.
+//!
+//! [`services`] has the generated clients and servers for the messages in `leasehold_proto::v1`. Start with [`tls`],
+//! which listens and connects, and [`identity`], which maps a certificate to a role.
+
+pub mod feed;
+pub mod identity;
+pub mod process;
+pub mod tls;
+pub mod unavailable;
+
+/// Generated from `proto/leasehold/v1/*.proto`.
+#[allow(
+    clippy::all,
+    clippy::allow_attributes_without_reason,
+    unused_qualifications,
+    reason = "generated code"
+)]
+pub mod services {
+    tonic::include_proto!("leasehold.v1");
+}
