@@ -1,7 +1,7 @@
 //! `leasehold admin audit`: who changed what, from where, and with which certificate.
 
 use leasehold_proto::v1;
-use leasehold_store::history::format_timestamp;
+use leasehold_store_formats::history::format_timestamp;
 use serde::Serialize;
 
 use super::connect::StoreAccess;

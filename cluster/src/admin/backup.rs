@@ -6,7 +6,8 @@ use std::time::Duration;
 use clap::Args;
 use indicatif::{ProgressBar, ProgressStyle};
 use leasehold_proto::v1;
-use leasehold_store::service::export::{self, Draft, ExportError, ExportReport};
+use leasehold_store_formats::export;
+use leasehold_store_formats::export::{Draft, ExportError, ExportReport};
 use serde::Serialize;
 
 use super::connect::StoreAccess;

@@ -11,7 +11,7 @@ use leasehold_proto::time::format_millis;
 use leasehold_proto::types::Duid;
 use leasehold_proto::v1::{self, lease_selection::By, watch_leases_request::From};
 use leasehold_proto_grpc::feed::FeedError;
-use leasehold_store::history::format_timestamp;
+use leasehold_store_formats::history::format_timestamp;
 use serde::Serialize;
 
 use super::connect::{AdminError, StoreAccess};

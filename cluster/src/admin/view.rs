@@ -13,7 +13,7 @@ use std::net::Ipv6Addr;
 use leasehold_proto::event::event_label;
 use leasehold_proto::lease::LeaseState;
 use leasehold_proto::v1;
-use leasehold_store::history::format_timestamp;
+use leasehold_store_formats::history::format_timestamp;
 use serde::{Serialize, Serializer};
 use serde_json::Value;
 

@@ -11,7 +11,8 @@ use hmac::{Hmac, Mac};
 use leasehold_proto::v1::Change;
 use sha2::Sha256;
 
-use super::{ChangeView, HistoryError, LinesConfig, LinesTarget};
+use super::{HistoryError, LinesConfig, LinesTarget};
+use leasehold_store_formats::history::ChangeView;
 
 /// Facility local0, severity info, and the tag for syslog rules to match.
 const SYSLOG_HEAD: &[u8] = b"<134>leasehold-history: ";

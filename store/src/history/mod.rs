@@ -11,14 +11,11 @@ mod config;
 mod lines;
 mod record;
 mod recorder;
-pub mod relay_path;
 pub(crate) mod spans;
 #[cfg(test)]
 mod tests;
-mod view;
 
 pub use assignments::HistoryQuery;
 pub use config::{HistoryConfig, LinesConfig, LinesTarget};
 pub use record::{Clocks, change};
 pub use recorder::{AppliedChanges, History, HistoryError, HistoryMetrics};
-pub use view::{ChangeView, ClientView, format_timestamp};

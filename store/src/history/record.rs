@@ -6,8 +6,8 @@ use leasehold_proto::time::ClusterTime;
 use leasehold_proto::types::{LogIndex, Prefix};
 use leasehold_proto::v1::{self, ChangeKind};
 
-use super::relay_path;
 use leasehold_store_core::machine::{Change, ChangedRecord};
+use leasehold_store_formats::relay_path;
 
 /// One instant in both cluster time and wall-clock time.
 #[derive(Debug, Clone, Copy)]

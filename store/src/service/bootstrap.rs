@@ -4,11 +4,12 @@
 //! that has the export starts over. The export is also read at startup, so that an unusable file is reported
 //! immediately.
 
-use super::export::{self, Export, ExportError};
 use super::replica::{Replica, SharedReplica, lock};
 use crate::raft::RaftNode;
 use leasehold_proto::time::ClusterTime;
 use leasehold_store_core::machine::{Bootstrap, Command, CommandBatch, OldRows, Outcome, RestoreOptions};
+use leasehold_store_formats::export;
+use leasehold_store_formats::export::{Export, ExportError};
 use std::num::NonZeroU64;
 use std::path::{Path, PathBuf};
 

@@ -2,12 +2,12 @@
 
 use super::bootstrap::{RestoreFrom, read_export};
 use super::dns::{Keys, KeysError};
-use super::export::ExportError;
 use crate::history::{HistoryConfig, HistoryError};
 use crate::raft::{self, NodeAddress, NodeConfig, OnDamage};
 use crate::rocks::DiskLimits;
 use leasehold_proto_grpc::identity::{Identity, IdentityError, Role};
 use leasehold_proto_grpc::tls::{Security, SecurityConfig, TlsError};
+use leasehold_store_formats::export::ExportError;
 use std::io;
 use std::net::SocketAddr;
 use std::path::PathBuf;

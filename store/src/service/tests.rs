@@ -2,7 +2,6 @@
 
 use super::bootstrap::RestoreFrom;
 use super::config::{StartError, StoreConfig};
-use super::export::{self, Export};
 use super::node::{StopReason, StoreProcess};
 use super::replica::{Replica, lock};
 use crate::raft::{NodeAddress, NodeConfig, NodeRole, OnDamage, RaftNode, Replicated, Timing, connector};
@@ -13,6 +12,8 @@ use leasehold_proto_grpc::tls::{Security, SecurityConfig};
 use leasehold_store_core::machine::{Bootstrap, Command, CommandBatch, FORMAT_VERSION};
 use leasehold_store_core::manager::ManagerSettings;
 use leasehold_store_core::row::Row;
+use leasehold_store_formats::export;
+use leasehold_store_formats::export::Export;
 use prost::Message;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;

@@ -3,7 +3,8 @@
 use leasehold_proto::lease::Lease;
 use leasehold_proto::v1;
 use leasehold_proto::v1::find_holdings_request::Of;
-use leasehold_store::history::{ClientView, format_timestamp, relay_path};
+use leasehold_store_formats::history::{ClientView, format_timestamp};
+use leasehold_store_formats::relay_path;
 use serde::Deserialize;
 use serde_json::{Value, json};
 

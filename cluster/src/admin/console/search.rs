@@ -10,7 +10,7 @@ use std::time::Duration;
 use leasehold_proto::types::Duid;
 use leasehold_proto::v1;
 use leasehold_proto::v1::find_holdings_request::Of;
-use leasehold_store::history::ClientView;
+use leasehold_store_formats::history::ClientView;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 

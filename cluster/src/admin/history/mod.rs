@@ -8,7 +8,7 @@ use clap::{ArgGroup, Args};
 use leasehold_proto::types::Duid;
 use leasehold_proto::v1::find_holdings_request::Of;
 use leasehold_proto::v1::{self, TimeSpan};
-use leasehold_store::history::{ChangeView, ClientView, format_timestamp};
+use leasehold_store_formats::history::{ChangeView, ClientView, format_timestamp};
 use serde::Serialize;
 
 use super::connect::StoreAccess;

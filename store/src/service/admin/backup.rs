@@ -11,10 +11,10 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 
-use super::super::export::{Encoder, header_of};
 use super::super::replica::Replica;
 use super::{AdminService, errors};
 use crate::raft::RaftNode;
+use leasehold_store_formats::export::{Encoder, header_of};
 
 /// How long to wait for this node to reach the requested log index.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(3);

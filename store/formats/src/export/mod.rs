@@ -1,43 +1,28 @@
 //! Exports: a cluster's state in one file, written from a stopped node's data directory or as an online backup, and
 //! read by a restore.
-//!
-//! An offline export applies the whole log, whose last entries may be uncommitted. That is harmless, because a
-//! restored cluster waits until all old promises have expired.
 
-mod draft;
 mod format;
 
-pub use draft::Draft;
-pub(super) use format::{Encoder, header_of};
+pub use format::{Encoder, Export, header_of};
 
-use crate::raft::offline;
-use crate::rocks::{DiskError, DiskLimits};
 use format::{MAGIC, parse};
-use leasehold_proto::types::LogIndex;
 use leasehold_proto::v1;
-use leasehold_store_core::machine::{CommandBatch, CommandError, Machine};
+use leasehold_store_core::machine::{CommandError, Machine};
 use leasehold_store_core::row::RowError;
-use std::fs::File;
-use std::io::Read;
+use std::fs::{File, OpenOptions, Permissions};
+use std::io::{self, Read, Write};
+use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
 /// Why an export cannot be written or read.
 #[derive(Debug, thiserror::Error)]
 pub enum ExportError {
-    /// The node's databases cannot be read.
-    #[error(transparent)]
-    Disk(#[from] DiskError),
-    /// The directory contains no store data.
-    #[error("{}: no store data found; check `data` in the node file", .0.display())]
-    NoData(PathBuf),
-    #[error("{}: this node never joined a cluster, so there is nothing to export", .0.display())]
-    NotBootstrapped(PathBuf),
     /// A row or log entry cannot be decoded.
     #[error("cannot decode the node's data: {0}")]
     Content(String),
     /// The file cannot be written or read.
     #[error("{}: {source}", path.display())]
-    File { path: PathBuf, source: std::io::Error },
+    File { path: PathBuf, source: io::Error },
     /// It is not an export, or it is damaged.
     #[error("{}: {detail}", path.display())]
     Damaged { path: PathBuf, detail: String },
@@ -68,22 +53,6 @@ impl From<CommandError> for ExportError {
     }
 }
 
-/// The contents of an export. One row holds the secret from which clients' Reconfigure keys are derived, so the file
-/// is readable only by its owner and `Debug` omits the rows (SEC-07).
-#[derive(Clone, PartialEq)]
-pub struct Export {
-    /// The cluster, and the log index of the state.
-    pub header: v1::ExportHeader,
-    /// The machine's rows, key and value, in key order.
-    pub rows: Vec<(Vec<u8>, Vec<u8>)>,
-}
-
-impl std::fmt::Debug for Export {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "Export({:?}, {} rows)", self.header, self.rows.len())
-    }
-}
-
 /// A summary of what was exported, for operators.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ExportReport {
@@ -99,30 +68,8 @@ pub struct ExportReport {
     pub log_error: Option<String>,
 }
 
-/// Exports a stopped node's state. A failure leaves no partial file at `to`.
-pub fn export(data_dir: &Path, limits: &DiskLimits, to: &Path) -> Result<ExportReport, ExportError> {
-    let node = offline::read(data_dir, limits)?.ok_or_else(|| ExportError::NoData(data_dir.to_owned()))?;
-    let mut machine = Machine::from_rows(&mut node.rows.into_iter())?;
-    for (index, payload) in &node.entries {
-        machine.apply(LogIndex(*index), &CommandBatch::decode(payload)?);
-    }
-    let Some((cluster, incarnation)) = machine.cluster().map(|(name, n)| (name.to_owned(), n)) else {
-        return Err(ExportError::NotBootstrapped(data_dir.to_owned()));
-    };
-    let header = v1::ExportHeader {
-        cluster,
-        incarnation: u32::from(incarnation),
-        applied_index: machine.applied().0,
-        cluster_time_ms: machine.time().as_millis(),
-        server_duid_seed: machine.server_duid_seed().unwrap_or_default().to_vec(),
-    };
-    refuse_older(&header, to)?;
-    write(&Export { header: header.clone(), rows: machine.rows().collect() }, to)?;
-    Ok(ExportReport { log_error: node.log_error, ..ExportReport::of(header, &machine) })
-}
-
 impl ExportReport {
-    fn of(header: v1::ExportHeader, machine: &Machine) -> Self {
+    pub fn of(header: v1::ExportHeader, machine: &Machine) -> Self {
         Self {
             cluster: header.cluster,
             incarnation: header.incarnation,
@@ -135,7 +82,7 @@ impl ExportReport {
 }
 
 /// Refuses to overwrite a newer export of the same cluster.
-fn refuse_older(header: &v1::ExportHeader, to: &Path) -> Result<(), ExportError> {
+pub fn refuse_older(header: &v1::ExportHeader, to: &Path) -> Result<(), ExportError> {
     match read(to) {
         Ok(Export { header: existing, .. })
             if existing.cluster == header.cluster
@@ -152,7 +99,8 @@ fn refuse_older(header: &v1::ExportHeader, to: &Path) -> Result<(), ExportError>
     }
 }
 
-pub(super) fn write(export: &Export, to: &Path) -> Result<(), ExportError> {
+/// Writes an export. A failure leaves no partial file at `to`.
+pub fn write(export: &Export, to: &Path) -> Result<(), ExportError> {
     let mut encoder = Encoder::new(&export.header);
     export.rows.iter().for_each(|(key, value)| encoder.push(key.clone(), value.clone()));
     let mut draft = Draft::create(to)?;
@@ -184,11 +132,81 @@ pub fn read(from: &Path) -> Result<Export, ExportError> {
     parse(&bytes).map_err(|detail| ExportError::Damaged { path: from.to_owned(), detail })
 }
 
+/// A temporary file next to the target that only its owner can read. It is renamed when complete, or removed on drop.
+#[derive(Debug)]
+pub struct Draft {
+    file: File,
+    path: PathBuf,
+    target: PathBuf,
+}
+
+impl Draft {
+    /// Starts a backup. It may replace an earlier export, but no other kind of file.
+    pub fn for_backup(target: &Path) -> Result<Self, ExportError> {
+        let mut head = Vec::new();
+        let is_other = match std::fs::metadata(target) {
+            Ok(metadata) if metadata.is_file() => {
+                let read =
+                    File::open(target).and_then(|file| file.take(MAGIC.len() as u64).read_to_end(&mut head));
+                read.is_err() || !MAGIC.starts_with(&head)
+            }
+            metadata => metadata.is_ok(),
+        };
+        if is_other {
+            let detail = "the file exists and is not a readable backup: choose another name".to_owned();
+            return Err(ExportError::Damaged { path: target.to_owned(), detail });
+        }
+        Self::create(target)
+    }
+
+    fn create(target: &Path) -> Result<Self, ExportError> {
+        let path = target.with_added_extension("part");
+        let open = || {
+            let mut options = OpenOptions::new();
+            let file =
+                options.write(true).create(true).custom_flags(libc::O_NOFOLLOW).mode(0o600).open(&path)?;
+            file.try_lock().map_err(|_| io::Error::other("another command is writing this file"))?;
+            // A file left by an interrupted export may be readable by others.
+            file.set_permissions(Permissions::from_mode(0o600))?;
+            file.set_len(0)?;
+            Ok(file)
+        };
+        let file = open().map_err(|source| ExportError::File { path: target.to_owned(), source })?;
+        Ok(Self { file, path, target: target.to_owned() })
+    }
+
+    pub fn append(&mut self, bytes: &[u8]) -> Result<(), ExportError> {
+        self.file.write_all(bytes).map_err(|source| self.failed(source))
+    }
+
+    /// Verifies the file as a restore would and renames it to the target. On error, an existing target is kept.
+    pub fn verify_and_persist(self) -> Result<ExportReport, ExportError> {
+        let (header, report) = verify(&self.path)?;
+        refuse_older(&header, &self.target)?;
+        self.persist().map(|()| report)
+    }
+
+    fn persist(self) -> Result<(), ExportError> {
+        let dir = self.target.parent().filter(|p| !p.as_os_str().is_empty()).unwrap_or(Path::new("."));
+        let renamed = self.file.sync_all().and_then(|()| std::fs::rename(&self.path, &self.target));
+        renamed.and_then(|()| File::open(dir)?.sync_all()).map_err(|source| self.failed(source))
+    }
+
+    fn failed(&self, source: io::Error) -> ExportError {
+        ExportError::File { path: self.target.clone(), source }
+    }
+}
+
+impl Drop for Draft {
+    fn drop(&mut self) {
+        // The file no longer exists if it was persisted.
+        let _ = std::fs::remove_file(&self.path);
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::fs::Permissions;
-    use std::os::unix::fs::PermissionsExt;
 
     fn sample() -> Export {
         let header = v1::ExportHeader {
@@ -223,13 +241,10 @@ mod tests {
     }
 
     #[test]
-    fn invalid_file_and_missing_data_are_reported() {
+    fn invalid_file_is_reported() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("other");
         std::fs::write(&path, "something else").unwrap();
         assert!(read(&path).unwrap_err().to_string().contains("not a backup or export"));
-        let limits = DiskLimits::default();
-        let error = export(&dir.path().join("nowhere"), &limits, &path).unwrap_err();
-        assert!(matches!(error, ExportError::NoData(_)), "{error}");
     }
 }

@@ -1,7 +1,6 @@
 //! The export file format: magic, format number, length-delimited Protobuf messages (a header, then the rows in key
 //! order), and a CRC-32 of everything before it.
 
-use super::Export;
 use leasehold_proto::v1;
 use prost::Message;
 
@@ -9,26 +8,42 @@ pub(super) const MAGIC: &[u8; 8] = b"LHSTORE\n";
 /// The version of the file's format.
 const FORMAT: u32 = 1;
 
+/// The contents of an export. One row holds the secret from which clients' Reconfigure keys are derived, so the file
+/// is readable only by its owner and `Debug` omits the rows (SEC-07).
+#[derive(Clone, PartialEq)]
+pub struct Export {
+    /// The cluster, and the log index of the state.
+    pub header: v1::ExportHeader,
+    /// The machine's rows, key and value, in key order.
+    pub rows: Vec<(Vec<u8>, Vec<u8>)>,
+}
+
+impl std::fmt::Debug for Export {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "Export({:?}, {} rows)", self.header, self.rows.len())
+    }
+}
+
 /// Encodes an export incrementally.
-pub(in crate::service) struct Encoder {
+pub struct Encoder {
     bytes: Vec<u8>,
     /// Checksum of the chunks returned so far.
     sum: crc32fast::Hasher,
 }
 
 impl Encoder {
-    pub(in crate::service) fn new(header: &v1::ExportHeader) -> Self {
+    pub fn new(header: &v1::ExportHeader) -> Self {
         let bytes = [&MAGIC[..], &FORMAT.to_be_bytes(), &header.encode_length_delimited_to_vec()].concat();
         Self { bytes, sum: crc32fast::Hasher::new() }
     }
 
     /// Adds the next row.
-    pub(in crate::service) fn push(&mut self, key: Vec<u8>, value: Vec<u8>) {
+    pub fn push(&mut self, key: Vec<u8>, value: Vec<u8>) {
         self.bytes.extend(v1::OldRow { key, value }.encode_length_delimited_to_vec());
     }
 
     /// Returns the buffered bytes if there are at least `len_min`.
-    pub(in crate::service) fn take(&mut self, len_min: usize) -> Option<Vec<u8>> {
+    pub fn take(&mut self, len_min: usize) -> Option<Vec<u8>> {
         (self.bytes.len() >= len_min).then(|| {
             self.sum.update(&self.bytes);
             std::mem::take(&mut self.bytes)
@@ -36,7 +51,7 @@ impl Encoder {
     }
 
     /// Returns the last chunk, including the checksum.
-    pub(in crate::service) fn finish(mut self) -> Vec<u8> {
+    pub fn finish(mut self) -> Vec<u8> {
         self.sum.update(&self.bytes);
         self.bytes.extend(self.sum.finalize().to_be_bytes());
         self.bytes
@@ -44,7 +59,7 @@ impl Encoder {
 }
 
 /// Builds the header from a state's first row, the cluster row. Returns `None` if the cluster is not bootstrapped.
-pub(in crate::service) fn header_of(first_row: &[u8]) -> Option<v1::ExportHeader> {
+pub fn header_of(first_row: &[u8]) -> Option<v1::ExportHeader> {
     let row = v1::ClusterRow::decode(first_row).ok().filter(|row| !row.cluster.is_empty())?;
     Some(v1::ExportHeader {
         cluster: row.cluster,

@@ -101,7 +101,7 @@ impl From<&v1::Change> for ChangeView {
 impl ClientView {
     /// Replaces client and subscriber identifiers with keyed hashes (SEC-08). Unkeyed hashes of hardware addresses
     /// could be brute-forced.
-    pub(super) fn pseudonymise(&mut self, key: &Hmac<Sha256>) {
+    pub fn pseudonymise(&mut self, key: &Hmac<Sha256>) {
         let others =
             [&mut self.peer_address, &mut self.remote_id, &mut self.subscriber_id, &mut self.link_layer];
         for text in others.into_iter().flatten().chain([&mut self.duid]) {

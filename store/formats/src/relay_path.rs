@@ -7,9 +7,9 @@ use leasehold_proto::v1::RelayPath;
 const HEADER_LEN: usize = 34;
 const RELAY_MESSAGE: u16 = 9;
 const INTERFACE_ID: u16 = 18;
-pub(crate) const REMOTE_ID: u16 = 37;
+pub const REMOTE_ID: u16 = 37;
 const SUBSCRIBER_ID: u16 = 38;
-pub(crate) const RELAY_ID: u16 = 53;
+pub const RELAY_ID: u16 = 53;
 const CLIENT_LINK_LAYER: u16 = 79;
 
 /// Returns `None` for a directly connected client. A malformed chain is parsed up to the error.
@@ -47,7 +47,7 @@ pub fn parse(relay: RelayData<'_>) -> Option<RelayPath> {
 }
 
 /// The Relay-Ids and Remote-Ids of all levels, each with its option code.
-pub(crate) fn identifiers(relay: RelayData<'_>) -> Vec<(u16, &[u8])> {
+pub fn identifiers(relay: RelayData<'_>) -> Vec<(u16, &[u8])> {
     let (mut level, mut found) = (relay.relay_chain, Vec::new());
     while let Some(mut options) = std::mem::take(&mut level).get(HEADER_LEN..) {
         while let Some((code, data)) = take_option(&mut options) {
