@@ -11,6 +11,7 @@ use leasehold_proto::types::{
     BindingKey, Duid, Epoch, FrontendId, IaKind, Iaid, LinkId, LogIndex, PoolId, Prefix,
 };
 use leasehold_proto::v1::{ChangeKind, TimeSpan};
+use leasehold_store_formats::history::ChangeView;
 use leasehold_store_formats::relay_path;
 
 use super::spans::span;
