@@ -24,6 +24,7 @@ mod redact;
 pub mod registration;
 pub mod sabotage;
 pub mod session;
+pub mod sharded_table;
 pub mod time;
 pub mod trace;
 pub mod types;

@@ -1,19 +1,22 @@
 //! Matches messages to hosts from the network file and the store.
 //!
 //! A message costs one lookup per key shape in use, regardless of the number of hosts.
-//!
-//! Limitation: the hash tables double in one step, which stalls packets while millions of hosts are loaded.
 
-use hashbrown::HashMap;
+use hashbrown::DefaultHashBuilder;
 use leasehold_proto::host::{Host, HostKey, KeyField, KeyFields};
+use leasehold_proto::sharded_table::ShardedTable;
 use smallvec::SmallVec;
+use std::hash::BuildHasher;
 use std::sync::Arc;
+
+type ByKey<V> = ShardedTable<(HostKey, V)>;
 
 #[derive(Debug, Default)]
 pub(in crate::engine) struct Hosts {
-    from_file: HashMap<HostKey, Arc<Host>>,
+    from_file: ByKey<Arc<Host>>,
     /// Each host with the load generation in which it was last received.
-    from_store: HashMap<HostKey, (Arc<Host>, u32)>,
+    from_store: ByKey<(Arc<Host>, u32)>,
+    hasher: DefaultHashBuilder,
     /// The shapes of all keys ever added, in ascending order. There are at most 64.
     shapes: Vec<u8>,
 }
@@ -40,30 +43,33 @@ impl Hosts {
                 }
                 key.clear();
                 HostKey::write(*shape, &fields, |part| key.extend_from_slice(part));
-                self.from_file
-                    .get(key.as_slice())
-                    .or_else(|| self.from_store.get(key.as_slice()).map(|(host, _)| host))
+                let hash = self.hasher.hash_one(key.as_slice());
+                get(&self.from_file, hash, &key)
+                    .or_else(|| get(&self.from_store, hash, &key).map(|(host, _)| host))
             })
         })
     }
 
     pub(super) fn set_file_hosts(&mut self, hosts: &[Arc<Host>]) {
-        hosts.iter().for_each(|host| self.add_shape(host));
-        self.from_file = hosts.iter().map(|host| (host.key.clone(), Arc::clone(host))).collect();
+        self.from_file = ByKey::with_capacity(hosts.len());
+        for host in hosts {
+            self.add_shape(host);
+            insert(&mut self.from_file, &self.hasher, &host.key, Arc::clone(host));
+        }
     }
 
     pub(super) fn put(&mut self, host: &Arc<Host>, load: u32) {
         self.add_shape(host);
-        self.from_store.insert(host.key.clone(), (Arc::clone(host), load));
+        insert(&mut self.from_store, &self.hasher, &host.key, (Arc::clone(host), load));
     }
 
     pub(super) fn remove(&mut self, key: &HostKey) {
-        self.from_store.remove(key);
+        self.from_store.remove(self.hasher.hash_one(key), |(other, _)| other == key);
     }
 
     /// Drops store hosts that this load did not include.
     pub(super) fn drop_unconfirmed(&mut self, load: u32) {
-        self.from_store.retain(|_, (_, seen_in)| *seen_in == load);
+        self.from_store.retain(|(_, (_, seen_in))| *seen_in == load);
     }
 
     fn add_shape(&mut self, host: &Host) {
@@ -71,4 +77,13 @@ impl Hosts {
             self.shapes.insert(at, host.key.shape());
         }
     }
+}
+
+fn get<'t, V>(table: &'t ByKey<V>, hash: u64, key: &[u8]) -> Option<&'t V> {
+    table.find(hash, |(other, _)| other.as_bytes() == key).map(|(_, value)| value)
+}
+
+fn insert<V>(table: &mut ByKey<V>, hasher: &DefaultHashBuilder, key: &HostKey, value: V) {
+    let rehash = |(key, _): &(HostKey, V)| hasher.hash_one(key);
+    table.update(hasher.hash_one(key), |(other, _)| other == key, rehash, |_| Some((key.clone(), value)));
 }

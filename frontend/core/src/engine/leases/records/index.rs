@@ -1,12 +1,6 @@
-//! A sharded hash index into a slab.
-//!
-//! A growing hash table moves all its entries at once, which would stall packets. The index therefore uses many small
-//! tables, and each entry stores enough of its hash to be moved without reading its value.
+//! A hash index into a slab. Each entry stores enough of its hash to be moved without reading its value.
 
-use hashbrown::HashTable;
-
-/// With ten million values, a table moves 40,000 entries when it grows, in well under a millisecond.
-pub(super) const TABLES: usize = 256;
+use leasehold_proto::sharded_table::{SHARD_SHIFT, ShardedTable};
 
 #[derive(Clone, Copy)]
 struct Entry {
@@ -16,43 +10,37 @@ struct Entry {
 
 #[derive(Default)]
 pub(super) struct Index {
-    /// Empty until the first entry.
-    tables: Vec<HashTable<Entry>>,
+    table: ShardedTable<Entry>,
 }
 
-/// Splits a hash into a table number and the tag to store.
-fn split(hash: u64) -> (usize, u32) {
+/// Splits a hash into a shard number and the tag to store.
+fn split(hash: u64) -> (u8, u32) {
     let [a, b, c, d, e, f, g, h] = hash.to_le_bytes();
-    (usize::from(d ^ e), u32::from_le_bytes([a ^ f, b ^ g, c ^ h, d]))
+    (d ^ e, u32::from_le_bytes([a ^ f, b ^ g, c ^ h, d]))
 }
 
-/// Duplicates the tag, because the table uses both the lowest and the highest bits of a hash.
-fn widened(tag: u32) -> u64 {
-    u64::from(tag) << 32 | u64::from(tag)
+/// Repeats the top of the tag, because a shard uses both the lowest and the highest bits of a hash.
+fn table_hash(shard: u8, tag: u32) -> u64 {
+    u64::from(tag >> 24) << 56 | u64::from(shard) << SHARD_SHIFT | u64::from(tag)
 }
 
 impl Index {
     pub(super) fn find(&self, hash: u64, matches: impl Fn(u32) -> bool) -> Option<u32> {
-        let (table, tag) = split(hash);
-        let found = self.tables.get(table)?.find(widened(tag), |entry| entry.tag == tag && matches(entry.at));
+        let (shard, tag) = split(hash);
+        let found = self.table.find(table_hash(shard, tag), |entry| entry.tag == tag && matches(entry.at));
         found.map(|entry| entry.at)
     }
 
     /// Inserts a slab index, which must not be present yet.
     pub(super) fn insert(&mut self, hash: u64, at: u32) {
-        let (table, tag) = split(hash);
-        self.tables.resize_with(TABLES, HashTable::new);
-        self.tables[table].insert_unique(widened(tag), Entry { tag, at }, |entry| widened(entry.tag));
+        let (shard, tag) = split(hash);
+        self.table
+            .insert_unique(table_hash(shard, tag), Entry { tag, at }, |entry| table_hash(shard, entry.tag));
     }
 
     pub(super) fn remove(&mut self, hash: u64, at: u32) {
-        let (table, tag) = split(hash);
-        let matches = |entry: &Entry| entry.at == at;
-        if let Some(entry) =
-            self.tables.get_mut(table).and_then(|table| table.find_entry(widened(tag), matches).ok())
-        {
-            entry.remove();
-        }
+        let (shard, tag) = split(hash);
+        self.table.remove(table_hash(shard, tag), |entry| entry.at == at);
     }
 }
 

@@ -10,12 +10,11 @@
 
 use super::counts::LeaseCounts;
 use super::hash::HashKey;
-use super::index::TABLES;
 use crate::codec::{RelayChain, RelayLevel};
 use crate::engine::leases::LimitCorrection;
-use hashbrown::HashTable;
 use leasehold_proto::lease::RelayData;
 use leasehold_proto::network::Limits;
+use leasehold_proto::sharded_table::ShardedTable;
 use leasehold_proto::types::LinkId;
 use siphasher::sip::SipHasher13;
 use std::hash::Hasher;
@@ -61,18 +60,12 @@ pub(super) struct Ports {
     kinds: PortKinds,
     /// Records below this index are counted; `None` if all are.
     counted_to: Option<u32>,
-    /// Many small tables, as in [`super::index`]. Empty until the first port.
-    tables: Vec<HashTable<Port>>,
-}
-
-/// Uses a middle byte, because the table itself uses the lowest and highest bits.
-fn table_of(id: u64) -> usize {
-    id.to_le_bytes()[5].into()
+    table: ShardedTable<Port>,
 }
 
 impl Ports {
     pub(super) fn new(key: HashKey) -> Self {
-        Self { key, kinds: PortKinds::default(), counted_to: None, tables: Vec::new() }
+        Self { key, kinds: PortKinds::default(), counted_to: None, table: ShardedTable::default() }
     }
 
     pub(super) fn kinds(&self) -> PortKinds {
@@ -84,7 +77,7 @@ impl Ports {
     pub(super) fn set_kinds(&mut self, kinds: PortKinds, end: u32) {
         if kinds != self.kinds {
             self.kinds = kinds;
-            self.tables = Vec::new();
+            self.table = ShardedTable::default();
             self.counted_to = (kinds.any() && end > 0).then_some(0);
         }
     }
@@ -112,13 +105,12 @@ impl Ports {
     pub(super) fn change(&mut self, link: LinkId, relay: RelayData<'_>, change: impl Fn(&mut LeaseCounts)) {
         let ids = self.ids(link, relay);
         for id in [ids.link_layer, ids.interface_id, ids.remote_id].into_iter().flatten() {
-            self.tables.resize_with(TABLES, HashTable::new);
-            let entry = self.tables[table_of(id)].entry(id, |port| port.id == id, |port| port.id);
-            let mut entry = entry.or_insert_with(|| Port { id, leases: LeaseCounts::default() });
-            change(&mut entry.get_mut().leases);
-            if entry.get().leases == LeaseCounts::default() {
-                entry.remove();
-            }
+            let changed = |port: Option<Port>| {
+                let mut leases = port.map(|port| port.leases).unwrap_or_default();
+                change(&mut leases);
+                (leases != LeaseCounts::default()).then_some(Port { id, leases })
+            };
+            self.table.update(id, |port| port.id == id, |port| port.id, changed);
         }
     }
 
@@ -143,8 +135,7 @@ impl Ports {
     }
 
     fn leases(&self, id: u64) -> LeaseCounts {
-        let port = self.tables.get(table_of(id)).and_then(|table| table.find(id, |port| port.id == id));
-        port.map(|port| port.leases).unwrap_or_default()
+        self.table.find(id, |port| port.id == id).map(|port| port.leases).unwrap_or_default()
     }
 
     fn ids(&self, link: LinkId, relay: RelayData<'_>) -> PortIds {

@@ -1,6 +1,6 @@
 //! Index of leases by binding.
 //!
-//! Stores a hash instead of the binding, at a fifth of the size. A client's first leases are in hash tables, where a
+//! Stores a hash instead of the binding, at a fifth of the size. A client's first leases are in a hash table, where a
 //! lookup costs one cache miss. The rest overflow into a tree, so a client with many leases does not slow others
 //! down. Results are sorted, so hash table order never leaks.
 //!
@@ -8,15 +8,14 @@
 //! only full collisions cost time, and each colliding client takes about 2^48 attempts to find. A client can choose
 //! colliding IAIDs, but its lease limits bound the effect.
 
-use hashbrown::{DefaultHashBuilder, HashTable};
+use hashbrown::DefaultHashBuilder;
+use leasehold_proto::sharded_table::ShardedTable;
 use leasehold_proto::types::{BindingKey, Duid, IaKind, LinkId, Prefix};
 use siphasher::sip::SipHasher13;
 use smallvec::SmallVec;
 use std::collections::BTreeSet;
 use std::hash::BuildHasher;
 
-/// Sharding bounds the pause when a table grows: under a millisecond with ten million leases.
-const TABLES: usize = 256;
 /// Maximum hash table entries per client.
 const IN_TABLE_MAX: usize = 4;
 /// The low bits of a hash identify the IA and the rest the client, so a client's leases are adjacent.
@@ -31,22 +30,14 @@ struct Entry {
 
 #[derive(Debug, Default)]
 pub(super) struct BindingIndex {
-    /// Empty until the first entry.
-    tables: Vec<HashTable<Entry>>,
-    placement: Placement,
+    table: ShardedTable<Entry>,
+    hasher: DefaultHashBuilder,
     overflow: BTreeSet<Entry>,
 }
 
-#[derive(Debug, Default)]
-struct Placement(DefaultHashBuilder);
-
-impl Placement {
-    /// Returns a client's table and its hash within it. The table is chosen by middle bits, because hashbrown uses
-    /// the lowest and highest.
-    fn locate(&self, hash: u64) -> (usize, u64) {
-        let table_hash = self.0.hash_one(hash & !IA_BITS);
-        (table_hash.to_le_bytes()[5].into(), table_hash)
-    }
+/// The same for all leases of a client, so that one lookup finds them.
+fn table_hash(hasher: &DefaultHashBuilder, hash: u64) -> u64 {
+    hasher.hash_one(hash & !IA_BITS)
 }
 
 fn client_hash(link: LinkId, duid: &Duid) -> u64 {
@@ -61,8 +52,7 @@ fn hash(binding: &BindingKey) -> u64 {
 
 impl BindingIndex {
     pub(super) fn from_leases<'l>(leases: impl ExactSizeIterator<Item = (&'l BindingKey, Prefix)>) -> Self {
-        let tables = (0..TABLES).map(|_| HashTable::with_capacity(leases.len() / TABLES)).collect();
-        let mut index = Self { tables, ..Self::default() };
+        let mut index = Self { table: ShardedTable::with_capacity(leases.len()), ..Self::default() };
         leases.for_each(|(binding, prefix)| index.insert(binding, prefix));
         index
     }
@@ -72,7 +62,7 @@ impl BindingIndex {
         &self,
         mut leases: impl ExactSizeIterator<Item = (&'l BindingKey, Prefix)>,
     ) -> bool {
-        self.tables.iter().map(HashTable::len).sum::<usize>() + self.overflow.len() == leases.len()
+        self.table.len() + self.overflow.len() == leases.len()
             && leases.all(|(binding, prefix)| self.binding_candidates(binding).any(|found| found == prefix))
     }
 
@@ -83,19 +73,13 @@ impl BindingIndex {
             self.overflow.insert(entry);
             return;
         }
-        let (table, table_hash) = self.placement.locate(entry.hash);
-        self.tables.resize_with(TABLES, HashTable::new);
-        self.tables[table].insert_unique(table_hash, entry, |entry| self.placement.locate(entry.hash).1);
+        let rehash = |entry: &Entry| table_hash(&self.hasher, entry.hash);
+        self.table.insert_unique(rehash(&entry), entry, rehash);
     }
 
     pub(super) fn remove(&mut self, binding: &BindingKey, prefix: Prefix) {
         let entry = Entry { hash: hash(binding), prefix };
-        let (table, table_hash) = self.placement.locate(entry.hash);
-        if let Some(Ok(found)) =
-            self.tables.get_mut(table).map(|table| table.find_entry(table_hash, |e| *e == entry))
-        {
-            found.remove();
-        } else {
+        if self.table.remove(table_hash(&self.hasher, entry.hash), |other| *other == entry).is_none() {
             self.overflow.remove(&entry);
         }
     }
@@ -126,9 +110,7 @@ impl BindingIndex {
     }
 
     fn in_table(&self, first: u64, last: u64) -> impl Iterator<Item = &Entry> {
-        let (table, table_hash) = self.placement.locate(first);
-        let candidates =
-            self.tables.get(table).into_iter().flat_map(move |table| table.iter_hash(table_hash));
+        let candidates = self.table.candidates(table_hash(&self.hasher, first));
         candidates.filter(move |entry| first <= entry.hash && entry.hash <= last)
     }
 }
