@@ -83,6 +83,8 @@ pub(super) struct Exchange {
     pub(super) message: u8,
     pub(super) xid: [u8; 3],
     pub(super) started: LocalTime,
+    /// True time of the first transmission.
+    pub(super) first_sent_at: Nanos,
     /// The IAs in the message, with the leases that they list.
     pub(super) ias: Vec<(IaKind, u32, Vec<Prefix>)>,
     pub(super) with_server: bool,
@@ -253,7 +255,7 @@ impl World {
         let timed_out =
             client.exchange.as_ref().is_some_and(|e| now.saturating_since(e.started) >= RESPONSE_TIMEOUT);
         if timed_out && matches!(client.state, ClientState::Renewing | ClientState::Rebinding) {
-            self.counts.lost_by_silence += lost.len() as u64;
+            self.counts.expired_unanswered += lost.len() as u64;
             trace!(self, "client {number} lost {lost:?}: no response");
             self.check_silence(number, &lost);
         }
@@ -376,6 +378,7 @@ impl World {
             message,
             xid,
             started: now,
+            first_sent_at: self.now,
             ias: ias.clone(),
             with_server,
             next_at: now,
@@ -426,6 +429,7 @@ impl World {
             return;
         }
         if exchange.sent > 0 {
+            self.counts.retransmissions += 1;
             exchange.timeout = (exchange.timeout * 2).min(max_timeout);
         }
         exchange.timeout = exchange.timeout * jitter / 100;

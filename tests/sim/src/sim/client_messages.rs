@@ -4,10 +4,12 @@
 //! Also checks T1, T2 and lifetimes, and that a renewing client never has a valid lease withdrawn.
 
 use super::client::{Attachment, ClientState};
+use super::clock::{Nanos, ms};
 use super::network::client_address;
 use super::oracle::Owner;
 use super::quirks::Quirk;
 use super::report::Kind;
+use super::responses::Transmission;
 use super::world::{World, trace};
 use leasehold_frontend_core::codec::relay_encode::ForwardLevel;
 use leasehold_frontend_core::codec::reply::{ServerMessage, ServerMessageKind};
@@ -47,13 +49,15 @@ impl World {
 
     /// Sends a client's message, through its relays if it has any.
     pub(super) fn client_datagram(&mut self, number: usize, message: Vec<u8>, address: Ipv6Addr) {
+        let xid = [message[1], message[2], message[3]];
+        let transmission = Transmission { client: number, xid, sent_at: self.now };
         match self.clients[number].plan.attachment {
-            Attachment::Direct => self.send_to_frontends(message, address, true),
+            Attachment::Direct => self.send_to_frontends(transmission, message, address, true),
             Attachment::Relayed(levels) => {
                 let levels = usize::from(levels.clamp(1, 2));
                 let forward = relayed(address, &self.port_of(number), levels, &message)
                     .expect("the message is far below the limit");
-                self.send_to_frontends(forward, RELAYS[levels - 1], false);
+                self.send_to_frontends(transmission, forward, RELAYS[levels - 1], false);
             }
         }
     }
@@ -123,6 +127,7 @@ impl World {
             return;
         }
         let now = client.clock.local(self.now);
+        let (message_type, first_sent_at) = (exchange.message, exchange.first_sent_at);
         match (client.state, message.kind) {
             (ClientState::Soliciting, ServerMessageKind::Advertise) => {
                 self.client_on_advertise(number, now, &message)
@@ -133,7 +138,6 @@ impl World {
             (ClientState::Releasing | ClientState::Declining, _) => self.client_finish_release(number, now),
             (ClientState::Confirming, _) => self.client_on_confirm_reply(number, now, &message),
             (_, ServerMessageKind::Reply) => {
-                let message_type = exchange.message;
                 if !self.client_accept_key(number, &message) {
                     return;
                 }
@@ -145,7 +149,21 @@ impl World {
                 }
             }
         }
+        // An Advertise without leases leaves the exchange open.
+        if self.clients[number].exchange.as_ref().is_none_or(|e| e.first_sent_at != first_sent_at) {
+            self.count_exchange(message_type, self.now - first_sent_at);
+        }
         self.client_schedule_wake(number);
+    }
+
+    fn count_exchange(&mut self, message_type: u8, duration: Nanos) {
+        let counts = &mut self.counts;
+        let (exchanges, total_ms) = match message_type {
+            msg::RENEW | msg::REBIND => (&mut counts.renewal_exchanges, &mut counts.renewal_exchanges_ms),
+            _ => (&mut counts.other_exchanges, &mut counts.other_exchanges_ms),
+        };
+        *exchanges += 1;
+        *total_ms += (duration + ms(1) / 2) / ms(1);
     }
 
     fn client_on_advertise(&mut self, number: usize, now: LocalTime, message: &ServerMessage<'_>) {
@@ -272,7 +290,7 @@ impl World {
             Some(lease) => {
                 lease.1 = until;
                 self.counts.renewals += 1;
-                self.counts.renewals_by_the_partner +=
+                self.counts.renewals_by_partner +=
                     u64::from(previous_responder.is_some_and(|s| s / 2 != slot / 2));
             }
             None => {
@@ -289,7 +307,7 @@ impl World {
             Ok(()) => {}
             // An operator override caused the conflict, so it is not a violation, whoever holds the lease now.
             Err(conflict) if conflict.by.iter().any(|b| self.operator.overridden.contains(b)) => {
-                self.counts.owners_two_by_override += 1;
+                self.counts.duplicates_after_override += 1;
                 self.oracle.record_override(self.now, owner, prefix, until_true, by);
             }
             Err(conflict) => self.fail_as(Kind::Safety, conflict.violation),

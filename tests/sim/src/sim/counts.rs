@@ -49,13 +49,13 @@ counts! {
     /// Leases that a client extended.
     renewals,
     /// Extensions by a different frontend from the previous responder.
-    renewals_by_the_partner,
+    renewals_by_partner,
     /// Leases that another client had held before.
     addresses_reused,
     /// Leases that expired because no frontend responded.
-    lost_by_silence,
+    expired_unanswered,
     /// Clients missing a lease at the end, because leases are scarce or one partner owns all ranges.
-    without_a_lease_in_the_end,
+    unserved_at_end,
     /// Releases sent.
     releases,
     /// Declines sent.
@@ -64,12 +64,27 @@ counts! {
     client_reboots,
     /// Clients that came back with an old lease.
     client_returns,
+    /// Transmissions that two frontends of one server answered, the second with an Advertise. Not counted with
+    /// `answering = "any"`, or if a fault blocks all responses of one of the two.
+    double_advertises,
+    /// The same, with a Reply.
+    double_replies,
+    /// Client retransmissions, except those of address registrations.
+    retransmissions,
+    /// Renew and Rebind exchanges that ended with an accepted Reply.
+    renewal_exchanges,
+    /// Their total duration from the first transmission.
+    renewal_exchanges_ms,
+    /// Other exchanges that ended with an accepted response, except address registrations.
+    other_exchanges,
+    /// Their total duration from the first transmission.
+    other_exchanges_ms,
     /// Datagrams between clients and frontends.
     datagrams,
     /// Datagrams that were lost.
     datagrams_lost,
     /// Replies that were dropped by R4's check before sending.
-    replies_kept_back,
+    late_replies_dropped,
     /// Log entries committed.
     entries,
     /// Log entries lost before they were committed.
@@ -83,29 +98,29 @@ counts! {
     /// Released or expired leases made active again.
     reactivated,
     /// Leases freed during the fault phase.
-    freed_under_fault,
+    freed_during_faults,
     /// Leases adopted (R7).
     adopted,
     /// Ranges granted to a frontend other than their last owner.
-    handoffs,
+    range_handoffs,
     /// Requests to return ranges.
-    ranges_asked_back,
+    range_return_requests,
     /// Ranges returned by running frontends.
-    ranges_given_back,
+    ranges_returned,
     /// Conflicts R8: one address, two clients.
     conflicts_two_clients,
     /// Conflicts R9: one binding, two addresses.
     conflicts_two_addresses,
     /// Addresses that two clients had because an operator overrode the rules.
-    owners_two_by_override,
+    duplicates_after_override,
     /// Sessions proved terminated by their successors (R6).
-    proofs,
+    termination_proofs,
     /// Frontends declared down.
     declared_down,
     /// Processes declared down while still running.
-    declared_though_alive,
+    declared_down_while_running,
     /// Declarations withdrawn.
-    withdrawn,
+    declarations_withdrawn,
     /// Declarations and withdrawals that the store refused.
     declarations_refused,
     /// Frontends drained or undrained.
@@ -115,17 +130,17 @@ counts! {
     /// Quarantines imposed by operators.
     quarantines,
     /// Operator quarantines that ran their full length.
-    quarantines_served,
+    quarantines_completed,
     /// Quarantines lifted by operators, including those after a Decline.
     quarantines_lifted,
     /// End, quarantine and lift requests that the store refused.
-    lease_orders_refused,
+    lease_commands_refused,
     /// Leases withdrawn from a client because of such a request.
-    withdrawn_by_order,
+    withdrawn_by_command,
     /// Addresses reassigned after such a request.
-    reused_after_an_order,
+    reused_after_command,
     /// Restored clusters whose frontends ended the wait early.
-    waits_ended_early,
+    restore_waits_ended_early,
     /// Automatic `[auto]` steps.
     auto_steps,
     /// Configurations applied.
@@ -141,7 +156,7 @@ counts! {
     /// Ranges whose owner was granted a replacement for new clients.
     ranges_replaced,
     /// Free leases whose records were dropped.
-    leases_forgotten,
+    free_leases_deleted,
     /// Sessions opened.
     sessions,
     /// Sessions superseded.
@@ -157,13 +172,13 @@ counts! {
     /// Frontends whose machine was paused together with its clock.
     frontend_clock_jumps,
     /// Second processes of a frontend started.
-    frontend_twins,
+    duplicate_frontends,
     /// Partitions between a frontend and the store, in one or both directions.
-    frontend_store_cuts,
+    frontend_store_partitions,
     /// Partitions between a frontend and clients, in one or both directions.
-    frontend_client_cuts,
+    frontend_client_partitions,
     /// Times that messages between a frontend and the store took up to minutes.
-    frontend_store_slow,
+    frontend_store_delays,
     /// Client-facing links of a frontend that went down.
     links_down,
     /// Connections broken.
@@ -173,7 +188,7 @@ counts! {
     /// Store nodes that lost their disks.
     store_disks_lost,
     /// Clusters restored after a permanent loss of quorum.
-    clusters_founded_anew,
+    clusters_restored,
     /// Snapshots installed instead of log entries.
     snapshots_installed,
     /// Store nodes partitioned from their peers.
@@ -185,9 +200,9 @@ counts! {
     /// Times that a node was rebuilt from its disk.
     rebuilt_from_disk,
     /// Reconfigure requests.
-    reconfigure_orders,
+    reconfigure_requests,
     /// Reconfigure requests refused because their link or pool had been removed.
-    reconfigure_orders_refused,
+    reconfigure_requests_refused,
     /// Reconfigures sent, including retransmissions.
     reconfigures_sent,
     /// Reconfigures that clients verified and obeyed.
@@ -195,20 +210,20 @@ counts! {
     /// Exchanges completed in response to a Reconfigure.
     reconfigures_answered,
     /// The Information-request exchanges among them.
-    informed_when_asked,
+    reconfigure_information_requests,
     /// Reconfigures ignored because the client had already seen them or a newer request.
     reconfigures_repeated,
     /// Reconfigures to clients that were away or in the middle of an exchange.
-    reconfigures_at_a_bad_moment,
+    reconfigures_while_busy,
     /// Reconfigures to clients that never got the Reply with their key, or forgot the key.
     reconfigures_without_key,
     /// Reconfigure keys that clients accepted.
-    keys_taken,
+    keys_accepted,
     /// Replies with keys that clients ignored, because the previous key came from a frontend whose clock was ahead.
-    keys_skipped,
+    keys_ignored_clock_skew,
     /// Replies with keys that clients ignored, because the frontend had not read a Reconfigure request that the
     /// client had seen.
-    keys_before_an_order,
+    keys_ignored_unread_request,
     /// Registrations made, extended or ended in the store.
     registrations,
     /// Registrations that the store refused.
@@ -234,33 +249,33 @@ counts! {
     /// Reservations outside all pools.
     reserved_outside_pools,
     /// Reservations in a pool with a different delegated length.
-    reserved_in_another_length,
+    reserved_with_other_length,
     /// Reservations of a lease that the host already held.
-    reserved_for_the_holder,
+    reserved_while_held_by_host,
     /// Reservations of a lease that another client held.
-    reserved_against_the_holder,
+    reserved_while_held_by_other,
     /// Reservations that were reassigned to a host before they had ended.
-    reservations_passed_on,
+    reservations_reassigned,
     /// Reservations that ended.
     reservations_ended,
     /// Reservations in restored clusters.
     reservations_restored,
     /// Reservations still blocked at the end.
-    reservations_waiting_in_the_end,
+    reservations_blocked_at_end,
     /// Port reservations claimed by their first client.
     ports_claimed,
     /// Port reservations handed over to another client.
     ports_handed_over,
     /// Port reservations reclaimed by their client.
-    ports_claimed_back,
+    ports_reclaimed,
     /// Fixed leases in Replies.
     fixed_promises,
     /// Fixed leases held by their hosts at the end.
-    fixed_held_in_the_end,
+    fixed_held_at_end,
     /// Fixed leases that a frontend withdrew because it had not received them yet.
     fixed_withdrawn_unread,
     /// Reconfigures to a host that has no key for the sending server.
-    fixed_asked_by_another_server,
+    reconfigures_from_other_server,
     /// Leases that were withdrawn because they are reserved, or for a fixed lease.
     withdrawn_for_reservations,
     /// Leases imported into pools.

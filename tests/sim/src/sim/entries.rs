@@ -80,7 +80,7 @@ impl World {
                     .reference
                     .sessions()
                     .filter(|s| s.superseded_by == Some(*epoch) && s.proven_terminated.is_some());
-                self.counts.proofs += proven.count() as u64;
+                self.counts.termination_proofs += proven.count() as u64;
             }
             self.record_operator_outcome(command, outcome);
             self.record_reconfigure_outcome(outcome);
@@ -101,7 +101,7 @@ impl World {
                 StoreEvent::Lease(lease) if lease.state != LeaseState::Active => {
                     trace!(self, "  {} is {}", lease.prefix, lease.state.name());
                     let freed = lease.state == LeaseState::Free && self.healed_at.is_none();
-                    self.counts.freed_under_fault += u64::from(freed);
+                    self.counts.freed_during_faults += u64::from(freed);
                 }
                 StoreEvent::Batch(outcome) => {
                     for refused in &outcome.refused {
@@ -111,7 +111,7 @@ impl World {
                 StoreEvent::Superseded { .. } => self.counts.sessions_superseded += 1,
                 StoreEvent::Forgotten(lease) => {
                     trace!(self, "  {} is forgotten", lease.prefix);
-                    self.counts.leases_forgotten += 1;
+                    self.counts.free_leases_deleted += 1;
                     self.forgotten_at.insert(lease.prefix, index);
                 }
                 StoreEvent::Range(range) if range.replaced && !range.closed => {
@@ -121,10 +121,10 @@ impl World {
                 StoreEvent::Range(range) if !range.owner.is_none() => {
                     let last = self.last_owners.insert(range.range, range.frontend.clone());
                     let other = last.is_some_and(|last| last != range.frontend);
-                    self.counts.handoffs += u64::from(other);
+                    self.counts.range_handoffs += u64::from(other);
                 }
                 StoreEvent::Host(event) => self.count_host_event(event),
-                StoreEvent::ReturnRanges { .. } => self.counts.ranges_asked_back += 1,
+                StoreEvent::ReturnRanges { .. } => self.counts.range_return_requests += 1,
                 StoreEvent::Reconfigure(request) => self.check_reconfigure_request(request),
                 _ => {}
             }

@@ -185,25 +185,25 @@ impl World {
             Fault::FrontTwin { frontend } => {
                 let idle = [frontend * 2, frontend * 2 + 1].into_iter().find(|s| !self.fronts[*s].up);
                 if let Some(slot) = idle {
-                    self.counts.frontend_twins += 1;
+                    self.counts.duplicate_frontends += 1;
                     self.front_start(slot);
                 }
             }
             Fault::StoreCut { slot, up, down } => {
-                self.counts.frontend_store_cuts += 1;
+                self.counts.frontend_store_partitions += 1;
                 (0..self.store.nodes.len()).for_each(|node| self.change_cut(slot, node, up, down, true));
                 self.maybe_declare(slot / 2, false);
             }
             Fault::NodeCut { slot, node } => {
-                self.counts.frontend_store_cuts += 1;
+                self.counts.frontend_store_partitions += 1;
                 self.change_cut(slot, node, true, true, true);
             }
             Fault::StoreSlow { slot, duration } => {
-                self.counts.frontend_store_slow += 1;
+                self.counts.frontend_store_delays += 1;
                 self.connections.slow.insert(slot, duration);
             }
             Fault::ClientCut { slot, path, deaf, mute } => {
-                self.counts.frontend_client_cuts += 1;
+                self.counts.frontend_client_partitions += 1;
                 for index in path.indexes() {
                     self.fronts[slot].rx_blocked[*index] += u32::from(deaf);
                     self.fronts[slot].tx_blocked[*index] += u32::from(mute);

@@ -224,7 +224,7 @@ impl World {
             let Some(by) = self.oracle.promiser(self.now, owner, *prefix) else { continue };
             let overridden = self.is_overridden(slot) || self.operator.overridden.contains(&by);
             if self.is_revoked_from(client, *prefix) {
-                self.counts.withdrawn_by_order += 1;
+                self.counts.withdrawn_by_command += 1;
                 continue;
             }
             if declined

@@ -38,6 +38,7 @@ mod recovery;
 mod registrants;
 mod registration_checks;
 mod report;
+mod responses;
 mod rkap;
 mod sabotage;
 mod scripted;

@@ -1,12 +1,14 @@
 //! The datagram network between clients, relays and frontends, with loss, duplication, delay and reordering.
 //!
-//! The delay in either direction never exceeds R4's `flight` setting.
+//! The delay in either direction never exceeds the packet delay that R4 assumes.
 
 use super::clock::{Nanos, ms};
+use super::responses::Transmission;
 use super::world::{Event, World};
-use leasehold_frontend_core::codec::reply::unwrap_relay_reply;
+use leasehold_frontend_core::codec::reply::{ServerMessage, ServerMessageKind, unwrap_relay_reply};
 use leasehold_frontend_core::codec::wire::msg;
 use leasehold_frontend_core::engine::ReplyTo;
+use leasehold_proto::v1;
 use rand::Rng;
 use std::hash::Hash;
 use std::net::Ipv6Addr;
@@ -67,11 +69,18 @@ pub(super) struct Datagram {
     pub(super) source: Ipv6Addr,
     pub(super) destination: Ipv6Addr,
     pub(super) interface_index: u32,
+    pub(super) transmission: Transmission,
 }
 
 impl World {
     /// Sends one datagram of a client or relay towards every frontend.
-    pub(super) fn send_to_frontends(&mut self, bytes: Vec<u8>, source: Ipv6Addr, direct: bool) {
+    pub(super) fn send_to_frontends(
+        &mut self,
+        transmission: Transmission,
+        bytes: Vec<u8>,
+        source: Ipv6Addr,
+        direct: bool,
+    ) {
         let bytes: Arc<[u8]> = bytes.into();
         for slot in 0..self.fronts.len() {
             for delay in self.delivery_delays() {
@@ -80,7 +89,13 @@ impl World {
                 } else {
                     (frontend_address(slot), RELAY_INTERFACE)
                 };
-                let datagram = Datagram { bytes: Arc::clone(&bytes), source, destination, interface_index };
+                let datagram = Datagram {
+                    bytes: Arc::clone(&bytes),
+                    source,
+                    destination,
+                    interface_index,
+                    transmission,
+                };
                 self.after(delay, Event::Datagram { slot, datagram });
             }
         }
@@ -108,6 +123,7 @@ impl World {
             self.fail(format!("frontend {slot} sent a reply to {}, where no client is", to.address));
             return;
         }
+        self.count_double_answer(slot, clients[0], payload);
         let payload: Arc<[u8]> = payload.into();
         (self.now, slot, &clients, &payload).hash(&mut self.digest);
         for delay in self.delivery_delays() {
@@ -115,6 +131,20 @@ impl World {
                 self.after(delay, Event::ToClient { client, slot, bytes: Arc::clone(&payload) });
             }
         }
+    }
+
+    fn count_double_answer(&mut self, slot: usize, client: usize, payload: &[u8]) {
+        // With `answering = "any"`, both partners are meant to answer.
+        if self.plan.network.relationships.iter().any(|r| r.answering() == v1::Answering::Any) {
+            return;
+        }
+        let Ok(response) = ServerMessage::decode(payload) else { return };
+        let count = match response.kind {
+            ServerMessageKind::Advertise => &mut self.counts.double_advertises,
+            ServerMessageKind::Reply => &mut self.counts.double_replies,
+            ServerMessageKind::AddrRegReply => return,
+        };
+        *count += u64::from(self.responses.record_response(slot, client, &response));
     }
 
     /// The clients that receive datagrams for an address: its link-local owner, or all that have generated it.

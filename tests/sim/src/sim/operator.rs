@@ -167,7 +167,7 @@ impl World {
                 self.counts.declarations_refused += 1;
             }
             (Command::WithdrawDown { frontend }, Outcome::Declared(_)) => {
-                self.counts.withdrawn += 1;
+                self.counts.declarations_withdrawn += 1;
                 trace!(self, "{frontend} is no longer declared down");
                 // The declaration had no effect, so it excuses nothing.
                 let slots: Vec<usize> =
@@ -190,7 +190,7 @@ impl World {
     fn record_overridden(&mut self, frontend: &FrontendId, epochs: &[Epoch]) {
         for (slot, front) in self.fronts.iter().enumerate() {
             if front.id == *frontend && front.up && epochs.contains(&front.session) {
-                self.counts.declared_though_alive += 1;
+                self.counts.declared_down_while_running += 1;
                 self.operator.overridden.insert((slot, front.generation));
             }
         }

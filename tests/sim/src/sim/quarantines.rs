@@ -85,7 +85,7 @@ impl World {
             if is_done { "done" } else { "refused" }
         );
         if !is_done {
-            self.counts.lease_orders_refused += 1;
+            self.counts.lease_commands_refused += 1;
             return;
         }
         self.quarantines.revoked_from.insert(request.prefix, request.binding.duid.clone());
@@ -115,7 +115,7 @@ impl World {
             if state == Some(LeaseState::Abandoned) {
                 self.quarantines.held_until.insert(prefix, until);
             } else if now >= until {
-                self.counts.quarantines_served += 1;
+                self.counts.quarantines_completed += 1;
             } else if state.is_some() || !self.is_unsettled(prefix) {
                 self.fail(format!("{prefix} is {state:?} at {now:?}, and in quarantine until {until:?}"));
             }
@@ -133,7 +133,7 @@ impl World {
     /// Records that a client has obtained a new lease.
     pub(super) fn record_new_owner(&mut self, client: usize, prefix: Prefix) {
         if !self.is_revoked_from(client, prefix) && self.quarantines.revoked_from.remove(&prefix).is_some() {
-            self.counts.reused_after_an_order += 1;
+            self.counts.reused_after_command += 1;
         }
     }
 }

@@ -173,7 +173,7 @@ impl World {
                 if self.knows_fixed_lease(slot, reconfigure.client)
                     && self.issued_keys.0.keys().any(|(_, client)| client == reconfigure.client) =>
             {
-                self.counts.fixed_asked_by_another_server += 1;
+                self.counts.reconfigures_from_other_server += 1;
                 None
             }
             (None, _) => Some("SV-401: it was never given a key".to_owned()),
@@ -213,13 +213,13 @@ impl World {
             && !self.replay_increases(number, stored, replay, rank)
         {
             let overtaken = rank < stored.rank;
-            self.counts.keys_skipped += u64::from(!overtaken);
-            self.counts.keys_before_an_order += u64::from(overtaken);
+            self.counts.keys_ignored_clock_skew += u64::from(!overtaken);
+            self.counts.keys_ignored_unread_request += u64::from(overtaken);
             trace!(self, "client {number} ignores a Reply: {replay} is not above {}", stored.replay);
             return false;
         }
         self.clients[number].keys.0.insert(server.to_vec(), StoredKey { key, replay, rank });
-        self.counts.keys_taken += 1;
+        self.counts.keys_accepted += 1;
         true
     }
 
@@ -248,7 +248,7 @@ impl World {
         }
         // The client is offline or in the middle of an exchange. The Reconfigure will be retransmitted.
         if self.clients[number].state != ClientState::Bound {
-            self.counts.reconfigures_at_a_bad_moment += 1;
+            self.counts.reconfigures_while_busy += 1;
             return;
         }
         let Some(stored) = self.clients[number].keys.0.get(reconfigure.server).copied() else {
@@ -287,7 +287,7 @@ impl World {
     pub(super) fn count_reconfigure_response(&mut self, number: usize, message: u8) {
         if self.clients[number].requested_message.take_if(|requested| *requested == message).is_some() {
             self.counts.reconfigures_answered += 1;
-            self.counts.informed_when_asked += u64::from(message == msg::INFORMATION_REQUEST);
+            self.counts.reconfigure_information_requests += u64::from(message == msg::INFORMATION_REQUEST);
         }
     }
 }

@@ -124,8 +124,8 @@ impl World {
     /// Records the outcome of a committed request.
     pub(super) fn record_reconfigure_outcome(&mut self, outcome: &Outcome) {
         match outcome {
-            Outcome::ReconfigureRequested { .. } => self.counts.reconfigure_orders += 1,
-            Outcome::ReconfigureRefused(_) => self.counts.reconfigure_orders_refused += 1,
+            Outcome::ReconfigureRequested { .. } => self.counts.reconfigure_requests += 1,
+            Outcome::ReconfigureRefused(_) => self.counts.reconfigure_requests_refused += 1,
             Outcome::SecretKept { kept: true } if self.store.log.len() > 1 => {
                 self.fail("the cluster's secret was replaced".to_owned());
             }

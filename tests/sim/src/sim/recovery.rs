@@ -58,7 +58,7 @@ impl World {
         let unserved: Vec<usize> = (0..self.clients.len())
             .filter(|c| !self.clients[*c].has_all_leases() && !self.is_shared(*c))
             .collect();
-        self.counts.without_a_lease_in_the_end += unserved.len() as u64;
+        self.counts.unserved_at_end += unserved.len() as u64;
         let has_room = self.plan.room_is_certain || self.all_pools_have_room();
         if self.plan.all_can_be_served && !unserved.is_empty() && has_room {
             let message = format!("after all faults ended clients {unserved:?} are without a lease");
@@ -139,7 +139,7 @@ impl World {
         self.counts.registrations_refused = counters.registrations_refused;
         let machine = &self.store.reference;
         let is_restored = machine.cluster().is_some_and(|(_, incarnation)| incarnation > 1);
-        self.counts.waits_ended_early +=
+        self.counts.restore_waits_ended_early +=
             u64::from(is_restored && machine.grants_held_until() == ClusterTime::ZERO);
         self.count_conflicts();
         for (reason, count) in &counters.refused {

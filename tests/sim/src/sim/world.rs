@@ -21,6 +21,7 @@ use super::reconfigure_checks::IssuedKeys;
 use super::reconfigure_requests::ReconfigureRequests;
 use super::registrants::OwnAddresses;
 use super::report::{Failure, Kind, Report};
+use super::responses::Responses;
 use super::sabotage::Sabotage;
 use super::services::services_rng;
 use super::store::Store;
@@ -225,6 +226,7 @@ pub(super) struct World {
     pub(super) rogue_batches: BTreeMap<(Epoch, UpdateSeq), Arc<SessionBatch>>,
     /// When the faults ended.
     pub(super) healed_at: Option<Nanos>,
+    pub(super) responses: Responses,
     pub(super) counts: Counts,
     trace: Option<VecDeque<String>>,
     violation: Option<(Kind, String)>,
@@ -299,6 +301,7 @@ impl World {
             promised: BTreeMap::new(),
             rogue_batches: BTreeMap::new(),
             healed_at: None,
+            responses: Responses::default(),
             counts: Counts::default(),
             trace: traced.then(VecDeque::new),
             violation: None,

@@ -69,11 +69,11 @@ fn no_address_has_two_owners_when_operators_end_or_quarantine_leases() {
         assert_all_nonzero(&[
             ("leases ended", counts.leases_ended),
             ("quarantines", counts.quarantines),
-            ("quarantines served", counts.quarantines_served),
+            ("quarantines completed", counts.quarantines_completed),
             ("quarantines lifted", counts.quarantines_lifted),
-            ("orders refused", counts.lease_orders_refused),
-            ("withdrawn by order", counts.withdrawn_by_order),
-            ("reused after an order", counts.reused_after_an_order),
+            ("lease commands refused", counts.lease_commands_refused),
+            ("withdrawn by command", counts.withdrawn_by_command),
+            ("reused after command", counts.reused_after_command),
         ]);
     }
 }
@@ -91,32 +91,32 @@ fn assert_features_covered(counts: &Counts) {
             "registrations of leased addresses",
             counts.discards.get("registration_leased").copied().unwrap_or(0),
         ),
-        ("orders", counts.reconfigure_orders),
+        ("reconfigure requests", counts.reconfigure_requests),
         ("Reconfigures sent", counts.reconfigures_sent),
         ("Reconfigures verified", counts.reconfigures_verified),
         ("Reconfigures repeated", counts.reconfigures_repeated),
         ("Reconfigures answered", counts.reconfigures_answered),
-        ("Information-requests asked for", counts.informed_when_asked),
-        ("keys taken", counts.keys_taken),
-        ("leases forgotten", counts.leases_forgotten),
+        ("reconfigure information requests", counts.reconfigure_information_requests),
+        ("keys accepted", counts.keys_accepted),
+        ("free leases deleted", counts.free_leases_deleted),
         ("ranges replaced", counts.ranges_replaced),
         ("steps of [auto]", counts.auto_steps),
-        ("waits ended early", counts.waits_ended_early),
+        ("restore waits ended early", counts.restore_waits_ended_early),
         ("hosts stored", counts.hosts_stored),
         ("host files", counts.host_files),
         ("reservations", counts.reservations),
         ("reserved outside pools", counts.reserved_outside_pools),
-        ("reserved in another length", counts.reserved_in_another_length),
-        ("reserved for the holder", counts.reserved_for_the_holder),
-        ("reserved against the holder", counts.reserved_against_the_holder),
-        ("reservations passed on", counts.reservations_passed_on),
+        ("reserved with other length", counts.reserved_with_other_length),
+        ("reserved while held by host", counts.reserved_while_held_by_host),
+        ("reserved while held by other", counts.reserved_while_held_by_other),
+        ("reservations reassigned", counts.reservations_reassigned),
         ("reservations ended", counts.reservations_ended),
         ("reservations restored", counts.reservations_restored),
         ("ports claimed", counts.ports_claimed),
         ("ports handed over", counts.ports_handed_over),
-        ("ports claimed back", counts.ports_claimed_back),
+        ("ports reclaimed", counts.ports_reclaimed),
         ("fixed promises", counts.fixed_promises),
-        ("fixed held in the end", counts.fixed_held_in_the_end),
+        ("fixed held at end", counts.fixed_held_at_end),
         ("withdrawn for reservations", counts.withdrawn_for_reservations),
         ("imported", counts.imported),
         ("imported fixed", counts.imported_fixed),
@@ -150,7 +150,7 @@ fn no_lease_is_lost_without_faults() {
         // Where any partner may answer, both can assign a lease even without a fault (R9).
         let second_leases_max = if flavour == Flavour::Any { report.counts.leases } else { 0 };
         assert!(report.counts.conflicts_two_addresses <= second_leases_max, "{flavour:?}: {report}");
-        assert_eq!(report.counts.lost_by_silence, 0, "{flavour:?}");
+        assert_eq!(report.counts.expired_unanswered, 0, "{flavour:?}");
     }
 }
 

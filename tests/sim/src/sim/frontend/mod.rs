@@ -302,6 +302,7 @@ impl World {
         let front = &mut self.fronts[slot];
         match input {
             Input::Datagram(datagram) => {
+                self.responses.record_handled(slot, datagram.transmission);
                 let packet = Packet {
                     bytes: &datagram.bytes,
                     source: datagram.source,
@@ -431,7 +432,7 @@ impl World {
                     self.fronts[slot].batches.insert((batch.epoch, batch.sequence), Arc::clone(batch));
                 if known.is_none() {
                     self.record_returned(slot, batch.sequence, &batch.returned);
-                    self.counts.ranges_given_back += if stopping { 0 } else { batch.returned.len() as u64 };
+                    self.counts.ranges_returned += if stopping { 0 } else { batch.returned.len() as u64 };
                 }
                 if known.is_some_and(|known| known != *batch) {
                     self.fail(format!("frontend {slot} changed the content of batch {}", batch.sequence));
@@ -464,7 +465,7 @@ impl World {
         let now = front.clock.local(self.now);
         if now >= front.engine.send_before() {
             front.engine.record_late_replies(replies.len() as u64);
-            self.counts.replies_kept_back += replies.len() as u64;
+            self.counts.late_replies_dropped += replies.len() as u64;
             return;
         }
         for (to, bytes) in replies {

@@ -77,22 +77,20 @@ impl World {
                 match machine.network().and_then(|network| network.pools_at(new.prefix).next()) {
                     None => counts.reserved_outside_pools += 1,
                     Some(pool) if pool.range_of(new.prefix).is_none() => {
-                        counts.reserved_in_another_length += 1
+                        counts.reserved_with_other_length += 1
                     }
                     Some(_) => {}
                 }
                 if let Access::Only(duid) = &new.access {
                     let owner = self.clients.iter().position(|client| client.duid == duid.as_bytes());
                     let is_host = owner.is_some_and(|client| self.is_open_to(client, new));
-                    self.counts.reserved_for_the_holder += u64::from(is_host);
-                    self.counts.reserved_against_the_holder += u64::from(!is_host);
+                    self.counts.reserved_while_held_by_host += u64::from(is_host);
+                    self.counts.reserved_while_held_by_other += u64::from(!is_host);
                 }
             }
-            Some(_) if old.is_some_and(|old| old.host.is_none()) => counts.reservations_passed_on += 1,
+            Some(_) if old.is_some_and(|old| old.host.is_none()) => counts.reservations_reassigned += 1,
             Some((Access::Open, Access::Only(_))) => counts.ports_claimed += 1,
-            Some((Access::Paused(last), Access::Only(next))) if last == next => {
-                counts.ports_claimed_back += 1
-            }
+            Some((Access::Paused(last), Access::Only(next))) if last == next => counts.ports_reclaimed += 1,
             Some((Access::Paused(_), Access::Only(_))) => counts.ports_handed_over += 1,
             Some(_) => {}
         }
@@ -107,7 +105,7 @@ impl World {
             let prefix = reservation.prefix;
             let age = self.now - self.hosts.committed.get(&prefix).map_or(0, |(_, at)| *at);
             if machine.is_reservation_waiting(prefix) {
-                self.counts.reservations_waiting_in_the_end += 1;
+                self.counts.reservations_blocked_at_end += 1;
                 let is_legitimate = |(obstacle, until)| {
                     machine.time() <= until
                         && !matches!(obstacle, Obstacle::Session { is_terminated: false, .. })
@@ -118,7 +116,7 @@ impl World {
                 }
             } else if let Some(key) = reservation.host.as_ref().filter(|_| age > RENEWED_WITHIN) {
                 match self.is_served(reservation, key) {
-                    Some(true) => self.counts.fixed_held_in_the_end += 1,
+                    Some(true) => self.counts.fixed_held_at_end += 1,
                     Some(false) => violations.push(format!("the host of {prefix} does not have it")),
                     None => {}
                 }

@@ -24,7 +24,7 @@ impl World {
             self.store.reference = old;
             return;
         };
-        self.counts.clusters_founded_anew += 1;
+        self.counts.clusters_restored += 1;
         self.counts.reservations_restored += old.reservations_above(None).count() as u64;
         trace!(self, "the store is lost at index {} and restored", old.applied());
         for node in 0..self.store.nodes.len() {
