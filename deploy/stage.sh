@@ -10,11 +10,11 @@ doc=$to/share/doc/leasehold
 # Prints the deduplicated licence notices of all crates in Cargo.lock that cargo has unpacked. This covers every crate
 # compiled into the binary, and possibly some test dependencies.
 third_party() {
-    local crate folder file sum
+    local crate dir file sum
     local -A unpacked=() holders=() text=()
     for crate in $(awk -F'"' '/^name/ { name = $2 } /^version/ { version = $2 } /^source/ { print name "-" version }' Cargo.lock); do
-        for folder in "${CARGO_HOME:-$HOME/.cargo}"/registry/src/*/"$crate"; do
-            [ ! -d "$folder" ] || unpacked[$crate]=$folder
+        for dir in "${CARGO_HOME:-$HOME/.cargo}"/registry/src/*/"$crate"; do
+            [ ! -d "$dir" ] || unpacked[$crate]=$dir
         done
     done
     [ "${#unpacked[@]}" -gt 0 ] || { echo "crate sources not found; run \`cargo fetch\`" >&2; return 1; }
@@ -46,8 +46,8 @@ mkdir -p "$to"/share/{man/man1,bash-completion/completions,zsh/site-functions,fi
 
 # Preserve the directory layout so that relative links work.
 install -Dm644 -t "$doc" README.md ARCHITECTURE.md CONTRIBUTING.md CHANGELOG.md LICENSE-*
-for folder in docs deploy/prometheus deploy/grafana; do
-    [ ! -d "$folder" ] || cp -r --parents --no-preserve=mode "$folder" "$doc"
+for dir in docs deploy/prometheus deploy/grafana; do
+    [ ! -d "$dir" ] || cp -r --parents --no-preserve=mode "$dir" "$doc"
 done
 rm -rf "$doc/deploy/prometheus/tests"
 { third_party; printf '\n======== web console\n\n'; cat cluster/console/built/licenses.txt; } >"$doc/THIRD-PARTY"

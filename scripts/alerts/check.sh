@@ -7,8 +7,8 @@ promtool=$(scripts/alerts/promtool.sh)/promtool
 rules=deploy/prometheus/alerts.yml
 dashboard=deploy/grafana/leasehold.json
 failed=0
-complain() { printf '%s\n' "$@" >&2; failed=1; }
-quietly() { local said; said=$("$@" 2>&1) || complain "$said"; }
+report_error() { printf '%s\n' "$@" >&2; failed=1; }
+quietly() { local output; output=$("$@" 2>&1) || report_error "$output"; }
 
 quietly "$promtool" check config --lint-fatal deploy/prometheus/prometheus.yml
 quietly "$promtool" test rules deploy/prometheus/tests/*.yml
@@ -25,14 +25,14 @@ metrics=$(grep -ohE 'leasehold_[a-z_]+' "$rules" "$dashboard" | sort -u)
 for metric in $metrics; do
     row="| \`$metric\` | "
     [[ ! $metric =~ _(bucket|sum|count)$ ]] || row="| \`${metric%_*}\` | histogram "
-    grep -qF "$row" docs/reference/metrics.md || complain "docs/reference/metrics.md does not document $metric"
+    grep -qF "$row" docs/reference/metrics.md || report_error "docs/reference/metrics.md does not document $metric"
 done
 
 alerts=$(sed -n 's/^ *- alert: //p' "$rules")
 for alert in $alerts; do
-    grep -qF "| \`$alert\` |" docs/guides/monitoring.md || complain "docs/guides/monitoring.md does not document $alert"
+    grep -qF "| \`$alert\` |" docs/guides/monitoring.md || report_error "docs/guides/monitoring.md does not document $alert"
     grep -qF "alertname=\"$alert\"" deploy/prometheus/tests/recorded.yml ||
-        complain "$alert has no recorded test; add a fault to scripts/alerts/fire.sh and run it with --record"
+        report_error "$alert has no recorded test; add a fault to scripts/alerts/fire.sh and run it with --record"
 done
 
 [ $failed = 0 ] || exit 1

@@ -34,16 +34,16 @@ trap 'exit 130' INT TERM
 . "$root/scripts/alerts/site.sh"
 
 failed=0
-complain() { echo "FAILED: $*" >&2; failed=1; }
-declare -A began fault
+report_error() { echo "FAILED: $*" >&2; failed=1; }
+declare -A started fault
 firing() { echo "ALERTS{alertname=\"Leasehold$1\", alertstate=\"firing\", job=\"leasehold\"}"; }
 
 # cause FAULT ALERT...: records the start of the fault that should trigger these alerts.
 cause() {
     local alert
     for alert in "${@:2}"; do
-        ! holds "$(firing "$alert")" || complain "$alert fired before its fault"
-        began[$alert]=$EPOCHSECONDS fault[$alert]=$1
+        ! query_matches "$(firing "$alert")" || report_error "$alert fired before its fault"
+        started[$alert]=$EPOCHSECONDS fault[$alert]=$1
     done
 }
 
@@ -52,18 +52,18 @@ cause() {
 expect() {
     local alert at
     for alert; do
-        within 60 holds "$(firing "$alert")" || { complain "$alert did not fire"; continue; }
-        at=$(query "$(firing "$alert")[$((EPOCHSECONDS - ${began[$alert]} + 1))s]" | jq '[.[].values[0][0]] | min | ceil')
-        printf '%-29s %-61s %3d\n' "$alert" "${fault[$alert]}" $((at - ${began[$alert]}))
-        echo "Leasehold$alert ${began[$alert]} $at ${fault[$alert]}" >>fired.txt
+        within 60 query_matches "$(firing "$alert")" || { report_error "$alert did not fire"; continue; }
+        at=$(query "$(firing "$alert")[$((EPOCHSECONDS - ${started[$alert]} + 1))s]" | jq '[.[].values[0][0]] | min | ceil')
+        printf '%-29s %-61s %3d\n' "$alert" "${fault[$alert]}" $((at - ${started[$alert]}))
+        echo "Leasehold$alert ${started[$alert]} $at ${fault[$alert]}" >>fired.txt
     done
     sleep 4
 }
 
-# quiet ALERT...: waits for each alert to resolve.
-quiet() {
+# expect_resolved ALERT...: waits for each alert to resolve.
+expect_resolved() {
     local alert
-    for alert; do within 60 holds "absent($(firing "$alert"))" || complain "$alert did not resolve"; done
+    for alert; do within 60 query_matches "absent($(firing "$alert"))" || report_error "$alert did not resolve"; done
 }
 
 # new_certificate NAME DAYS
@@ -85,10 +85,10 @@ healthy() {
     admin frontend undrain fe-b >/dev/null
     sleep 3
     healthy_until=$EPOCHSECONDS
-    ! holds 'count_over_time(ALERTS{alertstate="firing"}[1h])' || complain "alerts fired without a fault: $(query ALERTS)"
+    ! query_matches 'count_over_time(ALERTS{alertstate="firing"}[1h])' || report_error "alerts fired without a fault: $(query ALERTS)"
 }
 
-creeping_faults() {
+gradual_faults() {
     # Simulate another release by patching the version number in a copy of the binary.
     local version old
     version=$("$program" --version | grep -oE '[0-9]+\.[0-9]+\.[0-9]+' | head -1)
@@ -114,19 +114,19 @@ creeping_faults() {
     expect ClockJumped CertificateExpiresIn{30Days,7Days,1Day}
 
     # Move the pool's series to another instance while its alert is pending.
-    within 30 holds 'ALERTS{alertname="LeaseholdPoolNearlyFull"}'
+    within 30 query_matches 'ALERTS{alertname="LeaseholdPoolNearlyFull"}'
     old=$(leader)
     stop KILL "$old"
-    within 30 holds "leasehold_store_is_leader{job=\"leasehold\", instance!=\"$old\"} == 1"
+    within 30 query_matches "leasehold_store_is_leader{job=\"leasehold\", instance!=\"$old\"} == 1"
     if [ "$old" = store-1 ]; then start store-1 ./other-version; else start "$old"; fi
     cause "disk writes on store-2 take 100 ms" DiskSlow
     echo slow >store-2.disk
     cause "the disk on store-3 has 40 of 512 MiB free" DiskFilling HistoryFailing
     fallocate -l $(($(df -B1 --output=avail store-3 | tail -1) - (40 << 20))) store-3/filler
     expect PoolNearlyFull LinkCrowded ClockWrong DiskSlow DiskFilling HistoryFailing
-    holds 'count(changes(ALERTS_FOR_STATE{alertname="LeaseholdPoolNearlyFull"}[1h])) == 1
+    query_matches 'count(changes(ALERTS_FOR_STATE{alertname="LeaseholdPoolNearlyFull"}[1h])) == 1
         and sum(changes(ALERTS_FOR_STATE{alertname="LeaseholdPoolNearlyFull"}[1h])) == 0' ||
-        complain "PoolNearlyFull was reset by the leader change"
+        report_error "PoolNearlyFull was reset by the leader change"
     rm store-3/filler
 
     cause "3 more clients exhaust the pool of 20" PoolFull
@@ -135,7 +135,7 @@ creeping_faults() {
     echo hang >store-2.disk
     expect PoolFull DiskHangs
     rm store-2.disk
-    quiet DiskHangs DiskFilling
+    expect_resolved DiskHangs DiskFilling
 }
 
 packet_faults() {
@@ -148,7 +148,7 @@ packet_faults() {
     expect Overloaded
     wait $pauses
     # Responses may have been dropped as stale during the pauses.
-    quiet AnswersNotSent
+    expect_resolved AnswersNotSent
     cause "the firewall drops responses from fe-a" AnswersNotSent
     nft "add table inet faults; add chain inet faults out { type filter hook output priority 0; }
         add rule inet faults out udp sport 154${number[fe-a]} drop"
@@ -156,15 +156,15 @@ packet_faults() {
     nft delete table inet faults
 }
 
-cut_off() {
+disconnected_frontend() {
     local printer=$seed
     clients 4 "fe-a fe-b" --clients 1 --duration 2s
     wait $! || true
-    quiet PartnerLost StoreOutOfReach
+    expect_resolved PartnerLost StoreOutOfReach
     cause "fe-b is disconnected by revoking its certificate" PartnerLost StoreOutOfReach
     cause "fe-b is disconnected, with an autonomy of 40 s" AutonomyRunningOut
     "$program" certs revoke --dir pki pki/frontend-fe-b.pem >/dev/null
-    within 30 holds 'leasehold_frontend_store_in_reach{instance="fe-b"} == 0'
+    within 30 query_matches 'leasehold_frontend_store_in_reach{instance="fe-b"} == 0'
     cause "fe-b is disconnected and the network configuration changes" NetworkVersionLags
     printf '[options]\ndns_servers = ["2001:db8::53"]\n' >>network.toml
     admin network apply network.toml >/dev/null 2>&1
@@ -212,15 +212,15 @@ set_up "$PROMETHEUS"
 from=$EPOCHSECONDS
 healthy
 printf '%-29s %-61s %s\n' alert fault "seconds to fire (at ${SPEED}x speed)"
-creeping_faults
+gradual_faults
 packet_faults
-cut_off
+disconnected_frontend
 crashes
 
 calm=$(query 'count_over_time(ALERTS{alertstate="firing", job!="leasehold"}[1h])')
-[ "$calm" = '[]' ] || complain "alerts fired on the healthy cluster: $calm"
+[ "$calm" = '[]' ] || report_error "alerts fired on the healthy cluster: $calm"
 while read -r alert; do
-    grep -q "^$alert " fired.txt || complain "no fault triggered $alert"
+    grep -q "^$alert " fired.txt || report_error "no fault triggered $alert"
 done < <(sed -n 's/^ *- alert: //p' alerts.yml)
 [[ $failed = 1 || -z ${2:-} ]] || record
 exit $failed

@@ -4,10 +4,10 @@
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 if promtool=$(command -v promtool) && [ -x "${promtool%/*}/prometheus" ]; then echo "${promtool%/*}"; exit; fi
-folder=$(realpath -m "${CARGO_TARGET_DIR:-target}")/tools/prometheus
-if [ ! -x "$folder/promtool" ]; then
-    mkdir -p "${folder%/*}"
-    work=$(mktemp -d "$folder.XXXXXX")
+dir=$(realpath -m "${CARGO_TARGET_DIR:-target}")/tools/prometheus
+if [ ! -x "$dir/promtool" ]; then
+    mkdir -p "${dir%/*}"
+    work=$(mktemp -d "$dir.XXXXXX")
     trap 'rm -rf "$work"' EXIT
     cd "$work"
     # apt's sandbox user cannot write to this directory.
@@ -21,6 +21,6 @@ if [ ! -x "$folder/promtool" ]; then
     fi
     dpkg-deb -x prometheus_*.deb root
     # A concurrent run may already have created the directory.
-    mv -T root/usr/bin "$folder" 2>/dev/null || [ -x "$folder/promtool" ]
+    mv -T root/usr/bin "$dir" 2>/dev/null || [ -x "$dir/promtool" ]
 fi
-echo "$folder"
+echo "$dir"

@@ -15,7 +15,7 @@ seed=0
 role() { if [[ $1 = *store* ]]; then echo store; else echo frontend; fi; }
 admin() { "$program" admin -c admin.toml "$@"; }
 query() { curl -fsS -m 10 --noproxy '*' -g 'http://[::1]:9090/api/v1/query' --data-urlencode "query=$1" | jq -c .data.result; }
-holds() { [[ $(query "$1") = '[{'* ]]; }
+query_matches() { [[ $(query "$1") = '[{'* ]]; }
 leader() { query 'leasehold_store_is_leader{job="leasehold"} == 1' | jq -er '.[0].metric.instance'; }
 
 # within SECONDS COMMAND...: repeats the command until it succeeds.
@@ -145,5 +145,5 @@ set_up() {
     within 60 "$program" admin -c calm-admin.toml network apply calm-network.toml
     within 60 admin status --check
     start_prometheus "$1"
-    within 60 holds "sum(leasehold_ready) == ${#number[@]}"
+    within 60 query_matches "sum(leasehold_ready) == ${#number[@]}"
 }

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# What the history and a backup cost, on real clusters in a network namespace of their own. Needs root, curl and jq.
+# Measures the cost of the lease history and of a backup, in a private network namespace. Needs root, curl and jq.
 # Usage: scripts/bench/operations.sh PROGRAM history [CLIENTS] [ROUNDS]
-#          one node records CLIENTS (500000) x 2 leases x ROUNDS (10) changes: disk, and the time of a question
+#          one node records CLIENTS (500000) x 2 leases x ROUNDS (10) changes: disk usage and query time
 #        scripts/bench/operations.sh PROGRAM backup [CLIENTS]
 #          three nodes: a renewal with and without the history; a backup of CLIENTS (500000) x 2 leases under load; its restore
 set -euo pipefail
@@ -9,25 +9,25 @@ set -euo pipefail
 if [ -z "${BENCH_INSIDE:-}" ]; then BENCH_INSIDE=yes exec unshare --net "$0" "$(realpath "$1")" "${@:2}"; fi
 leasehold=$1 clients=${3:-500000}
 ip link set lo up
-folder=$(mktemp -d "${TMPDIR:-/var/tmp}/leasehold-bench.XXXXXX")
-cd "$folder"
+dir=$(mktemp -d "${TMPDIR:-/var/tmp}/leasehold-bench.XXXXXX")
+cd "$dir"
 declare -A pid
-trap 'kill -9 "${pid[@]}" 2>/dev/null; wait 2>/dev/null; rm -rf "$folder"' EXIT
+trap 'kill -9 "${pid[@]}" 2>/dev/null; wait 2>/dev/null; rm -rf "$dir"' EXIT
 
 admin() { "$leasehold" admin -c admin.toml "$@"; }
 load() { "$leasehold" load --relay --server '[::1]:547' --output json "$@"; }
 median() { sort -g | awk '{ all[NR] = $1 } END { print all[int((NR + 1) / 2)] }'; }
-seconds() { local began=$EPOCHREALTIME; "$@" >/dev/null; awk "BEGIN { print $EPOCHREALTIME - $began }"; }
+seconds() { local started=$EPOCHREALTIME; "$@" >/dev/null; awk "BEGIN { print $EPOCHREALTIME - $started }"; }
 ticks() { awk '{ print $14 + $15 }' "/proc/${pid[$1]}/stat"; }
 await() {
     for _ in {1..3000}; do "$@" >/dev/null 2>&1 && return; sleep 0.25; done
-    echo "waited in vain for: $*" >&2
+    echo "timed out waiting for: $*" >&2
     exit 1
 }
 status() { admin --output json status | jq -e "$1"; }
 replies() { curl -s 'http://[::1]:9548/metrics' | awk '/_messages_sent_total.*"reply"/ { print $2 }'; }
 has_replied() { [ "$(replies)" -ge "$1" ]; }
-told() { admin --output json frontends | jq -e 'all(.dirty_leases == 0)'; }
+all_reported() { admin --output json frontends | jq -e 'all(.dirty_leases == 0)'; }
 start() { # node, options
     "$leasehold" store -c "machines/127.0.0.$1/store.toml" "${@:2}" >>"store-$1.log" 2>&1 &
     pid[$1]=$!
@@ -37,7 +37,7 @@ start_frontend() {
     pid[frontend]=$!
 }
 
-site() { # the nodes; only the last one keeps a history
+start_site() { # the nodes; only the last one keeps a history
     local hosts=() node
     for node; do hosts+=(--store "127.0.0.$node"); done
     "$leasehold" init --dir . --prefix 2001:db8:1::/64 --delegate 2001:db8:f000::/36 --frontend 127.0.0.1 "${hosts[@]}" >/dev/null
@@ -54,7 +54,7 @@ site() { # the nodes; only the last one keeps a history
     await status '.relationships[0].primary_live'
 }
 
-# Gives or renews an address and a prefix for each client. Each round comes by another relay, so that the history records
+# Assigns or renews an address and a prefix for each client. Each round uses a different relay, so that the history records
 # every renewal.
 round() { # number, clients
     local goal=$(($(replies) + $2))
@@ -64,26 +64,26 @@ round() { # number, clients
     await has_replied "$goal"
     kill "${pid[load]}"
     wait "${pid[load]}" || true
-    await told
+    await all_reported
 }
 
 history() {
     local rounds=${1:-10} number
-    site 1
+    start_site 1
     for number in $(seq "$rounds"); do round "$number" "$clients"; done
     local changes bytes
     changes=$(admin --output json history --from 1d 2>/dev/null | wc -l)
     bytes=$(du -sb machines/127.0.0.1/own/history | cut -f1)
-    echo "$changes changes in $((bytes >> 20)) MiB: $((bytes / changes)) octets a change"
-    admin --output json leases --limit 50000 | jq -r '.[] | "\(.lease) \(.duid)"' | shuf -n 21 >asked
-    echo "by address: $(while read -r lease _; do seconds admin history "$lease"; done <asked | median) s"
-    echo "by client:  $(while read -r _ duid; do seconds admin history --duid "$duid"; done <asked | median) s"
-    echo "admin nodes, for comparison: $(while read -r _; do seconds admin nodes; done <asked | median) s"
+    echo "$changes changes in $((bytes >> 20)) MiB: $((bytes / changes)) bytes per change"
+    admin --output json leases --limit 50000 | jq -r '.[] | "\(.lease) \(.duid)"' | shuf -n 21 >samples
+    echo "by address: $(while read -r lease _; do seconds admin history "$lease"; done <samples | median) s"
+    echo "by client:  $(while read -r _ duid; do seconds admin history --duid "$duid"; done <samples | median) s"
+    echo "admin nodes, for comparison: $(while read -r _; do seconds admin nodes; done <samples | median) s"
 }
 
 backup() {
     local number without with
-    site 1 2 3
+    start_site 1 2 3
     status '.leader == "store-1"' >/dev/null || { echo "another node leads: run this again" >&2; exit 1; }
     round 1 50000
     for number in 2 3 4 5 6; do
@@ -120,5 +120,5 @@ backup() {
 case $2 in
 history) history "${4:-}" ;;
 backup) backup ;;
-*) echo "$2: there are history and backup" >&2; exit 2 ;;
+*) echo "unknown benchmark $2; use history or backup" >&2; exit 2 ;;
 esac

@@ -1,5 +1,5 @@
-// RocksDB's checksum of its write-ahead logs, by the processor's instruction where there is one. RocksDB itself uses
-// that only if all of it is compiled for SSE 4.2, which some virtual machines lack. rocksdb-compile.sh compiles this.
+// Computes RocksDB's write-ahead log checksum with the CRC32 instruction if the CPU has it. RocksDB itself does so
+// only if all of it is compiled for SSE 4.2, which some virtual machines lack. Compiled by rocksdb-compile.sh.
 #include "util/crc32c.h"
 
 #ifndef __x86_64__

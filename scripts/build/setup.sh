@@ -1,30 +1,30 @@
 #!/usr/bin/env bash
-# Installs the system packages that building needs, and those of a purpose, or prints the one line to run where it may not.
-# Usage: scripts/build/setup.sh [missing] [test-system | console | browser | alerts | bench | moving | deb | package-test]; `missing` only names them.
+# Installs the system packages for building and for the given task. Without root or sudo, prints the command to run.
+# Usage: scripts/build/setup.sh [missing] [test-system | console | browser | alerts | bench | moving | deb | package-test]; `missing` only lists them.
 set -euo pipefail
-only_name=false
-if [ "${1:-}" = missing ]; then only_name=true; shift; fi
+list_only=false
+if [ "${1:-}" = missing ]; then list_only=true; shift; fi
 
 missing=()
-need() { # package, command that succeeds if it is there
+need() { # package, command that succeeds if it is installed
     if ! eval "$2" >/dev/null 2>&1; then missing+=("$1"); fi
 }
 
-# What bindgen looks for, to read RocksDB's header: libclang itself, which libclang-cpp.so is not, and beside it the headers
-# that belong to the compiler (stddef.h), which the package of the library alone lacks.
-libclang() {
-    local folder
+# To read RocksDB's header, bindgen needs libclang (not libclang-cpp.so) and the compiler's own headers (stddef.h),
+# which are not in the library's package.
+has_libclang() {
+    local dir
     [ -z "${LIBCLANG_PATH:-}" ] || return 0
-    for folder in "$(llvm-config --prefix)/lib" /usr/local/llvm*/lib /usr/local/lib /usr/lib/llvm-*/lib /usr/lib64 /usr/lib; do
-        compgen -G "$folder/libclang.so*" || compgen -G "$folder/libclang-[0-9]*.so*" || continue
-        ! compgen -G "$folder/clang/*/include/stddef.h" || return 0
+    for dir in "$(llvm-config --prefix)/lib" /usr/local/llvm*/lib /usr/local/lib /usr/lib/llvm-*/lib /usr/lib64 /usr/lib; do
+        compgen -G "$dir/libclang.so*" || compgen -G "$dir/libclang-[0-9]*.so*" || continue
+        ! compgen -G "$dir/clang/*/include/stddef.h" || return 0
     done
     return 1
 }
 
 need g++ "command -v g++"
 need make "command -v make"
-need libclang-dev libclang
+need libclang-dev has_libclang
 if [ "${1:-}" = alerts ]; then need jq "command -v jq"; fi
 if [ "${1:-}" = test-system ] || [ "${1:-}" = alerts ]; then
     need curl "command -v curl"
@@ -80,7 +80,7 @@ if [ "${1:-}" = package-test ]; then
     need docker-compose "command -v docker-compose"
     need systemd-container "command -v systemd-nspawn"
 fi
-if $only_name; then echo "${missing[*]}"; exit 0; fi
+if $list_only; then echo "${missing[*]}"; exit 0; fi
 
 if ! command -v cargo >/dev/null 2>&1; then
     echo "Rust is missing: install it with rustup (https://rustup.rs), then run this again." >&2

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Builds the program that packages, tarball and container hold, and prints where it lies. It is stripped, and holds no
-# folder of this machine. That takes flags of its own, so it has a target folder of its own, too.
+# Builds the binary for the package, tarball and container, and prints its path. It is stripped and contains no local
+# paths. This needs different flags, so it uses a separate target directory.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 target=$(realpath -m "${CARGO_TARGET_DIR:-target}")/dist
@@ -10,7 +10,7 @@ cargo_home=${CARGO_HOME:-$HOME/.cargo}
 export ROCKSDB_LIB_DIR=auto
 scripts/build/rocksdb.sh release >/dev/null
 cargo fetch --locked --quiet
-# The last rule that fits counts.
+# The last matching rule wins.
 rules=("$cargo_home=cargo" "$(rustc --print sysroot)=rust" "$target=target")
 for registry in "$cargo_home"/registry/src/*; do rules+=("$registry=crates"); done
 rust_flags=() c_flags=
@@ -23,9 +23,9 @@ CARGO_ENCODED_RUSTFLAGS=$(IFS=$'\x1f' && echo "${rust_flags[*]}") CC_SHELL_ESCAP
     --config profile.release.debug=false --config 'profile.release.strip="symbols"' >&2
 
 program=$target/release/leasehold
-for folder in "$cargo_home" "$target" "$PWD"; do
-    if grep -qaF "$folder/" "$program"; then
-        echo "$program names the folder $folder: add a rule for it to $0" >&2
+for dir in "$cargo_home" "$target" "$PWD"; do
+    if grep -qaF "$dir/" "$program"; then
+        echo "$program contains the path $dir: add a rule for it to $0" >&2
         exit 1
     fi
 done

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Makes the Debian package of a program that is built already, and prints where it lies.
+# Builds the Debian package from an existing binary, and prints its path.
 # Usage: scripts/package/deb.sh PROGRAM DIRECTORY.
 set -euo pipefail
 [ $# -eq 2 ] || { sed -n '2,3s/^# //p' "$0" >&2; exit 2; }
@@ -8,7 +8,7 @@ out=$(realpath -m "$2")
 cd "$(dirname "$0")/../.."
 umask 022
 version=$("$program" --version | cut -d' ' -f2)
-# The time of the last commit, so that two builds of it are alike.
+# Use the time of the last commit, for reproducible builds.
 export SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$(git log -1 --format=%ct 2>/dev/null || date +%s)}
 
 work=$(mktemp -d)

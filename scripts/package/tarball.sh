@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Packs a program that is built already, with units and pages, to be unpacked in /usr/local. Prints where the tarball lies.
+# Packs an existing binary, the systemd units and the manual for unpacking in /usr/local. Prints the tarball's path.
 # Usage: scripts/package/tarball.sh PROGRAM DIRECTORY
 set -euo pipefail
 [ $# -eq 2 ] || { sed -n '2,3s/^# //p' "$0" >&2; exit 2; }
@@ -16,7 +16,7 @@ sed -i 's,/usr/,/usr/local/,g' "$work/$name"/lib/systemd/system/*
 mkdir -p "$out"
 tar -C "$work" --sort=name --owner=0 --group=0 --numeric-owner --mtime="@$time" -czf "$out/$name.tar.gz" "$name"
 
-# The machine that built the program decides this.
+# The required library versions depend on the build machine.
 newest() { objdump -T "$program" | grep -o "$1_[0-9.]*[0-9]" | sort -uV | tail -n 1; }
 echo "the program needs $(newest GLIBC), $(newest GLIBCXX) and $(newest CXXABI)" >&2
 echo "$out/$name.tar.gz"

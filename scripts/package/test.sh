@@ -4,10 +4,10 @@
 # ten minutes, and is not part of CI. Not covered: Docker Engine, the real base image, needrestart and reboots.
 #
 # Usage: scripts/package/test.sh PROGRAM [PART...]
-#   PART      one, tarball, site, first-release, container; all of them unless told otherwise
-#   $BASE     the bare system. If the folder is missing, debootstrap makes it of this machine's release, or of $SUITE
-#   $RELEASED the program of the first release, instead of the one that scripts/test/released-binary.sh builds
-#   $BUILT    a folder with a package and a tarball, instead of making them
+#   PART      one, tarball, site, first-release, container (default: all)
+#   $BASE     the base system. If it is missing, debootstrap creates it for $SUITE (default: this machine's release)
+#   $RELEASED the binary of the first release, instead of the one that scripts/test/released-binary.sh builds
+#   $BUILT    a directory with a prebuilt package and tarball
 set -euo pipefail
 [ $# -ge 1 ] || { sed -n '2,10s/^# \{0,1\}//p' "$0" >&2; exit 2; }
 [ "$(id -u)" -eq 0 ] || { echo "booting machines needs root" >&2; exit 2; }
@@ -18,8 +18,8 @@ all_parts=(one tarball site first-release container)
 [ $# -gt 0 ] || set -- "${all_parts[@]}"
 for part; do [[ " ${all_parts[*]} " = *" $part "* ]] || { echo "the parts are: ${all_parts[*]}" >&2; exit 2; }; done
 
-# What needs the real network comes first.
-if [ -z "${PACKAGE_TEST_APART:-}" ]; then
+# Do everything that needs the real network before entering the namespace.
+if [ -z "${PACKAGE_TEST_INSIDE:-}" ]; then
     suite=${SUITE:-$(. /etc/os-release && echo "$VERSION_CODENAME")}
     BASE=$(realpath -m "${BASE:-${CARGO_TARGET_DIR:-target}/package-test/$suite}")
     if [ ! -d "$BASE" ]; then
@@ -32,19 +32,19 @@ if [ -z "${PACKAGE_TEST_APART:-}" ]; then
     if [[ " $* " = *" first-release "* && -z "${RELEASED:-}" ]]; then
         RELEASED=$(ROCKSDB_LIB_DIR=auto ROCKSDB_PROFILE=release scripts/test/released-binary.sh first)
     fi
-    export BASE RELEASED PACKAGE_TEST_APART=yes
+    export BASE RELEASED PACKAGE_TEST_INSIDE=yes
     exec unshare --net --mount --propagation private scripts/package/test.sh "$program" "$@"
 fi
 
 work=$(mktemp -d "$BASE.run-XXXXXX")
 for file in scripts/package/test/*.sh; do . "$file"; done
-trap 'end_machines; end_containers; rm -rf --one-file-system "$work"' EXIT
+trap 'stop_machines; stop_containers; rm -rf --one-file-system "$work"' EXIT
 prepare_machines
 
 export PROGRAM=$program DIST=${BUILT:-$work/dist}
 if [ -z "${BUILT:-}" ]; then
     step "Build"
-    # Without MAKEFLAGS, the variables of a make that called this script do not go before these two.
+    # Clear MAKEFLAGS so that the variables of a calling make do not override PROGRAM and DIST.
     MAKEFLAGS='' page here getting-started "Install the package" 1
     MAKEFLAGS='' page here getting-started Tarball 1
     check "lintian has no warning" lintian --fail-on error,warning "$DIST"/*.deb
@@ -54,8 +54,8 @@ package=$(echo "$DIST"/*.deb)
 for part; do
     step "Part $part, on $(. "$BASE/etc/os-release" && echo "$PRETTY_NAME")"
     "part_${part//-/_}"
-    end_machines
-    end_containers
+    stop_machines
+    stop_containers
 done
 [ "$*" != "${all_parts[*]}" ] || [ -n "${BUILT:-}" ] || all_blocks_ran
 step "Passed: $*"

@@ -1,45 +1,45 @@
 #!/usr/bin/env bash
-# Proves the README's commands on a bare Debian: a base system made by debootstrap, with Rust and nothing else, holds a
-# clone of HEAD and runs them there, from the first package to the verdict. Needs root and debootstrap.
+# Tests the README's commands on a minimal Debian. Creates a base system with debootstrap, adds only Rust and a clone of
+# HEAD, and runs the commands there, including package installation. Needs root and debootstrap.
 #
 # Usage: scripts/test/bare-debian.sh DIR [PACKAGE...] [-- COMMAND...]
-#   DIR       where the system goes; it is kept, and a second run goes on with what is compiled there
-#   PACKAGE   what the machine has besides, for example llvm-14-dev
-#   COMMAND   `make demo` unless told otherwise
+#   DIR       where to create the system; it is kept, so a second run reuses the build
+#   PACKAGE   additional packages to install, for example llvm-14-dev
+#   COMMAND   default: `make demo`
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 [ $# -ge 1 ] && [ "$1" != -- ] || { sed -n '2,10s/^# \{0,1\}//p' "$0" >&2; exit 2; }
 [ "$(id -u)" -eq 0 ] || { echo "debootstrap and chroot need root" >&2; exit 2; }
 command -v debootstrap >/dev/null || { echo "apt-get install debootstrap, then run this again" >&2; exit 2; }
-folder=$(realpath -m "$1")
+dir=$(realpath -m "$1")
 shift
 packages=()
 while [ $# -gt 0 ] && [ "$1" != -- ]; do packages+=("$1"); shift; done
 [ $# -eq 0 ] || shift
 [ $# -gt 0 ] || set -- make demo
 
-if [ ! -e "$folder/made" ]; then
-    debootstrap --variant=minbase --include=ca-certificates,git,make "$(. /etc/os-release && echo "$VERSION_CODENAME")" "$folder"
-    cp -a "$(rustc --print sysroot)" "$folder/opt/rust"
-    git init -q "$folder/root/leasehold"
-    touch "$folder/made"
+if [ ! -e "$dir/made" ]; then
+    debootstrap --variant=minbase --include=ca-certificates,git,make "$(. /etc/os-release && echo "$VERSION_CODENAME")" "$dir"
+    cp -a "$(rustc --print sysroot)" "$dir/opt/rust"
+    git init -q "$dir/root/leasehold"
+    touch "$dir/made"
 fi
-# How this machine reaches the package registries, it reaches them there.
-cp -L /etc/resolv.conf "$folder/etc/resolv.conf"
-cp -rL /etc/ssl/certs/ca-certificates.crt "$folder/etc/ssl/certs/"
-git -C "$folder/root/leasehold" fetch -q "$PWD" HEAD
-git -C "$folder/root/leasehold" checkout -qf FETCH_HEAD
+# Use the host's resolver and CA certificates to reach the package registries.
+cp -L /etc/resolv.conf "$dir/etc/resolv.conf"
+cp -rL /etc/ssl/certs/ca-certificates.crt "$dir/etc/ssl/certs/"
+git -C "$dir/root/leasehold" fetch -q "$PWD" HEAD
+git -C "$dir/root/leasehold" checkout -qf FETCH_HEAD
 
 # Mounts and processes end with the command.
-export folder
+export dir
 exec unshare --mount --pid --fork --kill-child bash -euc '
     mount --make-rprivate /
-    # Tests make mount namespaces of their own, and these begin at the true root. So a chroot is not enough.
-    mount --bind "$folder" "$folder"
-    mount -t proc proc "$folder/proc"
-    mount --rbind /dev "$folder/dev"
-    mount -t sysfs sysfs "$folder/sys"
-    cd "$folder"
+    # Tests create their own mount namespaces, which start at the real root, so a chroot is not enough.
+    mount --bind "$dir" "$dir"
+    mount -t proc proc "$dir/proc"
+    mount --rbind /dev "$dir/dev"
+    mount -t sysfs sysfs "$dir/sys"
+    cd "$dir"
     pivot_root . mnt
     cd /
     umount --lazy /mnt

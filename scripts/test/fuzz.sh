@@ -1,28 +1,28 @@
 #!/usr/bin/env bash
-# Fuzzes everything that reads what strangers send: builds the targets of tests/fuzz with coverage and step counting,
-# runs each over its corpus and then for so many seconds, and says how much was done and found.
+# Fuzzes the code that reads untrusted input. Builds the targets in tests/fuzz with coverage and step counting, runs
+# each on its corpus and then for the given time, and prints statistics and findings.
 #
 # Usage: scripts/test/fuzz.sh [SECONDS]           each target for SECONDS (20)
 #        scripts/test/fuzz.sh SECONDS TARGET…     these only
 #        scripts/test/fuzz.sh build               builds them
 #        scripts/test/fuzz.sh seeds               regenerates the seeds in tests/fuzz/corpus
 #
-# Runs of a minute and more draw their seed, begin with what earlier ones found, below the target folder, and leave
-# there what reaches new code. Shorter ones, such as those of CI, start from a fixed seed and the corpus alone. Inputs
-# that show a bug are printed with the command that shows it again. Built with the pinned compiler: the instrumentation
-# is LLVM's own, and libFuzzer comes with the crate libfuzzer-sys.
+# Runs of a minute or more use a random seed, and share a growing corpus in the target directory. Shorter runs, such as
+# those in CI, use a fixed seed and only the committed corpus. Each failing input is printed with the command that
+# reproduces it. The pinned compiler is sufficient, because the instrumentation is part of LLVM and libFuzzer comes
+# with the libfuzzer-sys crate.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 what=${1:-20}
 shift || true
 targets=("$@")
 [ ${#targets[@]} -gt 0 ] || targets=(decode engine config)
-folder=$(realpath -m "${CARGO_TARGET_DIR:-target}")/fuzz
+dir=$(realpath -m "${CARGO_TARGET_DIR:-target}")/fuzz
 host=$(rustc -vV | sed -n 's/^host: //p')
-mkdir -p "$folder"
+mkdir -p "$dir"
 
-# Edges are counted twice: for libFuzzer, inline; and as steps (tests/fuzz/src/budget.rs), by a call. libFuzzer has a
-# function of that call's name as well, which is not to be linked.
+# Edges are counted twice: inline for libFuzzer, and through a callback as steps (tests/fuzz/src/budget.rs). libFuzzer
+# defines the same callback, and its definition must not be linked.
 flags=(
     -Cpasses=sancov-module
     -Cllvm-args=-sanitizer-coverage-level=3
@@ -32,11 +32,11 @@ flags=(
     -Cllvm-args=-sanitizer-coverage-trace-pc
     -Clink-arg=-Wl,--allow-multiple-definition
 )
-# With --target the flags are not for build scripts and macros.
+# With --target, the flags do not apply to build scripts and macros.
 CARGO_ENCODED_RUSTFLAGS=$(printf '%s\x1f' "${flags[@]}")
 export CARGO_ENCODED_RUSTFLAGS=${CARGO_ENCODED_RUSTFLAGS%$'\x1f'}
-CARGO_TARGET_DIR=$folder cargo build --release --locked --quiet --manifest-path tests/fuzz/Cargo.toml --target "$host" --bins
-programs=$folder/$host/release
+CARGO_TARGET_DIR=$dir cargo build --release --locked --quiet --manifest-path tests/fuzz/Cargo.toml --target "$host" --bins
+programs=$dir/$host/release
 
 case $what in
 build) exit ;;
@@ -50,16 +50,16 @@ esac
 failed=0
 for target in "${targets[@]}"; do
     known=tests/fuzz/corpus/$target
-    found=$folder/found/$target
-    seed=0 # libFuzzer draws one
-    [ "$what" -ge 60 ] || { found=$folder/short/$target seed=1; }
-    bugs=$folder/bugs/$target/$(date +%Y%m%d-%H%M%S)
-    log=$folder/$target.log
+    found=$dir/found/$target
+    seed=0 # libFuzzer picks a random seed
+    [ "$what" -ge 60 ] || { found=$dir/short/$target seed=1; }
+    bugs=$dir/bugs/$target/$(date +%Y%m%d-%H%M%S)
+    log=$dir/$target.log
     mkdir -p "$found" "$bugs"
-    rm -rf "${folder:?}/short/$target"/*
+    rm -rf "${dir:?}/short/$target"/*
     rc=0
-    # Longer inputs add nothing but repetition: scripts have parts that stand for a whole datagram of 65,535 octets.
-    # What a call costs is judged by steps; the time is for what never ends, however little of the processor it gets.
+    # Longer inputs only add repetition, because a short script can already expand to a datagram of 65,535 bytes.
+    # The cost of a call is checked in steps. The timeout only catches hangs, and allows for a busy machine.
     "$programs/$target" -seed="$seed" -max_total_time="$what" -timeout=120 -rss_limit_mb=1024 \
         -max_len=16384 -len_control=20 -print_final_stats=1 -verbosity=1 -artifact_prefix="$bugs/" \
         "$found" "$known" >"$log" 2>&1 || rc=$?

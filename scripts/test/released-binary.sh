@@ -12,7 +12,7 @@ git cat-file -e "$commit^{commit}" 2>/dev/null ||
     { echo "needs commit $commit: use a full clone, or run \`git fetch --unshallow\`" >&2 && exit 1; }
 [ "${2:-}" != --check ] || exit 0
 
-# A binary that is to run on another machine needs ROCKSDB_PROFILE=release.
+# Set ROCKSDB_PROFILE=release if the binary will run on another machine.
 library=$(scripts/build/rocksdb.sh "${ROCKSDB_PROFILE:-debug}")
 directory=${XDG_CACHE_HOME:-$HOME/.cache}/leasehold/released/$commit-$(cksum <<<"$library" | cut -d' ' -f1)
 mkdir -p "$directory"

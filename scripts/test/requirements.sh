@@ -1,15 +1,14 @@
 #!/usr/bin/env bash
-# The requirements by id (FO-…, SV-…, PD-…, OP-…, SEC-…, DN-…, LQ-…) and the tests that show them, found by the tests' names.
-# Prints a table and its counts; `check`: only what is missing, and fails if anything is; `results`: with how each went in
-# the last `make test test-system`, and fails unless all passed. After the mode, areas may be named:
-# `scripts/test/requirements.sh results SV PD`.
-# A test shows a requirement when its function's name holds its id, as in `fo_211_of_two_clients…`; several ids may
-# stand in one name.
+# Prints a table of the requirements (FO-…, SV-…, PD-…, OP-…, SEC-…, DN-…, LQ-…) and the tests that cover them.
+# Usage: scripts/test/requirements.sh [check | results] [AREA...]        for example: results SV PD
+#   check     prints only requirements without a test, and fails if there are any
+#   results   adds the results of the last `make test test-system`, and fails unless all passed
+# A test covers a requirement if its name contains the id, as in `fo_211_…`. A name may contain several ids.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 
-# Area, number and disposition of each id in the tables of tests/requirements.md. `replaced`: the last column names another
-# mechanism that serves it here, and the test shows that.
+# Area, number and disposition of each id in tests/requirements.md. `replaced` means that the last column names another
+# mechanism that meets the requirement, and the test covers that mechanism.
 ids=$(awk -F ' *[|] *' '/^## Other ids/ { exit }
     $2 ~ /^[A-Z]+-[0-9]+$/ { split($2, id, "-"); print id[1], id[2], $5 == "" ? "kept" : "replaced" }' tests/requirements.md)
 [ -n "$ids" ] || { echo "tests/requirements.md has no ids" >&2 && exit 1; }
@@ -20,7 +19,6 @@ areas=("$@")
 [ ${#areas[@]} -gt 0 ] || areas=(FO SV PD OP SEC DN LQ)
 
 names=$(grep -rhoE --include='*.rs' 'fn [a-z0-9_]*(fo|sv|pd|op|sec|dn|lq)_[0-9]{2,3}[a-z0-9_]*' proto store frontend cluster tests | sed 's/^fn //' | sort -u)
-# What ran, and what failed.
 ran='' failed=''
 if [ "$mode" = results ]; then
     with_result() { sed -nE "s/^test (.*::)?([a-z0-9_]+) \.\.\. ($1).*/\2/p" "${CARGO_TARGET_DIR:-target}"/test-logs/*/*.out; }
@@ -29,18 +27,18 @@ if [ "$mode" = results ]; then
 fi
 missing=0 not_passed=0
 result() { # tests
-    local name words=passed
+    local name outcome=passed
     for name in $1; do
         if grep -qxF "$name" <<<"$failed"; then
-            words="FAILED: $name"
+            outcome="FAILED: $name"
         elif ! grep -qxF "$name" <<<"$ran"; then
             # These run on demand: `make bench-parts`, `make nemesis`.
             ! grep -rqw "fn $name" tests/tests/integration/on_demand || continue
-            words="NOT RUN: $name"
+            outcome="NOT RUN: $name"
         fi
     done
-    printf ' %s |' "$words"
-    [ "$words" = passed ]
+    printf ' %s |' "$outcome"
+    [ "$outcome" = passed ]
 }
 row() { # area, number, disposition
     local tests

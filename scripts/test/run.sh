@@ -18,7 +18,7 @@ ulimit -Sn "$(ulimit -Hn)"
 
 # Runs a command, or records it as skipped if $missing gives a reason.
 step() { # name, description, command...
-    local log=$logs/$1 began=$SECONDS result=ok
+    local log=$logs/$1 started=$SECONDS result=ok
     if [ -n "${missing:-}" ]; then echo "$1: $missing" >"$log.skipped" && return; fi
     echo "==> $1: $2"
     # timeout passes signals on to everything that the command has started.
@@ -26,7 +26,7 @@ step() { # name, description, command...
     echo $! >"$log.pid"
     wait $! || { result=FAILED && touch "$log.failed"; }
     rm "$log.pid"
-    echo "    $1: $result after $((SECONDS - began)) s"
+    echo "    $1: $result after $((SECONDS - started)) s"
 }
 
 quick() {
@@ -41,7 +41,7 @@ system() {
     unshare --net --mount true 2>/dev/null || root="needs root and network namespaces"
     history=$(scripts/test/released-binary.sh latest --check 2>&1)
     rm -rf "$target/test-tables"
-    # These only compute, and use the time in which the others wait.
+    # These steps are CPU-bound, so they run at idle priority while the others wait for timers.
     {
         missing=$history step release "building the latest release, in the background" "${idle[@]}" scripts/test/released-binary.sh latest
         step fuzz-build "building the fuzz targets, in the background" "${idle[@]}" scripts/test/fuzz.sh build

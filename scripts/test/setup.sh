@@ -1,7 +1,6 @@
 #!/usr/bin/env bash
-# The quick part of scripts/test/bare-debian.sh: what scripts/build/setup.sh asks for on machines that lack it, and that the libclang
-# it is content with can be loaded and finds its headers. The first part needs root: it hides folders of this machine in a
-# mount namespace.
+# A quick subset of scripts/test/bare-debian.sh. Checks that scripts/build/setup.sh detects a missing libclang, and that the
+# one it accepts can be loaded and finds its headers. Needs root, to hide directories in a mount namespace.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 
@@ -9,9 +8,9 @@ found=$(scripts/build/setup.sh missing)
 [ -z "$found" ] || { echo "run scripts/build/setup.sh first: $found"; exit 1; }
 
 # Reads a line of C as bindgen does.
-folder=$(mktemp -d)
-trap 'rm -rf "$folder"' EXIT
-cat >"$folder/load.cc" <<'CPP'
+dir=$(mktemp -d)
+trap 'rm -rf "$dir"' EXIT
+cat >"$dir/load.cc" <<'CPP'
 #include <dlfcn.h>
 #include <stdio.h>
 typedef void *(*create_index)(int, int);
@@ -25,27 +24,27 @@ int main(int, char **arguments) {
     return !unit || ((count)dlsym(library, "clang_getNumDiagnostics"))(unit) != 0;
 }
 CPP
-echo '#include <stddef.h>' >"$folder/header.h"
-g++ -o "$folder/load" "$folder/load.cc" -ldl
+echo '#include <stddef.h>' >"$dir/header.h"
+g++ -o "$dir/load" "$dir/load.cc" -ldl
 library=${LIBCLANG_PATH:-$(find /usr/lib/llvm-*/lib /usr/local/lib /usr/lib -maxdepth 1 -name 'libclang.so*' | head -n 1)}
 [ ! -d "$library" ] || library=$(find "$library" -maxdepth 1 -name 'libclang.so*' | head -n 1)
-"$folder/load" "$library" "$folder/header.h" || { echo "$library does not read a C header"; exit 1; }
+"$dir/load" "$library" "$dir/header.h" || { echo "$library does not read a C header"; exit 1; }
 echo "libclang reads a header: $library"
 
-asked() { # what stands in LLVM's folders
+missing_packages() { # files in LLVM's lib directories
     unshare --mount bash -euc '
         mount --make-rprivate /
-        for folder in /usr/lib/llvm-*; do
-            mount -t tmpfs none "$folder"
-            mkdir -p "$folder/lib"
-            for file in $1; do mkdir -p "$(dirname "$folder/lib/$file")"; : >"$folder/lib/$file"; done
+        for dir in /usr/lib/llvm-*; do
+            mount -t tmpfs none "$dir"
+            mkdir -p "$dir/lib"
+            for file in $1; do mkdir -p "$(dirname "$dir/lib/$file")"; : >"$dir/lib/$file"; done
         done
         env -u LIBCLANG_PATH PATH=/usr/sbin:/usr/bin:/sbin:/bin scripts/build/setup.sh missing' bash "$1"
 }
-expect() { # what stands there, what is asked for
+expect() { # files in LLVM's lib directories, packages that must be reported missing
     local got
-    got=$(asked "$1")
-    [ "$got" = "$2" ] || { echo "with '$1' in LLVM's folder setup.sh asks for '$got', not '$2'"; exit 1; }
+    got=$(missing_packages "$1")
+    [ "$got" = "$2" ] || { echo "with '$1' in LLVM's directory, setup.sh asks for '$got', not '$2'"; exit 1; }
 }
 expect "" libclang-dev
 expect "libclang-cpp.so.14 clang/14/include/stddef.h" libclang-dev

@@ -1,9 +1,9 @@
-# The commands of the manual's `sh` blocks, and the words with which the scripts in pages/ run them.
-# A script names a command by a part of its text. What runs is the text on the page.
+# Extracts the commands from the manual's `sh` blocks, and defines the functions that the scripts in pages/ run them with.
+# A script selects a command by a substring. The full text from the page is executed.
 
 pages=() commands=() was_run=()
 
-# One command is a line, with those that a backslash, an open `do` or an open function joins to it.
+# A command is one line, continued by a backslash, an open `do` or an open function body.
 read_commands() { # pages
     local page command
     while IFS= read -r -d '' page && IFS= read -r -d '' command; do
@@ -18,14 +18,14 @@ read_commands() { # pages
         { print FILENAME "\036" text "\036"; text = "" }' "$@" | sed -z 's/\x1e\n\?/\x00/g')
 }
 
-# Turns to a page, and to the machine on which its commands run.
+# Selects a page, and the machine on which its commands run.
 page() { # page, machine
     current_page=$1 machine=$2 prelude=''
     [ -z "${VERBOSE:-}" ] || echo "==== $1, after $SECONDS s"
 }
 
-# Sets `command` to the first one with these words that was not run yet, or else to the last one that was.
-take() { # words
+# Sets `command` to the first match that has not run yet, or else to the last match.
+select_command() { # substring
     local at found=''
     for at in "${!commands[@]}"; do
         [[ ${pages[at]} == "$current_page" && ${commands[at]} == *"$1"* ]] || continue
@@ -37,42 +37,42 @@ take() { # words
     [ -z "${VERBOSE:-}" ] || echo "$machine# $command"
 }
 
-# Whether `command` ends with the exit code in `code`, or 0, and prints what fits the pattern. Sets `ended`.
-goes_well() { # [pattern]
-    ended=0
-    on "$machine" timeout 120 bash -eo pipefail -c "$prelude$command" >"$WORK/output" 2>&1 || ended=$?
+# Runs `command` and sets `exit_code`. Succeeds if that equals `code` (default 0) and the output matches the pattern.
+try_command() { # [pattern]
+    exit_code=0
+    on "$machine" timeout 120 bash -eo pipefail -c "$prelude$command" >"$WORK/output" 2>&1 || exit_code=$?
     cat "$WORK/output"
-    [ "$ended" = "${code:-0}" ] && { [ $# = 0 ] || grep -qE -- "$1" "$WORK/output"; }
+    [ "$exit_code" = "${code:-0}" ] && { [ $# = 0 ] || grep -qE -- "$1" "$WORK/output"; }
 }
 
-# Runs a command, which must go well. It is repeated only while the store cannot be reached: a busy machine causes elections.
-run() { # words, [pattern]
+# Runs a command that must succeed. Retries only while the store is unreachable, because a busy machine causes elections.
+run() { # substring, [pattern]
     local deadline=$((SECONDS + 60))
-    take "$1"
-    until goes_well "${@:2}" >"$WORK/said"; do
-        ((ended == 4 && SECONDS < deadline)) || fail "$current_page: exit code $ended${2:+, or its output lacks $2}: $command"
+    select_command "$1"
+    until try_command "${@:2}" >"$WORK/last.log"; do
+        ((exit_code == 4 && SECONDS < deadline)) || fail "$current_page: exit code $exit_code${2:+, or its output lacks $2}: $command"
         sleep 0.05
     done
-    [ -z "${VERBOSE:-}" ] || head -n 20 "$WORK/said"
+    [ -z "${VERBOSE:-}" ] || head -n 20 "$WORK/last.log"
 }
 
-# Repeats a command that changes nothing, until it goes well.
-look() { # words, [pattern]
-    take "$1"
-    wait_until goes_well "${@:2}"
-    [ -z "${VERBOSE:-}" ] || head -n 20 "$WORK/said"
+# Repeats a read-only command until it succeeds.
+poll() { # substring, [pattern]
+    select_command "$1"
+    wait_until try_command "${@:2}"
+    [ -z "${VERBOSE:-}" ] || head -n 20 "$WORK/last.log"
 }
 
 # Runs a command whose effect on the shell lasts for the rest of the page: `cd`, a variable, a function.
-keep() { # words
+keep() { # substring
     run "$1"
     prelude+=$command$'\n'
 }
 
-# Starts a command that does not end by itself, on each machine. `stop UNIT` ends it.
-serve() { # words, unit, machines
+# Starts a long-running command on each machine. `stop UNIT` stops it.
+serve() { # substring, unit, machines
     local machine=$3
-    take "$1"
+    select_command "$1"
     for machine in "${@:3}"; do
         : >"$WORK/$machine/run/leasehold-$2.log"
         on "$machine" bash -c "${prelude}exec $command" >>"$WORK/$machine/run/leasehold-$2.log" 2>&1 &
@@ -81,23 +81,23 @@ serve() { # words, unit, machines
     done
 }
 
-# Prints a block of the page, such as its second one in TOML.
+# Prints the page's nth code block in a language.
 block() { # language, number
     awk -v fence='```'"$1" -v wanted="$2" '/^ *```/ { inside = $1 == fence && ++count == wanted; next } inside' "$current_page"
 }
 
-# Fails if a command was neither run nor listed, or if a line of the list fits no command.
-account_for_commands() { # list
-    local at page words reason fits listed=0 wrong=0 ran=0
+# Fails if a command was neither run nor listed, or if a line of the list matches no command.
+check_coverage() { # list
+    local at page prefix reason matched listed=0 wrong=0 ran=0
     for at in "${!commands[@]}"; do [ -z "${was_run[at]}" ] || ran=$((ran + 1)); done
-    while IFS='|' read -r page words reason; do
-        page=${page% } words=${words# } words=${words% } fits=''
+    while IFS='|' read -r page prefix reason; do
+        page=${page% } prefix=${prefix# } prefix=${prefix% } matched=''
         for at in "${!commands[@]}"; do
             [[ -z ${was_run[at]} && ${pages[at]} == "$page" && -n $reason ]] || continue
-            [[ $words == '*' || ${commands[at]} == "$words"* ]] || continue
-            was_run[at]=1 fits=1 listed=$((listed + 1))
+            [[ $prefix == '*' || ${commands[at]} == "$prefix"* ]] || continue
+            was_run[at]=1 matched=1 listed=$((listed + 1))
         done
-        [ -n "$fits" ] || { echo "$1: no command is left for: $page | $words" >&2 && wrong=1; }
+        [ -n "$matched" ] || { echo "$1: no command is left for: $page | $prefix" >&2 && wrong=1; }
     done < <(grep -vE '^(#|$)' "$1")
     for at in "${!commands[@]}"; do
         [ -n "${was_run[at]}" ] || { echo "${pages[at]}: neither run nor in $1: ${commands[at]}" >&2 && wrong=1; }

@@ -4,11 +4,11 @@
 set -euo pipefail
 shopt -s globstar
 failed=0
-complain() { echo "$*" >&2 && failed=1; }
+report_error() { echo "$*" >&2 && failed=1; }
 
 prose() { awk '/^ *```/ { code = !code; next } !code' "$1"; }
 targets() { grep -oE '\]\([^) ]+\)' | sed -E 's/^..//; s/.$//; /^[a-z]+:/d' || true; }
-# As GitHub makes them of headings.
+# Derives anchors from headings as GitHub does.
 anchors() { prose "$1" | sed -nE '/^#+ /{ s/^#+ //; s/\]\([^)]*\)//g; s/[^[:alnum:] _-]//g; s/ /-/g; s/.*/\L&/p }'; }
 
 pages=(*.md docs/**/*.md)
@@ -19,28 +19,28 @@ done
 
 links=0
 for page in "${pages[@]}"; do
-    folder=$(dirname "$page")
+    dir=$(dirname "$page")
     for target in $(prose "$page" | targets); do
         links=$((links + 1))
         file=$page
-        [[ $target == '#'* ]] || file=$(realpath -m --relative-to=. "$folder/${target%%#*}")
+        [[ $target == '#'* ]] || file=$(realpath -m --relative-to=. "$dir/${target%%#*}")
         if [ ! -e "$file" ]; then
-            complain "$page: $target: there is no such file"
+            report_error "$page: $target: there is no such file"
         elif [[ $page == docs/* && $file != docs/* ]]; then
-            complain "$page: $target: a link out of docs/ would be broken in the book"
+            report_error "$page: $target: a link out of docs/ would be broken in the book"
         elif [[ $target == *'#'* && -z ${has_anchor["$file#${target#*#}"]:-} ]]; then
-            complain "$page: $target: there is no such heading"
+            report_error "$page: $target: there is no such heading"
         fi
     done
 done
 
 while IFS=: read -r source target; do
-    [[ -e $target || -n ${has_anchor["$target"]:-} ]] || complain "$source: $target: there is no such page or heading"
+    [[ -e $target || -n ${has_anchor["$target"]:-} ]] || report_error "$source: $target: there is no such page or heading"
 done < <(git grep -IoE 'docs/[a-z0-9/-]+\.md(#[a-z0-9_-]+)?' -- ':!tests/released')
 
 listed=$(targets <docs/SUMMARY.md && echo SUMMARY.md)
 for page in docs/**/*.md; do
-    grep -qxF "${page#docs/}" <<<"$listed" || complain "docs/SUMMARY.md does not list $page"
+    grep -qxF "${page#docs/}" <<<"$listed" || report_error "docs/SUMMARY.md does not list $page"
 done
 
 [ "$failed" = 0 ] || exit 1

@@ -23,7 +23,7 @@ add_machine() { # name, last part of its addresses
     echo 'hosts: files' >"$root/etc/nsswitch.conf"
     printf '%s\n' '::1 localhost' '2001:db8:ff::1'{'1 dhcp1','2 dhcp2','3 dhcp3'}.example.net >"$root/etc/hosts"
     unshare --mount --net bash -ec '
-        for folder in run var/lib var/log etc; do mount --bind "$0/$folder" "/$folder"; done
+        for dir in run var/lib var/log etc; do mount --bind "$0/$dir" "/$dir"; done
         echo 0 >/proc/sys/net/ipv6/conf/default/accept_dad
         echo $$ >"$0/pid"
         exec sleep infinity' "$root" &
@@ -40,13 +40,13 @@ add_machine() { # name, last part of its addresses
 	END
 }
 
-# The pid of a unit's process stands in a file, also when a command of the manual started it.
+# Every unit has a PID file, even if a command from the manual started it.
 signal() { # signal, unit, machines
     local name=$1 unit=$2 host pids=() pid
     shift 2
     for host; do pids+=("$(<"$WORK/$host/run/leasehold-$unit.pid")"); done
     kill "-$name" "${pids[@]}"
-    for pid in "${pids[@]}"; do wait_until has_ended "$pid"; done
+    for pid in "${pids[@]}"; do wait_until has_exited "$pid"; done
 }
 stop() { signal TERM "$@"; }
 crash() { signal KILL "$@"; }
@@ -55,23 +55,23 @@ start() { # unit, machines
     shift
     for host; do on "$host" systemctl start "leasehold-$unit"; done
 }
-has_ended() { [ ! -e "/proc/$1" ]; }
+has_exited() { [ ! -e "/proc/$1" ]; }
 
 admin() { on desk leasehold admin "$@"; }
-is_well() { admin status --check && ! prints RECOVER admin status; }
+is_healthy() { admin status --check && ! prints RECOVER admin status; }
 
-# Whether a command succeeds and prints something that fits a pattern.
+# Whether a command succeeds and its output matches a pattern.
 prints() { # pattern, command
-    local said
-    said=$("${@:2}" 2>&1) && grep -E -- "$1" <<<"$said" && return
-    echo "$said"
+    local output
+    output=$("${@:2}" 2>&1) && grep -E -- "$1" <<<"$output" && return
+    echo "$output"
     return 1
 }
 
 wait_until() { # command
     local deadline=$((SECONDS + 60))
-    until "$@" >"$WORK/said" 2>&1; do
-        ((SECONDS < deadline)) || fail "$current_page: waited in vain for: ${*/#goes_well/${command:-}}"
+    until "$@" >"$WORK/last.log" 2>&1; do
+        ((SECONDS < deadline)) || fail "$current_page: timed out waiting for: ${*/#try_command/${command:-}}"
         sleep 0.05
     done
 }
@@ -80,7 +80,7 @@ fail() {
     {
         tail -n 5 "$WORK/${machine:-}"/run/*.log "$WORK"/dhcp?/run/*.log || true
         echo "FAILED: $*"
-        tail -n 40 "$WORK/said"
+        tail -n 40 "$WORK/last.log"
     } >&2
     exit 1
 }

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Runs the commands of the manual. scripts/test/manual.sh starts this as the first process of namespaces of its own.
-# The scripts in pages/ run in their order, and each leaves the site serving for the next.
+# Runs the commands of the manual. scripts/test/manual.sh starts this as PID 1 in private namespaces.
+# The scripts in pages/ run in order, and each leaves the site running for the next.
 set -euo pipefail
 shopt -s globstar
 [ $$ = 1 ] || { echo "run scripts/test/manual.sh instead" >&2 && exit 2; }
@@ -16,4 +16,4 @@ read_commands README.md docs/**/*.md
 for script in tests/manual/pages/*.sh; do
     source "$script"
 done
-account_for_commands tests/manual/not-run.txt
+check_coverage tests/manual/not-run.txt

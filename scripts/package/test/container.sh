@@ -1,5 +1,5 @@
-# Part of scripts/package/test.sh: the image and the compose file. Podman stands in for Docker's engine, with a store of its
-# own. The bare system stands in for the base image, so no registry is asked.
+# Part of scripts/package/test.sh: the image and the compose file. Podman, with private storage, replaces Docker Engine.
+# The base system replaces the base image, so no registry is contacted.
 
 podman_pid=
 
@@ -30,11 +30,11 @@ DOCKER
     chmod +x "$work/bin/docker"
     podman system service --time 0 "$DOCKER_HOST" 2>"$work/podman.log" &
     podman_pid=$!
-    soon 20 "podman listens" test -S "${DOCKER_HOST#unix://}"
+    within 20 "podman listens" test -S "${DOCKER_HOST#unix://}"
     tar -C "$BASE" -c . | podman import --quiet - "localhost/$(sed -n 's/^ARG BASE=//p' deploy/container/Containerfile)"
 }
 
-end_containers() {
+stop_containers() {
     [ -n "$podman_pid" ] || return 0
     podman rm --all --force --time 0 >/dev/null 2>&1 || podman rm --all --force --time 0 >/dev/null || true
     kill "$podman_pid" || true
@@ -44,7 +44,7 @@ end_containers() {
 }
 
 container_of() { podman ps --all --quiet --filter "label=com.docker.compose.service=$1"; }
-# Without systemd, podman runs no health check by itself.
+# Without systemd, podman does not run health checks automatically.
 is_healthy() { podman healthcheck run "$(container_of "$1")"; }
 is_unhealthy() { [ "$(is_healthy "$1")" = unhealthy ]; }
 
@@ -60,10 +60,10 @@ part_container() {
     cp -r "$DIST" "$here/dist"
     start_podman
     page here getting-started Containers 1
-    for name in store-1 store-2 store-3; do soon 60 "$name is healthy" is_healthy $name; done
-    check "fe-a is not, without a network" is_unhealthy fe-a
+    for name in store-1 store-2 store-3; do within 60 "$name is healthy" is_healthy $name; done
+    check "fe-a is unhealthy without a network configuration" is_unhealthy fe-a
     here=$here/deploy/container page here getting-started Containers 2
-    for name in fe-a fe-b; do soon 60 "$name is healthy" is_healthy $name; done
+    for name in fe-a fe-b; do within 60 "$name is healthy" is_healthy $name; done
     check "100 clients behind a relay get leases" relayed_load
     podman stop "$(container_of fe-a)" "$(container_of store-1)" >/dev/null
     check "fe-a has stopped cleanly" test "$(podman inspect --format '{{.State.ExitCode}}' "$(container_of fe-a)")" = 0

@@ -1,7 +1,7 @@
-# Part of scripts/package/test.sh: from the first release to the package, under load. That release had neither a package nor
-# units, so this site is set up as its README said, with units such as a user would write.
+# Part of scripts/package/test.sh: upgrades from the first release to the package, under load. That release had no package
+# or units, so the site follows its README and uses minimal units.
 
-old_unit() { # machine, store or frontend, name of the node
+write_old_unit() { # machine, store or frontend, name of the node
     cat >"$work/$1/etc/systemd/system/leasehold-$2.service" <<UNIT
 [Service]
 ExecStart=/usr/local/bin/leasehold $2 -c /etc/leasehold/$3.toml
@@ -13,15 +13,15 @@ WantedBy=multi-user.target
 UNIT
 }
 
-old_file() { # machine, role, name; the file's beginning on standard input
-    local folder=$work/$1/etc/leasehold
-    mkdir -p "$folder"
-    "$RELEASED" certs issue --dir "$work/pki" --role "$2" --name "$3" --out "$folder" >/dev/null
-    cp "$work/pki/ca.pem" "$folder/"
-    { cat; printf '\n[tls]\nca = "ca.pem"\ncert = "%s.pem"\nkey = "%s.key"\n' "$2-$3" "$2-$3"; } >"$folder/$3.toml"
+write_old_config() { # machine, role, name; reads the start of the file from standard input
+    local dir=$work/$1/etc/leasehold
+    mkdir -p "$dir"
+    "$RELEASED" certs issue --dir "$work/pki" --role "$2" --name "$3" --out "$dir" >/dev/null
+    cp "$work/pki/ca.pem" "$dir/"
+    { cat; printf '\n[tls]\nca = "ca.pem"\ncert = "%s.pem"\nkey = "%s.key"\n' "$2-$3" "$2-$3"; } >"$dir/$3.toml"
 }
 
-old_site() {
+start_old_site() {
     local name other stores='["a.example.net:7547", "b.example.net:7547", "c.example.net:7547"]'
     "$RELEASED" certs init --dir "$work/pki" --cluster home >/dev/null
     for name in a b c; do
@@ -32,15 +32,15 @@ old_site() {
             for other in a b c; do
                 printf '\n[[store.node]]\nname = "%s"\naddress = "%s.example.net:7547"\n' "${store_of[$other]}" $other
             done
-        } | old_file $name store "${store_of[$name]}"
-        old_unit $name store "${store_of[$name]}"
+        } | write_old_config $name store "${store_of[$name]}"
+        write_old_unit $name store "${store_of[$name]}"
     done
     for name in a b; do
         printf '[frontend]\nname = "%s"\ncluster = "home"\nstore = %s\n\n[[interface]]\nname = "eth0"\nlink = "lan"\n' \
-            "${frontend_of[$name]}" "$stores" | old_file $name frontend "${frontend_of[$name]}"
-        old_unit $name frontend "${frontend_of[$name]}"
+            "${frontend_of[$name]}" "$stores" | write_old_config $name frontend "${frontend_of[$name]}"
+        write_old_unit $name frontend "${frontend_of[$name]}"
     done
-    printf '[admin]\nstore = %s\n' "$stores" | old_file a admin admin
+    printf '[admin]\nstore = %s\n' "$stores" | write_old_config a admin admin
     cat >"$work/a/etc/leasehold/network.toml" <<'NETWORK'
 [[link]]
 name = "lan"
@@ -64,14 +64,14 @@ NETWORK
             chown leasehold /etc/leasehold/*.key
             systemctl enable --quiet --now /etc/systemd/system/leasehold-*.service'
     done
-    soon 60 "the first release takes a network" on a "$admin network apply /etc/leasehold/network.toml"
+    within 60 "the first release accepts a network configuration" on a "$admin network apply /etc/leasehold/network.toml"
 }
 
 part_first_release() {
     local name admin="leasehold admin -c /etc/leasehold/admin.toml"
     boot a b c client
-    old_site
-    settled
+    start_old_site
+    wait_until_healthy
     first_lease
     step "From $("$RELEASED" --version) to the package"
     start_load 90
@@ -80,18 +80,18 @@ part_first_release() {
     for name in $(followers_then_leader); do
         page "$name" guides/maintenance "Upgrade from 0.1.0" 2
         check "$name runs the package's store node" runs_installed_program "$name" leasehold-store
-        settled
+        wait_until_healthy
     done
     client_renews "with new store nodes and old frontends"
     on a "$admin status"
     for name in a b; do
         page $name guides/maintenance "Upgrade from 0.1.0" 3
         check "$name runs the package's frontend" runs_installed_program $name leasehold-frontend
-        settled
+        wait_until_healthy
     done
     for name in a b c; do page $name guides/maintenance "Upgrade from 0.1.0" 4; done
     client_renews "after the upgrade"
     check "the store still knows its lease" on a "$admin lease $address"
     page a guides/maintenance "Upgrade order" 1
-    judge_load
+    check_load
 }

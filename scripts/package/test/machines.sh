@@ -6,14 +6,14 @@ cgroup=/sys/fs/cgroup/leasehold-package-test-$$
 load_pid=
 
 prepare_machines() {
-    # Only this mount namespace sees these: systemd-nspawn then needs no systemd outside, and leaves nothing behind.
+    # With these private mounts, systemd-nspawn needs no systemd on the host and leaves nothing behind.
     mount -t tmpfs none /run
     mount -t sysfs none /sys
     mount -t cgroup2 none /sys/fs/cgroup
     ip link set lo up
     sysctl -qw net.ipv6.conf.default.accept_dad=0
     ip link add lan type bridge mcast_snooping 0
-    # Otherwise a bridge takes the address of one of its ports, and changes it when that one goes.
+    # Without a fixed MAC address, a bridge uses that of a port, and changes it when the port is removed.
     ip link set lan address 02:00:00:00:00:01 up
     ssh-keygen -q -t ed25519 -N '' -f "$work/id_ed25519"
 }
@@ -43,7 +43,7 @@ boot() { # machines
         install -Dm600 "$work/id_ed25519" "$root/root/.ssh/id_ed25519"
         install -Dm600 "$work/id_ed25519.pub" "$root/root/.ssh/authorized_keys"
         echo "*.example.net $(cat "$BASE/etc/ssh/ssh_host_ed25519_key.pub")" >"$root/root/.ssh/known_hosts"
-        # These machines reach no mirror, so apt need not read its lists. Nobody is there to answer its questions.
+        # No mirror is reachable, so apt need not read its lists. It must not prompt either.
         rm -rf "$root"/var/lib/apt/lists/*_*
         echo 'APT::Get::Assume-Yes "true"; quiet "2"; Dpkg::Use-Pty "false";' >"$root/etc/apt/apt.conf.d/90test"
         cp "$DIST"/* "$root/root/"
@@ -56,7 +56,7 @@ boot() { # machines
         nspawn[$name]=$!
     done
     for name; do
-        soon 90 "$name has booted" has_booted "$name"
+        within 90 "$name has booted" has_booted "$name"
         on "$name" "ip link set host0 down name eth0
             echo 0 >/proc/sys/net/ipv6/conf/eth0/accept_dad
             ip link set eth0 up"
@@ -64,7 +64,7 @@ boot() { # machines
     done
 }
 
-end_machines() {
+stop_machines() {
     local status=$? name
     [ -z "$load_pid" ] || kill "$load_pid" 2>/dev/null || true
     for name in "${!nspawn[@]}"; do
@@ -72,7 +72,7 @@ end_machines() {
             cat "$work/$name.log"
             [ -z "${init[$name]:-}" ] || on "$name" "journalctl -n 25 -u 'leasehold*'" || true
         fi >&2
-        # All that a machine runs ends with its first process.
+        # Killing a machine's init ends all its processes.
         kill -KILL "${init[$name]:-${nspawn[$name]}}" 2>/dev/null || true
         wait "${nspawn[$name]}" || true
         ip link delete "vb-$name" 2>/dev/null || true
@@ -85,7 +85,7 @@ end_machines() {
 
 main_pid() { on "$1" "systemctl show --value -p MainPID $2"; }
 
-# dhclient returns once it has a lease, and goes on in the background.
+# dhclient returns once it has a lease, and continues in the background.
 first_lease() {
     on client 'timeout 60 dhclient -6 -1 -v eth0 >dhclient.log 2>&1; grep -E "^(XMT|RCV): [A-Z]|Bound" dhclient.log'
     address=$(client_address)
@@ -97,26 +97,26 @@ client_address() { on client 'ip -6 -json address show dev eth0 scope global' | 
 client_replies() { on client 'grep -c "^lease6" /var/lib/dhcp/dhclient6.leases'; }
 has_more_replies() { [ "$(client_replies)" -gt "$1" ]; }
 
-# So that the real client renews every ten seconds.
-renew_often() { # file of the network, on machine a
+# Makes the real client renew every ten seconds.
+renew_often() { # network file on machine a
     on a "sed -i '/^addresses = /a preferred_lifetime = \"20s\"' $1"
 }
 
 client_renews() { # when
-    soon 30 "dhclient renews $1" has_more_replies "$(client_replies)"
+    within 30 "dhclient renews $1" has_more_replies "$(client_replies)"
     check "it still has $address, and no other" test "$(client_address)" = "$address"
 }
 
-# The generator checks each answer, and says at its end whether all was well.
+# The load generator checks each response, and reports the result when it exits.
 start_load() { # seconds
     "$program" load --interface lan --clients 400 --rate 200/s --renew-interval 2s --duration "$1s" --output json \
         >"$work/load.json" &
     load_pid=$!
 }
 
-judge_load() {
-    check "the load has lasted until now" kill -0 "$load_pid"
-    wait "$load_pid" || { cat "$work/load.json" >&2; fail "the load generator is content"; }
+check_load() {
+    check "the load generator is still running" kill -0 "$load_pid"
+    wait "$load_pid" || { cat "$work/load.json" >&2; fail "the load generator passes its checks"; }
     load_pid=
     jq -c '{passed, seconds, clients_bound, clients_unanswered, exchanges, retransmissions, longest_waits}' "$work/load.json"
     check "each client of the load was answered" jq -e '.passed and .clients_unanswered == 0' "$work/load.json"

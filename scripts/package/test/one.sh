@@ -1,9 +1,9 @@
 # Part of scripts/package/test.sh: a site on one machine, from the package and from the tarball.
 
-install_and_lease() { # heading, number of the block that installs
-    local began
+install_and_lease() { # heading, number of the block with the install command
+    local started
     boot a client
-    began=$(date +%s%3N)
+    started=$(date +%s%3N)
     page a getting-started "$1" "$2"
     check "nothing runs or is enabled yet" on a '
         for unit in leasehold-store leasehold-frontend; do
@@ -11,9 +11,9 @@ install_and_lease() { # heading, number of the block that installs
         done'
     page a getting-started "Run on one machine" 1
     first_lease
-    echo "from the installation to the first lease: $(($(date +%s%3N) - began)) ms"
+    echo "from the installation to the first lease: $(($(date +%s%3N) - started)) ms"
     page a getting-started "Run on one machine" 2
-    soon 10 "the store knows the lease" on a "leasehold admin lease $address"
+    within 10 "the store knows the lease" on a "leasehold admin lease $address"
 }
 
 part_tarball() { install_and_lease Tarball 2; }
@@ -24,7 +24,7 @@ part_one() {
     sandbox
     watchdog
     certificates
-    history_lines
+    history_log
     restore
 }
 
@@ -35,7 +35,7 @@ sandbox() {
     local service file
     step "Sandbox"
     on a "systemd-analyze security leasehold-store leasehold-frontend" | grep Overall
-    check "neither unit is exposed by more than 2.0" \
+    check "both units have an exposure score of at most 2.0" \
         on a "systemd-analyze security --threshold=20 leasehold-store leasehold-frontend"
     check "the store has no capability" on a "grep -x 'CapBnd:.0*' /proc/$(main_pid a leasehold-store)/status"
     check "the frontend has only CAP_NET_BIND_SERVICE" \
@@ -69,12 +69,12 @@ watchdog() {
         on a "kill -STOP ${was[$unit]}"
     done
     for unit in leasehold-store leasehold-frontend; do
-        soon 60 "$unit serves again after it hung" has_restarted $unit "${was[$unit]}"
-        check "the watchdog did that" on a "journalctl -u $unit | grep 'Watchdog timeout'"
+        within 60 "$unit serves again after it hung" has_restarted $unit "${was[$unit]}"
+        check "the watchdog restarted it" on a "journalctl -u $unit | grep 'Watchdog timeout'"
     done
 }
 
-expiry() { # port of the metrics
+expiry() { # metrics port
     on a "exec 3<>/dev/tcp/::1/$1; printf 'GET /metrics HTTP/1.0\r\n\r\n' >&3; cat <&3" |
         awk '/^leasehold_certificate_expiry_timestamp_seconds/ { printf "%d\n", $2 }'
 }
@@ -85,32 +85,32 @@ certificates() {
     step "Certificates"
     store=$(expiry 9547) frontend=$(expiry 9548) pids=$(main_pid a "leasehold-store leasehold-frontend")
     page a guides/certificates "Renew certificates" 2
-    soon 30 "the store uses its renewed certificate" expires_after 9547 "$store"
-    soon 30 "the frontend uses its renewed certificate" expires_after 9548 "$frontend"
+    within 30 "the store uses its renewed certificate" expires_after 9547 "$store"
+    within 30 "the frontend uses its renewed certificate" expires_after 9548 "$frontend"
 
     store=$(expiry 9547)
     on a "leasehold certs issue --dir /etc/leasehold/authority --role store --name store-1 --days 500 --out new >/dev/null
         mv new/store-store-1.key /etc/leasehold/store/key.pem
         mv new/store-store-1.pem /etc/leasehold/store/cert.pem"
     page a guides/certificates "Fix file permissions" 1
-    soon 30 "the store uses a new key that root moved in" expires_after 9547 "$store"
+    within 30 "the store uses a new key that root moved in" expires_after 9547 "$store"
     check "neither was restarted" test "$(main_pid a "leasehold-store leasehold-frontend")" = "$pids"
 }
 
-ask_anew() { # what sed shall delete of the client's memory: with its DUID it becomes another client
+restart_client() { # sed script for the client's lease file; deleting the DUID makes it a new client
     on client "dhclient -6 -x eth0; ip address flush dev eth0 scope global; sed -i '$1' /var/lib/dhcp/dhclient6.leases"
     first_lease >/dev/null
 }
 
-history_lines() {
-    step "Lines of the history"
+history_log() {
+    step "History log"
     on a "sed -i '/^keep = /a syslog = \"/dev/log\"' /etc/leasehold/store.toml; systemctl restart leasehold-store"
-    ask_anew d
-    soon 30 "lines reach syslog" on a "journalctl -t leasehold-history | grep 2001:db8:1:"
+    restart_client d
+    within 30 "lines reach syslog" on a "journalctl -t leasehold-history | grep 2001:db8:1:"
     on a "sed -i 's,^syslog = .*,file = \"/var/log/leasehold/history.log\",' /etc/leasehold/store.toml
         systemctl restart leasehold-store"
-    ask_anew d
-    soon 30 "lines reach the file" on a "grep 2001:db8:1: /var/log/leasehold/history.log"
+    restart_client d
+    within 30 "lines reach the file" on a "grep 2001:db8:1: /var/log/leasehold/history.log"
     check "logrotate keeps them" on a "logrotate --force /etc/logrotate.d/leasehold
         grep 2001:db8:1: /var/log/leasehold/history.log-*"
 }
@@ -118,15 +118,15 @@ history_lines() {
 has_incarnation() { on a "leasehold admin --output json status" | jq -e ".incarnation == $1"; }
 
 restore() {
-    local had=$address
+    local old_address=$address
     step "Backup and restore"
     page a guides/recovery "Take a backup" 1
     page a guides/recovery "Restore with the package" 1
-    soon 30 "the cluster is founded anew" has_incarnation 2
+    within 30 "the cluster is restored" has_incarnation 2
     page a guides/recovery "Restore with the package" 2
     on a "systemctl restart leasehold-store"
-    soon 30 "the store knows the lease, also after a start without options" on a "leasehold admin lease $address"
-    ask_anew '/^default-duid/!d'
-    check "the client gets its address again" test "$address" = "$had"
+    within 30 "the store knows the lease, also after a start without options" on a "leasehold admin lease $address"
+    restart_client '/^default-duid/!d'
+    check "the client gets its address again" test "$address" = "$old_address"
     on a "systemctl show -p StatusText leasehold-frontend"
 }

@@ -1,20 +1,20 @@
-# Part of scripts/package/test.sh: checks, and the commands of the pages.
+# Part of scripts/package/test.sh: assertions, and running the manual's command blocks.
 
 step() { printf '\n==== %s\n' "$*"; }
 fail() { echo "FAILED: $*" >&2; exit 1; }
 
-check() { # what must hold, command
-    "${@:2}" >"$work/said" 2>&1 || { cat "$work/said" >&2; fail "$1"; }
+check() { # description, command
+    "${@:2}" >"$work/last.log" 2>&1 || { cat "$work/last.log" >&2; fail "$1"; }
     echo "ok: $1"
 }
 
-soon() { # seconds, what must come to hold, command
-    local began=$SECONDS
-    until "${@:3}" >"$work/said" 2>&1; do
-        ((SECONDS - began < $1)) || { cat "$work/said" >&2; fail "after $1 s: $2"; }
+within() { # timeout in seconds, description, command
+    local started=$SECONDS
+    until "${@:3}" >"$work/last.log" 2>&1; do
+        ((SECONDS - started < $1)) || { cat "$work/last.log" >&2; fail "after $1 s: $2"; }
         sleep 0.5
     done
-    echo "ok after $((SECONDS - began)) s: $2"
+    echo "ok after $((SECONDS - started)) s: $2"
 }
 
 # Prints each line of a page's `sh` blocks as: heading, tab, number of the block under that heading, tab, line.

@@ -1,16 +1,16 @@
 # Part of scripts/package/test.sh: three machines, upgraded under load. a and b have a frontend besides their store node.
 
 declare -A store_of=([a]=store-1 [b]=store-2 [c]=store-3) frontend_of=([a]=fe-a [b]=fe-b)
-# The program that looks into the cluster, on machine a.
+# The admin command, run on machine a.
 admin="leasehold admin"
 
-answer_is() { on a "$admin --output json $1" | jq -e "$2"; }
-all_nodes_answer() { answer_is nodes '[.. | objects | select(has("reachable"))] | length == 3 and all(.reachable)'; }
+admin_output_matches() { on a "$admin --output json $1" | jq -e "$2"; }
+all_nodes_answer() { admin_output_matches nodes '[.. | objects | select(has("reachable"))] | length == 3 and all(.reachable)'; }
 both_frontends_serve() { on a "$admin status" | grep -w NORMAL; }
 
-settled() {
-    soon 60 "all store nodes answer" all_nodes_answer
-    soon 60 "both frontends serve" both_frontends_serve
+wait_until_healthy() {
+    within 60 "all store nodes answer" all_nodes_answer
+    within 60 "both frontends serve" both_frontends_serve
 }
 
 followers_then_leader() {
@@ -28,18 +28,18 @@ part_site() {
     # The tutorial's frontends listen for relays on eth1.
     for name in a b; do on $name 'ip link add eth1 up type veth peer name relay; ip link set relay up'; done
     for name in a b c; do page $name getting-started "Install the package" 2; done
-    page a getting-started "Generate the configuration" 1 | tee "$work/init.said"
+    page a getting-started "Generate the configuration" 1 | tee "$work/init.log"
     renew_often /etc/leasehold/network.toml
-    # The cluster is founded a moment after its last node is up, which is sooner than a person types.
-    while read -r command; do soon 20 "$command" on a "$command"; done < <(sed '1,/^Next:/d' "$work/init.said")
-    settled
+    # The cluster bootstraps shortly after its last node starts. A script is fast enough to notice, so retry.
+    while read -r command; do within 20 "$command" on a "$command"; done < <(sed '1,/^Next:/d' "$work/init.log")
+    wait_until_healthy
     first_lease
     upgrade_packages
     remove_package
 }
 
-# The newer package holds the same program. part_first_release has two releases in one cluster.
-bring_newer_package() {
+# The newer package contains the same binary. part_first_release covers mixed versions.
+build_newer_package() {
     local name
     [ -d "$work/newer" ] || dpkg-deb --raw-extract "$package" "$work/newer"
     sed -i 's/^Version: .*/&.1/' "$work/newer/DEBIAN/control"
@@ -49,7 +49,7 @@ bring_newer_package() {
 upgrade_packages() {
     local name was
     step "Upgrade by package"
-    bring_newer_package
+    build_newer_package
     start_load 75
     page a guides/maintenance "Upgrade order" 1
     for name in $(followers_then_leader); do
@@ -57,22 +57,22 @@ upgrade_packages() {
         page "$name" guides/maintenance "Upgrade the package" 2
         check "$name runs the new store node" runs_installed_program "$name" leasehold-store
         check "its frontend was left alone" test "$(main_pid "$name" leasehold-frontend)" = "$was"
-        settled
+        wait_until_healthy
     done
     for name in a b; do
         page $name guides/maintenance "Upgrade the package" 3
         check "$name runs the new frontend" runs_installed_program $name leasehold-frontend
-        settled
+        wait_until_healthy
     done
     client_renews "after the upgrade"
-    judge_load
+    check_load
 
-    # Without LEASEHOLD_RESTART, all that runs is restarted, and nothing else is started.
-    bring_newer_package
+    # Without LEASEHOLD_RESTART, all running services are restarted, and no others are started.
+    build_newer_package
     for name in b c; do
         page $name guides/maintenance "Upgrade the package" 1
         check "$name runs the new store node" runs_installed_program $name leasehold-store
-        settled
+        wait_until_healthy
     done
     check "b runs the new frontend" runs_installed_program b leasehold-frontend
     check "c runs none" test "$(main_pid c leasehold-frontend)" = 0
@@ -90,9 +90,9 @@ remove_package() {
     page a getting-started Uninstall 2
     check "the purge left data and files alone" test "$(on a "$files")" = "$kept"
     check "the leases are among them" grep /var/lib/leasehold-store/ <<<"$kept"
-    judge_load
+    check_load
     page a getting-started "Install the package" 2
     on a "systemctl enable --now leasehold-store leasehold-frontend"
-    settled
+    wait_until_healthy
     client_renews "with machine a back"
 }

@@ -1,8 +1,8 @@
-# Sets up the site that the other scripts use: dhcp1 to dhcp3, administered from `desk`. `router` plays clients and a relay.
+# Sets up the site that the other scripts use: dhcp1 to dhcp3, administered from `desk`. `router` simulates clients and a relay.
 
 add_machine router 1
 
-# Plays clients that all must get a lease.
+# Simulates clients, all of which must get a lease.
 lease() { # options of `leasehold load`
     wait_until on router leasehold load --clients 3 --duration 200ms "$@"
 }
@@ -11,16 +11,16 @@ relayed=(--relay --link-address 2001:db8:1::1 --server '[2001:db8:ff::11]:547' -
 add_machine first 21
 page README.md first
 run 'leasehold init' 'Both services are running'
-look 'admin status' NORMAL
+poll 'admin status' NORMAL
 crash frontend first
 crash store first
 
 add_machine single 22
 page docs/getting-started.md single
 run '--start' 'Both services are running'
-look 'admin status' NORMAL
+poll 'admin status' NORMAL
 lease --interface eth0
-look 'admin leases' ACTIVE
+poll 'admin leases' ACTIVE
 crash frontend single
 crash store single
 
@@ -35,19 +35,19 @@ run 'scp -r machines'
 for host in "${stores[@]}"; do run "ssh root@$host"; done
 wait_until admin status
 run 'network apply' 'version 1'
-wait_until is_well
-look 'status --check' 'no problems found'
+wait_until is_healthy
+poll 'status --check' 'no problems found'
 prelude='' machine=router run 'leasehold load'
-look 'admin leases' ACTIVE
-diff <(block toml 1) <(tail -n +3 "$site/network.toml") >"$WORK/said" || fail "init writes another network than $current_page shows"
+poll 'admin leases' ACTIVE
+diff <(block toml 1) <(tail -n +3 "$site/network.toml") >"$WORK/last.log" || fail "init writes a different network from what $current_page shows"
 
 run 'frontend drain'
-look 'admin status' PARTNER-DOWN
+poll 'admin status' PARTNER-DOWN
 prelude='' machine=router run 'leasehold load'
 run 'frontend undrain'
-wait_until is_well
+wait_until is_healthy
 
-# A link, and a frontend for it. Both are taken out again, so that the site is the one that the other pages speak of.
+# Add a link and a frontend for it, then remove both, so that the site matches the other pages again.
 page docs/guides/administration.md desk
 keep 'cd /etc/leasehold'
 keep 'new='
@@ -61,7 +61,7 @@ run 'scp -r $new'
 run 'ssh root@dhcp3'
 { cat "$site/network.toml" && block toml 1; } >"$WORK/desk/home/larger.toml"
 wait_until admin network apply larger.toml
-wait_until is_well
+wait_until is_healthy
 lease --relay --link-address 2001:db8:2::1 --server '[2001:db8:ff::13]:547' --server '[2001:db8:ff::12]:547'
 stop frontend dhcp3
 wait_until admin network rollback 1
@@ -69,12 +69,12 @@ wait_until admin network rollback 1
 page docs/guides/planning.md dhcp1
 block nft 1 | tee "$WORK"/dhcp{1,2,3}/home/leasehold.nft >/dev/null
 for machine in "${stores[@]}"; do run 'nft -f'; done
-# The rules stay for all that follows.
+# The firewall rules stay active for all later scripts.
 lease --interface eth0
 lease "${relayed[@]}"
 for port in 9547 9548; do wait_until on desk curl -fsS "http://dhcp1.example.net:$port/readyz"; done
 for port in 7547 9547; do
-    ended=0
-    on router curl -sS --connect-timeout 0.2 "http://dhcp1.example.net:$port/" >"$WORK/said" 2>&1 || ended=$?
-    [ "$ended" = 28 ] || fail "the firewall lets a stranger reach port $port"
+    exit_code=0
+    on router curl -sS --connect-timeout 0.2 "http://dhcp1.example.net:$port/" >"$WORK/last.log" 2>&1 || exit_code=$?
+    [ "$exit_code" = 28 ] || fail "the firewall lets an outside host reach port $port"
 done

@@ -1,15 +1,15 @@
 # The pages about files, and the ones that need no site.
 
 page README.md router
-# The repository may lie in a folder that the machines do not see.
-take 'make help'
-bash -c "$command" >"$WORK/said" 2>&1 || fail "$command"
+# The repository may be in a directory that the machines cannot see.
+select_command 'make help'
+bash -c "$command" >"$WORK/last.log" 2>&1 || fail "$command"
 
 page docs/reference/node-files.md dhcp1
 run 'config check' 'keep = "90d"'
 for number in 1 2 3; do
     block toml $number >"$WORK/example.toml"
-    leasehold config check "$WORK/example.toml" >"$WORK/said" 2>&1 || fail "example $number of $current_page has errors"
+    leasehold config check "$WORK/example.toml" >"$WORK/last.log" 2>&1 || fail "example $number of $current_page has errors"
 done
 
 page docs/reference/network-file.md desk

@@ -1,6 +1,6 @@
 # Day-to-day tasks, and the history.
 
-# The client of the examples. It is a host, so that it gets the address that they name.
+# The client in the examples. A reservation gives it the address that they use.
 duid=00030001525400123456 address=20010db8000100000000000000000007
 wait_until admin hosts add laptop --duid $duid --address 2001:db8:1::7
 # It sends a Rebind through a relay.
@@ -14,23 +14,23 @@ after_rebind() { # command
 wait_until after_rebind prints ACTIVE admin lease 2001:db8:1::7
 
 page docs/guides/administration.md desk
-wait_until is_well
-look 'admin status' NORMAL
-look 'admin pools' lan-prefixes
-look 'admin frontends' fe-b
-look 'admin nodes' store-3
-look 'admin lease 2001' ACTIVE
-look 'admin leases --duid' 2001:db8:1::7
-look 'leases --link' ACTIVE
-look '--filter' 2001:db8:1::7
+wait_until is_healthy
+poll 'admin status' NORMAL
+poll 'admin pools' lan-prefixes
+poll 'admin frontends' fe-b
+poll 'admin nodes' store-3
+poll 'admin lease 2001' ACTIVE
+poll 'admin leases --duid' 2001:db8:1::7
+poll 'leases --link' ACTIVE
+poll '--filter' 2001:db8:1::7
 serve 'admin trace' trace desk
 wait_until after_rebind grep 2001:db8:1::7 "$WORK/desk/run/leasehold-trace.log"
 stop trace desk
-look 'admin audit' Admin/PutHosts
+poll 'admin audit' Admin/PutHosts
 
 run 'network show'
 run 'config check'
-# The examples name versions up to 9.
+# The examples refer to versions up to 9.
 edit_network() { sed -i -E "s/2001:db8::[0-9]+/2001:db8::$1/; $2" "$WORK/desk/home/network.toml"; }
 for number in 5 6 7 8 9; do
     edit_network $number ''
@@ -50,19 +50,19 @@ run 'rollback 7' version
 run 'frontend drain'
 wait_until prints PARTNER-DOWN admin status
 run 'frontend undrain'
-wait_until is_well
+wait_until is_healthy
 
 page docs/guides/recovery.md desk
-look 'status --check' 'no problems found'
+poll 'status --check' 'no problems found'
 
 page docs/guides/monitoring.md dhcp1
-look /metrics leasehold_frontend_messages_total
-look /livez ok
-look /readyz ok
+poll /metrics leasehold_frontend_messages_total
+poll /livez ok
+poll /readyz ok
 machine=desk
-look 'status --check' 'no problems found'
-look 'admin events' 'elected leader'
-look 'events --after' NORMAL
+poll 'status --check' 'no problems found'
+poll 'admin events' 'elected leader'
+poll 'events --after' NORMAL
 for what in events leases pools; do
     serve "follow $what" follow desk
     wait_until grep following "$WORK/desk/run/leasehold-follow.log"
@@ -70,21 +70,21 @@ for what in events leases pools; do
 done
 
 page docs/guides/history.md desk
-look 'history 2001:db8:1::7' held
+poll 'history 2001:db8:1::7' held
 run '--at'
-look '--duid' 2001:db8:1::7
+poll '--duid' 2001:db8:1::7
 run '--until'
 run 'openssl rand'
 run 'openssl dgst' '[0-9a-f]{64}'
-hash=$(grep -oE '[0-9a-f]{64}' "$WORK/said")
+hash=$(grep -oE '[0-9a-f]{64}' "$WORK/last.log")
 
-# The lines of a node have that hash. The node is started by hand, as its page shows.
+# A node's history log must contain that hash. The node is started manually, as the page shows.
 stop store dhcp3
 cp "$WORK/desk/home/history.key" "$WORK/dhcp3/etc/leasehold"
 sed -i "/^keep/a $(block toml 2 | grep ^file)\nhash_key = \"history.key\"" "$WORK/dhcp3/etc/leasehold/store.toml"
 page docs/guides/maintenance.md dhcp3
 serve 'leasehold store' store dhcp3
-wait_until is_well
+wait_until is_healthy
 page docs/guides/administration.md desk
 run 'lease free'
 wait_until grep "${hash:0:32}" "$WORK/dhcp3/var/log/leasehold/history.log"

@@ -7,11 +7,11 @@ open_certificates_page() {
     keep 'distribute()'
 }
 
-# The package's units give these rights at a start, and the services need them to read new files.
+# The package's units set these permissions at startup. The services need them to read new files.
 chmod 2750 "$WORK/dhcp3/etc/leasehold/store"
 chmod 640 "$WORK"/dhcp3/etc/leasehold/store/*
-rights() { stat -c '%a %n' "$WORK"/dhcp3/etc/leasehold/store/{,*}; }
-rights_before=$(rights)
+permissions() { stat -c '%a %n' "$WORK"/dhcp3/etc/leasehold/store/{,*}; }
+permissions_before=$(permissions)
 
 open_certificates_page
 run 'certs issue' Issued
@@ -19,7 +19,7 @@ run 'certs show' leasehold://site/admin/anna
 
 cp "$site"/authority/{admin-anna.*,ca.pem,crl.pem} "$WORK/desk/home"
 block toml 1 >"$WORK/desk/home/anna.toml"
-prelude='' look anna.toml NORMAL
+prelude='' poll anna.toml NORMAL
 
 certificate=$WORK/dhcp2/etc/leasehold/frontend/cert.pem
 before=$(<"$certificate")
@@ -36,7 +36,7 @@ is_refused() { ! admin -c anna.toml status && admin status; }
 wait_until is_refused
 rm -r "$site/machines/dhcp3.example.net/frontend"
 
-rights >"$WORK/said"
-[ "$(rights)" = "$rights_before" ] || fail "the rights of the certificate files have changed"
-wait_until is_well
+permissions >"$WORK/last.log"
+[ "$(permissions)" = "$permissions_before" ] || fail "the permissions of the certificate files have changed"
+wait_until is_healthy
 lease "${relayed[@]}"

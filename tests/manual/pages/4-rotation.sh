@@ -8,12 +8,12 @@ cp "$WORK"/dhcp3/etc/leasehold/store/{ca,crl}.pem "$site/authority"
 before=$(<"$WORK/dhcp3/etc/leasehold/store/key.pem")
 run 'rotate trust' 'The new CA'
 run distribute
-look 'rotate reissue' 'store/store-3 has a new key'
+poll 'rotate reissue' 'store/store-3 has a new key'
 run distribute
-look 'rotate finish' 'now trust only'
+poll 'rotate finish' 'now trust only'
 run distribute
 [ "$(<"$WORK/dhcp3/etc/leasehold/store/key.pem")" != "$before" ] || fail "the new key did not reach its node"
 cmp "$site/authority/ca.pem" "$WORK/dhcp3/etc/leasehold/store/ca.pem"
-[ "$(rights)" = "$rights_before" ] || fail "the rights of the certificate files have changed"
-wait_until is_well
+[ "$(permissions)" = "$permissions_before" ] || fail "the permissions of the certificate files have changed"
+wait_until is_healthy
 lease "${relayed[@]}"

@@ -1,12 +1,12 @@
-# Store nodes and frontends fail, and are brought back as the pages say.
+# Store nodes and frontends fail, and are recovered as the manual describes.
 
-empty_data_folders() {
+empty_data_dirs() {
     local host
     for host in "${stores[@]}"; do
         find "$WORK/$host/var/lib/leasehold-store" -mindepth 1 -maxdepth 1 ! -name history -exec rm -r {} +
     done
 }
-hand_to_stores() { # file
+copy_to_stores() { # file
     cp "$1" "$WORK/copy"
     local host
     for host in "${stores[@]}"; do cp "$WORK/copy" "$WORK/$host/home/${1##*/}"; done
@@ -18,12 +18,12 @@ stop store dhcp3
 for file in "$WORK"/dhcp3/var/lib/leasehold-store/log*/CURRENT; do echo damaged >"$file"; done
 serve --rejoin store dhcp3
 wait_until grep damage_set_aside "$WORK/dhcp3/run/leasehold-store.log"
-wait_until is_well
+wait_until is_healthy
 
 page docs/guides/planning.md dhcp2
 stop frontend dhcp2
 serve 'leasehold frontend' frontend dhcp2
-wait_until is_well
+wait_until is_healthy
 
 page docs/guides/recovery.md desk
 run 'backup site.backup' 'Wrote and verified'
@@ -31,16 +31,16 @@ run 'backup --check' 'is a valid backup'
 
 machine=dhcp1
 crash store dhcp2 dhcp3
-machine=desk look '--stale status' 'store nodes are unreachable'
+machine=desk poll '--stale status' 'store nodes are unreachable'
 crash store dhcp1
-look frontend-status 'has been disconnected'
+poll frontend-status 'has been disconnected'
 lease "${relayed[@]}"
 
 # The page restores a backup and an export with the same command. Its comment distinguishes it from --without-waiting.
 restore='--restore state.export    #'
 cp "$WORK/desk/home/site.backup" "$WORK/desk/home/state.export"
-empty_data_folders
-hand_to_stores "$WORK/desk/home/state.export"
+empty_data_dirs
+copy_to_stores "$WORK/desk/home/state.export"
 serve "$restore" store "${stores[@]}"
 wait_until has_incarnation 2
 wait_until prints ACTIVE admin leases
@@ -50,17 +50,17 @@ for restore in "3 $restore" '4 --without-waiting'; do
     crash store "${stores[@]}"
     rm -f "$WORK/dhcp1/home/state.export"
     run store-export 'log index'
-    empty_data_folders
-    hand_to_stores "$WORK/dhcp1/home/state.export"
+    empty_data_dirs
+    copy_to_stores "$WORK/dhcp1/home/state.export"
     serve "${restore#* }" store "${stores[@]}"
     wait_until has_incarnation "${restore%% *}"
 done
-wait_until is_well
+wait_until is_healthy
 lease "${relayed[@]}"
 
 crash frontend dhcp1
 page docs/guides/recovery.md desk
-code=7 look 'status --check' COMMUNICATIONS-INTERRUPTED
+code=7 poll 'status --check' COMMUNICATIONS-INTERRUPTED
 page docs/guides/administration.md desk
 run declare-down
 run 'admin conflicts'
