@@ -4,7 +4,7 @@ export CARGO_TARGET_DIR ?= $(CURDIR)/target
 unexport ROCKSDB_STATIC ROCKSDB_COMPILE $(if $(ROCKSDB_LIB_DIR),,ROCKSDB_LIB_DIR)
 DEBUG := $(CARGO_TARGET_DIR)/debug/leasehold
 RELEASE := $(CARGO_TARGET_DIR)/release/leasehold
-# Tests that measure run optimised. What follows this selects them by name.
+# Runs measurement tests in release mode. Append test name filters.
 MEASURE := cargo test --release --locked -p leasehold -p leasehold-tests --test integration -- \
 	--include-ignored --nocapture --test-threads 1
 CONSOLE := cluster/console
@@ -115,7 +115,7 @@ test-first-release: test-binaries ## upgrade a running cluster from the first re
 
 ##@ Measurements for docs/design/performance.md (root)
 
-# The binary that runs the others computes nothing, so it is not optimised.
+# The benchmark driver only starts other programs, so it is not optimised.
 bench: build ## compare with Kea and ISC dhcpd (BENCH_ARGS=--help)
 	@$(SETUP) bench
 	cargo build --release --locked --bins --features bench --config profile.release.package.leasehold-tests.opt-level=0
@@ -133,11 +133,11 @@ moving: build ## migrate from Kea and dhcpd, and back (MOVED_LEASES=100000)
 	$(MEASURE) with_mysql
 
 neighbours: system-packages build ## DNS updates, leasequery and routes
-	$(MEASURE) neighbours::
+	$(MEASURE) integrations::
 
 administering: system-packages build ## membership changes under load, paging, watches, doctor
-	LEASEHOLD_GROWING_RATE=2000 LEASEHOLD_PAGED_LEASES=1000000 LEASEHOLD_LEADERS_KILLED=10 \
-		$(MEASURE) api:: growing:: doctor:: --skip on_demand
+	LEASEHOLD_MEMBERSHIP_RATE=2000 LEASEHOLD_PAGED_LEASES=1000000 LEASEHOLD_LEADERS_KILLED=10 \
+		$(MEASURE) api:: membership:: doctor:: --skip on_demand
 
 # Steps that the targets above share.
 

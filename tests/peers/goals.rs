@@ -45,10 +45,10 @@ pub(crate) fn rows(metrics: &Metrics) -> impl Iterator<Item = Vec<String>> {
         ("p99 at half of Kea's rate, × Kea's p50 at that rate", AtMost(1.0), slowest),
         ("bytes per additional lease, frontend", AtMost(200.0), own("scale.frontend_octets_a_further_lease")),
         ("bytes per additional lease, store node", AtMost(300.0), own("scale.store_octets_a_further_lease")),
-        ("updates committed in a second", AtLeast(150_000.0), own("scale.committed_per_second")),
+        ("updates committed per second", AtLeast(150_000.0), own("scale.committed_per_second")),
         ("CPU in the full cluster, × that in the empty one", AtMost(1.33), growth),
-        ("a fresh frontend's first lease, s", AtMost(0.5), own("scale.fresh_frontend_first_lease_s")),
-        ("restart of all, s for a million leases", AtMost(3.0), per_million("scale.restart_first_lease_s")),
+        ("new frontend: time to first lease, s", AtMost(0.5), own("scale.fresh_frontend_first_lease_s")),
+        ("full restart, s per million leases", AtMost(3.0), per_million("scale.restart_first_lease_s")),
         ("a frontend loads a million leases, s", AtMost(3.0), per_million("scale.fresh_frontend_loaded_s")),
     ];
     goals.into_iter().filter_map(|(what, goal, measured)| {

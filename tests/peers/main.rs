@@ -76,6 +76,6 @@ fn main() -> Result<()> {
     for (name, chart) in charts::all(&metrics) {
         save(name, &chart)?;
     }
-    println!("The figures of all rounds, these tables and the charts are in {}", options.out.display());
+    println!("The results of all rounds, these tables and the charts are in {}", options.out.display());
     measured
 }

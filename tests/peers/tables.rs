@@ -60,8 +60,8 @@ fn load_table(metrics: &Metrics, load: &str, title: &str) -> Option<String> {
         "a second",
         "× Kea",
         "CPU each, µs",
-        "of it frontends",
-        "of it store nodes",
+        "of which frontends",
+        "of which store nodes",
         "p50, ms",
         "p99, ms",
     ];
@@ -78,7 +78,7 @@ fn perfdhcp_table(metrics: &Metrics) -> Option<String> {
         [name.to_owned()].into_iter().chain(values.map(format_number)).collect()
     };
     table(
-        &["new leases by perfdhcp", "offered a second", "given a second"],
+        &["new leases by perfdhcp", "offered per second", "assigned per second"],
         metrics.contestants_with(rate).into_iter().map(row),
     )
 }
@@ -90,7 +90,7 @@ fn cores_table(metrics: &Metrics) -> Option<String> {
         [name.to_owned()].into_iter().chain(values.map(format_number)).collect()
     };
     table(
-        &["a burst of Solicits", "answers a second", "ratio"],
+        &["a burst of Solicits", "answers per second", "ratio"],
         metrics.contestants_with(rate).into_iter().map(row),
     )
 }
@@ -99,17 +99,17 @@ fn scale_table(metrics: &Metrics) -> Option<String> {
     const ROWS: [(&str, &str); 13] = [
         ("leases", "scale.leases"),
         ("CPU for a new lease in an empty cluster, µs", "few.cpu_us"),
-        ("CPU for a new lease after all these, µs", "many.cpu_us"),
+        ("CPU for a new lease in the full cluster, µs", "many.cpu_us"),
         ("memory of the frontend, MiB", "scale.frontend_mib"),
         ("per lease, bytes", "scale.frontend_octets_a_lease"),
         ("per additional lease, bytes", "scale.frontend_octets_a_further_lease"),
         ("memory of the largest store node, MiB", "scale.store_mib"),
         ("per lease, bytes", "scale.store_octets_a_lease"),
         ("per additional lease, bytes", "scale.store_octets_a_further_lease"),
-        ("a fresh frontend gives its first lease after, s", "scale.fresh_frontend_first_lease_s"),
-        ("it has loaded all leases after, s", "scale.fresh_frontend_loaded_s"),
-        ("all processes killed and started: first lease after, s", "scale.restart_first_lease_s"),
-        ("updates that three nodes commit in a second", "scale.committed_per_second"),
+        ("new frontend: time to first lease, s", "scale.fresh_frontend_first_lease_s"),
+        ("new frontend: time to load all leases, s", "scale.fresh_frontend_loaded_s"),
+        ("full restart: time to first lease, s", "scale.restart_first_lease_s"),
+        ("updates committed per second by three nodes", "scale.committed_per_second"),
     ];
     let names = metrics.contestants_with("scale.leases");
     let row = |(what, metric): (&str, &str)| {

@@ -1,4 +1,4 @@
-//! Query validation and per-second buffering. `tests/tests/integration/system/neighbours` tests real frontends.
+//! Query validation and per-second buffering. `tests/tests/integration/system/integrations` tests real frontends.
 
 use leasehold_proto::v1::{HeldLease, LeasePiece, Prefix};
 use proptest::prelude::*;

@@ -138,7 +138,7 @@ pub fn release(site: &mut ClientSite<'_>) -> Result<()> {
                 )
             })
             .collect();
-        site.add_rows("release", &results, "the store shows it");
+        site.add_rows("release", &results, "recorded in the store");
     }
     site.recover()
 }

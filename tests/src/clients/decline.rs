@@ -116,7 +116,7 @@ fn check_declined(
     let program = site.subjects[index].client.program();
     let responder = site.responder_note(&[exchange.from].into());
     let took = exchange.at.saturating_sub(exchange.since);
-    let restart_note = if died { "the program died and was started again, " } else { "" };
+    let restart_note = if died { "the program exited and was restarted, " } else { "" };
     let note = format!(
         "Success, {restart_note}another address used, the first one ABANDONED in the store{responder}"
     );

@@ -77,7 +77,7 @@ pub fn reconfigure(site: &mut ClientSite<'_>) -> Result<()> {
         }
     }
     for result in &first {
-        let forged = if result.is_relayed() { "" } else { "; an altered one refused" };
+        let forged = if result.is_relayed() { "" } else { "; forged message rejected" };
         add_row(site, result, CASE, &format!("digest verified, renewed before T1{forged}"));
     }
     site.recover()?;
@@ -100,7 +100,7 @@ pub fn reconfigure(site: &mut ClientSite<'_>) -> Result<()> {
             .client
             .unsupported_reason(Ability::ReconfigureOtherTypes)
             .unwrap_or_default();
-        let remark = format!("digest verified, and not done: {why}");
+        let remark = format!("digest verified, but ignored: {why}");
         site.add_row(program, "reconfigure for Rebind or Information-request", None, remark);
     }
     for (program, indices) in site.by_program(&unsupported) {
@@ -238,7 +238,7 @@ fn check_second_request(
         None => "replay refused; accepted with a higher replay value".to_owned(),
         Some(why) => format!("accepted with a higher replay value, though {why}"),
     };
-    add_row(site, second, "reconfigure, second order", &what);
+    add_row(site, second, "reconfigure, second request", &what);
     Ok(())
 }
 
@@ -290,8 +290,8 @@ fn add_row(site: &mut ClientSite<'_>, result: &Reconfiguration, case: &str, what
     let place = if result.is_relayed() { ", through dhcrelay" } else { "" };
     let responder = match (site.frontends, addresses(site, ACTIVE).contains(&result.trigger.from)) {
         (Frontends::One, _) => "",
-        (Frontends::Pair, true) => "; asked by the one that is back",
-        (Frontends::Pair, false) => "; asked by the partner",
+        (Frontends::Pair, true) => "; sent by the restarted frontend",
+        (Frontends::Pair, false) => "; sent by the partner",
     };
     let took = result.replies.at.saturating_sub(result.trigger.at);
     site.add_row(program, &format!("{case}{place}"), Some(took), format!("{what}{responder}"));

@@ -77,7 +77,13 @@ pub fn through_relays(site: &mut ClientSite<'_>) -> Result<()> {
             site.traffic.summarize_replies(site.subjects[*index].address, &[kind::RELEASE], since)
         };
         let results: Vec<ReplySummary> = supported.iter().map(released).collect();
-        add_row(site, arrangement, "release", &results, "all programs that can; the store shows it")?;
+        add_row(
+            site,
+            arrangement,
+            "release",
+            &results,
+            "all programs that support it; recorded in the store",
+        )?;
     }
     drop(relays);
     site.recover()

@@ -367,7 +367,7 @@ impl<'lab> ClientSite<'lab> {
             (_, true, false) => "; answered before the kill",
             (_, false, true) => "; answered by the partner",
             (_, true, true) => "; answered by both, before and after the kill",
-            (_, false, false) => "; answered by nobody",
+            (_, false, false) => "; unanswered",
         }
     }
 

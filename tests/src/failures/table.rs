@@ -6,7 +6,7 @@ use anyhow::Result;
 
 use crate::table;
 
-const HEAD: &str = "failure | longest wait Renew, ms | longest wait new lease, ms | committed leases lost | given twice | note";
+const HEAD: &str = "failure | longest wait Renew, ms | longest wait new lease, ms | committed leases lost | assigned twice | note";
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Line {

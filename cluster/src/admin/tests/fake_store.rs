@@ -274,14 +274,18 @@ impl Admin for Node {
         &self,
         _: Request<v1::ListNamesRequest>,
     ) -> Result<Response<v1::ListNamesAnswer>, Status> {
-        Err(Status::unimplemented("tests/tests/integration/system/neighbours covers this with a real store"))
+        Err(Status::unimplemented(
+            "tests/tests/integration/system/integrations covers this with a real store",
+        ))
     }
 
     async fn repeat_names(
         &self,
         _: Request<v1::RepeatNames>,
     ) -> Result<Response<v1::RepeatNamesAnswer>, Status> {
-        Err(Status::unimplemented("tests/tests/integration/system/neighbours covers this with a real store"))
+        Err(Status::unimplemented(
+            "tests/tests/integration/system/integrations covers this with a real store",
+        ))
     }
 
     type WatchEventsStream = tokio_stream::Empty<Result<v1::EventPiece, Status>>;

@@ -1,4 +1,4 @@
-//! Tests of key parsing and update messages. `tests/tests/integration/system/neighbours` tests against real servers.
+//! Tests of key parsing and update messages. `tests/tests/integration/system/integrations` tests against real servers.
 
 use super::keys::Keys;
 use super::updates::{Server, Update, Verdict, dhcid, execute};

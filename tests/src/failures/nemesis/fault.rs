@@ -104,7 +104,7 @@ impl Fault {
     }
 
     /// Whether two faults can be combined. Losing two of three data directories would need a restore, which
-    /// `integration/refounding.rs` covers.
+    /// `integration/restore.rs` covers.
     fn is_compatible(self, other: Self) -> bool {
         let conflicts = matches!(
             (self, other),

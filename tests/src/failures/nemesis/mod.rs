@@ -62,8 +62,8 @@ impl fmt::Display for Tally {
         let faults: Vec<String> = self.faults.iter().map(|(kind, count)| format!("{kind} {count}")).collect();
         write!(
             out,
-            "{rounds} rounds in {time:.0?}; {}; {new_leases} new leases, {reused} of them another client's before, \
-             {fixed} fixed outside pools, {second_leases} a client's second; longest wait {longest_wait:.1?}",
+            "{rounds} rounds in {time:.0?}; {}; {new_leases} new leases, {reused} reused, \
+             {fixed} fixed outside pools, {second_leases} second leases; longest wait {longest_wait:.1?}",
             faults.join(", ")
         )
     }

@@ -2,6 +2,6 @@
 
 mod clients;
 mod differential;
+mod integrations;
 mod interop;
 mod migration;
-mod neighbours;

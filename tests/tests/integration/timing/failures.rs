@@ -179,7 +179,7 @@ fn fo_905_a_frontend_stopped_past_its_autonomy_promises_nothing_when_it_wakes() 
         });
         // One batch of Replies may have passed the last check before the process was stopped.
         ensure!(from_old.len() <= 64, "new promises from old ranges: {from_old:?}");
-        Ok(format!("{} new promises on waking", from_old.len()))
+        Ok(format!("{} new promises after resuming", from_old.len()))
     };
     run_failure(&failure, short, inject).unwrap_or_else(|error| panic!("{error:?}"));
 }
@@ -312,7 +312,7 @@ fn fo_905_a_deposed_store_leader_answers_nothing_stale_when_it_wakes() {
             Err(_) => "it refuses to answer",
         };
         site.cluster.wait_caught_up(leader)?;
-        Ok(format!("{summary}; on waking {remark}"))
+        Ok(format!("{summary}; after resuming, {remark}"))
     });
 }
 
@@ -330,7 +330,7 @@ fn ensure_all_reported(
 #[ignore = "needs root"]
 fn fo_911_the_store_loses_its_quorum_and_gets_it_back() {
     let test = "fo_911_the_store_loses_its_quorum_and_gets_it_back";
-    run(&failure(test, "store without quorum, and back", 2, 6), |site| {
+    run(&failure(test, "store, quorum lost and regained", 2, 6), |site| {
         let leader = site.cluster.leader()?;
         let victims = [leader, other_than(&[leader])?];
         for node in victims {
@@ -416,7 +416,7 @@ fn fo_913_the_disk_of_one_store_node_is_full() {
         site.cluster.wait_caught_up(victim)?;
         Ok("it shut down and was restarted".to_owned())
     };
-    let failure = failure(test, "store node, disk full, and free again", 2, 6);
+    let failure = failure(test, "store node, disk full, then freed", 2, 6);
     run_failure(&failure, small, inject).unwrap_or_else(|error| panic!("{error:?}"));
 }
 
@@ -466,7 +466,7 @@ fn fo_906_the_wall_clock_of_one_store_node_is_a_day_ahead() {
     let victim = Node::Store(3);
     let failure = failure(
         "fo_906_the_wall_clock_of_one_store_node_is_a_day_ahead",
-        "store node, wall clock a day ahead; it leads, and leads no more",
+        "store node, wall clock a day ahead, gains and loses leadership",
         2,
         6,
     );

@@ -270,7 +270,7 @@ fn fo_913_a_fifth_frontend_is_added_and_another_drained_without_a_lost_renewal()
     apply(&mut cluster, &auto_network(&[1], &FIVE));
     wait_spread(&mut cluster, &FIVE, 1);
     println!("rebalanced after {} ms", run.snapshot().elapsed_ms - 3000);
-    expect_fair("the fifth has its share", &shares_during(&cluster, &run, Duration::from_secs(3)));
+    expect_fair("fifth frontend added", &shares_during(&cluster, &run, Duration::from_secs(3)));
     drain(&cluster, "drain", "fe-1");
     cluster
         .wait_until("fe-1 to have nothing left", TIMEOUT, |cluster| {

@@ -101,7 +101,7 @@ fn routes_follow(lab: &Lab, daemon: &str, start: impl Fn(Node) -> Result<Vec<Pro
     clients.release(0..21)?;
     let started = Instant::now();
     let _routes = lab.spawn(router, &args)?;
-    println!("{daemon}: from the command's start to 1,000 routes: {:.0?}", wait_for_both(&clients, started)?);
+    println!("{daemon}: from startup to 1,000 routes: {:.0?}", wait_for_both(&clients, started)?);
 
     // One of these rounds partitions the node that the router is watching, whether or not it is the leader.
     for number in 1..=3 {
@@ -110,7 +110,7 @@ fn routes_follow(lab: &Lab, daemon: &str, start: impl Fn(Node) -> Result<Vec<Pro
         let first = 2000 + u16::from(number);
         clients.add(first..first + 1)?;
         println!(
-            "{daemon}: with {node} cut off, from a Reply to its route: {:.0?}",
+            "{daemon}: with {node} disconnected, from a Reply to its route: {:.0?}",
             wait_for_both(&clients, Instant::now())?
         );
         lab.heal(node)?;
@@ -137,7 +137,7 @@ fn frr_announces_the_delegated_prefixes_through_failures() -> Result<()> {
 #[test]
 #[ignore = "needs root"]
 fn feed_reports_unknown_link_unknown_revision_and_lost_quorum() -> Result<()> {
-    in_lab("the feed of routes", |lab| {
+    in_lab("route feed", |lab| {
         let mut cluster = cluster(lab, ExtraConfig::default())?;
         let leader = cluster.leader()?;
         let Node::Store(number) = leader else { unreachable!() };

@@ -15,7 +15,7 @@ use crate::site::TIMEOUT;
 impl Site {
     /// Runs `action` while clients renew and new ones arrive. Checks that all were served and their leases recorded.
     pub(super) fn under_load(&mut self, what: &str, action: impl FnOnce(&mut Self)) {
-        let rate: u32 = std::env::var("LEASEHOLD_GROWING_RATE").map_or(100, |rate| rate.parse().unwrap());
+        let rate: u32 = std::env::var("LEASEHOLD_MEMBERSHIP_RATE").map_or(100, |rate| rate.parse().unwrap());
         let plan = |clients, per_second: u32, seed| Plan {
             in_flight: None,
             rate_per_sec: Some(per_second.into()),

@@ -55,7 +55,7 @@ fn query_survivor(lab: &Lab, config: &str, checks: &str) -> Result<()> {
 #[ignore = "needs root"]
 fn lq_02_lq_04_lq_05_lq_06_lq_07_lq_08_lq_09_lq_10_lq_11_lq_15_lq_16_scapy_single_and_bulk_queries()
 -> Result<()> {
-    in_lab("leasequeries of scapy", |lab| query_survivor(lab, "", "plain"))
+    in_lab("leasequeries from scapy", |lab| query_survivor(lab, "", "plain"))
 }
 
 #[test]
@@ -63,7 +63,7 @@ fn lq_02_lq_04_lq_05_lq_06_lq_07_lq_08_lq_09_lq_10_lq_11_lq_15_lq_16_scapy_singl
 fn lq_12_lq_14_an_active_leasequery_needs_tls_and_a_certificate() -> Result<()> {
     let tls = "ca = \"certs/ca.pem\"\ncert = \"certs/frontend-fe-b.pem\"\nkey = \"certs/frontend-fe-b.key\"\n\
                crl = \"certs/crl.pem\"";
-    in_lab("leasequeries in TLS", |lab| {
+    in_lab("leasequeries over TLS", |lab| {
         query_survivor(lab, &format!("active = true\n[leasequery.tls]\n{tls}"), "tls")
     })
 }
@@ -209,10 +209,10 @@ fn lq_13_lq_14_an_active_leasequery_misses_and_repeats_nothing_through_ten_failo
         let missed = expected.keys().filter(|change| !requestor.received.contains_key(change)).count();
         let duplicates = requestor.received.values().filter(|count| **count > 1).count();
         println!(
-            "active leasequery through ten failovers: {} changes, {missed} missed, {duplicates} double",
+            "active leasequery through ten failovers: {} changes, {missed} missed, {duplicates} duplicated",
             expected.len()
         );
-        ensure!(requestor.received == expected, "{missed} missed, {duplicates} double");
+        ensure!(requestor.received == expected, "{missed} missed, {duplicates} duplicated");
         Ok(())
     })
 }

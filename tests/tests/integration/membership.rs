@@ -1,6 +1,6 @@
 //! Adds, replaces, moves and removes store nodes and frontends, with one command each, while clients renew.
 //!
-//! `LEASEHOLD_GROWING_RATE` sets the renewals per second.
+//! `LEASEHOLD_MEMBERSHIP_RATE` sets the renewals per second.
 
 mod clients;
 mod site;
