@@ -1,12 +1,12 @@
 //! Per-message cost of the packet path: decoding, engine and encoding, without sockets.
 //!
 //! Measures a Solicit, a Renew from one of many known clients, a Request from a new client, and the overhead of an
-//! admission queue that holds a thousand messages. The target for a whole exchange, including the kernel, is a few
+//! overload queue that holds a thousand messages. The target for a whole exchange, including the kernel, is a few
 //! microseconds. Run with `cargo bench --features bench --bench packet_path`.
 
 use criterion::{Criterion, Throughput, criterion_group, criterion_main};
 use leasehold_frontend_core::codec::wire::{msg, opt};
-use leasehold_frontend_core::engine::admission::{Admission, Arrival, Bounds};
+use leasehold_frontend_core::engine::overload::{Arrival, Bounds, OverloadQueue};
 use leasehold_frontend_core::engine::{Engine, Interface, Limits, Packet, ReplySink, ReplyTo, Settings};
 use leasehold_proto::host::{Access, FixedBounds, Host, HostEvent, Reservation};
 use leasehold_proto::network::{Network, fill_defaults};
@@ -298,15 +298,15 @@ fn prepare_renews(engine: &mut Engine, clients: impl Iterator<Item = u32>) -> Ve
 }
 
 /// The cost of one enqueue and one dequeue with a thousand messages queued.
-fn admission(c: &mut Criterion) {
+fn overload_queue(c: &mut Criterion) {
     const WAITING: u32 = 1_000;
     let mut group = c.benchmark_group("admission");
     group.throughput(Throughput::Elements(1));
     let solicits: Vec<_> = (0..CLIENTS).map(|n| message(msg::SOLICIT, n, false, None)).collect();
     group.bench_function("wait", |b| {
-        let mut queue = Admission::new([3; 16], Bounds::default());
+        let mut queue = OverloadQueue::new([3; 16], Bounds::default());
         let mut messages = solicits.iter().cycle();
-        let mut offer = |queue: &mut Admission<u32>| {
+        let mut offer = |queue: &mut OverloadQueue<u32>| {
             if let Some(bytes) = messages.next() {
                 let sender = Ipv6Addr::new(0xfe80, 0, 0, 0, 0, 0, 0, 0xc);
                 queue.offer(NOW, &Arrival { bytes: black_box(bytes), sender, interface_index: 1 }, 7);
@@ -329,5 +329,5 @@ fn assigned_address(reply: &[u8]) -> [u8; 16] {
     lease.bits.to_be_bytes()
 }
 
-criterion_group!(benches, packet_path, with_expressions, with_hosts, admission);
+criterion_group!(benches, packet_path, with_expressions, with_hosts, overload_queue);
 criterion_main!(benches);

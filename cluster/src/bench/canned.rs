@@ -37,7 +37,7 @@ pub(super) fn run(command: &CannedCommand) -> Result<(), Failure> {
             interfaces: Arc::new(InterfaceTable::new(Vec::new())?),
             waker: Waker::new()?,
             stats: Arc::default(),
-            admission: None,
+            overload_queue: None,
             send_threads: 0,
         };
         output::print(format_args!("canned answers at {}", command.listen))

@@ -103,7 +103,7 @@ impl Run {
             waker: waker.clone(),
             stats: Arc::clone(&packets),
             // Process responses in arrival order.
-            admission: None,
+            overload_queue: None,
             send_threads: 0,
         };
         let generator = Generator::new(plan, Arc::clone(&progress), waker);

@@ -1,7 +1,7 @@
 //! Packet I/O: the UDP socket, batched receive and send, the packet thread, interface monitoring and the crate's only
 //! clock (addresses and ports: RFC 9915 §7.1, §7.2).
 //!
-//! Datagrams are opaque here. A [`packet_loop::PacketHandler`] interprets them, and the engine's `admission` orders
+//! Datagrams are opaque here. A [`packet_loop::PacketHandler`] interprets them, and the engine's `overload` orders
 //! them under overload.
 //!
 //! Invariants: packets cause no allocation in steady state. Every queue is bounded and every overflow is counted. A

@@ -1,7 +1,7 @@
 //! The packet thread's event loop, which drives a [`PacketHandler`].
 //!
 //! One round: wait (socket, wake-up or deadline) -> receive -> `handle` each datagram -> `tick` -> send. The wait is
-//! skipped while the socket or admission queue has a backlog. `receiver` selects and orders the datagrams, and
+//! skipped while the socket or overload queue has a backlog. `receiver` selects and orders the datagrams, and
 //! `senders` chooses the sending thread.
 //!
 //! Invariants: a full socket delays a wake-up or deadline by at most one bounded round. Nothing is allocated in
@@ -26,7 +26,7 @@ use super::senders::{Round, SendLimit, Senders};
 use super::socket::ServerSocket;
 use super::stats::{PacketStats, add};
 use super::waker::Waker;
-use leasehold_frontend_core::engine::admission::Bounds;
+use leasehold_frontend_core::engine::overload::Bounds;
 
 /// Maximum poll timeout. Kernel timeouts stop during suspend but deadlines do not, so an unbounded wait could
 /// overshoot by the length of the suspend.
@@ -80,9 +80,9 @@ pub struct PacketLoop {
     /// Wakes and stops the loop.
     pub waker: Waker,
     pub stats: Arc<PacketStats>,
-    /// The admission queue's hash key and capacity. With `None`, datagrams are handled in arrival order even under
+    /// The overload queue's hash key and capacity. With `None`, datagrams are handled in arrival order even under
     /// overload.
-    pub admission: Option<([u8; 16], Bounds)>,
+    pub overload_queue: Option<([u8; 16], Bounds)>,
     /// The number of extra threads that send replies during a backlog.
     pub send_threads: u8,
 }

@@ -1,7 +1,7 @@
 //! The receiving half of a round: reads and filters datagrams, and passes them to [`PacketHandler::handle`].
 //!
 //! A partial batch means that the socket is empty, so it goes straight to the handler. A full batch indicates a
-//! backlog, so the socket is first drained, up to a limit, into the [`Admission`] queue. A Renew is then neither
+//! backlog, so the socket is first drained, up to a limit, into the [`OverloadQueue`]. A Renew is then neither
 //! delayed nor dropped by the kernel because of ten thousand Solicits ahead of it. Without a queue, datagrams are
 //! handled in arrival order.
 //!
@@ -21,7 +21,7 @@ use super::packet_loop::{PacketHandler, PacketLoop, PacketLoopError};
 use super::receive::{BATCH_LEN, Received, RecvBatch};
 use super::senders::Round;
 use super::stats::{PacketStats, add, store};
-use leasehold_frontend_core::engine::admission::{Admission, Arrival, is_too_old};
+use leasehold_frontend_core::engine::overload::{Arrival, OverloadQueue, is_too_old};
 
 /// Consecutive receive errors after which the socket is considered broken. Transient errors (memory, ICMP) clear
 /// sooner.
@@ -49,7 +49,7 @@ pub(super) struct Receiver<'a> {
     parts: &'a PacketLoop,
     batch: RecvBatch,
     finder: SlotFinder,
-    queue: Option<Admission<Envelope>>,
+    queue: Option<OverloadQueue<Envelope>>,
     consecutive_errors: u32,
     kernel_drops: u32,
 }
@@ -60,13 +60,13 @@ impl<'a> Receiver<'a> {
             parts,
             batch: RecvBatch::new(),
             finder: SlotFinder::new(),
-            queue: parts.admission.map(|(key, bounds)| Admission::new(key, bounds)),
+            queue: parts.overload_queue.map(|(key, bounds)| OverloadQueue::new(key, bounds)),
             consecutive_errors: 0,
             kernel_drops: 0,
         }
     }
 
-    /// Whether the admission queue is non-empty.
+    /// Whether the overload queue is non-empty.
     pub(super) fn has_backlog(&self) -> bool {
         self.queue.as_ref().is_some_and(|queue| !queue.is_empty())
     }
@@ -167,7 +167,7 @@ fn arrival_time(now: LocalTime, packet: &Received<'_>) -> LocalTime {
     LocalTime::ZERO + now.saturating_since(LocalTime::ZERO).saturating_sub(packet.age)
 }
 
-fn enqueue(parts: &PacketLoop, finder: &SlotFinder, batch: &RecvBatch, queue: &mut Admission<Envelope>) {
+fn enqueue(parts: &PacketLoop, finder: &SlotFinder, batch: &RecvBatch, queue: &mut OverloadQueue<Envelope>) {
     let now = clock::now();
     let mut queued = 0;
     filter_batch(parts, finder, batch, |packet| {

@@ -211,7 +211,7 @@ mod tests {
             interfaces: Arc::new(InterfaceTable::new(Vec::new()).unwrap()),
             waker: Waker::new().unwrap(),
             stats: Arc::default(),
-            admission: None,
+            overload_queue: None,
             send_threads: 0,
         };
         let path = ReplyPath { destination: parts.socket.local_addr(), interface_index: 0, source: None };

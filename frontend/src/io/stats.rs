@@ -43,11 +43,11 @@ counters! {
     batches_received,
     /// Datagrams handed to the handler.
     datagrams_handled,
-    /// Datagrams that went through the admission queue.
+    /// Datagrams that went through the overload queue.
     datagrams_queued,
-    /// Datagrams dropped from the full admission queue, lowest class and longest queue first.
+    /// Datagrams dropped from the full overload queue, lowest class and longest queue first.
     datagrams_shed_full,
-    /// Datagrams dropped because they had waited too long in the admission queue.
+    /// Datagrams dropped because they had waited too long in the overload queue.
     datagrams_shed_stale,
     /// Datagrams dropped because they aged in the socket while the process was stalled.
     datagrams_too_old,

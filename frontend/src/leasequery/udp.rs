@@ -18,7 +18,7 @@ use crate::io::{Outbox, Received, ReplyPath, Waker};
 use leasehold_frontend_core::codec::options::OptionBudget;
 use leasehold_frontend_core::codec::wire::{msg, status};
 use leasehold_frontend_core::codec::{RelayChain, Writer, encode_relay_reply};
-use leasehold_frontend_core::engine::admission::type_of;
+use leasehold_frontend_core::engine::overload::type_of;
 
 /// Maximum queries in progress, including answers not yet sent.
 const PENDING_MAX: usize = 128;

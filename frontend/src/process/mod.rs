@@ -48,7 +48,7 @@ use crate::io::{
 use crate::leasequery::Leasequery;
 use crate::session::{SessionConfig, SessionState, inbox, maintain};
 use host_lock::{HostLock, HostLockError};
-use leasehold_frontend_core::engine::admission::Bounds;
+use leasehold_frontend_core::engine::overload::Bounds;
 use leasehold_frontend_core::engine::{Engine, Limits, Settings};
 
 /// The delay before restarting a panicked session task.
@@ -144,7 +144,7 @@ impl FrontendProcess {
             interfaces: table,
             waker: waker.clone(),
             stats,
-            admission: priorities.then(|| (hash_key, Bounds::default())),
+            overload_queue: priorities.then(|| (hash_key, Bounds::default())),
             send_threads: config.overload.send_threads_for(cores),
         };
         let packets = match packets.spawn(handler) {

@@ -1,4 +1,4 @@
-//! Accounts for datagrams that never reached the engine. Admission drops are added to the engine's discard counters,
+//! Accounts for datagrams that never reached the engine. Overload drops are added to the engine's discard counters,
 //! and each second with queue or kernel drops is logged.
 
 use crate::io::PacketCounts;

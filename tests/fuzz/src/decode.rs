@@ -10,7 +10,7 @@ use leasehold_frontend_core::codec::{
     ClientMessage, Options, RawOption, RelayChain, Writer, decode, encode_relay_forward, encode_relay_reply,
     validate,
 };
-use leasehold_frontend_core::engine::admission::{Class, class_of};
+use leasehold_frontend_core::engine::overload::{Class, class_of};
 
 /// The limit for reading a datagram. Memory is allocated only for long lists of IAs and relay levels.
 static READ: Budget = Budget::new("reading", Cost { steps: 20_000, allocations: 8, bytes: 16 << 10 });

@@ -11,8 +11,8 @@ use smallvec::SmallVec;
 
 use super::discard::Discard;
 use super::ia::{Ia, IaKind, RegistrationOption, read_ia};
+use super::option_lengths::check_client_option;
 use super::options::{OptionBudget, Options, Oro, RawOption, take_option};
-use super::validate::check_client_option;
 use super::wire::{IAS_MAX, msg, opt};
 
 /// The client message types that this server handles.

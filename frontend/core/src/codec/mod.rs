@@ -12,6 +12,7 @@ pub mod discard;
 pub mod encode;
 pub mod ia;
 pub mod message;
+mod option_lengths;
 pub mod options;
 pub mod relay;
 pub mod relay_encode;

@@ -1,8 +1,8 @@
 //! The frontend's sans-I/O core. It consumes packets and store messages, and produces replies and store messages.
 //!
 //! - [`leases`]: lease and range state, the session protocol, and rules R1 to R10 (the store records R8 conflicts).
-//! - [`exchange`]: DHCPv6 message handling and responder selection.
-//! - [`admission`]: prioritisation under overload.
+//! - `exchange`: DHCPv6 message handling and responder selection.
+//! - [`overload`]: prioritisation under overload.
 //! - [`budget`]: how long, and for how many clients, the frontend can serve without the store.
 //!
 //! The engine uses no sockets, clocks, randomness, tokio or gRPC: time is an argument and the hash key is a setting.
@@ -17,121 +17,36 @@
 //! 3. Calls `drain`, so that every update is queued before its Reply is sent (R4).
 //! 4. Reads the clock just before sending, and drops all the replies if it has reached [`Engine::send_before`].
 
-pub mod admission;
 pub mod budget;
 mod counters;
-pub mod exchange;
+mod exchange;
 pub mod leases;
+pub mod overload;
+mod packet;
 mod relays;
+mod settings;
 mod status;
 mod trace;
 
 pub use counters::{Cause, Counters};
+pub use packet::{Interface, Packet, ReplySink, ReplyTo};
 pub use relays::{IgnoreReason, IgnoredRelay, RelayRefusal};
+pub use settings::{Limits, Settings};
 pub use status::{EngineStatus, UnservedInterface};
 
 use crate::codec::Discard;
-use budget::ReachabilityTracker;
+use budget::{ReachabilityTracker, StoreReachability, SurvivalBudget};
 use exchange::{Exchange, Handler, LocalNetwork};
+use leasehold_proto::network::Network;
 use leasehold_proto::session::{FromStore, InterfaceHealth, ToStore};
-use leasehold_proto::time::LocalTime;
+use leasehold_proto::time::{ClusterTime, LocalTime};
 use leasehold_proto::trace::TraceFilter;
-use leasehold_proto::types::FrontendId;
-use leases::{Leases, Notification};
+use leasehold_proto::types::{FrontendId, PoolId};
+use leases::{ClientAtLimit, Leases, Notification, PoolUsage, RegistrationLogEntry};
 use relays::IgnoredRelays;
-use std::net::Ipv6Addr;
-use std::time::Duration;
+use status::{open_to_clients, relay_spoofing_warning, unserved};
+use std::sync::Arc;
 use trace::TraceLog;
-
-/// Settings that are fixed at startup.
-#[derive(Debug, Clone)]
-pub struct Settings {
-    /// This frontend's name.
-    pub frontend: FrontendId,
-    /// Keys the hashes that choose addresses (SV-214) and distribute work. Client buckets are keyed by the
-    /// relationship instead, so that both partners agree.
-    pub hash_key: [u8; 16],
-    pub limits: Limits,
-}
-
-/// Limits on the memory and work that packets can cause. They are not part of the network configuration.
-#[derive(Debug, Clone, Copy)]
-pub struct Limits {
-    /// Maximum messages held for a possible takeover or a pending lookup.
-    pub held_messages_max: usize,
-    /// Maximum updates per batch to the store. At least 1.
-    pub updates_per_batch_max: usize,
-    /// Maximum time after a batch during which further updates are coalesced.
-    pub batch_delay_max: Duration,
-}
-
-impl Default for Limits {
-    fn default() -> Self {
-        Self { held_messages_max: 4096, updates_per_batch_max: 1024, batch_delay_max: Duration::ZERO }
-    }
-}
-
-impl Limits {
-    /// Limits for a disk-backed store, where every batch costs each node a sync regardless of its size. One batch per
-    /// 25 ms uses about 5% of a core. A longer delay would save little and lose more in a crash.
-    #[must_use]
-    pub fn production() -> Self {
-        Self { batch_delay_max: Duration::from_millis(25), ..Self::default() }
-    }
-}
-
-/// The current state of an interface listed in the node file.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Interface {
-    /// The kernel's index, or 0 if the interface does not exist.
-    pub index: u32,
-    pub name: String,
-    /// Name of the link that it serves; `None` for an interface that only receives relayed messages.
-    pub link: Option<String>,
-    /// Whether relayed messages are also accepted (SEC-05).
-    pub relays: bool,
-}
-
-impl Interface {
-    #[must_use]
-    pub fn is_present(&self) -> bool {
-        self.index != 0
-    }
-}
-
-/// A received datagram.
-#[derive(Debug, Clone, Copy)]
-pub struct Packet<'a> {
-    /// The UDP payload.
-    pub bytes: &'a [u8],
-    pub source: Ipv6Addr,
-    pub source_port: u16,
-    /// A multicast group or a local address.
-    pub destination: Ipv6Addr,
-    /// The receiving interface.
-    pub interface_index: u32,
-}
-
-/// The addressing of a reply.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct ReplyTo {
-    /// Client or relay.
-    pub address: Ipv6Addr,
-    /// 546, 547, or the relay's source port (SV-102, SV-103).
-    pub port: u16,
-    /// The outgoing interface, or 0 to use the routing table.
-    pub interface_index: u32,
-    /// Source address of the reply: the packet's destination, if that was unicast.
-    pub source: Option<Ipv6Addr>,
-}
-
-/// Receives encoded replies. The sink owns the buffer and reuses it.
-pub trait ReplySink {
-    /// An empty buffer for the next reply. A second call without a commit discards what was written.
-    fn begin(&mut self) -> &mut Vec<u8>;
-    /// Completes the reply in the buffer.
-    fn commit(&mut self, to: ReplyTo);
-}
 
 /// A frontend's state machine. See the module documentation for how to drive it.
 pub struct Engine {
@@ -359,7 +274,7 @@ impl Engine {
         self.counters.discards[Discard::SentTooLate.index()] += replies;
     }
 
-    /// Counts datagrams that [`admission`] dropped or replaced with a retransmission.
+    /// Counts datagrams that [`overload`] dropped or replaced with a retransmission.
     pub fn shed(&mut self, reason: Discard, datagrams: u64) {
         self.counters.discards[reason.index()] += datagrams;
     }
@@ -389,5 +304,100 @@ impl Engine {
             trace: &mut self.trace,
             replies,
         }
+    }
+}
+
+/// Status for operators.
+impl Engine {
+    #[must_use]
+    pub fn status(&self, now: LocalTime) -> EngineStatus {
+        EngineStatus {
+            leases: self.leases.status(now),
+            held_messages: self.exchange.held_message_count(),
+            pending_replies: self.exchange.pending_reply_count(),
+        }
+    }
+
+    #[must_use]
+    pub fn counters(&self) -> &Counters {
+        &self.counters
+    }
+
+    /// This frontend's name.
+    #[must_use]
+    pub fn frontend(&self) -> &FrontendId {
+        self.leases.frontend()
+    }
+
+    /// The active network configuration, if one has been received.
+    #[must_use]
+    pub fn network(&self) -> Option<&Arc<Network>> {
+        self.leases.network()
+    }
+
+    /// An upper bound on cluster time, or `None` if this session has none yet (docs/design/safety.md#cluster-time).
+    #[must_use]
+    pub fn cluster_time_at_most(&self, now: LocalTime) -> Option<ClusterTime> {
+        self.leases.cluster_time_at_most(now)
+    }
+
+    /// Interfaces whose link is not in the network configuration. Empty until there is a configuration.
+    #[must_use]
+    pub fn interfaces_without_link(&self) -> Vec<UnservedInterface> {
+        let network = self.leases.network();
+        network.map(|network| unserved(network, self.local.interfaces())).unwrap_or_default()
+    }
+
+    /// Interfaces on which clients can pose as a relay for any link (SEC-05).
+    #[must_use]
+    pub fn interfaces_open_to_clients(&self) -> Vec<String> {
+        let network = self.leases.network();
+        network.map(|network| open_to_clients(network, self.local.interfaces())).unwrap_or_default()
+    }
+
+    /// How long, and for how many new clients, this frontend can serve without the store (FO-904, FO-911).
+    #[must_use]
+    pub fn survival_budget(&self, now: LocalTime) -> SurvivalBudget {
+        let mut budget = SurvivalBudget::new(now, &self.reachability, &self.leases);
+        budget.warnings = self.interfaces_without_link().iter().map(UnservedInterface::warning).collect();
+        budget
+            .warnings
+            .extend(self.interfaces_open_to_clients().iter().map(|name| relay_spoofing_warning(name)));
+        budget
+    }
+
+    /// Takes the clients that have hit their lease limit since the last call, at most one per link.
+    pub fn take_clients_at_limit(&mut self) -> Vec<ClientAtLimit> {
+        self.leases.take_clients_at_limit()
+    }
+
+    /// Takes the registration outcomes to log (RFC 9686), and the number omitted.
+    pub fn take_registration_log(&mut self) -> (Vec<RegistrationLogEntry>, u64) {
+        self.leases.take_registration_log()
+    }
+
+    /// A pool's utilisation, or `None` if this frontend does not serve it.
+    #[must_use]
+    pub fn pool_usage(&self, now: LocalTime, pool: PoolId) -> Option<PoolUsage> {
+        self.leases.pool_usage(now, pool)
+    }
+
+    /// Whether the store has ever accepted a session of this process.
+    #[must_use]
+    pub fn has_reached_store(&self) -> bool {
+        !matches!(self.reachability.state(), StoreReachability::Unreachable { was_reached: false, .. })
+    }
+
+    /// Takes the newly ignored relays to log. Each is reported once per configuration.
+    pub fn take_ignored_relays(&mut self) -> Vec<IgnoredRelay> {
+        self.ignored_relays.take()
+    }
+
+    /// Runs one bounded step of the lease scans for the budget and for known relays. Returns true if work remains;
+    /// otherwise one call per second is enough.
+    pub fn scan(&mut self, now: LocalTime) -> bool {
+        self.reachability.update(now, self.leases.is_connected());
+        // Not `||`: both scans must advance.
+        self.leases.scan(now) | self.leases.scan_relays()
     }
 }

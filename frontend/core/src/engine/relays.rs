@@ -5,7 +5,7 @@
 //! causes at most one extra decode.
 
 use super::leases::Leases;
-use super::{Interface, Packet};
+use super::packet::{Interface, Packet};
 use crate::codec::wire::msg;
 use crate::codec::{RelayChain, RelayHeader, decode};
 use leasehold_proto::network::Network;

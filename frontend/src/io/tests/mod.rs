@@ -23,7 +23,7 @@ use super::socket::{ServerSocket, SocketConfig};
 use super::stats::{PacketCounts, PacketStats};
 use super::waker::Waker;
 use super::{InterfaceConfig, InterfaceMonitor, InterfaceTable, SendLimit};
-use leasehold_frontend_core::engine::admission::Bounds;
+use leasehold_frontend_core::engine::overload::Bounds;
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -110,7 +110,7 @@ fn serve_with<H: PacketHandler + 'static>(
     interfaces: Arc<InterfaceTable>,
     waker: Waker,
     handler: H,
-    admission: Option<([u8; 16], Bounds)>,
+    overload_queue: Option<([u8; 16], Bounds)>,
 ) -> Server<H> {
     let address = socket.local_addr();
     let stats = Arc::new(PacketStats::default());
@@ -119,7 +119,7 @@ fn serve_with<H: PacketHandler + 'static>(
         interfaces,
         waker: waker.clone(),
         stats: Arc::clone(&stats),
-        admission,
+        overload_queue,
         send_threads: 2,
     };
     Server { address, stats, waker, thread: parts.spawn(handler).unwrap() }

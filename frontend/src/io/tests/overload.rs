@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use super::*;
 use leasehold_frontend_core::codec::wire::msg;
-use leasehold_frontend_core::engine::admission::{Class, class_of};
+use leasehold_frontend_core::engine::overload::{Class, class_of};
 
 /// Records what it handles, by round. After the first datagram it waits until the test opens the gate.
 struct Recorder {
@@ -47,14 +47,14 @@ fn message(kind: u8, number: u32) -> Vec<u8> {
 }
 
 /// Queues all datagrams in the socket, then returns them grouped by the round that handled them.
-fn run_backlog(admission: bool, datagrams: &[Vec<u8>]) -> (Vec<Vec<Vec<u8>>>, PacketCounts) {
+fn run_backlog(overload_queue: bool, datagrams: &[Vec<u8>]) -> (Vec<Vec<Vec<u8>>>, PacketCounts) {
     let ((open, gate), (rounds, rounds_rx)) = (channel(), channel());
     let handler = Recorder { gate, gated: true, round: Vec::new(), rounds };
     let socket = Arc::new(ServerSocket::open(&loopback_any_port()).unwrap());
     let table = Arc::new(InterfaceTable::new(Vec::new()).unwrap());
     let waker = Waker::new().unwrap();
-    let admission = admission.then(|| ([7; 16], Bounds::default()));
-    let server = serve_with(socket, table, waker, handler, admission);
+    let overload_queue = overload_queue.then(|| ([7; 16], Bounds::default()));
+    let server = serve_with(socket, table, waker, handler, overload_queue);
     let client = client(Ipv6Addr::LOCALHOST);
     // The tick after the first datagram blocks on the gate.
     client.send_to(b"first", server.address).unwrap();
@@ -106,7 +106,7 @@ fn sec_01_overload_backlog_is_handled_by_priority_in_bounded_rounds() {
 }
 
 #[test]
-fn sec_01_overload_without_admission_keeps_arrival_order() {
+fn sec_01_overload_without_queue_keeps_arrival_order() {
     let datagrams = three_classes(100);
     let (rounds, counts) = run_backlog(false, &datagrams);
     assert_eq!(rounds.concat(), datagrams);

@@ -52,7 +52,7 @@ pub use status::{LeasesStatus, PoolStatus};
 pub use time::CommitWait;
 pub use usage::PoolUsage;
 
-use super::Limits;
+use super::settings::Limits;
 use leasehold_proto::lease::LeaseState;
 use leasehold_proto::lifetimes::Timing;
 use leasehold_proto::network::Network;

@@ -5,9 +5,8 @@
 
 use crate::codec::wire::CLIENT_HEADER_LEN;
 use crate::codec::{Decoded, MessageKind, RelayChain, RelayHeader, RelayLevel, decode};
-use crate::engine::Packet;
-use crate::engine::admission::peek;
-use crate::engine::exchange::kind_number;
+use crate::engine::overload::peek;
+use crate::engine::packet::Packet;
 use leasehold_proto::trace::{TraceFilter, TracedClient};
 use leasehold_proto::v1;
 use std::net::Ipv6Addr;
@@ -91,7 +90,7 @@ fn describe_message(decoded: &Decoded<'_>, event: &mut v1::TraceEvent) {
     event.rapid_commit = message.rapid_commit;
     event.requested_options = message.oro.iter().map(u32::from).collect();
     let ias = message.ias.iter().map(|ia| v1::TraceIa {
-        kind: kind_number(ia.kind),
+        kind: v1::IaKind::from(ia.kind).into(),
         iaid: ia.iaid,
         leases: ia
             .leases()

@@ -10,7 +10,8 @@
 
 mod capture;
 
-use super::{Cause, Interface, Packet};
+use super::counters::Cause;
+use super::packet::{Interface, Packet};
 use crate::codec::Discard;
 use crate::codec::wire::msg;
 use leasehold_proto::session::ToStore;

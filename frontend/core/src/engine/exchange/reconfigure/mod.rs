@@ -2,79 +2,60 @@
 //! §18.3.11, §20.4).
 //!
 //! This module holds the key source, unfinished requests and the clients that have yet to respond. Requests arrive
-//! through the store's stream in log order. `rkap` signs messages, and `sender` sends them in paced steps.
+//! through the store's stream in log order. `rkap` signs messages, and `handler` sends them in paced steps.
 //!
 //! Invariants:
 //!
 //! - Only clients that accepted Reconfigure and were sent a key are contacted (SV-401).
-//! - At most [`CLIENTS_MAX`] clients are outstanding.
-//! - At most [`SENDS_PER_STEP`] messages are sent per [`STEP_INTERVAL`].
+//! - At most `CLIENTS_MAX` clients are outstanding.
+//! - At most `SENDS_PER_STEP` messages are sent per `STEP_INTERVAL`.
 //! - The packet path does no extra work while no client is outstanding.
 
-mod rkap;
-mod sender;
+pub(super) mod clients;
+pub(super) mod rkap;
 
 use crate::codec::wire::{msg, opt};
 use crate::codec::{ClientMessage, EncodeError, MessageKind, Writer};
+use clients::{Clients, Target};
 use hashbrown::HashSet;
 use leasehold_proto::network::{Link, Relationship};
-use leasehold_proto::reconfigure::{
-    ReconfigureCommand, ReconfigureMessage, ReconfigureSecret, replay_for_key,
-};
+use leasehold_proto::reconfigure::{ReconfigureCommand, ReconfigureSecret, replay_for_key};
 use leasehold_proto::time::{ClusterTime, LocalTime};
-use leasehold_proto::types::{Duid, Epoch, LinkId, Prefix, RelationshipId};
+use leasehold_proto::types::{Epoch, LinkId, RelationshipId};
 use rkap::{ClientKey, Keys};
 use siphasher::sip::SipHasher13;
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::hash::Hasher as _;
 use std::sync::Arc;
-use std::time::Duration;
 
-const STEP_INTERVAL: Duration = Duration::from_millis(50);
-/// Brings back a thousand clients per second, which one frontend can answer alongside its other work and which fits
-/// in the reply batch.
-const SENDS_PER_STEP: usize = 50;
-/// At about 20 ns per record, one step delays packets by a third of a millisecond.
-const RECORDS_PER_STEP: u32 = 16_384;
 /// Maximum number of queued requests.
 const REQUESTS_MAX: usize = 64;
-/// Maximum outstanding clients. They take about 3 MB, and an unresponsive client occupies its entry for 8.5 minutes.
-const CLIENTS_MAX: usize = 16_384;
-/// Initial retransmission timeout, which doubles with each attempt.
-const REC_TIMEOUT: Duration = Duration::from_secs(2);
-/// Delay before rechecking a deferred client. Partners receive a request at different times, and both defer if the
-/// preferred responder changes in between.
-const RECHECK_DELAY: Duration = Duration::from_secs(2);
-/// Maximum clients queued for a recheck. Further ones are deferred permanently.
-const DEFERRED_MAX: usize = 1024;
-/// Maximum number of transmissions.
-const REC_MAX_RC: u32 = 8;
 
 /// A request and the progress of its scan over the records.
 #[derive(Debug)]
-struct Job {
-    request: Arc<ReconfigureCommand>,
+pub(super) struct Job {
+    pub(super) request: Arc<ReconfigureCommand>,
     /// Index of the next record.
-    at: u32,
+    pub(super) at: u32,
     /// The session for which that index is valid.
-    epoch: Epoch,
+    pub(super) epoch: Epoch,
     /// Ensures that a client with several leases is contacted once.
-    contacted: HashSet<u64>,
+    pub(super) contacted: HashSet<u64>,
 }
 
 /// The state of Reconfigure between packets.
 #[derive(Debug, Default)]
 pub(super) struct Reconfigures {
-    keys: Option<Keys>,
+    pub(super) keys: Option<Keys>,
     requests_seen: u64,
-    jobs: VecDeque<Job>,
+    pub(super) jobs: VecDeque<Job>,
     pub(super) clients: Clients,
     /// Clients deferred to the partner, with their recheck times and keys.
-    deferred: VecDeque<(LocalTime, u64, Target)>,
+    pub(super) deferred: VecDeque<(LocalTime, u64, Target)>,
     /// Earliest time of the next step.
-    next_step: LocalTime,
+    pub(super) next_step: LocalTime,
     /// Buffer in which a message is written and signed.
-    scratch: Vec<u8>,
+    pub(super) scratch: Vec<u8>,
 }
 
 impl Reconfigures {
@@ -146,99 +127,6 @@ impl Reconfigures {
     }
 }
 
-/// The recipient of a Reconfigure.
-#[derive(Debug, Clone, PartialEq, Eq)]
-struct Target {
-    duid: Duid,
-    /// The lease whose record has the client's relay path.
-    prefix: Prefix,
-    message: ReconfigureMessage,
-    replay: u64,
-    /// That record's last contact time before the Reconfigure was sent.
-    contact: ClusterTime,
-    /// Number of transmissions so far.
-    sent: u32,
-}
-
-impl Target {
-    /// Whether no Reconfigure was sent yet.
-    fn is_new(&self) -> bool {
-        self.sent == 0
-    }
-
-    /// Whether the Reconfigure was sent [`REC_MAX_RC`] times.
-    fn is_exhausted(&self) -> bool {
-        self.sent >= REC_MAX_RC
-    }
-}
-
-/// A bounded set of clients that have yet to respond, with retransmission deadlines (SV-407; RFC 9915 §7.6). A key
-/// identifies one client of one logical server on one link.
-#[derive(Debug, Default)]
-pub(super) struct Clients {
-    by_key: BTreeMap<u64, (LocalTime, Target)>,
-    due: BTreeSet<(LocalTime, u64)>,
-}
-
-impl Clients {
-    pub(super) fn is_empty(&self) -> bool {
-        self.by_key.is_empty()
-    }
-
-    fn has_room(&self) -> bool {
-        self.by_key.len() < CLIENTS_MAX
-    }
-
-    /// Whether the client is outstanding for this request or a later one.
-    fn is_outstanding_since(&self, key: u64, replay: u64) -> bool {
-        self.by_key.get(&key).is_some_and(|(_, target)| target.replay >= replay)
-    }
-
-    /// Adds a client, replacing any outstanding Reconfigure for it.
-    fn insert(&mut self, now: LocalTime, key: u64, target: Target) {
-        self.remove(key);
-        self.put(now, key, target);
-    }
-
-    /// Removes the client and returns true if `msg_type` is what its Reconfigure asked for.
-    fn on_message(&mut self, key: u64, msg_type: u8) -> bool {
-        let answers = self.by_key.get(&key).is_some_and(|(_, target)| target.message.msg_type() == msg_type);
-        if answers {
-            self.remove(key);
-        }
-        answers
-    }
-
-    /// Takes the earliest client that is due.
-    fn take_due(&mut self, now: LocalTime) -> Option<(u64, Target)> {
-        let (due, key) = self.due.first().copied().filter(|(due, _)| *due <= now)?;
-        self.due.remove(&(due, key));
-        self.by_key.remove(&key).map(|(_, target)| (key, target))
-    }
-
-    /// Schedules the next transmission after 2 s, then 4, 8 and so on.
-    fn schedule_retry(&mut self, now: LocalTime, key: u64, mut target: Target) {
-        let wait = REC_TIMEOUT.saturating_mul(1 << target.sent.min(REC_MAX_RC));
-        target.sent += 1;
-        self.put(now + wait, key, target);
-    }
-
-    fn next_due(&self) -> Option<LocalTime> {
-        self.due.first().map(|(due, _)| *due)
-    }
-
-    fn put(&mut self, due: LocalTime, key: u64, target: Target) {
-        self.by_key.insert(key, (due, target));
-        self.due.insert((due, key));
-    }
-
-    fn remove(&mut self, key: u64) {
-        if let Some((due, _)) = self.by_key.remove(&key) {
-            self.due.remove(&(due, key));
-        }
-    }
-}
-
 /// The Reconfigure options in a response.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Offer {
@@ -275,7 +163,12 @@ impl Offer {
 }
 
 /// Identifies a client of a logical server on a link.
-fn key_of_client(mut hash: SipHasher13, relationship: RelationshipId, link: LinkId, duid: &[u8]) -> u64 {
+pub(super) fn key_of_client(
+    mut hash: SipHasher13,
+    relationship: RelationshipId,
+    link: LinkId,
+    duid: &[u8],
+) -> u64 {
     hash.write(&relationship.0.to_be_bytes());
     hash.write(&link.0.to_be_bytes());
     hash.write(duid);

@@ -3,7 +3,7 @@
 //!
 //! Keys are derived from the cluster's secret on demand, and are never stored or displayed (SEC-07).
 
-use super::Target;
+use super::clients::Target;
 use crate::codec::wire::{msg, opt};
 use crate::codec::{EncodeError, TransactionId, Writer};
 use hmac::digest::KeyInit;
@@ -29,7 +29,7 @@ const PURPOSE: &[u8] = b"reconfigure key";
 
 /// A client's key.
 #[derive(Clone, PartialEq, Eq)]
-pub(in crate::engine) struct ClientKey([u8; KEY_LEN]);
+pub(crate) struct ClientKey([u8; KEY_LEN]);
 
 impl fmt::Debug for ClientKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -38,7 +38,7 @@ impl fmt::Debug for ClientKey {
 }
 
 /// Derives clients' keys: HMAC-SHA256 keyed by the cluster's secret.
-pub(super) struct Keys(Hmac<Sha256>);
+pub(crate) struct Keys(Hmac<Sha256>);
 
 impl fmt::Debug for Keys {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -47,7 +47,7 @@ impl fmt::Debug for Keys {
 }
 
 impl Keys {
-    pub(super) fn new(secret: &ReconfigureSecret) -> Self {
+    pub(crate) fn new(secret: &ReconfigureSecret) -> Self {
         Self(keyed(secret.expose()))
     }
 
@@ -55,7 +55,7 @@ impl Keys {
     ///
     /// Random keys stored with the lease would be lost in a crash before the commit, would not cover clients
     /// without a lease, and would put secrets into lease records.
-    pub(super) fn of_client(&self, server_duid: &[u8], client_duid: &[u8]) -> ClientKey {
+    pub(crate) fn of_client(&self, server_duid: &[u8], client_duid: &[u8]) -> ClientKey {
         let mut mac = self.0.clone();
         mac.update(PURPOSE);
         // The length prefix stops different splits of the same bytes from giving the same key.
@@ -74,7 +74,7 @@ fn keyed<M: KeyInit>(key: &[u8]) -> M {
 }
 
 /// Replaces the contents of `out` with a signed Reconfigure (SV-403, SV-404).
-pub(super) fn write_reconfigure(
+pub(crate) fn write_reconfigure(
     target: &Target,
     server_duid: &[u8],
     key: &ClientKey,

@@ -1,13 +1,14 @@
 //! Failover when one partner cannot serve a link (FO-206, RFC 7031 §4.7): responder selection, link reports in
 //! heartbeats, and messages deferred to a partner that never received them.
 
-use super::super::responder::{BucketKey, Decision, OfferedBy, Selection, decide};
 use super::fixture::{ADDRESSES, LAN, MULTICAST, frontend, network, prefix, validated};
 use super::message::DUID;
 use super::{Fixture, Msg, relayed};
 use crate::codec::Discard;
 use crate::codec::wire::{msg, status};
 use crate::engine::Cause;
+use crate::engine::exchange::config::buckets::BucketKey;
+use crate::engine::exchange::responder::selection::{Decision, OfferedBy, Selection, decide};
 use crate::engine::leases::ServiceStatus;
 use leasehold_proto::lease::{LeaseState, UpdateKind};
 use leasehold_proto::session::{InterfaceHealth, LinkReport, StoreEvent, ToStore};

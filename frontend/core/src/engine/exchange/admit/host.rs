@@ -1,0 +1,71 @@
+//! Matches a client to a host reservation.
+//!
+//! If several relays supply a field, the one nearest the client wins. See RFC 9915 §11, RFC 6939 and RFC 4291
+//! appendix A.
+
+use crate::codec::{Discard, RelayChain, RelayLevel};
+use crate::engine::exchange::message::Sender;
+use crate::engine::leases::Leases;
+use leasehold_proto::host::Host;
+use leasehold_proto::network::Link;
+use smallvec::SmallVec;
+use std::sync::Arc;
+
+/// Finds the host that sent a message. Fails if hosts are not loaded yet.
+#[inline]
+pub(crate) fn find(
+    leases: &Leases,
+    link: &Link,
+    sender: Sender<'_, '_>,
+) -> Result<Option<Arc<Host>>, Discard> {
+    let hosts = leases.hosts().ok_or(Discard::NoConfiguration)?;
+    let Sender { message, relay, packet } = sender;
+    let Some(duid) = message.client_id.filter(|_| !hosts.is_empty()) else { return Ok(None) };
+    let levels = relay.map(RelayChain::levels).unwrap_or_default();
+    let innermost = |key: for<'l> fn(&RelayLevel<'l>) -> Option<&'l [u8]>| {
+        levels.iter().rev().find_map(key).unwrap_or_default()
+    };
+    let key = [
+        link.name.as_bytes(),
+        // An empty value must not hide an outer relay's value. A Remote-Id starts with an enterprise number.
+        innermost(|level| level.interface_id.filter(|id| !id.is_empty())),
+        innermost(|level| level.remote_id.filter(|id| id.len() > 4)),
+        innermost(|level| level.subscriber_id.filter(|id| !id.is_empty())),
+        &[],
+        duid,
+    ];
+    // A DUID may hold the address of another interface, or of the machine from which this one was cloned.
+    if let Some(from_relay @ [high, low, _, ..]) = relay.and_then(RelayChain::client_link_layer) {
+        return Ok(hosts.find(key, &[from_relay, &link_layer([*high, *low], &from_relay[2..])]).cloned());
+    }
+    let from_address =
+        link_layer_in_address(relay.map_or(packet.source, RelayChain::client_address).octets());
+    Ok(hosts.find(key, &[&from_address, &link_layer_in_duid(duid)]).cloned())
+}
+
+/// Hardware type and address; empty if there are none.
+type LinkLayer = SmallVec<[u8; 32]>;
+
+fn link_layer(kind: [u8; 2], address: &[u8]) -> LinkLayer {
+    // Some senders report Ethernet (1) as "IEEE 802" (6).
+    let kind = if kind == [0, 6] { [0, 1] } else { kind };
+    kind.iter().chain(address).copied().collect()
+}
+
+fn link_layer_in_duid(duid: &[u8]) -> LinkLayer {
+    match duid {
+        [0, 1, high, low, _, _, _, _, address @ ..] | [0, 3, high, low, address @ ..] => {
+            link_layer([*high, *low], address)
+        }
+        _ => LinkLayer::new(),
+    }
+}
+
+fn link_layer_in_address(address: [u8; 16]) -> LinkLayer {
+    match address {
+        [0xfe, 0x80, .., a, b, c, 0xff, 0xfe, d, e, f] => {
+            LinkLayer::from_slice(&[0, 1, a ^ 2, b, c, d, e, f])
+        }
+        _ => LinkLayer::new(),
+    }
+}

@@ -1,0 +1,6 @@
+//! Step 2: identifies the client and decides whether to serve it. `host` finds its reservation, `classes` classifies
+//! it, and `access` applies access control and rate limits.
+
+pub(super) mod access;
+pub(super) mod classes;
+pub(super) mod host;

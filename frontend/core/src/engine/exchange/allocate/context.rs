@@ -1,0 +1,199 @@
+//! Per-message context: the link, the logical server and its pools.
+//!
+//! Also provides address checks that need only the configuration, and builds the extra fields of lease records.
+//! Creating a context does not allocate.
+
+use super::relay_data;
+use crate::codec::{ClientMessage, Discard, Ia, IaKind, MessageKind, RelayChain, TemporaryIa};
+use crate::engine::exchange::config::link_pools::OpenPools;
+use crate::engine::exchange::config::topology::Topology;
+use crate::engine::exchange::message::listed_prefix;
+use crate::engine::exchange::reconfigure::Offer;
+use crate::engine::leases::{IaRef, KnownLease, Leases, NoLease};
+use leasehold_proto::host::Host;
+use leasehold_proto::lease::LeaseExtra;
+use leasehold_proto::lifetimes::LifetimeHint;
+use leasehold_proto::network::{Limits, Link, Relationship};
+use leasehold_proto::pool::Pool;
+use leasehold_proto::time::LocalTime;
+use leasehold_proto::types::{Iaid, PoolId, Prefix};
+use std::cell::{Cell, OnceCell};
+use std::net::Ipv6Addr;
+
+/// One message with its link, logical server and pools.
+#[derive(Debug)]
+pub(crate) struct Context<'a, 'm> {
+    pub(crate) now: LocalTime,
+    pub(crate) message: &'a ClientMessage<'m>,
+    pub(crate) relay: Option<&'a RelayChain<'m>>,
+    /// IA_TAs, if they are to be answered (SV-135).
+    pub(crate) temporary: &'a [TemporaryIa<'m>],
+    pub(crate) topology: &'a Topology,
+    pub(crate) link: &'a Link,
+    pub(crate) relationship: &'a Relationship,
+    /// The pools from which this client may get new leases.
+    pub(crate) pools: OpenPools<'a>,
+    /// The client's host reservation.
+    pub(crate) host: Option<&'a Host>,
+    /// Lifetime overrides from its host and classes.
+    pub(crate) lifetimes: LifetimeHint,
+    /// Overrides the link's limits.
+    pub(crate) limits: Option<&'a Limits>,
+    /// The value of the Preference option, once the leases are chosen.
+    pub(crate) preference: u8,
+    /// No other relationship serves this link, so none can know a lease that this one does not.
+    pub(crate) sole_server: bool,
+    /// The client's DUID; empty only for an Information-request without one.
+    pub(crate) duid: &'a [u8],
+    /// The client's hash in the lease tables.
+    pub(crate) client_hash: u64,
+    /// Where the datagram came from: address and UDP port of the client or the outermost relay.
+    pub(crate) source: (Ipv6Addr, u16),
+    /// The Reconfigure options to include in the response.
+    pub(crate) reconfigure: Offer,
+    /// The client's DNS name, once the leases are chosen.
+    pub(crate) name: Option<Box<Name>>,
+    /// Lazily built extra fields for a client without a Reconfigure key.
+    pub(crate) extra: OnceCell<Option<LeaseExtra>>,
+    /// The same for a client with a Reconfigure key.
+    pub(crate) extra_with_key: OnceCell<Option<LeaseExtra>>,
+    /// Whether the client lists a lease from one of this frontend's pools. Computed on first use.
+    pub(crate) lists_own_lease: OnceCell<bool>,
+    /// Remaining claims to unrecorded leases for this message (R7). `None` once its claims are decided, when no more
+    /// may be made.
+    pub(crate) claims_left: Cell<Option<u8>>,
+    /// Cached allocation failures for addresses and for prefixes, so that later IAs of the same kind skip the search.
+    pub(crate) refusals: [Cell<Option<NoLease>>; 2],
+    /// Whether the message may wait for a range that the store may grant soon.
+    pub(crate) may_wait: bool,
+    /// The message was held, so the client may have sent newer ones.
+    pub(crate) was_held: bool,
+    /// Stay silent rather than answer from stale data: the partner may know more, and the client will retransmit.
+    pub(crate) defers_first_copy: bool,
+}
+
+impl<'a> Context<'a, '_> {
+    pub(crate) fn ia_ref(&self, ia: &Ia<'_>) -> IaRef<'a> {
+        IaRef {
+            link: self.link.id,
+            duid: self.duid,
+            kind: ia.kind,
+            iaid: Iaid(ia.iaid),
+            client_hash: Some(self.client_hash),
+            limits: self.limits,
+        }
+    }
+
+    /// The extra fields for a new lease. The Reconfigure flag is set if this response carries the key.
+    pub(crate) fn extra(&self) -> Option<LeaseExtra> {
+        self.extra_if(self.reconfigure.includes_key())
+    }
+
+    /// The extra fields for an extended lease. Replies to Renew and Rebind carry no key, so they keep the Reconfigure
+    /// flag; other messages overwrite it.
+    pub(super) fn extra_for_extension(&self, leases: &Leases, prefix: Prefix) -> Option<LeaseExtra> {
+        let known = leases.extra_of(prefix);
+        let had_key = self.link.reconfigure && known.is_some_and(|extra| extra.reconfigure());
+        let is_renewal = matches!(self.message.kind, MessageKind::Renew | MessageKind::Rebind);
+        let has_key = if is_renewal { had_key } else { self.reconfigure.includes_key() };
+        let Some(known) = known.filter(|known| known.relay().is_some()) else {
+            return self.extra_if(has_key);
+        };
+        if relay_data::is_same(known, self.relay, self.source, has_key) {
+            return Some(known.clone());
+        }
+        // The store treats absent fields as unchanged, so send the client's own address to clear old relay data or an
+        // old flag.
+        self.extra_if(has_key).or_else(|| Some(relay_data::extra_of(None, self.source, false)))
+    }
+
+    fn has_extra(&self, has_key: bool) -> bool {
+        let is_router = || self.message.ias.iter().any(|ia| ia.kind == IaKind::Pd);
+        has_key || self.relay.is_some() || is_router()
+    }
+
+    fn extra_if(&self, has_key: bool) -> Option<LeaseExtra> {
+        let cell = if has_key { &self.extra_with_key } else { &self.extra };
+        let extra =
+            || self.has_extra(has_key).then(|| relay_data::extra_of(self.relay, self.source, has_key));
+        cell.get_or_init(extra).clone()
+    }
+
+    /// R7: whether this message may make another claim. Only claims to unrecorded leases count against the limit,
+    /// because any client can invent them.
+    pub(super) fn try_claim(&self, is_recorded: bool) -> bool {
+        let Some(left) = self.claims_left.get() else { return false };
+        if !is_recorded {
+            self.claims_left.set(Some(left.saturating_sub(1)));
+        }
+        is_recorded || left > 0
+    }
+
+    /// Like [`Context::extra`], but `None` unless per-port limits need the fields before a lease is assigned
+    /// (SEC-02).
+    pub(super) fn extra_if_bounded(&self) -> Option<LeaseExtra> {
+        if self.limits.unwrap_or(&self.link.limits).has_port_limits() { self.extra() } else { None }
+    }
+
+    /// The link-address of the client's relay, if any relay supplies one.
+    pub(super) fn relay_address(&self) -> Option<u128> {
+        self.relay?.link_level().map(|level| level.header.link_address.to_bits())
+    }
+
+    /// Whether an address is inappropriate for this link.
+    pub(super) fn is_off_link(&self, prefix: Prefix) -> bool {
+        self.link.is_off_link(prefix)
+    }
+
+    /// Whether a pool is restricted to classes that this client is not in. A client with a lease from it has left
+    /// those classes (SV-157).
+    pub(super) fn is_excluded_from(&self, pool: PoolId) -> bool {
+        !self.topology.admits(pool, self.pools.classes)
+    }
+
+    /// Whether this server is responsible for a recorded lease that the client does not list: one from its own pools
+    /// or a removed pool.
+    pub(crate) fn answers_for(&self, lease: &KnownLease) -> bool {
+        match self.topology.pool(lease.pool).filter(|pool| pool.range_of(lease.prefix).is_some()) {
+            Some(pool) => pool.relationship == self.relationship.id,
+            None => self.answers_for_listed(lease),
+        }
+    }
+
+    /// Whether this frontend is responsible for a recorded lease that the client lists: one from its relationships or
+    /// a removed pool.
+    ///
+    /// If the pool or its successor now belongs to other frontends, the client rebinds to them at T2 and keeps its
+    /// lease. But if it also lists leases of this frontend, it gets a replacement here, because a client can have
+    /// only one server.
+    pub(super) fn answers_for_listed(&self, lease: &KnownLease) -> bool {
+        let is_ours = |pool: &Pool| self.topology.own_server_of_pool(pool.id).is_some();
+        let pool_of = |prefix| self.topology.pool_of(prefix).filter(|pool| pool.link == self.link.id);
+        let own = self.topology.pool(lease.pool).filter(|pool| pool.range_of(lease.prefix).is_some());
+        let lists_own_lease = || {
+            let mut listed =
+                self.message.ias.iter().flat_map(Ia::leases).filter_map(|lease| listed_prefix(&lease));
+            listed.any(|prefix| pool_of(prefix).is_some_and(is_ours))
+        };
+        own.or_else(|| pool_of(lease.prefix)).is_none_or(is_ours)
+            || *self.lists_own_lease.get_or_init(lists_own_lease)
+    }
+}
+
+/// A client's DNS name.
+#[derive(Debug)]
+pub(crate) struct Name {
+    /// Lower case, without the trailing dot.
+    pub(crate) text: String,
+    pub(super) is_qualified: bool,
+    /// The flags to send in the response.
+    pub(super) flags: u8,
+}
+
+/// Guards a response that depends on a lease or link prefix being unknown.
+///
+/// Fails for a first transmission while this frontend is disconnected: the partner may know more, and its Reply must
+/// not lose the race. The retransmission is answered.
+pub(super) fn defer_first_copy(cx: &Context<'_, '_>) -> Result<(), Discard> {
+    if cx.defers_first_copy { Err(Discard::UnrecordedLease) } else { Ok(()) }
+}

@@ -1,0 +1,165 @@
+//! Answers the IAs that carry a host's fixed leases. Pools serve its other IAs, and all of them until its
+//! reservations become active.
+
+use super::assignment::{extended, known_leases, omit};
+use super::context::Context;
+use super::foreign::{defers_to_other_servers, is_foreign};
+use super::plan::{IaAnswer, Plan};
+use crate::codec::{Discard, Ia, MessageKind};
+use crate::engine::exchange::message::{Prefixes, distinct_prefixes, listed_prefixes};
+use crate::engine::leases::{Leases, NoFixed};
+use leasehold_proto::host::Host;
+use leasehold_proto::lease::UpdateKind;
+use leasehold_proto::types::{PoolId, Prefix};
+use smallvec::SmallVec;
+use std::time::Duration;
+
+/// How long copies of a client's message may be in transit.
+const TRANSIT_MAX: Duration = Duration::from_secs(10);
+
+/// Whether leases are only offered, or promised.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum AssignMode {
+    Offer,
+    Promise,
+}
+
+/// Answers an IA with fixed leases. Returns `None` if pools should serve it.
+#[inline]
+pub(super) fn answer(
+    cx: &Context<'_, '_>,
+    leases: &mut Leases,
+    ia: &Ia<'_>,
+    mode: AssignMode,
+) -> Option<IaAnswer> {
+    answer_host(cx, leases, cx.host?, ia, mode)
+}
+
+fn answer_host(
+    cx: &Context<'_, '_>,
+    leases: &mut Leases,
+    host: &Host,
+    ia: &Ia<'_>,
+    mode: AssignMode,
+) -> Option<IaAnswer> {
+    let (ia_ref, listed) = (cx.ia_ref(ia), distinct_prefixes(ia));
+    let rebinds = cx.message.kind == MessageKind::Rebind;
+    if rebinds && defers_to_other_servers(cx, leases, &listed) {
+        return None;
+    }
+    let mut answer = IaAnswer::new(ia);
+    let renews = matches!(cx.message.kind, MessageKind::Renew | MessageKind::Rebind);
+    let mut discard = None;
+    let mut is_claimed = false;
+    for prefix in prefixes_for(cx, host, ia) {
+        let mut terms = leases.offer_fixed(cx.now, ia_ref, host, prefix, cx.lifetimes);
+        if let (Ok(offered), AssignMode::Promise) = (terms, mode) {
+            // A client that moves from a pool lease to a fixed one keeps its Reconfigure key.
+            let held = listed.first().filter(|_| !listed.contains(&prefix)).unwrap_or(&prefix);
+            let may_have_key = cx.link.reconfigure && (!renews || leases.is_extra_of(ia_ref, *held));
+            let extra = if may_have_key { cx.extra_for_extension(leases, *held) } else { cx.extra() };
+            let extra = super::names::preserve_name(cx, leases, (ia_ref, *held), extra);
+            terms = leases.promise_fixed(cx.now, ia_ref, offered, extra).ok_or(NoFixed::Unavailable);
+        }
+        match terms {
+            Ok(terms) => answer.entries.push(extended(terms)),
+            Err(NoFixed::Unclaimed | NoFixed::OtherClient)
+                if cx.try_claim(true) && leases.claim_fixed(cx.now, ia_ref, prefix) =>
+            {
+                is_claimed = true;
+            }
+            // The store is connected but slow. A pool lease assigned now would soon have to be withdrawn.
+            Err(NoFixed::Unclaimed) if leases.is_connected() => discard = Some(Discard::UnrecordedLease),
+            Err(NoFixed::Unavailable) => discard = Some(Discard::AutonomyEnded),
+            // A frontend with newer data may have assigned this lease to the client.
+            Err(_) if listed.contains(&prefix) && mode == AssignMode::Promise && !is_up_to_date(leases) => {
+                discard = Some(Discard::UnrecordedLease);
+            }
+            Err(_) => {}
+        }
+    }
+    if is_claimed {
+        return Some(omit(answer, Discard::AdoptionPending));
+    }
+    if answer.entries.is_empty() {
+        return discard.map(|reason| omit(answer, reason));
+    }
+    if renews {
+        // The old leases are released only when the client shows that it has the new ones (R9).
+        if !cx.was_held
+            && answer.entries.iter().any(|entry| listed.contains(&entry.prefix))
+            && !has_fresh_lease(cx, leases, ia)
+        {
+            leases.release_unused(cx.now, ia_ref, &listed);
+        }
+        let is_known = |prefix: &Prefix| is_up_to_date(leases) || leases.has_record_of(ia_ref, *prefix);
+        let others = listed.into_iter().filter(|prefix| !host.fixed.contains(prefix));
+        // A Rebind may list leases of another server, which must not be withdrawn (SV-344).
+        let others = others.filter(|prefix| !rebinds || !is_foreign(cx, leases, *prefix));
+        others.filter(is_known).for_each(|prefix| answer.withdraw(prefix));
+    }
+    Some(answer)
+}
+
+/// Whether the IA has just been assigned a pool lease. The message may then be a late copy of the one that obtained
+/// it, and does not show which leases the client uses.
+fn has_fresh_lease(cx: &Context<'_, '_>, leases: &Leases, ia: &Ia<'_>) -> bool {
+    let Some(now) = leases.cluster_time_at_most(cx.now) else { return true };
+    let known = known_leases(leases, cx.ia_ref(ia));
+    known.iter().any(|lease| now.after_lifetime(lease.valid) < lease.valid_until + TRANSIT_MAX)
+}
+
+/// Whether this frontend would have seen a recent change to a reservation.
+pub(super) fn is_up_to_date(leases: &Leases) -> bool {
+    leases.is_replay_complete() && leases.knows_reservations()
+}
+
+/// Selects the host's fixed leases for this IA. A lease stays in the IA that lists it. The others go to the IAs
+/// without one, one each, and any remainder to the first IA.
+///
+/// Prefix length hints are ignored.
+fn prefixes_for(cx: &Context<'_, '_>, host: &Host, ia: &Ia<'_>) -> Prefixes {
+    let ias = || cx.message.ias_of(ia.kind);
+    let fixed = host.fixed.iter().copied().filter(|prefix| {
+        prefix.kind() == ia.kind && !cx.is_off_link(*prefix) && super::exclude::is_assignable(cx, *prefix)
+    });
+    let listed_in =
+        |prefix| ias().find(|ia| listed_prefixes(ia).any(|listed| listed == prefix)).map(|ia| ia.iaid);
+    let placements: SmallVec<[(Prefix, Option<u32>); 4]> =
+        fixed.map(|prefix| (prefix, listed_in(prefix))).collect();
+    let mut empty_ias =
+        ias().map(|ia| ia.iaid).filter(|iaid| placements.iter().all(|(_, by)| *by != Some(*iaid)));
+    let first = ias().next().map(|ia| ia.iaid);
+    placements
+        .iter()
+        .filter(|(_, by)| by.or_else(|| empty_ias.next()).or(first) == Some(ia.iaid))
+        .map(|(prefix, _)| *prefix)
+        .collect()
+}
+
+/// The pools, of any relationship, that contain the response's fixed leases. If the response has no IA of a lease's
+/// kind, the lease counts if its reservation is active for this client.
+pub(super) fn pools<'a>(
+    cx: &'a Context<'_, '_>,
+    leases: &'a Leases,
+    plan: &'a Plan,
+) -> impl Iterator<Item = PoolId> + 'a {
+    let (duid, network) = (cx.duid, cx.topology.network());
+    let is_held = move |prefix: &&Prefix| {
+        let mut ias = plan.ias.iter().filter(|ia| ia.kind == prefix.kind()).peekable();
+        match ias.peek() {
+            Some(_) => ias.flat_map(|ia| &ia.entries).any(|entry| entry.extended && entry.prefix == **prefix),
+            None => leases.is_open_to(**prefix, duid),
+        }
+    };
+    let fixed = cx.host.into_iter().flat_map(|host| &host.fixed).filter(is_held);
+    fixed.filter_map(move |prefix| Some(network.pools_at(*prefix).next()?.id))
+}
+
+/// Ends the fixed leases that a Release or Decline lists in an IA. Returns whether there were any.
+pub(super) fn end(cx: &Context<'_, '_>, leases: &mut Leases, ia: &Ia<'_>, kind: UpdateKind) -> bool {
+    // The client may have obtained the lease again while its Release was held, so let the lease expire instead.
+    let kind = Some(kind).filter(|kind| !cx.was_held || *kind == UpdateKind::Decline);
+    listed_prefixes(ia)
+        .fold(false, |any, prefix| leases.end_fixed(cx.now, kind, cx.ia_ref(ia), cx.host, prefix) | any)
+}

@@ -1,0 +1,29 @@
+//! Recognises leases from other DHCPv6 services on the link (SV-344).
+
+use super::context::Context;
+use crate::engine::exchange::message::listed_prefixes;
+use crate::engine::leases::Leases;
+use leasehold_proto::types::Prefix;
+
+/// Whether a lease is on-link but not from this service.
+pub(super) fn is_foreign(cx: &Context<'_, '_>, leases: &Leases, prefix: Prefix) -> bool {
+    !cx.is_off_link(prefix)
+        && cx.topology.pool_of(prefix).is_none()
+        && leases.binding_and_state(prefix).is_none()
+        && !leases.is_reserved(prefix)
+}
+
+/// Whether the client lists a foreign lease. NoBinding would make it abandon the server that assigned that lease.
+pub(super) fn lists_foreign_lease(cx: &Context<'_, '_>, leases: &Leases) -> bool {
+    cx.message.ias.iter().flat_map(listed_prefixes).any(|prefix| is_foreign(cx, leases, prefix))
+}
+
+/// Whether to leave a host's IA to the link's other servers, as for any client. `listed` holds the IA's leases.
+pub(super) fn defers_to_other_servers(cx: &Context<'_, '_>, leases: &Leases, listed: &[Prefix]) -> bool {
+    cx.link.other_servers
+        && if listed.is_empty() {
+            !cx.link.rapid_commit && lists_foreign_lease(cx, leases)
+        } else {
+            listed.iter().all(|prefix| is_foreign(cx, leases, *prefix))
+        }
+}

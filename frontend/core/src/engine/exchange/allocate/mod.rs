@@ -1,0 +1,79 @@
+//! Step 4: assigns, extends or ends the client's leases, and describes the result in a [`Plan`].
+//!
+//! Start with [`plan_response`]. Each message type has a module of the same name, which reads a [`Context`].
+
+pub(super) mod assignment;
+mod confirm;
+pub(super) mod context;
+mod decline;
+pub(super) mod exclude;
+mod fixed;
+mod foreign;
+mod listed;
+pub(super) mod names;
+pub(super) mod plan;
+mod rebind;
+mod register;
+mod relay_data;
+mod release;
+mod renew;
+mod request;
+mod solicit;
+
+use crate::codec::{Discard, MessageKind};
+use crate::engine::leases::Leases;
+use context::Context;
+use leasehold_proto::time::Lifetime;
+use leasehold_proto::types::{BindingKey, PoolId};
+use plan::Plan;
+use smallvec::SmallVec;
+
+/// Dispatches on the message type.
+pub(super) fn plan_response(cx: &Context<'_, '_>, leases: &mut Leases) -> Result<Plan, Discard> {
+    match cx.message.kind {
+        MessageKind::Solicit => solicit::answer(cx, leases),
+        MessageKind::Request => request::answer(cx, leases),
+        MessageKind::Renew => renew::answer(cx, leases),
+        MessageKind::Rebind => rebind::answer(cx, leases),
+        MessageKind::Release => release::answer(cx, leases),
+        MessageKind::Decline => decline::answer(cx, leases),
+        MessageKind::Confirm => confirm::answer(cx),
+        // The reply contains only the requested options, so it is sent even after autonomy has ended (SV-351,
+        // FO-911).
+        MessageKind::InformationRequest => Ok(Plan::reply()),
+        MessageKind::AddrRegInform => register::answer(cx, leases),
+    }
+}
+
+/// The distinct pools, in no particular order, whose options apply to the client (OP-05).
+///
+/// These are the pools of the leases in the response and of the client's other leases, whose IAs the message omits.
+/// Without the latter, an option would come and go with the IAs in each message, and clients discard a missing option
+/// (OP-06).
+pub(super) fn pools_with_leases(cx: &Context<'_, '_>, leases: &Leases, plan: &Plan) -> SmallVec<[PoolId; 4]> {
+    let mut pools = SmallVec::new();
+    let mut add = |pool: PoolId| {
+        if !pools.contains(&pool) {
+            pools.push(pool);
+        }
+    };
+    // Answers to these messages carry no options.
+    if matches!(
+        cx.message.kind,
+        MessageKind::Confirm | MessageKind::Release | MessageKind::Decline | MessageKind::AddrRegInform
+    ) {
+        return pools;
+    }
+    let live = plan.ias.iter().flat_map(|ia| &ia.entries).filter(|entry| entry.valid > Lifetime::ZERO);
+    live.filter_map(|entry| leases.pool_of(entry.prefix)).for_each(|pool| add(pool.id));
+    fixed::pools(cx, leases, plan).for_each(&mut add);
+    // For IAs in the response, only the leases listed there count.
+    let is_answered =
+        |binding: &BindingKey| plan.ias.iter().any(|ia| (ia.kind, ia.iaid) == (binding.kind, binding.iaid.0));
+    for (binding, lease) in leases.leases_of_client(cx.link.id, cx.duid, cx.client_hash) {
+        if !is_answered(binding) && !cx.is_excluded_from(lease.pool) {
+            add(lease.pool);
+        }
+    }
+    pools
+}

@@ -1,0 +1,198 @@
+//! Chooses a client's DNS name and update flags (RFC 4704), and records them in its leases. The store performs the
+//! DNS updates.
+
+use super::context::{Context, Name};
+use super::plan::Plan;
+use crate::codec::wire::{msg, opt};
+use crate::codec::{IaKind, MessageKind};
+use crate::engine::leases::{IaRef, Leases};
+use leasehold_proto::lease::LeaseExtra;
+use leasehold_proto::network::names::{FLAG_N, FLAG_O, FLAG_S, Names, is_within};
+use leasehold_proto::options::encode_name;
+use leasehold_proto::time::Lifetime;
+use leasehold_proto::types::Prefix;
+use leasehold_proto::v1::{NameState, NameUpdates};
+
+/// A name, and whether it is fully qualified.
+type Candidate = (String, bool);
+
+/// Whether naming applies to this client and message.
+#[inline]
+pub(crate) fn is_applicable(cx: &Context<'_, '_>) -> bool {
+    (cx.link.names.is_some() || cx.host.is_some_and(|host| !host.settings().hostname.is_empty()))
+        && matches!(
+            cx.message.kind,
+            MessageKind::Solicit | MessageKind::Request | MessageKind::Renew | MessageKind::Rebind
+        )
+}
+
+/// Chooses the first available of: the host's name, the link rule's result, the client's own name, and one generated
+/// from its address.
+pub(crate) fn choose(cx: &Context<'_, '_>, plan: &Plan, by_rule: Option<&[u8]>) -> Option<Name> {
+    let names = cx.link.names.as_deref();
+    let sent = cx.message.options.first(opt::CLIENT_FQDN).and_then(<[u8]>::split_first);
+    let from_host = cx.host.map(|host| &host.settings().hostname).filter(|name| !name.is_empty());
+    if sent.is_none()
+        && !names.is_some_and(|names| names.updates() && (names.config.unasked || from_host.is_some()))
+    {
+        return None;
+    }
+    let requested = sent.map_or(FLAG_S, |(flags, _)| *flags);
+    let mut flags = updates_for(names, requested);
+    let address = first_address(plan);
+    let (mut text, mut is_qualified) = match (from_host, names) {
+        (Some(name), _) => (name.trim_end_matches('.').to_ascii_lowercase(), name.contains('.')),
+        (None, Some(names)) => {
+            // A rule's result can come from the message, so it gets the same checks as the client's own name.
+            let check = |candidate: Option<Candidate>| restrict(names, candidate?, flags == FLAG_S);
+            let from_rule = by_rule
+                .and_then(|value| check(sanitise(value.split(|byte| *byte == b'.'), value.ends_with(b"."))));
+            let from_client = || check(parse_name(sent?.1)).filter(|_| !names.config.replace);
+            from_rule.or_else(from_client).or_else(|| Some(generate(names, address?)))?
+        }
+        (None, None) => return None,
+    };
+    if let Some(domain) = names.and_then(domain_of).filter(|_| !is_qualified) {
+        // Some clients send a fully qualified name without the root label.
+        if text == domain || !is_within(&text, &domain) {
+            text = format!("{text}.{domain}");
+        }
+        is_qualified = true;
+    }
+    encode_name(&text).ok()?;
+    if flags != FLAG_N {
+        let network = cx.topology.network();
+        let address = address.filter(|_| is_qualified);
+        let has_forward = flags == FLAG_S && address.is_some() && network.forward_zone(&text).is_some();
+        let has_reverse = || address.is_some_and(|address| network.reverse_zone(address.bits()).is_some());
+        flags = if has_forward {
+            FLAG_S
+        } else if has_reverse() {
+            0
+        } else {
+            FLAG_N
+        };
+    }
+    let overridden = if (flags ^ requested) & FLAG_S == 0 { 0 } else { FLAG_O };
+    Some(Name { text, is_qualified, flags: flags | overridden })
+}
+
+/// S, N or neither, for a client with these flags (DN-03).
+///
+/// Limitation: the N flag is not stored. With `unasked`, a client that sets it only in its Request gets a generated
+/// name when it renews without Client FQDN.
+fn updates_for(names: Option<&Names>, requested: u8) -> u8 {
+    match names.map(|names| names.config.update()).unwrap_or_default() {
+        NameUpdates::Unspecified => FLAG_N,
+        NameUpdates::Always => FLAG_S,
+        _ if requested & FLAG_N != 0 => FLAG_N,
+        NameUpdates::Both => FLAG_S,
+        NameUpdates::AsAsked => requested & FLAG_S,
+    }
+}
+
+fn domain_of(names: &Names) -> Option<String> {
+    Some(names.config.domain.trim_end_matches('.').to_ascii_lowercase()).filter(|domain| !domain.is_empty())
+}
+
+/// Restricts a client-supplied name. The server adds no AAAA record outside the link's domain.
+fn restrict(names: &Names, (text, is_qualified): Candidate, adds_address: bool) -> Option<Candidate> {
+    let first = text.split('.').next().filter(|first| !names.forbids(first))?;
+    let is_foreign = |domain: String| is_qualified && (text == domain || !is_within(&text, &domain));
+    if adds_address && domain_of(names).is_some_and(is_foreign) {
+        return Some((first.to_owned(), false));
+    }
+    Some((text, is_qualified))
+}
+
+/// Parses the name that a client sent. `None` if it is malformed.
+fn parse_name(mut sent: &[u8]) -> Option<Candidate> {
+    let mut labels = Vec::new();
+    while let [len @ 1..=63, rest @ ..] = sent {
+        let (label, after) = rest.split_at_checked((*len).into())?;
+        // Some clients put a whole name into one label.
+        labels.extend(label.split(|byte| *byte == b'.'));
+        sent = after;
+    }
+    // dhclient appends the root label even to a single label.
+    let is_qualified = !sent.is_empty() && labels.len() > 1;
+    sanitise(labels.into_iter(), is_qualified).filter(|_| matches!(sent, [] | [0]))
+}
+
+/// Strips characters that are invalid in a host name. `None` if nothing is left.
+fn sanitise<'l>(labels: impl Iterator<Item = &'l [u8]>, is_qualified: bool) -> Option<Candidate> {
+    let clean = |label: &[u8]| {
+        let valid = label.iter().filter(|byte| byte.is_ascii_alphanumeric() || **byte == b'-');
+        let valid: String = valid.take(63).map(|byte| char::from(byte.to_ascii_lowercase())).collect();
+        Some(valid.trim_matches('-').to_owned()).filter(|label| !label.is_empty())
+    };
+    let labels: Vec<String> = labels.filter_map(clean).collect();
+    (!labels.is_empty()).then(|| (labels.join("."), is_qualified))
+}
+
+/// The lowest address of an answer, so that the order of a client's IAs does not change its name.
+fn first_address(plan: &Plan) -> Option<Prefix> {
+    let entries = plan.ias.iter().filter(|ia| ia.kind == IaKind::Na).flat_map(|ia| &ia.entries);
+    entries.filter(|entry| entry.valid > Lifetime::ZERO).map(|entry| entry.prefix).min()
+}
+
+fn generate(names: &Names, address: Prefix) -> Candidate {
+    let address = address.ip().to_string().replace([':', '.'], "-");
+    let prefix =
+        if names.config.prefix.is_empty() { "host" } else { &names.config.prefix }.to_ascii_lowercase();
+    // A label may not end in a dash.
+    (format!("{prefix}-{address}{}", if address.ends_with('-') { "0" } else { "" }), false)
+}
+
+/// The Client FQDN option's data, only for a client that both sent and requested the option (DN-02).
+pub(crate) fn fqdn_option(cx: &Context<'_, '_>) -> Option<Vec<u8>> {
+    let name = cx.name.as_ref().filter(|_| cx.message.oro.contains(opt::CLIENT_FQDN))?;
+    cx.message.options.first(opt::CLIENT_FQDN).filter(|sent| !sent.is_empty())?;
+    let mut data = vec![name.flags];
+    data.extend(encode_name(&name.text).ok()?);
+    if !name.is_qualified {
+        data.pop();
+    }
+    Some(data)
+}
+
+pub(super) fn updates_enabled(cx: &Context<'_, '_>) -> bool {
+    cx.link.names.as_ref().is_some_and(|names| names.updates())
+}
+
+/// Copies a lease's current name into the extra fields for its extension. [`record_name`] updates the name
+/// afterwards.
+#[inline]
+pub(super) fn preserve_name(
+    cx: &Context<'_, '_>,
+    leases: &Leases,
+    (ia, prefix): (IaRef<'_>, Prefix),
+    extra: Option<LeaseExtra>,
+) -> Option<LeaseExtra> {
+    if !updates_enabled(cx) || !leases.is_extra_of(ia, prefix) {
+        return extra;
+    }
+    let Some(name) = leases.extra_of(prefix).and_then(LeaseExtra::name) else { return extra };
+    Some(LeaseExtra::with_name(extra.as_ref(), &name))
+}
+
+/// Records the client's name on the addresses that a Reply assigns or extends. An Advertise changes nothing (DN-05).
+pub(crate) fn record_name(cx: &Context<'_, '_>, leases: &mut Leases, plan: &Plan) {
+    if !updates_enabled(cx) || plan.message_type != msg::REPLY {
+        return;
+    }
+    let name = cx.name.as_ref().filter(|name| name.flags & FLAG_N == 0);
+    let name = name.map(|name| NameState { fqdn: name.text.clone(), flags: name.flags.into(), dns_state: 0 });
+    // A client need not repeat its name when it renews.
+    let keeps_name = matches!(cx.message.kind, MessageKind::Renew | MessageKind::Rebind)
+        && cx.message.options.first(opt::CLIENT_FQDN).is_none()
+        && cx.host.is_none_or(|host| host.settings().hostname.is_empty());
+    let entries = plan.ias.iter().filter(|ia| ia.kind == IaKind::Na).flat_map(|ia| &ia.entries);
+    for entry in entries.filter(|entry| entry.extended) {
+        let old = leases.extra_of(entry.prefix).and_then(LeaseExtra::name);
+        if old.as_ref().filter(|old| !old.is_cleared()) != name.as_ref() && !(keeps_name && old.is_some()) {
+            // An update without a name would leave the old one in the store.
+            leases.rename(entry.prefix, &name.clone().unwrap_or_default());
+        }
+    }
+}

@@ -1,0 +1,317 @@
+//! Renew (RFC 9915 §18.3.4), and the per-IA logic that it shares with Rebind.
+//!
+//! Each listed lease is extended (R5), withdrawn or ignored according to its [`ListedLease`] classification, or the
+//! message waits until ownership is known (R7). Unlisted leases of the binding are released (R9). A lease from a
+//! removed pool expires alongside its replacement (PD-14).
+//!
+//! A length hint next to a listed prefix is ignored, because changing the prefix would renumber a working site
+//! (PD-06, RFC 8168 §3.5).
+
+use super::assignment::{
+    Hints, adopt, count_unusable, extend_held, extended, held, is_held, known_leases, omit, refuse,
+    search_once,
+};
+use super::context::{Context, defer_first_copy};
+use super::fixed::{self, AssignMode};
+use super::listed::{ListedLease, classify, extend_recorded};
+use super::plan::{IaAnswer, IaOutcome, LeaseEntry, Plan, Status};
+use crate::codec::{Discard, Ia};
+use crate::engine::exchange::message::{Prefixes, distinct_prefixes};
+use crate::engine::leases::{IaRef, KnownLease, LeaseRequest, Leases, NoLease};
+use leasehold_proto::lease::LeaseState;
+use leasehold_proto::time::Lifetime;
+use leasehold_proto::types::Prefix;
+
+/// Plans the Reply to a Renew, which may create bindings (SV-334, SV-335).
+pub(super) fn answer(cx: &Context<'_, '_>, leases: &mut Leases) -> Result<Plan, Discard> {
+    let policy = RenewPolicy { when_unknown: WhenUnknown::Create, not_found: NotFound::Withdraw };
+    let mut plan = extend_all(cx, leases, policy)?;
+    // If one IA is deferred to the partner, defer all: any Reply would stop the client from retransmitting.
+    if plan.ias.iter().any(|ia| ia.outcome == IaOutcome::Omitted(Discard::NotOurs)) {
+        return Err(Discard::NotOurs);
+    }
+    plan.settle()?;
+    Ok(plan)
+}
+
+/// Processes all IAs of a Renew or Rebind. The caller must settle the plan.
+///
+/// Fails if a claim is pending for any IA. The whole message waits, because many clients treat an IA missing from a
+/// Reply as refused.
+pub(super) fn extend_all(
+    cx: &Context<'_, '_>,
+    leases: &mut Leases,
+    policy: RenewPolicy,
+) -> Result<Plan, Discard> {
+    let mut plan = Plan::reply();
+    plan.ias.extend(cx.message.ias.iter().map(|ia| extend_ia(cx, leases, ia, policy)));
+    plan.wait_for_store()?;
+    // dhcpcd accepts the first Reply and drops any IA that is missing from it.
+    if plan.ias.iter().any(|ia| ia.outcome == IaOutcome::Omitted(Discard::UnrecordedLease)) {
+        defer_first_copy(cx)?;
+    }
+    plan.withdraw_expiring();
+    Ok(plan)
+}
+
+/// What differs between a Renew and a Rebind.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct RenewPolicy {
+    pub(super) when_unknown: WhenUnknown,
+    pub(super) not_found: NotFound,
+}
+
+/// How to treat an on-link lease that this service certainly did not assign.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum NotFound {
+    /// Withdraw it, because the client attributes it to this server.
+    Withdraw,
+    /// Omit it. The client may get another lease in addition.
+    Skip,
+    /// Omit it. If it is outside this service's pools, it belongs to another server, which will answer.
+    Defer,
+}
+
+/// How to treat an IA that has no binding and lists no undecided lease.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum WhenUnknown {
+    /// Create a binding.
+    Create,
+    /// Send NoBinding.
+    NoBinding,
+    /// Omit the IA.
+    Omit,
+}
+
+/// Extends, withdraws and assigns the leases of one IA.
+fn extend_ia(cx: &Context<'_, '_>, leases: &mut Leases, ia: &Ia<'_>, policy: RenewPolicy) -> IaAnswer {
+    if let Some(answer) = fixed::answer(cx, leases, ia, AssignMode::Promise) {
+        return answer;
+    }
+    let ia_ref = cx.ia_ref(ia);
+    let listed = distinct_prefixes(ia);
+    let known = known_leases(leases, ia_ref);
+    if let Some(answer) = move_between_classes(cx, leases, ia, (&known, &listed)) {
+        return answer;
+    }
+    let mut answer = IaAnswer::new(ia);
+    let mut unclaimed = Prefixes::new();
+    let mut adoptable = Prefixes::new();
+    let mut inquirable = Prefixes::new();
+    let mut discard = None;
+    for prefix in &listed {
+        let mut verdict = classify(cx, leases, ia, &known, *prefix);
+        if verdict == ListedLease::Recorded {
+            verdict = extend_recorded(cx, leases, ia_ref, &known, *prefix, &mut answer);
+        }
+        match verdict {
+            ListedLease::Recorded | ListedLease::OtherIa | ListedLease::Skipped => {}
+            ListedLease::NotTheirs => answer.withdraw(*prefix),
+            ListedLease::Unclaimed => unclaimed.push(*prefix),
+            ListedLease::Unknown(reason) => discard = Some(reason),
+            ListedLease::InNoPool => match policy.not_found {
+                NotFound::Withdraw => answer.withdraw(*prefix),
+                NotFound::Skip => {}
+                NotFound::Defer => discard = Some(Discard::AnothersLease),
+            },
+            ListedLease::Inquirable => {
+                discard = Some(Discard::UnrecordedLease);
+                inquirable.push(*prefix);
+            }
+            ListedLease::Adoptable => {
+                discard = Some(Discard::UnrecordedLease);
+                adoptable.push(*prefix);
+            }
+        }
+    }
+    if answer.has_extended() {
+        // If the client also lists an unrecorded lease, check whether it was promised; otherwise the address may be
+        // assigned to another client.
+        if policy.not_found != NotFound::Defer && inquire(cx, leases, ia_ref, &inquirable, false) {
+            return omit(answer, Discard::AdoptionPending);
+        }
+        // The client has shown which leases it uses, so release the others (R9). A held message does not count: the
+        // client may have obtained another lease since, which its next Renew will list.
+        if !cx.was_held {
+            leases.release_unused(cx.now, ia_ref, &listed);
+        }
+    } else if !answer.has_live() {
+        if let Some(reason) = discard {
+            let is_adopted = adopt(cx, leases, ia_ref, &adoptable);
+            // An IA with a recorded lease gets no new one.
+            let may_assign = policy.when_unknown == WhenUnknown::Create && held(cx, &known).next().is_none();
+            let is_pending = inquire(cx, leases, ia_ref, &inquirable, may_assign) || is_adopted;
+            return omit(answer, if is_pending { Discard::AdoptionPending } else { reason });
+        }
+        for prefix in held(cx, &known).filter(|prefix| !listed.contains(prefix)) {
+            extend_held(cx, leases, ia_ref, prefix, &mut answer);
+        }
+        if !answer.has_live() {
+            create_binding(cx, leases, ia, (&known, &unclaimed), policy.when_unknown, &mut answer);
+        }
+    }
+    if let Some(old) = find_orphaned(leases, &answer) {
+        replace(cx, leases, ia, &known, old, &mut answer);
+        if answer.outcome == IaOutcome::Unavailable {
+            return answer;
+        }
+    }
+    for prefix in unclaimed {
+        // An unknown address is not withdrawn (SV-344) unless the client attributes it to this server or gets a
+        // replacement. In the latter case it would use both, and the old address will eventually be reassigned.
+        let is_withdrawn = match policy.not_found {
+            NotFound::Withdraw => true,
+            NotFound::Skip => answer.has_extended(),
+            NotFound::Defer => false,
+        };
+        if answer.outcome == IaOutcome::Listed
+            && is_withdrawn
+            && !answer.entries.iter().any(|entry| entry.prefix == prefix)
+        {
+            answer.withdraw(prefix);
+        }
+    }
+    answer
+}
+
+/// Moves a client out of a pool whose classes it has left (SV-157), for example from quarantine into service. This
+/// happens when its message, its relay data or the configuration changes.
+///
+/// The client gets a lease from an open pool, reusing any that it already has, and its old lease with zero lifetimes.
+/// The old lease is not ended here, because the Reply may be lost; the next renewal shows which one is in use (R9).
+///
+/// Returns `None` if the client has left no class or no replacement is available. It then keeps its lease until the
+/// next renewal, because a class change must not leave it without one.
+fn move_between_classes(
+    cx: &Context<'_, '_>,
+    leases: &mut Leases,
+    ia: &Ia<'_>,
+    (known, listed): (&[KnownLease], &Prefixes),
+) -> Option<IaAnswer> {
+    // The pool may have moved to another logical server of this frontend, while the client still addresses the old one.
+    let is_in_use = |lease: &KnownLease| {
+        let is_listed = lease.state == LeaseState::Active && listed.contains(&lease.prefix);
+        is_held(cx, lease) || is_listed && cx.answers_for_listed(lease) && !cx.is_off_link(lease.prefix)
+    };
+    let is_disallowed = |lease: &&KnownLease| {
+        cx.is_excluded_from(lease.pool) && is_in_use(lease) && leases.pool_contains(lease.pool, lease.prefix)
+    };
+    let old = known.iter().find(is_disallowed)?.prefix;
+    let disallowed: Prefixes = known.iter().filter(is_disallowed).map(|lease| lease.prefix).collect();
+    let ia_ref = cx.ia_ref(ia);
+    let mut answer = IaAnswer::new(ia);
+    for prefix in held(cx, known).filter(|prefix| !disallowed.contains(prefix)) {
+        if !leases.is_orphaned(prefix) {
+            extend_held(cx, leases, ia_ref, prefix, &mut answer);
+        }
+    }
+    if !answer.has_extended() {
+        let hints = Hints::replacing(cx, ia, old);
+        let extra = cx.extra();
+        let wanted = hints.to_request(cx, extra.as_ref(), disallowed.len());
+        let terms = search_once(cx, ia, || leases.create(cx.now, ia_ref, &wanted)).ok()?;
+        answer.entries.push(extended(terms));
+    } else if !cx.was_held
+        && answer.entries.iter().any(|entry| entry.extended && listed.contains(&entry.prefix))
+    {
+        leases.release_unused(cx.now, ia_ref, listed);
+    }
+    disallowed
+        .into_iter()
+        .filter(|prefix| listed.contains(prefix))
+        .for_each(|prefix| answer.withdraw(prefix));
+    Some(answer)
+}
+
+/// PD-14: an orphaned lease in the response, if no lease is extended.
+fn find_orphaned(leases: &Leases, answer: &IaAnswer) -> Option<Prefix> {
+    let is_orphaned = |entry: &&LeaseEntry| entry.valid > Lifetime::ZERO && leases.is_orphaned(entry.prefix);
+    if answer.has_extended() {
+        None
+    } else {
+        answer.entries.iter().find(is_orphaned).map(|entry| entry.prefix)
+    }
+}
+
+/// PD-14: adds a replacement for an orphaned lease to the same IA, reusing any earlier replacement.
+///
+/// If one may be available soon, the IA is left unanswered so that the client retries. Sent the old lease's remaining
+/// lifetime, it would not ask again before expiry.
+fn replace(
+    cx: &Context<'_, '_>,
+    leases: &mut Leases,
+    ia: &Ia<'_>,
+    known: &[KnownLease],
+    old: Prefix,
+    answer: &mut IaAnswer,
+) {
+    let mut orphans = 0;
+    for prefix in held(cx, known) {
+        if leases.is_orphaned(prefix) {
+            orphans += 1;
+        } else if !answer.entries.iter().any(|entry| entry.prefix == prefix) {
+            extend_held(cx, leases, cx.ia_ref(ia), prefix, answer);
+        }
+    }
+    if answer.has_extended() {
+        return;
+    }
+    let hints = Hints::replacing(cx, ia, old);
+    let extra = cx.extra();
+    let wanted = hints.to_request(cx, extra.as_ref(), orphans);
+    match search_once(cx, ia, || leases.create(cx.now, cx.ia_ref(ia), &wanted)) {
+        Ok(terms) => answer.entries.push(extended(terms)),
+        Err(NoLease::Unavailable) => answer.outcome = IaOutcome::Unavailable,
+        // The client keeps the old lease until it expires.
+        Err(NoLease::Exhausted | NoLease::NoPool | NoLease::TooMany) => {}
+    }
+}
+
+/// R7: sends inquiries about these leases. Returns whether any is pending.
+fn inquire(
+    cx: &Context<'_, '_>,
+    leases: &mut Leases,
+    ia: IaRef<'_>,
+    inquirable: &[Prefix],
+    may_assign: bool,
+) -> bool {
+    let mut is_pending = false;
+    for prefix in inquirable {
+        if !cx.try_claim(false) {
+            break;
+        }
+        let pool = leases.pool_of(*prefix).map(|pool| pool.id);
+        let open = pool.filter(|pool| may_assign && cx.pools.contains(*pool));
+        let extra = cx.extra();
+        let wanted =
+            LeaseRequest { extra: extra.as_ref(), ias: &cx.message.ias, ..LeaseRequest::of(open.as_slice()) };
+        is_pending |= leases.inquire(cx.now, ia, *prefix, open.map(|_| &wanted));
+    }
+    is_pending
+}
+
+/// Creates a binding for an IA that has none, if the policy allows.
+fn create_binding(
+    cx: &Context<'_, '_>,
+    leases: &mut Leases,
+    ia: &Ia<'_>,
+    (known, unclaimed): (&[KnownLease], &[Prefix]),
+    when_unknown: WhenUnknown,
+    answer: &mut IaAnswer,
+) {
+    match when_unknown {
+        WhenUnknown::Create => {
+            let hints = Hints::among(cx, leases, ia, unclaimed.iter().copied());
+            let extra = cx.extra();
+            let wanted = hints.to_request(cx, extra.as_ref(), count_unusable(cx, known));
+            match search_once(cx, ia, || leases.create(cx.now, cx.ia_ref(ia), &wanted)) {
+                Ok(terms) => answer.entries.push(extended(terms)),
+                Err(refusal) => refuse(answer, refusal),
+            }
+        }
+        // The withdrawn lease is a sufficient response.
+        WhenUnknown::NoBinding | WhenUnknown::Omit if !answer.entries.is_empty() => {}
+        WhenUnknown::NoBinding => answer.status = Some(Status::NO_BINDING),
+        WhenUnknown::Omit => answer.outcome = IaOutcome::Omitted(Discard::NothingToSay),
+    }
+}

@@ -1,0 +1,121 @@
+//! Solicit: advertises what a Request would get, or assigns it with Rapid Commit (RFC 9915 §18.3.1, §18.3.9).
+//!
+//! An Advertise records nothing (SV-303, SEC-03) and never offers one lease to two IAs. Its lifetimes obey R3 like
+//! those of a Reply (FO-411). Unusable hints are ignored rather than answered with NotOnLink (SV-304).
+//!
+//! Known issue, cause unknown: when 300 clients start within a second, one message may go unanswered until it is
+//! retransmitted. So may a Request that arrives just after a restart, for an offer made before it.
+
+use super::assignment::{Hints, extended, remaining_entry, search_once};
+use super::context::Context;
+use super::fixed::{self, AssignMode};
+use super::plan::{IaAnswer, Plan};
+use super::request::{self, IaLeases};
+use crate::codec::{Discard, Ia};
+use crate::engine::exchange::message::Prefixes;
+use crate::engine::leases::{LeaseRequest, LeaseTerms, Leases, LimitCorrection, NoLease};
+use leasehold_proto::network::Answering;
+use leasehold_proto::types::Prefix;
+use std::cell::Cell;
+
+pub(super) fn answer(cx: &Context<'_, '_>, leases: &mut Leases) -> Result<Plan, Discard> {
+    if cx.message.rapid_commit && cx.link.rapid_commit && may_rapid_commit(cx, leases) {
+        let mut plan = request::answer(cx, leases)?;
+        plan.rapid_commit = true;
+        return Ok(plan);
+    }
+    let mut plan = Plan::advertise();
+    // The leases offered to earlier IAs of this message. No other IA may get them (SV-212). Offers are not recorded, so
+    // the new ones among them are counted here for the limits.
+    let mut offered = Prefixes::new();
+    let mut new = 0;
+    for ia in &cx.message.ias {
+        if let Some(answer) = fixed::answer(cx, leases, ia, AssignMode::Offer) {
+            plan.ias.push(answer);
+            continue;
+        }
+        let is_new = Cell::new(false);
+        let answer = offer(cx, leases, ia, |wanted, scope| {
+            let wanted = LeaseRequest {
+                limit_correction: LimitCorrection { unrecorded: new, ..wanted.limit_correction },
+                offered: &offered,
+                ..*wanted
+            };
+            let search = || leases.offer(cx.now, cx.ia_ref(ia), &wanted);
+            let terms = if scope == Scope::AllPools { search_once(cx, ia, search) } else { search() };
+            is_new.set(is_new.get() || terms.is_ok());
+            terms
+        });
+        new += u32::from(is_new.get());
+        offered.extend(answer.entries.iter().map(|entry| entry.prefix));
+        plan.ias.push(answer);
+    }
+    plan.wait_for_store()?;
+    plan.settle()?;
+    Ok(plan)
+}
+
+/// Whether Rapid Commit is safe. While this frontend is disconnected, its partner answers the same clients, and each
+/// would get two leases. Given two Advertises, a client chooses one.
+fn may_rapid_commit(cx: &Context<'_, '_>, leases: &Leases) -> bool {
+    leases.is_connected()
+        || cx.relationship.answering == Answering::Any
+        || cx.relationship.partner_of(leases.frontend()).is_none()
+}
+
+/// Offers what a Request would assign, without recording it. `offer` searches for a new lease.
+fn offer(
+    cx: &Context<'_, '_>,
+    leases: &Leases,
+    ia: &Ia<'_>,
+    offer: impl Fn(&LeaseRequest<'_>, Scope) -> Result<LeaseTerms, NoLease>,
+) -> IaAnswer {
+    let mut answer = IaAnswer::new(ia);
+    let ia_ref = cx.ia_ref(ia);
+    let existing = IaLeases::of(cx, leases, ia);
+    let extra = cx.extra_if_bounded();
+    for alternative in &existing.alternatives {
+        let hints = Hints::with_length(alternative.length, cx, leases, ia);
+        let wanted = hints.to_request(cx, extra.as_ref(), existing.kept.len());
+        if let Ok(terms) = offer(&wanted, Scope::OneLength)
+            && alternative.is_met_by(&terms)
+        {
+            answer.entries.push(extended(terms));
+            return answer;
+        }
+    }
+    let remaining = |prefix| remaining_entry(cx, leases, ia_ref, prefix);
+    let extension_of = |prefix: &Prefix| {
+        let extension = leases.offer_extension(cx.now, ia_ref, *prefix, cx.lifetimes).map(extended);
+        extension.or_else(|| remaining(*prefix))
+    };
+    answer.entries.extend(existing.kept.iter().filter_map(extension_of));
+    if answer.entries.is_empty()
+        && let Some(prefix) = existing.revivable
+        && let Some(terms) = leases.offer_adoption(cx.now, ia_ref, prefix, cx.lifetimes, extra.clone())
+    {
+        answer.entries.push(extended(terms));
+    }
+    if answer.entries.is_empty() {
+        let hints = Hints::of(cx, leases, ia);
+        match offer(&hints.to_request(cx, extra.as_ref(), existing.replaces), Scope::AllPools) {
+            Ok(terms) => answer.entries.push(extended(terms)),
+            Err(refusal) => {
+                answer.entries.extend(existing.disallowed.iter().filter_map(extension_of));
+                if answer.entries.is_empty() {
+                    existing.apply_refusal(refusal, &mut answer, remaining);
+                }
+            }
+        }
+    }
+    answer
+}
+
+/// Which of the client's pools a search covers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Scope {
+    /// All pools of the IA's kind.
+    AllPools,
+    /// Pools of prefixes of one length.
+    OneLength,
+}

@@ -1,0 +1,222 @@
+//! Filters and orders a relationship's pools on a link by the client's classes, hint and requested length.
+//!
+//! Pools with an excluded prefix serve only clients that request the Prefix Exclude option (PD-08).
+
+use super::class_index::Audience;
+use leasehold_proto::pool::Pool;
+use leasehold_proto::types::{IaKind, PoolId};
+use smallvec::SmallVec;
+
+#[derive(Debug, Clone)]
+struct Entry {
+    id: PoolId,
+    /// Prefix length of the leases of this pool.
+    length: u8,
+    audience: Audience,
+    /// The pool uses Prefix Exclude.
+    excludes: bool,
+    /// The pool assigns no new leases.
+    renew_only: bool,
+}
+
+/// The pools of one relationship on one link, in the order of the configuration.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct LinkPools {
+    addresses: Vec<Entry>,
+    prefixes: Vec<Entry>,
+    /// At least one pool uses Prefix Exclude.
+    has_excluding: bool,
+}
+
+impl LinkPools {
+    /// Adds a pool that assigns new leases to `audience`.
+    pub(crate) fn push(&mut self, pool: &Pool, audience: Audience) {
+        let excludes = pool.exclude.is_some();
+        self.has_excluding |= excludes;
+        let entry = Entry {
+            id: pool.id,
+            length: pool.geometry.length_bits(),
+            audience,
+            excludes,
+            renew_only: pool.renew_only,
+        };
+        match pool.kind {
+            IaKind::Na => &mut self.addresses,
+            IaKind::Pd => &mut self.prefixes,
+        }
+        .push(entry);
+    }
+
+    /// The pools available to a client of these classes. `supports_exclude` is called only if a pool uses Prefix
+    /// Exclude.
+    pub(crate) fn open_to<'a>(
+        &'a self,
+        classes: &'a [usize],
+        supports_exclude: impl FnOnce() -> bool,
+    ) -> OpenPools<'a> {
+        OpenPools { pools: self, classes, with_excluding: self.has_excluding && supports_exclude() }
+    }
+}
+
+/// The pools of a link that are open to one client.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct OpenPools<'a> {
+    pools: &'a LinkPools,
+    /// The classes to which the client belongs.
+    pub(crate) classes: &'a [usize],
+    with_excluding: bool,
+}
+
+impl<'a> OpenPools<'a> {
+    fn of(self, kind: IaKind) -> impl Iterator<Item = &'a Entry> {
+        self.all(kind).iter().filter(move |entry| !entry.renew_only && self.admits(entry))
+    }
+
+    fn admits(self, entry: &Entry) -> bool {
+        entry.audience.includes(self.classes) && (self.with_excluding || !entry.excludes)
+    }
+
+    /// Whether the pool belongs to this server but is closed to the client, so that its lease should be replaced.
+    pub(crate) fn is_closed(self, pool: PoolId) -> bool {
+        let mut all = [IaKind::Na, IaKind::Pd].into_iter().flat_map(|kind| self.all(kind));
+        all.any(|entry| entry.id == pool && !self.admits(entry))
+    }
+
+    fn all(self, kind: IaKind) -> &'a [Entry] {
+        match kind {
+            IaKind::Na => &self.pools.addresses,
+            IaKind::Pd => &self.pools.prefixes,
+        }
+    }
+
+    pub(crate) fn contains(self, pool: PoolId) -> bool {
+        [IaKind::Na, IaKind::Pd].into_iter().any(|kind| self.of(kind).any(|entry| entry.id == pool))
+    }
+
+    /// The pools of prefixes of exactly this length.
+    pub(crate) fn of_length(self, length: u8) -> SmallVec<[PoolId; 4]> {
+        self.of(IaKind::Pd).filter(|entry| entry.length == length).map(|entry| entry.id).collect()
+    }
+
+    /// The available prefix lengths from `wanted` down to the shortest, which is the order of preference for that
+    /// hint (PD-04).
+    pub(crate) fn lengths_from(self, wanted: u8) -> impl Iterator<Item = u8> {
+        // One bit for each possible length: 128 lengths fit 128 bits.
+        let bit = |length: u8| 1u128.checked_shl(u32::from(length).saturating_sub(1)).unwrap_or(0);
+        let candidates = self.of(IaKind::Pd).filter(|entry| entry.length <= wanted);
+        let mut lengths = candidates.fold(0, |lengths, entry| lengths | bit(entry.length));
+        std::iter::from_fn(move || {
+            let length = u8::try_from(lengths.checked_ilog2()? + 1).ok()?;
+            lengths &= !bit(length);
+            Some(length)
+        })
+    }
+
+    /// The pools to try for an IA, starting with `first`. With a length hint, exact matches come next, then shorter
+    /// lengths in descending order, then the rest (PD-04).
+    pub(crate) fn in_order(
+        self,
+        kind: IaKind,
+        length_hint: Option<u8>,
+        first: Option<PoolId>,
+    ) -> SmallVec<[PoolId; 4]> {
+        // Reserve up front, so that a link with many pools costs one allocation.
+        let mut order: SmallVec<[PoolId; 4]> = SmallVec::with_capacity(self.all(kind).len());
+        match (kind, length_hint) {
+            (IaKind::Pd, Some(wanted)) => {
+                let mut by_length: SmallVec<[&Entry; 4]> = SmallVec::with_capacity(self.all(kind).len());
+                by_length.extend(self.of(kind));
+                by_length.sort_by_key(|entry| match wanted.checked_sub(entry.length) {
+                    Some(shorter_by) => (0, shorter_by),
+                    None => (1, entry.length),
+                });
+                order.extend(by_length.into_iter().map(|entry| entry.id));
+            }
+            _ => order.extend(self.of(kind).map(|entry| entry.id)),
+        }
+        if let Some(at) = first.and_then(|first| order.iter().position(|id| *id == first)) {
+            order[..=at].rotate_right(1);
+        }
+        order
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn pools() -> LinkPools {
+        let entry = |id, length, audience| Entry {
+            id: PoolId(id),
+            length,
+            audience,
+            excludes: id == 7,
+            renew_only: false,
+        };
+        LinkPools {
+            addresses: vec![entry(1, 128, Audience::All), entry(2, 128, Audience::All)],
+            prefixes: vec![
+                entry(3, 64, Audience::All),
+                entry(4, 56, Audience::All),
+                entry(5, 48, Audience::All),
+                entry(6, 56, Audience::Classes([7].into())),
+                entry(7, 60, Audience::All),
+            ],
+            has_excluding: true,
+        }
+    }
+
+    fn order(kind: IaKind, length: Option<u8>, first: Option<u32>) -> Vec<u32> {
+        pools()
+            .open_to(&[1], || false)
+            .in_order(kind, length, first.map(PoolId))
+            .iter()
+            .map(|id| id.0)
+            .collect()
+    }
+
+    #[test]
+    fn pd_04_prefers_exact_length_then_next_shorter() {
+        assert_eq!(order(IaKind::Pd, Some(56), None), [4, 5, 3]);
+        assert_eq!(order(IaKind::Pd, Some(60), None), [4, 5, 3]);
+        assert_eq!(order(IaKind::Pd, Some(64), None), [3, 4, 5]);
+        assert_eq!(order(IaKind::Pd, Some(40), None), [5, 4, 3]);
+        assert_eq!(order(IaKind::Pd, None, None), [3, 4, 5]);
+    }
+
+    #[test]
+    fn a_hinted_pool_goes_first() {
+        assert_eq!(order(IaKind::Na, None, Some(2)), [2, 1]);
+        assert_eq!(order(IaKind::Pd, None, Some(5)), [5, 3, 4]);
+        assert_eq!(order(IaKind::Na, None, Some(9)), [1, 2]);
+    }
+
+    #[test]
+    fn sv_157_class_pool_is_open_only_to_members() {
+        let pools = pools();
+        let member = pools.open_to(&[2, 7], || false);
+        assert_eq!(member.of_length(56).as_slice(), [PoolId(4), PoolId(6)]);
+        assert!(member.contains(PoolId(6)));
+        let other = pools.open_to(&[2], || false);
+        assert_eq!(other.of_length(56).as_slice(), [PoolId(4)]);
+        assert!(!other.contains(PoolId(6)) && other.contains(PoolId(1)));
+    }
+    #[test]
+    fn pd_08_excluding_pool_requires_prefix_exclude_support() {
+        let pools = pools();
+        assert!(!pools.open_to(&[], || false).contains(PoolId(7)));
+        let with_exclude = pools.open_to(&[], || true);
+        assert!(with_exclude.contains(PoolId(7)) && with_exclude.contains(PoolId(3)));
+        let without = LinkPools { has_excluding: false, ..LinkPools::default() };
+        without.open_to(&[], || panic!("called although no pool uses Prefix Exclude"));
+    }
+
+    #[test]
+    fn pd_04_lengths_descend_from_hint() {
+        let pools = pools();
+        let lengths = |from| pools.open_to(&[7], || false).lengths_from(from).collect::<Vec<_>>();
+        assert_eq!(lengths(64), [64, 56, 48]);
+        assert_eq!(lengths(60), [56, 48]);
+        assert_eq!((lengths(47), lengths(128)), (vec![], vec![64, 56, 48]));
+    }
+}

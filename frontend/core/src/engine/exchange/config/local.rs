@@ -1,0 +1,59 @@
+//! Maps this machine's interfaces to the configured links.
+
+use super::position::LinkAt;
+use super::topology::Topology;
+use crate::engine::packet::Interface;
+use leasehold_proto::network::Network;
+use leasehold_proto::types::FrontendId;
+use std::sync::Arc;
+
+/// This machine's interfaces and the indexed configuration.
+#[derive(Debug, Default)]
+pub(crate) struct LocalNetwork {
+    interfaces: Vec<Interface>,
+    /// `None` until the first configuration arrives.
+    topology: Option<Topology>,
+    /// The link that each interface serves, by kernel index.
+    served: Vec<(u32, LinkAt)>,
+}
+
+impl LocalNetwork {
+    pub(crate) fn set_interfaces(&mut self, interfaces: Vec<Interface>) {
+        self.interfaces = interfaces;
+        self.pair_interfaces();
+    }
+
+    /// Replaces the configuration and returns the previous one.
+    pub(crate) fn set_network(&mut self, network: Arc<Network>, frontend: &FrontendId) -> Option<Topology> {
+        let before = self.topology.replace(Topology::new(network, frontend));
+        self.pair_interfaces();
+        before
+    }
+
+    /// Maps interfaces to configured links, skipping those whose link is unknown.
+    fn pair_interfaces(&mut self) {
+        let Some(topology) = &self.topology else { return };
+        let pair = |i: &Interface| Some((i.index, topology.link_named(i.link.as_deref()?)?));
+        self.served = self.interfaces.iter().filter(|i| i.is_present()).filter_map(pair).collect();
+    }
+
+    /// The interfaces in the node file.
+    pub(crate) fn interfaces(&self) -> &[Interface] {
+        &self.interfaces
+    }
+
+    /// `None` until the first configuration arrives.
+    pub(crate) fn topology(&self) -> Option<&Topology> {
+        self.topology.as_ref()
+    }
+
+    /// The first interface that serves a link.
+    pub(crate) fn interface_of(&self, link: LinkAt) -> Option<u32> {
+        self.served.iter().find(|(_, serves)| *serves == link).map(|(index, _)| *index)
+    }
+
+    /// The link that an interface serves.
+    pub(crate) fn link_of(&self, interface_index: u32) -> Option<LinkAt> {
+        self.served.iter().find(|(index, _)| *index == interface_index).map(|(_, link)| *link)
+    }
+}

@@ -1,0 +1,233 @@
+//! An immutable index of one configuration version for the packet path. It finds a prefix's link, a lease's pool, and
+//! a link's relationships and pools.
+//!
+//! Links and relationships are identified by position, which is valid only for this version. Lookups do not allocate.
+
+use super::buckets::BucketKey;
+use super::class_index::{Audience, ClassIndex};
+use super::link_pools::LinkPools;
+use super::options::ScopedOptions;
+use super::position::{LinkAt, RelationshipAt};
+use crate::codec::RelayLevel;
+use crate::engine::leases::PoolIndex;
+use leasehold_proto::network::{Link, LinkSelector, Network, Relationship};
+use leasehold_proto::pool::Pool;
+use leasehold_proto::types::{FrontendId, LinkId, PoolId, Prefix};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+#[derive(Debug)]
+struct ServerPools {
+    relationship: RelationshipAt,
+    pools: LinkPools,
+}
+
+#[derive(Debug)]
+pub(crate) struct Topology {
+    network: Arc<Network>,
+    /// By position of the link: the relationships that have pools there, in the order of the configuration.
+    links: Vec<Vec<ServerPools>>,
+    /// On-link prefixes, sorted; none lies inside another.
+    prefixes: Vec<(Prefix, LinkAt)>,
+    /// Relationships in which this frontend is a partner.
+    own: Vec<RelationshipAt>,
+    /// Maps each of this frontend's pools to its relationship. This map and `link_at` serve callers that scan all
+    /// leases.
+    own_server_of_pool: BTreeMap<PoolId, RelationshipAt>,
+    link_at: BTreeMap<LinkId, usize>,
+    pools: PoolIndex,
+    pub(crate) classes: ClassIndex,
+    /// By position of the link: the clients that it serves.
+    audiences: Vec<Audience>,
+    /// The audience of each pool that is restricted to classes.
+    pool_audiences: BTreeMap<PoolId, Audience>,
+    bucket_keys: Vec<BucketKey>,
+    pub(crate) options: ScopedOptions,
+    /// Whether a pool has a `cache_threshold`.
+    pub(crate) has_caches: bool,
+    no_pools: LinkPools,
+}
+
+impl Topology {
+    /// Builds the index for one frontend.
+    pub(crate) fn new(network: Arc<Network>, frontend: &FrontendId) -> Self {
+        let mut links: Vec<Vec<ServerPools>> = network.links.iter().map(|_| Vec::new()).collect();
+        let link_at: BTreeMap<LinkId, usize> =
+            network.links.iter().enumerate().map(|(l, link)| (link.id, l)).collect();
+        for (r, relationship) in network.relationships.iter().enumerate() {
+            let relationship_at = RelationshipAt(r);
+            for pool in relationship.pools.iter().filter_map(|id| network.pool(*id)) {
+                let Some(served) = link_at.get(&pool.link).map(|l| &mut links[*l]) else { continue };
+                if served.last().is_none_or(|last| last.relationship != relationship_at) {
+                    served.push(ServerPools { relationship: relationship_at, pools: LinkPools::default() });
+                }
+                if let Some(last) = served.last_mut() {
+                    last.pools.push(pool, Audience::new(&network, &pool.classes));
+                }
+            }
+        }
+        let mut prefixes: Vec<(Prefix, LinkAt)> = Vec::new();
+        for (l, link) in network.links.iter().enumerate() {
+            prefixes.extend(link.prefixes.iter().map(|prefix| (*prefix, LinkAt(l))));
+        }
+        prefixes.sort_by_key(|(prefix, _)| *prefix);
+        // A nested prefix would hide the enclosing one from the search. Validation ensures that both belong to the
+        // same link.
+        prefixes.dedup_by(|(inner, _), (outer, _)| outer.contains(*inner));
+        let own: Vec<RelationshipAt> = (0..network.relationships.len())
+            .filter(|r| network.relationships[*r].has_partner(frontend))
+            .map(RelationshipAt)
+            .collect();
+        let own_server_of_pool = own
+            .iter()
+            .flat_map(|at| network.relationships[at.0].pools.iter().map(|pool| (*pool, *at)))
+            .collect();
+        let bucket_keys =
+            network.relationships.iter().map(|r| BucketKey::of_server(r.server_duid.as_bytes())).collect();
+        let options = ScopedOptions::new(&network);
+        let restricted = network.pools.iter().filter(|pool| !pool.classes.is_empty());
+        let pool_audiences =
+            restricted.map(|pool| (pool.id, Audience::new(&network, &pool.classes))).collect();
+        let audiences = network.links.iter().map(|link| Audience::new(&network, &link.classes)).collect();
+        Self {
+            classes: ClassIndex::new(&network),
+            has_caches: network.pools.iter().any(|pool| pool.cache_permille > 0),
+            audiences,
+            pool_audiences,
+            pools: PoolIndex::new(&network, |_| true),
+            network,
+            links,
+            prefixes,
+            own,
+            own_server_of_pool,
+            link_at,
+            bucket_keys,
+            options,
+            no_pools: LinkPools::default(),
+        }
+    }
+
+    pub(crate) fn network(&self) -> &Arc<Network> {
+        &self.network
+    }
+
+    pub(crate) fn link(&self, at: LinkAt) -> &Link {
+        &self.network.links[at.0]
+    }
+
+    /// Whether the classes of a pool admit clients of these classes (SV-157).
+    pub(crate) fn admits(&self, pool: PoolId, classes: &[usize]) -> bool {
+        self.pool_audiences.get(&pool).is_none_or(|audience| audience.includes(classes))
+    }
+
+    pub(crate) fn relationship(&self, at: RelationshipAt) -> &Relationship {
+        &self.network.relationships[at.0]
+    }
+
+    /// The key of a relationship's buckets.
+    pub(crate) fn bucket_key(&self, at: RelationshipAt) -> BucketKey {
+        self.bucket_keys[at.0]
+    }
+
+    pub(crate) fn link_named(&self, name: &str) -> Option<LinkAt> {
+        self.network.links.iter().position(|link| link.name == name).map(LinkAt)
+    }
+
+    pub(crate) fn link_with_id(&self, id: LinkId) -> Option<LinkAt> {
+        self.link_at.get(&id).copied().map(LinkAt)
+    }
+
+    /// The relationship of a pool; `None` if this frontend is not a partner in it.
+    pub(crate) fn own_server_of_pool(&self, pool: PoolId) -> Option<RelationshipAt> {
+        self.own_server_of_pool.get(&pool).copied()
+    }
+
+    /// The link whose prefixes hold this address (SV-154).
+    pub(crate) fn link_of_address(&self, bits: u128) -> Option<LinkAt> {
+        let after = self.prefixes.partition_point(|(prefix, _)| prefix.bits() <= bits);
+        let (prefix, link) = self.prefixes.get(after.checked_sub(1)?)?;
+        prefix.contains(Prefix::address(bits)).then_some(*link)
+    }
+
+    /// The link whose selectors match a relay's fields other than its link-address (SV-153). `relay` is the relay's
+    /// own address.
+    pub(crate) fn link_by_selector(&self, level: &RelayLevel<'_>, relay: u128) -> Option<LinkAt> {
+        let field_matches = |wanted: &Option<Vec<u8>>, actual: Option<&[u8]>| match wanted {
+            Some(wanted) => actual == Some(wanted.as_slice()),
+            None => true,
+        };
+        let matches = |selector: &LinkSelector| {
+            selector.relay.is_none_or(|wanted| wanted == relay)
+                && field_matches(&selector.relay_id, level.relay_id)
+                && field_matches(&selector.interface_id, level.interface_id)
+                && field_matches(&selector.remote_id, level.remote_id)
+                && field_matches(&selector.subscriber_id, level.subscriber_id)
+        };
+        self.network.links.iter().position(|link| link.selectors.iter().any(matches)).map(LinkAt)
+    }
+
+    /// The relationship with this server DUID in which this frontend is a partner (SV-133).
+    pub(crate) fn own_server_with_duid(&self, server_duid: &[u8]) -> Option<RelationshipAt> {
+        self.own.iter().copied().find(|at| self.relationship(*at).server_duid.as_bytes() == server_duid)
+    }
+
+    /// Whether this frontend is a partner of a relationship.
+    pub(crate) fn is_own(&self, at: RelationshipAt) -> bool {
+        self.own.contains(&at)
+    }
+
+    /// Whether clients of these classes are served on a link.
+    pub(crate) fn serves(&self, link: LinkAt, classes: &[usize]) -> bool {
+        self.audiences[link.0].includes(classes)
+    }
+
+    pub(crate) fn pool(&self, id: PoolId) -> Option<&Pool> {
+        self.pools.pool(&self.network, id)
+    }
+
+    /// The pool that leases exactly this address or prefix.
+    pub(crate) fn pool_of(&self, prefix: Prefix) -> Option<&Pool> {
+        self.pools.pool_of(&self.network, prefix)
+    }
+
+    /// Number of relationships that serve a link. All of them serve a link without pools, although they assign no
+    /// leases there.
+    pub(crate) fn relationships_on(&self, link: LinkAt) -> usize {
+        let count = self.links[link.0].len();
+        if count == 0 { self.network.relationships.len() } else { count }
+    }
+
+    /// The n-th relationship that serves a link, counted from 0; `n` is below [`Topology::relationships_on`].
+    pub(crate) fn relationship_on(&self, link: LinkAt, n: usize) -> Option<RelationshipAt> {
+        let served = &self.links[link.0];
+        if served.is_empty() {
+            (n < self.network.relationships.len()).then_some(RelationshipAt(n))
+        } else {
+            served.get(n).map(|s| s.relationship)
+        }
+    }
+
+    /// The pools that a relationship has on a link; there may be none.
+    pub(crate) fn pools(&self, link: LinkAt, relationship: RelationshipAt) -> &LinkPools {
+        let served = self.links[link.0].iter().find(|served| served.relationship == relationship);
+        served.map_or(&self.no_pools, |served| &served.pools)
+    }
+}
+
+/// The link and the logical server to which a message belongs.
+#[derive(Clone, Copy)]
+pub(crate) struct LinkAndServer<'t> {
+    pub(crate) topology: &'t Topology,
+    pub(crate) link: LinkAt,
+    pub(crate) server: RelationshipAt,
+}
+
+impl<'t> LinkAndServer<'t> {
+    pub(crate) fn relationship(&self) -> &'t Relationship {
+        self.topology.relationship(self.server)
+    }
+
+    pub(crate) fn link_id(&self) -> LinkId {
+        self.topology.link(self.link).id
+    }
+}

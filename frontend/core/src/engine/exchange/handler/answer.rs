@@ -1,0 +1,324 @@
+//! The allocate and reply steps of a message: builds its [`Context`], plans the response, selects options and encodes it.
+//!
+//! The message is held instead if an adoption or inquiry must finish first (R7). A Reply that must wait for a commit
+//! is queued as pending.
+
+use super::partial::{may_change_server, served_ias};
+use super::trigger::{Disposition, Trigger};
+use super::{Handler, trace_event};
+use crate::codec::wire::opt;
+use crate::codec::{Discard, MessageKind, TemporaryIa};
+use crate::engine::counters::Cause;
+use crate::engine::exchange::admit::classes::{
+    Classes, ClientProfile, Environment, classify, lifetimes_of, name_by_rule, preference_of,
+};
+use crate::engine::exchange::allocate::context::Context;
+use crate::engine::exchange::allocate::plan::{IaAnswer, Plan};
+use crate::engine::exchange::allocate::{names, plan_response, pools_with_leases};
+use crate::engine::exchange::config::options::OptionSet;
+use crate::engine::exchange::config::topology::LinkAndServer;
+use crate::engine::exchange::message::Sender;
+use crate::engine::exchange::reply::pending::ReplyMeta;
+use crate::engine::exchange::reply::{encode, legacy};
+use crate::engine::exchange::responder::hold_queue::WaitReason;
+use crate::engine::exchange::responder::selection::{Claim, other_servers};
+use crate::engine::leases::NoLease;
+use leasehold_proto::network::auto::configured_name;
+use smallvec::SmallVec;
+use std::cell::{Cell, OnceCell};
+
+/// Maximum claims to unrecorded leases per message (R7). An honest client has one address and one prefix.
+const CLAIMS_PER_MESSAGE: u8 = 2;
+
+/// A message to answer and its sender's details, independent of the relationship.
+#[derive(Clone, Copy)]
+struct Inbound<'a, 'm> {
+    sender: Sender<'a, 'm>,
+    profile: &'a ClientProfile,
+    temporary: &'a [TemporaryIa<'m>],
+    trigger: Trigger<'a>,
+}
+
+impl Handler<'_> {
+    /// Answers a message, or holds it until its claims are decided.
+    pub(super) fn answer(
+        &mut self,
+        claimed: Claim<'_>,
+        sender: Sender<'_, '_>,
+        profile: &ClientProfile,
+        trigger: Trigger<'_>,
+    ) -> Result<Disposition, Discard> {
+        let Claim { at, key, cause, went_unanswered } = claimed;
+        let mut outcome = self.reply(at, sender, profile, cause, trigger);
+        let should_wait = match (outcome, sender.message.client_id) {
+            // Already held for this reason. The caller puts it back with its original arrival time, so that the total
+            // wait does not grow.
+            (Err(Discard::AdoptionPending), _) if trigger == Trigger::RetryClaims => true,
+            (Err(Discard::UnrecordedLease), _) if trigger == Trigger::RetryClaims => {
+                !self.leases.is_replay_complete()
+            }
+            (Err(Discard::RangePending), _) if matches!(trigger, Trigger::RangeGranted { .. }) => true,
+            (Err(Discard::AdoptionPending), Some(duid)) => {
+                let client = self.leases.client_hash(at.link_id(), duid);
+                let is_held = self.hold(key, WaitReason::Decision(client), sender.packet);
+                if is_held {
+                    self.trace.update(|event| trace_event::claims(event, self.leases, at.link_id(), duid));
+                }
+                is_held
+            }
+            // The store may be back before the client retransmits.
+            (Err(Discard::UnrecordedLease), Some(duid))
+                if matches!(trigger, Trigger::Arrived | Trigger::CaughtUp { .. })
+                    && !self.leases.is_replay_complete() =>
+            {
+                let client = self.leases.client_hash(at.link_id(), duid);
+                self.hold(key, WaitReason::Decision(client), sender.packet)
+            }
+            (Err(Discard::RangePending), _) => {
+                let pools = self.leases.awaited_ranges();
+                self.hold(key, WaitReason::Range { pools, is_decided: trigger.is_decided() }, sender.packet)
+            }
+            _ => false,
+        };
+        if should_wait {
+            return Ok(Disposition::MessageHeld);
+        }
+        // If the message cannot be held, answer it with what is known now.
+        match outcome {
+            Err(Discard::AdoptionPending) => {
+                outcome = self.reply(at, sender, profile, cause, Trigger::Undecided);
+            }
+            Err(Discard::RangePending) => {
+                outcome = self.reply(at, sender, profile, cause, Trigger::RangeTimeout { is_decided: true });
+            }
+            _ => {}
+        }
+        let handled = outcome?;
+        // Count only messages that this frontend could answer; otherwise the partner may have had a good reason for
+        // its silence. Refusals do not count, because a refused client retries whether or not it was answered.
+        if went_unanswered && !matches!(handled, Disposition::Answered { refuses: true, .. }) {
+            self.exchange.link_traffic.count_unanswered(at.link_id());
+        }
+        Ok(handled)
+    }
+
+    /// Plans and encodes the reply, and queues it if it must wait for a commit.
+    fn reply(
+        &mut self,
+        at: LinkAndServer<'_>,
+        sender: Sender<'_, '_>,
+        profile: &ClientProfile,
+        cause: Option<Cause>,
+        trigger: Trigger<'_>,
+    ) -> Result<Disposition, Discard> {
+        let Sender { message, relay, packet } = sender;
+        let obeys_rfc_8415 = at.topology.network().legacy;
+        let temporary = if obeys_rfc_8415 { legacy::temporary_ias(message)? } else { SmallVec::new() };
+        let inbound = Inbound { sender, profile, temporary: &temporary, trigger };
+        let mut cx = self.context(at, inbound);
+        let records_leases = message.kind == MessageKind::Request || message.rapid_commit;
+        if records_leases && !encode::has_room(&cx, packet.bytes.len(), self.replies.begin()) {
+            return Err(Discard::ReplyTooLong);
+        }
+        self.leases.start_reply();
+        let before = self.trace.event().is_some().then(|| trace_event::before(&cx, self.leases));
+        cx.defers_first_copy = !self.leases.is_replay_complete() && self.is_first_copy(&cx, cause);
+        let planned = plan_response(&cx, self.leases);
+        if cx.defers_first_copy && matches!(planned, Err(Discard::UnrecordedLease)) {
+            self.record_first_copy(&cx);
+        }
+        if self.leases.awaited_ranges() != [None; 2] {
+            return Err(Discard::RangePending);
+        }
+        let mut plan = match planned {
+            Ok(plan) => plan,
+            // A message with only IA_TAs is answered even if the reply has no other content.
+            Err(Discard::NothingToSay) if message.ias.is_empty() && !temporary.is_empty() => Plan::reply(),
+            Err(reason) => return Err(reason),
+        };
+        let is_partial = plan.retry_soon || self.leases.has_skipped_pool();
+        if is_partial && !plan.assigns_nothing() && self.should_defer_partial(at, sender, cx.client_hash) {
+            return Err(Discard::RangesDry);
+        }
+        // Plan and context are large. They are replaced only for the rare client that another relationship serves.
+        if message.kind == MessageKind::Solicit
+            && (plan.assigns_nothing() || may_change_server(&cx, self.leases, &plan))
+        {
+            if let Some((others_plan, others_cx)) = self.try_other_servers(at, inbound, served_ias(&plan))? {
+                plan = others_plan;
+                cx = others_cx;
+            } else if may_be_served_elsewhere(at, inbound)
+                && (plan.assigns_nothing() || self.may_still_wait(at, cx.client_hash, message))
+            {
+                return Err(Discard::NotOurs);
+            }
+        }
+        if plan.ias.iter().any(|ia| ia.refusal == Some(NoLease::TooMany))
+            && let Some(ia) = message.ias.first()
+        {
+            self.leases.record_refusal(cx.ia_ref(ia));
+        }
+        let late_classes =
+            at.topology.classes.needs_pools.then(|| self.classes_by_pools(&cx, &plan, sender, profile));
+        let classes = late_classes.as_ref().unwrap_or(&profile.classes);
+        cx.preference = preference_of(at.topology.network(), classes).unwrap_or(cx.relationship.preference);
+        if names::is_applicable(&cx) {
+            let (network, interfaces) = (at.topology.network(), self.local.interfaces());
+            let environment = Environment { network, interfaces, link: cx.link, host: cx.host, leased: None };
+            cx.name = names::choose(&cx, &plan, name_by_rule(sender, &environment, classes).as_deref())
+                .map(Box::new);
+            names::record_name(&cx, self.leases, &plan);
+        }
+        let pools = || pools_with_leases(&cx, self.leases, &plan);
+        let host_options =
+            cx.host.map(|host| &host.settings().options).filter(|own| !own.is_empty()).map(OptionSet::of);
+        let options = at.topology.options.of(at.link, classes, host_options.as_ref(), pools);
+        let out = self.replies.begin();
+        let written = encode::write_truncated(&mut plan, &cx, &options, out);
+        let omitted = written.map_err(|_| Discard::ReplyTooLong)?;
+        self.counters.options_omitted += omitted.len() as u64;
+        if let Some(before) = before {
+            let written = (out.as_slice(), omitted.as_slice());
+            self.trace.update(|event| trace_event::answer(event, &before, &plan, &cx, self.leases, written));
+        }
+        let to = encode::reply_to(packet, relay);
+        if let Some(wait) = self.leases.reply_commit_wait() {
+            let mut meta = ReplyMeta::new(self.now, to, wait, &plan, cx.duid, cause);
+            meta.traced = self.trace.mark();
+            if self.exchange.pending.push(out, meta) {
+                self.counters.commit_waits += 1;
+                self.trace.update(trace_event::pending_reply);
+                return Ok(Disposition::ReplyPending);
+            }
+            self.counters.commit_waits_skipped += 1;
+        }
+        self.replies.commit(to);
+        let refuses = match message.kind {
+            // A client that is offered less than it wants keeps soliciting.
+            MessageKind::Solicit => !plan.ias.iter().all(IaAnswer::has_live),
+            MessageKind::Request => plan.assigns_nothing(),
+            _ => plan.retry_soon,
+        };
+        Ok(Disposition::Answered { message_type: plan.message_type, cause, refuses })
+    }
+
+    /// The client's classes, including those that depend on the pools of its leases. The leases are already recorded,
+    /// so if evaluation is too costly, the message is answered without those classes.
+    fn classes_by_pools(
+        &mut self,
+        cx: &Context<'_, '_>,
+        plan: &Plan,
+        sender: Sender<'_, '_>,
+        profile: &ClientProfile,
+    ) -> Classes {
+        let network = cx.topology.network();
+        let pools = pools_with_leases(cx, self.leases, plan).into_iter().filter_map(|id| network.pool(id));
+        let pools: SmallVec<[&str; 4]> = pools.map(|pool| configured_name(&pool.name)).collect();
+        let (interfaces, leased) = (self.local.interfaces(), Some((&profile.classes[..], &pools[..])));
+        let environment = Environment { network, interfaces, link: cx.link, host: cx.host, leased };
+        classify(&cx.topology.classes, sender, environment, self.trace.event())
+            .unwrap_or_else(|_| profile.classes.clone())
+    }
+
+    /// Tries this frontend's other relationships on the link when the first has too few leases. Returns the plan that
+    /// serves the most IAs, if that exceeds `most`.
+    ///
+    /// Fails if no lease is available now, but one of the relationships may have one soon.
+    #[cold]
+    fn try_other_servers<'a, 'm>(
+        &mut self,
+        at: LinkAndServer<'a>,
+        inbound: Inbound<'a, 'm>,
+        mut most: usize,
+    ) -> Result<Option<(Plan, Context<'a, 'm>)>, Discard> {
+        let (mut best, mut may_have_soon) = (None, false);
+        for server in other_servers(at.topology, at.link, at.server) {
+            let other = LinkAndServer { server, ..at };
+            let cx = self.context(other, inbound);
+            let planned = plan_response(&cx, self.leases);
+            if self.leases.awaited_ranges() != [None; 2] {
+                return Err(Discard::RangePending);
+            }
+            match planned {
+                Ok(plan) if served_ias(&plan) > most => {
+                    let name = &other.relationship().name;
+                    self.trace.note(|| {
+                        format!(
+                            "relationship {} cannot serve every IA; {name} can serve more",
+                            at.relationship().name
+                        )
+                    });
+                    self.trace.update(|event| trace_event::server(event, other.relationship()));
+                    most = served_ias(&plan);
+                    if !may_change_server(&cx, self.leases, &plan) {
+                        return Ok(Some((plan, cx)));
+                    }
+                    best = Some((plan, cx));
+                }
+                outcome => may_have_soon |= matches!(outcome, Err(Discard::RangesDry)),
+            }
+        }
+        if may_have_soon && most == 0 { Err(Discard::RangesDry) } else { Ok(best) }
+    }
+
+    #[inline]
+    fn context<'a, 'm>(&self, at: LinkAndServer<'a>, inbound: Inbound<'a, 'm>) -> Context<'a, 'm> {
+        let Inbound { sender: Sender { message, relay, packet }, profile, temporary, trigger } = inbound;
+        let duid = message.client_id.unwrap_or_default();
+        let link = at.topology.link(at.link);
+        Context {
+            now: self.now,
+            message,
+            relay,
+            temporary,
+            topology: at.topology,
+            link,
+            relationship: at.relationship(),
+            pools: at
+                .topology
+                .pools(at.link, at.server)
+                .open_to(&profile.classes, || message.oro.contains(opt::PD_EXCLUDE)),
+            lifetimes: lifetimes_of(at.topology.network(), profile),
+            host: profile.host.as_deref(),
+            limits: profile.limits.as_ref(),
+            preference: 0,
+            name: None,
+            sole_server: at.topology.relationships_on(at.link) == 1,
+            duid,
+            client_hash: profile.client_hash,
+            source: (packet.source, packet.source_port),
+            reconfigure: self.exchange.reconfigures.offer(
+                message,
+                link,
+                at.relationship(),
+                self.leases.incarnation(),
+                || self.leases.cluster_time_at_most(self.now),
+            ),
+            extra: OnceCell::new(),
+            extra_with_key: OnceCell::new(),
+            lists_own_lease: OnceCell::new(),
+            may_wait: !matches!(trigger, Trigger::RangeTimeout { .. } | Trigger::Undecided),
+            claims_left: Cell::new((!trigger.is_decided()).then_some(CLAIMS_PER_MESSAGE)),
+            refusals: Default::default(),
+            was_held: trigger != Trigger::Arrived,
+            defers_first_copy: false,
+        }
+    }
+}
+
+/// Whether a relationship without this frontend has pools for the client and has not had a chance to answer yet (see
+/// `responder`). A client that is refused now may give up before then.
+#[cold]
+fn may_be_served_elsewhere(at: LinkAndServer<'_>, inbound: Inbound<'_, '_>) -> bool {
+    let Inbound { sender: Sender { message, .. }, profile, .. } = inbound;
+    let topology = at.topology;
+    let servers =
+        (0..topology.relationships_on(at.link)).filter_map(|n| topology.relationship_on(at.link, n));
+    let has_pools = |server| {
+        let pools = topology.pools(at.link, server);
+        let open = pools.open_to(&profile.classes, || message.oro.contains(opt::PD_EXCLUDE));
+        message.ias.iter().any(|ia| !open.in_order(ia.kind, None, None).is_empty())
+    };
+    message.elapsed_ms() <= at.relationship().takeover_after_ms
+        && servers.filter(|server| !topology.is_own(*server)).any(has_pools)
+}

@@ -1,0 +1,149 @@
+//! Turns a datagram into at most one reply. `try_process` lists the steps: the first two are here, `claim` chooses
+//! the responder, and `answer` allocates and replies.
+
+use super::trigger::{Disposition, Trigger};
+use super::{Handler, trace_event};
+use crate::codec::wire::msg;
+use crate::codec::{Discard, MessageKind, RelayChain, Writer, decode, validate, validate_sender};
+use crate::engine::exchange::admit::classes::{ClientProfile, Environment, classify, limits_of};
+use crate::engine::exchange::admit::{access, host};
+use crate::engine::exchange::locate::{self, Location};
+use crate::engine::exchange::message::Sender;
+use crate::engine::exchange::reply::{encode, legacy};
+use crate::engine::exchange::responder::selection::ClientIdentity;
+use crate::engine::packet::Packet;
+use crate::engine::relays;
+
+impl<'e> Handler<'e> {
+    /// Answers, holds or discards one datagram, and counts the outcome.
+    pub(crate) fn handle(&mut self, packet: &Packet<'_>) {
+        self.counters.packets += 1;
+        self.process(packet, Trigger::Arrived);
+    }
+
+    /// Handles a message and counts the outcome; `None` if it was discarded.
+    pub(super) fn process(&mut self, packet: &Packet<'_>, trigger: Trigger<'_>) -> Option<Disposition> {
+        if self.trace.is_enabled() {
+            trace_event::start(self, packet, trace_event::trigger_code(&trigger));
+        }
+        match self.try_process(packet, trigger) {
+            Ok(handled) => {
+                match handled {
+                    Disposition::Answered { message_type, cause, .. } => {
+                        self.counters.record_answer(message_type, cause);
+                        self.trace.answered(message_type, cause);
+                    }
+                    Disposition::MessageHeld | Disposition::ReplyPending => self.trace.waiting(),
+                }
+                Some(handled)
+            }
+            Err(reason) => {
+                self.counters.record_discard(reason);
+                self.trace.discarded(reason);
+                None
+            }
+        }
+    }
+
+    fn try_process(&mut self, packet: &Packet<'_>, trigger: Trigger<'_>) -> Result<Disposition, Discard> {
+        let decoded = decode(packet.bytes)?;
+        if trigger == Trigger::Arrived {
+            self.counters.record_received(&decoded);
+        }
+        let (message, relay) = (&decoded.message, decoded.relay.as_ref());
+        let sender = Sender { message, relay, packet };
+        if relay.is_none() && !packet.destination.is_multicast() {
+            return self.answer_unicast(sender);
+        }
+        validate(message)?;
+        validate_sender(message, relay.map_or(packet.source, RelayChain::client_address))?;
+        let location = self.locate(sender, trigger)?;
+        let identity = ClientIdentity::new(message, relay, packet, |client| {
+            self.leases.client_hash(location.link().id, client)
+        });
+        let profile = self.admit(location, sender, &identity, trigger)?;
+        match self.claim(location, sender, &identity, trigger)? {
+            Some(claimed) => self.answer(claimed, sender, &profile, trigger),
+            None => Ok(Disposition::MessageHeld),
+        }
+    }
+
+    /// Finds the link from which a message came. A relayed message must come from an accepted relay.
+    fn locate(&mut self, sender: Sender<'_, '_>, trigger: Trigger<'_>) -> Result<Location<'e>, Discard> {
+        let Sender { message, relay, packet } = sender;
+        let local = self.local;
+        let topology = local.topology().ok_or(Discard::NoConfiguration)?;
+        if relay.is_some() {
+            relays::check(topology.network(), local.interfaces(), self.leases, packet)
+                .map_err(|_| Discard::RelayNotAllowed)?;
+            // Count only accepted relays: this count marks the relay as seen here, which the partner uses to select
+            // the responder.
+            self.counters.relayed += u64::from(trigger == Trigger::Arrived);
+        }
+        let no_link = match message.kind {
+            MessageKind::Confirm => Discard::UnknownLinkConfirm,
+            _ => Discard::NoLink,
+        };
+        let received_on = local.link_of(packet.interface_index);
+        let (link, by) = locate::choose(topology, received_on, packet, relay).ok_or(no_link)?;
+        let location = Location { topology, link };
+        self.trace.update(|event| trace_event::link(event, location.link(), by));
+        if trigger == Trigger::Arrived {
+            self.exchange.link_traffic.count_received(location.link().id);
+        }
+        Ok(location)
+    }
+
+    /// Checks that the client is served on the link and has not sent too many messages (SEC-01, SEC-10). Returns its
+    /// host and classes.
+    fn admit(
+        &mut self,
+        location: Location<'_>,
+        sender: Sender<'_, '_>,
+        identity: &ClientIdentity<'_>,
+        trigger: Trigger<'_>,
+    ) -> Result<ClientProfile, Discard> {
+        let topology = location.topology;
+        let host = host::find(self.leases, location.link(), sender)?;
+        if let Some(host) = &host {
+            self.trace.update(|event| trace_event::host(event, &host.name));
+        }
+        let (network, link, interfaces) = (topology.network(), location.link(), self.local.interfaces());
+        let environment = Environment { network, interfaces, link, host: host.as_deref(), leased: None };
+        let classes = classify(&topology.classes, sender, environment, self.trace.event())?;
+        let limits = limits_of(network, link, &classes);
+        self.trace.update(|event| trace_event::classes(event, network, &classes));
+        access::check_client(topology, location.link, &classes, sender.message)?;
+        if trigger == Trigger::Arrived {
+            let exchange = &mut *self.exchange;
+            access::check_rate(
+                &mut exchange.rates,
+                exchange.message_hash,
+                self.now,
+                (link.id, limits.as_ref().unwrap_or(&link.limits)),
+                sender,
+                identity.hash,
+            )?;
+        }
+        Ok(ClientProfile { host, classes, limits, client_hash: identity.hash })
+    }
+
+    /// Drops a unicast message or answers it with UseMulticast (SV-134, SV-135). The usual admission checks apply.
+    fn answer_unicast(&mut self, sender: Sender<'_, '_>) -> Result<Disposition, Discard> {
+        let Sender { message, packet, .. } = sender;
+        let topology = self.local.topology().ok_or(Discard::UnicastDestination)?;
+        let server_duid = legacy::unicast_server_duid(topology, message)?;
+        let received_on = self.local.link_of(packet.interface_index);
+        let (link, by) = locate::choose(topology, received_on, packet, None).ok_or(Discard::NoLink)?;
+        let location = Location { topology, link };
+        self.trace.update(|event| trace_event::link(event, location.link(), by));
+        let identity = ClientIdentity::new(message, None, packet, |client| {
+            self.leases.client_hash(location.link().id, client)
+        });
+        self.admit(location, sender, &identity, Trigger::Arrived)?;
+        let mut out = Writer::new(self.replies.begin(), encode::PAYLOAD_LEN_MAX);
+        legacy::write_use_multicast(message, server_duid, &mut out).map_err(|_| Discard::ReplyTooLong)?;
+        self.replies.commit(encode::reply_to(packet, None));
+        Ok(Disposition::Answered { message_type: msg::REPLY, cause: None, refuses: false })
+    }
+}

@@ -1,0 +1,67 @@
+//! Why a message is handled, and with what outcome.
+
+use crate::engine::counters::Cause;
+use leasehold_proto::types::{FrontendId, LogIndex};
+
+/// Why a message is being handled.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Trigger<'t> {
+    Arrived,
+    /// It was deferred, and the status of a partner has changed. It is evaluated as if it had just arrived.
+    StatusChanged {
+        deferred_to: &'t FrontendId,
+        awaits_update: bool,
+    },
+    /// Catching up with the partner has finished or timed out. It is evaluated as if it had just arrived.
+    CaughtUp {
+        retransmitted: bool,
+    },
+    /// A Release or Decline has been deferred for two seconds. If its leases still have this digest, the partner did
+    /// not act on it, and this frontend answers.
+    Unhandled(u64),
+    /// The client lookup has finished or timed out, so this frontend answers now.
+    LookedUp,
+    /// Its claims (R7) must be repeated, because their recipient may be down.
+    RetryClaims,
+    /// Its claims are decided. This frontend replies without making more.
+    Decided,
+    /// Like `Decided`, but the claims timed out.
+    Undecided,
+    /// The wait for a binding update from the partner has ended. The fields are those of
+    /// [`WaitReason::BindingUpdate`](crate::engine::exchange::responder::hold_queue::WaitReason).
+    UpdateWaitEnded {
+        read: LogIndex,
+        cause: Cause,
+        went_unanswered: bool,
+    },
+    /// An awaited range was granted. For `is_decided`, see [`WaitReason::Range`](crate::engine::exchange::responder::hold_queue::WaitReason).
+    RangeGranted {
+        is_decided: bool,
+    },
+    /// No range arrived in time, so it is answered with what is available.
+    RangeTimeout {
+        is_decided: bool,
+    },
+}
+
+impl Trigger<'_> {
+    /// Whether the message's claims to unrecorded leases (R7) are finished, so that no more are made.
+    pub(super) const fn is_decided(self) -> bool {
+        match self {
+            Self::Decided | Self::Undecided => true,
+            Self::RangeGranted { is_decided } | Self::RangeTimeout { is_decided } => is_decided,
+            _ => false,
+        }
+    }
+}
+
+/// The outcome of a message that was not discarded.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Disposition {
+    /// A reply is in the sink. `refuses` is set if the client does not get every lease that it asked for.
+    Answered { message_type: u8, cause: Option<Cause>, refuses: bool },
+    /// The message, or an earlier copy of it, is held.
+    MessageHeld,
+    /// The Reply is waiting for the store to commit its leases.
+    ReplyPending,
+}

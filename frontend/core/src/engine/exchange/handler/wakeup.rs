@@ -1,0 +1,243 @@
+//! Resumes held messages and pending replies on notifications and timeouts.
+//!
+//! - A deferred message is re-evaluated when a partner's status changes, and silently dropped after two seconds. A
+//!   Release or Decline is answered at that point if the partner did not act on it.
+//! - A retransmission waits for a binding update from the partner, and is answered if none arrives.
+//! - A message held during a catch-up is re-evaluated afterwards.
+//! - A message waiting for a range, a lookup or a claim (R7) is answered on completion or timeout.
+//! - A pending reply is sent on commit or timeout.
+
+use super::trigger::{Disposition, Trigger};
+use super::{Handler, trace_event};
+use crate::codec::Discard;
+use crate::engine::exchange::config::topology::Topology;
+use crate::engine::exchange::reply::pending::PendingReply;
+use crate::engine::exchange::responder::hold_queue::{HeldMessage, WAKEUPS_PER_TICK, WaitReason, Wakeup};
+use leasehold_proto::types::{FrontendId, LinkId, PoolId};
+
+/// A new range is offered to waiting messages, oldest first, until it has failed to help this many.
+const MISSES_MAX: usize = 8;
+
+impl Handler<'_> {
+    /// Re-evaluates deferred messages, optionally only those of one link, after a frontend's status has changed.
+    ///
+    /// The partner may already have answered some of them, which can leave a client with an unused lease (R9). Ruling
+    /// that out would delay the takeover.
+    pub(crate) fn on_status_change(&mut self, frontend: &FrontendId, link: Option<LinkId>) {
+        let partner = (frontend != self.leases.frontend()).then(|| frontend.clone());
+        self.wake(Wakeup::Deferred { partner, link });
+    }
+
+    /// Answers the messages held for this client's lookup.
+    pub(crate) fn on_lookup(&mut self, link: LinkId, duid: &[u8]) {
+        let client = self.leases.client_hash(link, duid);
+        self.answer_waiting(&WaitReason::Lookup(client), Trigger::LookedUp);
+    }
+
+    /// Answers the messages held for this client's claims (R7).
+    pub(crate) fn on_decision(&mut self, link: LinkId, duid: &[u8]) {
+        let client = self.leases.client_hash(link, duid);
+        self.answer_waiting(&WaitReason::Decision(client), Trigger::Decided);
+    }
+
+    /// Re-evaluates deferred messages, because a new configuration may change the responder.
+    pub(crate) fn on_network_change(&mut self, before: Option<&Topology>) {
+        if let (Some(before), Some(after)) = (before, self.local.topology()) {
+            self.exchange.new_partners.update(self.now, self.leases.frontend(), before, after);
+        }
+        self.wake(Wakeup::Deferred { partner: None, link: None });
+    }
+
+    /// Answers the messages waiting for a range of this pool, after a grant or an exhaustion report.
+    pub(crate) fn on_range_change(&mut self, pool: PoolId) {
+        self.wake(Wakeup::Ranges(pool));
+    }
+
+    /// Repeats the claims of held messages once a leader is reachable again.
+    pub(crate) fn on_store_reachable(&mut self) {
+        self.wake(Wakeup::Decisions);
+    }
+
+    /// Re-evaluates the messages held during a catch-up.
+    pub(crate) fn on_caught_up(&mut self) {
+        self.wake(Wakeup::CaughtUp);
+    }
+
+    fn answer_waiting(&mut self, reason: &WaitReason, trigger: Trigger<'_>) {
+        for serial in self.exchange.hold_queue.serials() {
+            if let Some(message) = self.exchange.hold_queue.take_if(serial, |waiting| waiting == reason) {
+                self.resume(message, trigger);
+            }
+        }
+    }
+
+    /// Answers all messages held for a lookup, now that the load is complete.
+    pub(crate) fn on_loaded(&mut self) {
+        self.wake(Wakeup::Lookups);
+    }
+
+    /// Sends due replies and Reconfigures, continues queued wakeups, and handles held messages that have timed out.
+    pub(crate) fn tick(&mut self) {
+        self.flush_pending();
+        // After the Replies, which may carry the keys that a Reconfigure needs (SV-401).
+        self.reconfigure();
+        self.run_wakeups();
+        let answered_max = self.counters.held_answered + WAKEUPS_PER_TICK as u64;
+        while self.counters.held_answered < answered_max
+            && let Some(message) = self.exchange.hold_queue.take_due(self.now)
+        {
+            let trigger = match message.waiting {
+                // Without a connection to the store, this frontend does not know what the partner did.
+                WaitReason::Partner { digest: Some(leases), .. } if self.leases.is_connected() => {
+                    Trigger::Unhandled(leases)
+                }
+                WaitReason::Partner { .. } => {
+                    if self.trace.is_enabled() {
+                        trace_event::start(self, &message.packet(), "partner-had-two-seconds");
+                        self.trace.discarded(Discard::NotOurs);
+                    }
+                    self.counters.record_discard(Discard::NotOurs);
+                    self.exchange.hold_queue.recycle(message);
+                    continue;
+                }
+                WaitReason::CatchUp { retransmitted } => Trigger::CaughtUp { retransmitted },
+                WaitReason::Lookup(_) => Trigger::LookedUp,
+                WaitReason::Decision(_) => Trigger::Undecided,
+                WaitReason::BindingUpdate { read, cause, went_unanswered, .. } => {
+                    Trigger::UpdateWaitEnded { read, cause, went_unanswered }
+                }
+                WaitReason::Range { is_decided, .. } => Trigger::RangeTimeout { is_decided },
+            };
+            self.reprocess(&message, trigger);
+            // Never put it back: it would be due immediately, and this loop would not end.
+            self.exchange.hold_queue.recycle(message);
+        }
+    }
+
+    /// Sends pending replies that are committed or have timed out (FO-903), no more than fit in one batch.
+    fn flush_pending(&mut self) {
+        if !self.exchange.pending.needs_scan(self.now, self.leases) {
+            return;
+        }
+        let mut at = 0;
+        for _ in 0..WAKEUPS_PER_TICK {
+            let Some((next, reply)) = self.exchange.pending.take_due(self.now, self.leases, at) else {
+                return self.exchange.pending.scanned(self.leases, true);
+            };
+            at = next;
+            self.send_pending(&reply);
+            self.exchange.pending.recycle(reply);
+        }
+        self.exchange.pending.scanned(self.leases, false);
+    }
+
+    /// Sends a pending reply unless it fails its own R4 check or the store refused its lease.
+    fn send_pending(&mut self, reply: &PendingReply) {
+        let meta = &reply.meta;
+        let is_committed = self.leases.is_committed(&meta.waits_for);
+        if !self.leases.may_release(self.now, meta.computed, &meta.waits_for) {
+            self.trace.record_outcome(self.now, meta.traced.as_deref(), Err(Discard::SentTooLate));
+            return self.counters.record_discard(Discard::SentTooLate);
+        }
+        if !meta.is_valid(self.leases) {
+            self.trace.record_outcome(self.now, meta.traced.as_deref(), Err(Discard::PromiseRefused));
+            return self.counters.record_discard(Discard::PromiseRefused);
+        }
+        let out = self.replies.begin();
+        out.extend_from_slice(&reply.bytes);
+        self.replies.commit(meta.to);
+        self.counters.record_answer(meta.message_type, meta.cause);
+        let why = if is_committed {
+            self.counters.commit_waits_completed += 1;
+            ("committed", "the store committed the leases")
+        } else {
+            self.counters.commit_waits_timed_out += 1;
+            ("waited-out", "timed out waiting for the commit")
+        };
+        self.trace.record_outcome(self.now, meta.traced.as_deref(), Ok(why));
+    }
+
+    /// Queues a wakeup for the messages that are held now. Answering them may hold new ones, which are excluded.
+    fn wake(&mut self, wakeup: Wakeup) {
+        let serials = self.exchange.hold_queue.serials();
+        self.exchange.wakeups.push_back((wakeup, serials));
+        // If other wakeups are queued, this round has used up its reply budget.
+        if self.exchange.wakeups.len() == 1 {
+            self.run_wakeups();
+        }
+    }
+
+    /// Processes queued wakeups. Deferred messages go newest first, because the partner probably answered the older
+    /// ones before it failed. Messages waiting for a range go oldest first, until the range is used up.
+    ///
+    /// Handles at most [`WAKEUPS_PER_TICK`] messages. Thousands may be held, and a reply that does not fit in the
+    /// batch is lost, which costs the client a retransmission (10 s for a Renew).
+    fn run_wakeups(&mut self) {
+        let mut answered = 0;
+        while let Some((wakeup, mut serials)) = self.exchange.wakeups.pop_front() {
+            let mut misses = 0;
+            let awaited = match wakeup {
+                Wakeup::Ranges(pool) => Some(pool),
+                _ => None,
+            };
+            while let Some(serial) = if awaited.is_some() { serials.next() } else { serials.next_back() } {
+                if let Some(message) =
+                    self.exchange.hold_queue.take_if(serial, |waiting| wakeup.matches(waiting))
+                {
+                    let waiting = message.waiting.clone();
+                    let trigger = match &waiting {
+                        WaitReason::Partner { partner, .. } | WaitReason::BindingUpdate { partner, .. } => {
+                            let awaits_update = matches!(waiting, WaitReason::BindingUpdate { .. });
+                            Trigger::StatusChanged { deferred_to: partner, awaits_update }
+                        }
+                        WaitReason::Range { is_decided, .. } => {
+                            Trigger::RangeGranted { is_decided: *is_decided }
+                        }
+                        WaitReason::CatchUp { retransmitted } => {
+                            Trigger::CaughtUp { retransmitted: *retransmitted }
+                        }
+                        WaitReason::Lookup(_) => Trigger::LookedUp,
+                        WaitReason::Decision(_) => Trigger::RetryClaims,
+                    };
+                    self.leases.start_reply();
+                    self.resume(message, trigger);
+                    answered += 1;
+                    if awaited.is_some() && self.leases.awaited_ranges().contains(&awaited) {
+                        misses += 1;
+                        // The rest would keep waiting too. A few misses are normal, because some messages need a
+                        // specific range.
+                        if misses == MISSES_MAX {
+                            break;
+                        }
+                    }
+                }
+                if answered == WAKEUPS_PER_TICK {
+                    self.exchange.wakeups.push_front((wakeup, serials));
+                    return;
+                }
+            }
+        }
+    }
+
+    fn resume(&mut self, message: HeldMessage, trigger: Trigger<'_>) {
+        if self.reprocess(&message, trigger) {
+            self.exchange.hold_queue.put_back(message);
+        } else {
+            self.exchange.hold_queue.recycle(message);
+        }
+    }
+
+    /// Answers a message if possible. Returns whether it should be put back unchanged.
+    fn reprocess(&mut self, message: &HeldMessage, trigger: Trigger<'_>) -> bool {
+        let next_serial = self.exchange.hold_queue.serials().end;
+        match self.process(&message.packet(), trigger) {
+            Some(Disposition::Answered { .. } | Disposition::ReplyPending) => {
+                self.counters.held_answered += 1
+            }
+            // A newly held copy replaces it, even under another key: the key depends on the link id.
+            Some(Disposition::MessageHeld) => return self.exchange.hold_queue.serials().end == next_serial,
+            None => {}
+        }
+        false
+    }
+}

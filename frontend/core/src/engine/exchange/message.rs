@@ -1,0 +1,48 @@
+//! A decoded message with its origin, and the leases that it lists. Every step reads these.
+
+use crate::codec::{ClientMessage, Ia, IaKind, IaLease, RelayChain};
+use crate::engine::packet::Packet;
+use leasehold_proto::types::Prefix;
+use smallvec::SmallVec;
+
+/// A message with its relay chain and packet.
+#[derive(Clone, Copy)]
+pub(super) struct Sender<'a, 'm> {
+    pub(super) message: &'a ClientMessage<'m>,
+    pub(super) relay: Option<&'a RelayChain<'m>>,
+    pub(super) packet: &'a Packet<'a>,
+}
+
+/// Addresses or prefixes of one IA. Few clients have more than two, and a larger inline capacity would be copied with
+/// every message.
+pub(super) type Prefixes = SmallVec<[Prefix; 2]>;
+
+/// The address or prefix in an IA option. `None` for `::` and `::/n`.
+pub(super) fn listed_prefix(lease: &IaLease<'_>) -> Option<Prefix> {
+    if lease.bits == 0 {
+        return None;
+    }
+    Prefix::containing(lease.bits, u32::from(lease.len_bits)).ok()
+}
+
+/// The addresses or prefixes listed in an IA, in wire order, including duplicates. Does not allocate.
+pub(super) fn listed_prefixes<'m>(ia: &Ia<'m>) -> impl Iterator<Item = Prefix> + use<'m> {
+    ia.leases().filter_map(|lease| listed_prefix(&lease))
+}
+
+/// Like [`listed_prefixes`], but collected and deduplicated.
+pub(super) fn distinct_prefixes(ia: &Ia<'_>) -> Prefixes {
+    let mut all = SmallVec::new();
+    for prefix in listed_prefixes(ia) {
+        if !all.contains(&prefix) {
+            all.push(prefix);
+        }
+    }
+    all
+}
+
+/// The first length-only hint in an IA_PD (PD-04). It is read from each message and never stored (PD-07).
+pub(super) fn length_hint(ia: &Ia<'_>) -> Option<u8> {
+    let bare = ia.leases().find(|lease| ia.kind == IaKind::Pd && lease.bits == 0 && lease.len_bits > 0);
+    bare.map(|lease| lease.len_bits)
+}

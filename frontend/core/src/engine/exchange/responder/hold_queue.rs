@@ -1,0 +1,462 @@
+//! A bounded ring of held messages, indexed by message key to detect repeats.
+//!
+//! A message waits up to two seconds for the partner, a lookup or a claim, and more briefly for a binding update or a
+//! range. A full ring evicts its oldest message. Messages are limited to [`MESSAGE_LEN_MAX`] bytes, and slots keep
+//! their buffers, so nothing is allocated in steady state.
+
+use crate::engine::counters::Cause;
+use crate::engine::leases::CATCH_UP_TIMEOUT;
+use crate::engine::packet::Packet;
+use hashbrown::HashMap;
+use leasehold_proto::time::LocalTime;
+use leasehold_proto::types::{FrontendId, LinkId, LogIndex, PoolId};
+use std::collections::BTreeSet;
+use std::net::Ipv6Addr;
+use std::time::Duration;
+
+/// A partner is marked down about one second after its last heartbeat, and a client first retransmits a Solicit or
+/// Request after one second (RFC 9915 §7.6).
+pub(super) const HOLD_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long a retransmission waits for a binding update from the partner. The store forwards a lease within
+/// milliseconds, or tens of milliseconds on slow disks.
+const UPDATE_TIMEOUT: Duration = Duration::from_millis(200);
+/// How long a message waits for a range. The store may first have to reclaim it from the partner, and the client
+/// retransmits after 0.9 s at the earliest.
+const RANGE_TIMEOUT: Duration = Duration::from_millis(300);
+/// In bytes. Legitimate messages are far shorter, and this keeps the ring within megabytes.
+pub(super) const MESSAGE_LEN_MAX: usize = 2048;
+
+/// Why a message is held.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum WaitReason {
+    /// Deferred to the partner, unless that turns out not to be serving.
+    Partner {
+        partner: FrontendId,
+        link: LinkId,
+        /// For a Release or Decline, a digest of the leases that it would end. While the digest is unchanged, the
+        /// partner has not acted.
+        digest: Option<u64>,
+    },
+    /// Waiting for a change to the client's leases, which shows that the partner has answered. Without one, this
+    /// frontend answers.
+    BindingUpdate {
+        /// The preferred responder.
+        partner: FrontendId,
+        link: LinkId,
+        /// The stream position when the wait started; the maximum index if no update can count as the partner's.
+        read: LogIndex,
+        /// Why this frontend would answer.
+        cause: Cause,
+        /// The client retransmitted, so the partner may not be serving the link.
+        went_unanswered: bool,
+    },
+    /// Waiting for this frontend to catch up with its partner.
+    CatchUp {
+        /// The client retransmitted while the message was deferred.
+        retransmitted: bool,
+    },
+    /// Waiting for a range of one of these pools.
+    Range {
+        /// An address pool and a prefix pool.
+        pools: [Option<PoolId>; 2],
+        /// The message's claims to unrecorded leases (R7) are finished.
+        is_decided: bool,
+    },
+    /// Waiting for the lookup of the client with this hash.
+    Lookup(u64),
+    /// Waiting for a decision on the claims (R7) of the client with this hash.
+    Decision(u64),
+}
+
+impl WaitReason {
+    const fn timeout(&self) -> Duration {
+        match self {
+            Self::BindingUpdate { .. } => UPDATE_TIMEOUT,
+            Self::CatchUp { .. } => CATCH_UP_TIMEOUT,
+            Self::Range { .. } => RANGE_TIMEOUT,
+            Self::Partner { .. } | Self::Lookup(_) | Self::Decision(_) => HOLD_TIMEOUT,
+        }
+    }
+}
+
+/// Maximum messages resumed per tick. A batch of replies has room for a thousand.
+pub(crate) const WAKEUPS_PER_TICK: usize = 256;
+
+/// Selects the held messages to resume.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Wakeup {
+    /// Deferred messages, after the status of the partner or this frontend has changed.
+    Deferred {
+        /// If set, only messages deferred to this partner.
+        partner: Option<FrontendId>,
+        /// If set, only messages from this link.
+        link: Option<LinkId>,
+    },
+    /// Messages waiting for a lookup, after the load has completed.
+    Lookups,
+    /// Messages waiting for a range of this pool, after a grant or an exhaustion report.
+    Ranges(PoolId),
+    /// Messages waiting for a claim, after the store has become reachable again.
+    Decisions,
+    /// Messages waiting for a catch-up.
+    CaughtUp,
+}
+
+impl Wakeup {
+    /// Whether this wakeup applies to a message held for the given reason.
+    pub(crate) fn matches(&self, waiting: &WaitReason) -> bool {
+        match (self, waiting) {
+            (
+                Self::Deferred { partner: only_partner, link: only_link },
+                WaitReason::Partner { partner, link, .. } | WaitReason::BindingUpdate { partner, link, .. },
+            ) => {
+                only_partner.as_ref().is_none_or(|only_partner| only_partner == partner)
+                    && only_link.is_none_or(|only_link| only_link == *link)
+            }
+            // The partner that received the inquiry may be down, in which case an adoption is requested instead.
+            (Self::Deferred { .. } | Self::Decisions, WaitReason::Decision(_))
+            | (Self::CaughtUp, WaitReason::CatchUp { .. })
+            | (Self::Lookups, WaitReason::Lookup(_) | WaitReason::Range { .. }) => true,
+            (Self::Ranges(pool), WaitReason::Range { pools, .. }) => pools.contains(&Some(*pool)),
+            _ => false,
+        }
+    }
+}
+
+/// A message removed from the ring for processing.
+#[derive(Debug)]
+pub(crate) struct HeldMessage {
+    serial: u64,
+    key: u64,
+    since: LocalTime,
+    bytes: Vec<u8>,
+    origin: Origin,
+    pub(crate) waiting: WaitReason,
+}
+
+impl HeldMessage {
+    /// The message as it arrived.
+    pub(crate) fn packet(&self) -> Packet<'_> {
+        Packet {
+            bytes: &self.bytes,
+            source: self.origin.source,
+            source_port: self.origin.source_port,
+            destination: self.origin.destination,
+            interface_index: self.origin.interface_index,
+        }
+    }
+}
+
+#[derive(Debug, Clone, Copy)]
+struct Origin {
+    source: Ipv6Addr,
+    source_port: u16,
+    destination: Ipv6Addr,
+    interface_index: u32,
+}
+
+#[derive(Debug)]
+struct Slot {
+    /// `None`: the message was answered, or need not be answered.
+    waiting: Option<WaitReason>,
+    key: u64,
+    since: LocalTime,
+    bytes: Vec<u8>,
+    origin: Origin,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum HoldOutcome {
+    Stored,
+    /// Stored by evicting the oldest message.
+    EvictedOldest,
+    /// The message is too long, or the capacity is zero.
+    Refused,
+}
+
+/// Holds serial numbers `head..tail`, each at index `serial % capacity`.
+#[derive(Debug)]
+pub(crate) struct HoldQueue {
+    slots: Vec<Slot>,
+    capacity: usize,
+    head: u64,
+    tail: u64,
+    waiting_count: usize,
+    /// The serial number of each waiting message, by its key.
+    by_key: HashMap<u64, u64>,
+    /// Deadlines and serial numbers of messages with a timeout below [`HOLD_TIMEOUT`].
+    due_early: BTreeSet<(LocalTime, u64)>,
+}
+
+impl HoldQueue {
+    /// An empty ring for at most `capacity` messages.
+    pub(crate) fn new(capacity: usize) -> Self {
+        Self {
+            slots: Vec::new(),
+            capacity,
+            head: 0,
+            tail: 0,
+            waiting_count: 0,
+            by_key: HashMap::new(),
+            due_early: BTreeSet::new(),
+        }
+    }
+
+    /// Number of held messages.
+    pub(crate) fn len(&self) -> usize {
+        self.waiting_count
+    }
+
+    /// Since when and why the message with this key is held.
+    pub(crate) fn find(&self, key: u64) -> Option<(LocalTime, &WaitReason)> {
+        let slot = &self.slots[self.index(*self.by_key.get(&key)?)];
+        slot.waiting.as_ref().map(|waiting| (slot.since, waiting))
+    }
+
+    /// Stores a copy of a packet, replacing any with the same key.
+    pub(crate) fn hold(
+        &mut self,
+        now: LocalTime,
+        key: u64,
+        waiting: WaitReason,
+        packet: &Packet<'_>,
+    ) -> HoldOutcome {
+        if self.capacity == 0 || packet.bytes.len() > MESSAGE_LEN_MAX {
+            return HoldOutcome::Refused;
+        }
+        self.remove(key);
+        let mut outcome = HoldOutcome::Stored;
+        if self.tail - self.head == self.capacity as u64 {
+            let oldest = self.index(self.head);
+            if self.clear(oldest).is_some() {
+                outcome = HoldOutcome::EvictedOldest;
+            }
+            self.head += 1;
+        }
+        let origin = Origin {
+            source: packet.source,
+            source_port: packet.source_port,
+            destination: packet.destination,
+            interface_index: packet.interface_index,
+        };
+        let index = self.index(self.tail);
+        if index == self.slots.len() {
+            self.slots.push(Slot { waiting: None, key, since: now, bytes: Vec::new(), origin });
+        }
+        self.track_deadline(now, &waiting, self.tail);
+        let slot = &mut self.slots[index];
+        slot.bytes.clear();
+        slot.bytes.extend_from_slice(packet.bytes);
+        (slot.waiting, slot.key, slot.since, slot.origin) = (Some(waiting), key, now, origin);
+        self.by_key.insert(key, self.tail);
+        self.tail += 1;
+        self.waiting_count += 1;
+        outcome
+    }
+
+    /// Drops the message with this key, if it is held.
+    pub(crate) fn remove(&mut self, key: u64) {
+        if let Some(serial) = self.by_key.get(&key) {
+            let index = self.index(*serial);
+            self.clear(index);
+        }
+    }
+
+    fn track_deadline(&mut self, since: LocalTime, waiting: &WaitReason, serial: u64) {
+        if waiting.timeout() < HOLD_TIMEOUT {
+            self.due_early.insert((since + waiting.timeout(), serial));
+        }
+    }
+
+    /// Takes a message whose wait has timed out.
+    pub(crate) fn take_due(&mut self, now: LocalTime) -> Option<HeldMessage> {
+        if let Some((_, serial)) = self.due_early.first().copied().filter(|(due, _)| *due <= now) {
+            return self.take(serial);
+        }
+        while self.head < self.tail {
+            let index = self.index(self.head);
+            let slot = &self.slots[index];
+            if slot.waiting.is_some() && slot.since + HOLD_TIMEOUT > now {
+                return None;
+            }
+            let serial = self.head;
+            self.head += 1;
+            if let Some(message) = self.take(serial) {
+                return Some(message);
+            }
+        }
+        None
+    }
+
+    /// The next timeout. May be early but never late, because the front slots may already have been answered.
+    pub(crate) fn next_due(&self) -> Option<LocalTime> {
+        if self.waiting_count == 0 {
+            return None;
+        }
+        let oldest = self.slots[self.index(self.head)].since + HOLD_TIMEOUT;
+        Some(self.due_early.first().map_or(oldest, |(due, _)| oldest.min(*due)))
+    }
+
+    /// The serial numbers in the ring, oldest first, for [`HoldQueue::take_if`].
+    pub(crate) fn serials(&self) -> std::ops::Range<u64> {
+        self.head..self.tail
+    }
+
+    /// Takes the message with this serial number if it is still held and its reason satisfies `predicate`.
+    pub(crate) fn take_if(
+        &mut self,
+        serial: u64,
+        predicate: impl FnOnce(&WaitReason) -> bool,
+    ) -> Option<HeldMessage> {
+        if !self.serials().contains(&serial) {
+            return None;
+        }
+        let index = self.index(serial);
+        if self.slots[index].waiting.as_ref().is_some_and(predicate) { self.take(serial) } else { None }
+    }
+
+    /// Returns a message's buffer to its slot for reuse.
+    pub(crate) fn recycle(&mut self, message: HeldMessage) {
+        let index = self.index(message.serial);
+        if let Some(slot) = self.slots.get_mut(index)
+            && slot.bytes.capacity() == 0
+        {
+            slot.bytes = message.bytes;
+        }
+    }
+
+    /// Returns a message to its slot. Drops it if the slot has been reused or a newer copy is held.
+    pub(crate) fn put_back(&mut self, message: HeldMessage) {
+        let index = self.index(message.serial);
+        let is_free = self.slots.get(index).is_some_and(|slot| slot.waiting.is_none());
+        if !is_free || !self.serials().contains(&message.serial) || self.by_key.contains_key(&message.key) {
+            self.recycle(message);
+            return;
+        }
+        self.track_deadline(message.since, &message.waiting, message.serial);
+        let slot = &mut self.slots[index];
+        (slot.waiting, slot.key, slot.since) = (Some(message.waiting), message.key, message.since);
+        (slot.bytes, slot.origin) = (message.bytes, message.origin);
+        self.by_key.insert(message.key, message.serial);
+        self.waiting_count += 1;
+    }
+
+    fn take(&mut self, serial: u64) -> Option<HeldMessage> {
+        let index = self.index(serial);
+        let waiting = self.clear(index)?;
+        let slot = &mut self.slots[index];
+        let bytes = std::mem::take(&mut slot.bytes);
+        Some(HeldMessage { serial, key: slot.key, since: slot.since, bytes, origin: slot.origin, waiting })
+    }
+
+    fn clear(&mut self, index: usize) -> Option<WaitReason> {
+        let slot = &mut self.slots[index];
+        let waiting = slot.waiting.take()?;
+        if let Some(serial) = self.by_key.remove(&slot.key)
+            && waiting.timeout() < HOLD_TIMEOUT
+        {
+            self.due_early.remove(&(slot.since + waiting.timeout(), serial));
+        }
+        self.waiting_count -= 1;
+        Some(waiting)
+    }
+
+    fn index(&self, serial: u64) -> usize {
+        usize::try_from(serial % self.capacity as u64).expect("a remainder of a usize is a usize")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn packet(bytes: &[u8]) -> Packet<'_> {
+        Packet {
+            bytes,
+            source: Ipv6Addr::LOCALHOST,
+            source_port: 546,
+            destination: Ipv6Addr::UNSPECIFIED,
+            interface_index: 1,
+        }
+    }
+
+    fn at(ms: u64) -> LocalTime {
+        LocalTime::from_millis(ms)
+    }
+
+    #[test]
+    fn full_queue_evicts_oldest() {
+        let mut queue = HoldQueue::new(2);
+        assert_eq!(queue.hold(at(0), 1, WaitReason::Lookup(1), &packet(b"a")), HoldOutcome::Stored);
+        assert_eq!(queue.hold(at(1), 2, WaitReason::Lookup(2), &packet(b"b")), HoldOutcome::Stored);
+        assert_eq!(queue.hold(at(2), 3, WaitReason::Lookup(3), &packet(b"c")), HoldOutcome::EvictedOldest);
+        assert!(queue.find(1).is_none());
+        assert_eq!(queue.len(), 2);
+        assert_eq!(queue.take_due(at(2001)).expect("kept for two seconds").packet().bytes, b"b");
+        assert!(queue.take_due(at(2001)).is_none());
+        assert_eq!(queue.next_due(), Some(at(2002)));
+    }
+
+    #[test]
+    fn removed_message_never_becomes_due() {
+        let mut queue = HoldQueue::new(4);
+        queue.hold(at(0), 1, WaitReason::Lookup(1), &packet(b"a"));
+        queue.hold(at(0), 2, WaitReason::Lookup(2), &packet(b"b"));
+        queue.remove(1);
+        assert_eq!(queue.take_due(at(5000)).expect("one is left").packet().bytes, b"b");
+        assert!(queue.take_due(at(5000)).is_none());
+        assert_eq!(queue.next_due(), None);
+    }
+
+    #[test]
+    fn a_slot_keeps_its_buffer() {
+        let mut queue = HoldQueue::new(1);
+        queue.hold(at(0), 1, WaitReason::Lookup(1), &packet(&[7; 100]));
+        let message = queue.take_if(0, |_| true).expect("held");
+        queue.recycle(message);
+        assert!(queue.slots[0].bytes.capacity() >= 100);
+        assert_eq!(queue.hold(at(0), 2, WaitReason::Lookup(2), &packet(&[0; 4000])), HoldOutcome::Refused);
+        assert_eq!(
+            HoldQueue::new(0).hold(at(0), 1, WaitReason::Lookup(1), &packet(b"a")),
+            HoldOutcome::Refused
+        );
+    }
+
+    #[test]
+    fn put_back_keeps_age_and_never_displaces_newer_messages() {
+        let mut queue = HoldQueue::new(2);
+        queue.hold(at(0), 1, WaitReason::Lookup(1), &packet(b"a"));
+        queue.hold(at(5), 2, WaitReason::Lookup(2), &packet(b"b"));
+        let first = queue.take_if(0, |_| true).expect("held");
+        queue.put_back(first);
+        assert_eq!((queue.len(), queue.find(1).map(|(since, _)| since)), (2, Some(at(0))));
+        let first = queue.take_if(0, |_| true).expect("held again");
+        queue.hold(at(9), 3, WaitReason::Lookup(3), &packet(b"c"));
+        queue.put_back(first);
+        assert!(queue.find(1).is_none() && queue.find(3).is_some(), "its slot was reused");
+        let second = queue.take_if(1, |_| true).expect("held");
+        queue.hold(at(10), 2, WaitReason::Lookup(7), &packet(b"b"));
+        queue.put_back(second);
+        assert_eq!(queue.find(2), Some((at(10), &WaitReason::Lookup(7))), "the newer copy wins");
+        assert_eq!(queue.len(), queue.by_key.len());
+    }
+
+    proptest::proptest! {
+        #[test]
+        fn the_ring_never_holds_more_than_its_bound(steps in proptest::collection::vec((0u64..8, 0u8..4), 0..200)) {
+            let mut queue = HoldQueue::new(3);
+            for (step, (key, action)) in steps.iter().enumerate() {
+                let now = at(step as u64 * 100);
+                match action {
+                    0 | 1 => { queue.hold(now, *key, WaitReason::Lookup(*key), &packet(&[1])); }
+                    2 => queue.remove(*key),
+                    _ => while let Some(message) = queue.take_due(now) { queue.recycle(message); },
+                }
+                let waiting = queue.slots.iter().filter(|slot| slot.waiting.is_some()).count();
+                proptest::prop_assert!(waiting <= 3);
+                proptest::prop_assert_eq!(waiting, queue.len());
+                proptest::prop_assert_eq!(waiting, queue.by_key.len());
+            }
+        }
+    }
+}

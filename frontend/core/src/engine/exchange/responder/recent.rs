@@ -1,0 +1,42 @@
+//! A bounded map of recent entries, keyed by hash. When full, it drops the older half.
+
+use hashbrown::HashMap;
+
+/// An entry survives at least this many further insertions. The map holds at most twice as many entries.
+const GENERATION_LEN: usize = 16_384;
+
+#[derive(Debug, Default)]
+pub(crate) struct RecentMap<V> {
+    newer: HashMap<u64, V>,
+    older: HashMap<u64, V>,
+}
+
+impl<V> RecentMap<V> {
+    pub(crate) fn get(&self, key: u64) -> Option<&V> {
+        self.newer.get(&key).or_else(|| self.older.get(&key))
+    }
+
+    pub(super) fn get_mut(&mut self, key: u64) -> Option<&mut V> {
+        self.newer.get_mut(&key).or_else(|| self.older.get_mut(&key))
+    }
+
+    pub(crate) fn insert(&mut self, key: u64, value: V) {
+        if self.newer.len() >= GENERATION_LEN {
+            self.older = std::mem::take(&mut self.newer);
+        }
+        self.newer.insert(key, value);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn oldest_entries_are_evicted() {
+        let (mut recent, half) = (RecentMap::default(), GENERATION_LEN as u64);
+        (0..3 * half).for_each(|key| recent.insert(key, ()));
+        assert_eq!(recent.newer.len() + recent.older.len(), 2 * GENERATION_LEN);
+        assert!(recent.get(half - 1).is_none() && recent.get(half).is_some());
+    }
+}
