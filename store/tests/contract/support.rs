@@ -55,12 +55,20 @@ impl TestNode {
 
 /// Waits up to `TIMEOUT` for a condition.
 pub(crate) async fn until(what: &str, condition: impl Fn() -> bool) {
+    wait_for(what, || condition().then_some(())).await;
+}
+
+/// Returns the first value that `find` yields. Asking again afterwards could fail, for example during an election.
+async fn wait_for<T>(what: &str, find: impl Fn() -> Option<T>) -> T {
     let waiting = async {
-        while !condition() {
+        loop {
+            if let Some(found) = find() {
+                return found;
+            }
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
     };
-    tokio::time::timeout(TIMEOUT, waiting).await.unwrap_or_else(|_| panic!("timed out waiting for: {what}"));
+    tokio::time::timeout(TIMEOUT, waiting).await.unwrap_or_else(|_| panic!("timed out waiting for: {what}"))
 }
 
 /// Starts a node. Startup waits for an earlier instance to close its databases.
@@ -177,8 +185,7 @@ impl Cluster {
             let id = leader.1.node.raft_id();
             self.nodes.values().all(|node| node.metrics().leader_id == Some(id)).then(|| leader.0.clone())
         };
-        until("a leader", || agreed().is_some()).await;
-        agreed().expect("just found")
+        wait_for("a leader", agreed).await
     }
 
     pub(crate) fn follower(&self, leader: &str) -> String {

@@ -32,12 +32,20 @@ pub(crate) struct Cluster {
 }
 
 pub(crate) async fn until(what: &str, condition: impl Fn() -> bool) {
+    wait_for(what, || condition().then_some(())).await;
+}
+
+/// Returns the first value that `find` yields. Asking again afterwards could fail, for example during an election.
+async fn wait_for<T>(what: &str, find: impl Fn() -> Option<T>) -> T {
     let waiting = async {
-        while !condition() {
+        loop {
+            if let Some(found) = find() {
+                return found;
+            }
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
     };
-    tokio::time::timeout(TIMEOUT, waiting).await.unwrap_or_else(|_| panic!("timed out waiting for: {what}"));
+    tokio::time::timeout(TIMEOUT, waiting).await.unwrap_or_else(|_| panic!("timed out waiting for: {what}"))
 }
 
 impl Cluster {
@@ -117,8 +125,7 @@ impl Cluster {
             // A former leader may not know yet that it was deposed.
             leaders.max_by_key(|(_, node)| node.metrics().borrow().term).map(|(name, _)| name.clone())
         };
-        until("a leader", || current().is_some()).await;
-        current().unwrap()
+        wait_for("a leader", current).await
     }
 
     pub(crate) fn address(&self, name: &str) -> String {
