@@ -1,6 +1,6 @@
 //! Links the RocksDB that `scripts/build/rocksdb.sh` chooses, so that `make` and plain `cargo` build the same thing.
 //!
-//! Cargo does not pass an rpath on to dependents, so every package that links the store uses this build script.
+//! Cargo does not pass an rpath on to dependents, so every package that links RocksDB uses this build script.
 
 use std::error::Error;
 use std::path::{Path, PathBuf};
@@ -13,7 +13,11 @@ fn main() -> Result<(), Box<dyn Error>> {
     if env::var_os("ROCKSDB_LIB_DIR").is_none() {
         return Ok(());
     }
-    let mut script = Command::new("../scripts/build/rocksdb.sh");
+    // The packages that share this file are at different depths.
+    let package = PathBuf::from(env::var("CARGO_MANIFEST_DIR")?);
+    let mut candidates = package.ancestors().map(|directory| directory.join("scripts/build"));
+    let scripts = candidates.find(|path| path.join("rocksdb.sh").exists()).ok_or("rocksdb.sh not found")?;
+    let mut script = Command::new(scripts.join("rocksdb.sh"));
     let output = script.arg(env::var("PROFILE")?).stderr(Stdio::inherit()).output()?;
     if !output.status.success() {
         return Err("no usable RocksDB: see the messages above".into());
@@ -22,7 +26,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     let (directory, name) = library.parent().zip(library.file_name()).ok_or("rocksdb.sh printed no path")?;
     println!("cargo:rerun-if-env-changed=PKG_CONFIG_PATH");
     for file in ["rocksdb.sh", "rocksdb-compile.sh", "rocksdb-crc32c.cc"] {
-        println!("cargo:rerun-if-changed=../scripts/build/{file}");
+        println!("cargo:rerun-if-changed={}", scripts.join(file).display());
     }
 
     // The linker searches OUT_DIR first, so it cannot pick up a library that the script has rejected.

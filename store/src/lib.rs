@@ -1,15 +1,33 @@
-//! The Raft-replicated lease store of Leasehold.
+//! A store node: clocks, tasks and gRPC around `leasehold_store_core`, replicated by `leasehold_store_raft`.
 //!
-//! - [`leasehold_store_core`]: the state machine and session manager, without I/O.
-//! - [`rocks`]: storage; the only module that uses RocksDB.
-//! - [`raft`]: consensus; the only module that uses openraft.
-//! - [`history`]: each node's lease history.
-//! - [`service`]: gRPC, randomness and tasks; the only module that reads a clock. [`service::StoreProcess`] assembles
-//!   a node.
+//! Start with [`StoreProcess`], which assembles a node from a [`StoreConfig`]. `replica` holds the machine and the
+//! session manager, `service` serves them to frontends and administrators, and `leader` batches their commands into log
+//! entries. `dns` sends DNS updates, and [`history`] records each node's lease history.
 //!
-//! This crate does not handle DHCPv6 packets and never imports the frontend.
+//! Invariants:
+//! - The single lock around the machine and session manager is never held across an await.
+//! - Every queue is bounded, and a reader that falls behind is disconnected.
+//! - Frontends receive only committed state.
 
+mod bootstrap;
+mod clock;
+mod config;
+mod dns;
+pub mod export;
 pub mod history;
-pub mod raft;
-pub mod rocks;
-pub mod service;
+mod history_tasks;
+mod leader;
+mod metrics;
+mod node;
+mod proposal;
+mod replica;
+mod service;
+#[cfg(test)]
+mod tests;
+
+pub use bootstrap::RestoreFrom;
+pub use config::{StartError, StoreConfig};
+pub use dns::KeysError;
+pub use metrics::{ClusterMetrics, NodeHealth, PartnerMetrics, StoreMetrics};
+pub use node::{StopReason, StoreHandle, StoreProcess};
+pub use service::redirect::LEADER_METADATA;

@@ -4,8 +4,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use clap::Args;
-use leasehold_store::raft::OnDamage;
-use leasehold_store::service::{RestoreFrom, StartError, StopReason, StoreProcess};
+use leasehold_store::{RestoreFrom, StartError, StopReason, StoreProcess};
+use leasehold_store_raft::OnDamage;
 
 use super::{logging, signals};
 use crate::config::StoreFile;

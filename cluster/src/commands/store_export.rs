@@ -4,8 +4,8 @@
 use std::path::PathBuf;
 
 use clap::Args;
-use leasehold_store::rocks::DiskLimits;
-use leasehold_store::service::export;
+use leasehold_store::export;
+use leasehold_store_raft::rocks::DiskLimits;
 
 use crate::config::StoreFile;
 use crate::exit::{ExitKind, Failure};

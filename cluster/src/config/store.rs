@@ -5,9 +5,9 @@ use std::path::Path;
 use std::time::Duration;
 
 use leasehold_proto_grpc::tls::TlsFiles;
-use leasehold_store::raft::{NodeAddress, OnDamage, Timing};
-use leasehold_store::rocks::DiskLimits;
-use leasehold_store::service::StoreConfig;
+use leasehold_store::StoreConfig;
+use leasehold_store_raft::rocks::DiskLimits;
+use leasehold_store_raft::{NodeAddress, OnDamage, Timing};
 use serde::Serialize;
 
 use super::common::{

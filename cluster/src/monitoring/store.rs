@@ -2,10 +2,10 @@
 
 use leasehold_proto::lease::LeaseState;
 use leasehold_proto::session::UpdateRefusal;
-use leasehold_store::raft::{NodeMetrics, NodeRole};
-use leasehold_store::service::{ClusterMetrics, StoreHandle, StoreMetrics};
+use leasehold_store::{ClusterMetrics, StoreHandle, StoreMetrics};
 use leasehold_store_core::machine::{Counters, NameCounts};
 use leasehold_store_core::manager::RelationshipState;
+use leasehold_store_raft::{NodeMetrics, NodeRole};
 
 use super::{MetricSet, Monitored, write_common};
 

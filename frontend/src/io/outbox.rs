@@ -6,16 +6,16 @@
 use std::net::{Ipv6Addr, SocketAddrV6};
 
 /// Maximum buffered replies. A batch has 64 packets; the rest is headroom for a tick that answers held messages.
-pub const REPLIES_MAX: usize = 1024;
+pub(crate) const REPLIES_MAX: usize = 1024;
 
 /// Maximum buffered bytes: [`REPLIES_MAX`] replies of 1,280 bytes (SV-113), plus headroom.
-pub const BYTES_MAX: usize = REPLIES_MAX * 1_536;
+pub(crate) const BYTES_MAX: usize = REPLIES_MAX * 1_536;
 
 /// The capacity that a buffer retains between batches. Longer replies are rare.
 const BUFFER_KEPT_LEN: usize = 2_048;
 
 /// The longest payload that one UDP datagram over IPv6 carries without a jumbogram.
-pub const REPLY_LEN_MAX: usize = 65_527;
+pub(crate) const REPLY_LEN_MAX: usize = 65_527;
 
 /// The addressing of a reply.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -11,46 +11,24 @@ use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::Duration;
 
+use leasehold_frontend_core::engine::overload::Bounds;
 use leasehold_proto::time::LocalTime;
 use nix::errno::Errno;
 use nix::poll::{PollFd, PollFlags, ppoll};
 use thiserror::Error;
 
-use super::clock;
+use super::handler::PacketHandler;
 use super::interface_table::InterfaceTable;
-use super::outbox::Outbox;
-use super::receive::Received;
 use super::receiver::Receiver;
-use super::scheduler;
-use super::senders::{Round, SendLimit, Senders};
+use super::senders::{Round, Senders};
 use super::socket::ServerSocket;
 use super::stats::{PacketStats, add};
 use super::waker::Waker;
-use leasehold_frontend_core::engine::overload::Bounds;
+use super::{clock, scheduler};
 
 /// Maximum poll timeout. Kernel timeouts stop during suspend but deadlines do not, so an unbounded wait could
 /// overshoot by the length of the suspend.
 const WAIT_MAX: Duration = Duration::from_secs(1);
-
-/// Callbacks from the packet thread, implemented by the engine's owner.
-pub trait PacketHandler: Send {
-    /// Whether the thread should preempt others when a packet arrives. A load generator must not, because it would
-    /// disturb the servers under test.
-    const HAS_SHORT_SLICE: bool = false;
-
-    /// Handles an untruncated datagram, writing any replies to `out`.
-    fn handle(&mut self, now: LocalTime, packet: &Received<'_>, out: &mut Outbox);
-
-    /// Called before sending: after each batch, on each wake-up and deadline, and sometimes spuriously. The handler
-    /// applies session messages and forwards pending updates here.
-    fn tick(&mut self, now: LocalTime, out: &mut Outbox);
-
-    /// The send deadline for this round's replies, queried after `tick`. Late replies are dropped and counted.
-    fn send_limit(&self) -> SendLimit;
-
-    /// When `tick` must next be called if no packet arrives. A time in the past means immediately.
-    fn next_deadline(&self) -> Option<LocalTime>;
-}
 
 /// Why the packet thread failed.
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
@@ -66,7 +44,7 @@ pub enum PacketLoopError {
 }
 
 impl PacketLoopError {
-    pub(super) fn start(error: &std::io::Error) -> Self {
+    fn start(error: &std::io::Error) -> Self {
         Self::Start(Errno::from_raw(error.raw_os_error().unwrap_or(0)))
     }
 }
@@ -107,8 +85,10 @@ impl PacketLoop {
     /// Fails if the socket breaks or a thread cannot be started. Handler panics propagate.
     pub fn run<H: PacketHandler>(&self, handler: &mut H) -> Result<(), PacketLoopError> {
         std::thread::scope(|scope| {
-            let mut receiver = Receiver::new(self);
-            let mut senders = Senders::start(self, scope)?;
+            let mut receiver =
+                Receiver::new(&self.socket, &self.interfaces, &self.stats, self.overload_queue);
+            let mut senders = Senders::start(&self.socket, &self.stats, self.send_threads, scope)
+                .map_err(|error| PacketLoopError::start(&error))?;
             if H::HAS_SHORT_SLICE {
                 // Best effort: failure only adds latency on a busy machine.
                 scheduler::shorten_slice().ok();
@@ -117,7 +97,8 @@ impl PacketLoop {
             let mut has_backlog = false;
             while !self.waker.is_stopping() {
                 if has_backlog || self.wait(handler.next_deadline())? {
-                    has_backlog = receiver.round(handler, &mut round)? || receiver.has_backlog();
+                    let has_more = receiver.round(handler, &mut round).map_err(PacketLoopError::Receive)?;
+                    has_backlog = has_more || receiver.has_backlog();
                 }
                 handler.tick(clock::now(), &mut round.out);
                 senders.send(&mut round, handler.send_limit(), has_backlog);

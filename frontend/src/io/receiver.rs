@@ -12,16 +12,17 @@ use std::net::{Ipv6Addr, SocketAddrV6};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use leasehold_frontend_core::engine::overload::{Arrival, Bounds, OverloadQueue, is_too_old};
 use leasehold_proto::time::LocalTime;
 use nix::errno::Errno;
 
 use super::clock;
-use super::interface_table::SlotFinder;
-use super::packet_loop::{PacketHandler, PacketLoop, PacketLoopError};
+use super::handler::PacketHandler;
+use super::interface_table::{InterfaceTable, SlotFinder};
 use super::receive::{BATCH_LEN, Received, RecvBatch};
 use super::senders::Round;
+use super::socket::ServerSocket;
 use super::stats::{PacketStats, add, store};
-use leasehold_frontend_core::engine::overload::{Arrival, OverloadQueue, is_too_old};
 
 /// Consecutive receive errors after which the socket is considered broken. Transient errors (memory, ICMP) clear
 /// sooner.
@@ -46,7 +47,9 @@ struct Envelope {
 
 /// The receiving half of the loop.
 pub(super) struct Receiver<'a> {
-    parts: &'a PacketLoop,
+    socket: &'a ServerSocket,
+    interfaces: &'a InterfaceTable,
+    stats: &'a PacketStats,
     batch: RecvBatch,
     finder: SlotFinder,
     queue: Option<OverloadQueue<Envelope>>,
@@ -55,12 +58,19 @@ pub(super) struct Receiver<'a> {
 }
 
 impl<'a> Receiver<'a> {
-    pub(super) fn new(parts: &'a PacketLoop) -> Self {
+    pub(super) fn new(
+        socket: &'a ServerSocket,
+        interfaces: &'a InterfaceTable,
+        stats: &'a PacketStats,
+        overload_queue: Option<([u8; 16], Bounds)>,
+    ) -> Self {
         Self {
-            parts,
+            socket,
+            interfaces,
+            stats,
             batch: RecvBatch::new(),
             finder: SlotFinder::new(),
-            queue: parts.overload_queue.map(|(key, bounds)| OverloadQueue::new(key, bounds)),
+            queue: overload_queue.map(|(key, bounds)| OverloadQueue::new(key, bounds)),
             consecutive_errors: 0,
             kernel_drops: 0,
         }
@@ -76,14 +86,14 @@ impl<'a> Receiver<'a> {
         &mut self,
         handler: &mut H,
         round: &mut Round,
-    ) -> Result<bool, PacketLoopError> {
+    ) -> Result<bool, Errno> {
         let mut received = self.receive()?;
-        let stats = &self.parts.stats;
+        let stats = self.stats;
         let now = clock::now();
         let Some(queue) = self.queue.as_mut().filter(|queue| received == BATCH_LEN || !queue.is_empty())
         else {
             let mut handled = 0;
-            filter_batch(self.parts, &self.finder, &self.batch, |packet| {
+            filter_batch(self.interfaces, stats, &self.finder, &self.batch, |packet| {
                 handled += 1;
                 let replies = round.out.len();
                 handler.handle(now, packet, &mut round.out);
@@ -92,14 +102,14 @@ impl<'a> Receiver<'a> {
             add(&stats.datagrams_handled, handled);
             return Ok(received == BATCH_LEN);
         };
-        enqueue(self.parts, &self.finder, &self.batch, queue);
+        enqueue(self.interfaces, stats, &self.finder, &self.batch, queue);
         for _ in 1..BATCHES_PER_ROUND_MAX {
             if received < BATCH_LEN {
                 break;
             }
             received = self.receive()?;
             if let Some(queue) = &mut self.queue {
-                enqueue(self.parts, &self.finder, &self.batch, queue);
+                enqueue(self.interfaces, stats, &self.finder, &self.batch, queue);
             }
         }
         self.handle_queued(handler, round);
@@ -109,7 +119,7 @@ impl<'a> Receiver<'a> {
     /// Passes up to [`HANDLED_PER_ROUND`] queued datagrams to the handler.
     fn handle_queued<H: PacketHandler>(&mut self, handler: &mut H, round: &mut Round) {
         let Some(queue) = &mut self.queue else { return };
-        let stats = &self.parts.stats;
+        let stats = self.stats;
         // Re-read the clock, so that the time spent receiving does not count against the send deadline.
         let now = clock::now();
         let mut handled = 0;
@@ -132,9 +142,9 @@ impl<'a> Receiver<'a> {
     }
 
     /// Receives one batch and returns its size.
-    fn receive(&mut self) -> Result<usize, PacketLoopError> {
-        let stats = &self.parts.stats;
-        let received = match self.batch.receive(&self.parts.socket) {
+    fn receive(&mut self) -> Result<usize, Errno> {
+        let stats = self.stats;
+        let received = match self.batch.receive(self.socket) {
             Ok(received) => received,
             Err(errno) => {
                 add(&stats.receive_errors, 1);
@@ -148,17 +158,13 @@ impl<'a> Receiver<'a> {
             let kernel_drops = self.batch.kernel_drops();
             add(&stats.datagrams_dropped_by_kernel, kernel_drops.wrapping_sub(self.kernel_drops) as usize);
             self.kernel_drops = kernel_drops;
-            self.finder.refresh(&self.parts.interfaces);
+            self.finder.refresh(self.interfaces);
         }
         Ok(received)
     }
 
-    fn check_error_limit(&self, errno: Errno) -> Result<usize, PacketLoopError> {
-        if self.consecutive_errors >= RECEIVE_ERRORS_MAX {
-            Err(PacketLoopError::Receive(errno))
-        } else {
-            Ok(0)
-        }
+    fn check_error_limit(&self, errno: Errno) -> Result<usize, Errno> {
+        if self.consecutive_errors >= RECEIVE_ERRORS_MAX { Err(errno) } else { Ok(0) }
     }
 }
 
@@ -167,10 +173,16 @@ fn arrival_time(now: LocalTime, packet: &Received<'_>) -> LocalTime {
     LocalTime::ZERO + now.saturating_since(LocalTime::ZERO).saturating_sub(packet.age)
 }
 
-fn enqueue(parts: &PacketLoop, finder: &SlotFinder, batch: &RecvBatch, queue: &mut OverloadQueue<Envelope>) {
+fn enqueue(
+    interfaces: &InterfaceTable,
+    stats: &PacketStats,
+    finder: &SlotFinder,
+    batch: &RecvBatch,
+    queue: &mut OverloadQueue<Envelope>,
+) {
     let now = clock::now();
     let mut queued = 0;
-    filter_batch(parts, finder, batch, |packet| {
+    filter_batch(interfaces, stats, finder, batch, |packet| {
         queued += 1;
         let Received { bytes, source, destination, interface_index, .. } = *packet;
         let arrival = Arrival { bytes, sender: *source.ip(), interface_index };
@@ -180,24 +192,24 @@ fn enqueue(parts: &PacketLoop, finder: &SlotFinder, batch: &RecvBatch, queue: &m
             Envelope { source, destination, interface_index, arrival_time: arrival_time(now, packet) },
         );
     });
-    add(&parts.stats.datagrams_queued, queued);
+    add(&stats.datagrams_queued, queued);
 }
 
 /// Calls `deliver` for each acceptable datagram in the batch, and counts the others by reason.
 fn filter_batch(
-    parts: &PacketLoop,
+    interfaces: &InterfaceTable,
+    stats: &PacketStats,
     finder: &SlotFinder,
     batch: &RecvBatch,
     mut deliver: impl FnMut(&Received<'_>),
 ) {
-    let stats: &PacketStats = &parts.stats;
     let (mut truncated, mut without_info, mut unlisted, mut not_joined, mut too_old) = (0, 0, 0, 0, 0);
     for packet in batch.iter() {
         let Some(packet) = packet else {
             without_info += 1;
             continue;
         };
-        let slot = finder.find(&parts.interfaces, packet.interface_index);
+        let slot = finder.find(interfaces, packet.interface_index);
         let multicast = packet.destination.is_multicast();
         if multicast && !slot.is_some_and(|slot| slot.config.accepts_group(&packet.destination)) {
             not_joined += 1;

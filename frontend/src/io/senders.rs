@@ -8,6 +8,7 @@
 //! attempted once. Rounds may be reordered, as on any network. Buffers are recycled, so nothing is allocated in
 //! steady state.
 
+use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::{Receiver, SyncSender, TrySendError, sync_channel};
@@ -20,8 +21,8 @@ use nix::poll::{PollFd, PollFlags, ppoll};
 
 use super::clock::{self, ClockPair, PAUSE_SUSPECTED_AFTER};
 use super::outbox::Outbox;
-use super::packet_loop::{PacketLoop, PacketLoopError};
 use super::send::SendBatch;
+use super::socket::ServerSocket;
 use super::stats::{PacketStats, add};
 
 /// How long to wait if the send buffer is full. Far below the `send` part of the safety margin (R4), and far above
@@ -77,8 +78,14 @@ impl Round {
     }
 
     /// Sends the replies, counting failures by reason.
-    fn send(&mut self, parts: &PacketLoop, batch: &mut SendBatch, cancellations: &AtomicU64) {
-        let (stats, out) = (&parts.stats, &self.out);
+    fn send(
+        &mut self,
+        socket: &ServerSocket,
+        stats: &PacketStats,
+        batch: &mut SendBatch,
+        cancellations: &AtomicU64,
+    ) {
+        let out = &self.out;
         let mut position = 0;
         let mut may_wait = true;
         // Terminates because, except on EINTR, each iteration advances or uses up the single wait.
@@ -87,7 +94,7 @@ impl Round {
                 add(&stats.replies_withheld, out.len() - position);
                 break;
             }
-            match batch.send(&parts.socket, out, position) {
+            match batch.send(socket, out, position) {
                 Ok(sent) => {
                     // The kernel should send at least one reply or fail. Advance regardless, to rule out an infinite
                     // loop.
@@ -97,9 +104,9 @@ impl Round {
                 Err(Errno::EINTR) => {}
                 Err(Errno::EAGAIN) if may_wait => {
                     may_wait = false;
-                    let mut socket = [PollFd::new(parts.socket.fd(), PollFlags::POLLOUT)];
+                    let mut fds = [PollFd::new(socket.fd(), PollFlags::POLLOUT)];
                     // Ignore the result: the next send shows whether there is space.
-                    let _ = ppoll(&mut socket, Some(SEND_WAIT_MAX.into()), None);
+                    let _ = ppoll(&mut fds, Some(SEND_WAIT_MAX.into()), None);
                 }
                 Err(Errno::EAGAIN) => {
                     add(&stats.replies_blocked, out.len() - position);
@@ -130,7 +137,8 @@ impl Round {
 
 /// Sends rounds inline or through worker threads. On drop, the workers finish their rounds and exit.
 pub(super) struct Senders<'a> {
-    parts: &'a PacketLoop,
+    socket: &'a ServerSocket,
+    stats: &'a PacketStats,
     own_batch: SendBatch,
     /// Rotated for round-robin dispatch.
     threads: Vec<SyncSender<Round>>,
@@ -140,8 +148,13 @@ pub(super) struct Senders<'a> {
 }
 
 impl<'a> Senders<'a> {
-    pub(super) fn start(parts: &'a PacketLoop, scope: &'a Scope<'a, '_>) -> Result<Self, PacketLoopError> {
-        let rounds = ROUNDS_PER_SENDER * usize::from(parts.send_threads);
+    pub(super) fn start(
+        socket: &'a ServerSocket,
+        stats: &'a PacketStats,
+        workers: u8,
+        scope: &'a Scope<'a, '_>,
+    ) -> io::Result<Self> {
+        let rounds = ROUNDS_PER_SENDER * usize::from(workers);
         let (sent_tx, sent) = sync_channel(rounds);
         let cancellations = Arc::new(AtomicU64::new(0));
         let start = |_| {
@@ -150,7 +163,7 @@ impl<'a> Senders<'a> {
             let work = move || {
                 let mut batch = SendBatch::new();
                 for mut round in rounds_rx {
-                    round.send(parts, &mut batch, &cancellations);
+                    round.send(socket, stats, &mut batch, &cancellations);
                     // Never blocks, because the channel fits all rounds. Fails only after the packet thread has
                     // exited.
                     let _ = sent_tx.send(round);
@@ -158,17 +171,16 @@ impl<'a> Senders<'a> {
             };
             Builder::new().name("sender".to_owned()).spawn_scoped(scope, work).map(|_| thread)
         };
-        let threads = (0..parts.send_threads).map(start).collect::<Result<_, _>>();
-        let threads = threads.map_err(|error| PacketLoopError::start(&error))?;
+        let threads = (0..workers).map(start).collect::<Result<_, _>>()?;
         let spare = std::iter::repeat_with(Round::new).take(rounds).collect();
-        Ok(Self { parts, own_batch: SendBatch::new(), threads, sent, spare, cancellations })
+        Ok(Self { socket, stats, own_batch: SendBatch::new(), threads, sent, spare, cancellations })
     }
 
     /// Sends the replies and leaves `round` empty. Uses a worker only if `has_backlog`; otherwise sending inline has
     /// lower latency.
     pub(super) fn send(&mut self, round: &mut Round, limit: SendLimit, has_backlog: bool) {
         for mut sent in self.sent.try_iter() {
-            sent.finish(&self.parts.stats);
+            sent.finish(self.stats);
             self.spare.push(sent);
         }
         if limit.before == LocalTime::ZERO {
@@ -176,10 +188,10 @@ impl<'a> Senders<'a> {
         }
         (round.limit, round.cancellations) = (limit, self.cancellations.load(Ordering::Relaxed));
         if has_backlog && !round.out.is_empty() && self.try_offload(round) {
-            return add(&self.parts.stats.rounds_given_to_senders, 1);
+            return add(&self.stats.rounds_given_to_senders, 1);
         }
-        round.send(self.parts, &mut self.own_batch, &self.cancellations);
-        round.finish(&self.parts.stats);
+        round.send(self.socket, self.stats, &mut self.own_batch, &self.cancellations);
+        round.finish(self.stats);
     }
 
     /// Returns whether a worker accepted the round.
@@ -201,25 +213,19 @@ impl<'a> Senders<'a> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::io::{InterfaceTable, ReplyPath, ServerSocket, SocketConfig, Waker};
+    use crate::io::{ReplyPath, SocketConfig};
 
     #[test]
     fn r4_queued_round_is_dropped_when_clock_is_suspect() {
         let config = SocketConfig { local: "[::1]:0".parse().unwrap(), ..SocketConfig::default() };
-        let parts = PacketLoop {
-            socket: Arc::new(ServerSocket::open(&config).unwrap()),
-            interfaces: Arc::new(InterfaceTable::new(Vec::new()).unwrap()),
-            waker: Waker::new().unwrap(),
-            stats: Arc::default(),
-            overload_queue: None,
-            send_threads: 0,
-        };
-        let path = ReplyPath { destination: parts.socket.local_addr(), interface_index: 0, source: None };
+        let (socket, stats) = (ServerSocket::open(&config).unwrap(), PacketStats::default());
+        let path = ReplyPath { destination: socket.local_addr(), interface_index: 0, source: None };
         std::thread::scope(|scope| {
             // The test acts as the worker, to control how long rounds stay queued.
             let (thread, waiting) = sync_channel(2);
             let (threads, spare) = (vec![thread], vec![Round::new(), Round::new()]);
-            let mut senders = Senders { threads, spare, ..Senders::start(&parts, scope).unwrap() };
+            let mut senders =
+                Senders { threads, spare, ..Senders::start(&socket, &stats, 0, scope).unwrap() };
             let mut round = Round::new();
             let cancel = SendLimit { before: LocalTime::ZERO, clocks: None };
             for (replies, limit) in [(1, SendLimit::NONE), (0, cancel), (2, SendLimit::NONE)] {
@@ -227,10 +233,10 @@ mod tests {
                 senders.send(&mut round, limit, true);
             }
             for mut round in waiting.try_iter() {
-                round.send(&parts, &mut SendBatch::new(), &senders.cancellations);
+                round.send(&socket, &stats, &mut SendBatch::new(), &senders.cancellations);
             }
         });
-        let counts = parts.stats.counts();
+        let counts = stats.counts();
         assert_eq!((counts.replies_withheld, counts.replies_sent), (1, 2));
     }
 }

@@ -9,6 +9,7 @@
 use std::io;
 use std::time::Duration;
 
+use leasehold_frontend_core::codec::wire::{msg, status};
 use leasehold_proto::v1::watch_leases_request::From;
 use leasehold_proto::v1::{HeldLease, LeasePiece, LeaseSelection};
 use leasehold_proto_grpc::feed::{FeedError, Watch};
@@ -16,9 +17,8 @@ use tokio::io::AsyncReadExt;
 use tokio::time::{Instant, sleep};
 
 use super::answer::{Content, EPOCH_SECS, ResponseEncoder, clients};
-use super::tcp::{Connection, NO_LINK, NO_STORE};
-use super::{Handler, QueryOutcome};
-use leasehold_frontend_core::codec::wire::{msg, status};
+use super::connection::{Connection, NO_LINK, NO_STORE, now_unix_secs};
+use super::handler::{Handler, QueryOutcome};
 
 /// This and [`SEND_TIMEOUT`] are from RFC 7653 §6.4.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
@@ -92,7 +92,7 @@ pub(super) async fn stream(
     let mut chunk = match next {
         Ok(chunk) => chunk,
         Err(FeedError::NotConfigured(_)) => {
-            return connection.send_status(encoder, msg::LEASEQUERY_REPLY, NO_LINK, super::unix_secs()).await;
+            return connection.send_status(encoder, msg::LEASEQUERY_REPLY, NO_LINK, now_unix_secs()).await;
         }
         Err(error) => {
             handler.count(QueryOutcome::NoStore, connection.from, error);
@@ -101,7 +101,7 @@ pub(super) async fn stream(
                     encoder,
                     msg::LEASEQUERY_REPLY,
                     NO_STORE,
-                    start_secs.unwrap_or_else(super::unix_secs),
+                    start_secs.unwrap_or_else(now_unix_secs),
                 )
                 .await;
         }

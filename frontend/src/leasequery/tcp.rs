@@ -6,91 +6,25 @@ use std::net::{Ipv6Addr, SocketAddr, SocketAddrV6};
 use std::sync::Arc;
 use std::time::Duration;
 
+use leasehold_frontend_core::codec::TransactionId;
+use leasehold_frontend_core::codec::wire::{msg, status};
 use leasehold_proto::v1::LeaseSelection;
 use leasehold_proto_grpc::feed::FeedError;
 use rustls::pki_types::CertificateDer;
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use tokio::io::AsyncWriteExt;
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout};
 
 use super::answer::{Content, EPOCH_SECS, ResponseEncoder, clients, retain_valid};
-use super::query::{Query, Status};
-use super::{Handler, QueryOutcome, active, tls};
-use leasehold_frontend_core::codec::wire::{msg, status};
-use leasehold_frontend_core::codec::{EncodeError, TransactionId, Writer};
+use super::connection::{Connection, DATA_TIMEOUT, NO_LINK, NO_STORE, now_unix_secs};
+use super::handler::{Handler, QueryOutcome};
+use super::query::Query;
+use super::{active, tls};
 
-/// Read and write timeout (RFC 5460 §5.6).
-const DATA_TIMEOUT: Duration = Duration::from_secs(300);
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The delay after a failed accept, for example when out of file descriptors.
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
-pub(super) const NO_STORE: Status =
-    (status::QUERY_TERMINATED, "the lease store is unreachable; try another server");
-pub(super) const NO_LINK: Status = (status::NOT_CONFIGURED, "no such link");
-
-pub(super) trait Stream: AsyncRead + AsyncWrite + Unpin + Send {}
-impl<S: AsyncRead + AsyncWrite + Unpin + Send> Stream for S {}
-
-/// A connection with length-prefixed messages.
-pub(super) struct Connection {
-    pub(super) stream: Box<dyn Stream>,
-    pub(super) from: Ipv6Addr,
-    unsent: Vec<u8>,
-}
-
-impl Connection {
-    async fn read(&mut self) -> io::Result<Vec<u8>> {
-        let message = async {
-            let mut message = vec![0; self.stream.read_u16().await?.into()];
-            self.stream.read_exact(&mut message).await.map(|_| message)
-        };
-        timeout(DATA_TIMEOUT, message).await?
-    }
-
-    fn frame(&mut self, write: impl FnOnce(&mut Writer<'_>) -> Result<(), EncodeError>) -> io::Result<()> {
-        let mut message = Vec::new();
-        write(&mut Writer::new(&mut message, u16::MAX.into())).map_err(io::Error::other)?;
-        self.unsent.extend(u16::try_from(message.len()).map_err(io::Error::other)?.to_be_bytes());
-        self.unsent.append(&mut message);
-        Ok(())
-    }
-
-    /// Queues a message for the next [`Connection::flush`].
-    pub(super) fn enqueue(
-        &mut self,
-        encoder: &ResponseEncoder<'_>,
-        kind: u8,
-        content: Content<'_>,
-    ) -> io::Result<()> {
-        self.frame(|out| encoder.write(kind, content, out))
-    }
-
-    /// Sends the queued messages. Fails if the requestor disconnects or reads nothing for `write_timeout`.
-    pub(super) async fn flush(&mut self, write_timeout: Duration) -> io::Result<()> {
-        let unsent = std::mem::take(&mut self.unsent);
-        let mut rest = &unsent[..];
-        while !rest.is_empty() {
-            match timeout(write_timeout, self.stream.write(rest)).await?? {
-                0 => return Err(io::ErrorKind::WriteZero.into()),
-                len => rest = &rest[len..],
-            }
-        }
-        timeout(write_timeout, self.stream.flush()).await?
-    }
-
-    /// Sends a message that contains only a status.
-    pub(super) async fn send_status(
-        &mut self,
-        encoder: &ResponseEncoder<'_>,
-        kind: u8,
-        status: Status,
-        unix_secs: u64,
-    ) -> io::Result<()> {
-        self.enqueue(encoder, kind, Content { status: Some(status), unix_secs, ..Content::default() })?;
-        self.flush(DATA_TIMEOUT).await
-    }
-}
 
 pub(super) fn listen(address: SocketAddrV6) -> io::Result<TcpListener> {
     let socket = TcpSocket::new_v6()?;
@@ -218,7 +152,7 @@ async fn answer(connection: &mut Connection, message: &[u8], handler: &Handler) 
         Ok(selection) => return bulk(connection, &encoder, selection, handler).await,
     };
     handler.count(QueryOutcome::Answered, connection.from, "");
-    connection.send_status(&encoder, msg::LEASEQUERY_REPLY, refusal, super::unix_secs()).await?;
+    connection.send_status(&encoder, msg::LEASEQUERY_REPLY, refusal, now_unix_secs()).await?;
     Ok(!is_active)
 }
 
@@ -228,7 +162,7 @@ async fn bulk(
     selection: &LeaseSelection,
     handler: &Handler,
 ) -> io::Result<bool> {
-    let (mut kind, mut unix_secs) = (msg::LEASEQUERY_REPLY, super::unix_secs());
+    let (mut kind, mut unix_secs) = (msg::LEASEQUERY_REPLY, now_unix_secs());
     let [start, end] = encoder.query.times.map(|time| time.map(|secs| u64::from(secs) + EPOCH_SECS));
     let mut chunks = handler.feed.query(selection).await;
     let error = loop {

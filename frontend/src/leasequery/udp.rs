@@ -4,6 +4,10 @@ use std::net::SocketAddrV6;
 use std::sync::Arc;
 use std::time::Duration;
 
+use leasehold_frontend_core::codec::options::OptionBudget;
+use leasehold_frontend_core::codec::wire::{msg, status};
+use leasehold_frontend_core::codec::{RelayChain, Writer, encode_relay_reply};
+use leasehold_frontend_core::engine::overload::type_of;
 use leasehold_proto::network::Network;
 use leasehold_proto::v1::{HeldLease, LeaseSelection};
 use leasehold_proto_grpc::feed::FeedError;
@@ -11,14 +15,10 @@ use tokio::runtime::Handle;
 use tokio::sync::{mpsc, watch};
 
 use super::answer::{Content, ResponseEncoder, clients, retain_valid};
+use super::handler::{Handler, QueryOutcome};
 use super::query::Query;
-use super::{Handler, QueryOutcome};
 use crate::io::outbox::REPLY_LEN_MAX;
 use crate::io::{Outbox, Received, ReplyPath, Waker};
-use leasehold_frontend_core::codec::options::OptionBudget;
-use leasehold_frontend_core::codec::wire::{msg, status};
-use leasehold_frontend_core::codec::{RelayChain, Writer, encode_relay_reply};
-use leasehold_frontend_core::engine::overload::type_of;
 
 /// Maximum queries in progress, including answers not yet sent.
 const PENDING_MAX: usize = 128;

@@ -4,10 +4,10 @@
 //! takes over, and R4 covers outstanding promises.
 
 use std::net::SocketAddrV6;
-use std::sync::Arc;
-use std::sync::mpsc as std_mpsc;
+use std::sync::{Arc, mpsc as std_mpsc};
 use std::time::Duration;
 
+use leasehold_frontend_core::engine::{Counters, EngineStatus};
 use tokio::sync::watch;
 
 use super::handler::{EngineHandler, HandlerRequest, StopOutcome};
@@ -17,7 +17,6 @@ use crate::io::packet_loop::PacketLoopError;
 use crate::io::{InterfaceMonitorThread, PacketThread, Waker};
 use crate::leasequery::{Leasequery, LeasequeryCounts};
 use crate::session::SessionState;
-use leasehold_frontend_core::engine::{Counters, EngineStatus};
 
 /// The timeout for a graceful shutdown.
 pub const STOP_TIMEOUT: Duration = Duration::from_secs(5);

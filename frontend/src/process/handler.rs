@@ -9,10 +9,14 @@
 //! unacknowledged batches later.
 
 use std::num::NonZeroU32;
-use std::sync::Arc;
-use std::sync::mpsc as std_mpsc;
+use std::sync::{Arc, mpsc as std_mpsc};
 use std::time::Duration;
 
+use leasehold_frontend_core::engine::budget::{StoreReachability, SurvivalBudget};
+use leasehold_frontend_core::engine::leases::Notification;
+use leasehold_frontend_core::engine::{
+    Counters, Engine, EngineStatus, Interface, Packet, ReplySink, ReplyTo,
+};
 use leasehold_proto::session::{FromStore, ToStore};
 use leasehold_proto::time::LocalTime;
 use leasehold_proto::v1::ProcessInfo;
@@ -35,11 +39,6 @@ use crate::io::{
 };
 use crate::leasequery::UdpQueries;
 use crate::session::{FromSession, SendError, SessionState, StoreSender};
-use leasehold_frontend_core::engine::budget::{StoreReachability, SurvivalBudget};
-use leasehold_frontend_core::engine::leases::Notification;
-use leasehold_frontend_core::engine::{
-    Counters, Engine, EngineStatus, Interface, Packet, ReplySink, ReplyTo,
-};
 
 /// Maximum store records applied per tick. At about 1 µs each, this delays packets by a few milliseconds.
 const RECORDS_PER_TICK: usize = 4_096;

@@ -36,6 +36,8 @@ pub use metrics::FrontendMetrics;
 use std::sync::Arc;
 use std::time::Duration;
 
+use leasehold_frontend_core::engine::overload::Bounds;
+use leasehold_frontend_core::engine::{Engine, Limits, Settings};
 use leasehold_proto_grpc::identity::Role;
 use leasehold_proto_grpc::tls::{Security, endpoint};
 use tokio::sync::watch;
@@ -48,8 +50,6 @@ use crate::io::{
 use crate::leasequery::Leasequery;
 use crate::session::{SessionConfig, SessionState, inbox, maintain};
 use host_lock::{HostLock, HostLockError};
-use leasehold_frontend_core::engine::overload::Bounds;
-use leasehold_frontend_core::engine::{Engine, Limits, Settings};
 
 /// The delay before restarting a panicked session task.
 const RESTART_DELAY: Duration = Duration::from_secs(1);

@@ -8,7 +8,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 
 use super::connection::{describe_close, open};
-use super::{SessionConfig, SessionState};
+use super::state::{SessionConfig, SessionState};
 
 /// Delay after the first session opens, because nodes started together may not all be ready yet.
 const PROBE_DELAY: Duration = Duration::from_secs(3);

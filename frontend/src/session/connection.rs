@@ -21,7 +21,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 
 use super::queues::{FromSession, Inbox, OutgoingQueue, PacketThreadGone, send_queue};
-use super::{SessionConfig, SessionState};
+use super::state::{SessionConfig, SessionState};
 
 /// Includes the handshake. Shorter than elsewhere, because there are other nodes to try.
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(1_500);

@@ -12,10 +12,11 @@ use leasehold_proto_grpc::tls::Security;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+use super::addresses;
 use super::connection::{CloseReason, ConnectionResult, describe_close, run_connection};
 use super::queues::Inbox;
 use super::search::{LeaderSearch, Step};
-use super::{SessionConfig, SessionState, addresses};
+use super::state::{SessionConfig, SessionState};
 
 /// A connection must last this long to reset the backoff.
 const STABLE_UPTIME: Duration = Duration::from_secs(1);

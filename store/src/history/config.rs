@@ -1,7 +1,9 @@
-//! The `[history]` section of a store node file.
+//! The `[history]` section of a store node file, and why a history cannot be opened with it.
 
 use std::path::PathBuf;
 use std::time::Duration;
+
+use leasehold_store_raft::rocks::DiskError;
 
 /// Where a node keeps its history, and for how long.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -29,4 +31,19 @@ pub enum LinesTarget {
     File(PathBuf),
     /// Send to this local syslog socket.
     Syslog(PathBuf),
+}
+
+/// Why a history cannot be opened.
+#[derive(Debug, thiserror::Error)]
+pub enum HistoryError {
+    #[error(transparent)]
+    Disk(DiskError),
+    #[error("{0}; move that directory aside so that the node fetches the lease history from the other nodes")]
+    Damaged(DiskError),
+    /// The hash key is unusable.
+    #[error(
+        "cannot use {} as `hash_key` under [history]: {detail}; generate a key with `openssl rand -hex 32`",
+        path.display()
+    )]
+    Key { path: PathBuf, detail: String },
 }

@@ -9,10 +9,10 @@ use std::time::Duration;
 
 use hmac::{Hmac, Mac};
 use leasehold_proto::v1::Change;
+use leasehold_store_formats::history::ChangeView;
 use sha2::Sha256;
 
-use super::{HistoryError, LinesConfig, LinesTarget};
-use leasehold_store_formats::history::ChangeView;
+use super::config::{HistoryError, LinesConfig, LinesTarget};
 
 /// Facility local0, severity info, and the tag for syslog rules to match.
 const SYSLOG_HEAD: &[u8] = b"<134>leasehold-history: ";

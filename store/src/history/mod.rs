@@ -16,6 +16,6 @@ pub(crate) mod spans;
 mod tests;
 
 pub use assignments::HistoryQuery;
-pub use config::{HistoryConfig, LinesConfig, LinesTarget};
+pub use config::{HistoryConfig, HistoryError, LinesConfig, LinesTarget};
 pub use record::{Clocks, change};
-pub use recorder::{AppliedChanges, History, HistoryError, HistoryMetrics};
+pub use recorder::{AppliedChanges, History, HistoryMetrics};

@@ -5,7 +5,6 @@ use leasehold_proto::network::Network;
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::types::{LogIndex, Prefix};
 use leasehold_proto::v1::{self, ChangeKind};
-
 use leasehold_store_core::machine::{Change, ChangedRecord};
 use leasehold_store_formats::relay_path;
 

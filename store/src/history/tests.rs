@@ -5,20 +5,20 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use ChangeKind::{Expired, Leased, Released, Renewed};
 use leasehold_proto::lease::{Lease, LeaseExtra, LeaseState, RelayData};
 use leasehold_proto::time::{ClusterTime, Lifetime};
 use leasehold_proto::types::{
     BindingKey, Duid, Epoch, FrontendId, IaKind, Iaid, LinkId, LogIndex, PoolId, Prefix,
 };
 use leasehold_proto::v1::{ChangeKind, TimeSpan};
+use leasehold_store_core::machine::{Change, ChangedRecord};
 use leasehold_store_formats::history::ChangeView;
 use leasehold_store_formats::relay_path;
+use leasehold_store_raft::SideRecord;
 
 use super::spans::span;
 use super::*;
-use crate::raft::SideRecord;
-use ChangeKind::{Expired, Leased, Released, Renewed};
-use leasehold_store_core::machine::{Change, ChangedRecord};
 
 const HOUR: u64 = 3_600_000;
 /// 2026-03-01, 00:00 UTC: cluster time 0.

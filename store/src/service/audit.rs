@@ -4,22 +4,19 @@
 //! committed without its record. The result follows in a later entry. Only the leader can write the audit log; other
 //! nodes just log the call locally.
 
-use super::clock;
-use super::replica::{Replica, SharedReplica, lock};
+use std::sync::Arc;
+
 use leasehold_proto::v1::{AuditRecord, ChangeHostsAnswer};
 use leasehold_proto_grpc::identity::{Caller, PeerInfo, Role, require_role};
-use leasehold_store_core::machine::{Command, FORMAT_VERSION};
-use std::collections::{BTreeMap, VecDeque};
-use std::sync::Arc;
 use tonic::codegen::http;
 use tonic::{Code, Request, Response, Status};
 
+use super::redirect::LEADER_METADATA;
+use crate::clock;
+use crate::replica::{Replica, SharedReplica, lock};
+
 /// Maximum length of a subject or reason, in characters.
 const TEXT_MAX: usize = 200;
-/// Maximum number of records waiting to be proposed. They accumulate only during an upgrade.
-const PENDING_MAX: usize = 10_000;
-/// At most one denied call per caller is recorded in this interval, so that a viewer cannot flood the audit log.
-const DENIED_INTERVAL_MS: u64 = 60_000;
 
 /// Maximum delay at which an identical call counts as a retry.
 const RETRY_WINDOW_MS: u64 = 5000;
@@ -33,7 +30,7 @@ fn call_name(uri: &http::Uri) -> Option<&str> {
 }
 
 /// Stores the RPC's path in the request's extensions.
-pub(super) fn attach_path(mut request: http::Request<tonic::body::Body>) -> http::Request<tonic::body::Body> {
+pub(crate) fn attach_path(mut request: http::Request<tonic::body::Body>) -> http::Request<tonic::body::Body> {
     let uri = request.uri().clone();
     if let Some(call) = call_name(&uri).filter(|call| !call.starts_with("Raft/")) {
         tracing::debug!(call, "request received");
@@ -42,52 +39,10 @@ pub(super) fn attach_path(mut request: http::Request<tonic::body::Body>) -> http
     request
 }
 
-/// The records that the leader has yet to propose.
-#[derive(Default)]
-pub(super) struct AuditQueue {
-    /// Unfinished calls by ID, and whether each has been proposed since this node became leader.
-    in_flight: BTreeMap<u64, (AuditRecord, bool)>,
-    ended: VecDeque<AuditRecord>,
-    /// The last call that its caller must retry. Retries share its record until the given wall-clock time.
-    repeated: Option<(AuditRecord, u64)>,
-    /// When a denied call was last recorded, by the caller's role and name.
-    denied: BTreeMap<(String, String), u64>,
-}
-
-impl AuditQueue {
-    /// Drains the pending records into a command. They stay queued while the log uses an older format without audit
-    /// support.
-    pub(super) fn take(&mut self, format: u32) -> Option<Command> {
-        if format != FORMAT_VERSION {
-            return None;
-        }
-        let mut records: Vec<_> = self.ended.drain(..).collect();
-        for (record, is_proposed) in self.in_flight.values_mut() {
-            records.extend((!std::mem::replace(is_proposed, true)).then(|| record.clone()));
-        }
-        (!records.is_empty()).then_some(Command::RecordCalls(records))
-    }
-
-    /// Marks in-flight calls as not proposed. Earlier proposals may be lost while these calls' commands are still
-    /// queued.
-    pub(super) fn reset_proposed(&mut self) {
-        self.in_flight.values_mut().for_each(|(_, is_proposed)| *is_proposed = false);
-    }
-
-    fn admit_denied(&mut self, record: &AuditRecord) -> bool {
-        self.denied.retain(|_, at| record.unix_ms.abs_diff(*at) < DENIED_INTERVAL_MS);
-        let caller = (record.role.clone(), record.name.clone());
-        !self.denied.contains_key(&caller) && self.denied.insert(caller, record.unix_ms).is_none()
-    }
-}
-
 impl Replica {
     fn record_call(&mut self, record: &AuditRecord) {
         if self.clock.is_some() {
-            if self.audit_queue.ended.len() == PENDING_MAX {
-                self.audit_queue.ended.pop_front();
-            }
-            self.audit_queue.ended.push_back(record.clone());
+            self.audit_queue.push_ended(record);
             self.wake.notify_one();
         }
     }
@@ -146,7 +101,7 @@ fn log(record: &AuditRecord) {
 }
 
 /// Checks the caller's role and records the call if it is denied.
-pub(super) fn authorize<T>(
+pub(crate) fn authorize<T>(
     replica: &SharedReplica,
     request: &Request<T>,
     roles: &[Role],
@@ -163,16 +118,16 @@ pub(super) fn authorize<T>(
 }
 
 /// An audited call in progress. If it is dropped, its result is left unknown.
-pub(super) struct AuditedCall {
+pub(crate) struct AuditedCall {
     replica: SharedReplica,
     record: AuditRecord,
-    pub(super) caller: Caller,
+    pub(crate) caller: Caller,
     /// The caller's name, for the journal.
-    pub(super) by: String,
+    pub(crate) by: String,
 }
 
 /// The caller's name, for the journal.
-pub(super) fn by(caller: &Caller) -> String {
+pub(crate) fn by(caller: &Caller) -> String {
     match caller.identity() {
         Some(identity) => format!("by {}", identity.name()),
         None => "by an unauthenticated local user".to_owned(),
@@ -181,7 +136,7 @@ pub(super) fn by(caller: &Caller) -> String {
 
 impl AuditedCall {
     /// Checks the caller's role and records the call.
-    pub(super) fn start<T>(
+    pub(crate) fn start<T>(
         replica: &SharedReplica,
         request: &Request<T>,
         roles: &[Role],
@@ -200,18 +155,18 @@ impl AuditedCall {
     }
 
     /// Records that the change is incomplete and the caller will retry.
-    pub(super) fn expect_retry(&self) {
+    pub(crate) fn expect_retry(&self) {
         lock(&self.replica).audit_queue.repeated =
             Some((self.record.clone(), clock::unix_ms() + RETRY_WINDOW_MS));
     }
 
     /// Records and returns the result.
-    pub(super) fn end<A>(&self, result: Result<A, Status>) -> Result<Response<A>, Status> {
+    pub(crate) fn end<A>(&self, result: Result<A, Status>) -> Result<Response<A>, Status> {
         self.finish(result, |_| ("done".to_owned(), String::new()))
     }
 
     /// Like [`Self::end`], for hosts, which are rejected individually while the RPC itself succeeds.
-    pub(super) fn end_hosts(
+    pub(crate) fn end_hosts(
         &self,
         result: Result<ChangeHostsAnswer, Status>,
     ) -> Result<Response<ChangeHostsAnswer>, Status> {
@@ -237,7 +192,7 @@ impl AuditedCall {
             Err(status) => ("refused".to_owned(), truncate(status.message())),
         };
         // A redirected call is logged by the leader.
-        if !result.as_ref().is_err_and(|status| status.metadata().contains_key(super::LEADER_METADATA)) {
+        if !result.as_ref().is_err_and(|status| status.metadata().contains_key(LEADER_METADATA)) {
             log(&record);
         }
         let mut replica = lock(&self.replica);

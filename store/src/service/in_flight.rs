@@ -3,11 +3,12 @@
 //! At the stream limit, a new stream evicts the oldest. Batches from closed connections still count, so reconnecting
 //! does not let a frontend queue more.
 
-use leasehold_proto::session::SessionBatch;
-use leasehold_proto::types::FrontendId;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::{Duration, Instant};
+
+use leasehold_proto::session::SessionBatch;
+use leasehold_proto::types::FrontendId;
 use tokio_util::sync::CancellationToken;
 
 /// Maximum number of session streams per frontend. Several are needed because an earlier process may still be

@@ -4,10 +4,10 @@
 //! protocol message where possible. Unanswered batches are limited in number per connection and in size per frontend
 //! (`in_flight`).
 
-use super::in_flight::{InFlight, StreamPermit};
-use super::outbound::{Outbound, QueueState, outbound};
-use super::replica::{SharedReplica, lock};
-use crate::raft::NodeMetrics;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
 use futures::{Stream, StreamExt};
 use leasehold_proto::session::{FromStore, Hello, PROTOCOL_VERSION, RefusalReason, Refused, ToStore};
 use leasehold_proto::types::FrontendId;
@@ -17,15 +17,17 @@ use leasehold_proto_grpc::identity::{Caller, PeerInfo, Role, require_role};
 use leasehold_proto_grpc::services::frontend_session_server::FrontendSession;
 use leasehold_store_core::machine::SessionView;
 use leasehold_store_core::manager::ConnectionId;
+use leasehold_store_raft::NodeMetrics;
 use prost::Message;
-use std::pin::Pin;
-use std::sync::Arc;
-use std::time::{Duration, Instant};
 use tokio::sync::watch;
 use tonic::{Request, Response, Status, Streaming};
 
+use super::in_flight::{InFlight, StreamPermit};
+use crate::replica::outbound::{Outbound, QueueState, outbound};
+use crate::replica::{SharedReplica, lock};
+
 /// Maximum size of a frontend's message.
-pub(super) const MESSAGE_BYTES_MAX: usize = 16 << 20;
+pub(crate) const MESSAGE_BYTES_MAX: usize = 16 << 20;
 /// How long a frontend may take to send its Hello.
 const HELLO_TIMEOUT: Duration = Duration::from_secs(10);
 /// Reading from a connection pauses while this many of its batches await an outcome.
@@ -35,14 +37,14 @@ const UNANSWERED_MAX: usize = 64;
 const OPENED_MAX: usize = 60;
 const OPENED_WITHIN: Duration = Duration::from_secs(600);
 
-pub(super) struct SessionService {
+pub(crate) struct SessionService {
     replica: SharedReplica,
     in_flight: Arc<InFlight>,
     metrics: watch::Receiver<NodeMetrics>,
 }
 
 impl SessionService {
-    pub(super) fn new(replica: SharedReplica, metrics: watch::Receiver<NodeMetrics>) -> Self {
+    pub(crate) fn new(replica: SharedReplica, metrics: watch::Receiver<NodeMetrics>) -> Self {
         Self { replica, in_flight: Arc::default(), metrics }
     }
 }

@@ -1,12 +1,14 @@
 //! Helpers for the streams that any node serves from its local state.
 
-use super::replica::{Replica, lock};
-use crate::raft::{NodeRole, RaftNode};
 use std::sync::Arc;
 use std::time::Duration;
+
+use leasehold_store_raft::{NodeRole, RaftNode};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::time::timeout;
 use tonic::Status;
+
+use crate::replica::{Replica, lock};
 
 /// Maximum number of unapplied entries on a node that counts as current.
 const LAG_MAX: u64 = 64;

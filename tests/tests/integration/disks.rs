@@ -147,7 +147,7 @@ fn fo_913_a_node_waits_for_the_port_of_its_predecessor() {
 
 #[test]
 fn fo_913_a_node_waits_for_the_data_dir_of_its_predecessor() {
-    use leasehold_store::rocks::{DataDir, DiskLimits, LogDb};
+    use leasehold_store_raft::rocks::{DataDir, DiskLimits, LogDb};
     start_while_occupied(
         |cluster| {
             let dir = DataDir::open(&cluster.layout().data_dir("store-1")).unwrap();

@@ -7,7 +7,7 @@ use std::path::Path;
 use std::process::Stdio;
 use std::time::{Duration, Instant};
 
-use leasehold_store::rocks::Space;
+use leasehold_store_raft::rocks::Space;
 use serde::{Deserialize, Serialize};
 
 use crate::doctor::report::{Verdict, finding};

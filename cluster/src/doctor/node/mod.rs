@@ -10,7 +10,7 @@ use std::path::Path;
 
 use leasehold_proto_grpc::identity::Role;
 use leasehold_proto_grpc::tls::{ExpectedServer, Security, SecurityConfig};
-use leasehold_store::service::StoreConfig;
+use leasehold_store::StoreConfig;
 
 use super::certificate;
 use super::report::{Check, Report, Verdict, finding};

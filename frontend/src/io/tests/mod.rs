@@ -14,16 +14,17 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::time::Duration;
 
+use leasehold_frontend_core::engine::overload::Bounds;
 use leasehold_proto::time::LocalTime;
 
+use super::handler::PacketHandler;
 use super::outbox::{Outbox, ReplyPath};
-use super::packet_loop::{PacketHandler, PacketLoop, PacketThread};
+use super::packet_loop::{PacketLoop, PacketThread};
 use super::receive::Received;
 use super::socket::{ServerSocket, SocketConfig};
 use super::stats::{PacketCounts, PacketStats};
 use super::waker::Waker;
 use super::{InterfaceConfig, InterfaceMonitor, InterfaceTable, SendLimit};
-use leasehold_frontend_core::engine::overload::Bounds;
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 

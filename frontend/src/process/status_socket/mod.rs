@@ -1,6 +1,6 @@
 //! The local status socket, which works even when the store is unreachable.
 //!
-//! It is a read-only Unix stream socket with mode 0600. The client sends the line `budget` and receives an
+//! It is a read-only Unix stream socket with mode 0600. The client sends the line `budget` and receives a
 //! [`StatusResponse`] as one line of JSON, after which the connection closes. The data is the packet thread's last
 //! published budget, at most one second old.
 //!
@@ -17,10 +17,4 @@ mod tests;
 pub use bind::StatusSocketError;
 pub(super) use bind::{SocketFile, open};
 pub(super) use serve::{LatestBudget, serve};
-pub use view::{BudgetView, KnownLeasesView, PoolView, StatusResponse, StoreView};
-
-/// The protocol version. Adding fields does not change it.
-pub const VERSION: u32 = 1;
-
-/// The request for the survival budget, without its newline.
-pub const BUDGET_REQUEST: &str = "budget";
+pub use view::{BUDGET_REQUEST, BudgetView, KnownLeasesView, PoolView, StatusResponse, StoreView, VERSION};

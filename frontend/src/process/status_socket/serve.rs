@@ -7,8 +7,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{UnixListener, UnixStream};
 use tokio::sync::{Semaphore, watch};
 
-use super::BUDGET_REQUEST;
-use super::view::{BudgetView, StatusResponse};
+use super::view::{BUDGET_REQUEST, BudgetView, StatusResponse};
 use crate::io::clock;
 use leasehold_frontend_core::engine::budget::SurvivalBudget;
 

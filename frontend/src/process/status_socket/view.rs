@@ -1,4 +1,4 @@
-//! Response types of the status socket, shared with its client. Field names are stable.
+//! The request and response types of the status socket, shared with its client. Field names are stable.
 //!
 //! Durations are in milliseconds, as of `age_ms` ago. `null` means unlimited.
 
@@ -7,8 +7,13 @@ use std::time::Duration;
 use leasehold_proto::types::IaKind;
 use serde::{Deserialize, Serialize};
 
-use super::VERSION;
 use leasehold_frontend_core::engine::budget::{PoolBudget, StoreReachability, SurvivalBudget};
+
+/// The protocol version. Adding fields does not change it.
+pub const VERSION: u32 = 1;
+
+/// The request for the survival budget, without its newline.
+pub const BUDGET_REQUEST: &str = "budget";
 
 /// A response: either a budget or an error.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

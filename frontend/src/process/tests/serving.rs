@@ -2,6 +2,8 @@
 
 use std::sync::atomic::Ordering;
 
+use leasehold_frontend_core::codec::reply::ServerMessageKind;
+use leasehold_frontend_core::codec::wire::msg;
 use leasehold_proto::lease::UpdateKind;
 use leasehold_proto::session::{StoreEvent, ToStore};
 use leasehold_proto::types::{Epoch, Prefix};
@@ -12,8 +14,6 @@ use super::*;
 use crate::process::ShutdownOutcome;
 use crate::session::SessionState;
 use crate::session::tests::fake_store::FakeStore;
-use leasehold_frontend_core::codec::reply::ServerMessageKind;
-use leasehold_frontend_core::codec::wire::msg;
 
 fn all_reported(status: &FrontendStatus) -> bool {
     let leases = &status.engine.leases;

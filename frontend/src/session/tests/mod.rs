@@ -13,7 +13,8 @@ use leasehold_proto_grpc::tls::Security;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 
-use super::{FromSession, Inbox, SessionConfig, SessionState, StoreSender, inbox, maintain};
+use super::state::{SessionConfig, SessionState};
+use super::{FromSession, Inbox, StoreSender, inbox, maintain};
 use crate::io::Waker;
 use fake_store::{Call, FakeStore};
 

@@ -1,17 +1,8 @@
 //! Lease history maintenance: retention, line output and metrics.
 
-use super::{History, Summary, locked};
-use crate::rocks::{DAY_MS, DiskError};
+use leasehold_store_raft::rocks::{DAY_MS, DiskError};
 
-#[derive(Debug, Clone)]
-pub struct HistoryMetrics {
-    /// Changes written by this process.
-    pub written: u64,
-    /// The size on disk.
-    pub bytes: u64,
-    /// Errors that currently prevent writing changes or lines, one sentence each.
-    pub problems: Vec<String>,
-}
+use super::{History, HistoryMetrics, Summary, locked};
 
 impl History {
     /// Deletes the days older than `keep`. Blocks.

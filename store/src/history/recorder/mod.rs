@@ -3,42 +3,25 @@
 mod maintenance;
 mod queries;
 
-pub use maintenance::HistoryMetrics;
-
 use std::fs::DirBuilder;
 use std::os::unix::fs::DirBuilderExt;
-use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use leasehold_proto::network::Network;
 use leasehold_proto::v1::{self, HistoryMark, OutgoingChanges, TimeSpan};
-
-use super::lines::LineWriter;
-use super::spans::{self, span};
-use super::{Clocks, HistoryConfig, record};
-use crate::raft::SideRecord;
-use crate::rocks::{DiskError, HistoryDb, Space};
 use leasehold_store_core::machine::Change;
+use leasehold_store_raft::SideRecord;
+use leasehold_store_raft::rocks::{DiskError, HistoryDb, Space};
+
+use super::config::{HistoryConfig, HistoryError};
+use super::lines::LineWriter;
+use super::record::{self, Clocks};
+use super::spans::{self, span};
 
 /// Number of unsaved changes at which applying entries blocks.
 const UNSAVED_MAX: usize = 50_000;
 /// A pause in cluster time of at least this length counts as an outage. Elections are shorter.
 const OUTAGE_MIN_MS: u64 = 5_000;
-
-/// Why a history cannot be opened.
-#[derive(Debug, thiserror::Error)]
-pub enum HistoryError {
-    #[error(transparent)]
-    Disk(DiskError),
-    #[error("{0}; move that directory aside so that the node fetches the lease history from the other nodes")]
-    Damaged(DiskError),
-    /// The hash key is unusable.
-    #[error(
-        "cannot use {} as `hash_key` under [history]: {detail}; generate a key with `openssl rand -hex 32`",
-        path.display()
-    )]
-    Key { path: PathBuf, detail: String },
-}
 
 /// The changes of one entry.
 #[derive(Debug)]
@@ -279,4 +262,14 @@ impl SideRecord for History {
     fn is_behind(&self) -> bool {
         locked(&self.queue).changes >= UNSAVED_MAX
     }
+}
+
+#[derive(Debug, Clone)]
+pub struct HistoryMetrics {
+    /// Changes written by this process.
+    pub written: u64,
+    /// The size on disk.
+    pub bytes: u64,
+    /// Errors that currently prevent writing changes or lines, one sentence each.
+    pub problems: Vec<String>,
 }

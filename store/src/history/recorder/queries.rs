@@ -2,11 +2,11 @@
 
 use leasehold_proto::types::Prefix;
 use leasehold_proto::v1::{self, TimeSpan};
+use leasehold_store_raft::rocks::{DiskError, Subject, change_key};
 
 use super::{History, Summary, locked};
 use crate::history::assignments::{Assignments, HistoryQuery};
 use crate::history::spans::{self, span};
-use crate::rocks::{DiskError, Subject, change_key};
 
 /// Maximum number of changes per page.
 const PAGE_LEN: usize = 2_000;

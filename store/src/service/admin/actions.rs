@@ -3,14 +3,16 @@
 //! Only the leader can check that a frontend has stopped sending heartbeats, so that happens here before it is
 //! declared down. The machine determines the consequences.
 
-use super::super::replica::{Replica, lock};
-use super::{AdminService, errors, view};
+use std::collections::BTreeSet;
+
 use leasehold_proto::lease::LeaseState;
 use leasehold_proto::types::{Epoch, FrontendId, Prefix};
 use leasehold_proto::v1;
 use leasehold_store_core::machine::{Command, ConflictKind, Outcome};
-use std::collections::BTreeSet;
 use tonic::Status;
+
+use super::{AdminService, errors, view};
+use crate::replica::{Replica, lock};
 
 impl AdminService {
     pub(super) async fn declare_down(

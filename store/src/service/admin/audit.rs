@@ -1,12 +1,15 @@
 //! Lists the audit log and formats the subjects of its records.
 
-use super::super::replica::lock;
-use super::{AdminService, errors};
-use leasehold_proto::types::Duid;
-use leasehold_proto::v1::{self, reconfigure_request::Whom};
-use leasehold_store_core::machine::{Command, FORMAT_VERSION};
 use std::net::Ipv6Addr;
+
+use leasehold_proto::types::Duid;
+use leasehold_proto::v1;
+use leasehold_proto::v1::reconfigure_request::Whom;
+use leasehold_store_core::machine::{Command, FORMAT_VERSION};
 use tonic::Status;
+
+use super::{AdminService, errors};
+use crate::replica::lock;
 
 /// Maximum number of records per response.
 const PAGE_RECORDS: usize = 1000;

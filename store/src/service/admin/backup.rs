@@ -7,14 +7,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use leasehold_proto::v1;
+use leasehold_store_formats::export::{Encoder, header_of};
+use leasehold_store_raft::RaftNode;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 
-use super::super::replica::Replica;
 use super::{AdminService, errors};
-use crate::raft::RaftNode;
-use leasehold_store_formats::export::{Encoder, header_of};
+use crate::replica::Replica;
 
 /// How long to wait for this node to reach the requested log index.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(3);

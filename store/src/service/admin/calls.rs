@@ -1,19 +1,22 @@
 //! The `Admin` RPC handlers, which check the caller's role and delegate to the other modules.
 
-use super::super::audit::{authorize, by};
-use super::super::replica::lock;
-use super::audit::{address, flagged, reconfigure_subject, summarize};
-use super::watches::Watch;
-use super::{AdminService, hosts, leases, pools, registrations, require_reader, reservations, view};
+use std::pin::Pin;
+use std::sync::Arc;
+
 use futures::Stream;
 use leasehold_proto::v1::*;
 use leasehold_proto_grpc::identity::{Role, require_role};
 use leasehold_proto_grpc::services::admin_server::Admin;
 use leasehold_store_core::machine::QuarantineAction;
-use std::pin::Pin;
-use std::sync::Arc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
+
+use super::audit::{address, flagged, reconfigure_subject, summarize};
+use super::scan::Filter;
+use super::watches::Watch;
+use super::{AdminService, hosts, leases, pools, registrations, require_reader, reservations, view};
+use crate::replica::lock;
+use crate::service::audit::{authorize, by};
 
 type RpcResult<T> = Result<Response<T>, Status>;
 type TraceResponses = Pin<Box<dyn Stream<Item = Result<TraceAnswer, Status>> + Send>>;
@@ -34,7 +37,7 @@ impl Admin for AdminService {
 
     async fn list_leases(&self, request: Request<ListLeasesRequest>) -> RpcResult<Leases> {
         self.prepare_read(&request, request.get_ref().stale).await?;
-        let filter = leases::Filter::of(request.get_ref(), &lock(&self.replica).machine)?;
+        let filter = Filter::of(request.get_ref(), &lock(&self.replica).machine)?;
         let chunks = leases::stream(Arc::clone(&self.replica), filter);
         Ok(Response::new(Box::pin(chunks)))
     }

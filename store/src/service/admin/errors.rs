@@ -1,26 +1,17 @@
 //! Error messages of the `Admin` service. They identify things by name, never by internal ID.
 
-use super::LEADER_METADATA;
-use super::view::is_reachable;
-use crate::raft::{MemberMetrics, NodeAddress, NodeMetrics, NodeRole, ProposeError};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
 use leasehold_proto::network::Network;
 use leasehold_proto::reconfigure::ReconfigureMessage;
 use leasehold_proto_grpc::unavailable::Unavailable;
 use leasehold_store_core::machine::Outcome;
-use std::collections::BTreeSet;
-use std::sync::Arc;
+use leasehold_store_raft::{MemberMetrics, NodeMetrics, NodeRole, ProposeError};
 use tonic::Status;
-use tonic::metadata::AsciiMetadataValue;
 
-/// A redirect, with the leader's address in the metadata.
-pub(super) fn not_leader(leader: &NodeAddress) -> Status {
-    let mut status =
-        Status::failed_precondition(format!("this store node is not the leader: the leader is {leader}"));
-    if let Ok(address) = AsciiMetadataValue::try_from(leader.address.as_str()) {
-        status.metadata_mut().insert(LEADER_METADATA, address);
-    }
-    status
-}
+use super::view::is_reachable;
+use crate::service::redirect::not_leader;
 
 /// There is no leader, or it has no quorum. Lists the nodes known to be unreachable.
 pub(super) fn no_quorum(metrics: &NodeMetrics) -> Status {

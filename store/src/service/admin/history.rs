@@ -7,16 +7,16 @@ use leasehold_proto::lease::{Lease, LeaseState};
 use leasehold_proto::types::{Duid, Prefix};
 use leasehold_proto::v1::find_holdings_request::Of;
 use leasehold_proto::v1::{self, ChangeKind, TimeSpan};
+use leasehold_store_core::machine::{Change, ChangedRecord};
+use leasehold_store_raft::SideRecord;
+use leasehold_store_raft::rocks::DiskError;
 use tonic::Status;
 
-use super::super::clock;
-use super::super::replica::{Replica, lock};
 use super::AdminService;
+use crate::clock;
 use crate::history::spans::{self, span};
 use crate::history::{self, Clocks, History, HistoryQuery};
-use crate::raft::SideRecord;
-use crate::rocks::DiskError;
-use leasehold_store_core::machine::{Change, ChangedRecord};
+use crate::replica::{Replica, lock};
 
 /// A lease assigned during an outage is recorded within this time after it.
 const REPORT_DELAY_MS: u64 = 60_000;

@@ -2,17 +2,19 @@
 //!
 //! Limits request size and checks that all processes support hosts. The machine validates each host.
 
-use super::super::replica::{Replica, lock};
-use super::{AdminService, errors};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
 use leasehold_proto::convert;
 use leasehold_proto::host::Host;
 use leasehold_proto::types::{FrontendId, Prefix};
 use leasehold_proto::v1::{self, HostChange};
 use leasehold_store_core::machine::{Command, HOSTS_PER_COMMAND, Machine, Outcome};
 use prost::Message;
-use std::collections::BTreeSet;
-use std::sync::Arc;
 use tonic::Status;
+
+use super::{AdminService, errors};
+use crate::replica::{Replica, lock};
 
 /// Maximum request size. Lease updates queue behind a request in the log.
 const BYTES_MAX: usize = 1 << 20;

@@ -1,11 +1,12 @@
 //! Imports leases from another server. The machine validates each one.
 
-use super::super::replica::lock;
-use super::hosts::check_size;
-use super::{AdminService, errors};
 use leasehold_proto::v1::{self, ImportChange};
 use leasehold_store_core::machine::{Command, HOSTS_PER_COMMAND, Outcome};
 use tonic::Status;
+
+use super::hosts::check_size;
+use super::{AdminService, errors};
+use crate::replica::lock;
 
 impl AdminService {
     pub(super) async fn handle_import(

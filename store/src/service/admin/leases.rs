@@ -2,20 +2,18 @@
 //!
 //! A list is not a consistent snapshot. Each chunk is current when it is read, and none is older than the call.
 
-use super::super::replica::{SharedReplica, lock};
-use super::reservations::{lease_covering, leases_above};
-use super::{AdminService, errors, view};
-use futures::stream::{self, Stream};
-use leasehold_proto::lease::{Lease, LeaseState};
-use leasehold_proto::types::{Duid, LinkId, Prefix};
-use leasehold_proto::{convert, v1};
-use leasehold_store_core::machine::Machine;
 use std::collections::VecDeque;
 use std::net::Ipv6Addr;
+
+use futures::stream::{self, Stream};
+use leasehold_proto::types::Prefix;
+use leasehold_proto::{convert, v1};
 use tonic::Status;
 
-/// Maximum number of records scanned per lock acquisition.
-pub(super) const SCAN_LIMIT: usize = 8192;
+use super::scan::{Filter, SCAN_LIMIT, lease_covering, leases_above};
+use super::{AdminService, view};
+use crate::replica::{SharedReplica, lock};
+
 /// Maximum number of records returned per chunk.
 const CHUNK_LEN: usize = 512;
 
@@ -34,62 +32,6 @@ impl AdminService {
         })?;
         Ok(view::lease(&replica, &lease))
     }
-}
-
-#[derive(Debug, Clone)]
-pub(super) struct Filter {
-    link: Option<LinkId>,
-    pool: Option<String>,
-    duid: Option<Duid>,
-    state: Option<LeaseState>,
-    remaining: u64,
-}
-
-impl Filter {
-    /// Fails with `NotFound` for an unknown link or pool, and `InvalidArgument` for an invalid value.
-    pub(super) fn of(request: &v1::ListLeasesRequest, machine: &Machine) -> Result<Self, Status> {
-        let link = match request.link.as_str() {
-            "" => None,
-            name => {
-                let network = machine.network();
-                let link = network.and_then(|n| n.links.iter().find(|l| l.name == name));
-                Some(link.ok_or_else(|| errors::unknown_link(network, name))?.id)
-            }
-        };
-        let pool = match request.pool.as_str() {
-            "" => None,
-            // By name, so that older generations of the pool are listed too.
-            name if view::has_pool(machine, name) => Some(name.to_owned()),
-            name => return Err(errors::unknown_pool(machine.network(), name)),
-        };
-        let duid = match request.duid.as_slice() {
-            [] => None,
-            bytes => Some(Duid::new(bytes).map_err(|e| Status::invalid_argument(e.to_string()))?),
-        };
-        let state = match request.state {
-            0 => None,
-            number => {
-                let unknown = |_| Status::invalid_argument(format!("{number} is not a valid lease state"));
-                Some(LeaseState::try_from(number).map_err(unknown)?)
-            }
-        };
-        let remaining = if request.limit == 0 { u64::MAX } else { u64::from(request.limit) };
-        Ok(Self { link, pool, duid, state, remaining })
-    }
-
-    pub(super) fn matches(&self, lease: &Lease, machine: &Machine) -> bool {
-        self.link.is_none_or(|link| lease.binding.link == link)
-            && self.state.is_none_or(|state| lease.state == state)
-            && self.duid.as_ref().is_none_or(|duid| matches_client(&lease.binding.duid, duid))
-            && self.pool.as_ref().is_none_or(|p| {
-                machine.pool(lease.pool).is_some_and(|pool| view::matches_pool(&pool.name, p))
-            })
-    }
-}
-
-/// A hardware address also matches, since most DUIDs end with one.
-fn matches_client(client: &Duid, wanted: &Duid) -> bool {
-    client == wanted || wanted.looks_like_link_layer() && client.as_bytes().ends_with(wanted.as_bytes())
 }
 
 /// Counts the matching leases whose clients accepted Reconfigure (SV-401).

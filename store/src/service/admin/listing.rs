@@ -1,15 +1,19 @@
-//! Collects leases at a single revision while holding the lock only briefly.
+//! Collects leases at a single revision while holding the lock only briefly, and caches them for pagination.
 //!
 //! Leases are read in chunks while the replica tracks which ones change. Those are then reread in one step.
 
-use super::super::replica::{SharedReplica, lock};
-use super::leases::{Filter, SCAN_LIMIT};
-use super::reservations::leases_above;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
 use leasehold_proto::lease::Lease;
 use leasehold_proto::v1;
-use std::collections::BTreeSet;
-use std::sync::Arc;
+use leasehold_proto_grpc::identity::Caller;
+use tokio::time::{Instant, sleep_until};
 use tonic::Status;
+
+use super::scan::{Filter, SCAN_LIMIT, leases_above};
+use crate::replica::{SharedReplica, lock};
 
 /// Leases in prefix order. Records are immutable, so each costs only a reference.
 pub(super) struct List {
@@ -80,4 +84,98 @@ pub(super) async fn collect(
     }
     leases.truncate(limit);
     Ok(List { leases, ..list })
+}
+
+/// Maximum number of cached lists. Each expires `LIST_TTL` after its last use.
+const LISTS_MAX: usize = 32;
+
+const LIST_TTL: Duration = Duration::from_secs(60);
+
+/// Beyond this many lists, a caller loses its oldest, so that it cannot crowd out other callers.
+const LISTS_PER_CALLER_MAX: usize = 4;
+
+struct CachedList {
+    caller: Caller,
+    list: Arc<List>,
+    until: Instant,
+    /// The last page has been sent. The list is kept only in case that response was lost.
+    is_read: bool,
+}
+
+/// The lists being paginated, by random ID.
+#[derive(Default)]
+pub(crate) struct Lists {
+    cached: Mutex<BTreeMap<u64, CachedList>>,
+    /// Held while a list is collected.
+    pub(super) collecting: tokio::sync::Mutex<()>,
+}
+
+impl Lists {
+    fn all(&self) -> MutexGuard<'_, BTreeMap<u64, CachedList>> {
+        self.cached.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn insert(self: &Arc<Self>, list: Arc<List>, caller: Caller) -> Result<u64, Status> {
+        let id = getrandom::u64().map_err(|error| Status::internal(error.to_string()))?;
+        let mut all = self.all();
+        let own = all.iter().filter(|(_, cached)| cached.caller == caller);
+        if own.clone().count() >= LISTS_PER_CALLER_MAX
+            && let Some(oldest) =
+                own.min_by_key(|(_, cached)| (!cached.is_read, cached.until)).map(|(id, _)| *id)
+        {
+            all.remove(&oldest);
+        }
+        if all.len() >= LISTS_MAX {
+            all.retain(|_, cached| !cached.is_read);
+        }
+        if all.len() >= LISTS_MAX {
+            return Err(Status::resource_exhausted(format!(
+                "this node already has {LISTS_MAX} lease listings in progress: try again in a minute"
+            )));
+        }
+        all.insert(id, CachedList { caller, list, until: Instant::now() + LIST_TTL, is_read: false });
+        let lists = Arc::downgrade(self);
+        tokio::spawn(async move {
+            while let Some(until) = lists.upgrade().and_then(|lists| lists.check_expiry(id)) {
+                sleep_until(until).await;
+            }
+        });
+        Ok(id)
+    }
+
+    pub(super) fn mark_read(&self, id: u64) {
+        self.all().entry(id).and_modify(|cached| cached.is_read = true);
+    }
+
+    /// Returns a list's expiry time, or removes the list if it has expired.
+    fn check_expiry(&self, id: u64) -> Option<Instant> {
+        let mut all = self.all();
+        let until = Some(all.get(&id)?.until).filter(|until| *until > Instant::now());
+        if until.is_none() {
+            all.remove(&id);
+        }
+        until
+    }
+
+    /// Resolves a page token to the list's ID, the list and an offset.
+    pub(super) fn find(&self, token: &[u8]) -> Result<(u64, Arc<List>, usize), Status> {
+        let bad = || {
+            Status::invalid_argument(
+                "invalid `page_token`: pass the `next_page_token` of the previous response",
+            )
+        };
+        let (id, from) = token.split_first_chunk().ok_or_else(bad)?;
+        let (id, from) = (u64::from_be_bytes(*id), u64::from_be_bytes(from.try_into().map_err(|_| bad())?));
+        let mut all = self.all();
+        let cached = all.get_mut(&id).ok_or_else(|| {
+            Status::out_of_range(
+                "`page_token` has expired: it is from another node, was unused for a minute, or you \
+                 started too many other listings. Restart from the first page",
+            )
+        })?;
+        cached.until = Instant::now() + LIST_TTL;
+        let from =
+            usize::try_from(from).ok().filter(|from| *from <= cached.list.leases.len()).ok_or_else(bad)?;
+        Ok((id, Arc::clone(&cached.list), from))
+    }
 }

@@ -15,7 +15,7 @@ mod leases;
 mod listing;
 mod names;
 mod network;
-pub(super) mod pages;
+mod pages;
 mod pools;
 mod processes;
 mod quarantine;
@@ -23,44 +23,45 @@ mod ranges;
 mod reconfigure;
 mod registrations;
 mod reservations;
+mod scan;
 mod status;
 mod trace;
-pub(super) mod view;
-pub(super) mod warnings;
+pub(crate) mod view;
+pub(crate) mod warnings;
 mod watches;
 
-use super::audit::AuditedCall;
-use super::leader::AdminCommand;
-use super::replica::{Replica, SharedReplica, lock};
-use crate::raft::{NodeMetrics, NodeRole, RaftNode, ReadError};
+use std::sync::Arc;
+use std::time::Duration;
+
 use leasehold_proto_grpc::identity::{Role, require_role};
 use leasehold_proto_grpc::unavailable::Unavailable;
 use leasehold_store_core::machine::{Command, FORMAT_VERSION, Machine, Outcome};
-use std::sync::Arc;
-use std::time::Duration;
+use leasehold_store_raft::{NodeMetrics, NodeRole, RaftNode, ReadError};
 use tokio::sync::{Semaphore, mpsc, oneshot};
 use tonic::{Request, Status};
 
-/// The metadata key that carries the leader's address in a redirect.
-pub const LEADER_METADATA: &str = "leasehold-leader";
+use super::audit::AuditedCall;
+use super::redirect::not_leader;
+use crate::proposal::AdminCommand;
+use crate::replica::{Replica, SharedReplica, lock};
 
 /// How long a quorum may take to confirm a read or to commit a change.
 const QUORUM_TIMEOUT: Duration = Duration::from_secs(10);
 
-pub(super) struct AdminService {
-    pub(super) node: RaftNode<Replica>,
-    pub(super) replica: SharedReplica,
-    pub(super) commands: mpsc::Sender<AdminCommand>,
+pub(crate) struct AdminService {
+    pub(crate) node: RaftNode<Replica>,
+    pub(crate) replica: SharedReplica,
+    pub(crate) commands: mpsc::Sender<AdminCommand>,
     /// This node's name.
-    pub(super) name: String,
+    pub(crate) name: String,
     /// The cluster's name.
-    pub(super) cluster: String,
+    pub(crate) cluster: String,
     /// Concurrency limits for history queries and backups.
-    pub(super) history_reads: Arc<Semaphore>,
-    pub(super) backups: Arc<Semaphore>,
+    pub(crate) history_reads: Arc<Semaphore>,
+    pub(crate) backups: Arc<Semaphore>,
     /// Concurrency limit for event and pool watches.
-    pub(super) watches: Arc<Semaphore>,
-    pub(super) lists: Arc<pages::Lists>,
+    pub(crate) watches: Arc<Semaphore>,
+    pub(crate) lists: Arc<listing::Lists>,
 }
 
 fn require_reader<T>(request: &Request<T>) -> Result<(), Status> {
@@ -91,7 +92,7 @@ impl AdminService {
             Ok(Err(ReadError::NotLeader { .. } | ReadError::NoQuorum(_))) | Err(_) => {
                 let metrics = self.node.metrics_now();
                 Err(match metrics.leader.as_ref().filter(|_| metrics.role != NodeRole::Leader) {
-                    Some(leader) => errors::not_leader(leader),
+                    Some(leader) => not_leader(leader),
                     None => no_quorum(&metrics),
                 })
             }
@@ -99,11 +100,11 @@ impl AdminService {
     }
 
     /// Confirms that this node is the leader. The error names the leader or the unreachable nodes.
-    pub(super) async fn prepare_write(&self) -> Result<(), Status> {
+    pub(crate) async fn prepare_write(&self) -> Result<(), Status> {
         self.require_leader(errors::no_quorum).await
     }
 
-    pub(super) async fn propose(&self, command: Command) -> Result<Outcome, Status> {
+    pub(crate) async fn propose(&self, command: Command) -> Result<Outcome, Status> {
         let (reply, outcome) = oneshot::channel();
         let sent = self.commands.send(AdminCommand { command, reply }).await;
         let stopping = || errors::stopped("shutdown requested");

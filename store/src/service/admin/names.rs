@@ -1,12 +1,14 @@
 //! Lists the DNS names of leases and retries their updates.
 
-use super::super::replica::{Replica, lock};
-use super::{AdminService, errors};
+use std::ops::Bound;
+
 use leasehold_proto::convert;
 use leasehold_proto::v1::{self, UpdateState};
 use leasehold_store_core::machine::{Command, NAMES_PER_BATCH, Outcome};
-use std::ops::Bound;
 use tonic::Status;
+
+use super::{AdminService, errors};
+use crate::replica::{Replica, lock};
 
 /// Maximum number of rows scanned per lock acquisition.
 const SCAN_LIMIT: usize = 8192;

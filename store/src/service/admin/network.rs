@@ -2,14 +2,15 @@
 //!
 //! A configuration is validated before it is proposed. The machine rechecks whatever may have changed meanwhile.
 
-use super::super::clock;
-use super::super::replica::lock;
-use super::{AdminService, errors, warnings};
 use leasehold_proto::network::{Network, complete};
 use leasehold_proto::v1;
 use leasehold_proto_grpc::identity::Caller;
 use leasehold_store_core::machine::{Command, NetworkRefusal, Outcome};
 use tonic::Status;
+
+use super::{AdminService, errors, warnings};
+use crate::clock;
+use crate::replica::lock;
 
 /// Maximum length of an operator's note, in bytes.
 const NOTE_LEN_MAX: usize = 1000;

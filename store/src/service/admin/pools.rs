@@ -1,10 +1,11 @@
 //! Turns the machine's views of pools into the messages of `admin.proto`.
 
-use super::super::replica::Replica;
 use leasehold_proto::lease::LeaseState;
 use leasehold_proto::types::PoolId;
 use leasehold_proto::v1;
 use leasehold_store_core::machine::{Machine, PoolShare, PoolView};
+
+use crate::replica::Replica;
 
 /// All pool generations, with the leader's count of slots set aside.
 pub(super) fn pools(replica: &Replica) -> v1::ListPoolsAnswer {

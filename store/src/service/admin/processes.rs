@@ -1,15 +1,13 @@
 //! Self-reported process information, and warnings about reported problems and mixed releases.
 
-use super::super::replica::Replica;
-use super::errors::name_list;
 use leasehold_proto::process::release_order;
-use leasehold_proto::v1::{HeardProcess, ProcessInfo, Warning, WarningCode};
+use leasehold_proto::v1::{HeardProcess, Warning, WarningCode};
 use leasehold_proto_grpc::identity::Role;
 use leasehold_proto_grpc::process::unix_ms;
-use std::collections::BTreeMap;
 
-/// Processes by their names.
-pub(in crate::service) type Processes = BTreeMap<String, ProcessInfo>;
+use super::errors::name_list;
+use super::view::Processes;
+use crate::replica::Replica;
 
 fn reachable_frontends(replica: &Replica) -> Processes {
     let reachable = replica.frontend_processes.iter().filter(|(name, _)| replica.manager.is_connected(name));

@@ -1,14 +1,15 @@
 //! Ends and quarantines leases. Finds the lease and formats refusals; the machine makes the decision.
 
-use super::super::replica::lock;
-use super::reservations::lease_covering;
-use super::{AdminService, errors, view};
-use leasehold_proto::convert;
-use leasehold_proto::time::format_millis;
-use leasehold_proto::v1;
-use leasehold_store_core::machine::{Command, Outcome, QuarantineAction, QuarantineRequest};
 use std::net::Ipv6Addr;
+
+use leasehold_proto::time::format_millis;
+use leasehold_proto::{convert, v1};
+use leasehold_store_core::machine::{Command, Outcome, QuarantineAction, QuarantineRequest};
 use tonic::Status;
+
+use super::scan::lease_covering;
+use super::{AdminService, errors, view};
+use crate::replica::lock;
 
 impl AdminService {
     /// `Hold(0)` means the pool's configured quarantine time.

@@ -1,9 +1,10 @@
 //! Lists the ranges of pools.
 
-use super::super::replica::lock;
-use super::{AdminService, errors, view};
 use leasehold_proto::v1;
 use tonic::Status;
+
+use super::{AdminService, errors, view};
+use crate::replica::lock;
 
 impl AdminService {
     /// Lists the ranges of the named pool, or of all pools if the name is empty.

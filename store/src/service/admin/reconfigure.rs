@@ -3,14 +3,16 @@
 //! Also generates the cluster's secret when a configuration first needs one. The secret goes into a command and
 //! nowhere else (SEC-07).
 
-use super::super::replica::lock;
-use super::{AdminService, errors, leases};
 use leasehold_proto::reconfigure::{ReconfigureMessage, ReconfigureScope, ReconfigureSecret};
 use leasehold_proto::types::Duid;
 use leasehold_proto::v1;
 use leasehold_proto::v1::reconfigure_request::Whom;
 use leasehold_store_core::machine::{Command, Outcome};
 use tonic::Status;
+
+use super::scan::Filter;
+use super::{AdminService, errors, leases};
+use crate::replica::lock;
 
 impl AdminService {
     /// Generates and stores the cluster's secret if a link needs it and there is none.
@@ -46,7 +48,7 @@ impl AdminService {
             Some(Whom::Pool(pool)) => filter.pool.clone_from(pool),
             Some(Whom::Everyone(_)) | None => {}
         }
-        let filter = leases::Filter::of(&filter, &lock(&self.replica).machine)?;
+        let filter = Filter::of(&filter, &lock(&self.replica).machine)?;
         let leases = leases::count_reconfigurable(&self.replica, &filter).await;
         match self.propose(Command::Reconfigure { target, message }).await? {
             Outcome::ReconfigureRequested { number } => {

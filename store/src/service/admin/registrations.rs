@@ -1,12 +1,12 @@
 //! Lists address registrations (RFC 9686), one page per call.
 
-use super::super::replica::Replica;
-use super::errors;
-use leasehold_proto::convert;
 use leasehold_proto::registration::Registration;
 use leasehold_proto::types::{Duid, LinkId};
-use leasehold_proto::v1;
+use leasehold_proto::{convert, v1};
 use tonic::Status;
+
+use super::errors;
+use crate::replica::Replica;
 
 /// Maximum number of registrations scanned per lock acquisition.
 const SCAN_LIMIT: usize = 8192;

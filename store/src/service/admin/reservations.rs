@@ -1,18 +1,19 @@
 //! Views of reservations: what blocks them, their counts and their fixed leases.
 
-use super::super::replica::{Replica, SharedReplica, lock};
-use super::hosts::{check_size, prefix};
-use super::leases::SCAN_LIMIT;
+use std::cmp::Reverse;
+
 use leasehold_proto::host::{Access, Reservation};
-use leasehold_proto::lease::{Lease, LeaseState};
+use leasehold_proto::lease::LeaseState;
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::types::Prefix;
 use leasehold_proto::v1;
-use leasehold_store_core::machine::{HOSTS_PER_COMMAND, Machine, Obstacle};
-use std::cmp::Reverse;
-use std::ops::Bound;
-use std::sync::Arc;
+use leasehold_store_core::machine::{HOSTS_PER_COMMAND, Obstacle};
 use tonic::Status;
+
+use super::hosts::{check_size, prefix};
+use super::scan::SCAN_LIMIT;
+use super::view::host_name;
+use crate::replica::{Replica, SharedReplica, lock};
 
 /// Maximum number of obstacles reported per reservation.
 const OBSTACLES_MAX: usize = 8;
@@ -68,12 +69,6 @@ fn wait_info(replica: &Replica, reservation: &Reservation) -> v1::WaitInfo {
     }
 }
 
-/// Empty if the reservation is being removed.
-pub(super) fn host_name(machine: &Machine, reservation: &Reservation) -> String {
-    let host = reservation.host.as_ref().and_then(|key| machine.host_with(key));
-    host.map(|host| host.name.to_string()).unwrap_or_default()
-}
-
 #[derive(Default)]
 pub(super) struct Counts {
     pub(super) all: u64,
@@ -101,32 +96,4 @@ pub(super) async fn count(replica: &SharedReplica) -> Counts {
         }
         tokio::task::yield_now().await;
     }
-}
-
-/// Finds the lease that contains an address. A fixed lease takes precedence, since it is newer than any pool record
-/// there.
-pub(super) fn lease_covering(machine: &Machine, address: u128) -> Option<Arc<Lease>> {
-    let fixed = machine.reservations_at(Prefix::address(address)).find_map(|r| machine.fixed_lease(r));
-    fixed.or_else(|| machine.lease_covering(address).cloned())
-}
-
-/// Merges pool leases and fixed leases in prefix order. A reservation without a lease also yields an item, so that
-/// callers can bound their scan.
-pub(super) fn leases_above(
-    machine: &Machine,
-    after: Option<Prefix>,
-) -> impl Iterator<Item = (Prefix, Option<Arc<Lease>>)> {
-    let mut pool_leases = machine.leases_from(after.map_or(Bound::Unbounded, Bound::Excluded)).peekable();
-    let mut reserved = machine.reservations_above(after).peekable();
-    std::iter::from_fn(move || {
-        let at = pool_leases
-            .peek()
-            .map(|l| l.prefix)
-            .into_iter()
-            .chain(reserved.peek().map(|r| r.prefix))
-            .min()?;
-        let pool_lease = pool_leases.next_if(|lease| lease.prefix == at);
-        let fixed = reserved.next_if(|r| r.prefix == at).and_then(|r| machine.fixed_lease(r));
-        Some((at, fixed.or_else(|| pool_lease.cloned())))
-    })
 }

@@ -1,9 +1,11 @@
 //! The status of the cluster and its store nodes, as seen by this node.
 
-use super::super::replica::lock;
-use super::{AdminService, errors, pools, processes, reservations, view, warnings};
 use leasehold_proto::v1;
 use tonic::Status;
+
+use super::{AdminService, errors, pools, processes, reservations, view, warnings};
+use crate::replica::lock;
+use crate::service::redirect::not_leader;
 
 impl AdminService {
     pub(super) async fn summary(&self) -> v1::StatusAnswer {
@@ -42,7 +44,7 @@ impl AdminService {
         // Only the leader knows each node's progress. Without a leader, any node's view is better than none.
         let other = metrics.leader.as_ref().filter(|_| metrics.leader_id != Some(metrics.raft_id));
         if let Some(leader) = other.filter(|_| !stale) {
-            return Err(errors::not_leader(leader));
+            return Err(not_leader(leader));
         }
         // A node that is joining knows no leader yet, and little about the other nodes.
         let is_member =

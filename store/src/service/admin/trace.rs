@@ -3,17 +3,21 @@
 //! Only the leader can trace, because frontends connect to it. Each trace is logged with the caller's name, since it
 //! exposes a client's activity.
 
-use super::super::replica::lock;
-use super::super::traces::ActiveTrace;
-use super::{AdminService, errors};
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::stream::{self, Stream};
 use leasehold_proto::trace::TracedClient;
 use leasehold_proto::v1;
 use leasehold_proto_grpc::unavailable::Unavailable;
-use leasehold_store_core::manager::TraceRefusal;
-use std::sync::Arc;
-use std::time::Duration;
+use leasehold_store_core::manager::{TraceId, TraceRefusal};
+use tokio::sync::mpsc;
 use tokio::time::Instant;
 use tonic::Status;
+
+use super::{AdminService, errors};
+use crate::replica::{SharedReplica, lock};
+use crate::service::redirect::not_leader;
 
 const DURATION_MAX: Duration = Duration::from_secs(24 * 3600);
 
@@ -39,7 +43,7 @@ impl AdminService {
             lock(&self.replica).trace(client, &self.name).map_err(|refusal| match refusal {
                 // Leadership was lost since the check above.
                 TraceRefusal::NotLeading => match self.node.metrics().borrow().leader.as_ref() {
-                    Some(leader) => errors::not_leader(leader),
+                    Some(leader) => not_leader(leader),
                     None => {
                         Unavailable::Election.status("no store node leads the cluster: try again in a second")
                     }
@@ -48,5 +52,41 @@ impl AdminService {
             })?;
         tracing::info!(event = "trace_begun", trace = id.0, %by, "client trace started");
         Ok(ActiveTrace { replica: Arc::clone(&self.replica), id, responses, until })
+    }
+}
+
+/// A running trace, which ends when this is dropped.
+pub(super) struct ActiveTrace {
+    replica: SharedReplica,
+    id: TraceId,
+    responses: mpsc::Receiver<v1::TraceAnswer>,
+    until: Instant,
+}
+
+impl Drop for ActiveTrace {
+    fn drop(&mut self) {
+        lock(&self.replica).end_trace(self.id);
+    }
+}
+
+impl ActiveTrace {
+    /// The response stream. It ends at the requested deadline, or with an error if this node loses leadership.
+    pub(super) fn into_stream(self) -> impl Stream<Item = Result<v1::TraceAnswer, Status>> + Send + 'static {
+        stream::unfold(Some(self), |trace| async move {
+            let mut trace = trace?;
+            let response = tokio::select! {
+                biased;
+                () = tokio::time::sleep_until(trace.until) => return None,
+                response = trace.responses.recv() => response,
+            };
+            match response {
+                Some(response) => Some((Ok(response), Some(trace))),
+                None => {
+                    let status =
+                        Status::unavailable("this store node is no longer the leader: restart the trace");
+                    Some((Err(status), None))
+                }
+            }
+        })
     }
 }

@@ -1,15 +1,20 @@
 //! Converts the state of the machine, the session manager and Raft to `admin.proto` messages.
 
-use super::super::clock;
-use super::super::replica::Replica;
-use super::processes::Processes;
-use crate::raft::{MemberMetrics, NodeMetrics, NodeRole};
-use leasehold_proto::lease::{Lease, LeaseState};
-use leasehold_proto::types::{Epoch, FrontendId, PoolId};
-use leasehold_proto::v1;
-use leasehold_store_core::machine::{Machine, RangeStatus, RangeView, SessionView};
 use std::collections::BTreeMap;
 use std::time::Duration;
+
+use leasehold_proto::host::Reservation;
+use leasehold_proto::lease::{Lease, LeaseState};
+use leasehold_proto::types::{Epoch, FrontendId, PoolId};
+use leasehold_proto::v1::{self, ProcessInfo};
+use leasehold_store_core::machine::{Machine, RangeStatus, RangeView, SessionView};
+use leasehold_store_raft::{MemberMetrics, NodeMetrics, NodeRole};
+
+use crate::clock;
+use crate::replica::Replica;
+
+/// Processes by their names.
+pub(crate) type Processes = BTreeMap<String, ProcessInfo>;
 
 /// A lease for display, with the names of its link, pool, frontend and host.
 pub(super) fn lease(replica: &Replica, lease: &Lease) -> v1::LeaseInfo {
@@ -22,7 +27,7 @@ pub(super) fn lease(replica: &Replica, lease: &Lease) -> v1::LeaseInfo {
     let quarantine = is_quarantined.then(|| machine.quarantine_until(lease.prefix)).flatten();
     v1::LeaseInfo {
         fixed,
-        host: reservation.map(|r| super::reservations::host_name(machine, r)).unwrap_or_default(),
+        host: reservation.map(|r| host_name(machine, r)).unwrap_or_default(),
         lease: Some(v1::Lease::from(lease)),
         link_name: link.map(|l| l.name.clone()).unwrap_or_default(),
         pool_name: machine.pool(lease.pool).map(|p| p.name.clone()).unwrap_or_default(),
@@ -33,7 +38,7 @@ pub(super) fn lease(replica: &Replica, lease: &Lease) -> v1::LeaseInfo {
 }
 
 /// All relationships, with their states named as in RFC 8156 §8.
-pub(in crate::service) fn relationships(replica: &Replica) -> Vec<v1::RelationshipStatus> {
+pub(crate) fn relationships(replica: &Replica) -> Vec<v1::RelationshipStatus> {
     let liveness: BTreeMap<FrontendId, bool> = replica.manager.liveness().collect();
     let live = |f: &FrontendId| liveness.get(f).copied().unwrap_or(false);
     let relationships = replica.machine.network().into_iter().flat_map(|n| n.relationships.iter());
@@ -174,10 +179,7 @@ pub(super) fn is_reachable(metrics: &NodeMetrics, member: &MemberMetrics) -> boo
 }
 
 /// The store's nodes as this one sees them, by name.
-pub(in crate::service) fn store_nodes(
-    metrics: &NodeMetrics,
-    processes: &Processes,
-) -> Vec<v1::StoreNodeInfo> {
+pub(crate) fn store_nodes(metrics: &NodeMetrics, processes: &Processes) -> Vec<v1::StoreNodeInfo> {
     let mut members: Vec<&MemberMetrics> = metrics.members.iter().collect();
     members.sort_by(|a, b| (&a.node.name, a.raft_id).cmp(&(&b.node.name, b.raft_id)));
     let info = members.into_iter().map(|member| {
@@ -205,4 +207,10 @@ pub(in crate::service) fn store_nodes(
         }
     });
     info.collect()
+}
+
+/// Empty if the reservation is being removed.
+pub(super) fn host_name(machine: &Machine, reservation: &Reservation) -> String {
+    let host = reservation.host.as_ref().and_then(|key| machine.host_with(key));
+    host.map(|host| host.name.to_string()).unwrap_or_default()
 }

@@ -2,23 +2,24 @@
 //!
 //! Only the leader receives heartbeats, so other nodes can warn only about store nodes.
 
-use super::super::replica::Replica;
-use super::errors;
-use super::processes::{self, Processes};
-use super::view::{is_reachable, relationships};
-use crate::raft::NodeMetrics;
+use std::collections::{BTreeMap, BTreeSet};
+
 use leasehold_proto::session::InterfaceHealth;
 use leasehold_proto::types::{FrontendId, LinkId};
 use leasehold_proto::v1::{Warning, WarningCode};
 use leasehold_store_core::machine::{PoolFill, SessionView};
 use leasehold_store_core::manager::{NEARLY_FULL_PERCENT, PartnerStatus};
-use std::collections::{BTreeMap, BTreeSet};
+use leasehold_store_raft::NodeMetrics;
+
+use super::view::{Processes, is_reachable, relationships};
+use super::{errors, processes};
+use crate::replica::Replica;
 
 /// Maximum number of full pools listed individually.
 const FULL_SHOWN: usize = 10;
 
 /// Returns all warnings, most important first. `older` lists the store nodes that are not upgraded yet.
-pub(in crate::service) fn all(
+pub(crate) fn all(
     replica: &Replica,
     metrics: &NodeMetrics,
     nodes: &Processes,

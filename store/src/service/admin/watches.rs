@@ -1,17 +1,19 @@
 //! Event and pool watches. Any node serves them from its applied state, so a caller can resume on another node.
 
-use super::super::journal::event_info;
-use super::super::replica::{Replica, lock};
-use super::super::streams::{acquire_permit, require_current, send};
-use super::{AdminService, errors, pools};
-use crate::raft::RaftNode;
+use std::collections::BTreeMap;
+
 use leasehold_proto::v1;
 use leasehold_proto_grpc::feed::CHUNK_INTERVAL;
-use std::collections::BTreeMap;
+use leasehold_store_raft::RaftNode;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, timeout_at};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
+
+use super::{AdminService, errors, pools};
+use crate::replica::journal::event_info;
+use crate::replica::{Replica, lock};
+use crate::service::streams::{acquire_permit, require_current, send};
 
 /// Maximum number of events per chunk.
 const CHUNK_EVENTS: usize = 1000;

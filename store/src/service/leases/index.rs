@@ -3,15 +3,17 @@
 //! It is built on the first query and then follows the recent changes. A node that is never queried pays nothing, and
 //! a large query does not hold the machine's lock.
 
-use super::recent::EntryStamp;
-use super::selection::{Key, Selection, keys_of};
-use crate::service::replica::{Replica, lock};
-use leasehold_proto::lease::Lease;
-use leasehold_proto::types::Prefix;
-use leasehold_store_core::machine::HeldChange;
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher, RandomState};
 use std::sync::{Arc, Mutex};
+
+use leasehold_proto::lease::Lease;
+use leasehold_proto::types::Prefix;
+use leasehold_store_core::machine::HeldChange;
+
+use super::selection::{Key, Selection, keys_of};
+use crate::replica::recent::EntryStamp;
+use crate::replica::{Replica, lock};
 
 #[derive(Default)]
 pub(super) struct Index {

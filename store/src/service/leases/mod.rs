@@ -4,15 +4,11 @@
 //! another node without gaps or duplicates.
 
 mod index;
-mod recent;
 mod selection;
 
-pub(super) use recent::{EntryStamp, RecentChanges};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
 
-use super::replica::{Replica, lock};
-use super::streams::{acquire_permit, require_current_leases, send};
-use crate::raft::RaftNode;
-use index::Index;
 use leasehold_proto::lease::Lease;
 use leasehold_proto::v1::watch_leases_request::From;
 use leasehold_proto::v1::{self, LeasePiece};
@@ -20,14 +16,18 @@ use leasehold_proto_grpc::feed::CHUNK_INTERVAL;
 use leasehold_proto_grpc::identity::{Role, require_role};
 use leasehold_proto_grpc::services::leases_server::Leases;
 use leasehold_store_core::machine::HeldChange;
-use selection::{Selection, chunk, to_wire};
-use std::sync::{Arc, Mutex, PoisonError};
-use std::time::Duration;
+use leasehold_store_raft::RaftNode;
 use tokio::sync::{Semaphore, mpsc};
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
+
+use super::streams::{acquire_permit, require_current_leases, send};
+use crate::replica::recent::EntryStamp;
+use crate::replica::{Replica, lock};
+use index::Index;
+use selection::{Selection, chunk, to_wire};
 
 /// Limits on concurrent queries and watches. A query holds eight bytes per lease.
 const QUERIES_MAX: usize = 256;
@@ -41,7 +41,7 @@ const FOLLOW_INTERVAL: Duration = Duration::from_secs(1);
 type ChunkSender = mpsc::Sender<Result<LeasePiece, Status>>;
 
 #[derive(Clone)]
-pub(super) struct LeasesService {
+pub(crate) struct LeasesService {
     node: RaftNode<Replica>,
     index: Arc<Mutex<Index>>,
     queries: Arc<Semaphore>,
@@ -49,13 +49,13 @@ pub(super) struct LeasesService {
 }
 
 impl LeasesService {
-    pub(super) fn new(node: RaftNode<Replica>) -> Self {
+    pub(crate) fn new(node: RaftNode<Replica>) -> Self {
         let [queries, watches] = [QUERIES_MAX, WATCHES_MAX].map(|permits| Arc::new(Semaphore::new(permits)));
         Self { node, index: Arc::default(), queries, watches }
     }
 
     /// Keeps the index current once it is built, to avoid rebuilding it.
-    pub(super) async fn follow(self) {
+    pub(crate) async fn follow(self) {
         loop {
             sleep(FOLLOW_INTERVAL).await;
             if self.index.try_lock().is_ok_and(|index| index.is_built()) {

@@ -1,16 +1,16 @@
 //! Selects the leases for a query or watch, and converts them to their wire form.
 
-use super::recent::EntryStamp;
-use leasehold_proto::convert;
 use leasehold_proto::lease::Lease;
 use leasehold_proto::network::Network;
 use leasehold_proto::time::{ClusterTime, Lifetime};
 use leasehold_proto::types::{BindingKey, IaKind, LinkId, Prefix};
-use leasehold_proto::v1::{self, lease_selection::By};
+use leasehold_proto::v1::lease_selection::By;
+use leasehold_proto::{convert, v1};
 use leasehold_store_core::machine::Machine;
-use leasehold_store_formats::relay_path;
-use leasehold_store_formats::relay_path::{RELAY_ID, REMOTE_ID};
+use leasehold_store_formats::relay_path::{self, RELAY_ID, REMOTE_ID};
 use tonic::Status;
+
+use crate::replica::recent::EntryStamp;
 
 /// An index key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]

@@ -1,8 +1,7 @@
 //! Journal events, audit subjects and warnings for membership changes.
 
 use leasehold_proto::v1;
-
-use crate::raft::{Change, ChangeError};
+use leasehold_store_raft::{Change, ChangeError};
 
 /// The subject and description of the event for a step that changed something.
 pub(super) fn event<'c>(change: &'c Change, result: &Result<(), ChangeError>) -> Option<(&'c str, String)> {

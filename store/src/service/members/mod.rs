@@ -12,13 +12,13 @@ use leasehold_proto_grpc::identity::{Role, check_name};
 use leasehold_proto_grpc::services::members_server::Members;
 use leasehold_proto_grpc::tls;
 use leasehold_proto_grpc::unavailable::Unavailable;
+use leasehold_store_core::machine::{Command, FORMAT_VERSION};
+use leasehold_store_raft::{Change, ChangeError, NodeAddress, RaftNode};
 use tonic::{Request, Response, Status};
 
 use super::admin::{AdminService, view};
 use super::audit::{AuditedCall, authorize};
-use super::replica::{Replica, lock};
-use crate::raft::{Change, ChangeError, NodeAddress, RaftNode};
-use leasehold_store_core::machine::{Command, FORMAT_VERSION};
+use crate::replica::{Replica, lock};
 
 /// Maximum length of a DNS name plus port.
 const ADDRESS_LEN_MAX: usize = 260;
@@ -26,8 +26,8 @@ const ADDRESS_LEN_MAX: usize = 260;
 type ChangeResult = Result<Response<v1::MemberChange>, Status>;
 
 #[derive(Clone)]
-pub(super) struct MembersService {
-    pub(super) admin: Arc<AdminService>,
+pub(crate) struct MembersService {
+    pub(crate) admin: Arc<AdminService>,
 }
 
 const ADMIN: &[Role] = &[Role::Admin];
@@ -166,7 +166,7 @@ impl MembersService {
 }
 
 /// Records an event for each node that joins automatically.
-pub(super) async fn record_joins(node: RaftNode<Replica>) {
+pub(crate) async fn record_joins(node: RaftNode<Replica>) {
     let mut joined = node.joined();
     while joined.changed().await.is_ok() {
         let name = joined.borrow_and_update().clone();

@@ -1,0 +1,93 @@
+//! A requestor's TCP connection, for Bulk and Active Leasequery.
+
+use std::io;
+use std::net::Ipv6Addr;
+use std::time::Duration;
+
+use leasehold_frontend_core::codec::wire::status;
+use leasehold_frontend_core::codec::{EncodeError, Writer};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use tokio::time::timeout;
+
+use super::answer::{Content, ResponseEncoder};
+use super::query::Status;
+
+/// Read and write timeout (RFC 5460 §5.6).
+pub(super) const DATA_TIMEOUT: Duration = Duration::from_secs(300);
+
+pub(super) const NO_STORE: Status =
+    (status::QUERY_TERMINATED, "the lease store is unreachable; try another server");
+
+pub(super) const NO_LINK: Status = (status::NOT_CONFIGURED, "no such link");
+
+pub(super) trait Stream: AsyncRead + AsyncWrite + Unpin + Send {}
+
+impl<S: AsyncRead + AsyncWrite + Unpin + Send> Stream for S {}
+
+/// A connection with length-prefixed messages.
+pub(super) struct Connection {
+    pub(super) stream: Box<dyn Stream>,
+    pub(super) from: Ipv6Addr,
+    pub(super) unsent: Vec<u8>,
+}
+
+impl Connection {
+    pub(super) async fn read(&mut self) -> io::Result<Vec<u8>> {
+        let message = async {
+            let mut message = vec![0; self.stream.read_u16().await?.into()];
+            self.stream.read_exact(&mut message).await.map(|_| message)
+        };
+        timeout(DATA_TIMEOUT, message).await?
+    }
+
+    pub(super) fn frame(
+        &mut self,
+        write: impl FnOnce(&mut Writer<'_>) -> Result<(), EncodeError>,
+    ) -> io::Result<()> {
+        let mut message = Vec::new();
+        write(&mut Writer::new(&mut message, u16::MAX.into())).map_err(io::Error::other)?;
+        self.unsent.extend(u16::try_from(message.len()).map_err(io::Error::other)?.to_be_bytes());
+        self.unsent.append(&mut message);
+        Ok(())
+    }
+
+    /// Queues a message for the next [`Connection::flush`].
+    pub(super) fn enqueue(
+        &mut self,
+        encoder: &ResponseEncoder<'_>,
+        kind: u8,
+        content: Content<'_>,
+    ) -> io::Result<()> {
+        self.frame(|out| encoder.write(kind, content, out))
+    }
+
+    /// Sends the queued messages. Fails if the requestor disconnects or reads nothing for `write_timeout`.
+    pub(super) async fn flush(&mut self, write_timeout: Duration) -> io::Result<()> {
+        let unsent = std::mem::take(&mut self.unsent);
+        let mut rest = &unsent[..];
+        while !rest.is_empty() {
+            match timeout(write_timeout, self.stream.write(rest)).await?? {
+                0 => return Err(io::ErrorKind::WriteZero.into()),
+                len => rest = &rest[len..],
+            }
+        }
+        timeout(write_timeout, self.stream.flush()).await?
+    }
+
+    /// Sends a message that contains only a status.
+    pub(super) async fn send_status(
+        &mut self,
+        encoder: &ResponseEncoder<'_>,
+        kind: u8,
+        status: Status,
+        unix_secs: u64,
+    ) -> io::Result<()> {
+        self.enqueue(encoder, kind, Content { status: Some(status), unix_secs, ..Content::default() })?;
+        self.flush(DATA_TIMEOUT).await
+    }
+}
+
+/// The fallback base time, used when the store provides none.
+pub(super) fn now_unix_secs() -> u64 {
+    crate::io::clock::wall_time().as_secs()
+}

@@ -1,0 +1,74 @@
+//! The state of a running node, shared by its handle, its gRPC service and its tasks.
+
+use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, Mutex};
+
+use arc_swap::ArcSwap;
+use leasehold_proto::v1;
+use openraft::Raft;
+use tokio::sync::watch;
+use tokio::task::JoinHandle;
+
+use crate::config::NodeConfig;
+use crate::log::disk_speed::DiskSpeed;
+use crate::log::store::LogStore;
+use crate::metrics::NodeMetrics;
+use crate::network::channels::NodeChannels;
+use crate::network::scaling::TimeoutScaler;
+use crate::network::slots::Slots;
+use crate::replicated::Replicated;
+use crate::rocks::DataDir;
+use crate::state::apply::ReplicatedStateMachine;
+use crate::state::writer::StateWriter;
+use crate::stop::Stop;
+use crate::types::Types;
+
+pub(crate) struct Inner<R: Replicated> {
+    pub(crate) config: NodeConfig,
+    pub(crate) raft_id: u64,
+    pub(crate) raft: Raft<Types, ReplicatedStateMachine<R>>,
+    pub(crate) channels: NodeChannels,
+    pub(crate) dir: Arc<DataDir>,
+    pub(crate) stop: Stop,
+    /// Held while the membership is changed.
+    pub(crate) membership_lock: tokio::sync::Mutex<()>,
+    pub(crate) disk_speed: DiskSpeed,
+    pub(crate) scaler: Arc<TimeoutScaler>,
+    /// Incoming streams from other nodes.
+    pub(crate) slots: Slots,
+    /// Whether a leader has made contact since the last check.
+    pub(crate) leader_seen: AtomicBool,
+    /// Whether contact with the leader has timed out.
+    pub(crate) leader_lost: AtomicBool,
+    /// Reported to the leader.
+    pub(crate) process: ArcSwap<v1::ProcessInfo>,
+    /// Name of the last node that joined automatically under this leader.
+    pub(crate) joined: watch::Sender<String>,
+    pub(crate) metrics: watch::Receiver<NodeMetrics>,
+    pub(crate) replica: Arc<Mutex<R>>,
+    pub(crate) log: LogStore,
+    pub(crate) writer: StateWriter,
+    pub(crate) tasks: Mutex<Vec<JoinHandle<()>>>,
+}
+
+impl<R: Replicated> Inner<R> {
+    /// Marks the data directory as unsafe to vote with, and stops the node.
+    pub(crate) fn condemn(&self, reason: &str) {
+        self.mark_unusable(reason);
+        self.stop.trigger(format!(
+            "the Raft log in {} is unusable: {reason}. Start this node with --rejoin to set its data aside \
+             and fetch a full copy from the other nodes",
+            self.dir.root().display()
+        ));
+    }
+
+    /// Marks the data directory so that the node refuses to start with it.
+    pub(crate) fn mark_unusable(&self, reason: &str) {
+        if let Err(error) = self.dir.condemn(reason) {
+            // Log reference: The node's data is unsafe to vote with, but the data directory could not be
+            // marked as damaged. **Do not start the node with this data.** Fix the disk and start the node
+            // with an empty data directory.
+            tracing::error!(event = "damage_not_marked", %error, "cannot mark the data directory as damaged");
+        }
+    }
+}

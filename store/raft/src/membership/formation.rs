@@ -1,0 +1,315 @@
+//! Cluster discovery and bootstrap, and detection of this node's removal or replacement.
+//!
+//! A non-voter probes all other nodes, then bootstraps the cluster, joins it or waits. A voter probes them once to
+//! announce its address, and after that only while it has no leader. `join` is the leader's side.
+//!
+//! Only the first listed node bootstraps, and only if *all* other known nodes report that they are empty. A node that
+//! lists only itself first waits for a call from a leader. A node that lost its disk therefore does not bootstrap a
+//! second cluster. It also never reuses its Raft ID, but joins as a new incarnation.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
+
+use leasehold_proto::v1;
+use leasehold_proto::v1::raft_join_answer::Outcome;
+use tonic::{Code, Status};
+
+use crate::config::NodeAddress;
+use crate::error::StartError;
+use crate::inner::Inner;
+use crate::network::probe::{ProbeResults, query_all};
+use crate::replicated::Replicated;
+use crate::{metrics, startup};
+
+/// How long a node that lists only itself waits for a call before bootstrapping. A leader retries at least once a
+/// second.
+const BOOTSTRAP_DELAY: Duration = Duration::from_millis(1_400);
+const JOIN_TIMEOUT: Duration = Duration::from_secs(15);
+const MIN_BACKOFF: Duration = Duration::from_millis(100);
+const MAX_BACKOFF: Duration = Duration::from_secs(1);
+/// Consecutive probe rounds that must report a leader with this node's name before that counts as a conflict. Eight
+/// rounds take 4.5 s, twice the time that the other nodes need to detect a dead leader.
+const NAME_CONFLICT_ROUNDS: u32 = 8;
+/// Consecutive probe rounds that must report that this node was replaced.
+const REPLACED_ROUNDS: u32 = 2;
+
+/// Runs until the node stops.
+pub(crate) async fn run<R: Replicated>(inner: Arc<Inner<R>>) {
+    while inner.stop.reason().is_none() {
+        find_cluster(&inner).await;
+        watch_membership(&inner).await;
+    }
+}
+
+/// Runs until this node is a voter, or stops it on a permanent error.
+async fn find_cluster<R: Replicated>(inner: &Inner<R>) {
+    let mut backoff = MIN_BACKOFF;
+    let mut last_logged = String::new();
+    let mut name_conflicts = 0;
+    // The cluster may have grown since the node file was written.
+    let started = Instant::now();
+    while started.elapsed() < BOOTSTRAP_DELAY
+        && inner.channels.roster().others().is_empty()
+        && !metrics::current(&inner.raft).is_voter()
+    {
+        tokio::time::sleep(MIN_BACKOFF).await;
+    }
+    // Deliberately no timeout: a node waits for its cluster indefinitely.
+    while !metrics::current(&inner.raft).is_voter() {
+        let round = probe_round(inner).await;
+        name_conflicts = if matches!(round, Ok(Round::NameConflict)) { name_conflicts + 1 } else { 0 };
+        match round {
+            Ok(Round::NameConflict) if name_conflicts < NAME_CONFLICT_ROUNDS => {}
+            Ok(Round::NameConflict) => {
+                let name = &inner.config.name;
+                inner.stop.trigger(format!(
+                    "the name `{name}` is in use by a running node, the current leader; rename this node \
+                     or stop the other one"
+                ));
+                return;
+            }
+            Ok(Round::Progress) => backoff = MIN_BACKOFF,
+            Ok(Round::Wait(why)) => {
+                if why != last_logged {
+                    tracing::info!(event = "waiting_for_cluster", %why, "waiting for the store cluster");
+                    last_logged = why;
+                }
+            }
+            Err(reason) => {
+                inner.stop.trigger(reason);
+                return;
+            }
+        }
+        tokio::time::sleep(backoff).await;
+        backoff = (backoff * 2).min(MAX_BACKOFF);
+    }
+}
+
+/// Stops this node if another incarnation has replaced it. This happens when a replaced node gets its old data
+/// directory back: its own log says that it is a voter, but no leader contacts it.
+///
+/// Returns if this node ceases to be a voter. The entry that promoted it was then never committed, and it must
+/// rejoin.
+async fn watch_membership<R: Replicated>(inner: &Inner<R>) {
+    // Announce this node's current address, in case the others have an old one.
+    query_all(&inner.channels).await;
+    let mut rounds = 0;
+    while metrics::current(&inner.raft).is_voter() {
+        tokio::time::sleep(MAX_BACKOFF).await;
+        let responses = if inner.leader_lost.load(Ordering::Relaxed) {
+            query_all(&inner.channels).await
+        } else {
+            Vec::new()
+        };
+        let received = || responses.iter().filter_map(|(_, response)| response.as_ref().ok());
+        if let Some(leader) = received().find_map(|response| leader_if_removed(&inner.config.name, response))
+            && let Err(reason) = request_join(inner, leader).await
+        {
+            return inner.stop.trigger(reason);
+        }
+        let replaced = is_replaced(&inner.config.name, inner.raft_id, received());
+        rounds = if replaced { rounds + 1 } else { 0 };
+        if rounds == REPLACED_ROUNDS {
+            return inner.condemn("this node was replaced by a member with a different data directory");
+        }
+    }
+}
+
+/// If `response` claims that `name` was removed, returns the leader, which alone can confirm that.
+fn leader_if_removed<'a>(name: &str, response: &'a v1::RaftProbeAnswer) -> Option<&'a v1::RaftMember> {
+    let is_member = response.membership.as_ref()?.members.iter().any(|member| member.name == name);
+    response.leader.as_ref().filter(|_| !is_member && response.removed.iter().any(|removed| removed == name))
+}
+
+/// Handles an RPC addressed to an earlier incarnation of this node, which shows that the caller's cluster has a
+/// member with this name.
+pub(crate) fn handle_stale_call<R: Replicated>(inner: &Inner<R>, call: &v1::RaftCall) {
+    let status = metrics::current(&inner.raft);
+    if !status.is_voter() {
+        inner.channels.roster().record_caller(&call.from_name, &call.from_address);
+    } else if status.members.len() == 1 {
+        let caller = &call.from_name;
+        // Log reference: This node bootstrapped a separate cluster, but another cluster with the same name
+        // treats it as a member. Stop this node, empty its data directory, and list the existing members in
+        // its node file. If this node's cluster is the correct one, stop the node that is contacting it
+        // instead.
+        tracing::error!(
+            event = "second_cluster",
+            "this node bootstrapped a separate cluster, but {caller} is contacting it as a member of \
+             another. Stop this node, empty its data directory, and list {caller} in its node file. If this \
+             node's cluster is the correct one, stop {caller} instead"
+        );
+    }
+}
+
+/// Whether a majority of voters report a membership in which another incarnation replaces this node. Such a
+/// membership is committed or will be.
+fn is_replaced<'a>(
+    name: &str,
+    raft_id: u64,
+    responses: impl Iterator<Item = &'a v1::RaftProbeAnswer>,
+) -> bool {
+    let mut votes = 0;
+    let mut needed = usize::MAX;
+    for response in responses {
+        let Some(membership) = &response.membership else { continue };
+        let Some(voters) = membership.configs.last().map(|voters| &voters.raft_ids) else { continue };
+        let is_listed = membership.members.iter().any(|member| member.raft_id == raft_id);
+        let has_successor =
+            membership.members.iter().any(|member| member.name == name && voters.contains(&member.raft_id));
+        if has_successor && !is_listed && voters.contains(&response.raft_id) {
+            votes += 1;
+            needed = needed.min(voters.len() / 2 + 1);
+        }
+    }
+    votes >= needed
+}
+
+enum Round {
+    Progress,
+    Wait(String),
+    /// The reported leader is another incarnation of this node.
+    NameConflict,
+}
+
+async fn probe_round<R: Replicated>(inner: &Inner<R>) -> Result<Round, String> {
+    let responses = query_all(&inner.channels).await;
+    let refused: Vec<String> = responses
+        .iter()
+        .filter_map(|(node, response)| match response {
+            Err(status) if matches!(status.code(), Code::FailedPrecondition | Code::PermissionDenied) => {
+                Some(format!("{node} rejected this node: {}", status.message()))
+            }
+            _ => None,
+        })
+        .collect();
+    // A single refusing node may itself be misconfigured, so give up only if all refuse.
+    let accepted = responses.iter().filter(|(_, response)| response.is_ok()).count();
+    if accepted == 0
+        && let Some(first) = refused.first()
+        && refused.len() == responses.len()
+    {
+        return Err(first.clone());
+    }
+    let formed = responses.iter().filter_map(|(node, response)| match response {
+        Ok(response) if !response.blank => Some((node, response)),
+        _ => None,
+    });
+    // Prefer a node that has a leader to one that is partitioned.
+    let formed = formed.max_by_key(|(_, response)| response.leader.is_some());
+    match formed {
+        Some((node, response)) => join_existing(inner, node, response).await,
+        None => bootstrap_or_wait(inner, &responses, &refused).await,
+    }
+}
+
+/// Handles the response of a member of an existing cluster.
+async fn join_existing<R: Replicated>(
+    inner: &Inner<R>,
+    node: &NodeAddress,
+    response: &v1::RaftProbeAnswer,
+) -> Result<Round, String> {
+    let membership = response.membership.as_ref();
+    let is_voter = membership
+        .is_some_and(|all| all.configs.iter().any(|voters| voters.raft_ids.contains(&inner.raft_id)));
+    if is_voter {
+        return Ok(Round::Wait("this node is a member, but the leader has not contacted it yet".into()));
+    }
+    let Some(leader) = &response.leader else {
+        return Ok(Round::Wait(format!(
+            "{node} is a member, but has no leader. Start a quorum of nodes with their existing data \
+             directories. If those are lost, restore the cluster (see docs/guides/recovery.md)"
+        )));
+    };
+    if leader.name == inner.config.name {
+        // A request to the leader's name would reach this node itself.
+        return Ok(Round::NameConflict);
+    }
+    request_join(inner, leader).await
+}
+
+/// Sends a join request to the leader. An error is fatal for this node.
+async fn request_join<R: Replicated>(inner: &Inner<R>, leader: &v1::RaftMember) -> Result<Round, String> {
+    let leader = NodeAddress { name: leader.name.clone(), address: leader.address.clone() };
+    let (name, address) = (inner.config.name.clone(), inner.channels.inner.address.clone());
+    let request = v1::RaftJoinRequest {
+        cluster: inner.config.cluster.clone(),
+        node: Some(v1::RaftMember { raft_id: inner.raft_id, name, address }),
+        has_data: inner.raft.is_initialized().await.map_err(|error| error.to_string())?,
+    };
+    let response = async {
+        let mut client = inner.channels.client(&leader)?;
+        client.join(request).await.map(tonic::Response::into_inner)
+    };
+    let response = tokio::time::timeout(JOIN_TIMEOUT, response)
+        .await
+        .unwrap_or_else(|_| Err(Status::deadline_exceeded("no response")));
+    match response.map(|response| response.outcome) {
+        Ok(Some(Outcome::Joined(_))) => {
+            tracing::info!(event = "joined", "this node has joined the cluster");
+            Ok(Round::Progress)
+        }
+        Ok(Some(Outcome::Learning(_))) => Ok(Round::Progress),
+        Ok(Some(Outcome::Refused(reason))) => Err(format!("{leader} rejected this node: {reason}")),
+        Ok(Some(Outcome::Removed(_))) => {
+            inner.mark_unusable(startup::REMOVED);
+            Err(StartError::Removed.to_string())
+        }
+        Ok(Some(Outcome::Retry(reason))) => Ok(Round::Wait(format!("{leader}: {reason}"))),
+        Ok(Some(Outcome::Redirect(_)) | None) => Ok(Round::Wait(format!("{leader} is not the leader"))),
+        Err(status) => Ok(Round::Wait(format!("{leader}: {}", status.message()))),
+    }
+}
+
+/// Called when no other node reports an existing cluster.
+async fn bootstrap_or_wait<R: Replicated>(
+    inner: &Inner<R>,
+    responses: &ProbeResults,
+    refused: &[String],
+) -> Result<Round, String> {
+    let initialized = inner.raft.is_initialized().await.map_err(|error| error.to_string())?;
+    if initialized {
+        return Ok(Round::Wait("no other member is reachable".into()));
+    }
+    let first = inner.config.members.first().map_or("", |node| node.name.as_str());
+    if first != inner.config.name {
+        return Ok(Round::Wait(format!(
+            "`{first}` will bootstrap the cluster when all listed nodes are reachable"
+        )));
+    }
+    let mut members = BTreeMap::new();
+    for (node, response) in responses {
+        let Ok(response) = response else {
+            let why = refused.first().cloned().unwrap_or_else(|| {
+                format!("{node} is unreachable; bootstrapping a cluster requires all known nodes")
+            });
+            return Ok(Round::Wait(why));
+        };
+        if !inner.config.is_listed(&node.name) {
+            continue;
+        }
+        if response.name != node.name {
+            return Err(format!(
+                "the node at {} is `{}`, not `{}`; correct the list of store nodes",
+                node.address, response.name, node.name
+            ));
+        }
+        members.insert(response.raft_id, node.clone());
+    }
+    if let Some(own) = inner.config.own_address() {
+        members.insert(inner.raft_id, own.clone());
+    }
+    if members.len() != inner.config.members.len() {
+        return Err("two entries in the list of store nodes refer to the same node; correct the list".into());
+    }
+    tracing::info!(event = "founding", members = members.len(), "bootstrapping the cluster");
+    match inner.raft.initialize(members).await {
+        Ok(()) => Ok(Round::Progress),
+        Err(error) => {
+            tracing::debug!(%error, "bootstrap failed");
+            Ok(Round::Wait("another node has already bootstrapped the cluster".into()))
+        }
+    }
+}

@@ -1,0 +1,210 @@
+//! An append stream to another node: encodes requests, decodes responses and enforces the response timeout.
+
+use std::collections::VecDeque;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use futures::{Stream, StreamExt};
+use leasehold_proto::v1;
+use leasehold_proto::v1::raft_append_answer::Result as AppendResult;
+use openraft::raft::{AppendEntriesRequest, StreamAppendError, StreamAppendResult};
+use prost::Message;
+use tonic::Status;
+
+use super::peers::Peers;
+use super::scaling::TimeoutScaler;
+use crate::codec;
+use crate::types::Types;
+
+/// The stream is abandoned if requests are in flight and no response arrives within this time, plus the time needed
+/// to transmit them.
+pub(crate) const RESPONSE_TIMEOUT: Duration = Duration::from_secs(3);
+/// Minimum supported bandwidth, in bytes per second. At 1 Mbit/s, an 8 MiB network configuration takes about a
+/// minute.
+const MIN_BANDWIDTH: u64 = 1_000_000 / 8;
+
+/// A stream's requests that are awaiting a response.
+#[derive(Debug, Default)]
+pub(crate) struct InFlight {
+    /// Size of each request in bytes, oldest first.
+    sizes: Mutex<VecDeque<u64>>,
+    /// The term of the last request.
+    term: AtomicU64,
+}
+
+impl InFlight {
+    /// Returns the next response, or `None` at the end of the stream. The timeout runs only while a request is in
+    /// flight, since a stream may be idle for a long time.
+    pub(crate) async fn next_response<A>(
+        &self,
+        responses: &mut (impl Stream<Item = Result<A, Status>> + Unpin),
+        limit: Duration,
+    ) -> Option<Result<A, Status>> {
+        let mut was_pending = self.has_pending();
+        loop {
+            match tokio::time::timeout(limit + self.transmit_time(), responses.next()).await {
+                Ok(response) => {
+                    let response = response?;
+                    self.sizes().pop_front();
+                    return Some(response);
+                }
+                Err(_) if was_pending => {
+                    return Some(Err(Status::deadline_exceeded("no response to an append request")));
+                }
+                // A request may have been sent at any point during the wait, so restart the timeout.
+                Err(_) => was_pending = self.has_pending(),
+            }
+        }
+    }
+
+    fn sent(&self, bytes: usize) {
+        self.sizes().push_back(bytes as u64);
+    }
+
+    fn has_pending(&self) -> bool {
+        !self.sizes().is_empty()
+    }
+
+    /// Time needed to transmit the in-flight requests at the minimum bandwidth.
+    fn transmit_time(&self) -> Duration {
+        let bytes: u64 = self.sizes().iter().sum();
+        Duration::from_millis(bytes.saturating_mul(1000) / MIN_BANDWIDTH)
+    }
+
+    fn sizes(&self) -> MutexGuard<'_, VecDeque<u64>> {
+        self.sizes.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The term of the last request.
+    pub(crate) fn term(&self) -> u64 {
+        self.term.load(Ordering::Relaxed)
+    }
+}
+
+/// Encodes requests. Each message carries the current disk latency, because a stream lasts as long as the leadership.
+pub(crate) fn messages(
+    requests: impl Stream<Item = AppendEntriesRequest<Types>>,
+    call: v1::RaftCall,
+    scaler: Arc<TimeoutScaler>,
+    heartbeat: bool,
+    in_flight: Arc<InFlight>,
+) -> impl Stream<Item = v1::RaftAppendRequest> {
+    requests.map(move |request| {
+        in_flight.term.store(request.vote.leader_id.term, Ordering::Relaxed);
+        let message = v1::RaftAppendRequest {
+            call: Some(v1::RaftCall { slowest_write_ms: scaler.slowest_ms(), ..call.clone() }),
+            ballot: Some(codec::vote_to(&request.vote)),
+            previous: request.prev_log_id.as_ref().map(codec::log_id_to),
+            entries: request.entries.iter().map(codec::entry_to).collect(),
+            commit: request.leader_commit.as_ref().map(codec::log_id_to),
+            heartbeat,
+        };
+        in_flight.sent(message.encoded_len());
+        message
+    })
+}
+
+/// Converts a response for openraft. Fails if the node has lost entries that it acknowledged: openraft considers that
+/// impossible and would stop this node, the leader.
+pub(crate) fn result_of(
+    response: v1::RaftAppendAnswer,
+    peers: &Peers,
+    raft_id: u64,
+    term: u64,
+) -> Result<StreamAppendResult<Types>, Status> {
+    let result = decode(response)?;
+    match &result {
+        Ok(matched) => peers.acknowledged(raft_id, term, matched.as_ref()),
+        Err(StreamAppendError::Conflict(missing)) if peers.was_rolled_back(raft_id, term, missing) => {
+            return Err(Status::data_loss(
+                "the node is missing entries that it had acknowledged; its data directory may have been \
+                 replaced with an older copy. Restart it with --rejoin",
+            ));
+        }
+        Err(_) => {}
+    }
+    Ok(result)
+}
+
+fn decode(response: v1::RaftAppendAnswer) -> Result<StreamAppendResult<Types>, Status> {
+    let invalid = |error: codec::CodecError| Status::internal(format!("invalid response: {error}"));
+    match response.result.ok_or_else(|| Status::internal("empty response"))? {
+        AppendResult::Matched(matched) => Ok(Ok(matched.log_id.as_ref().map(codec::log_id_from))),
+        AppendResult::Conflict(id) => Ok(Err(StreamAppendError::Conflict(codec::log_id_from(&id)))),
+        AppendResult::Higher(ballot) => {
+            Ok(Err(StreamAppendError::HigherVote(codec::vote_from(Some(&ballot)).map_err(invalid)?)))
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::stream;
+    use tokio::sync::mpsc;
+    use tokio_stream::wrappers::ReceiverStream;
+
+    use super::*;
+    use crate::config::Timing;
+    use crate::types::Vote;
+
+    fn request() -> AppendEntriesRequest<Types> {
+        AppendEntriesRequest {
+            vote: Vote::new(3, 1),
+            prev_log_id: None,
+            entries: Vec::new(),
+            leader_commit: None,
+        }
+    }
+
+    #[tokio::test]
+    async fn fo_913_each_message_carries_the_current_disk_latency() {
+        let scaler = Arc::new(TimeoutScaler::new(Timing::default()));
+        let in_flight = Arc::new(InFlight::default());
+        let requests = stream::iter([request(), request()]);
+        let call = v1::RaftCall { from_name: "store-1".to_owned(), ..v1::RaftCall::default() };
+        let mut sent = messages(requests, call, Arc::clone(&scaler), false, Arc::clone(&in_flight));
+        let latency_ms =
+            |message: Option<v1::RaftAppendRequest>| message.unwrap().call.unwrap().slowest_write_ms;
+        assert_eq!(latency_ms(sent.next().await), 0);
+        scaler.record_response("store-2", 300);
+        assert_eq!(latency_ms(sent.next().await), 300);
+        assert_eq!((in_flight.sizes().len(), in_flight.term()), (2, 3));
+    }
+
+    #[tokio::test]
+    async fn fo_913_request_on_an_idle_stream_gets_the_full_timeout() {
+        let limit = Duration::from_millis(400);
+        let in_flight = InFlight::default();
+        let (sender, receiver) = mpsc::channel::<Result<(), Status>>(1);
+        let mut responses = ReceiverStream::new(receiver);
+        let exchange = async {
+            // The request is sent late in one wait, and answered early in the next.
+            tokio::time::sleep(limit * 3 / 4).await;
+            in_flight.sent(0);
+            tokio::time::sleep(limit / 2).await;
+            sender.send(Ok(())).await.unwrap();
+        };
+        let (response, ()) = tokio::join!(in_flight.next_response(&mut responses, limit), exchange);
+        assert!(matches!(response, Some(Ok(()))), "{response:?}");
+        // A missing response still times out.
+        in_flight.sent(0);
+        let response = in_flight.next_response(&mut responses, limit).await;
+        assert!(matches!(response, Some(Err(_))), "{response:?}");
+    }
+
+    #[tokio::test]
+    async fn timeout_grows_with_entry_size() {
+        let in_flight = InFlight::default();
+        let (sender, receiver) = mpsc::channel::<Result<(), Status>>(1);
+        let mut responses = ReceiverStream::new(receiver);
+        in_flight.sent(usize::try_from(MIN_BANDWIDTH).unwrap());
+        let exchange = async {
+            tokio::time::sleep(Duration::from_millis(300)).await;
+            sender.send(Ok(())).await.unwrap();
+        };
+        let (response, ()) =
+            tokio::join!(in_flight.next_response(&mut responses, Duration::from_millis(10)), exchange);
+        assert!(matches!(response, Some(Ok(()))), "{response:?}");
+    }
+}

@@ -1,0 +1,331 @@
+//! The RPC client through which openraft calls another store node.
+//!
+//! Every RPC names its target cluster and incarnation. Appends are pipelined on one stream and answered in order. The
+//! stream ends when its responses are dropped.
+
+use std::future::Future;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use futures::{Stream, StreamExt, stream};
+use leasehold_proto::v1;
+use leasehold_proto_grpc::services::raft_client::RaftClient;
+use openraft::base::{BoxFuture, BoxStream};
+use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
+use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2};
+use openraft::raft::{
+    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult, TransferLeaderRequest,
+    TransferLeaderResponse, VoteRequest, VoteResponse,
+};
+use openraft::storage::Snapshot;
+use openraft::{OptionalSend, StorageError};
+use tokio_stream::wrappers::ReceiverStream;
+use tokio_util::sync::CancellationToken;
+use tonic::Status;
+use tonic::transport::Channel;
+
+use super::appends::{self, InFlight, RESPONSE_TIMEOUT};
+use super::channels::{NodeChannels, Purpose, client_of};
+use super::peers::reason_of;
+use super::transfer;
+use crate::config::NodeAddress;
+use crate::state::fetches::Fetch;
+use crate::state::snapshot::SnapshotData;
+use crate::types::{CommittedLeaderId, Types, Vote};
+use crate::{clock, codec};
+
+/// Timeout for opening a stream.
+const OPEN_TIMEOUT: Duration = Duration::from_secs(1);
+/// Delay after a failure to open a stream. openraft backs off only before sending an entry, which is after it opens
+/// the stream.
+const OPEN_RETRY_DELAY: Duration = Duration::from_millis(100);
+/// Timeout for transferring and installing a snapshot.
+const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(600);
+
+/// A client for one node and purpose.
+pub(crate) struct Peer {
+    channels: NodeChannels,
+    target: u64,
+    node: NodeAddress,
+    purpose: Purpose,
+}
+
+impl Peer {
+    fn new(channels: NodeChannels, target: u64, node: &NodeAddress, purpose: Purpose) -> Self {
+        Self { channels, target, node: node.clone(), purpose }
+    }
+
+    fn client(&self) -> Result<RaftClient<Channel>, Status> {
+        self.channels.channel(&self.node, self.purpose).map(client_of)
+    }
+
+    fn call(&self) -> v1::RaftCall {
+        v1::RaftCall {
+            cluster: self.channels.inner.cluster.clone(),
+            to_raft_id: self.target,
+            from_raft_id: self.channels.inner.raft_id,
+            from_name: self.channels.inner.name.clone(),
+            from_address: self.channels.inner.address.clone(),
+            slowest_write_ms: self.channels.inner.scaler.slowest_ms(),
+        }
+    }
+
+    async fn with_timeout<T>(
+        &self,
+        limit: Duration,
+        call: impl Future<Output = Result<tonic::Response<T>, Status>>,
+    ) -> Result<T, Status> {
+        match tokio::time::timeout(limit, call).await {
+            Ok(response) => response.map(tonic::Response::into_inner),
+            Err(_) => Err(Status::deadline_exceeded(format!("no response within {} ms", limit.as_millis()))),
+        }
+    }
+
+    fn unreachable(&self, error: &Status) -> Unreachable<Types> {
+        let why = reason_of(error);
+        let text = format!("{}: {:?}: {why}", self.node, error.code());
+        self.channels.inner.peers.record_failure(&self.node.name, why);
+        Unreachable::from_string(text)
+    }
+
+    async fn request_vote(
+        &self,
+        request: &VoteRequest<Types>,
+        pre_vote: bool,
+        option: &RPCOption,
+    ) -> Result<VoteResponse<Types>, RPCError<Types>> {
+        let message = v1::RaftVoteRequest {
+            call: Some(self.call()),
+            ballot: Some(codec::vote_to(&request.vote)),
+            last: request.last_log_id.as_ref().map(codec::log_id_to),
+            leadership_transfer: request.leadership_transfer,
+            pre_vote,
+        };
+        let work = async {
+            let mut client = self.client()?;
+            let response = self.with_timeout(clock::real(option.soft_ttl()), client.vote(message)).await?;
+            self.channels.inner.scaler.record_response(&self.node.name, response.write_ms);
+            let vote = codec::vote_from(response.ballot.as_ref())
+                .map_err(|error| Status::internal(format!("invalid response: {error}")))?;
+            Ok(VoteResponse::new(vote, response.last.as_ref().map(codec::log_id_from), response.granted))
+        };
+        work.await.map_err(|error: Status| self.unreachable(&error).into())
+    }
+}
+
+type Responses<'s> = BoxStream<'s, Result<StreamAppendResult<Types>, RPCError<Types>>>;
+
+impl RaftNetworkV2<Types> for Peer {
+    type SnapshotData = SnapshotData;
+
+    async fn append_entries(
+        &mut self,
+        rpc: AppendEntriesRequest<Types>,
+        option: RPCOption,
+    ) -> Result<AppendEntriesResponse<Types>, RPCError<Types>> {
+        // openraft 0.10 appends only through streams, so wrap the request in one.
+        let mut responses = RaftNetworkV2::stream_append(self, Box::pin(stream::iter([rpc])), option).await?;
+        match responses.next().await {
+            Some(response) => Ok(response?.into()),
+            None => Err(NetworkError::from_string("the stream ended without a response").into()),
+        }
+    }
+
+    fn stream_append<'s, S>(
+        &'s mut self,
+        input: S,
+        _option: RPCOption,
+    ) -> BoxFuture<'s, Result<Responses<'s>, RPCError<Types>>>
+    where
+        S: Stream<Item = AppendEntriesRequest<Types>> + OptionalSend + Unpin + 'static,
+    {
+        let in_flight = Arc::new(InFlight::default());
+        let scaler = Arc::clone(&self.channels.inner.scaler);
+        let heartbeat = self.purpose == Purpose::Heartbeat;
+        let requests = appends::messages(input, self.call(), scaler, heartbeat, Arc::clone(&in_flight));
+        // End the request stream when the responses are dropped. Otherwise the connection would keep sending entries.
+        let cancel = CancellationToken::new();
+        let requests = requests.take_until(cancel.clone().cancelled_owned());
+        let cancel = cancel.drop_guard();
+        Box::pin(async move {
+            let opened = match self.client() {
+                Ok(mut client) => self.with_timeout(OPEN_TIMEOUT, client.append(requests)).await,
+                Err(error) => Err(error),
+            };
+            let responses = match opened {
+                Ok(responses) => responses,
+                Err(error) => {
+                    tokio::time::sleep(OPEN_RETRY_DELAY).await;
+                    return Err(self.unreachable(&error).into());
+                }
+            };
+            let peer: &'s Self = self;
+            let stream = stream::unfold(Some((responses, cancel)), move |state| {
+                let in_flight = Arc::clone(&in_flight);
+                async move {
+                    let (mut responses, cancel) = state?;
+                    let response = in_flight.next_response(&mut responses, RESPONSE_TIMEOUT).await?;
+                    let result = response.and_then(|response| {
+                        let shared = &peer.channels.inner;
+                        shared.scaler.record_response(&peer.node.name, response.write_ms);
+                        shared.peers.set_format(peer.target, response.format);
+                        shared.peers.set_process(&peer.node.name, response.process.as_ref());
+                        appends::result_of(response, &shared.peers, peer.target, in_flight.term())
+                    });
+                    match result {
+                        Ok(Ok(matched)) => Some((Ok(Ok(matched)), Some((responses, cancel)))),
+                        Ok(Err(refused)) => Some((Ok(Err(refused)), None)),
+                        Err(error) => Some((Err(peer.unreachable(&error).into()), None)),
+                    }
+                }
+            });
+            let stream: Responses<'s> = Box::pin(stream);
+            Ok(stream)
+        })
+    }
+
+    async fn vote(
+        &mut self,
+        rpc: VoteRequest<Types>,
+        option: RPCOption,
+    ) -> Result<VoteResponse<Types>, RPCError<Types>> {
+        self.request_vote(&rpc, false, &option).await
+    }
+
+    async fn pre_vote(
+        &mut self,
+        rpc: VoteRequest<Types>,
+        option: RPCOption,
+    ) -> Result<VoteResponse<Types>, RPCError<Types>> {
+        self.request_vote(&rpc, true, &option).await
+    }
+
+    async fn full_snapshot(
+        &mut self,
+        vote: Vote,
+        snapshot: Snapshot<CommittedLeaderId, u64, NodeAddress, SnapshotData>,
+        cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
+        _option: RPCOption,
+    ) -> Result<SnapshotResponse<Types>, StreamingError<Types>> {
+        let SnapshotData::Checkpoint(checkpoint) = snapshot.snapshot else {
+            return Err(NetworkError::from_string("only a local checkpoint can be sent").into());
+        };
+        let fetch = Arc::new(OnceLock::new());
+        let last = checkpoint.meta.last_log_id;
+        let outgoing = transfer::send(checkpoint, self.call(), &vote);
+        let (started, fetches) = (Arc::clone(&fetch), Arc::clone(&self.channels.inner.fetches));
+        let chunks = ReceiverStream::new(outgoing.chunks).inspect(move |_| {
+            started.get_or_init(|| fetches.start());
+        });
+        let work = async {
+            let mut client = self.client()?;
+            let response = self.with_timeout(SNAPSHOT_TIMEOUT, client.install_snapshot(chunks)).await?;
+            codec::vote_from(response.ballot.as_ref())
+                .map_err(|error| Status::internal(format!("invalid response: {error}")))
+        };
+        let response = tokio::select! {
+            response = work => response,
+            closed = cancel => return Err(closed.into()),
+        };
+        // An error while reading the snapshot explains why the other node refused it as incomplete.
+        if let Ok(Err(error)) = outgoing.read.await {
+            let error = openraft::AnyError::new(&error);
+            return Err(
+                StorageError::read_snapshot(None, openraft::errors::ErrorSource::from_error(&error)).into()
+            );
+        }
+        match response {
+            Ok(peer_vote) => {
+                if peer_vote == vote {
+                    fetch.get().inspect(|fetch: &&Fetch| fetch.complete());
+                    self.channels.inner.peers.acknowledged(self.target, vote.leader_id.term, last.as_ref());
+                }
+                Ok(SnapshotResponse::new(peer_vote))
+            }
+            Err(error) => {
+                // Log reference: A snapshot transfer to a lagging node failed, and the leader will retry. If
+                // this recurs, check that node's log and free disk space.
+                tracing::warn!(
+                    event = "snapshot_not_taken",
+                    node = %self.node,
+                    error = %reason_of(&error),
+                    "failed to transfer a snapshot"
+                );
+                Err(self.unreachable(&error).into())
+            }
+        }
+    }
+
+    async fn transfer_leader(
+        &mut self,
+        request: TransferLeaderRequest<Types>,
+        option: RPCOption,
+    ) -> Result<TransferLeaderResponse<Types>, RPCError<Types>> {
+        let message = v1::RaftTransferRequest {
+            call: Some(self.call()),
+            from: Some(codec::vote_to(request.from_leader())),
+            to_raft_id: *request.to_node_id(),
+            last: request.last_log_id().map(codec::log_id_to),
+        };
+        let work = async {
+            let mut client = self.client()?;
+            self.with_timeout(clock::real(option.soft_ttl()), client.transfer_leader(message)).await
+        };
+        match work.await {
+            Ok(response) if response.refused.is_empty() => Ok(Ok(())),
+            Ok(response) => {
+                Err(Unreachable::from_string(format!("{}: {}", self.node, response.refused)).into())
+            }
+            Err(error) => Err(self.unreachable(&error).into()),
+        }
+    }
+}
+
+impl RaftNetworkFactory<Types> for NodeChannels {
+    type Network = Peer;
+
+    async fn new_client(&mut self, target: u64, node: &NodeAddress) -> Peer {
+        Peer::new(self.clone(), target, node, Purpose::Log)
+    }
+
+    async fn new_heartbeat_client(&mut self, target: u64, node: &NodeAddress) -> Peer {
+        Peer::new(self.clone(), target, node, Purpose::Heartbeat)
+    }
+
+    async fn new_snapshot_client(&mut self, target: u64, node: &NodeAddress) -> Peer {
+        Peer::new(self.clone(), target, node, Purpose::Snapshot)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::scaling::TimeoutScaler;
+    use super::*;
+    use crate::config::{NodeConfig, connector};
+    use leasehold_proto_grpc::tls::Security;
+
+    #[tokio::test]
+    async fn fo_913_a_node_that_is_down_is_not_dialled_in_a_loop() {
+        // A closed port.
+        let address = std::net::TcpListener::bind("[::1]:0").unwrap().local_addr().unwrap().to_string();
+        let config = NodeConfig::new("test", "store-1", Vec::new(), "data".into());
+        let scaler = Arc::new(TimeoutScaler::new(config.timing));
+        let channels =
+            NodeChannels::new(&config, 1, connector("test".into(), Security::InsecureLoopback), scaler);
+        let mut peer =
+            Peer::new(channels, 2, &NodeAddress { name: "store-2".to_owned(), address }, Purpose::Log);
+        let mut refused = 0;
+        let dialling = async {
+            loop {
+                let nothing: BoxStream<'static, AppendEntriesRequest<Types>> = Box::pin(stream::pending());
+                let opened = peer.stream_append(nothing, RPCOption::new(OPEN_TIMEOUT)).await;
+                assert!(opened.is_err());
+                refused += 1;
+            }
+        };
+        // A slow machine can only lower the count.
+        let duration = OPEN_RETRY_DELAY * 5;
+        assert!(tokio::time::timeout(duration, dialling).await.is_err());
+        assert!(refused <= 5, "{refused} times in {duration:?}");
+    }
+}

@@ -1,0 +1,334 @@
+//! [`RaftNode`], the interface to Raft for the rest of the store, with its startup and shutdown order.
+//!
+//! The disk is checked before openraft starts, so a node with an untrustworthy log never votes.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
+
+use arc_swap::ArcSwap;
+use bytes::Bytes;
+use leasehold_proto::v1;
+use leasehold_proto_grpc::services::raft_server::RaftServer;
+use openraft::errors::{ClientWriteError, ForwardReason, ForwardToLeader, LinearizableReadError, RaftError};
+use openraft::{Raft, ReadPolicy};
+use tokio::sync::watch;
+
+use crate::config::{Connector, NodeAddress, NodeConfig};
+use crate::error::{ProposeError, ReadError, StartError};
+use crate::inner::Inner;
+use crate::log::disk_speed::{DiskMetrics, DiskSpeed};
+use crate::membership::changes::{self, Change, ChangeError};
+use crate::membership::formation;
+use crate::metrics::{self, NodeMetrics};
+use crate::network::channels::{MAX_MESSAGE_BYTES, NodeChannels};
+use crate::network::roster::Roster;
+use crate::network::scaling::TimeoutScaler;
+use crate::network::slots::Slots;
+use crate::replicated::Replicated;
+use crate::rocks::{DiskError, StateDb};
+use crate::service::RaftService;
+use crate::startup;
+use crate::state::apply::ReplicatedStateMachine;
+use crate::stop::Stop;
+use crate::tasks::{maintenance, publish, trim};
+use crate::types::{Payload, Types};
+
+/// The largest payload of an entry, in bytes.
+const MAX_PAYLOAD_BYTES: usize = MAX_MESSAGE_BYTES / 2;
+
+/// A cloneable handle to a running store node.
+pub struct RaftNode<R: Replicated> {
+    inner: Arc<Inner<R>>,
+}
+
+impl<R: Replicated> Clone for RaftNode<R> {
+    fn clone(&self) -> Self {
+        Self { inner: Arc::clone(&self.inner) }
+    }
+}
+
+impl<R: Replicated> RaftNode<R> {
+    /// Opens the data directory, loads `replica` from it and starts Raft. Must be called within a tokio runtime.
+    ///
+    /// The caller must then serve [`Self::service`] at this node's address, through a listener that attaches the
+    /// peer's identity (`leasehold_proto_grpc::identity`), and watch [`Self::stopped`].
+    pub async fn start(
+        config: NodeConfig,
+        connector: Connector,
+        replica: Arc<Mutex<R>>,
+    ) -> Result<Self, StartError> {
+        let raft_config = Arc::new(config.raft(Roster::open(&config).size()).map_err(StartError::Config)?);
+        let (stop, disk_speed) = (Stop::new(), DiskSpeed::new());
+        let disk = startup::open(&config, &connector, &replica, &stop, &disk_speed).await?;
+        let scaler = Arc::new(TimeoutScaler::new(config.timing));
+        scaler.init(&disk_speed);
+        let channels = NodeChannels::new(&config, disk.raft_id, connector, Arc::clone(&scaler));
+        let machine = ReplicatedStateMachine::new(
+            Arc::clone(&replica),
+            disk.mark,
+            disk.writer.clone(),
+            Arc::clone(&disk.dir),
+            config.limits,
+            disk.log.synced(),
+            Arc::clone(&channels.inner.fetches),
+        );
+        let raft = Raft::new(disk.raft_id, raft_config, channels.clone(), disk.log.clone(), machine)
+            .await
+            .map_err(|error| StartError::Raft(error.to_string()))?;
+        // Until Raft has responded once, its metrics are those of an empty node, and `formation` would request a join
+        // although this node has voted. A failure here is reported through the metrics.
+        let _ = raft.is_initialized().await;
+        let (sender, metrics) = watch::channel(channels.resolve_all(metrics::current(&raft)));
+        let publishing = tokio::spawn(publish::run(
+            raft.clone(),
+            sender,
+            channels.clone(),
+            disk_speed.clone(),
+            stop.clone(),
+        ));
+        let inner = Arc::new(Inner {
+            config,
+            raft_id: disk.raft_id,
+            raft,
+            channels,
+            dir: disk.dir,
+            stop,
+            membership_lock: tokio::sync::Mutex::new(()),
+            disk_speed,
+            scaler,
+            slots: Slots::default(),
+            leader_seen: AtomicBool::new(false),
+            leader_lost: AtomicBool::new(false),
+            process: ArcSwap::default(),
+            joined: watch::Sender::new(String::new()),
+            replica,
+            log: disk.log,
+            writer: disk.writer,
+            metrics,
+            tasks: Mutex::new(vec![publishing]),
+        });
+        let forming = tokio::spawn(formation::run(Arc::clone(&inner)));
+        let maintaining = tokio::spawn(maintenance::run(Arc::clone(&inner)));
+        let trimming = tokio::spawn(trim::run(Arc::clone(&inner)));
+        inner.tasks.lock().unwrap_or_else(PoisonError::into_inner).extend([forming, maintaining, trimming]);
+        Ok(Self { inner })
+    }
+
+    /// The gRPC service for other store nodes, with message size limits applied.
+    #[must_use]
+    pub fn service(&self) -> RaftServer<RaftService<R>> {
+        RaftServer::new(RaftService::new(Arc::clone(&self.inner)))
+            .max_decoding_message_size(MAX_MESSAGE_BYTES)
+            .max_encoding_message_size(MAX_MESSAGE_BYTES)
+    }
+
+    /// The Raft id of this incarnation.
+    #[must_use]
+    pub fn raft_id(&self) -> u64 {
+        self.inner.raft_id
+    }
+
+    /// The state machine, for reading. Call [`Self::linearizable`] first unless stale data is acceptable.
+    #[must_use]
+    pub fn replica(&self) -> &Arc<Mutex<R>> {
+        &self.inner.replica
+    }
+
+    /// Proposes a payload, waits until it is applied and returns its outcome. Concurrent proposals are synced in one
+    /// write.
+    ///
+    /// # Errors
+    /// [`ProposeError`] indicates whether the payload may still have been committed.
+    pub async fn propose(&self, payload: Bytes) -> Result<R::Outcome, ProposeError> {
+        if payload.len() > MAX_PAYLOAD_BYTES {
+            return Err(ProposeError::TooLarge { bytes: payload.len(), limit: MAX_PAYLOAD_BYTES });
+        }
+        let written = tokio::select! {
+            biased;
+            written = self.inner.raft.client_write(Payload(payload)) => written,
+            // The other nodes may still commit it under another leader.
+            () = self.inner.disk_speed.hung() => return Err(ProposeError::Unknown),
+        };
+        match written {
+            Ok(written) => written.data.take().ok_or(ProposeError::Unknown),
+            Err(RaftError::APIError(ClientWriteError::ForwardToLeader(forward))) => {
+                Err(ProposeError::NotLeader { leader: self.leader_of(forward) })
+            }
+            // The remaining errors apply only to membership changes, so assume nothing about the outcome.
+            Err(RaftError::APIError(_)) => Err(ProposeError::Unknown),
+            Err(RaftError::Fatal(error)) => Err(ProposeError::Stopped(self.reason(&error))),
+        }
+    }
+
+    /// Whether proposals should be delayed, because Raft may refuse them until a quorum responds again.
+    #[must_use]
+    pub fn is_quorum_late(&self) -> bool {
+        metrics::is_quorum_late(&self.inner.raft, &self.inner.config.timing)
+    }
+
+    /// Waits until this node, the leader, has applied everything committed before the call, so that subsequent reads
+    /// of [`Self::replica`] are linearizable. Uses ReadIndex, which relies on a quorum rather than on clocks. Returns
+    /// a log index that the state has reached.
+    pub async fn linearizable(&self) -> Result<u64, ReadError> {
+        let read = tokio::select! {
+            biased;
+            read = self.inner.raft.ensure_linearizable(ReadPolicy::ReadIndex) => read,
+            () = self.inner.disk_speed.hung() => return Err(ReadError::NotLeader { leader: None }),
+        };
+        match read {
+            Ok(read) => Ok(read.index()),
+            Err(RaftError::APIError(LinearizableReadError::ForwardToLeader(forward))) => {
+                Err(ReadError::NotLeader { leader: self.leader_of(forward) })
+            }
+            Err(RaftError::APIError(LinearizableReadError::QuorumNotEnough(error))) => {
+                Err(ReadError::NoQuorum(error.to_string()))
+            }
+            Err(RaftError::Fatal(error)) => Err(ReadError::Stopped(self.reason(&error))),
+        }
+    }
+
+    /// Computes fresh metrics. [`Self::metrics`] is updated only on events, so it can be stale while the other nodes
+    /// are silent. An unreachable leader is omitted, although Raft follows it until a new one is elected.
+    #[must_use]
+    pub fn metrics_now(&self) -> NodeMetrics {
+        let mut status = metrics::current(&self.inner.raft);
+        if status.role != metrics::NodeRole::Leader {
+            status.unreached = self.inner.channels.failures().into_keys().collect();
+            if self.inner.leader_lost.load(Ordering::Relaxed) {
+                (status.leader_id, status.leader) = (None, None);
+            }
+        }
+        self.inner.channels.resolve_all(status)
+    }
+
+    /// Subscribes to the node's metrics.
+    #[must_use]
+    pub fn metrics(&self) -> watch::Receiver<NodeMetrics> {
+        self.inner.metrics.clone()
+    }
+
+    /// Names of the members that may not support this binary's newest payload format, because they run an older
+    /// release or have not responded yet.
+    #[must_use]
+    pub fn older_members(&self) -> Vec<String> {
+        let (membership, _) = metrics::membership_and_leader(&self.inner.raft);
+        let peers = &self.inner.channels.inner.peers;
+        let older = membership
+            .nodes()
+            .filter(|(id, _)| **id != self.inner.raft_id && peers.format_of(**id) < R::FORMAT);
+        let mut names: Vec<String> = older.map(|(_, node)| node.name.clone()).collect();
+        names.sort();
+        names
+    }
+
+    /// Sets the process information that this node reports.
+    pub fn set_process(&self, process: v1::ProcessInfo) {
+        self.inner.process.store(Arc::new(process));
+    }
+
+    /// Process information, by name, for this node and, on the leader, for all reachable members.
+    #[must_use]
+    pub fn processes(&self) -> BTreeMap<String, v1::ProcessInfo> {
+        let members = metrics::current(&self.inner.raft).members;
+        let mut processes = self.inner.channels.inner.peers.processes();
+        processes.retain(|name, _| {
+            members.iter().any(|member| member.node.name == *name && member.is_reachable())
+        });
+        processes.insert(self.inner.config.name.clone(), v1::ProcessInfo::clone(&self.inner.process.load()));
+        processes
+    }
+
+    #[must_use]
+    pub fn disk(&self) -> DiskMetrics {
+        self.inner.disk_speed.metrics()
+    }
+
+    /// Returns the state database once it contains all entries that Raft's metrics show as applied, or `None` if the
+    /// node has stopped. Blocks.
+    pub fn state_db(&self) -> Result<Option<Arc<StateDb>>, DiskError> {
+        self.inner.writer.current_db()
+    }
+
+    /// Receives the reason when the node must stop. The caller should print it and exit with a failure.
+    #[must_use]
+    pub fn stopped(&self) -> watch::Receiver<Option<String>> {
+        self.inner.stop.subscribe()
+    }
+
+    /// Asks a voter to take over the leadership. Watch the metrics for the result.
+    ///
+    /// # Errors
+    /// This node is not the leader or has stopped, or no voter has that name.
+    pub async fn transfer_leader(&self, name: &str) -> Result<(), String> {
+        let status = metrics::current(&self.inner.raft);
+        if status.role != metrics::NodeRole::Leader {
+            return Err("not the leader".to_owned());
+        }
+        let target = status
+            .members
+            .iter()
+            .find(|member| member.voter && member.node.name == name)
+            .ok_or_else(|| format!("no voter is named `{name}`"))?;
+        let transferred = self.inner.raft.trigger().transfer_leader(target.raft_id).await;
+        transferred.map_err(|error| self.reason(&error))
+    }
+
+    /// Leader only: advances a membership change as far as possible. Returns whether anything changed (or would have,
+    /// in a dry run), and whether the change is complete.
+    pub async fn change_members(&self, change: &Change, dry_run: bool) -> (bool, Result<(), ChangeError>) {
+        changes::step(&self.inner, change, dry_run).await
+    }
+
+    /// Leader only: the name of the last node that joined automatically.
+    #[must_use]
+    pub fn joined(&self) -> watch::Receiver<String> {
+        self.inner.joined.subscribe()
+    }
+
+    /// All other known store nodes.
+    #[must_use]
+    pub fn others(&self) -> Vec<NodeAddress> {
+        self.inner.channels.roster().others()
+    }
+
+    /// Triggers a snapshot, which allows the log to be purged. Snapshots are also taken automatically. Fails if the
+    /// node has stopped.
+    pub async fn snapshot(&self) -> Result<(), String> {
+        self.inner.raft.trigger().snapshot().await.map_err(|error| self.reason(&error))
+    }
+
+    /// Stops Raft, flushes pending writes and closes the databases. Idempotent.
+    pub async fn shutdown(&self) {
+        let tasks = std::mem::take(&mut *self.inner.tasks.lock().unwrap_or_else(PoisonError::into_inner));
+        for task in &tasks {
+            task.abort();
+        }
+        if let Err(error) = self.inner.raft.shutdown().await {
+            // Log reference: Raft reported an error at shutdown. Check the preceding errors in the log. If
+            // there are none and this recurs, report a bug.
+            tracing::warn!(event = "raft_ended_badly", %error, "Raft did not shut down cleanly");
+        }
+        let (log, writer) = (self.inner.log.clone(), self.inner.writer.clone());
+        let closing = tokio::task::spawn_blocking(move || {
+            writer.close();
+            log.close();
+        });
+        if let Err(error) = closing.await {
+            // Log reference: The databases were not closed at shutdown, so the next start performs crash
+            // recovery. Report a bug.
+            tracing::warn!(event = "databases_closed_badly", %error, "the databases did not close cleanly");
+        }
+    }
+
+    fn leader_of(&self, forward: ForwardToLeader<Types>) -> Option<NodeAddress> {
+        // A leader that has lost quorum names itself, although no leader is known.
+        let leader = forward.leader_node.filter(|_| forward.reason != ForwardReason::LeaseExpired)?;
+        Some(self.inner.channels.resolve(&leader))
+    }
+
+    /// Why the node stopped: the root cause if known, otherwise openraft's error.
+    fn reason(&self, error: &dyn std::fmt::Display) -> String {
+        self.inner.stop.reason().unwrap_or_else(|| error.to_string())
+    }
+}

@@ -1,0 +1,56 @@
+//! [`Replicated`], the interface between Raft and the state machine.
+//!
+//! The same payloads in the same order must produce the same outcomes and rows on every node and in every run.
+
+use std::sync::Arc;
+
+use leasehold_store_core::row::{Row, RowError, Rows};
+
+/// The result of applying one entry.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct AppliedEntry<O> {
+    /// The outcome for the proposer of the entry, if it was proposed on this node.
+    pub outcome: O,
+    /// The rows that the entry changed. For duplicate keys, the last row wins.
+    pub rows: Rows,
+}
+
+/// Data that a replica derives from applied entries and persists separately. A restart replays only the entries that
+/// the state database lacks, so this data must be saved before the state database advances.
+pub trait SideRecord: Send + Sync {
+    /// Durably saves everything applied so far. Blocks.
+    fn save(&self);
+
+    /// Whether the unsaved backlog is so large that the next entry must wait.
+    fn is_behind(&self) -> bool;
+}
+
+/// A state machine replicated by Raft. It is shared with readers as `Arc<std::sync::Mutex<R>>`, which is never locked
+/// across an await.
+pub trait Replicated: Send + 'static {
+    /// The result returned to an entry's proposer.
+    type Outcome: Send + 'static;
+
+    /// The newest payload format that this binary supports. Every member reports it to the leader.
+    const FORMAT: u32;
+
+    /// Applies one committed entry deterministically. An invalid payload must produce an outcome rather than a panic.
+    fn apply(&mut self, log_index: u64, term: u64, payload: &[u8]) -> AppliedEntry<Self::Outcome>;
+
+    /// The whole state of the state machine.
+    type State: Send + 'static;
+
+    /// Builds a state from rows, after a restart or from a received snapshot. Rows arrive in key order and all have a
+    /// value. The call blocks neither readers nor `apply`.
+    ///
+    /// # Errors
+    /// [`RowError`] identifies the invalid row.
+    fn load(rows: &mut dyn Iterator<Item = Row>) -> Result<Self::State, RowError>;
+
+    /// Replaces the state and returns the old one, which the caller drops in the background.
+    fn replace(&mut self, state: Self::State) -> Self::State;
+
+    fn side_record(&self) -> Option<Arc<dyn SideRecord>> {
+        None
+    }
+}

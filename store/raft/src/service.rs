@@ -1,0 +1,375 @@
+//! The gRPC service that authorises RPCs from other store nodes and passes them to openraft.
+//!
+//! Input is never trusted. [`Gate`] requires a store certificate that matches the sender's name, and only listed
+//! nodes or members may take part in Raft. An RPC for another cluster or incarnation changes nothing. Heartbeats are
+//! answered without waiting for the disk.
+
+use std::pin::Pin;
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::task::Poll;
+
+use futures::{FutureExt, Stream, StreamExt, stream};
+use leasehold_proto::v1;
+use leasehold_proto::v1::raft_append_answer::Result as AppendResult;
+use leasehold_proto_grpc::identity::{Caller, Role, require_role};
+use leasehold_proto_grpc::services::raft_server::Raft as RaftApi;
+use openraft::raft::{
+    AppendEntriesRequest, AppendEntriesResponse, StreamAppendError, StreamAppendResult,
+    TransferLeaderRequest, VoteRequest,
+};
+use openraft::storage::Snapshot;
+use tonic::{Request, Response, Status, Streaming};
+
+use crate::codec::{self, CodecError, StateMark};
+use crate::inner::Inner;
+use crate::membership::{formation, join};
+use crate::metrics;
+use crate::network::slots::{Slot, StreamKind};
+use crate::network::transfer;
+use crate::replicated::Replicated;
+use crate::state::snapshot::{Received, SnapshotData};
+use crate::types::{LogId, Types};
+
+/// Created by `RaftNode::service`.
+pub struct RaftService<R: Replicated> {
+    inner: Arc<Inner<R>>,
+}
+
+impl<R: Replicated> RaftService<R> {
+    pub(crate) const fn new(inner: Arc<Inner<R>>) -> Self {
+        Self { inner }
+    }
+
+    fn gate<T>(&self, request: &Request<T>) -> Result<Gate<R>, Status> {
+        Ok(Gate { caller: require_role(request, &[Role::Store])?, inner: Arc::clone(&self.inner) })
+    }
+
+    /// Acquires a stream slot for the caller. Fails while the disk is hung, since incoming messages would pile up.
+    fn slot(&self, gate: &Gate<R>, kind: StreamKind) -> Result<Slot, Status> {
+        if self.inner.disk_speed.is_hung() {
+            let name = &self.inner.config.name;
+            return Err(Status::unavailable(format!("the disk of `{name}` is not responding")));
+        }
+        let caller = gate.caller.identity().map_or("", |identity| identity.name());
+        Ok(self.inner.slots.acquire(caller, kind))
+    }
+}
+
+/// Decides which calls are admitted.
+struct Gate<R: Replicated> {
+    caller: Caller,
+    inner: Arc<Inner<R>>,
+}
+
+impl<R: Replicated> Gate<R> {
+    /// Authorises a Raft protocol RPC.
+    fn check_call(&self, call: Option<&v1::RaftCall>) -> Result<(), Status> {
+        let call = call
+            .ok_or_else(|| Status::invalid_argument("the RPC does not identify its sender and recipient"))?;
+        self.check_sender(&call.cluster, &call.from_name)?;
+        let name = &self.inner.config.name;
+        if call.to_raft_id != self.inner.raft_id {
+            formation::handle_stale_call(&self.inner, call);
+            return Err(Status::failed_precondition(format!(
+                "the data directory of `{name}` has been replaced; the RPC is addressed to its previous \
+                 instance"
+            )));
+        }
+        if !self.is_participant(&call.from_name) {
+            return Err(Status::permission_denied(format!(
+                "`{}` is not a member known to `{name}`. If it belongs to the cluster, list it in the node \
+                 file of `{name}`; otherwise stop it",
+                call.from_name
+            )));
+        }
+        self.inner.scaler.record_request(&call.from_name, call.slowest_write_ms);
+        Ok(())
+    }
+
+    /// Whether a node is listed or a member. Either is enough: this node may not know about a new member yet, and an
+    /// unlisted node votes until it leaves the membership.
+    fn is_participant(&self, name: &str) -> bool {
+        self.inner.channels.roster().recognises(name)
+            || metrics::membership_and_leader(&self.inner.raft).0.nodes().any(|(_, node)| node.name == name)
+    }
+
+    fn check_sender(&self, cluster: &str, name: &str) -> Result<(), Status> {
+        let own = &self.inner.config;
+        if cluster != own.cluster {
+            return Err(Status::failed_precondition(format!(
+                "`{}` belongs to cluster `{}`, but `{name}` belongs to `{cluster}`",
+                own.name, own.cluster
+            )));
+        }
+        self.caller.require_self(Role::Store, name)
+    }
+}
+
+fn malformed(error: CodecError) -> Status {
+    Status::invalid_argument(format!("invalid message: {error}"))
+}
+
+fn append_request(message: v1::RaftAppendRequest) -> Result<AppendEntriesRequest<Types>, CodecError> {
+    Ok(AppendEntriesRequest {
+        vote: codec::vote_from(message.ballot.as_ref())?,
+        prev_log_id: message.previous.as_ref().map(codec::log_id_from),
+        entries: message.entries.into_iter().map(codec::entry_from).collect::<Result<_, _>>()?,
+        leader_commit: message.commit.as_ref().map(codec::log_id_from),
+    })
+}
+
+fn append_response<R: Replicated>(
+    inner: &Inner<R>,
+    result: StreamAppendResult<Types>,
+) -> v1::RaftAppendAnswer {
+    let result = match result {
+        Ok(matched) => {
+            AppendResult::Matched(v1::RaftMatched { log_id: matched.as_ref().map(codec::log_id_to) })
+        }
+        Err(StreamAppendError::Conflict(id)) => AppendResult::Conflict(codec::log_id_to(&id)),
+        Err(StreamAppendError::HigherVote(vote)) => AppendResult::Higher(codec::vote_to(&vote)),
+    };
+    let process = Some(v1::ProcessInfo::clone(&inner.process.load()));
+    v1::RaftAppendAnswer { result: Some(result), write_ms: inner.scaler.own_ms(), format: R::FORMAT, process }
+}
+
+/// Decodes append requests until one is refused, and stores the reason in `refused`.
+fn appends<R: Replicated>(
+    messages: impl Stream<Item = Result<v1::RaftAppendRequest, Status>> + Send + Unpin + 'static,
+    gate: Gate<R>,
+    refused: Arc<Mutex<Option<Status>>>,
+) -> impl Stream<Item = AppendEntriesRequest<Types>> + Send + 'static {
+    stream::unfold((messages, gate, refused), |(mut messages, gate, refused)| async move {
+        let checked = match messages.next().await? {
+            Ok(message) => gate
+                .check_call(message.call.as_ref())
+                .and_then(|()| append_request(message).map_err(malformed)),
+            Err(error) => Err(error),
+        };
+        match checked {
+            Ok(request) => Some((request, (messages, gate, refused))),
+            Err(status) => {
+                *refused.lock().unwrap_or_else(PoisonError::into_inner) = Some(status);
+                None
+            }
+        }
+    })
+}
+
+/// Hands a stream of entries to openraft.
+fn entries<R: Replicated>(
+    inner: &Arc<Inner<R>>,
+    gate: Gate<R>,
+    messages: impl Stream<Item = Result<v1::RaftAppendRequest, Status>> + Send + Unpin + 'static,
+) -> AppendResponses {
+    let refused = Arc::new(Mutex::new(None));
+    let requests = appends(messages, gate, Arc::clone(&refused));
+    let node = Arc::clone(inner);
+    let responses = inner.raft.stream_append(requests).map(move |response| {
+        let result = response.map_err(stopped)?;
+        if result.is_ok() {
+            node.leader_seen.store(true, Ordering::Relaxed);
+        }
+        Ok(append_response(&node, result))
+    });
+    // Responses end when the requests do. If a request was refused, its error is the last response.
+    let end = stream::once(async move { refused.lock().unwrap_or_else(PoisonError::into_inner).take() })
+        .filter_map(|status| async move { status.map(Err) });
+    responses.chain(end).boxed()
+}
+
+/// Answers a heartbeat without waiting for the disk. openraft would first sync everything accepted earlier, but a
+/// heartbeat only checks that this node follows the caller, which is known as soon as openraft has processed it.
+async fn heartbeat<R: Replicated>(
+    inner: Arc<Inner<R>>,
+    gate: Gate<R>,
+    message: v1::RaftAppendRequest,
+) -> Result<v1::RaftAppendAnswer, Status> {
+    gate.check_call(message.call.as_ref())?;
+    let request = append_request(message).map_err(malformed)?;
+    let (vote, previous) = (request.vote, request.prev_log_id);
+    let mut pending = Box::pin(inner.raft.append_entries(request));
+    // Poll once, so that openraft processes the heartbeat before the state query.
+    let response = match futures::poll!(&mut pending) {
+        Poll::Ready(response) => response,
+        Poll::Pending => {
+            let follows = inner.raft.with_raft_state(move |state| *state.vote_ref() == vote);
+            tokio::select! {
+                biased;
+                response = &mut pending => response,
+                follows = follows => match follows {
+                    Ok(true) => Ok(AppendEntriesResponse::Success),
+                    _ => pending.await,
+                },
+            }
+        }
+    };
+    let result = match response.map_err(stopped)? {
+        AppendEntriesResponse::Success | AppendEntriesResponse::PartialSuccess(_) => {
+            inner.leader_seen.store(true, Ordering::Relaxed);
+            Ok(previous)
+        }
+        AppendEntriesResponse::HigherVote(vote) => Err(StreamAppendError::HigherVote(vote)),
+        AppendEntriesResponse::Conflict => return Err(handle_rollback(&inner, previous)),
+    };
+    Ok(append_response(&inner, result))
+}
+
+/// Stops this node because it has lost an entry that it acknowledged to the leader. It must not vote with such a log.
+fn handle_rollback<R: Replicated>(inner: &Inner<R>, acknowledged: Option<LogId>) -> Status {
+    let upto = acknowledged.map_or(0, |id| id.index);
+    let what = format!("it is an older copy and is missing acknowledged entries up to {upto}");
+    inner.condemn(&what);
+    Status::data_loss(format!("`{}` has lost entries that it had acknowledged", inner.config.name))
+}
+
+type AppendResponses = Pin<Box<dyn Stream<Item = Result<v1::RaftAppendAnswer, Status>> + Send>>;
+
+fn stopped(error: impl std::fmt::Display) -> Status {
+    Status::unavailable(format!("the node has stopped: {error}"))
+}
+
+#[tonic::async_trait]
+impl<R: Replicated> RaftApi for RaftService<R> {
+    type AppendStream = AppendResponses;
+
+    async fn append(
+        &self,
+        request: Request<Streaming<v1::RaftAppendRequest>>,
+    ) -> Result<Response<AppendResponses>, Status> {
+        let gate = self.gate(&request)?;
+        let slot = self.slot(&gate, StreamKind::Append)?;
+        let cancel = slot.cancel.clone();
+        let inner = Arc::clone(&self.inner);
+        let mut messages = request.into_inner();
+        // This is not awaited here, because the caller may open a stream before it has something to send.
+        let responses = async move {
+            match messages.next().await {
+                None => stream::empty().boxed(),
+                Some(Ok(message)) if message.heartbeat => {
+                    stream::once(heartbeat(inner, gate, message)).boxed()
+                }
+                Some(first) => entries(&inner, gate, stream::iter([first]).chain(messages)),
+            }
+        };
+        // Hold the slot until the response stream is dropped.
+        let responses =
+            responses.flatten_stream().take_until(cancel.cancelled_owned()).map(move |response| {
+                let _held = &slot;
+                response
+            });
+        Ok(Response::new(Box::pin(responses)))
+    }
+
+    async fn vote(
+        &self,
+        request: Request<v1::RaftVoteRequest>,
+    ) -> Result<Response<v1::RaftVoteAnswer>, Status> {
+        let gate = self.gate(&request)?;
+        let message = request.into_inner();
+        gate.check_call(message.call.as_ref())?;
+        let mut vote = VoteRequest::new(
+            codec::vote_from(message.ballot.as_ref()).map_err(malformed)?,
+            message.last.as_ref().map(codec::log_id_from),
+        );
+        vote.leadership_transfer = message.leadership_transfer;
+        let response = match message.pre_vote {
+            true => self.inner.raft.pre_vote(vote).await,
+            false => self.inner.raft.vote(vote).await,
+        }
+        .map_err(stopped)?;
+        Ok(Response::new(v1::RaftVoteAnswer {
+            ballot: Some(codec::vote_to(&response.vote)),
+            granted: response.vote_granted,
+            last: response.last_log_id.as_ref().map(codec::log_id_to),
+            write_ms: self.inner.scaler.own_ms(),
+        }))
+    }
+
+    async fn install_snapshot(
+        &self,
+        request: Request<Streaming<v1::RaftSnapshotChunk>>,
+    ) -> Result<Response<v1::RaftSnapshotAnswer>, Status> {
+        let gate = self.gate(&request)?;
+        let slot = self.slot(&gate, StreamKind::Snapshot)?;
+        let inner = &self.inner;
+        let incoming = transfer::receive(
+            Box::pin(request.into_inner().take_until(slot.cancel.clone().cancelled_owned())),
+            |call| gate.check_call(call),
+            &inner.dir,
+            inner.config.limits,
+            &inner.stop,
+        )
+        .await?;
+        let (staging, mark) = (incoming.staging, StateMark::installed(&incoming.meta));
+        let received =
+            transfer::blocking(&inner.stop, move || Received::prepare::<R>(staging, &mark)).await?;
+        let snapshot = Snapshot { meta: incoming.meta, snapshot: SnapshotData::Received(received) };
+        let response = inner.raft.install_full_snapshot(incoming.vote, snapshot).await.map_err(stopped)?;
+        Ok(Response::new(v1::RaftSnapshotAnswer { ballot: Some(codec::vote_to(&response.vote)) }))
+    }
+
+    async fn transfer_leader(
+        &self,
+        request: Request<v1::RaftTransferRequest>,
+    ) -> Result<Response<v1::RaftTransferAnswer>, Status> {
+        let gate = self.gate(&request)?;
+        let message = request.into_inner();
+        gate.check_call(message.call.as_ref())?;
+        let from = codec::vote_from(message.from.as_ref()).map_err(malformed)?;
+        let last = message.last.as_ref().map(codec::log_id_from);
+        let request = TransferLeaderRequest::new(from, message.to_raft_id, last);
+        let refused = match self.inner.raft.handle_transfer_leader(request).await.map_err(stopped)? {
+            Ok(()) => String::new(),
+            Err(error) => error.to_string(),
+        };
+        Ok(Response::new(v1::RaftTransferAnswer { refused }))
+    }
+
+    async fn probe(
+        &self,
+        request: Request<v1::RaftProbeRequest>,
+    ) -> Result<Response<v1::RaftProbeAnswer>, Status> {
+        let gate = self.gate(&request)?;
+        let message = request.into_inner();
+        gate.check_sender(&message.cluster, &message.name)?;
+        let initialized = self.inner.raft.is_initialized().await.map_err(stopped)?;
+        let (membership, leader) = metrics::membership_and_leader(&self.inner.raft);
+        if !initialized {
+            self.inner.channels.roster().record_caller(&message.name, &message.address);
+        }
+        // Another process may have the name of a member.
+        if membership.get_node(&message.raft_id).is_some_and(|member| member.name == message.name) {
+            let (channels, name, address) =
+                (self.inner.channels.clone(), message.name.clone(), message.address.clone());
+            tokio::spawn(async move { channels.detect_move(&name, &address).await });
+        }
+        // openraft goes on naming the last leader. It may have come back without its data, and be the node that asks.
+        let leader = leader.filter(|_| !self.inner.leader_lost.load(Ordering::Relaxed));
+        Ok(Response::new(v1::RaftProbeAnswer {
+            name: self.inner.config.name.clone(),
+            raft_id: self.inner.raft_id,
+            blank: !initialized,
+            membership: Some(codec::membership_to(&membership)),
+            leader,
+            address: self.inner.channels.inner.address.clone(),
+            removed: self.inner.channels.roster().removed().into_iter().collect(),
+            needs_caller: metrics::current(&self.inner.raft).quorum_needs(&message.name),
+        }))
+    }
+
+    async fn join(
+        &self,
+        request: Request<v1::RaftJoinRequest>,
+    ) -> Result<Response<v1::RaftJoinAnswer>, Status> {
+        let gate = self.gate(&request)?;
+        let message = request.into_inner();
+        let node = message
+            .node
+            .ok_or_else(|| Status::invalid_argument("the join request does not specify a node"))?;
+        gate.check_sender(&message.cluster, &node.name)?;
+        let outcome = join::step(&self.inner, &node, message.has_data).await;
+        Ok(Response::new(v1::RaftJoinAnswer { outcome: Some(outcome) }))
+    }
+}

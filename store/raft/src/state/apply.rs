@@ -1,0 +1,208 @@
+//! Implements openraft's state machine: applies committed entries to a [`Replicated`], and builds and installs
+//! snapshots.
+//!
+//! Each entry is applied once, and only after it is durable in this node's log. Snapshots are installed atomically,
+//! so the in-memory state, the state database and its mark stay consistent.
+
+use std::io;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Instant;
+
+use futures::{Stream, TryStreamExt};
+use leasehold_store_core::row::Rows;
+use openraft::OptionalSend;
+use openraft::storage::{EntryResponder, RaftSnapshotBuilder, RaftStateMachine, Snapshot};
+
+use super::fetches::Fetches;
+use super::snapshot::{self, Checkpoint, LoadError, Received, SnapshotData, StagingDb};
+use super::writer::StateWriter;
+use crate::codec::StateMark;
+use crate::config::NodeAddress;
+use crate::log::synced::Synced;
+use crate::replicated::Replicated;
+use crate::rocks::{DataDir, DiskError, DiskLimits};
+use crate::types::{
+    ApplyResponse, CommittedLeaderId, EntryPayload, LogId, SnapshotMeta, StoredMembership, Types,
+};
+
+type OurSnapshot = Snapshot<CommittedLeaderId, u64, NodeAddress, SnapshotData>;
+
+/// The part that the state machine shares with its snapshot builders.
+#[derive(Clone)]
+struct Disk {
+    writer: StateWriter,
+    dir: Arc<DataDir>,
+    limits: DiskLimits,
+    current: Arc<Mutex<Option<Arc<Checkpoint>>>>,
+}
+
+impl Disk {
+    /// Checkpoints the applied state and makes the result the current snapshot. Blocks.
+    fn make_checkpoint(&self) -> Result<Arc<Checkpoint>, DiskError> {
+        let path = self.dir.new_snapshot();
+        self.writer.checkpoint(&path)?;
+        let checkpoint = Arc::new(Checkpoint::open(path, &self.limits)?);
+        let mut current = self.current.lock().unwrap_or_else(PoisonError::into_inner);
+        let newer = current.as_ref().is_none_or(|old| old.meta.last_log_id <= checkpoint.meta.last_log_id);
+        let old = newer.then(|| current.replace(Arc::clone(&checkpoint)));
+        drop(current);
+        // Removes the old directory outside the lock, unless a transfer is still using it.
+        drop(old);
+        Ok(checkpoint)
+    }
+}
+
+/// Adapts a [`Replicated`] to openraft's state machine trait.
+pub(crate) struct ReplicatedStateMachine<R> {
+    replica: Arc<Mutex<R>>,
+    mark: StateMark,
+    disk: Disk,
+    synced: Synced,
+    fetches: Arc<Fetches>,
+}
+
+impl<R: Replicated> ReplicatedStateMachine<R> {
+    /// `replica` must already be loaded with the state at `mark`.
+    pub(crate) fn new(
+        replica: Arc<Mutex<R>>,
+        mark: StateMark,
+        writer: StateWriter,
+        dir: Arc<DataDir>,
+        limits: DiskLimits,
+        synced: Synced,
+        fetches: Arc<Fetches>,
+    ) -> Self {
+        let disk = Disk { writer, dir, limits, current: Arc::default() };
+        Self { replica, mark, disk, synced, fetches }
+    }
+
+    /// Replaces the whole state with a snapshot. Blocks.
+    fn install(
+        replica: &Mutex<R>,
+        disk: &Disk,
+        mark: &StateMark,
+        data: SnapshotData,
+    ) -> Result<(), LoadError> {
+        let received = match data {
+            SnapshotData::Received(received) => received,
+            SnapshotData::Checkpoint(checkpoint) => {
+                let copy = StagingDb::copy_of(&checkpoint.db, disk.dir.new_state(), &disk.limits)?;
+                Received::prepare::<R>(copy, mark)?
+            }
+        };
+        let Ok(state) = received.state.downcast::<R::State>() else {
+            return Err(LoadError::Disk(DiskError::Other {
+                operation: "installing a snapshot",
+                path: disk.dir.root().to_owned(),
+                detail: "the snapshot contains a different type of state machine".into(),
+            }));
+        };
+        let db = received.staging.keep();
+        disk.dir.switch_to(db.path())?;
+        snapshot::install_state(replica, *state);
+        let old = disk.writer.replace(db, mark);
+        if let Some(old) = old {
+            let old_path = old.path().to_owned();
+            drop(old);
+            snapshot::remove(&old_path);
+        }
+        disk.make_checkpoint()?;
+        Ok(())
+    }
+}
+
+impl<R: Replicated> RaftStateMachine<Types> for ReplicatedStateMachine<R> {
+    type SnapshotData = SnapshotData;
+    type SnapshotBuilder = SnapshotBuilder;
+
+    async fn applied_state(&mut self) -> Result<(Option<LogId>, StoredMembership), io::Error> {
+        Ok((self.mark.applied, self.mark.membership.clone()))
+    }
+
+    async fn apply<Strm>(&mut self, mut entries: Strm) -> Result<(), io::Error>
+    where
+        Strm: Stream<Item = Result<EntryResponder<Types>, io::Error>> + Unpin + OptionalSend,
+    {
+        while let Some((entry, responder)) = entries.try_next().await? {
+            let id = entry.log_id;
+            self.synced.wait_for(id.index).await?;
+            let (response, rows) = match entry.payload {
+                EntryPayload::Blank => (ApplyResponse::default(), Rows::default()),
+                EntryPayload::Membership(membership) => {
+                    self.mark.membership = StoredMembership::new(Some(id), membership);
+                    (ApplyResponse::default(), Rows::default())
+                }
+                EntryPayload::Normal(payload) => {
+                    let mut replica = self.replica.lock().map_err(|_| {
+                        io::Error::other(
+                            "the state machine panicked while it was locked; its state cannot be trusted",
+                        )
+                    })?;
+                    let applied = replica.apply(id.index, id.leader_id.term, &payload.0);
+                    (ApplyResponse::of(applied.outcome), applied.rows)
+                }
+            };
+            self.mark.applied = Some(id);
+            self.disk.writer.push(rows, self.mark.clone()).await?;
+            if let Some(responder) = responder {
+                responder.send(response);
+            }
+        }
+        Ok(())
+    }
+
+    async fn try_create_snapshot_builder(&mut self, force: bool) -> Option<SnapshotBuilder> {
+        let is_allowed = force || self.fetches.allow_new(Instant::now());
+        if is_allowed { Some(self.get_snapshot_builder().await) } else { None }
+    }
+
+    async fn get_snapshot_builder(&mut self) -> SnapshotBuilder {
+        SnapshotBuilder { disk: self.disk.clone() }
+    }
+
+    async fn install_snapshot(
+        &mut self,
+        meta: &SnapshotMeta,
+        snapshot: SnapshotData,
+    ) -> Result<(), io::Error> {
+        let mark = StateMark::installed(meta);
+        let (replica, disk, new) = (Arc::clone(&self.replica), self.disk.clone(), mark.clone());
+        blocking(move || Self::install(&replica, &disk, &new, snapshot)).await?;
+        self.mark = mark;
+        Ok(())
+    }
+
+    async fn get_current_snapshot(&mut self) -> Result<Option<OurSnapshot>, io::Error> {
+        let current = self.disk.current.lock().unwrap_or_else(PoisonError::into_inner);
+        Ok(current.as_ref().map(snapshot_of))
+    }
+}
+
+pub(crate) struct SnapshotBuilder {
+    disk: Disk,
+}
+
+impl RaftSnapshotBuilder<Types> for SnapshotBuilder {
+    type SnapshotData = SnapshotData;
+
+    async fn build_snapshot(&mut self) -> Result<OurSnapshot, io::Error> {
+        let disk = self.disk.clone();
+        let checkpoint = blocking(move || disk.make_checkpoint()).await?;
+        Ok(snapshot_of(&checkpoint))
+    }
+}
+
+fn snapshot_of(checkpoint: &Arc<Checkpoint>) -> OurSnapshot {
+    Snapshot { meta: checkpoint.meta.clone(), snapshot: SnapshotData::Checkpoint(Arc::clone(checkpoint)) }
+}
+
+async fn blocking<T, E>(work: impl FnOnce() -> Result<T, E> + Send + 'static) -> Result<T, io::Error>
+where
+    T: Send + 'static,
+    E: Into<io::Error> + Send + 'static,
+{
+    match tokio::task::spawn_blocking(work).await {
+        Ok(result) => result.map_err(Into::into),
+        Err(error) => Err(io::Error::other(error)),
+    }
+}

@@ -1,0 +1,252 @@
+//! The background thread that writes changed rows to the state database.
+//!
+//! An entry's rows and mark are never split across batches, so the database always reflects a prefix of the log.
+//! Applying entries does not wait for the disk unless more than [`PENDING_BYTES`] are pending. Nothing is written
+//! after a failure.
+
+use std::path::Path;
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::thread::{self, JoinHandle};
+use std::time::Duration;
+
+use leasehold_store_core::row::Rows;
+use tokio::sync::Notify;
+
+use crate::codec::StateMark;
+use crate::log::store::Flushed;
+use crate::replicated::SideRecord;
+use crate::rocks::{DiskError, StateDb};
+use crate::stop::Stop;
+
+/// Backlog at which applying entries blocks.
+const PENDING_BYTES: usize = 32 << 20;
+/// Pause between batches. The side record is synced before each batch and must not starve the log of disk time.
+const PAUSE: Duration = Duration::from_millis(200);
+
+#[derive(Default)]
+struct Pending {
+    /// One element per entry.
+    rows: Vec<Rows>,
+    bytes: usize,
+    mark: Option<StateMark>,
+    closing: bool,
+    failed: Option<DiskError>,
+}
+
+struct Shared {
+    /// Held for a whole write and always locked before `pending`, so that rows taken from `pending` cannot be written
+    /// to a replacement database.
+    db: Mutex<Option<Arc<StateDb>>>,
+    pending: Mutex<Pending>,
+    wake: Condvar,
+    drained: Notify,
+    flushed: Flushed,
+    stop: Stop,
+    side: Option<Arc<dyn SideRecord>>,
+}
+
+/// A cloneable handle to the writer thread.
+#[derive(Clone)]
+pub(crate) struct StateWriter {
+    shared: Arc<Shared>,
+    thread: Arc<Mutex<Option<JoinHandle<()>>>>,
+}
+
+impl StateWriter {
+    pub(crate) fn start(
+        db: StateDb,
+        flushed: Flushed,
+        stop: Stop,
+        side: Option<Arc<dyn SideRecord>>,
+    ) -> std::io::Result<Self> {
+        let shared = Arc::new(Shared {
+            db: Mutex::new(Some(Arc::new(db))),
+            pending: Mutex::default(),
+            wake: Condvar::new(),
+            drained: Notify::new(),
+            flushed,
+            stop,
+            side,
+        });
+        let worker = Arc::clone(&shared);
+        let thread = thread::Builder::new().name("state-copier".into()).spawn(move || worker.run())?;
+        Ok(Self { shared, thread: Arc::new(Mutex::new(Some(thread))) })
+    }
+
+    /// Queues the rows that one entry changed. Waits while the backlog is full.
+    pub(crate) async fn push(&self, rows: Rows, mark: StateMark) -> Result<(), DiskError> {
+        // Call `notified` before the check so that no wake-up is missed. Each iteration waits for one write.
+        loop {
+            let drained = self.shared.drained.notified();
+            {
+                let mut pending = self.shared.pending();
+                if let Some(error) = &pending.failed {
+                    return Err(error.clone());
+                }
+                // With nothing pending, no write would end the wait.
+                if pending.mark.is_none() || pending.bytes < PENDING_BYTES && !self.shared.is_side_behind() {
+                    pending.bytes += rows.size();
+                    pending.rows.push(rows);
+                    // Interrupt the thread's pause only if the write is urgent.
+                    if pending.mark.replace(mark).is_none() || self.shared.is_urgent(&pending) {
+                        self.shared.wake.notify_one();
+                    }
+                    return Ok(());
+                }
+                self.shared.wake.notify_one();
+            }
+            drained.await;
+        }
+    }
+
+    /// Writes and syncs pending rows, then creates a checkpoint in `target`. Blocks.
+    pub(crate) fn checkpoint(&self, target: &Path) -> Result<(), DiskError> {
+        let guard = self.shared.db();
+        let Some(db) = guard.as_ref() else {
+            let detail = "the state database is closed".to_owned();
+            return Err(DiskError::Other {
+                operation: "creating a checkpoint",
+                path: target.to_owned(),
+                detail,
+            });
+        };
+        self.shared.write_pending(db)?;
+        self.shared.flush(db)?;
+        db.checkpoint(target)
+    }
+
+    /// Writes pending rows and returns the database. Blocks.
+    pub(crate) fn current_db(&self) -> Result<Option<Arc<StateDb>>, DiskError> {
+        let guard = self.shared.db();
+        guard.as_ref().map(|db| self.shared.write_pending(db).map(|()| Arc::clone(db))).transpose()
+    }
+
+    /// Replaces the database, discards pending rows and returns the old database. Blocks.
+    pub(crate) fn replace(&self, db: StateDb, mark: &StateMark) -> Option<Arc<StateDb>> {
+        let mut current = self.shared.db();
+        let mut pending = self.shared.pending();
+        (pending.rows, pending.bytes) = (Vec::new(), 0);
+        pending.mark = None;
+        drop(pending);
+        self.shared.flushed.raise(mark.applied.as_ref());
+        self.shared.drained.notify_waiters();
+        current.replace(Arc::new(db))
+    }
+
+    /// Writes and syncs pending rows, and stops the thread. Blocks.
+    pub(crate) fn close(&self) {
+        self.shared.pending().closing = true;
+        self.shared.wake.notify_one();
+        let thread = self.thread.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let Some(thread) = thread else { return };
+        if thread.join().is_err() {
+            self.shared.stop.trigger("the state database writer thread panicked");
+            return;
+        }
+        let Some(db) = self.shared.db().take() else { return };
+        if let Err(error) = self.shared.write_pending(&db).and_then(|()| self.shared.flush(&db)) {
+            // Log reference: The state database was not fully written at shutdown. The missing updates are in
+            // the Raft log. Check the disk and its free space.
+            tracing::warn!(
+                event = "state_not_flushed",
+                %error,
+                "failed to flush the state database at shutdown; the missing updates are in the Raft log"
+            );
+        }
+    }
+}
+
+impl Shared {
+    fn db(&self) -> MutexGuard<'_, Option<Arc<StateDb>>> {
+        self.db.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn pending(&self) -> MutexGuard<'_, Pending> {
+        self.pending.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn is_side_behind(&self) -> bool {
+        self.side.as_ref().is_some_and(|side| side.is_behind())
+    }
+
+    /// Whether applying entries will soon block unless pending rows are written.
+    fn is_urgent(&self, pending: &Pending) -> bool {
+        pending.bytes >= PENDING_BYTES / 2 || self.is_side_behind()
+    }
+
+    fn run(&self) {
+        // Ends when closing, or after a failure.
+        loop {
+            {
+                let mut pending = self.pending();
+                while pending.mark.is_none() && !pending.closing {
+                    pending = self.wake.wait(pending).unwrap_or_else(PoisonError::into_inner);
+                }
+                if pending.closing {
+                    return;
+                }
+            }
+            {
+                let guard = self.db();
+                let Some(db) = guard.as_ref() else { return };
+                if self.write_pending(db).is_err() {
+                    return;
+                }
+            }
+            let pending = self.pending();
+            if !pending.closing {
+                // Closing or more rows may end the wait early. No row is lost in either case.
+                drop(self.wake.wait_timeout_while(pending, PAUSE, |pending| {
+                    !pending.closing && !self.is_urgent(pending)
+                }));
+            }
+        }
+    }
+
+    /// Writes pending rows in one batch. The caller holds `db`.
+    fn write_pending(&self, db: &StateDb) -> Result<(), DiskError> {
+        let (rows, mark) = {
+            let mut pending = self.pending();
+            if let Some(error) = &pending.failed {
+                return Err(error.clone());
+            }
+            pending.bytes = 0;
+            (std::mem::take(&mut pending.rows), pending.mark.take())
+        };
+        if let Some(side) = &self.side {
+            side.save();
+        }
+        let result = match mark {
+            Some(mark) => db.write(rows.iter().flat_map(Rows::iter), &mark.encode()),
+            None => Ok(()),
+        };
+        if let Err(error) = &result {
+            self.stop.trigger(error.to_string());
+            self.pending().failed = Some(error.clone());
+        }
+        self.drained.notify_waiters();
+        result
+    }
+
+    /// Syncs the database. The caller holds `db`.
+    fn flush(&self, db: &StateDb) -> Result<(), DiskError> {
+        let result = db.flush().and_then(|()| mark_of(db));
+        match result {
+            Ok(mark) => {
+                self.flushed.raise(mark.applied.as_ref());
+                Ok(())
+            }
+            Err(error) => {
+                self.stop.trigger(error.to_string());
+                self.pending().failed = Some(error.clone());
+                Err(error)
+            }
+        }
+    }
+}
+
+/// Reads a state database's mark. A new database has the default mark, with no entries applied.
+pub(crate) fn mark_of(db: &StateDb) -> Result<StateMark, DiskError> {
+    let Some(bytes) = db.mark()? else { return Ok(StateMark::default()) };
+    StateMark::decode(&bytes).map_err(|error| DiskError::damaged(db.path(), "meta/mark", error.to_string()))
+}

@@ -1,0 +1,6 @@
+//! Background tasks that run for the life of a node.
+
+pub(crate) mod maintenance;
+pub(crate) mod publish;
+mod reachability;
+pub(crate) mod trim;

@@ -1,0 +1,47 @@
+//! Publishes the node's metrics on a watch channel, and stops the node if Raft fails.
+
+use openraft::Raft;
+use openraft::async_runtime::watch::WatchReceiver;
+use tokio::sync::watch;
+
+use crate::log::disk_speed::DiskSpeed;
+use crate::metrics::{NodeMetrics, NodeRole};
+use crate::network::channels::NodeChannels;
+use crate::replicated::Replicated;
+use crate::state::apply::ReplicatedStateMachine;
+use crate::stop::Stop;
+use crate::types::Types;
+
+/// Publishes metrics until Raft stops. A leader with a hung disk is reported as a follower, because openraft may
+/// itself be blocked on the disk and not notice a new leader.
+pub(crate) async fn run<R: Replicated>(
+    raft: Raft<Types, ReplicatedStateMachine<R>>,
+    sender: watch::Sender<NodeMetrics>,
+    channels: NodeChannels,
+    disk_speed: DiskSpeed,
+    stop: Stop,
+) {
+    let (mut receiver, mut is_hung) = (raft.metrics(), disk_speed.subscribe());
+    // Ends when Raft does.
+    loop {
+        let failed = {
+            let metrics = receiver.borrow_watched();
+            let mut status = NodeMetrics::of(&metrics);
+            if *is_hung.borrow_and_update() && status.role == NodeRole::Leader {
+                status = NodeMetrics { role: NodeRole::Follower, leader_id: None, leader: None, ..status };
+            }
+            sender.send_replace(channels.resolve_all(status));
+            match &metrics.running_state {
+                Ok(()) | Err(openraft::errors::Fatal::Stopped) => None,
+                Err(error) => Some(error.to_string()),
+            }
+        };
+        if let Some(error) = failed {
+            stop.trigger(format!("Raft has stopped: {error}"));
+        }
+        tokio::select! {
+            changed = receiver.changed() => if changed.is_err() { return },
+            Ok(()) = is_hung.changed() => {}
+        }
+    }
+}

@@ -1,0 +1,13 @@
+//! Contract tests for the guarantees of consensus and storage that the rest of the store relies on.
+
+#![expect(clippy::unwrap_used, reason = "a panic fails the test")]
+
+mod admin;
+mod cluster;
+mod counter;
+mod disk;
+mod interrupted;
+mod joining;
+mod members;
+mod network;
+mod support;

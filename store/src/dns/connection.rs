@@ -1,0 +1,139 @@
+//! A TCP connection to a DNS server that signs and sends updates and verifies the responses (DN-13).
+
+use std::io;
+use std::time::Duration;
+
+use hickory_proto::op::{Message, MessageType, OpCode, Query, ResponseCode};
+use hickory_proto::rr::rdata::tsig::TsigError;
+use hickory_proto::rr::{Name, RecordType, TSigner};
+use leasehold_proto::time::LocalTime;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
+use tokio::sync::watch;
+use tokio::time::timeout;
+
+use super::updates::{Server, Update};
+use crate::clock;
+
+/// Timeout for connecting and for each response.
+const TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Why a zone's updates must be retried later.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum Problem {
+    /// An error that would affect any update to the zone.
+    Zone(String),
+    /// SERVFAIL: the server is starting or cannot process this update.
+    ServFail,
+    /// This node may have been deposed. Another leader's updates must not be undone.
+    NotLeading,
+}
+
+pub(super) struct Connection {
+    pub(super) zone: String,
+    pub(super) server: String,
+    pub(super) signer: Option<TSigner>,
+    /// Opened on demand and reused across jobs.
+    pub(super) stream: Option<TcpStream>,
+    /// When this node's confirmed leadership expires.
+    pub(super) leader_until: watch::Receiver<LocalTime>,
+}
+
+async fn with_timeout<T>(work: impl Future<Output = io::Result<T>>) -> io::Result<T> {
+    let timed_out =
+        |_| io::Error::new(io::ErrorKind::TimedOut, format!("no response within {} s", TIMEOUT.as_secs()));
+    timeout(TIMEOUT, work).await.map_err(timed_out)?
+}
+
+async fn connect(server: &str) -> io::Result<TcpStream> {
+    let stream = TcpStream::connect(server).await?;
+    // Otherwise the kernel keeps sending an abandoned update, which may undo a later one.
+    stream.set_zero_linger()?;
+    Ok(stream)
+}
+
+async fn exchange(stream: &mut TcpStream, request: &[u8]) -> io::Result<Vec<u8>> {
+    let len = u16::try_from(request.len()).map_err(io::Error::other)?;
+    stream.write_all(&[&len.to_be_bytes(), request].concat()).await?;
+    let mut response = vec![0; stream.read_u16().await?.into()];
+    stream.read_exact(&mut response).await?;
+    Ok(response)
+}
+
+impl Connection {
+    fn problem(&self, why: impl std::fmt::Display) -> Problem {
+        Problem::Zone(format!("{}: {why}", self.server))
+    }
+
+    async fn round_trip(&mut self, request: &[u8]) -> Result<Vec<u8>, Problem> {
+        loop {
+            let is_new = self.stream.is_none();
+            let mut stream = match self.stream.take() {
+                Some(stream) => stream,
+                None => with_timeout(connect(&self.server)).await.map_err(|error| self.problem(error))?,
+            };
+            if clock::now() >= *self.leader_until.borrow() {
+                return Err(Problem::NotLeading);
+            }
+            match with_timeout(exchange(&mut stream, request)).await {
+                Ok(response) => {
+                    self.stream = Some(stream);
+                    return Ok(response);
+                }
+                // Servers close connections that are idle or have carried many messages.
+                Err(error) if !is_new && error.kind() != io::ErrorKind::TimedOut => {}
+                Err(error) => return Err(self.problem(error)),
+            }
+        }
+    }
+}
+
+impl Server for Connection {
+    type Problem = Problem;
+
+    async fn send(&mut self, Update { prerequisites, changes }: Update) -> Result<ResponseCode, Problem> {
+        let mut message = Message::query();
+        message.metadata.op_code = OpCode::Update;
+        let zone = Name::from_ascii(format!("{}.", self.zone)).map_err(|error| self.problem(error))?;
+        message
+            .add_query(Query::query(zone, RecordType::SOA))
+            .add_answers(prerequisites)
+            .add_authorities(changes);
+        let signed = self.signer.as_ref().map(|signer| message.finalize(signer, clock::unix_ms() / 1000));
+        let verifier = signed.transpose().map_err(|error| self.problem(error))?.flatten();
+        let request = message.to_vec().map_err(|error| self.problem(error))?;
+        let bytes = self.round_trip(&request).await?;
+        let is_response =
+            |response: &Message| (response.id, response.message_type) == (message.id, MessageType::Response);
+        let response = Message::from_vec(&bytes)
+            .ok()
+            .filter(is_response)
+            .ok_or_else(|| self.problem("invalid DNS response"))?;
+        let why = match (response.signature().and_then(|record| record.data.error), response.response_code) {
+            (Some(TsigError::BadTime), _) => {
+                "BADTIME: the clocks of the DNS server and this store node differ by more than five \
+                 minutes: synchronise them"
+            }
+            (Some(TsigError::BadKey), _) => {
+                "BADKEY: unknown key: configure the same key name and algorithm on the DNS server"
+            }
+            (Some(_), _) => "BADSIG: invalid signature: configure the same secret on the DNS server",
+            (None, ResponseCode::ServFail) => return Err(Problem::ServFail),
+            (None, ResponseCode::NotAuth) => {
+                "NOTAUTH: the server is not the zone's primary, or does not allow updates with this key"
+            }
+            // The library subtracts the fudge from the signing time without checking for underflow.
+            _ if response.signature().is_some_and(|record| record.data.time < record.data.fudge.into()) => {
+                "the response is signed with an invalid timestamp"
+            }
+            _ if verifier.is_some_and(|mut verifier| verifier.verify(&bytes).is_err()) => {
+                return Err(self.problem(format!(
+                    "the response ({}) is not signed with the key",
+                    response.response_code
+                )));
+            }
+            (None, code) => return Ok(code),
+        };
+        Err(self.problem(why))
+    }
+}

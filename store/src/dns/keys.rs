@@ -1,0 +1,118 @@
+//! Reads TSIG keys in the format of BIND's `tsig-keygen`. Errors never quote the file's contents.
+
+use std::collections::BTreeMap;
+use std::io::Read;
+use std::path::{Path, PathBuf};
+
+use hickory_proto::rr::rdata::tsig::TsigAlgorithm;
+use hickory_proto::rr::{Name, TSigner};
+
+/// Allowed clock skew between a store node and a DNS server (RFC 8945 §10).
+const FUDGE_SECS: u16 = 300;
+const FILE_LEN_MAX: u64 = 1 << 20;
+const FORMAT_HINT: &str = "expected the format of `tsig-keygen NAME`: key \"NAME\" { algorithm hmac-sha256; secret \"BASE64\"; \
+     };";
+
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{}{}: {why}", file.display(), line.map(|line| format!(":{line}")).unwrap_or_default())]
+pub struct KeysError {
+    file: PathBuf,
+    line: Option<usize>,
+    why: String,
+}
+
+/// Keys by name, in lower case and without the trailing dot.
+#[derive(Default)]
+pub(crate) struct Keys(BTreeMap<String, TSigner>);
+
+fn normalize(name: &str) -> String {
+    name.trim_end_matches('.').to_ascii_lowercase()
+}
+
+impl Keys {
+    pub(crate) fn read(file: &Path) -> Result<Self, KeysError> {
+        let error = |line, why| KeysError { file: file.to_owned(), line, why };
+        let mut bytes = Vec::new();
+        let read = std::fs::File::open(file)
+            .and_then(|opened| opened.take(FILE_LEN_MAX + 1).read_to_end(&mut bytes));
+        match read {
+            Err(why) => return Err(error(None, format!("cannot read the TSIG keys for DNS updates: {why}"))),
+            Ok(len) if len as u64 > FILE_LEN_MAX => {
+                return Err(error(None, format!("is larger than 1 MiB: {FORMAT_HINT}")));
+            }
+            Ok(_) => {}
+        }
+        let text = String::from_utf8_lossy(&leasehold_proto_grpc::tls::pem_text(bytes)).into_owned();
+        Self::parse(&text).map_err(|(line, why)| error(Some(line), why.to_owned()))
+    }
+
+    pub(super) fn parse(text: &str) -> Result<Self, (usize, &'static str)> {
+        let tokens = tokenize(text);
+        let mut keys = Self::default();
+        for key in tokens.split_inclusive(|(_, token)| *token == "}") {
+            let line = key[0].0;
+            let (name, algorithm, secret) = match key.iter().map(|(_, token)| *token).collect::<Vec<_>>()[..]
+            {
+                ["key", name, "{", "algorithm", algorithm, "secret", secret, "}"]
+                | ["key", name, "{", "secret", secret, "algorithm", algorithm, "}"] => {
+                    (normalize(name), algorithm, secret)
+                }
+                _ => return Err((line, FORMAT_HINT)),
+            };
+            let algorithm = match normalize(algorithm).as_str() {
+                "hmac-sha256" => TsigAlgorithm::HmacSha256,
+                "hmac-sha384" => TsigAlgorithm::HmacSha384,
+                "hmac-sha512" => TsigAlgorithm::HmacSha512,
+                _ => {
+                    return Err((
+                        line,
+                        "the algorithm must be hmac-sha256, hmac-sha384 or hmac-sha512: generate a new \
+                         key",
+                    ));
+                }
+            };
+            let secret = data_encoding::BASE64
+                .decode(secret.split_whitespace().collect::<String>().as_bytes())
+                .ok()
+                .filter(|secret| !secret.is_empty());
+            let secret = secret.ok_or((line, "the secret is not Base64"))?;
+            let signer = Name::from_ascii(format!("{name}."))
+                .ok()
+                .and_then(|name| TSigner::new(secret, algorithm, name, FUDGE_SECS).ok());
+            if keys
+                .0
+                .insert(name, signer.ok_or((line, "the key name must be a domain name in straight quotes"))?)
+                .is_some()
+            {
+                return Err((line, "an earlier key has the same name"));
+            }
+        }
+        if keys.0.is_empty() { Err((1, FORMAT_HINT)) } else { Ok(keys) }
+    }
+
+    pub(super) fn get(&self, name: &str) -> Option<&TSigner> {
+        self.0.get(&normalize(name))
+    }
+}
+
+/// Splits the text into words, strings and braces with their line numbers, skipping comments and semicolons.
+fn tokenize(text: &str) -> Vec<(usize, &str)> {
+    let (mut rest, mut line, mut tokens) = (text.trim_start_matches('\u{feff}'), 1, Vec::new());
+    while let Some(first) = rest.chars().next() {
+        let until =
+            |end: &str, from: usize| rest[from..].find(end).map_or(rest.len(), |at| from + at + end.len());
+        let (len, is_token) = match first {
+            '#' => (until("\n", 1), false),
+            '/' if rest.starts_with("//") => (until("\n", 2), false),
+            '/' if rest.starts_with("/*") => (until("*/", 2), false),
+            '"' => (until("\"", 1), true),
+            '{' | '}' => (1, true),
+            _ if first == ';' || first.is_whitespace() => (first.len_utf8(), false),
+            _ => (rest.find(|c: char| c.is_whitespace() || "{};\"".contains(c)).unwrap_or(rest.len()), true),
+        };
+        let (consumed, after) = rest.split_at(len);
+        tokens.extend(is_token.then(|| (line, consumed.trim_matches('"'))));
+        (rest, line) = (after, line + consumed.matches('\n').count());
+    }
+    tokens
+}

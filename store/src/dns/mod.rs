@@ -1,0 +1,292 @@
+//! The leader task that sends the machine's pending DNS updates and commits their results (DN-14).
+//!
+//! Updates for one name or address are serialised: the next is sent only after the previous result is committed. A
+//! slow or unreachable zone does not delay other zones.
+//!
+//! Limitations: RFC 2136 has no fencing, so an update from a stalled leader can overwrite its successor's. A rename's
+//! AAAA update can wait up to 5 s behind a PTR update to an unreachable server.
+
+mod connection;
+mod keys;
+#[cfg(test)]
+mod tests;
+mod updates;
+mod zone;
+
+pub(crate) use keys::Keys;
+pub use keys::KeysError;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::Ipv6Addr;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::{BoxFuture, Fuse, FusedFuture};
+use futures::stream::FuturesUnordered;
+use futures::{FutureExt, StreamExt};
+use hickory_proto::rr::TSigner;
+use leasehold_proto::time::LocalTime;
+use leasehold_proto::v1::{self, UpdateState};
+use leasehold_store_core::machine::{Command, NAMES_PER_BATCH, NameJob};
+use leasehold_store_raft::RaftNode;
+use tokio::sync::{mpsc, oneshot, watch};
+use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
+
+use crate::clock;
+use crate::proposal::AdminCommand;
+use crate::replica::{Replica, lock};
+use connection::{Connection, Problem};
+use updates::{Verdict, execute};
+use zone::Zone;
+
+/// How long a node may send updates after a quorum confirms its leadership. A new leader first waits this long.
+const LEADER_LEASE: Duration = Duration::from_secs(2);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// The key file is reloaded at this interval, so that keys can change without a restart.
+const KEYS_RELOAD_INTERVAL: Duration = Duration::from_secs(5);
+/// Maximum number of updates in flight across all zones.
+const IN_FLIGHT_MAX: usize = 64;
+
+pub(crate) struct Updater {
+    node: RaftNode<Replica>,
+    commands: mpsc::Sender<AdminCommand>,
+    keys_file: Option<PathBuf>,
+}
+
+type JobResult = (NameJob, Connection, Result<Verdict, Problem>);
+
+/// The updater's state for one leadership term.
+struct Term<'u> {
+    updater: &'u Updater,
+    leader_until: watch::Receiver<LocalTime>,
+    keys: Option<(LocalTime, Result<Keys, String>)>,
+    zones: BTreeMap<String, Zone>,
+    in_flight: FuturesUnordered<BoxFuture<'static, JobResult>>,
+    /// Addresses and names of the jobs that are in flight or whose results are not committed yet.
+    busy: (BTreeSet<u128>, BTreeSet<String>),
+    results: Vec<(NameJob, Verdict)>,
+}
+
+impl Updater {
+    pub(crate) fn new(
+        node: RaftNode<Replica>,
+        commands: mpsc::Sender<AdminCommand>,
+        keys_file: Option<PathBuf>,
+    ) -> Self {
+        Self { node, commands, keys_file }
+    }
+
+    /// Runs for as long as the node does.
+    pub(crate) async fn run(self, mut leading: watch::Receiver<bool>) {
+        while leading.wait_for(|is_leader| *is_leader).await.is_ok() {
+            let (confirmed, leader_until) = watch::channel(LocalTime::ZERO);
+            let (zones, in_flight, busy, results) = Default::default();
+            let term = Term { updater: &self, leader_until, keys: None, zones, in_flight, busy, results };
+            tokio::select! {
+                _ = leading.changed() => {}
+                () = self.confirm(confirmed) => {}
+                () = term.work() => {}
+            }
+        }
+    }
+
+    /// Periodically confirms leadership with a quorum while there are zones.
+    async fn confirm(&self, leader_until: watch::Sender<LocalTime>) {
+        sleep(LEADER_LEASE).await;
+        loop {
+            let requested_at = clock::now();
+            let has_zones = {
+                let machine = &lock(self.node.replica()).machine;
+                machine.pending_zones().next().is_some()
+                    || machine.network().is_some_and(|network| !network.to_wire().zones.is_empty())
+            };
+            if has_zones && matches!(timeout(LEADER_LEASE, self.node.linearizable()).await, Ok(Ok(_))) {
+                leader_until.send_replace(requested_at + LEADER_LEASE);
+            }
+            sleep(LEADER_LEASE / 4).await;
+        }
+    }
+
+    /// Returns once the results are committed or possibly lost. Updates whose results are lost stay pending and are
+    /// resent.
+    async fn commit(&self, results: Vec<(NameJob, Verdict)>) -> Vec<NameJob> {
+        let result = |(job, verdict): &(NameJob, Verdict)| {
+            let (state, problem) = match verdict {
+                Verdict::Done => (UpdateState::Done, String::new()),
+                Verdict::Taken => (UpdateState::Taken, String::new()),
+                Verdict::Refused(why) => (UpdateState::Refused, why.clone()),
+            };
+            let v1::NameRow { address, version, removing, .. } = job.row.clone();
+            v1::NameResult {
+                address,
+                version,
+                removing,
+                reverse: job.is_reverse,
+                state: state.into(),
+                problem,
+            }
+        };
+        let (reply, outcome) = oneshot::channel();
+        let command = Command::NameResults(results.iter().map(result).collect());
+        if self.commands.send(AdminCommand { command, reply }).await.is_ok() {
+            outcome.await.ok();
+        }
+        results.into_iter().map(|(job, _)| job).collect()
+    }
+}
+
+impl Term<'_> {
+    async fn work(mut self) {
+        let dns_wake = Arc::clone(&lock(self.updater.node.replica()).dns_wake);
+        let mut committing = std::pin::pin!(Fuse::terminated());
+        let mut poll = interval(POLL_INTERVAL);
+        poll.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        loop {
+            self.start_jobs();
+            if committing.is_terminated() && !self.results.is_empty() {
+                committing.set(self.updater.commit(std::mem::take(&mut self.results)).fuse());
+            }
+            tokio::select! {
+                Some(finished) = self.in_flight.next() => self.finish(finished),
+                jobs = &mut committing => jobs.iter().for_each(|job| self.release(job)),
+                () = dns_wake.notified() => {}
+                _ = poll.tick() => {}
+            }
+        }
+    }
+
+    fn release(&mut self, job: &NameJob) {
+        self.busy.0.remove(&job.address);
+        self.busy.1.remove(&job.row.fqdn);
+    }
+
+    fn start_jobs(&mut self) {
+        let now = clock::now();
+        if now >= *self.leader_until.borrow() {
+            return;
+        }
+        let mut jobs = Vec::new();
+        {
+            let machine = &lock(self.updater.node.replica()).machine;
+            for name in machine.pending_zones() {
+                let zone = self.zones.entry(name.to_owned()).or_default();
+                for (address, row) in machine.pending_names(name).take(NAMES_PER_BATCH) {
+                    let is_full = self.in_flight.len() + jobs.len() >= IN_FLIGHT_MAX
+                        || self.busy.0.len() >= NAMES_PER_BATCH / 2;
+                    if is_full || zone.capacity(now) == 0 {
+                        break;
+                    }
+                    if self.busy.0.contains(&address) || self.busy.1.contains(&row.fqdn) {
+                        continue;
+                    }
+                    let Some(job) = machine.name_job(name, address) else { continue };
+                    self.busy.0.insert(address);
+                    self.busy.1.insert(row.fqdn.clone());
+                    zone.in_flight += 1;
+                    jobs.push((
+                        name.to_owned(),
+                        machine.network().and_then(|network| network.zone_named(name)).cloned(),
+                        job,
+                    ));
+                }
+            }
+        }
+        jobs.into_iter()
+            .for_each(|(name, configured, job)| self.start_job(name, configured.unwrap_or_default(), job));
+    }
+
+    fn start_job(&mut self, name: String, configured: v1::Zone, job: NameJob) {
+        let signer = self.signer(&configured.key);
+        let zone = self.zones.entry(name.clone()).or_default();
+        let server = zone.server(&configured.servers).cloned().unwrap_or_default();
+        let stream = zone.idle.pop().filter(|(to, _)| *to == server).map(|(_, stream)| stream);
+        let mut connection =
+            Connection { zone: name, server, signer: None, stream, leader_until: self.leader_until.clone() };
+        self.in_flight.push(Box::pin(async move {
+            let outcome = match signer {
+                _ if connection.server.is_empty() => Ok(Verdict::Refused(
+                    "the zone has been removed from the network configuration".to_owned(),
+                )),
+                Err(why) => Err(Problem::Zone(why)),
+                Ok(signer) => {
+                    connection.signer = signer;
+                    execute(&job, &mut connection).await
+                }
+            };
+            (job, connection, outcome)
+        }));
+    }
+
+    fn signer(&mut self, key: &str) -> Result<Option<TSigner>, String> {
+        if key.is_empty() {
+            return Ok(None);
+        }
+        let file = self
+            .updater
+            .keys_file
+            .as_ref()
+            .ok_or("`[dns] keys` is not set on the leader: set it on all store nodes")?;
+        let now = clock::now();
+        self.keys.take_if(|(read_at, _)| *read_at + KEYS_RELOAD_INTERVAL <= now);
+        let (_, keys) =
+            self.keys.get_or_insert_with(|| (now, Keys::read(file).map_err(|error| error.to_string())));
+        let signer = keys.as_ref().map_err(Clone::clone)?.get(key);
+        signer
+            .cloned()
+            .map(Some)
+            .ok_or_else(|| format!("{} on the leader has no key `{key}`", file.display()))
+    }
+
+    fn finish(&mut self, (job, connection, outcome): JobResult) {
+        let now = clock::now();
+        let mut replica = lock(self.updater.node.replica());
+        let zone = self.zones.entry(connection.zone.clone()).or_default();
+        zone.in_flight -= 1;
+        let subject = format!("zone {}", connection.zone);
+        let outcome = match outcome {
+            Ok(verdict) => Ok(verdict),
+            Err(Problem::ServFail) if zone.record_servfail(job.address) => {
+                Ok(Verdict::Refused("the server repeatedly returned SERVFAIL".to_owned()))
+            }
+            Err(Problem::ServFail) => Err(format!("{} returned SERVFAIL: check its log", connection.server)),
+            Err(Problem::Zone(why)) => Err(why),
+            Err(Problem::NotLeading) => return self.release(&job),
+        };
+        let verdict = match outcome {
+            Ok(verdict) => verdict,
+            Err(why) => {
+                let configured =
+                    replica.machine.network().and_then(|network| network.zone_named(&connection.zone));
+                if zone.record_failure(configured.map_or(0, |zone| zone.servers.len()), now)
+                    && replica.zone_problems.insert(connection.zone, why.clone()).is_none()
+                    && zone.should_report("waits", now)
+                {
+                    replica.record_event(&subject, "updates wait", &why, true);
+                }
+                return self.release(&job);
+            }
+        };
+        zone.record_success();
+        zone.idle.extend(connection.stream.map(|stream| (connection.server, stream)));
+        if replica.zone_problems.remove(&connection.zone).is_some() && zone.should_report("goes on", now) {
+            replica.record_event(&subject, "updates go on", "the DNS server is responding", false);
+        }
+        let failure = match &verdict {
+            Verdict::Done => None,
+            Verdict::Taken => {
+                Some(("a name is taken", "the name belongs to another client or was added manually"))
+            }
+            Verdict::Refused(why) => Some(("an update is refused", why.as_str())),
+        };
+        if let Some((what, why)) = failure.filter(|(what, _)| zone.should_report(what, now)) {
+            let reason = format!(
+                "{} for {}: {why}. See `leasehold admin names --unfinished`",
+                job.row.fqdn,
+                Ipv6Addr::from(job.address)
+            );
+            replica.record_event(&subject, what, &reason, verdict != Verdict::Taken);
+        }
+        self.results.push((job, verdict));
+    }
+}

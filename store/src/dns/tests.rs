@@ -1,0 +1,88 @@
+//! Tests of key parsing and update messages. `tests/tests/integration/system/integrations` tests against real servers.
+
+use data_encoding::HEXLOWER;
+use futures::FutureExt;
+use hickory_proto::op::ResponseCode::{self, NXDomain, NXRRSet, NoError, Refused, YXDomain, YXRRSet};
+use hickory_proto::rr::Record;
+use leasehold_proto::v1::NameRow;
+use leasehold_store_core::machine::NameJob;
+
+use super::keys::Keys;
+use super::updates::{Server, Update, Verdict, dhcid, execute};
+
+#[test]
+fn dn_06_dn_07_dhcid_matches_rfc_4701() {
+    let duid = HEXLOWER.decode(b"00010006412df166010203040506").unwrap();
+    assert_eq!(
+        HEXLOWER.encode(&dhcid(&duid, "chi6.example.com")),
+        "000201636fc0b8271c82825bb1ac5c41cf5351aa69b4febd94e8f17cdb95000da48c40"
+    );
+}
+
+#[test]
+fn keys_parse_as_in_bind_and_errors_hide_the_secret() {
+    let key = "key \"Dhcp.\" {\r\n\talgorithm HMAC-SHA256; # why\r\n\tsecret \"c2Vj//8=\";\r\n};\r\n";
+    let two = format!("\u{feff}// one\n{key}/* two */ key b{{secret \"AAAA\";algorithm hmac-sha512;}};");
+    let keys = Keys::parse(&two).unwrap();
+    assert_eq!((keys.get("dhcp").unwrap().key(), keys.get("B.").is_some()), (&b"sec\xff\xff"[..], true));
+    for (text, line, expected) in [
+        (String::new(), 1, "tsig-keygen"),
+        (key.replace("SHA256", "MD5"), 1, "algorithm"),
+        (key.replace("//8=", "!"), 1, "Base64"),
+        (key.repeat(2), 5, "same name"),
+    ] {
+        let (at, why) = Keys::parse(&text).err().unwrap();
+        assert!(at == line && why.contains(expected), "{text}: {at} {why}");
+    }
+    two.char_indices().for_each(|(at, _)| drop(Keys::parse(&two[..at])));
+}
+
+/// Returns scripted responses and records the class and type of each prerequisite and change.
+struct MockServer<'a>(&'a [ResponseCode], Vec<String>);
+
+impl Server for MockServer<'_> {
+    type Problem = ();
+
+    async fn send(&mut self, Update { prerequisites, changes }: Update) -> Result<ResponseCode, ()> {
+        let describe = |records: Vec<Record>| {
+            let each = records
+                .iter()
+                .map(|record| format!("{} {}", record.dns_class, u16::from(record.record_type())));
+            each.collect::<Vec<_>>().join(", ")
+        };
+        assert!(prerequisites.iter().all(|record| record.ttl == 0));
+        self.1.push(format!("{} => {}", describe(prerequisites), describe(changes)));
+        self.0.get(self.1.len() - 1).copied().ok_or(())
+    }
+}
+
+fn run_job(is_reverse: bool, removing: bool, responses: &[ResponseCode]) -> (Verdict, Vec<String>) {
+    let row = NameRow { fqdn: "pc.lab".into(), duid: vec![0, 3, 1], removing, ..NameRow::default() };
+    let (job, mut server) =
+        (NameJob { address: 1, row, is_reverse, addresses: vec![1] }, MockServer(responses, Vec::new()));
+    let verdict = execute(&job, &mut server).now_or_never().unwrap().unwrap();
+    assert_eq!(server.1.len(), responses.len());
+    (verdict, server.1)
+}
+
+#[test]
+fn dn_08_dn_11_name_is_added_if_unused_or_owned_by_the_client() {
+    let (verdict, messages) = run_job(false, false, &[YXDomain, NXDomain, YXDomain, NoError]);
+    assert_eq!(verdict, Verdict::Done);
+    assert_eq!(messages[2..], ["NONE 255 => IN 28, IN 49", "ANY 255, IN 49 => ANY 28, IN 28"]);
+    assert_eq!(run_job(false, false, &[YXDomain, NXRRSet]).0, Verdict::Taken);
+    assert_eq!(run_job(false, false, &[YXDomain, NXDomain].repeat(3)).0, Verdict::Taken);
+    assert!(matches!(run_job(false, false, &[Refused]).0, Verdict::Refused(_)));
+}
+
+#[test]
+fn dn_09_dn_10_only_the_clients_records_are_removed() {
+    let (verdict, messages) = run_job(false, true, &[NoError, YXRRSet]);
+    assert_eq!(
+        (verdict, messages.join("; ")),
+        (Verdict::Done, "IN 49 => NONE 28; IN 49, NONE 1, NONE 28 => ANY 255".to_owned())
+    );
+    assert_eq!(run_job(false, true, &[NXRRSet]).0, Verdict::Done);
+    assert_eq!(run_job(true, false, &[NoError]).1, [" => ANY 12, IN 12"]);
+    assert_eq!(run_job(true, true, &[NXRRSet]), (Verdict::Done, vec!["IN 12 => ANY 12".to_owned()]));
+}

@@ -1,0 +1,114 @@
+//! Background tasks of the lease history: backfill from other nodes, line output and retention.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use leasehold_proto::v1::{ListChangesRequest, TimeSpan};
+use leasehold_proto_grpc::services::admin_client::AdminClient;
+use leasehold_store_raft::{Connector, MAX_MESSAGE_BYTES, NodeAddress, RaftNode};
+use tokio::task::spawn_blocking;
+use tokio::time::{sleep, timeout};
+
+use crate::clock;
+use crate::history::History;
+use crate::history::spans::{span, without};
+use crate::replica::Replica;
+
+/// Interval between checks for new gaps and queued lines.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// Interval between attempts to fill the same gaps.
+const RETRY_INTERVAL: Duration = Duration::from_secs(30);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
+/// Pause between pages, which leaves disk time for the log.
+const PAGE_PAUSE: Duration = Duration::from_millis(20);
+const PRUNE_INTERVAL: Duration = Duration::from_secs(600);
+
+/// Continuously fills the history's gaps from other nodes.
+pub(crate) async fn fill_gaps(history: Arc<History>, local: RaftNode<Replica>, connector: Connector) {
+    let mut last_attempt: Option<(Vec<u64>, Instant)> = None;
+    loop {
+        sleep(POLL_INTERVAL).await;
+        let ends = || {
+            history.gaps_to_backfill(clock::unix_ms()).iter().map(|gap| gap.until_unix_ms).collect::<Vec<_>>()
+        };
+        if last_attempt.as_ref().is_some_and(|(known, at)| *known == ends() && at.elapsed() < RETRY_INTERVAL)
+        {
+            continue;
+        }
+        last_attempt = Some((ends(), Instant::now()));
+        for node in &local.others() {
+            for gap in history.gaps_to_backfill(clock::unix_ms()) {
+                if let Err(error) = fetch(&history, node, &connector, gap).await {
+                    tracing::debug!(node = node.name, %error, "failed to fetch lease history");
+                    break;
+                }
+            }
+        }
+    }
+}
+
+/// Fetches a node's records for one gap.
+async fn fetch(
+    history: &Arc<History>,
+    node: &NodeAddress,
+    connector: &Connector,
+    gap: TimeSpan,
+) -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
+    let mut client = AdminClient::new(connector(node)?).max_decoding_message_size(MAX_MESSAGE_BYTES);
+    let mut request = ListChangesRequest { stale: true, during: Some(gap), after: Vec::new() };
+    // Use the gaps reported with the first page, since the node may be filling its own gaps meanwhile.
+    let mut peer_gaps = None;
+    let mut fetched = 0;
+    loop {
+        let page = timeout(RESPONSE_TIMEOUT, client.list_changes(request.clone())).await??.into_inner();
+        let peer_gaps: &Vec<TimeSpan> = peer_gaps.get_or_insert(page.missing);
+        if without(gap, peer_gaps).is_empty() {
+            return Ok(());
+        }
+        // The next page may have more changes from the same millisecond.
+        let last = page.changes.last().filter(|_| !page.next.is_empty());
+        let reached = last.map_or(gap.until_unix_ms, |change| change.at_unix_ms.saturating_sub(1));
+        let complete = without(span(gap.from_unix_ms, reached), peer_gaps);
+        fetched += page.changes.len();
+        let history = Arc::clone(history);
+        spawn_blocking(move || {
+            history.merge_outages(&page.outages);
+            history.backfill(page.changes, &complete)
+        })
+        .await??;
+        if page.next.is_empty() {
+            tracing::info!(
+                event = "history_fetched",
+                changes = fetched,
+                "fetched missing lease history from {}",
+                node.name
+            );
+            return Ok(());
+        }
+        request.after = page.next;
+        sleep(PAGE_PAUSE).await;
+    }
+}
+
+/// Continuously writes queued lines.
+pub(crate) async fn write_lines(history: Arc<History>) {
+    loop {
+        let writing = Arc::clone(&history);
+        if !spawn_blocking(move || writing.write_lines()).await.unwrap_or(false) {
+            sleep(POLL_INTERVAL).await;
+        }
+    }
+}
+
+/// Periodically deletes expired days.
+pub(crate) async fn drop_old_days(history: Arc<History>) {
+    loop {
+        let dropping = Arc::clone(&history);
+        if let Ok(Err(error)) = spawn_blocking(move || dropping.drop_old(clock::unix_ms())).await {
+            // Log reference: Lease history older than `keep` could not be deleted. Check the disk and the
+            // permissions of the history directory.
+            tracing::warn!(event = "history_not_dropped", %error, "failed to delete expired lease history; will retry");
+        }
+        sleep(PRUNE_INTERVAL).await;
+    }
+}

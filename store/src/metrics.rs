@@ -1,0 +1,151 @@
+//! Collects a store node's metrics and the health information that it reports to the leader.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use leasehold_proto::types::FrontendId;
+use leasehold_proto::v1::{self, Warning, WarningCode};
+use leasehold_proto_grpc::process::process_info;
+use leasehold_proto_grpc::tls::Security;
+use leasehold_store_core::machine::{Counters, NameCounts, PoolView};
+use leasehold_store_raft::rocks::Space;
+use leasehold_store_raft::{DiskMetrics, NodeMetrics, RaftNode};
+use tokio::sync::watch;
+
+use crate::history::{History, HistoryMetrics};
+use crate::replica::{Replica, lock};
+use crate::service::admin::{view, warnings};
+
+/// Interval between checks of the certificate, disk and lease history.
+const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
+
+/// A snapshot of one node's metrics.
+#[derive(Debug)]
+pub struct StoreMetrics {
+    pub raft: NodeMetrics,
+    /// The log's disk.
+    pub disk: DiskMetrics,
+    /// Values that require system calls; up to a second old.
+    pub health: NodeHealth,
+    /// The machine's counters since this process started.
+    pub counters: Counters,
+    /// Version of the network configuration; 0 if there is none.
+    pub network_version: u64,
+    /// Present only on the leader.
+    pub cluster: Option<ClusterMetrics>,
+}
+
+/// A node's file system, certificate and history.
+#[derive(Debug, Clone, Default)]
+pub struct NodeHealth {
+    /// The data directory's file system.
+    pub space: Option<Space>,
+    /// When the certificate expires; `None` without TLS.
+    pub certificate_until_unix_secs: Option<i64>,
+    pub history: Option<HistoryMetrics>,
+}
+
+/// The cluster as its leader sees it.
+#[derive(Debug, Default)]
+pub struct ClusterMetrics {
+    /// The configured pools.
+    pub pools: Vec<PoolView>,
+    /// Free slots of each pool that accepts new clients, by pool name.
+    pub free_slots: Vec<(String, u128)>,
+    pub relationships: Vec<v1::RelationshipStatus>,
+    /// Each configured frontend.
+    pub frontends: Vec<PartnerMetrics>,
+    /// Counts of the leases' DNS names.
+    pub names: NameCounts,
+    /// How many warnings `leasehold admin status` shows.
+    pub warnings: usize,
+}
+
+/// A frontend as the leader sees it.
+#[derive(Debug)]
+pub struct PartnerMetrics {
+    pub name: FrontendId,
+    pub is_live: bool,
+    pub is_draining: bool,
+}
+
+pub(crate) fn collect(node: &RaftNode<Replica>, health: NodeHealth) -> StoreMetrics {
+    let (raft, processes) = (node.metrics_now(), node.processes());
+    let replica = lock(node.replica());
+    let machine = &replica.machine;
+    let cluster = replica.manager.is_leading().then(|| ClusterMetrics {
+        pools: machine.pool_views().filter(|pool| !pool.retired).collect(),
+        free_slots: replica
+            .full_pools
+            .fills(machine)
+            .map(|pool| (pool.name.to_owned(), pool.slots - pool.used))
+            .collect(),
+        relationships: view::relationships(&replica),
+        frontends: replica
+            .manager
+            .liveness()
+            .map(|(name, is_live)| PartnerMetrics { is_draining: machine.is_draining(&name), name, is_live })
+            .collect(),
+        names: machine.name_counts(),
+        warnings: warnings::all(&replica, &raft, &processes, &[]).len(),
+    });
+    let network_version = machine.network().map_or(0, |network| network.version);
+    StoreMetrics {
+        disk: node.disk(),
+        health,
+        counters: machine.counters().clone(),
+        network_version,
+        cluster,
+        raft,
+    }
+}
+
+/// Samples the node's health once a second.
+#[derive(Clone)]
+pub(crate) struct HealthSampler {
+    pub(crate) node: RaftNode<Replica>,
+    pub(crate) security: Security,
+    pub(crate) data_dir: PathBuf,
+    /// Latency above which the disk counts as slow.
+    pub(crate) max_write_latency: Duration,
+    pub(crate) history: Option<Arc<History>>,
+}
+
+impl HealthSampler {
+    /// Samples on a blocking thread, since the disk may hang.
+    pub(crate) async fn run(self, sender: watch::Sender<NodeHealth>) {
+        loop {
+            let sampler = self.clone();
+            if let Ok(health) = tokio::task::spawn_blocking(move || sampler.sample()).await {
+                sender.send_replace(health);
+            }
+            tokio::time::sleep(SAMPLE_INTERVAL).await;
+        }
+    }
+
+    fn sample(&self) -> NodeHealth {
+        let (space, history) =
+            (Space::of(&self.data_dir), self.history.as_ref().map(|history| history.metrics()));
+        let mut process = process_info(&self.security);
+        if let Some(space) = space.filter(|space| space.is_nearly_full()) {
+            let free_mib = space.free_bytes >> 20;
+            let text =
+                format!("the disk holding the data directory has only {free_mib} MiB left: free up space");
+            process.add_problems([Warning::new(WarningCode::DiskFull, text)]);
+        }
+        if self.node.disk().typical > self.max_write_latency {
+            let text = format!(
+                "the disk holding the data directory is slow: writes take more than {} ms. Use a faster \
+                 or dedicated disk",
+                self.max_write_latency.as_millis()
+            );
+            process.add_problems([Warning::new(WarningCode::DiskSlow, text)]);
+        }
+        let failures = history.iter().flat_map(|history| history.problems.clone());
+        process.add_problems(failures.map(|text| Warning::new(WarningCode::HistoryFailing, text)));
+        self.node.set_process(process);
+        let certificate_until_unix_secs = self.security.material().map(|own| own.not_after_unix_secs());
+        NodeHealth { space, certificate_until_unix_secs, history }
+    }
+}

@@ -1,0 +1,413 @@
+//! Starts and stops a store node: certificates, listener, disk and Raft, the leader task and the services, in that
+//! order.
+//!
+//! The node listens before it opens its disk, so that a second process of the same node notices the first. If an
+//! earlier process was killed, the node waits for it to release the port and data directory. After a fatal error, it
+//! reports the reason and stops serving.
+//!
+//! The futures are boxed because a crate that awaits another crate's async fn compiles it again. Here that would be
+//! all of openraft and tonic, once for the binary and once for each test.
+
+use std::net::SocketAddr;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant};
+use std::{fmt, io};
+
+use futures::FutureExt;
+use futures::future::BoxFuture;
+use leasehold_proto_grpc::feed::CHUNK_LEN_MAX;
+use leasehold_proto_grpc::process::process_info;
+use leasehold_proto_grpc::services::admin_server::AdminServer;
+use leasehold_proto_grpc::services::frontend_session_server::FrontendSessionServer;
+use leasehold_proto_grpc::services::leases_server::LeasesServer;
+use leasehold_proto_grpc::services::members_server::MembersServer;
+use leasehold_proto_grpc::tls::{self, ConnectionLimits, Incoming};
+use leasehold_store_core::manager::ManagerSettings;
+use leasehold_store_raft::rocks::DiskError;
+use leasehold_store_raft::{MAX_MESSAGE_BYTES, NodeMetrics, RaftNode};
+use nix::sys::resource::{Resource, getrlimit, setrlimit};
+use tokio::net::TcpListener;
+use tokio::sync::{Notify, Semaphore, mpsc, watch};
+use tokio::task::JoinHandle;
+use tokio_util::sync::CancellationToken;
+use tonic::body::Body;
+use tonic::codegen::http;
+use tonic_health::ServingStatus;
+use tower::layer::util::{Identity, Stack};
+use tower::util::MapRequestLayer;
+
+use crate::config::{StartError, StoreConfig};
+use crate::dns::Updater;
+use crate::history::{History, HistoryConfig, HistoryError};
+use crate::history_tasks;
+use crate::leader::Leader;
+use crate::metrics::{self, HealthSampler, NodeHealth, StoreMetrics};
+use crate::replica::{Replica, SharedReplica, lock};
+use crate::service::admin::AdminService;
+use crate::service::audit::attach_path;
+use crate::service::leases::LeasesService;
+use crate::service::members::{self, MembersService};
+use crate::service::session::{MESSAGE_BYTES_MAX, SessionService};
+
+type AttachPath = fn(http::Request<Body>) -> http::Request<Body>;
+
+/// The number of open files that a node needs. It may have five databases (log, state, history, a snapshot sent, one received)
+/// with 512 files each, and its connections.
+const FILES_NEEDED: u64 = 4096;
+/// Capacity of the queue for administrators' commands.
+const ADMIN_QUEUE: usize = 16;
+/// Concurrency limit for history queries and, separately, for backups.
+const DISK_READERS: usize = 2;
+/// Maximum number of concurrent event and pool watches.
+const WATCHES_MAX: usize = 256;
+/// How long to wait for a killed predecessor to exit. It may have a lot of memory to release.
+const PREDECESSOR_TIMEOUT: Duration = Duration::from_secs(10);
+const PREDECESSOR_POLL: Duration = Duration::from_millis(100);
+/// How long connections may take to close at shutdown.
+const SHUTDOWN_GRACE: Duration = Duration::from_secs(2);
+
+/// Starts store nodes.
+#[derive(Debug)]
+pub struct StoreProcess;
+
+/// Why a node stopped.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum StopReason {
+    Requested,
+    /// A fatal error. The caller should print it and exit with a failure.
+    Failed(String),
+}
+
+/// Handle to a running store node. Dropping it leaves the node running until its runtime ends; use [`Self::shutdown`]
+/// to stop it cleanly.
+pub struct StoreHandle {
+    node: RaftNode<Replica>,
+    replica: SharedReplica,
+    address: SocketAddr,
+    leading: watch::Receiver<bool>,
+    node_health: watch::Receiver<NodeHealth>,
+    stop: CancellationToken,
+    stopped: watch::Receiver<Option<StopReason>>,
+    tasks: Mutex<Vec<JoinHandle<()>>>,
+    server: Mutex<Option<JoinHandle<()>>>,
+}
+
+impl StoreProcess {
+    /// Starts a node. Must be called within a tokio runtime.
+    ///
+    /// Rejection by the other nodes (wrong cluster, name in use) is reported later, by [`StoreHandle::wait`].
+    pub fn start(config: StoreConfig) -> BoxFuture<'static, Result<StoreHandle, StartError>> {
+        Self::start_inner(config).boxed()
+    }
+
+    async fn start_inner(config: StoreConfig) -> Result<StoreHandle, StartError> {
+        let security = config.open_security()?;
+        config.check_export()?;
+        config.check_dns_keys()?;
+        raise_file_limit();
+        let listener = bind(config.listen).await?;
+        let incoming = tls::listen(listener, &security, ConnectionLimits::default())?;
+        let address = incoming.local_address();
+
+        let wake = Arc::new(Notify::new());
+        let replica = Arc::new(Mutex::new(Replica::new(ManagerSettings::default(), Arc::clone(&wake))));
+        let fatal_error = lock(&replica).fatal_error();
+        let history = match &config.history {
+            Some(history) => Some(open_history(history).await?),
+            None => None,
+        };
+        lock(&replica).history.clone_from(&history);
+        let connector = leasehold_store_raft::connector(config.cluster.clone(), security.clone());
+        let node = RaftNode::start(config.raft(), Arc::clone(&connector), Arc::clone(&replica)).await?;
+        node.set_process(process_info(&security));
+
+        if config.restore.is_some() && lock(&replica).machine.cluster().is_some() {
+            // Log reference: `--restore` was ignored because the data directory is not empty. Remove the flag, or,
+            // to restore, empty the data directories of all nodes first.
+            tracing::warn!(
+                event = "restore_passed_over",
+                "--restore ignored: the data directory already belongs to a cluster. To restore, stop all \
+                 nodes and empty their data directories first"
+            );
+        }
+        let (commands, waiting) = mpsc::channel(ADMIN_QUEUE);
+        let (sender, leading) = watch::channel(false);
+        let leader = Leader::new(node.clone(), &config, wake, waiting, sender);
+        let updater = Updater::new(node.clone(), commands.clone(), config.dns_keys.clone());
+        let leases = LeasesService::new(node.clone());
+        let admin = Arc::new(AdminService {
+            node: node.clone(),
+            replica: Arc::clone(&replica),
+            commands,
+            name: config.name.clone(),
+            cluster: config.cluster.clone(),
+            history_reads: Arc::new(Semaphore::new(DISK_READERS)),
+            backups: Arc::new(Semaphore::new(DISK_READERS)),
+            watches: Arc::new(Semaphore::new(WATCHES_MAX)),
+            lists: Arc::default(),
+        });
+        let stop = CancellationToken::new();
+        let (ended, stopped) = watch::channel(None);
+        let (health, health_service) = tonic_health::server::health_reporter();
+        let reflection = || {
+            tonic_reflection::server::Builder::configure()
+                .register_encoded_file_descriptor_set(leasehold_proto::DESCRIPTORS)
+                .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)
+        };
+        let reflection_error =
+            |error: tonic_reflection::server::Error| StartError::Descriptors(error.to_string());
+        let session = FrontendSessionServer::new(SessionService::new(Arc::clone(&replica), node.metrics()))
+            .max_decoding_message_size(MESSAGE_BYTES_MAX)
+            .max_encoding_message_size(MAX_MESSAGE_BYTES);
+        let router = tls::server()
+            .layer(MapRequestLayer::new(attach_path as AttachPath))
+            .add_service(session)
+            .add_service(MembersServer::new(MembersService { admin: Arc::clone(&admin) }))
+            .add_service(
+                AdminServer::from_arc(admin)
+                    .max_decoding_message_size(MAX_MESSAGE_BYTES)
+                    .max_encoding_message_size(MAX_MESSAGE_BYTES),
+            )
+            .add_service(LeasesServer::new(leases.clone()).max_encoding_message_size(CHUNK_LEN_MAX))
+            .add_service(node.service())
+            .add_service(health_service)
+            .add_service(reflection().build_v1().map_err(reflection_error)?)
+            // Python's library and older tools support only this version.
+            .add_service(reflection().build_v1alpha().map_err(reflection_error)?);
+        let server = tokio::spawn(serve(router, incoming, stop.clone(), ended.clone()));
+        let (health_sender, node_health) = watch::channel(NodeHealth::default());
+        let (data_dir, max_write_latency) = (config.data_dir.clone(), config.timing.max_write_latency());
+        let sampler = HealthSampler {
+            node: node.clone(),
+            security,
+            data_dir,
+            max_write_latency,
+            history: history.clone(),
+        };
+        let mut tasks = vec![
+            tokio::spawn(sampler.run(health_sender)),
+            tokio::spawn(leases.follow()),
+            tokio::spawn(members::record_joins(node.clone())),
+            tokio::spawn(updater.run(leading.clone())),
+            tokio::spawn(lead(leader, ended.clone())),
+            tokio::spawn(report_health(health, leading.clone())),
+            tokio::spawn(watch_failures(node.stopped(), fatal_error, ended)),
+        ];
+        if let Some(history) = history {
+            tasks.push(tokio::spawn(history_tasks::fill_gaps(Arc::clone(&history), node.clone(), connector)));
+            tasks.push(tokio::spawn(history_tasks::write_lines(Arc::clone(&history))));
+            tasks.push(tokio::spawn(history_tasks::drop_old_days(history)));
+        }
+        tracing::info!(event = "store_up", name = %config.name, cluster = %config.cluster, %address, "the store node is up");
+        Ok(StoreHandle {
+            node,
+            replica,
+            address,
+            leading,
+            node_health,
+            stop,
+            stopped,
+            tasks: Mutex::new(tasks),
+            server: Mutex::new(Some(server)),
+        })
+    }
+}
+
+/// Binds the listener, retrying while the port is in use, since an earlier process may still be exiting.
+async fn bind(address: SocketAddr) -> Result<TcpListener, StartError> {
+    let start = Instant::now();
+    let mut warned = false;
+    loop {
+        let error = match TcpListener::bind(address).await {
+            Ok(listener) => return Ok(listener),
+            Err(error) => error,
+        };
+        if error.kind() != io::ErrorKind::AddrInUse || start.elapsed() > PREDECESSOR_TIMEOUT {
+            return Err(StartError::listen(address, &error));
+        }
+        if !warned {
+            warned = true;
+            let secs = PREDECESSOR_TIMEOUT.as_secs();
+            // Log reference: Another process is using the port, and this one waits up to ten seconds for it. This
+            // is normal just after `kill -9`. Otherwise stop the other process or choose another port.
+            tracing::warn!(event = "port_in_use", %address, "the port is in use: waiting up to {secs} s for it to be released");
+        }
+        tokio::time::sleep(PREDECESSOR_POLL).await;
+    }
+}
+
+/// Opens the history, retrying while an earlier process still has it open.
+async fn open_history(config: &HistoryConfig) -> Result<Arc<History>, StartError> {
+    let start = Instant::now();
+    loop {
+        match History::open(config.clone()) {
+            Err(HistoryError::Disk(DiskError::InUse { .. })) if start.elapsed() < PREDECESSOR_TIMEOUT => {}
+            opened => return Ok(Arc::new(opened?)),
+        }
+        tokio::time::sleep(PREDECESSOR_POLL).await;
+    }
+}
+
+/// Raises the open file limit to the hard limit. Databases and connections need more than the usual 1024.
+fn raise_file_limit() {
+    let raised = getrlimit(Resource::RLIMIT_NOFILE)
+        .and_then(|(_, hard)| setrlimit(Resource::RLIMIT_NOFILE, hard, hard).map(|()| hard));
+    match raised {
+        // Log reference: The open file limit is below 4096. Raise it with `LimitNOFILE=` or `ulimit -n`.
+        Ok(files) if files < FILES_NEEDED => tracing::warn!(
+            event = "file_limit_low",
+            "the open file limit is {files}, but {FILES_NEEDED} are needed: raise it with LimitNOFILE= \
+             (systemd) or ulimit -n"
+        ),
+        Ok(_) => {}
+        Err(error) => {
+            // Log reference: The node could not read or raise its open file limit. Make sure that it is at least
+            // 4096.
+            tracing::warn!(event = "file_limit_unknown", %error, "cannot raise the open file limit")
+        }
+    }
+}
+
+async fn serve(
+    router: tonic::transport::server::Router<Stack<MapRequestLayer<AttachPath>, Identity>>,
+    incoming: Incoming,
+    stop: CancellationToken,
+    ended: watch::Sender<Option<StopReason>>,
+) {
+    let served = router.serve_with_incoming_shutdown(incoming, stop.clone().cancelled_owned()).await;
+    if !stop.is_cancelled() {
+        let detail = served.err().map_or_else(|| "the listener closed".to_owned(), |error| error.to_string());
+        end(&ended, StopReason::Failed(format!("the gRPC server stopped: {detail}")));
+    }
+}
+
+/// Runs the leader task and stops the node if it fails.
+async fn lead(leader: Leader, ended: watch::Sender<Option<StopReason>>) {
+    if let Err(reason) = leader.run().await {
+        end(&ended, StopReason::Failed(reason));
+    }
+}
+
+fn end(ended: &watch::Sender<Option<StopReason>>, reason: StopReason) {
+    ended.send_if_modified(|current| {
+        let first = current.is_none();
+        if first {
+            *current = Some(reason);
+        }
+        first
+    });
+}
+
+/// Reports health to load balancers and scripts. Only the leader is healthy for frontends, since only the leader serves
+/// them.
+async fn report_health(health: tonic_health::server::HealthReporter, mut leading: watch::Receiver<bool>) {
+    loop {
+        let is_leader = *leading.borrow_and_update();
+        let status = if is_leader { ServingStatus::Serving } else { ServingStatus::NotServing };
+        health.set_service_status("leasehold.v1.FrontendSession", status).await;
+        if leading.changed().await.is_err() {
+            return;
+        }
+    }
+}
+
+/// Waits for a fatal error in Raft, the disk or the machine.
+async fn watch_failures(
+    mut raft: watch::Receiver<Option<String>>,
+    mut machine: watch::Receiver<Option<String>>,
+    ended: watch::Sender<Option<StopReason>>,
+) {
+    tokio::select! {
+        // Prefer the machine's reason: Raft knows only that it failed.
+        biased;
+        Ok(reason) = machine.wait_for(Option::is_some) => failed(&reason, &ended),
+        Ok(reason) = raft.wait_for(Option::is_some) => failed(&reason, &ended),
+        else => {}
+    }
+}
+
+fn failed(reason: &Option<String>, ended: &watch::Sender<Option<StopReason>>) {
+    if let Some(reason) = reason {
+        end(ended, StopReason::Failed(reason.clone()));
+    }
+}
+
+impl fmt::Debug for StoreHandle {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("StoreHandle").field("address", &self.address).finish_non_exhaustive()
+    }
+}
+
+impl StoreHandle {
+    /// The bound address, with the actual port if port 0 was configured.
+    #[must_use]
+    pub fn address(&self) -> SocketAddr {
+        self.address
+    }
+
+    /// Watches whether this node is the leader and serving frontends.
+    #[must_use]
+    pub fn leading(&self) -> watch::Receiver<bool> {
+        self.leading.clone()
+    }
+
+    /// Subscribes to Raft's metrics.
+    #[must_use]
+    pub fn metrics(&self) -> watch::Receiver<NodeMetrics> {
+        self.node.metrics()
+    }
+
+    /// Computes fresh Raft metrics, omitting an unreachable leader.
+    #[must_use]
+    pub fn metrics_now(&self) -> NodeMetrics {
+        self.node.metrics_now()
+    }
+
+    /// Acquires and releases the machine's lock, so that a watchdog can detect a stuck node.
+    pub fn wait_for_machine(&self) {
+        drop(lock(&self.replica));
+    }
+
+    /// Collects the node's metrics. Holds the machine's lock for a time that grows with the number of pools.
+    #[must_use]
+    pub fn store_metrics(&self) -> StoreMetrics {
+        let node_health = self.node_health.borrow().clone();
+        metrics::collect(&self.node, node_health)
+    }
+
+    /// Waits until the node stops and returns the reason.
+    pub async fn wait(&self) -> StopReason {
+        let mut stopped = self.stopped.clone();
+        tokio::select! {
+            biased;
+            reason = stopped.wait_for(Option::is_some) => match reason {
+                Ok(reason) => reason.clone().unwrap_or(StopReason::Requested),
+                Err(_) => StopReason::Requested,
+            },
+            () = self.stop.cancelled() => StopReason::Requested,
+        }
+    }
+
+    /// Stops the node: redirects frontends, flushes pending data and closes the databases. Idempotent.
+    pub fn shutdown(&self) -> BoxFuture<'_, ()> {
+        self.shutdown_inner().boxed()
+    }
+
+    async fn shutdown_inner(&self) {
+        self.stop.cancel();
+        let tasks = std::mem::take(&mut *self.tasks.lock().unwrap_or_else(PoisonError::into_inner));
+        for task in &tasks {
+            task.abort();
+        }
+        lock(&self.replica).follow(None);
+        self.node.shutdown().await;
+        let server = self.server.lock().unwrap_or_else(PoisonError::into_inner).take();
+        if let Some(mut server) = server
+            && tokio::time::timeout(SHUTDOWN_GRACE, &mut server).await.is_err()
+        {
+            server.abort();
+        }
+        let history = lock(&self.replica).history.clone();
+        history.inspect(|history| history.close());
+    }
+}

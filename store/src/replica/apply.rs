@@ -1,0 +1,79 @@
+//! Applies committed entries and snapshots. An entry that this binary cannot apply is never counted as applied.
+
+use std::sync::Arc;
+
+use leasehold_proto::types::LogIndex;
+use leasehold_store_core::machine::{CommandBatch, FORMAT_VERSION, Machine, Outcome, lease_of_row};
+use leasehold_store_core::row::{Row, RowError};
+use leasehold_store_raft::{AppliedEntry, Replicated, SideRecord};
+
+use super::Replica;
+use crate::clock;
+use crate::history::{AppliedChanges, Clocks};
+
+impl Replicated for Replica {
+    type Outcome = Vec<Outcome>;
+    type State = Machine;
+    const FORMAT: u32 = FORMAT_VERSION;
+
+    /// # Panics
+    /// If this binary cannot apply the entry, since only a panic keeps it from counting as applied. The reason is
+    /// first published in `fatal_error`, and Raft then stops the node.
+    fn apply(&mut self, log_index: u64, _term: u64, payload: &[u8]) -> AppliedEntry<Vec<Outcome>> {
+        let batch = match CommandBatch::decode(payload) {
+            Ok(batch) => batch,
+            Err(error) => {
+                let reason = format!("log entry {log_index}: {error}");
+                tracing::error!(event = "store_stops", %reason, "the store node is shutting down");
+                self.fatal_error.send_replace(Some(reason.clone()));
+                panic!("{reason}");
+            }
+        };
+        let index = LogIndex(log_index);
+        self.last_unix_ms = batch.unix_ms;
+        let mut applied = match &self.history {
+            None => self.machine.apply(index, &batch),
+            Some(history) => {
+                let (applied, changes) = self.machine.apply_with_changes(index, &batch);
+                let clocks = Clocks { time: self.machine.time(), unix_ms: batch.unix_ms };
+                let network = self.machine.network().cloned();
+                history.applied(AppliedChanges { position: self.position(), clocks, network, changes });
+                applied
+            }
+        };
+        if let Some(changed) = &mut self.changed_leases {
+            changed.extend(applied.rows.iter().filter_map(|(key, _)| lease_of_row(key)));
+        }
+        self.recent.applied(self.entry_stamp(), std::mem::take(&mut applied.held));
+        if self.machine.pending_zones().next().is_some() {
+            self.dns_wake.notify_one();
+        }
+        self.manager.on_applied(clock::now(), index, &applied, &self.machine);
+        self.dispatch_outputs();
+        AppliedEntry { outcome: applied.outcomes, rows: applied.rows }
+    }
+
+    fn load(rows: &mut dyn Iterator<Item = Row>) -> Result<Machine, RowError> {
+        Machine::from_rows(&mut rows.filter_map(|row| row.value.map(|value| (row.key, value))))
+    }
+
+    fn replace(&mut self, machine: Machine) -> Machine {
+        let old = std::mem::replace(&mut self.machine, machine);
+        self.last_unix_ms = 0;
+        self.changed_leases = None;
+        self.recent.reset(self.entry_stamp());
+        if let Some(history) = &self.history {
+            history.loaded(self.position());
+        }
+        self.clock = None;
+        self.proposals.clear();
+        self.manager.on_restored(&self.machine);
+        self.subscribers.clear();
+        self.dispatch_outputs();
+        old
+    }
+
+    fn side_record(&self) -> Option<Arc<dyn SideRecord>> {
+        self.history.clone().map(|history| history as _)
+    }
+}

@@ -1,0 +1,74 @@
+//! Cluster events, which are logged immediately and added to the machine's journal with the next entry.
+//!
+//! Events that a leader cannot commit appear only in its own log. This includes events during an upgrade from 0.1, if
+//! the leader changes before all nodes are upgraded.
+
+use leasehold_proto::event::event_label;
+use leasehold_proto::v1;
+use leasehold_store_core::machine::{Command, EVENTS_MAX, FORMAT_VERSION};
+use leasehold_store_core::manager::JournalEvent;
+
+use super::Replica;
+use crate::clock;
+
+impl Replica {
+    /// Records an operator action or other event.
+    pub(crate) fn record_event(&mut self, subject: &str, what: &str, reason: &str, is_alarm: bool) {
+        self.push_event(JournalEvent::new(self.time(), subject, what, reason, is_alarm));
+    }
+
+    pub(crate) fn push_event(&mut self, JournalEvent { at, subject, what, reason, is_alarm }: JournalEvent) {
+        let label = event_label(&what);
+        if is_alarm {
+            // Log reference: A cluster event needs attention. `what` identifies it, for example
+            // COMMUNICATIONS-INTERRUPTED, PARTNER-DOWN, LINK-DOWN, a full pool or an operator override. Run
+            // `leasehold admin status --check` to see whether the problem persists.
+            tracing::warn!(event = "alarm", subject, what, reason, "{subject}: {label}");
+        } else {
+            tracing::info!(event = "state_changed", subject, what, reason, "{subject}: {label}");
+        }
+        if self.pending_events.len() == EVENTS_MAX {
+            self.pending_events.pop_front();
+        }
+        let (at_ms, unix_ms) = (at.as_millis(), clock::unix_ms());
+        self.pending_events.push_back(v1::EventRow {
+            at_ms,
+            unix_ms,
+            subject,
+            what,
+            reason,
+            alarm: is_alarm,
+        });
+        self.wake.notify_one();
+    }
+
+    /// Drains the pending events into a command. They stay queued while the log uses an older format without events.
+    pub(crate) fn events_to_propose(&mut self, format: u32) -> Option<Command> {
+        let is_due = format == FORMAT_VERSION && !self.pending_events.is_empty();
+        is_due.then(|| {
+            self.last_event_proposed =
+                self.last_event_proposed.max(self.machine.last_event()) + self.pending_events.len() as u64;
+            Command::RecordEvents(self.pending_events.drain(..).collect())
+        })
+    }
+
+    /// Whether recorded events are about to reach the journal.
+    pub(crate) fn has_events_in_flight(&self) -> bool {
+        self.machine.format() == FORMAT_VERSION
+            && (!self.pending_events.is_empty() || self.machine.last_event() < self.last_event_proposed)
+    }
+
+    /// Lists the events numbered above `after`, oldest first. During an upgrade, this includes pending events.
+    pub(crate) fn events(&self, after: u64) -> v1::ListEventsAnswer {
+        let pending = (self.machine.last_event() + 1..).zip(&self.pending_events);
+        let pending =
+            pending.filter(|(number, _)| self.machine.format() != FORMAT_VERSION && *number > after);
+        let events = self.machine.events_after(after).chain(pending).map(event_info);
+        v1::ListEventsAnswer { events: events.collect(), cluster_time_ms: self.time().as_millis() }
+    }
+}
+
+pub(crate) fn event_info((number, event): (u64, &v1::EventRow)) -> v1::EventInfo {
+    let v1::EventRow { at_ms, unix_ms, subject, what, reason, alarm } = event.clone();
+    v1::EventInfo { number, at_ms, subject, what, reason, unix_ms, alarm }
+}

@@ -1,0 +1,164 @@
+//! [`Replica`] owns the machine and the session manager. Raft applies entries to it, and the services read it.
+//!
+//! This file defines the state. `apply` and `sessions` drive it.
+
+mod apply;
+mod audit_queue;
+pub(crate) mod journal;
+pub(crate) mod outbound;
+pub(crate) mod recent;
+mod relationship_states;
+mod sessions;
+mod traces;
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use leasehold_proto::time::{ClusterTime, LocalTime};
+use leasehold_proto::types::{FrontendId, Prefix};
+use leasehold_proto::v1;
+use leasehold_store_core::machine::{Command, Machine};
+use leasehold_store_core::manager::{
+    ConnectionId, FullPools, LeaderClock, ManagerOutput, ManagerSettings, RelationshipStates, SessionManager,
+    Token, TraceOutput,
+};
+use tokio::sync::{Notify, watch};
+
+use crate::clock;
+use crate::history::{Clocks, History};
+use audit_queue::AuditQueue;
+use outbound::Outbound;
+use recent::{EntryStamp, RecentChanges};
+use traces::Subscribers;
+
+/// Maximum interval between evaluations of the relationship states.
+pub(crate) const STATES_INTERVAL: Duration = Duration::from_secs(1);
+
+/// If a leader's clock is at most this far behind its predecessor's, the log's wall-clock time is clamped to keep the
+/// history in order. A larger step is treated as a clock correction.
+const CLOCK_BEHIND_MAX_MS: u64 = 60_000;
+
+/// The machine, session manager and connections of one node.
+pub(crate) struct Replica {
+    pub(crate) machine: Machine,
+    pub(crate) manager: SessionManager,
+    pub(crate) states: RelationshipStates,
+    pub(crate) full_pools: FullPools,
+    /// Events that are not proposed yet.
+    pub(crate) pending_events: VecDeque<v1::EventRow>,
+    /// The number that the last proposed event will get.
+    pub(crate) last_event_proposed: u64,
+    pub(crate) audit_queue: AuditQueue,
+    /// The process information last reported by each frontend.
+    pub(crate) frontend_processes: BTreeMap<FrontendId, v1::ProcessInfo>,
+    pub(crate) history: Option<Arc<History>>,
+    pub(crate) recent: RecentChanges,
+    /// While a lease listing is being collected, the leases that have changed since it started.
+    pub(crate) changed_leases: Option<BTreeSet<Prefix>>,
+    /// Notified when DNS updates are pending.
+    pub(crate) dns_wake: Arc<Notify>,
+    /// Leader only: the error that is stalling each zone's updates.
+    pub(crate) zone_problems: BTreeMap<String, String>,
+    /// Wall-clock time of the last applied entry; 0 if unknown.
+    last_unix_ms: u64,
+    /// The session manager's count of liveness and link changes when `states` was last refreshed.
+    liveness_seen: u64,
+    refreshed_at: LocalTime,
+    /// Set while this node is the leader.
+    pub(crate) clock: Option<LeaderClock>,
+    /// Commands waiting to be proposed, in order for each connection.
+    pub(crate) proposals: VecDeque<(Token, Command)>,
+    connections: BTreeMap<ConnectionId, Outbound>,
+    last_connection: u64,
+    outputs: Vec<ManagerOutput>,
+    subscribers: Subscribers,
+    traced: Vec<TraceOutput>,
+    pub(crate) wake: Arc<Notify>,
+    /// When the leader task is next scheduled to wake.
+    pub(crate) next_wake: LocalTime,
+    fatal_error: watch::Sender<Option<String>>,
+}
+
+/// The replica as shared by the services. It is locked only briefly.
+pub(crate) type SharedReplica = Arc<Mutex<Replica>>;
+
+/// Locks the replica. A panic under the lock makes Raft stop the node. Until then the state may still be read.
+pub(crate) fn lock(replica: &Mutex<Replica>) -> MutexGuard<'_, Replica> {
+    replica.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+impl Replica {
+    /// An empty replica. `wake` is notified when the leader's task has something to do.
+    pub(crate) fn new(settings: ManagerSettings, wake: Arc<Notify>) -> Self {
+        Self {
+            machine: Machine::default(),
+            manager: SessionManager::new(settings),
+            states: RelationshipStates::default(),
+            full_pools: FullPools::default(),
+            pending_events: VecDeque::new(),
+            audit_queue: AuditQueue::default(),
+            frontend_processes: BTreeMap::new(),
+            last_event_proposed: 0,
+            history: None,
+            recent: RecentChanges::default(),
+            changed_leases: None,
+            dns_wake: Arc::default(),
+            zone_problems: BTreeMap::new(),
+            last_unix_ms: 0,
+            liveness_seen: 0,
+            refreshed_at: LocalTime::ZERO,
+            clock: None,
+            proposals: VecDeque::new(),
+            connections: BTreeMap::new(),
+            last_connection: 0,
+            outputs: Vec::new(),
+            subscribers: Subscribers::default(),
+            traced: Vec::new(),
+            wake,
+            next_wake: LocalTime::NEVER,
+            fatal_error: watch::Sender::new(None),
+        }
+    }
+
+    /// Receives the reason if an entry cannot be applied.
+    pub(crate) fn fatal_error(&self) -> watch::Receiver<Option<String>> {
+        self.fatal_error.subscribe()
+    }
+
+    /// The current cluster time on the leader; elsewhere, the time of the last applied entry.
+    pub(crate) fn time(&self) -> ClusterTime {
+        self.clock.map_or(self.machine.time(), |c| c.stamp(clock::now()).max(self.machine.time()))
+    }
+
+    /// The wall-clock time for the next entry.
+    pub(crate) fn unix_ms_for_entry(&self) -> u64 {
+        let now = clock::unix_ms();
+        if self.last_unix_ms.saturating_sub(now) > CLOCK_BEHIND_MAX_MS {
+            now
+        } else {
+            now.max(self.last_unix_ms)
+        }
+    }
+
+    /// The timestamps of the last applied entry, if its wall-clock time is known.
+    pub(crate) fn last_clocks(&self) -> Option<Clocks> {
+        (self.last_unix_ms > 0).then(|| Clocks { time: self.machine.time(), unix_ms: self.last_unix_ms })
+    }
+
+    /// The incarnation of the cluster, and the index of the last entry applied.
+    fn position(&self) -> (u32, u64) {
+        (self.machine.cluster().map_or(0, |(_, incarnation)| incarnation.into()), self.machine.applied().0)
+    }
+
+    /// The last entry applied.
+    pub(crate) fn revision(&self) -> v1::Revision {
+        let (incarnation, index) = self.position();
+        v1::Revision { incarnation, index }
+    }
+
+    fn entry_stamp(&self) -> EntryStamp {
+        let (incarnation, index) = self.position();
+        EntryStamp { incarnation, index, time: self.machine.time(), unix_ms: self.last_unix_ms }
+    }
+}

@@ -1,0 +1,99 @@
+//! An in-memory buffer of recent lease changes, from which watches resume. It is the same on every node.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use leasehold_proto::time::ClusterTime;
+use leasehold_store_core::machine::HeldChange;
+use tokio::sync::watch;
+
+/// Buffer capacity. At 500 changes a second, a watch can be disconnected for four minutes.
+const CHANGES_MAX: usize = 1 << 17;
+
+/// The position and timestamps of a log entry.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct EntryStamp {
+    pub(crate) incarnation: u32,
+    pub(crate) index: u64,
+    pub(crate) time: ClusterTime,
+    /// 0 if unknown.
+    pub(crate) unix_ms: u64,
+}
+
+/// The changes of one entry.
+#[derive(Debug)]
+pub(crate) struct Entry {
+    pub(crate) at: EntryStamp,
+    pub(crate) changes: Vec<HeldChange>,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct RecentChanges {
+    /// Only entries that changed leases.
+    entries: VecDeque<Arc<Entry>>,
+    changes_len: usize,
+    /// All changes after this entry are retained.
+    horizon: EntryStamp,
+    latest: EntryStamp,
+    /// Notified for each applied entry.
+    updates: watch::Sender<()>,
+}
+
+impl RecentChanges {
+    /// Clears the buffer after the state was loaded or bootstrapped.
+    pub(crate) fn reset(&mut self, at: EntryStamp) {
+        self.entries.clear();
+        (self.changes_len, self.horizon, self.latest) = (0, at, at);
+    }
+
+    pub(crate) fn applied(&mut self, at: EntryStamp, changes: Vec<HeldChange>) {
+        if at.incarnation != self.latest.incarnation {
+            return self.reset(at);
+        }
+        if self.horizon.unix_ms == 0 {
+            self.horizon.unix_ms = at.unix_ms;
+        }
+        self.latest = at;
+        if !changes.is_empty() {
+            self.changes_len += changes.len();
+            self.entries.push_back(Arc::new(Entry { at, changes }));
+        }
+        while self.changes_len > CHANGES_MAX
+            && let Some(oldest) = self.entries.pop_front()
+        {
+            self.changes_len -= oldest.changes.len();
+            self.horizon = oldest.at;
+        }
+        self.updates.send_replace(());
+    }
+
+    pub(crate) fn latest(&self) -> EntryStamp {
+        self.latest
+    }
+
+    pub(crate) fn updates(&self) -> watch::Receiver<()> {
+        self.updates.subscribe()
+    }
+
+    /// The entries after a revision, or `None` if some have been discarded.
+    pub(crate) fn after(&self, incarnation: u32, index: u64) -> Option<impl Iterator<Item = &Arc<Entry>>> {
+        let is_retained = incarnation == self.latest.incarnation && index >= self.horizon.index;
+        is_retained
+            .then(|| self.entries.range(self.entries.partition_point(|entry| entry.at.index <= index)..))
+    }
+
+    /// The index just before the first change at or after `unix_ms`, or `None` if some have been discarded.
+    pub(crate) fn index_before(&self, unix_ms: u64) -> Option<u64> {
+        let first = self.entries.iter().find(|entry| entry.at.unix_ms >= unix_ms);
+        (1..unix_ms)
+            .contains(&self.horizon.unix_ms)
+            .then(|| first.map_or(self.latest.index, |entry| entry.at.index - 1))
+    }
+
+    /// The end of the second in which the last change happened, unless an entry has passed it already. Active
+    /// Leasequery sends whole seconds, so the leader writes an entry at that time.
+    pub(crate) fn open_second_ends_ms(&self) -> Option<u64> {
+        let ends = (self.entries.back()?.at.unix_ms / 1000 + 1) * 1000;
+        (ends - 1000..ends).contains(&self.latest.unix_ms).then_some(ends).filter(|ends| *ends > 1000)
+    }
+}

@@ -1,0 +1,133 @@
+//! Tests of the replica under Raft: reloading from rows, and stopping on an unusable entry or export.
+
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use leasehold_proto::time::ClusterTime;
+use leasehold_proto::v1;
+use leasehold_proto_grpc::tls::{Security, SecurityConfig};
+use leasehold_store_core::machine::{Bootstrap, Command, CommandBatch, FORMAT_VERSION};
+use leasehold_store_core::manager::ManagerSettings;
+use leasehold_store_core::row::Row;
+use leasehold_store_formats::export::{self, Export};
+use leasehold_store_raft::rocks::DiskLimits;
+use leasehold_store_raft::{
+    NodeAddress, NodeConfig, NodeRole, OnDamage, RaftNode, Replicated, Timing, connector,
+};
+use prost::Message;
+use tokio::sync::Notify;
+
+use crate::bootstrap::RestoreFrom;
+use crate::config::{StartError, StoreConfig};
+use crate::node::{StopReason, StoreProcess};
+use crate::replica::{Replica, lock};
+
+fn replica() -> Replica {
+    Replica::new(ManagerSettings::default(), Arc::new(Notify::new()))
+}
+
+fn bootstrap_entry() -> Vec<u8> {
+    let params =
+        Bootstrap { cluster: "berlin".into(), incarnation: 1, server_duid_seed: [3; 16], restored: None };
+    let open = Command::OpenSession {
+        frontend: leasehold_proto::types::FrontendId::new("fe-a").unwrap(),
+        host: None,
+    };
+    let commands = vec![Command::Bootstrap(params), open];
+    CommandBatch::new(ClusterTime::from_millis(5), commands).encode()
+}
+
+#[test]
+fn machine_reloads_from_rows() {
+    let mut first = replica();
+    let applied = first.apply(1, 1, &bootstrap_entry());
+    assert_eq!(applied.outcome.len(), 2);
+    let mut second = replica();
+    second.replace(
+        Replica::load(
+            &mut applied
+                .rows
+                .iter()
+                .map(|(key, value)| Row { key: key.to_vec(), value: value.map(<[u8]>::to_vec) }),
+        )
+        .unwrap(),
+    );
+    assert_eq!(second.machine.cluster(), Some(("berlin", 1)));
+    assert!(second.machine.rows().eq(first.machine.rows()));
+    let invalid = Row { key: vec![99], value: Some(vec![1]) };
+    assert_eq!(Replica::load(&mut std::iter::once(invalid)).err().unwrap().key, vec![99]);
+}
+
+#[tokio::test]
+async fn entry_in_a_newer_format_stops_the_node_and_is_not_applied() {
+    let dir = tempfile::tempdir().unwrap();
+    let address = NodeAddress { name: "a".into(), address: "127.0.0.1:1".into() };
+    let config = NodeConfig::new("berlin", "a", vec![address], dir.path().to_owned());
+    let shared = Arc::new(Mutex::new(replica()));
+    let mut fatal_error = lock(&shared).fatal_error();
+    let connector = connector("berlin".into(), Security::InsecureLoopback);
+    let node = RaftNode::start(config, connector, Arc::clone(&shared)).await.unwrap();
+    let timeout = Duration::from_secs(60);
+    let mut metrics = node.metrics();
+    tokio::time::timeout(timeout, metrics.wait_for(|m| m.role == NodeRole::Leader)).await.unwrap().unwrap();
+    node.propose(bootstrap_entry().into()).await.unwrap();
+    let before = lock(&shared).machine.applied();
+
+    let newer = v1::CommandBatch { format_version: FORMAT_VERSION + 1, stamp_ms: 9, ..Default::default() };
+    assert!(node.propose(newer.encode_to_vec().into()).await.is_err());
+    let reason = tokio::time::timeout(timeout, fatal_error.wait_for(Option::is_some)).await.unwrap().unwrap();
+    let reason = reason.clone().unwrap();
+    assert!(reason.contains("newer than the supported format") && reason.contains("upgrade"), "{reason}");
+    assert!(node.propose(bootstrap_entry().into()).await.is_err(), "nothing later is applied");
+    assert_eq!(lock(&shared).machine.applied(), before);
+    tokio::time::timeout(timeout, node.stopped().wait_for(Option::is_some)).await.unwrap().unwrap();
+    node.shutdown().await;
+}
+
+#[tokio::test]
+async fn fo_907_unusable_export_fails_startup_or_stops_the_node() {
+    let dir = tempfile::tempdir().unwrap();
+    let (data_dir, file) = (dir.path().join("data"), dir.path().join("export"));
+    let config = StoreConfig {
+        dns_keys: None,
+        cluster: "berlin".into(),
+        name: "a".into(),
+        data_dir: data_dir.clone(),
+        listen: "127.0.0.1:0".parse().unwrap(),
+        advertise: "127.0.0.1:1".into(),
+        nodes: vec![NodeAddress { name: "a".into(), address: "127.0.0.1:1".into() }],
+        security: SecurityConfig::InsecureLoopback,
+        timing: Timing::default(),
+        on_damage: OnDamage::Refuse,
+        limits: DiskLimits::default(),
+        history: None,
+        restore: Some(RestoreFrom { file: file.clone(), ..RestoreFrom::default() }),
+    };
+    let header = |cluster: &str| v1::ExportHeader {
+        cluster: cluster.into(),
+        incarnation: 1,
+        server_duid_seed: vec![3; 16],
+        ..Default::default()
+    };
+    let refused = async |expected: &str| {
+        let error = StoreProcess::start(config.clone()).await.unwrap_err();
+        assert!(matches!(error, StartError::Export(_)), "{error}");
+        assert!(error.to_string().contains(expected) && !data_dir.exists(), "{error}");
+    };
+    refused("/export: No such file").await;
+    std::fs::write(&file, "something else").unwrap();
+    refused("/export: not a backup or export").await;
+    export::write(&Export { header: header("paris"), rows: Vec::new() }, &file).unwrap();
+    refused("from cluster `paris`").await;
+
+    // A row that only the machine can recognise as invalid.
+    export::write(&Export { header: header("berlin"), rows: vec![(vec![99], vec![1])] }, &file).unwrap();
+    let running = StoreProcess::start(config.clone()).await.unwrap();
+    let reason = tokio::time::timeout(Duration::from_secs(60), running.wait()).await.unwrap();
+    let StopReason::Failed(reason) = reason else { panic!("{reason:?}") };
+    assert!(reason.starts_with("cannot restore the cluster: row [63]"), "{reason}");
+    running.shutdown().await;
+    // The flag may remain in a systemd unit after the export was deleted.
+    std::fs::remove_file(&file).unwrap();
+    config.check_export().unwrap();
+}

@@ -1,0 +1,22 @@
+//! Store tests over gRPC: three nodes in one process on loopback, a mock frontend and an admin client.
+
+#![expect(clippy::unwrap_used, reason = "a panic fails the test")]
+
+mod admin;
+mod ca;
+mod cluster;
+mod frontend;
+mod hosts;
+mod large;
+mod open;
+mod reconfigure;
+mod recovery;
+mod registrations;
+mod roles;
+mod security;
+mod sessions;
+mod spreading;
+mod states;
+mod timing;
+mod traces;
+mod versions;
