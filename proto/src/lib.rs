@@ -1,8 +1,9 @@
 //! Types and rules shared by the store and the frontends, without I/O.
 //!
 //! Start with [`types`] and [`time`] for the vocabulary, then [`session`] for the protocol between a frontend and the
-//! store. [`v1`] has the generated Protobuf messages, which [`convert`] validates. [`network`], [`options`] and
-//! [`expression`] make up the network configuration, and [`lifetimes`] has the arithmetic of R3 and R4.
+//! store. [`v1`] has the generated Protobuf messages, which are validated when they are converted to the other types
+//! (see [`convert`]). [`network`], [`options`] and [`expression`] make up the network configuration, and [`lifetimes`]
+//! has the arithmetic of R3 and R4.
 
 #[cfg(test)]
 mod api_reference;

@@ -3,8 +3,8 @@
 //! A slot is the position of an address or prefix in its pool, starting at 0. A range has 2^`range_bits` slots, but
 //! the last range may be shorter.
 
-use crate::lifetimes::LifetimeHint;
-use crate::network::Options;
+use crate::lifetimes::{LifetimeHint, Timers};
+use crate::options::Options;
 use crate::time::Lifetime;
 use crate::types::{IaKind, LinkId, PoolId, Prefix, RangeId, RelationshipId};
 use std::time::Duration;
@@ -210,53 +210,6 @@ pub struct Pool {
     pub cache_permille: u32,
     /// The part that is excluded from each delegated prefix (PD-08).
     pub exclude: Option<Exclude>,
-}
-
-/// T1 and T2 as thousandths of the preferred lifetime (SV-208).
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Timers {
-    /// T1: when a client renews with its current server.
-    pub t1_permille: u16,
-    /// T2: when a client rebinds with any server.
-    pub t2_permille: u16,
-}
-
-impl Default for Timers {
-    fn default() -> Self {
-        Self::STANDARD
-    }
-}
-
-impl Timers {
-    /// The values that RFC 9915 section 21.4 recommends.
-    pub const STANDARD: Self = Self { t1_permille: 500, t2_permille: 800 };
-
-    /// Converts configured values, where 0 selects the default.
-    #[must_use]
-    pub fn from_permille(t1_permille: u32, t2_permille: u32) -> Self {
-        let or = |value: u32, default: u16| {
-            if value == 0 { default } else { u16::try_from(value).unwrap_or(1000) }
-        };
-        let standard = Self::default();
-        Self {
-            t1_permille: or(t1_permille, standard.t1_permille),
-            t2_permille: or(t2_permille, standard.t2_permille),
-        }
-    }
-
-    /// The timers for a lease with lifetime `valid`. A lease shorter than `desired` may have little or no time left
-    /// after its preferred lifetime, so its timers are capped at the RFC 9915 recommendations.
-    #[must_use]
-    pub fn for_lifetime(self, valid: Lifetime, desired: Lifetime) -> Self {
-        if valid >= desired {
-            return self;
-        }
-        let standard = Self::default();
-        Self {
-            t1_permille: self.t1_permille.min(standard.t1_permille),
-            t2_permille: self.t2_permille.min(standard.t2_permille),
-        }
-    }
 }
 
 /// The part of each delegated prefix that stays with the delegating side.

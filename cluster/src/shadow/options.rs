@@ -5,7 +5,7 @@ use std::net::Ipv6Addr;
 
 use leasehold_frontend_core::codec::reply::ServerMessage;
 use leasehold_frontend_core::codec::wire::opt;
-use leasehold_proto::network::Options;
+use leasehold_proto::options::Options;
 use leasehold_proto::options::catalogue;
 use leasehold_proto::v1;
 

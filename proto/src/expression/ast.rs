@@ -6,6 +6,41 @@ use std::ops::Range;
 use super::pattern::Pattern;
 use crate::types::Prefix;
 
+/// A parsed boolean expression.
+#[derive(Debug, Clone)]
+pub struct Expression {
+    pub(super) text: String,
+    pub(super) test: Test,
+    pub uses: Uses,
+}
+
+impl PartialEq for Expression {
+    fn eq(&self, other: &Self) -> bool {
+        self.text == other.text
+    }
+}
+
+impl Eq for Expression {}
+
+/// An expression that yields a value, such as a client's name.
+#[derive(Debug, Clone, PartialEq)]
+pub struct ValueExpression(pub(super) Value);
+
+impl Eq for ValueExpression {}
+
+/// An expression's size and the configuration items that it references.
+#[derive(Debug, Clone, Default)]
+pub struct Uses {
+    /// Number of terms.
+    pub size: usize,
+    /// Indexes of the classes referenced by `member()`.
+    pub classes: Vec<usize>,
+    /// The names in `link()`.
+    pub links: Vec<String>,
+    /// The names in `pool()`.
+    pub pools: Vec<String>,
+}
+
 #[derive(Debug, Clone)]
 pub(super) enum Test {
     Not(Box<Test>),

@@ -4,10 +4,11 @@ use std::ops::Range;
 
 use smallvec::SmallVec;
 
-use super::ast::{Atom, Comparison, PacketField, Part, Path, Root, Step, Test, Value};
+use super::ast::{
+    Atom, Comparison, Expression, PacketField, Part, Path, Root, Step, Test, Value, ValueExpression,
+};
 use super::facts::{Facts, duid_part, take_item, take_option};
 use super::functions::Bytes;
-use super::{Expression, ValueExpression};
 use crate::options::format_bytes;
 use crate::types::Prefix;
 

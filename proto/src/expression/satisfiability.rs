@@ -3,9 +3,10 @@
 
 use std::ops::RangeInclusive;
 
-use super::ast::{Atom, Comparison, DuidPart, Function, PacketField, Part, Test, Value};
+use super::ast::{Atom, Comparison, DuidPart, Expression, Function, PacketField, Part, Test, Value};
+use super::eval::Evaluator;
+use super::facts::Facts;
 use super::functions::substring;
-use super::{Evaluator, Expression, Facts};
 
 /// Message types that the server handles (RFC 9915 §7.3, RFC 9686).
 const SERVED: [u8; 9] = [1, 3, 4, 5, 6, 8, 9, 11, 36];
@@ -17,11 +18,13 @@ const ANY_LEN: usize = 1 << 20;
 /// A test, its required result and the expression that contains it.
 type Constraint<'e> = (&'e Test, bool, &'e Expression);
 
-pub(super) fn unsatisfiable_reason(
-    expression: &Expression,
-    earlier: &[Option<&Expression>],
-) -> Option<String> {
-    find_contradiction((&expression.test, true, expression), earlier)
+impl Expression {
+    /// Explains why no message can match, if that is provable. `earlier` has the expression of each preceding class
+    /// whose membership depends on nothing else.
+    #[must_use]
+    pub fn unsatisfiable_reason(&self, earlier: &[Option<&Self>]) -> Option<String> {
+        find_contradiction((&self.test, true, self), earlier)
+    }
 }
 
 fn find_contradiction<'e>(constraint: Constraint<'e>, earlier: &[Option<&'e Expression>]) -> Option<String> {

@@ -11,7 +11,7 @@ pub use reservation::{Access, FixedBounds, HostEvent, Reservation};
 
 use crate::convert::{self, ConvertError};
 use crate::lifetimes::LifetimeHint;
-use crate::network::{Options, option_values};
+use crate::options::{Options, stored_options};
 use crate::time::Lifetime;
 use crate::types::Prefix;
 use crate::v1;
@@ -62,7 +62,7 @@ impl TryFrom<&v1::Host> for Host {
     fn try_from(raw: &v1::Host) -> Result<Self, ConvertError> {
         let lifetime = |secs: u32| (secs != 0).then(|| Lifetime::from_wire(secs));
         let settings = HostSettings {
-            options: option_values(raw.options.as_ref()),
+            options: stored_options(raw.options.as_ref()),
             hostname: raw.hostname.clone(),
             lifetimes: LifetimeHint {
                 preferred: lifetime(raw.preferred_lifetime_secs),

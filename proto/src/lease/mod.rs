@@ -2,8 +2,11 @@
 //!
 //! A lease is one address or prefix in a binding, with its lifetimes and state. Every update is about one lease.
 
+pub(crate) mod direct;
 mod extra;
+pub(crate) mod wire;
 
+pub use direct::TYPICAL_LEASE_LEN;
 pub use extra::{LeaseExtra, RelayData};
 
 use crate::time::{ClusterTime, Lifetime};

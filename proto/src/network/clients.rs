@@ -1,9 +1,10 @@
 //! Client classes and link selectors (SV-153, SV-157). Values are opaque and compared byte for byte.
 
-use super::{ClientField, Options};
 use crate::expression::Expression;
 use crate::lifetimes::LifetimeHint;
+use crate::options::Options;
 use crate::v1;
+use crate::v1::ClientField;
 
 /// A test that is true if the field has one of the values.
 #[derive(Debug, Clone, PartialEq, Eq)]

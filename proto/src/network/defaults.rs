@@ -1,9 +1,10 @@
 //! Network configuration defaults that depend on other values. Constant defaults are in `keys`.
 
-use super::check::{Item, MCLT_SECS_MAX, NetworkError};
+use super::error::{Item, NetworkError};
 use super::keys::{self, fill, missing};
 use crate::convert;
 use crate::pool::{Geometry, LARGE_SLOTS};
+use crate::time::Lifetime;
 use crate::types::IaKind;
 use crate::v1;
 use std::collections::BTreeMap;
@@ -16,6 +17,8 @@ const PREFERRED_SECS: u32 = 86_400;
 const VALID_SECS: u32 = 2 * 86_400;
 /// MCLT of small address pools and of prefix pools (R3).
 const MCLT_SCARCE_SECS: u32 = 3600;
+/// The largest sensible MCLT: a year. This catches typing errors and keeps the arithmetic safe.
+pub(super) const MCLT_SECS_MAX: u32 = 366 * 86_400;
 /// Autonomy of address pools: 24 h (R4).
 const AUTONOMY_ADDRESS_MS: u64 = 24 * 3_600_000;
 /// Autonomy of prefix pools: 4 h, since prefixes are scarce (FO-115).
@@ -188,4 +191,10 @@ fn set_if_unset<T: Default + PartialEq>(field: &mut T, value: T) {
     if *field == T::default() {
         *field = value;
     }
+}
+
+/// The minimum and maximum lifetime that a class may request. An unset bound equals the default lifetime.
+pub(super) fn lifetime_bounds(default_secs: u32, min_secs: u32, max_secs: u32) -> (Lifetime, Lifetime) {
+    let or_default = |secs: u32| Lifetime::from_wire(if secs == 0 { default_secs } else { secs });
+    (or_default(min_secs), or_default(max_secs))
 }

@@ -1,9 +1,11 @@
 //! Network queries for host reservations: lookup, placement of reserved addresses, and lease terms.
 
-use super::{Link, Network, NetworkError, check, defaults};
+use super::defaults;
+use super::model::{Link, Network};
 use crate::host::{FixedBounds, Host, HostKey};
 use crate::lifetimes::LifetimeHint;
-use crate::pool::{Pool, Timers};
+use crate::lifetimes::Timers;
+use crate::pool::Pool;
 use crate::time::Lifetime;
 use crate::types::{FrontendId, LinkId, Prefix};
 use crate::v1;
@@ -23,18 +25,6 @@ pub struct FixedTerms {
 }
 
 impl Network {
-    /// Validates store-managed hosts individually against this network, and fills in their links.
-    #[must_use]
-    pub fn check_hosts(&self, hosts: &[v1::Host]) -> Vec<Result<Host, Vec<NetworkError>>> {
-        check::hosts::check_each(self, hosts)
-    }
-
-    /// Explains why `prefix` cannot be reserved on `link`, if it cannot.
-    #[must_use]
-    pub fn reservation_error(&self, link: &Link, prefix: Prefix) -> Option<String> {
-        check::hosts::reservation_error(self, link, prefix)
-    }
-
     /// Looks up a host in the network file by name.
     #[must_use]
     pub fn host_named(&self, name: &str) -> Option<&Arc<Host>> {
@@ -134,7 +124,7 @@ impl Network {
         let pool = defaults::default_pool(prefix.kind(), [link_lifetimes, self.wire.lifetimes]);
         let lifetimes = pool.lifetimes.unwrap_or_default();
         let clamp = |hint: Option<Lifetime>, secs, min, max| {
-            let (min, max) = check::pools::bounds(secs, min, max);
+            let (min, max) = defaults::lifetime_bounds(secs, min, max);
             hint.map_or(Lifetime::from_wire(secs), |hint| hint.max(min).min(max))
         };
         FixedTerms {

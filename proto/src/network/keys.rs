@@ -5,8 +5,8 @@
 //! in table order. Keys that set several fields, or contain names or lists, are handled separately.
 
 use super::limits::{DECLINES_PER_CLIENT, LEASES_PER_CLIENT, LEASES_PER_LINK, MESSAGES_PER_CLIENT};
+use crate::lifetimes::Timers;
 use crate::lifetimes::Timing;
-use crate::pool::Timers;
 use crate::v1;
 use Accessor::{Choice, Flag, Long, Number, Optional};
 use KeyDefault::{Derived, Filled, Implicit, Nothing};

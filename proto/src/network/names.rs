@@ -1,6 +1,5 @@
-//! Client naming policy and DNS zone lookup.
+//! Client naming policy and DNS names.
 
-use super::Network;
 use crate::expression::ValueExpression;
 use crate::time::Lifetime;
 use crate::v1::{self, NameUpdates};
@@ -17,7 +16,7 @@ pub const FLAG_N: u8 = 4;
 pub const TTL_SECS: (u32, u32) = (600, 86_400);
 /// Labels that would let a client impersonate the network's proxy or router.
 const FORBIDDEN: [&str; 3] = ["wpad", "isatap", "localhost"];
-const REVERSE_TREE: &str = "ip6.arpa";
+pub(super) const REVERSE_TREE: &str = "ip6.arpa";
 
 /// A link's validated `names` section.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -83,30 +82,6 @@ pub fn reverse_name(address: u128, nibbles: u8) -> String {
 #[must_use]
 pub fn is_within(name: &str, domain: &str) -> bool {
     name.strip_suffix(domain).is_some_and(|rest| rest.is_empty() || rest.ends_with('.'))
-}
-
-impl Network {
-    #[must_use]
-    pub fn zone_named(&self, name: &str) -> Option<&v1::Zone> {
-        self.wire.zones.get(*self.indexes.zone_names.get(name)?)
-    }
-
-    /// The zone that has the AAAA record of a name.
-    #[must_use]
-    pub fn forward_zone(&self, fqdn: &str) -> Option<&v1::Zone> {
-        self.enclosing_zone(fqdn).filter(|_| !is_within(fqdn, REVERSE_TREE))
-    }
-
-    /// The zone that has the PTR record of an address.
-    #[must_use]
-    pub fn reverse_zone(&self, address: u128) -> Option<&v1::Zone> {
-        self.enclosing_zone(&reverse_name(address, 32))
-    }
-
-    fn enclosing_zone(&self, name: &str) -> Option<&v1::Zone> {
-        let mut domains = std::iter::successors(Some(name), |name| Some(name.split_once('.')?.1));
-        domains.find_map(|domain| self.zone_named(domain))
-    }
 }
 
 impl v1::NameRow {

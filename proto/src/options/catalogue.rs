@@ -234,3 +234,14 @@ pub fn is_requestable(code: u16) -> bool {
     let configured = by_code(code).map(|entry| entry.requestable);
     configured.or_else(|| reserved(code).map(|row| row.requestable)).unwrap_or(true)
 }
+
+const VENDOR_CLASS: u16 = 16;
+/// Vendor-specific Information.
+pub(super) const VENDOR_OPTS: u16 = 17;
+
+/// The leading enterprise number of a Vendor Class or Vendor Opts option.
+#[must_use]
+pub fn enterprise_of(code: u16, data: &[u8]) -> Option<u32> {
+    let bytes = data.first_chunk::<4>().filter(|_| matches!(code, VENDOR_CLASS | VENDOR_OPTS))?;
+    Some(u32::from_be_bytes(*bytes))
+}

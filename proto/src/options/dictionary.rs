@@ -1,14 +1,13 @@
 //! The standard and custom options available to a configuration, and conversion between their configured values and
 //! wire instances.
 
-use super::catalogue::{self, Entry, Multiplicity};
+use super::catalogue::{self, Entry, Multiplicity, VENDOR_OPTS, enterprise_of};
 use super::decode::decode;
 use super::encode::{EMPTY, encode, encode_untyped, map_items};
-use super::error::{Step, ValueError};
+use super::error::{OptionError, Step, ValueError};
 use super::grammar::{Count, SubOption, Type};
 use super::rules::{self, rule_for, strict_rule_for};
 use super::value::{Value, format_bytes};
-use super::{OptionError, VENDOR_OPTS, enterprise_of};
 use crate::types::nearest;
 use crate::v1;
 use std::borrow::Cow;

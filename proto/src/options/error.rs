@@ -56,3 +56,12 @@ impl fmt::Display for ValueError {
 }
 
 impl std::error::Error for ValueError {}
+
+/// An invalid option value.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("option {code}: {message}")]
+pub struct OptionError {
+    pub code: u32,
+    /// What is wrong and what to do.
+    pub message: String,
+}

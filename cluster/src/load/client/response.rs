@@ -9,8 +9,8 @@ use leasehold_frontend_core::codec::ia::IaKind;
 use leasehold_frontend_core::codec::message::MessageKind;
 use leasehold_frontend_core::codec::reply::{ServerMessage, ServerMessageKind};
 use leasehold_frontend_core::codec::wire::{INFINITY_SECS, status};
+use leasehold_proto::lifetimes::Timers;
 use leasehold_proto::lifetimes::t1_t2;
-use leasehold_proto::pool::Timers;
 use leasehold_proto::time::{Lifetime, LocalTime};
 use leasehold_proto::types::Prefix;
 

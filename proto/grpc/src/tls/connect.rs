@@ -23,10 +23,11 @@ use tower::Service;
 
 use super::error::{ConnectError, TlsError};
 use super::established::Chain;
-use super::listen::is_loopback;
-use super::stream::{PeerStream, StreamHandle};
+use super::material::Material;
+use super::security::{Security, is_loopback};
+use super::stream::{KEEPALIVE_INTERVAL, KEEPALIVE_TIMEOUT, PeerStream, StreamHandle};
 use super::verify::ExpectedServer;
-use super::{KEEPALIVE_INTERVAL, KEEPALIVE_TIMEOUT, Material, MutualTls, RECHECK_INTERVAL, Security};
+use super::watch::{MutualTls, RECHECK_INTERVAL};
 
 /// Total timeout for name resolution, connecting and the handshake.
 pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);

@@ -4,11 +4,17 @@
 
 use std::io;
 use std::net::SocketAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use rustls::{AlertDescription, CertificateError};
 
 use crate::identity::IdentityError;
+
+// What error messages call each file.
+pub(super) const CA: &str = "CA file";
+pub(super) const CERT: &str = "certificate file";
+pub(super) const KEY: &str = "key file";
+pub(super) const CRL: &str = "revocation list";
 
 /// An error loading TLS files or opening a listener.
 #[derive(Debug, thiserror::Error)]
@@ -173,4 +179,9 @@ fn explain_alert(alert: AlertDescription) -> String {
         }
         other => format!("{other:?}"),
     }
+}
+
+pub(super) fn content_error(what: &'static str, path: &Path, detail: &dyn std::fmt::Display) -> TlsError {
+    let detail = format!("{detail}; regenerate it with `leasehold certs`");
+    TlsError::Content { what, path: path.to_owned(), detail }
 }

@@ -24,11 +24,12 @@ use tokio_stream::Stream;
 use tonic::transport::server::Connected;
 
 use super::error::{TlsError, explain_io};
-use super::established::{AcceptedPeer, Chain, ConnectionPermit, OpenConnections, Proof};
+use super::established::{AcceptedPeer, Chain, ConnectionLimits, ConnectionPermit, OpenConnections, Proof};
 use super::half_open::{HalfOpen, Source};
-use super::stream::PeerStream;
+use super::security::{Security, is_loopback};
+use super::stream::{KEEPALIVE_INTERVAL, KEEPALIVE_TIMEOUT, PeerStream};
 use super::verify::certificate_info;
-use super::{MutualTls, RECHECK_INTERVAL, Security};
+use super::watch::{MutualTls, RECHECK_INTERVAL};
 use crate::identity::{Caller, PeerInfo};
 
 /// Capacity of the queue of connections waiting for tonic.
@@ -37,26 +38,17 @@ const READY_QUEUE: usize = 64;
 /// Delay after a failed accept (for example, out of descriptors), to avoid a busy loop.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct ConnectionLimits {
-    pub handshake_timeout: Duration,
-    /// Maximum concurrent handshakes. Exceeding it evicts the oldest.
-    pub half_open: usize,
-    /// Maximum established connections. Exceeding it closes one from the identity that has the most.
-    pub connections: usize,
-    /// Maximum established connections per identity. Exceeding it closes one of them.
-    pub connections_per_identity: usize,
-}
+/// Maximum concurrent calls per connection; further calls wait. This is the minimum that RFC 9113 §5.1.2 recommends,
+/// and Leasehold's clients need only a few.
+pub(super) const CALLS_PER_CONNECTION: u32 = 100;
 
-impl Default for ConnectionLimits {
-    fn default() -> Self {
-        Self {
-            handshake_timeout: Duration::from_secs(5),
-            half_open: 256,
-            connections: 4096,
-            connections_per_identity: 256,
-        }
-    }
+/// A tonic server with keepalives to detect dead peers and a limit on concurrent calls.
+#[must_use]
+pub fn server() -> tonic::transport::Server {
+    tonic::transport::Server::builder()
+        .http2_keepalive_interval(Some(KEEPALIVE_INTERVAL))
+        .http2_keepalive_timeout(Some(KEEPALIVE_TIMEOUT))
+        .max_concurrent_streams(CALLS_PER_CONNECTION)
 }
 
 /// Listener counters.
@@ -172,11 +164,6 @@ pub fn listen(
         Acceptor { security: security.clone(), limits, stats: Arc::clone(&stats), connections, sender };
     let acceptor = tokio::spawn(accept_loop(listener, Arc::new(gate))).abort_handle();
     Ok(Incoming { ready, stats, address, acceptor })
-}
-
-/// Whether plain text may be used with this address.
-pub(super) fn is_loopback(address: SocketAddr) -> bool {
-    address.ip().to_canonical().is_loopback()
 }
 
 /// State shared by a listener's handshakes.

@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use rustls::client::Resumption;
 use rustls::crypto::{CryptoProvider, ring};
-use rustls::pki_types::pem::{self, PemObject};
+use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
 use rustls::server::danger::ClientCertVerifier;
 use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
@@ -22,18 +22,13 @@ use rustls::{CertificateError, ClientConfig, RootCertStore, ServerConfig};
 use serde::{Deserialize, Serialize};
 use x509_parser::prelude::{FromDer, X509Certificate};
 
-use super::error::{TlsError, explain};
-use super::pem::{explain_pem, pem_text};
+use super::error::{CA, CERT, KEY, TlsError, content_error, explain};
+use super::pem::{explain_pem, pem_text, read_pem_items};
 use super::revocation;
 use super::verify::{
     CertificateInfo, ClientIdentityVerifier, ExpectedServer, ServerIdentityVerifier, certificate_info,
 };
 use crate::identity::Identity;
-
-pub(super) const CA: &str = "CA file";
-const CERT: &str = "certificate file";
-const KEY: &str = "key file";
-pub(super) const CRL: &str = "revocation list";
 
 /// The paths of a node's certificate files: the `[tls]` table of a node's configuration.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -233,20 +228,6 @@ fn certificates(what: &'static str, path: &Path) -> Result<Vec<CertificateDer<'s
     read_pem_items(what, path, "CERTIFICATE")
 }
 
-/// Reads one or more items of a kind from a PEM file.
-pub(super) fn read_pem_items<T: PemObject>(
-    what: &'static str,
-    path: &Path,
-    kind: &str,
-) -> Result<Vec<T>, TlsError> {
-    let read = std::fs::read(path);
-    let text = pem_text(read.map_err(|source| TlsError::Read { what, path: path.to_owned(), source })?);
-    let found = T::pem_slice_iter(&text).collect::<Result<Vec<_>, _>>();
-    found.and_then(|found| if found.is_empty() { Err(pem::Error::NoItemsFound) } else { Ok(found) }).map_err(
-        |error| TlsError::Content { what, path: path.to_owned(), detail: explain_pem(&error, &text, kind) },
-    )
-}
-
 fn load_key(
     files: &TlsFiles,
     certificates: Vec<CertificateDer<'static>>,
@@ -275,9 +256,4 @@ fn load_key(
         }
         _ => unusable(),
     })
-}
-
-pub(super) fn content_error(what: &'static str, path: &Path, detail: &dyn std::fmt::Display) -> TlsError {
-    let detail = format!("{detail}; regenerate it with `leasehold certs`");
-    TlsError::Content { what, path: path.to_owned(), detail }
 }

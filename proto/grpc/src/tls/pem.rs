@@ -2,7 +2,11 @@
 //!
 //! A file may contain a key, so errors quote nothing but the label of its first item (SEC-07).
 
-use rustls::pki_types::pem::Error;
+use std::path::Path;
+
+use rustls::pki_types::pem::{Error, PemObject};
+
+use super::error::TlsError;
 
 /// Maximum length of a PEM label quoted in an error.
 const LABEL_LEN_MAX: usize = 32;
@@ -44,4 +48,18 @@ fn first_label(text: &[u8]) -> Option<&str> {
     let text = std::str::from_utf8(text).ok()?;
     let (name, _) = text.split_once("-----BEGIN ")?.1.split_once("-----")?;
     (name.len() <= LABEL_LEN_MAX && name.bytes().all(|b| b.is_ascii_uppercase() || b == b' ')).then_some(name)
+}
+
+/// Reads one or more items of a kind from a PEM file.
+pub(super) fn read_pem_items<T: PemObject>(
+    what: &'static str,
+    path: &Path,
+    kind: &str,
+) -> Result<Vec<T>, TlsError> {
+    let read = std::fs::read(path);
+    let text = pem_text(read.map_err(|source| TlsError::Read { what, path: path.to_owned(), source })?);
+    let found = T::pem_slice_iter(&text).collect::<Result<Vec<_>, _>>();
+    found.and_then(|found| if found.is_empty() { Err(Error::NoItemsFound) } else { Ok(found) }).map_err(
+        |error| TlsError::Content { what, path: path.to_owned(), detail: explain_pem(&error, &text, kind) },
+    )
 }

@@ -18,8 +18,8 @@ use rustls::{CertificateError, DistinguishedName, Error, RootCertStore};
 
 use x509_parser::prelude::{CertificateRevocationList, FromDer, X509Certificate};
 
-use super::error::TlsError;
-use super::material::{CRL, content_error, read_pem_items};
+use super::error::{CA, CRL, TlsError, content_error};
+use super::pem::read_pem_items;
 use super::verify::signatures_by;
 
 /// A verifier and the CAs that it covers.
@@ -36,10 +36,7 @@ pub(super) fn verifier<'k>(
 ) -> Result<VerifierAndCas<'k>, TlsError> {
     let builder = || WebPkiClientVerifier::builder_with_provider(Arc::clone(roots), Arc::clone(provider));
     let Some(path) = crl else {
-        return Ok((
-            builder().build().map_err(|e| content_error(super::material::CA, ca, &e))?,
-            known.to_vec(),
-        ));
+        return Ok((builder().build().map_err(|e| content_error(CA, ca, &e))?, known.to_vec()));
     };
     let lists: Vec<CertificateRevocationListDer<'_>> = read_pem_items(CRL, path, "X509 CRL")?;
     let mut covered = known.to_vec();

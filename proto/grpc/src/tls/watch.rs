@@ -12,6 +12,10 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use super::error::TlsError;
 use super::material::{Material, TlsFiles};
 
+/// How often the files are checked while connections are open, which bounds the delay before a revocation takes
+/// effect.
+pub(super) const RECHECK_INTERVAL: Duration = Duration::from_secs(1);
+
 /// Identifies one version of a file: device, inode, length, change and modification time.
 type Stamp = Option<(u64, u64, u64, i64, i64, i64, i64)>;
 

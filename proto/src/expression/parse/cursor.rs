@@ -3,7 +3,12 @@
 use std::net::IpAddr;
 use std::str::FromStr;
 
-use super::ParseError;
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{place}: {message}")]
+pub struct ParseError {
+    place: String,
+    message: String,
+}
 
 /// A position in the source. Skips whitespace after each token.
 #[derive(Clone, Copy)]

@@ -2,8 +2,7 @@
 
 use super::super::ast::{Atom, DuidPart, Function, PacketField, Part, Path, Root, Step, Value};
 use super::super::names::{self, CLIENT_FQDN, CLIENT_ID, USER_CLASS, VENDOR_CLASS, VENDOR_OPTS};
-use super::ParseError;
-use super::cursor::Cursor;
+use super::cursor::{Cursor, ParseError};
 use crate::types::did_you_mean;
 
 /// Maximum option nesting depth.

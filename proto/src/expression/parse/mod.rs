@@ -5,16 +5,21 @@
 mod cursor;
 mod fields;
 
+pub use cursor::ParseError;
+
 use std::cmp::Ordering::{Equal, Greater, Less};
 
-use super::ast::{Atom, Comparison, Function, Part, Path, Root, Step, Test, Value};
+use super::ast::{
+    Atom, Comparison, Expression, Function, Part, Path, Root, Step, Test, Uses, Value, ValueExpression,
+};
 use super::names::VENDOR_CLASS;
 use super::pattern::Pattern;
-use super::{SIZE_MAX, Uses};
 use crate::types::did_you_mean;
 use cursor::Cursor;
 use fields::Field;
 
+/// Maximum total number of terms across all class expressions.
+pub const SIZE_MAX: usize = 20_000;
 /// Maximum nesting of parentheses, calls and `not`.
 const DEPTH_MAX: usize = 32;
 /// Maximum expression length in bytes.
@@ -25,13 +30,6 @@ const PATTERN_SIZE: usize = 40;
 const KEYWORDS: &str = "option relay6 vendor vendor-class user-class duid fqdn pkt pkt6 member known unknown link pool match \
     substring split concat ifelse hexstring lcase ucase addrtotext int8totext int16totext int32totext uint8totext \
     uint16totext uint32totext not";
-
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{place}: {message}")]
-pub struct ParseError {
-    place: String,
-    message: String,
-}
 
 enum Node {
     Test(Test),
@@ -47,14 +45,21 @@ struct Parser<'t> {
     depth: usize,
 }
 
-pub(super) fn parse(text: &str, earlier: &[&str]) -> ParseResult<(Test, Uses)> {
-    parse_all(text, earlier, "`and`, `or` or the end of the expression", |parser| {
-        parser.test(Parser::disjunction)
-    })
+impl Expression {
+    /// Parses a boolean expression. `earlier` lists the classes defined before this one.
+    pub fn parse(text: &str, earlier: &[&str]) -> Result<Self, ParseError> {
+        let end = "`and`, `or` or the end of the expression";
+        let (test, uses) = parse_all(text, earlier, end, |parser| parser.test(Parser::disjunction))?;
+        Ok(Self { text: text.to_owned(), test, uses })
+    }
 }
 
-pub(super) fn parse_value(text: &str, classes: &[&str]) -> ParseResult<(Value, Uses)> {
-    parse_all(text, classes, "the end of the expression", |parser| parser.value(Parser::disjunction))
+impl ValueExpression {
+    /// Parses a value expression, in which `member()` may reference `classes`.
+    pub fn parse(text: &str, classes: &[&str]) -> Result<(Self, Uses), ParseError> {
+        parse_all(text, classes, "the end of the expression", |parser| parser.value(Parser::disjunction))
+            .map(|(value, uses)| (Self(value), uses))
+    }
 }
 
 fn parse_all<T>(

@@ -3,12 +3,13 @@
 //! Existing parts are preserved, so that leases stay with their servers, and new addresses go to the servers with the
 //! fewest. A pool is repartitioned if there is nothing to preserve or a server would get too little.
 
-use super::{AMPLE_RANGES, server_name};
 use crate::convert;
 use crate::pool::Geometry;
 use crate::v1;
 use std::collections::BTreeMap;
 
+/// A shard with at least this many ranges keeps the range size of its pool. A smaller shard gets smaller ranges.
+const AMPLE_RANGES: u128 = 256;
 /// Repartition a pool that has more than this many parts per server.
 const PARTS_MAX: usize = 4;
 /// Repartition a pool if a server would get less than its fair share divided by this.
@@ -94,7 +95,7 @@ impl<'n> ActiveParts<'n> {
         for (server, shard) in relationships.iter().filter_map(|r| Some((r, *names.get(&r.name)?))) {
             shards.extend(server.pools.iter().map(|pool| (pool.as_str(), shard)));
         }
-        let count = relationships.iter().filter(|r| super::is_server_name(&r.name)).count();
+        let count = relationships.iter().filter(|r| is_server_name(&r.name)).count();
         let mut parts: BTreeMap<_, Vec<OldPart>> = BTreeMap::new();
         for old in before.filter(|_| count == names.len()).map_or(&[][..], |network| &network.pools) {
             if let (Ok((first, last)), Some(shard)) =
@@ -157,4 +158,41 @@ fn fill(parts: &mut Vec<Part>, slots: u128, servers: usize, range_bits: u32) {
         }
     }
     *parts = all;
+}
+
+/// The first release's scheme: the parts of a pool, in order. There are fewer than `shards` if the pool is too small.
+pub(super) fn split_by_power_of_two(pool: &v1::Pool, shards: u32) -> Vec<v1::Pool> {
+    let Ok((first, last)) = convert::pool_bounds(pool) else { return Vec::new() };
+    let range_bits = pool.range_bits.unwrap_or(0);
+    let Ok(geometry) = Geometry::new(first, last, pool.length_bits, range_bits) else { return Vec::new() };
+    let slots = u128::from(geometry.last_slot()) + 1;
+    let size = slots.div_ceil(u128::from(shards)).next_power_of_two();
+    let has_ample_ranges = size >> range_bits >= AMPLE_RANGES;
+    let range_bits = if has_ample_ranges { range_bits } else { range_bits.saturating_sub(shards.ilog2()) };
+    (0..shards)
+        .map(|shard| (shard, u128::from(shard) * size))
+        .take_while(|(_, from)| *from < slots)
+        .map(|(shard, from)| {
+            let to = (from + size).min(slots) - 1;
+            let unit = 128 - pool.length_bits;
+            v1::Pool {
+                id: 0,
+                name: format!("{}#{shard}", pool.name),
+                first: (first + (from << unit)).to_be_bytes().to_vec(),
+                last: (first + (to << unit)).to_be_bytes().to_vec(),
+                range_bits: Some(range_bits),
+                ..pool.clone()
+            }
+        })
+        .collect()
+}
+
+/// The name of a logical server.
+#[must_use]
+pub fn server_name(shard: u32) -> String {
+    format!("auto-{shard}")
+}
+
+pub(in crate::network) fn is_server_name(name: &str) -> bool {
+    name.strip_prefix("auto-").is_some_and(|n| !n.is_empty() && n.bytes().all(|b| b.is_ascii_digit()))
 }

@@ -3,8 +3,10 @@
 //! They run before a proposal and never when an entry is applied, so stored configurations remain valid and nodes of
 //! all releases agree.
 
-use super::{Checker, Item, lifetimes, strict_options};
+use super::checker::Checker;
+use super::{lifetimes, strict_options};
 use crate::convert;
+use crate::network::Item;
 use crate::options::format_bytes;
 use crate::v1;
 use std::collections::BTreeMap;

@@ -1,10 +1,11 @@
 //! Validates classes and link selectors.
 
+use super::checker::{Checker, check_name};
+use super::expressions;
 use super::options::options;
-use super::{Checker, Item, check_name, expressions};
 use crate::convert;
 use crate::lifetimes::LifetimeHint;
-use crate::network::{Class, ClientField, ClientTest, LinkSelector};
+use crate::network::{Class, ClientField, ClientTest, Item, LinkSelector};
 use crate::time::Lifetime;
 use crate::v1;
 use std::collections::BTreeSet;

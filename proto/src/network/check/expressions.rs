@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use super::{Checker, Item, NetworkError};
+use super::checker::Checker;
 use crate::expression::{Expression, SIZE_MAX};
 use crate::lifetimes::LifetimeHint;
 use crate::network::auto::configured_name;
-use crate::network::{Class, Network};
+use crate::network::{Class, Item, Network, NetworkError};
 use crate::v1;
 
 /// Parses each class's expression into `classes`.

@@ -1,11 +1,11 @@
 //! Validates host reservations, both in the network file and in the store.
 
+use super::checker::{Checker, check_name};
 use super::clients::check_class_names;
 use super::options::options;
-use super::{Checker, Item, NetworkError, check_name};
 use crate::convert;
 use crate::host::{Host, HostKey};
-use crate::network::{Link, Network};
+use crate::network::{Item, Link, Network, NetworkError};
 use crate::options::{Dictionary, encode_name};
 use crate::types::{Duid, Prefix};
 use crate::v1;
@@ -48,22 +48,6 @@ pub(super) fn check_all(c: &mut Checker, network: &Network) -> Vec<Arc<Host>> {
     hosts
 }
 
-/// Validates hosts from outside the network file. Errors use `Item::Global`.
-pub(in crate::network) fn check_each(
-    network: &Network,
-    hosts: &[v1::Host],
-) -> Vec<Result<Host, Vec<NetworkError>>> {
-    let mut c = Checker::new(&network.wire);
-    c.dictionary = Dictionary::new(&network.wire.definitions).unwrap_or_default();
-    let check_one = |raw: &v1::Host| {
-        check_name(&mut c, Item::Global, &raw.name, &mut BTreeSet::new());
-        let host = check(&mut c, Item::Global, network, raw);
-        let errors = std::mem::take(&mut c.errors);
-        host.filter(|_| errors.is_empty()).ok_or(errors)
-    };
-    hosts.iter().map(check_one).collect()
-}
-
 fn check(c: &mut Checker, item: Item, network: &Network, raw: &v1::Host) -> Option<Host> {
     check_settings(c, item, raw);
     let before = c.errors.len();
@@ -80,7 +64,7 @@ fn check(c: &mut Checker, item: Item, network: &Network, raw: &v1::Host) -> Opti
     for (at, prefix) in fixed.iter().enumerate() {
         let duplicate = fixed[..at].iter().find(|other| other.overlaps(*prefix));
         let duplicate = duplicate.map(|other| format!("overlaps {other} in the same reservation"));
-        if let Some(reason) = duplicate.or_else(|| reservation_error(network, link?, *prefix)) {
+        if let Some(reason) = duplicate.or_else(|| network.reservation_error(link?, *prefix)) {
             c.fail(item, field_of(*prefix), format!("{prefix} {reason}"));
         }
     }
@@ -171,57 +155,71 @@ fn link_of<'n>(
     link
 }
 
-/// Explains why `prefix` cannot be reserved on `link`, if it cannot.
-pub(in crate::network) fn reservation_error(
-    network: &Network,
-    link: &Link,
-    prefix: Prefix,
-) -> Option<String> {
-    let special = [(0, 127), (0xfe80 << 112, 10), (0xff << 120, 8)];
-    if special
-        .into_iter()
-        .any(|(bits, len)| Prefix::new(bits, len).is_ok_and(|special| special.overlaps(prefix)))
-    {
-        return Some(
-            "includes link-local, multicast or loopback addresses, which cannot be leased".to_owned(),
-        );
+impl Network {
+    /// Validates store-managed hosts individually against this network, and fills in their links. Errors use
+    /// [`Item::Global`].
+    #[must_use]
+    pub fn check_hosts(&self, hosts: &[v1::Host]) -> Vec<Result<Host, Vec<NetworkError>>> {
+        let mut c = Checker::new(&self.wire);
+        c.dictionary = Dictionary::new(&self.wire.definitions).unwrap_or_default();
+        let check_one = |raw: &v1::Host| {
+            check_name(&mut c, Item::Global, &raw.name, &mut BTreeSet::new());
+            let host = check(&mut c, Item::Global, self, raw);
+            let errors = std::mem::take(&mut c.errors);
+            host.filter(|_| errors.is_empty()).ok_or(errors)
+        };
+        hosts.iter().map(check_one).collect()
     }
-    for pool in network.pools_at(prefix) {
-        if pool.link != link.id {
-            return Some(format!("overlaps pool `{}`, which is not on link `{}`", pool.name, link.name));
+
+    /// Explains why `prefix` cannot be reserved on `link`, if it cannot.
+    #[must_use]
+    pub fn reservation_error(&self, link: &Link, prefix: Prefix) -> Option<String> {
+        let special = [(0, 127), (0xfe80 << 112, 10), (0xff << 120, 8)];
+        if special
+            .into_iter()
+            .any(|(bits, len)| Prefix::new(bits, len).is_ok_and(|special| special.overlaps(prefix)))
+        {
+            return Some(
+                "includes link-local, multicast or loopback addresses, which cannot be leased".to_owned(),
+            );
         }
-        if pool.kind != prefix.kind() {
-            let leased = if prefix.is_address() { "prefixes" } else { "single addresses" };
-            return Some(format!("overlaps pool `{}`, which leases {leased}", pool.name));
+        for pool in self.pools_at(prefix) {
+            if pool.link != link.id {
+                return Some(format!("overlaps pool `{}`, which is not on link `{}`", pool.name, link.name));
+            }
+            if pool.kind != prefix.kind() {
+                let leased = if prefix.is_address() { "prefixes" } else { "single addresses" };
+                return Some(format!("overlaps pool `{}`, which leases {leased}", pool.name));
+            }
+            if pool.exclude.is_some() && pool.geometry.length_bits() != prefix.len_bits() {
+                return Some(format!(
+                    "must have the delegated length of pool `{}`, because that pool sets `exclude_length`",
+                    pool.name
+                ));
+            }
+            if pool.geometry.length_bits() > prefix.len_bits() + COVERED_BITS_MAX {
+                return Some(format!(
+                    "covers too many prefixes of pool `{}`; reserve a prefix outside the pool",
+                    pool.name
+                ));
+            }
         }
-        if pool.exclude.is_some() && pool.geometry.length_bits() != prefix.len_bits() {
+        if !prefix.is_address() {
+            let excluded = self.pools_at(prefix).find_map(|pool| pool.exclude?.of(prefix));
+            let (covered, at) = self
+                .on_link_in(prefix)
+                .find(|(on_link, _)| !excluded.is_some_and(|part| part.contains(*on_link)))?;
             return Some(format!(
-                "must have the delegated length of pool `{}`, because that pool sets `exclude_length`",
-                pool.name
+                "contains the on-link prefix {covered} of link `{}`, which cannot be delegated",
+                at.name
             ));
         }
-        if pool.geometry.length_bits() > prefix.len_bits() + COVERED_BITS_MAX {
-            return Some(format!(
-                "covers too many prefixes of pool `{}`; reserve a prefix outside the pool",
-                pool.name
-            ));
+        if link.prefixes.iter().any(|on_link| on_link.bits() == prefix.bits() && on_link.len_bits() < 127) {
+            return Some("is the subnet-router anycast address of its link".to_owned());
         }
+        let fits = self.link_at(prefix).map_or(link.prefixes.is_empty(), |at| at.id == link.id);
+        (!fits).then(|| format!("is outside the prefixes of link `{}`", link.name))
     }
-    if !prefix.is_address() {
-        let excluded = network.pools_at(prefix).find_map(|pool| pool.exclude?.of(prefix));
-        let (covered, at) = network
-            .on_link_in(prefix)
-            .find(|(on_link, _)| !excluded.is_some_and(|part| part.contains(*on_link)))?;
-        return Some(format!(
-            "contains the on-link prefix {covered} of link `{}`, which cannot be delegated",
-            at.name
-        ));
-    }
-    if link.prefixes.iter().any(|on_link| on_link.bits() == prefix.bits() && on_link.len_bits() < 127) {
-        return Some("is the subnet-router anycast address of its link".to_owned());
-    }
-    let fits = network.link_at(prefix).map_or(link.prefixes.is_empty(), |at| at.id == link.id);
-    (!fits).then(|| format!("is outside the prefixes of link `{}`", link.name))
 }
 
 fn field_of(prefix: Prefix) -> &'static str {

@@ -3,8 +3,9 @@
 //! Inheritance has already been resolved by `defaults`. If a pool's value equals a table's, errors cite the table as
 //! its likely source.
 
-use super::{Checker, Item, NetworkError};
-use crate::pool::Timers;
+use super::checker::Checker;
+use crate::lifetimes::Timers;
+use crate::network::{Item, NetworkError};
 use crate::v1;
 use std::collections::BTreeMap;
 

@@ -1,11 +1,11 @@
 //! Validates links, including their prefixes, selectors and classes.
 
+use super::checker::{Checker, check_name, id_or_position};
 use super::clients::{check_class_names, selector};
 use super::names::check_names;
 use super::options::options;
-use super::{Checker, Item, check_name, id_or_position};
 use crate::convert;
-use crate::network::{Limits, Link};
+use crate::network::{Item, Limits, Link};
 use crate::types::LinkId;
 use crate::v1;
 use std::collections::BTreeSet;

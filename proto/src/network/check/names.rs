@@ -1,7 +1,8 @@
 //! Validates client naming settings and DNS zones.
 
-use super::{Checker, Item};
+use super::checker::Checker;
 use crate::expression::ValueExpression;
+use crate::network::Item;
 use crate::network::names::Names;
 use crate::options::encode_name;
 use crate::v1;

@@ -1,8 +1,9 @@
 //! Validates option codes, multiplicity and formats.
 
-use super::{Checker, Item};
-use crate::network::{OptionValue, Options};
+use super::checker::Checker;
+use crate::network::Item;
 use crate::options::{Instance, is_requestable};
+use crate::options::{OptionValue, Options};
 use crate::v1;
 
 /// Five times the number of named options. More would never fit in a response.
@@ -27,7 +28,7 @@ pub(super) fn options(c: &mut Checker, item: Item, raw: Option<&v1::DhcpOptions>
         return valid;
     }
     for (i, option) in raw.map(|raw| raw.options.as_slice()).unwrap_or_default().iter().enumerate() {
-        match (c.dictionary.check(option.code, &option.data), value(option)) {
+        match (c.dictionary.check(option.code, &option.data), OptionValue::from_wire(option)) {
             (Ok(()), Some(value)) => {
                 check_in_scope(c, (item, i), &valid, &value);
                 valid.push(value);
@@ -53,13 +54,4 @@ fn check_in_scope(c: &mut Checker, (item, i): (Item, usize), before: &Options, v
             format!("clients cannot request `{name}`, so it is never sent unless you list it in `force`");
         c.fail_option(item, i, message);
     }
-}
-
-/// Converts a scope's stored options without validating them.
-pub(crate) fn values(raw: Option<&v1::DhcpOptions>) -> Options {
-    raw.map(|raw| raw.options.as_slice()).unwrap_or_default().iter().filter_map(value).collect()
-}
-
-fn value(raw: &v1::DhcpOption) -> Option<OptionValue> {
-    Some(OptionValue { code: u16::try_from(raw.code).ok()?, data: raw.data.clone(), forced: raw.forced })
 }

@@ -4,8 +4,8 @@
 //! with its neighbour. An item that overlaps an earlier one is reported once and then ignored, which keeps the stored
 //! spans disjoint.
 
-use super::{Checker, Item};
-use crate::network::Link;
+use super::checker::Checker;
+use crate::network::{Item, Link};
 use crate::pool::Pool;
 use crate::types::{IaKind, Prefix};
 use std::collections::BTreeMap;

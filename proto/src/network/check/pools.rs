@@ -1,22 +1,22 @@
 //! Validates pool geometry, lifetimes and addresses.
 
+use super::checker::{Checker, check_name, id_or_position};
 use super::clients::check_class_names;
+use super::lifetimes;
 use super::options::options;
 use super::overlaps::{any_contains, outermost};
 use super::relationships::PoolOwner;
-use super::{Checker, Item, check_name, id_or_position, lifetimes};
 use crate::convert;
-use crate::network::Link;
-use crate::network::defaults::IN_ORDER_RANGE_BITS_MAX;
-use crate::pool::{Exclude, Geometry, Pool, Timers};
+use crate::lifetimes::Timers;
+use crate::network::defaults::{IN_ORDER_RANGE_BITS_MAX, MCLT_SECS_MAX, lifetime_bounds};
+use crate::network::{Item, Link};
+use crate::options::stored_options;
+use crate::pool::{Exclude, Geometry, Pool};
 use crate::time::Lifetime;
 use crate::types::{FrontendId, IaKind, LinkId, PoolId, RelationshipId};
 use crate::v1;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
-
-/// The largest sensible MCLT: a year. This catches typing errors and keeps the arithmetic safe.
-pub(in crate::network) const MCLT_SECS_MAX: u32 = 366 * 86_400;
 
 /// Pools with at most this many addresses or prefixes have a reserve if none is configured.
 const DEFAULT_RESERVE_SLOTS_MAX: u64 = 65_536;
@@ -122,14 +122,18 @@ fn pool(
         autonomy: if unlimited { Duration::MAX } else { Duration::from_millis(wire.autonomy_ms) },
         commit_wait_ms: wire.commit_wait_ms,
         decline_quarantine: Duration::from_secs(u64::from(wire.decline_quarantine_secs)),
-        preferred_bounds: bounds(
+        preferred_bounds: lifetime_bounds(
             wire.preferred_lifetime_secs,
             lifetimes.preferred_min_secs,
             lifetimes.preferred_max_secs,
         ),
-        valid_bounds: bounds(wire.valid_lifetime_secs, lifetimes.valid_min_secs, lifetimes.valid_max_secs),
+        valid_bounds: lifetime_bounds(
+            wire.valid_lifetime_secs,
+            lifetimes.valid_min_secs,
+            lifetimes.valid_max_secs,
+        ),
         timers: Timers::from_permille(lifetimes.t1_permille, lifetimes.t2_permille),
-        options: super::options::values(wire.options.as_ref()),
+        options: stored_options(wire.options.as_ref()),
         classes: wire.classes.clone(),
         reserve_permille: match wire.reserve_permille {
             _ if wire.renew_only => 0,
@@ -144,12 +148,6 @@ fn pool(
         cache_permille: wire.cache_permille.unwrap_or(0).min(1000),
         exclude: exclude(wire),
     }
-}
-
-/// The minimum and maximum lifetime that a class may request. An unset bound equals the default lifetime.
-pub(in crate::network) fn bounds(default_secs: u32, min_secs: u32, max_secs: u32) -> (Lifetime, Lifetime) {
-    let or_default = |secs: u32| Lifetime::from_wire(if secs == 0 { default_secs } else { secs });
-    (or_default(min_secs), or_default(max_secs))
 }
 
 fn exclude(wire: &v1::Pool) -> Option<Exclude> {

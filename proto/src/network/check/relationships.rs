@@ -1,7 +1,7 @@
 //! Validates relationships, their partners and pool membership.
 
-use super::{Checker, Item, check_name, id_or_position};
-use crate::network::{Answering, BucketMode, Relationship};
+use super::checker::{Checker, check_name, id_or_position};
+use crate::network::{Answering, BucketMode, Item, Relationship};
 use crate::types::{Duid, FrontendId, PoolId, RelationshipId};
 use crate::v1;
 use std::collections::{BTreeMap, BTreeSet};

@@ -2,7 +2,7 @@
 
 use super::Item;
 use crate::lifetimes::LifetimeHint;
-use crate::network::defaults::keep_range_sizes;
+use crate::network::defaults::{MCLT_SECS_MAX, keep_range_sizes};
 use crate::network::{Network, fill_defaults};
 use crate::pool::Pool;
 use crate::time::Lifetime;
@@ -145,7 +145,7 @@ fn large_pool_mclt_defaults_to_valid_lifetime_capped_at_a_year() {
         })
         .map(|pool| pool.mclt)
     };
-    let year = super::pools::MCLT_SECS_MAX;
+    let year = MCLT_SECS_MAX;
     assert_eq!(with(200_000), Ok(secs(200_000)));
     assert_eq!(with(year), Ok(secs(year)));
     assert_eq!(with(400 * 86_400), Ok(secs(year)));

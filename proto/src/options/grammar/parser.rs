@@ -1,8 +1,26 @@
 //! Single-pass parser for option types. Nesting is limited to [`super::DEPTH_MAX`].
 
-use super::{Count, DEPTH_MAX, Field, SubOption, Type};
+use super::{Count, Field, SubOption, Type};
 
-pub(super) fn parse(text: &str) -> Result<Type, String> {
+/// Maximum bracket nesting, to bound stack use.
+const DEPTH_MAX: usize = 8;
+
+/// Maximum length of a type expression, in bytes.
+const TEXT_LEN_MAX: usize = 1000;
+
+impl Type {
+    /// Parses and validates a type expression.
+    pub fn parse(text: &str) -> Result<Self, String> {
+        if text.len() > TEXT_LEN_MAX {
+            return Err(format!("is longer than {TEXT_LEN_MAX} bytes"));
+        }
+        let ty = parse(text)?;
+        ty.check()?;
+        Ok(ty)
+    }
+}
+
+fn parse(text: &str) -> Result<Type, String> {
     let mut parser = Parser { rest: text, depth: 0 };
     let ty = parser.record(None)?;
     parser.skip_space();

@@ -3,7 +3,7 @@
 use crate::codec::Ia;
 use leasehold_proto::lease::{LeaseExtra, LeaseState};
 use leasehold_proto::lifetimes::LifetimeHint;
-use leasehold_proto::pool::Timers;
+use leasehold_proto::lifetimes::Timers;
 use leasehold_proto::reconfigure::{ReconfigureCommand, ReconfigureSecret};
 use leasehold_proto::session::Refused;
 use leasehold_proto::time::{ClusterTime, Lifetime};

@@ -1,5 +1,6 @@
 //! Tests for insecure configuration warnings and the concurrent call limit.
 
+use crate::tls::listen::CALLS_PER_CONNECTION;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use super::*;

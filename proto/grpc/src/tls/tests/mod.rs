@@ -19,6 +19,7 @@ use tonic_health::pb::health_client::HealthClient;
 use tonic_health::pb::health_server::{Health, HealthServer};
 use tonic_health::pb::{HealthCheckRequest, HealthCheckResponse};
 
+use super::watch::RECHECK_INTERVAL;
 use super::*;
 use crate::identity::{PeerInfo, Role, caller, require_role};
 use ca::{DAY, TestCa, now};

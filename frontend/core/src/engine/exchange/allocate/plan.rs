@@ -6,8 +6,7 @@
 use crate::codec::wire::{msg, status};
 use crate::codec::{Discard, Ia, IaKind, Timers};
 use crate::engine::leases::NoLease;
-use leasehold_proto::lifetimes::t1_t2;
-use leasehold_proto::pool;
+use leasehold_proto::lifetimes::{self, t1_t2};
 use leasehold_proto::time::Lifetime;
 use leasehold_proto::types::Prefix;
 use smallvec::SmallVec;
@@ -61,13 +60,13 @@ pub(crate) struct LeaseEntry {
     /// Its pool is not configured, so it is not extended (PD-14).
     pub(crate) orphaned: bool,
     /// T1 and T2 as fractions of the preferred lifetime.
-    pub(crate) timers: pool::Timers,
+    pub(crate) timers: lifetimes::Timers,
 }
 
 impl LeaseEntry {
     /// A lease that the client must stop using.
     pub(crate) fn withdrawn(prefix: Prefix) -> Self {
-        let timers = pool::Timers::default();
+        let timers = lifetimes::Timers::default();
         Self {
             prefix,
             preferred: Lifetime::ZERO,
@@ -345,7 +344,7 @@ mod tests {
             valid: Lifetime::from_wire(valid),
             extended,
             orphaned: false,
-            timers: pool::Timers::default(),
+            timers: lifetimes::Timers::default(),
         }
     }
 
@@ -376,7 +375,7 @@ mod tests {
     #[test]
     fn sv_207_sv_208_earliest_timers_win_across_different_fractions() {
         let with = |preferred, t1_permille, t2_permille| LeaseEntry {
-            timers: pool::Timers { t1_permille, t2_permille },
+            timers: lifetimes::Timers { t1_permille, t2_permille },
             ..entry(preferred, 2000, true)
         };
         // The lease with the shorter lifetime has the later T1.

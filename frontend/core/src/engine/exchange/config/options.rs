@@ -7,8 +7,8 @@
 use super::position::LinkAt;
 use crate::codec::Oro;
 use crate::codec::wire::opt;
-use leasehold_proto::network::{Network, OptionValue, Options};
-use leasehold_proto::options::is_requestable;
+use leasehold_proto::network::Network;
+use leasehold_proto::options::{OptionValue, Options, is_requestable};
 use leasehold_proto::types::PoolId;
 use smallvec::SmallVec;
 use std::collections::BTreeMap;

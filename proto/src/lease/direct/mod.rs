@@ -9,7 +9,7 @@ mod fields;
 #[cfg(test)]
 mod tests;
 
-use super::ConvertError;
+use crate::convert::ConvertError;
 use crate::lease::{Lease, LeaseUpdate};
 use crate::time::{ClusterTime, Lifetime};
 use crate::types::{Epoch, LogIndex, PoolId};
@@ -80,7 +80,7 @@ impl Lease {
 }
 
 impl LeaseUpdate {
-    pub(super) fn encode(&self, bytes: &mut Vec<u8>) {
+    pub(crate) fn encode(&self, bytes: &mut Vec<u8>) {
         let mut out = Writer(bytes);
         out.number(1, v1::UpdateKind::from(self.kind) as u64);
         out.prefix(2, self.prefix);
@@ -95,7 +95,7 @@ impl LeaseUpdate {
         out.extra(11, self.extra.as_ref());
     }
 
-    pub(super) fn decode(bytes: &[u8]) -> Result<Self, ConvertError> {
+    pub(crate) fn decode(bytes: &[u8]) -> Result<Self, ConvertError> {
         Self::decode_fast(bytes)
             .map_or_else(|| Self::try_from(&decode_with_prost::<v1::LeaseUpdate>(bytes, "update")?), Ok)
     }
@@ -124,7 +124,7 @@ fn decode_with_prost<M: Message + Default>(bytes: &[u8], name: &'static str) -> 
 }
 
 /// Encodes all items into one shared allocation.
-pub(super) fn encode_each<T>(items: &[T], encode: impl Fn(&T, &mut Vec<u8>)) -> Vec<Bytes> {
+pub(crate) fn encode_each<T>(items: &[T], encode: impl Fn(&T, &mut Vec<u8>)) -> Vec<Bytes> {
     let mut bytes = Vec::with_capacity(items.len() * TYPICAL_LEASE_LEN);
     let mut lengths = Vec::with_capacity(items.len());
     for item in items {
@@ -136,7 +136,7 @@ pub(super) fn encode_each<T>(items: &[T], encode: impl Fn(&T, &mut Vec<u8>)) -> 
     lengths.into_iter().map(|len| bytes.split_to(len)).collect()
 }
 
-pub(super) fn decode_each<T>(
+pub(crate) fn decode_each<T>(
     encoded: &[Bytes],
     decode: impl Fn(&[u8]) -> Result<T, ConvertError>,
 ) -> Result<Vec<T>, ConvertError> {

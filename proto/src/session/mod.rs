@@ -3,6 +3,8 @@
 //! The frontend sends batches, numbered within the session's epoch. A batch never changes once numbered. The store
 //! sends a stream in log order, plus out-of-band responses. `convert` translates to and from `session.proto`.
 
+mod wire;
+
 use crate::host::HostEvent;
 use crate::lease::{Lease, LeaseUpdate};
 use crate::network::Network;

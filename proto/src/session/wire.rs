@@ -1,14 +1,14 @@
 //! Conversions of the session's messages, in both directions.
 
-use super::direct::{decode_each, encode_each};
-use super::{ConvertError, address, prefix, required};
+use crate::convert::{ConvertError, address, convert_enum, prefix, required};
+use crate::lease::direct::{decode_each, encode_each};
 use crate::lease::{Lease, LeaseUpdate};
 use crate::network::Network;
 use crate::registration::{Registration, RegistrationUpdate};
 use crate::session::{
     BatchOutcome, FromStore, Handover, Heartbeat, Hello, HostProof, Inquiry, LinkReport, Liveness, LoadChunk,
-    PROTOCOL_VERSION, RangeRecord, RangeRequest, Refused, SessionBatch, StoreEvent, StreamEntry, ToStore,
-    UpdateOutcome, Welcome,
+    PROTOCOL_VERSION, RangeRecord, RangeRequest, RefusalReason, Refused, SessionBatch, StoreEvent,
+    StreamEntry, ToStore, UpdateOutcome, UpdateRefusal, Welcome,
 };
 use crate::time::ClusterTime;
 use crate::trace::TraceFilter;
@@ -16,6 +16,11 @@ use crate::types::{Duid, Epoch, FrontendId, LinkId, LogIndex, PoolId, RangeId, U
 use crate::v1;
 use crate::v1::{frontend_message, store_event, store_message};
 use std::sync::Arc;
+
+convert_enum!(
+    UpdateRefusal: NotGranted, OtherClient, ChangedSince, UnknownLease, UnknownPool, Fenced, NotAdopted
+);
+convert_enum!(RefusalReason: NotLeader, Superseded, UnknownSession, Protocol, Forbidden);
 
 impl From<&SessionBatch> for v1::SessionBatch {
     fn from(b: &SessionBatch) -> Self {
@@ -462,6 +467,31 @@ impl TryFrom<&v1::StoreMessage> for FromStore {
     }
 }
 
+impl From<&Handover> for v1::Handover {
+    fn from(part: &Handover) -> Self {
+        Self {
+            epoch: part.epoch.0,
+            network_version: part.network_version,
+            leases: part.leases.iter().map(Into::into).collect(),
+            ranges: part.ranges.iter().map(Into::into).collect(),
+            last: part.is_last,
+        }
+    }
+}
+
+impl TryFrom<&v1::Handover> for Handover {
+    type Error = ConvertError;
+
+    fn try_from(raw: &v1::Handover) -> Result<Self, ConvertError> {
+        Ok(Self {
+            epoch: Epoch(raw.epoch),
+            network_version: raw.network_version,
+            leases: raw.leases.iter().map(LeaseUpdate::try_from).collect::<Result<_, _>>()?,
+            ranges: raw.ranges.iter().map(RangeRecord::try_from).collect::<Result<_, _>>()?,
+            is_last: raw.last,
+        })
+    }
+}
 #[cfg(test)]
 mod tests {
     use super::*;

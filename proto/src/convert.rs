@@ -1,19 +1,7 @@
-//! Conversions between Protobuf messages and validated types. All data from the network or disk passes through here
-//! before use.
+//! Conversions between Protobuf messages and the basic [`types`](crate::types), and the error that every conversion
+//! returns. Larger types implement `From` and `TryFrom` in their own modules. All data from the network or disk is
+//! converted, and so validated, before use.
 
-mod direct;
-mod handover;
-mod lease;
-mod reconfigure;
-mod registration;
-mod session;
-mod trace;
-
-pub use direct::TYPICAL_LEASE_LEN;
-
-use crate::lease::{LeaseState, UpdateKind};
-use crate::reconfigure::ReconfigureMessage;
-use crate::session::{RefusalReason, UpdateRefusal};
 use crate::types::{
     BindingKey, Duid, DuidError, IaKind, Iaid, InvalidName, LinkId, PoolId, Prefix, PrefixError, RangeId,
 };
@@ -34,8 +22,8 @@ pub enum ConvertError {
     /// Contains only the length, never the secret.
     #[error("`{0}` must be 32 bytes, not {1}")]
     SecretLength(&'static str, usize),
-    #[error("a link-layer address must be 1 to {max} bytes long, not {0}", max = crate::trace::LINK_LAYER_LEN_MAX)]
-    LinkLayerLength(usize),
+    #[error("a link-layer address must be 1 to {max} bytes long, not {len}")]
+    LinkLayerLength { len: usize, max: usize },
     #[error(transparent)]
     Duid(#[from] DuidError),
     #[error(transparent)]
@@ -92,15 +80,9 @@ macro_rules! convert_enum {
         }
     };
 }
+pub(crate) use convert_enum;
 
 convert_enum!(IaKind: Na, Pd);
-convert_enum!(LeaseState: Active, Expired, Released, PendingFree, Free, FreeBackup, Abandoned, Reset);
-convert_enum!(UpdateKind: Promise, Release, Decline, Adopt);
-convert_enum!(
-    UpdateRefusal: NotGranted, OtherClient, ChangedSince, UnknownLease, UnknownPool, Fenced, NotAdopted
-);
-convert_enum!(RefusalReason: NotLeader, Superseded, UnknownSession, Protocol, Forbidden);
-convert_enum!(ReconfigureMessage: Renew, Rebind, InformationRequest);
 
 impl From<Prefix> for v1::Prefix {
     fn from(prefix: Prefix) -> Self {

@@ -1,7 +1,7 @@
 //! The type grammar: what the data of an option looks like, for the catalogue and for options that operators define.
 //!
-//! Owns the types, and reads them from text. Refuses types whose data could not be decoded: a field without a fixed or
-//! stated length must be the last one in its record. Knows no values. `docs/reference/options.md` explains it; in short:
+//! A type is rejected if its data could not be decoded: a field without a fixed or stated length must be the last one
+//! in its record. `docs/reference/options.md` explains the grammar; in short:
 //!
 //! ```text
 //! type = item *("," item) ["," "[" item *("," item) "]"]   a record; what is in [] may be left out as a whole
@@ -13,11 +13,6 @@
 //! ```
 
 mod parser;
-
-/// Maximum bracket nesting, to bound stack use.
-const DEPTH_MAX: usize = 8;
-/// Maximum length of a type expression, in bytes.
-const TEXT_LEN_MAX: usize = 1000;
 
 /// The wire format of option data.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -118,16 +113,6 @@ impl Count {
 }
 
 impl Type {
-    /// Parses and validates a type expression.
-    pub fn parse(text: &str) -> Result<Self, String> {
-        if text.len() > TEXT_LEN_MAX {
-            return Err(format!("is longer than {TEXT_LEN_MAX} bytes"));
-        }
-        let ty = parser::parse(text)?;
-        ty.check()?;
-        Ok(ty)
-    }
-
     /// Whether the data has no delimited end, and so consumes all remaining input.
     fn is_open_ended(&self) -> bool {
         match self {

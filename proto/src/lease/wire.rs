@@ -1,13 +1,16 @@
-//! Lease records and updates.
+//! Conversions of leases and updates to and from the generated Protobuf types.
 
-use super::{ConvertError, address, prefix, required};
-use crate::lease::{Lease, LeaseExtra, LeaseUpdate, RelayData};
+use crate::convert::{ConvertError, address, convert_enum, prefix, required};
+use crate::lease::{Lease, LeaseExtra, LeaseState, LeaseUpdate, RelayData, UpdateKind};
 use crate::time::{ClusterTime, Lifetime};
 use crate::types::{BindingKey, Epoch, LogIndex, PoolId};
 use crate::v1;
 use std::net::Ipv6Addr;
 
-pub(super) fn extra_from_wire(
+convert_enum!(LeaseState: Active, Expired, Released, PendingFree, Free, FreeBackup, Abandoned, Reset);
+convert_enum!(UpdateKind: Promise, Release, Decline, Adopt);
+
+pub(crate) fn extra_from_wire(
     relay: Option<&v1::RelayData>,
     reconfigure: bool,
     name: Option<&v1::NameState>,
@@ -36,7 +39,7 @@ fn relay_source(raw: &v1::RelayData) -> Result<Option<(Ipv6Addr, u16)>, ConvertE
     Ok(Some((address(&raw.source_address, "source_address")?.into(), port)))
 }
 
-pub(super) fn extra_to_wire(
+pub(crate) fn extra_to_wire(
     extra: Option<&LeaseExtra>,
 ) -> (Option<v1::RelayData>, bool, Option<v1::NameState>) {
     let Some(extra) = extra else { return (None, false, None) };

@@ -9,18 +9,14 @@
 
 mod parts;
 
-use super::check::Item;
-use super::{Auto, NetworkError};
-use crate::convert;
-use crate::pool::Geometry;
-use crate::types::FrontendId;
+pub(super) use parts::is_server_name;
+pub use parts::server_name;
+
 use crate::v1;
 use std::collections::BTreeSet;
 
 /// Allowed number of shards per pool.
 pub const SHARDS: std::ops::RangeInclusive<u32> = 2..=16;
-/// A shard with at least this many ranges keeps the range size of its pool. A smaller shard gets smaller ranges.
-const AMPLE_RANGES: u128 = 256;
 /// Cost of assigning a frontend one server above its share. Exceeds the cost of any partner change, so balance takes
 /// priority.
 const UNEVEN_COST: i64 = 1_000;
@@ -79,16 +75,6 @@ pub fn default_shards(frontends: usize) -> u32 {
     wanted.next_power_of_two().clamp(*SHARDS.start(), *SHARDS.end())
 }
 
-/// The name of a logical server.
-#[must_use]
-pub fn server_name(shard: u32) -> String {
-    format!("auto-{shard}")
-}
-
-fn is_server_name(name: &str) -> bool {
-    name.strip_prefix("auto-").is_some_and(|n| !n.is_empty() && n.bytes().all(|b| b.is_ascii_digit()))
-}
-
 /// Inherits the shard count from the active configuration if it is unset. The count determines how pools are split,
 /// so it must not change implicitly.
 pub(super) fn keep_shards(wire: &mut v1::Network, active: Option<&v1::Network>) {
@@ -97,48 +83,6 @@ pub(super) fn keep_shards(wire: &mut v1::Network, active: Option<&v1::Network>) 
     {
         auto.shards = old.shards;
     }
-}
-
-/// Checks the `auto` section.
-pub(super) fn check(wire: &v1::Network, fail: &mut dyn FnMut(NetworkError)) -> Option<Auto> {
-    let raw = wire.auto.as_ref()?;
-    let mut report =
-        |field, message: String| fail(NetworkError { item: Item::Auto, field, option: None, message });
-    let (mut frontends, mut listed) = (Vec::new(), BTreeSet::new());
-    for name in &raw.frontends {
-        match FrontendId::new(name) {
-            Err(error) => report("frontends", error.to_string()),
-            Ok(frontend) if !listed.insert(frontend.clone()) => {
-                report("frontends", format!("`{name}` is listed twice"));
-            }
-            Ok(frontend) => frontends.push(frontend),
-        }
-    }
-    if raw.frontends.is_empty() {
-        report("frontends", "must list at least one frontend".to_owned());
-    }
-    if !SHARDS.contains(&raw.shards) || !raw.shards.is_power_of_two() {
-        report("shards", "must be 2, 4, 8 or 16".to_owned());
-    }
-    if raw.buckets() == v1::BucketMode::Unspecified {
-        report("buckets", "must be `hot-standby` or `load-balancing`".to_owned());
-    }
-    if raw.answering() == v1::Answering::Unspecified {
-        report("answering", "must be `buckets` or `any`".to_owned());
-    }
-    if raw.preference > u32::from(u8::MAX) {
-        report("preference", "must be from 0 to 255".to_owned());
-    }
-    for (i, relationship) in wire.relationships.iter().enumerate() {
-        if is_server_name(&relationship.name) {
-            let message = format!(
-                "`{}` is reserved for relationships created by [auto]; choose another name",
-                relationship.name
-            );
-            fail(NetworkError { item: Item::Relationship(i), field: "name", option: None, message });
-        }
-    }
-    Some(Auto { frontends, shards: raw.shards })
 }
 
 /// Expands `[auto]`, if present. `before` is the active expanded network, whose partners change by at most one step.
@@ -163,7 +107,7 @@ pub fn expand(
         let parts = match division {
             Division::Even => parts::divide(pool, auto.shards, &active),
             Division::PowersOfTwo => {
-                split_by_power_of_two(pool, auto.shards).into_iter().enumerate().collect()
+                parts::split_by_power_of_two(pool, auto.shards).into_iter().enumerate().collect()
             }
         };
         for (shard, part) in parts {
@@ -220,33 +164,6 @@ fn partners_of(concrete: &v1::Network, server: &str) -> Option<Partners> {
     let r = concrete.relationships.iter().find(|r| r.name == server)?;
     let secondary = (!r.secondary.is_empty()).then(|| r.secondary.clone());
     Some(Partners { primary: r.primary.clone(), secondary })
-}
-
-/// [`Division::PowersOfTwo`]: the parts of a pool, in order. There are fewer than `shards` if the pool is too small.
-fn split_by_power_of_two(pool: &v1::Pool, shards: u32) -> Vec<v1::Pool> {
-    let Ok((first, last)) = convert::pool_bounds(pool) else { return Vec::new() };
-    let range_bits = pool.range_bits.unwrap_or(0);
-    let Ok(geometry) = Geometry::new(first, last, pool.length_bits, range_bits) else { return Vec::new() };
-    let slots = u128::from(geometry.last_slot()) + 1;
-    let size = slots.div_ceil(u128::from(shards)).next_power_of_two();
-    let has_ample_ranges = size >> range_bits >= AMPLE_RANGES;
-    let range_bits = if has_ample_ranges { range_bits } else { range_bits.saturating_sub(shards.ilog2()) };
-    (0..shards)
-        .map(|shard| (shard, u128::from(shard) * size))
-        .take_while(|(_, from)| *from < slots)
-        .map(|(shard, from)| {
-            let to = (from + size).min(slots) - 1;
-            let unit = 128 - pool.length_bits;
-            v1::Pool {
-                id: 0,
-                name: format!("{}#{shard}", pool.name),
-                first: (first + (from << unit)).to_be_bytes().to_vec(),
-                last: (first + (to << unit)).to_be_bytes().to_vec(),
-                range_bits: Some(range_bits),
-                ..pool.clone()
-            }
-        })
-        .collect()
 }
 
 /// One step of every logical server towards balance.
