@@ -40,6 +40,7 @@ lint: $(NODE_MODULES) book ## rustfmt, clippy, licences, the console's linter, l
 	@$(SETUP)
 	@scripts/build/rocksdb.sh debug >/dev/null
 	scripts/lint/source.sh
+	scripts/lint/dependencies.sh
 	scripts/test/requirements.sh check
 	tests/manual/links.sh
 	scripts/alerts/check.sh

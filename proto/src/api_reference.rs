@@ -115,6 +115,7 @@ fn add_types(file: &FileDescriptorProto, all: &mut BTreeMap<String, Section>) {
 }
 
 #[test]
+#[expect(clippy::disallowed_methods, reason = "compares or rewrites the page in the manual")]
 fn reference_documents_every_rpc_and_field() {
     let (mut services, mut types) = (BTreeMap::new(), BTreeMap::new());
     for file in &FileDescriptorSet::decode(crate::DESCRIPTORS).unwrap().file {

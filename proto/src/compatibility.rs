@@ -1,5 +1,7 @@
 //! Checks that the API is backward compatible with each release's `.proto` files in `tests/released`.
 
+#![expect(clippy::disallowed_methods, reason = "this test reads the schema files")]
+
 use std::collections::BTreeSet;
 use std::path::Path;
 

@@ -5,6 +5,8 @@
 //! (see [`convert`]). [`network`], [`options`] and [`expression`] make up the network configuration, and [`lifetimes`]
 //! has the arithmetic of R3 and R4.
 
+#![deny(clippy::disallowed_macros, clippy::disallowed_methods, clippy::disallowed_types)]
+
 #[cfg(test)]
 mod api_reference;
 #[cfg(test)]

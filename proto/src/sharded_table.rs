@@ -100,7 +100,7 @@ impl<T> ShardedTable<T> {
         Some(entry)
     }
 
-    /// Takes `Fn`, so that the result cannot depend on the order of the entries.
+    #[expect(clippy::disallowed_methods, reason = "`keep` cannot record the order")]
     pub fn retain(&mut self, keep: impl Fn(&T) -> bool) {
         self.shards.iter_mut().for_each(|shard| shard.retain(|entry| keep(entry)));
         self.len = self.shards.iter().map(HashTable::len).sum();

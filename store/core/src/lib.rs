@@ -4,6 +4,8 @@
 //! - [`row`]: the representation of its state on disk and in snapshots.
 //! - [`manager`]: the leader's session manager, which streams events to frontends and tracks their liveness.
 
+#![deny(clippy::disallowed_macros, clippy::disallowed_methods, clippy::disallowed_types)]
+
 pub mod machine;
 pub mod manager;
 pub mod row;

@@ -4,6 +4,8 @@
 //! - [`pair`]: a store node and frontends under one clock, for scenarios that are written step by step.
 //! - [`model`]: the safety rules in a small model, explored exhaustively.
 
+#![deny(clippy::disallowed_macros, clippy::disallowed_methods, clippy::disallowed_types)]
+
 pub mod model;
 pub mod pair;
 pub mod sim;

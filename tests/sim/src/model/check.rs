@@ -11,7 +11,7 @@ use super::store::{Rules, number};
 use stateright::{Checker, HasDiscoveries, Model, Property};
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// The invariant: no two clients hold unexpired leases on one address.
 pub const ONE_OWNER: &str = "one holder";
@@ -181,8 +181,9 @@ pub struct Outcome {
 /// Explores all states, or stops once one of the named properties is violated. If none is named, any violation stops
 /// it.
 #[must_use]
+#[expect(clippy::disallowed_methods, clippy::disallowed_types, reason = "the run time is only reported")]
 pub fn explore(config: Config, threads: usize, until: &[&'static str]) -> Outcome {
-    let started = Instant::now();
+    let started = std::time::Instant::now();
     let milestones = Arc::new(Milestones::default());
     let model = Leases { config, milestones: Arc::clone(&milestones) };
     let until: BTreeSet<&'static str> = until.iter().copied().collect();

@@ -2,6 +2,8 @@
 //!
 //! They are recorded outside the model state, to keep the state space small.
 
+#![expect(clippy::disallowed_types, reason = "the checker's threads share one set, which only grows")]
+
 use std::sync::atomic::{AtomicU32, Ordering};
 
 /// An event that a run is expected to contain.

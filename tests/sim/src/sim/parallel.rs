@@ -1,6 +1,13 @@
 //! Runs many plans in parallel, one thread per CPU. Each run is single-threaded, so results do not depend on
 //! scheduling.
 
+#![expect(
+    clippy::disallowed_macros,
+    clippy::disallowed_methods,
+    clippy::disallowed_types,
+    reason = "each seed runs on a single thread"
+)]
+
 use super::plan::Plan;
 use super::report::{Failure, Report};
 use std::panic::{catch_unwind, resume_unwind};

@@ -39,6 +39,7 @@ impl DeferredClients {
             client ^= message.transaction_id.0.iter().fold(1, |id, byte| id << 8 | u64::from(*byte));
         }
         if now >= self.next_sweep {
+            #[expect(clippy::disallowed_methods, reason = "each entry expires independently of the others")]
             self.since.retain(|_, since| now < *since + DEFERRAL_COOLDOWN);
             self.next_sweep = now + RENEWAL_DEFERRAL;
         }
