@@ -1,6 +1,7 @@
 //! Reservations and host events, as sent to frontends.
 
-use super::{Host, HostKey};
+use super::key::HostKey;
+use super::record::Host;
 use crate::convert::{self, ConvertError, required};
 use crate::lease::Lease;
 use crate::time::Lifetime;

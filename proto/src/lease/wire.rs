@@ -1,7 +1,8 @@
 //! Conversions of leases and updates to and from the generated Protobuf types.
 
+use super::extra::{LeaseExtra, RelayData};
+use super::record::{Lease, LeaseState, LeaseUpdate, UpdateKind};
 use crate::convert::{ConvertError, address, convert_enum, prefix, required};
-use crate::lease::{Lease, LeaseExtra, LeaseState, LeaseUpdate, RelayData, UpdateKind};
 use crate::time::{ClusterTime, Lifetime};
 use crate::types::{BindingKey, Epoch, LogIndex, PoolId};
 use crate::v1;

@@ -1,6 +1,7 @@
 //! Binding keys. A binding is the set of leases in one IA of one client on one link (SV-107, RFC 8987 §4.1 G-4).
 
-use super::{Duid, Iaid, LinkId};
+use super::duid::Duid;
+use super::ids::{Iaid, LinkId};
 
 /// The kind of an identity association. The two kinds have separate IAIDs (RFC 9915 §12).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]

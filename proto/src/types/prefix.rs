@@ -1,5 +1,6 @@
 //! An address or a delegated prefix: the unit of a lease.
 
+use super::binding::IaKind;
 use std::fmt;
 use std::net::Ipv6Addr;
 
@@ -63,8 +64,8 @@ impl Prefix {
 
     /// The IA kind that carries this as a fixed lease.
     #[must_use]
-    pub fn kind(self) -> super::IaKind {
-        if self.is_address() { super::IaKind::Na } else { super::IaKind::Pd }
+    pub fn kind(self) -> IaKind {
+        if self.is_address() { IaKind::Na } else { IaKind::Pd }
     }
 
     /// The last address, as a big-endian number.

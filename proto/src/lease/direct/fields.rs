@@ -1,6 +1,6 @@
 //! Reads and writes the fields common to leases and updates, in field number order.
 
-use crate::lease::{LeaseExtra, RelayData};
+use crate::lease::extra::{LeaseExtra, RelayData};
 use crate::types::{BindingKey, Duid, Iaid, LinkId, Prefix};
 use crate::v1;
 use prost::Message;

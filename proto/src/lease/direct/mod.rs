@@ -10,7 +10,7 @@ mod fields;
 mod tests;
 
 use crate::convert::ConvertError;
-use crate::lease::{Lease, LeaseUpdate};
+use crate::lease::record::{Lease, LeaseUpdate};
 use crate::time::{ClusterTime, Lifetime};
 use crate::types::{Epoch, LogIndex, PoolId};
 use crate::v1;

@@ -6,7 +6,7 @@
 use super::checker::Checker;
 use super::{lifetimes, strict_options};
 use crate::convert;
-use crate::network::Item;
+use crate::network::error::Item;
 use crate::options::format_bytes;
 use crate::v1;
 use std::collections::BTreeMap;

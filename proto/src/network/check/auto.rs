@@ -2,7 +2,8 @@
 
 use super::checker::Checker;
 use crate::network::auto::{SHARDS, is_server_name};
-use crate::network::{Auto, Item};
+use crate::network::error::Item;
+use crate::network::model::Auto;
 use crate::types::FrontendId;
 use crate::v1;
 use std::collections::BTreeSet;

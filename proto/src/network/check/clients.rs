@@ -5,9 +5,10 @@ use super::expressions;
 use super::options::options;
 use crate::convert;
 use crate::lifetimes::LifetimeHint;
-use crate::network::{Class, ClientField, ClientTest, Item, LinkSelector};
+use crate::network::clients::{Class, ClientTest, LinkSelector};
+use crate::network::error::Item;
 use crate::time::Lifetime;
-use crate::v1;
+use crate::v1::{self, ClientField};
 use std::collections::BTreeSet;
 
 /// Limited because every class is evaluated for every message.

@@ -6,7 +6,9 @@ use super::checker::Checker;
 use crate::expression::{Expression, SIZE_MAX};
 use crate::lifetimes::LifetimeHint;
 use crate::network::auto::configured_name;
-use crate::network::{Class, Item, Network, NetworkError};
+use crate::network::clients::Class;
+use crate::network::error::{Item, NetworkError};
+use crate::network::model::Network;
 use crate::v1;
 
 /// Parses each class's expression into `classes`.

@@ -5,7 +5,7 @@
 
 use super::checker::Checker;
 use crate::lifetimes::Timers;
-use crate::network::{Item, NetworkError};
+use crate::network::error::{Item, NetworkError};
 use crate::v1;
 use std::collections::BTreeMap;
 

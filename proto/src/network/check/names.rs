@@ -2,7 +2,7 @@
 
 use super::checker::Checker;
 use crate::expression::ValueExpression;
-use crate::network::Item;
+use crate::network::error::Item;
 use crate::network::names::Names;
 use crate::options::encode_name;
 use crate::v1;

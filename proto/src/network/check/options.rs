@@ -1,7 +1,7 @@
 //! Validates option codes, multiplicity and formats.
 
 use super::checker::Checker;
-use crate::network::Item;
+use crate::network::error::Item;
 use crate::options::{Instance, is_requestable};
 use crate::options::{OptionValue, Options};
 use crate::v1;

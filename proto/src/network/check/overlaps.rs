@@ -5,7 +5,8 @@
 //! spans disjoint.
 
 use super::checker::Checker;
-use crate::network::{Item, Link};
+use crate::network::error::Item;
+use crate::network::model::Link;
 use crate::pool::Pool;
 use crate::types::{IaKind, Prefix};
 use std::collections::BTreeMap;

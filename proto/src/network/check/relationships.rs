@@ -1,9 +1,10 @@
 //! Validates relationships, their partners and pool membership.
 
 use super::checker::{Checker, check_name, id_or_position};
-use crate::network::{Answering, BucketMode, Item, Relationship};
+use crate::network::error::Item;
+use crate::network::model::Relationship;
 use crate::types::{Duid, FrontendId, PoolId, RelationshipId};
-use crate::v1;
+use crate::v1::{self, Answering, BucketMode};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Maps pool names to relationships.

@@ -1,7 +1,7 @@
 //! Option rules that earlier releases did not enforce. They apply to all scopes, but only in proposed configurations.
 
 use super::checker::Checker;
-use crate::network::{Item, NetworkError};
+use crate::network::error::{Item, NetworkError};
 use crate::options::{Dictionary, catalogue, new_definition_error};
 use crate::v1;
 

@@ -1,0 +1,107 @@
+//! A host and its Protobuf conversions.
+
+use super::key::{HostKey, KeyFields};
+use crate::convert::{self, ConvertError};
+use crate::lifetimes::LifetimeHint;
+use crate::options::{Options, stored_options};
+use crate::time::Lifetime;
+use crate::types::Prefix;
+use crate::v1;
+use std::sync::Arc;
+
+/// A host, defined in the network file or in the store.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Host {
+    pub name: Arc<str>,
+    /// Matched against client messages.
+    pub key: HostKey,
+    /// Its addresses and delegated prefixes.
+    pub fixed: Box<[Prefix]>,
+    /// `None` if empty, to save memory with millions of hosts.
+    settings: Option<Box<HostSettings>>,
+}
+
+/// A host's configuration other than its reserved addresses.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct HostSettings {
+    /// Host-specific options (OP-05).
+    pub options: Options,
+    /// The name sent to the client (RFC 4704), or empty.
+    pub hostname: String,
+    pub lifetimes: LifetimeHint,
+    /// Classes that the host belongs to regardless of their tests.
+    pub classes: Vec<String>,
+}
+
+static NO_SETTINGS: HostSettings = HostSettings {
+    options: Vec::new(),
+    hostname: String::new(),
+    lifetimes: LifetimeHint { preferred: None, valid: None },
+    classes: Vec::new(),
+};
+
+impl Host {
+    #[must_use]
+    pub fn settings(&self) -> &HostSettings {
+        self.settings.as_deref().unwrap_or(&NO_SETTINGS)
+    }
+}
+
+/// Converts a stored host. Validate new ones with [`Network::check_hosts`](crate::network::Network::check_hosts).
+impl TryFrom<&v1::Host> for Host {
+    type Error = ConvertError;
+
+    fn try_from(raw: &v1::Host) -> Result<Self, ConvertError> {
+        let lifetime = |secs: u32| (secs != 0).then(|| Lifetime::from_wire(secs));
+        let settings = HostSettings {
+            options: stored_options(raw.options.as_ref()),
+            hostname: raw.hostname.clone(),
+            lifetimes: LifetimeHint {
+                preferred: lifetime(raw.preferred_lifetime_secs),
+                valid: lifetime(raw.valid_lifetime_secs),
+            },
+            classes: raw.classes.clone(),
+        };
+        let fields: KeyFields<'_> = [
+            raw.link.as_bytes(),
+            &raw.interface_id,
+            &raw.remote_id,
+            &raw.subscriber_id,
+            &raw.link_layer,
+            &raw.duid,
+        ];
+        Ok(Self {
+            name: raw.name.as_str().into(),
+            key: HostKey::new(&fields),
+            fixed: raw.fixed.iter().map(convert::prefix).collect::<Result<_, _>>()?,
+            settings: (settings != NO_SETTINGS).then(|| Box::new(settings)),
+        })
+    }
+}
+
+impl From<&Host> for v1::Host {
+    fn from(host: &Host) -> Self {
+        let HostSettings { options, hostname, lifetimes, classes } = host.settings();
+        let [_, interface_id, remote_id, subscriber_id, link_layer, duid] =
+            host.key.fields().map(<[u8]>::to_vec);
+        let options: Vec<_> = options
+            .iter()
+            .map(|o| v1::DhcpOption { code: o.code.into(), data: o.data.clone(), forced: o.forced })
+            .collect();
+        Self {
+            name: host.name.to_string(),
+            link: host.key.link().to_owned(),
+            duid,
+            link_layer,
+            interface_id,
+            remote_id,
+            subscriber_id,
+            fixed: host.fixed.iter().map(|prefix| (*prefix).into()).collect(),
+            options: (!options.is_empty()).then(|| v1::DhcpOptions { options, ..Default::default() }),
+            hostname: hostname.clone(),
+            preferred_lifetime_secs: lifetimes.preferred.map_or(0, Lifetime::to_wire),
+            valid_lifetime_secs: lifetimes.valid.map_or(0, Lifetime::to_wire),
+            classes: classes.clone(),
+        }
+    }
+}
