@@ -90,17 +90,9 @@ fn read<'d>(mut root: Table<'d>, problems: &'d Problems<'d>) -> Option<StoreFile
         "specify the address and port to listen on, such as \"[::]:7547\"",
         listen_address,
     );
-    let nodes = read_nodes(&mut store, own_name.as_ref());
+    let (nodes, mut addresses) = read_nodes(&mut store, own_name.as_ref());
     store.finish();
 
-    let mut addresses: Vec<(String, Located<String>)> = nodes
-        .iter()
-        .enumerate()
-        .map(|(i, node)| {
-            let address = Located { value: node.value.address.clone(), at: node.at };
-            (format!("store.node[{}].address", i + 1), address)
-        })
-        .collect();
     if let Some(listen) = &listen {
         let address = Located { value: listen.value.to_string(), at: listen.at };
         addresses.push(("store.listen".to_owned(), address));
@@ -123,7 +115,6 @@ fn read<'d>(mut root: Table<'d>, problems: &'d Problems<'d>) -> Option<StoreFile
     });
     root.finish();
     let (name, listen) = (own_name?.value, listen?.value);
-    let nodes: Vec<NodeAddress> = nodes.into_iter().map(|node| node.value).collect();
     let advertise = nodes.iter().find(|node| node.name == name).map(|node| node.address.clone());
     let process = StoreConfig {
         name,
@@ -143,15 +134,20 @@ fn read<'d>(mut root: Table<'d>, problems: &'d Problems<'d>) -> Option<StoreFile
     Some(StoreFile { process, log, metrics })
 }
 
-fn read_nodes(store: &mut Table<'_>, own_name: Option<&Located<String>>) -> Vec<Located<NodeAddress>> {
+/// Returns the valid nodes, and their addresses with the key path of each.
+fn read_nodes(
+    store: &mut Table<'_>,
+    own_name: Option<&Located<String>>,
+) -> (Vec<NodeAddress>, Vec<(String, Located<String>)>) {
     let tables = store.tables("node");
     if tables.is_empty() {
         store.missing("node", "add a [[store.node]] table for each initial store node, including this one");
     }
     let listed = !tables.is_empty();
-    let mut nodes: Vec<Located<NodeAddress>> = Vec::new();
+    let mut nodes: Vec<NodeAddress> = Vec::new();
+    let mut addresses = Vec::new();
     let mut complete = true;
-    for mut table in tables {
+    for (number, mut table) in (1..).zip(tables) {
         let node = table.required("name", "specify the node name used in its certificate", name("node name"));
         let address = table.required(
             "address",
@@ -159,24 +155,22 @@ fn read_nodes(store: &mut Table<'_>, own_name: Option<&Located<String>>) -> Vec<
             peer_address,
         );
         for other in &nodes {
-            if let Some(node) = node.as_ref().filter(|node| node.value == other.value.name) {
+            if let Some(node) = node.as_ref().filter(|node| node.value == other.name) {
                 table.problem(
                     node.at,
                     "name",
                     format!("`{}` is listed twice; node names must be unique", node.value),
                 );
             }
-            if let Some(address) = address.as_ref().filter(|address| address.value == other.value.address) {
+            if let Some(address) = address.as_ref().filter(|address| address.value == other.address) {
                 table.problem(address.at, "address", format!("`{}` is listed twice", address.value));
             }
         }
         table.finish();
         match (node, address) {
             (Some(node), Some(address)) => {
-                nodes.push(Located {
-                    value: NodeAddress { name: node.value, address: address.value },
-                    at: address.at,
-                });
+                nodes.push(NodeAddress { name: node.value, address: address.value.clone() });
+                addresses.push((format!("store.node[{number}].address"), address));
             }
             _ => complete = false,
         }
@@ -184,13 +178,13 @@ fn read_nodes(store: &mut Table<'_>, own_name: Option<&Located<String>>) -> Vec<
     if let Some(own_name) = own_name
         && listed
         && complete
-        && !nodes.iter().any(|node| node.value.name == own_name.value)
+        && !nodes.iter().any(|node| node.name == own_name.value)
     {
         let message =
             format!("`{}` has no [[store.node]] entry; add one or correct the name", own_name.value);
         store.problem(own_name.at, "name", message);
     }
-    nodes
+    (nodes, addresses)
 }
 
 fn read_raft(root: &mut Table<'_>) -> Timing {

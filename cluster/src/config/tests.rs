@@ -135,7 +135,7 @@ silence = "300ms"
 etc/leasehold.toml:6: store.listen: `0.0.0.0:7001` is not a loopback address, which `insecure_loopback = true` requires; configure [tls] instead
 etc/leasehold.toml:7: store.lisen: unknown key; did you mean `listen`? (valid keys: `name`, `cluster`, `data`, `listen`, `node`)
 etc/leasehold.toml:10: store.node[1].address: invalid address `127.0.0.1`: expected HOST:PORT or [IPV6]:PORT
-etc/leasehold.toml:13: store.node[1].address: `10.0.0.2:7001` is not a loopback address, which `insecure_loopback = true` requires; configure [tls] instead
+etc/leasehold.toml:13: store.node[2].address: `10.0.0.2:7001` is not a loopback address, which `insecure_loopback = true` requires; configure [tls] instead
 etc/leasehold.toml:15: store.node[3].name: `s2` is listed twice; node names must be unique
 etc/leasehold.toml:18: log.level: invalid log level `loud`: expected error, warn, info, debug or trace
 etc/leasehold.toml:20: raft.heartbeat: invalid duration `200`: expected an integer and a unit, such as 500ms, 90s, 15m, 2h or 1d
