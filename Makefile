@@ -7,7 +7,7 @@ RELEASE := $(CARGO_TARGET_DIR)/release/leasehold
 # Runs measurement tests in release mode. Append test name filters.
 MEASURE := cargo test --release --locked -p leasehold -p leasehold-tests --test integration -- \
 	--include-ignored --nocapture --test-threads 1
-CONSOLE := cluster/console
+CONSOLE := cluster/console/web
 NODE_MODULES := $(CONSOLE)/node_modules/.package-lock.json
 SETUP := scripts/build/setup.sh
 

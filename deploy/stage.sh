@@ -50,7 +50,7 @@ for dir in docs deploy/prometheus deploy/grafana; do
     [ ! -d "$dir" ] || cp -r --parents --no-preserve=mode "$dir" "$doc"
 done
 rm -rf "$doc/deploy/prometheus/tests"
-{ third_party; printf '\n======== web console\n\n'; cat cluster/console/built/licenses.txt; } >"$doc/THIRD-PARTY"
+{ third_party; printf '\n======== web console\n\n'; cat cluster/console/web/built/licenses.txt; } >"$doc/THIRD-PARTY"
 
 # Generate the example files so that they always match the binary. The generated keys are discarded.
 site=$(mktemp -d)

@@ -52,7 +52,7 @@ system() {
     missing=$root step timing "how long clients wait in each failure (about 7 minutes)" "${ignored[@]}" --test-threads 1 timing::
     missing=$root step manual "the commands of the manual (about a minute)" scripts/test/manual.sh "$binary"
     missing=$root step setup "detection of missing packages" scripts/test/setup.sh
-    step browser "the console in Chromium (about 2 minutes)" env LEASEHOLD="$binary" npm --prefix cluster/console test
+    step browser "the console in Chromium (about 2 minutes)" env LEASEHOLD="$binary" npm --prefix cluster/console/web test
     wait
     missing=$history step upgrade "from the latest release (about a minute)" "${ignored[@]}" --test-threads 1 upgrade::
     step fuzz "each target for 20 seconds" scripts/test/fuzz.sh 20

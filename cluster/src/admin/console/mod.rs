@@ -1,6 +1,6 @@
 //! `leasehold console`: a web UI for the cluster, served on the operator's machine.
 //!
-//! The page (`cluster/console`) is embedded in the binary. This process forwards its requests with the operator's
+//! The page (`cluster/console/web`) is embedded in the binary. This process forwards its requests with the operator's
 //! certificate, so the store authorises and audits them.
 
 mod actions;

@@ -32,10 +32,14 @@ const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 
 /// Path, type and content. `make console` builds these from their sources.
 const FILES: [(&str, &str, &[u8]); 4] = [
-    ("/", "text/html; charset=utf-8", include_bytes!("../../../console/src/index.html")),
-    ("/console.js", "text/javascript; charset=utf-8", include_bytes!("../../../console/built/console.js")),
-    ("/console.css", "text/css; charset=utf-8", include_bytes!("../../../console/built/console.css")),
-    ("/licenses.txt", "text/plain; charset=utf-8", include_bytes!("../../../console/built/licenses.txt")),
+    ("/", "text/html; charset=utf-8", include_bytes!("../../../console/web/src/index.html")),
+    (
+        "/console.js",
+        "text/javascript; charset=utf-8",
+        include_bytes!("../../../console/web/built/console.js"),
+    ),
+    ("/console.css", "text/css; charset=utf-8", include_bytes!("../../../console/web/built/console.css")),
+    ("/licenses.txt", "text/plain; charset=utf-8", include_bytes!("../../../console/web/built/licenses.txt")),
 ];
 
 pub(super) type Body = UnsyncBoxBody<Bytes, Infallible>;
