@@ -1,15 +1,22 @@
-//! Parses the command line, dispatches subcommands and maps failures to the codes in [`crate::exit`].
+//! Parses the command line, dispatches subcommands and maps failures to the codes in [`leasehold_common::exit`].
 
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use clap::{Parser, Subcommand};
+use clap::{CommandFactory, Parser, Subcommand};
+use leasehold_admin::{AdminCommand, certs, context};
+use leasehold_common::exit::{EXIT_CODES_HELP, ExitKind, Failure};
+use leasehold_common::output;
+use leasehold_console::server::{self, ConsoleCommand};
+use leasehold_console::top;
+use leasehold_load::demo::{self, DemoCommand};
+use leasehold_load::{LoadCommand, bench};
+use leasehold_migrate::{export, import, shadow};
 
-use crate::exit::{EXIT_CODES_HELP, ExitKind, Failure};
-use crate::{
-    admin, bench, certs, commands, completion, config, context, demo, doctor, export, import, init, load,
-    output, routes, shadow, top,
-};
+use crate::commands::frontend::{self, FrontendCommand};
+use crate::commands::{frontend_status, manuals, store, store_export};
+use crate::init::{self, InitCommand};
+use crate::{completion, config, doctor, logging, routes};
 
 /// The arguments of the `leasehold` program.
 #[derive(Debug, Parser)]
@@ -22,7 +29,7 @@ pub struct Cli {
 #[derive(Debug, Subcommand)]
 enum Command {
     /// Create the certificates and configuration files for a new cluster.
-    Init(init::InitCommand),
+    Init(InitCommand),
     /// Import configuration, reservations and leases from Kea or ISC dhcpd.
     Import(import::ImportCommand),
     /// Compare another DHCPv6 server's responses with Leasehold's.
@@ -36,18 +43,18 @@ enum Command {
     ///
     /// Store nodes keep the leases and the network configuration on disk and replicate them with Raft. The
     /// store needs a quorum to operate: two of three nodes, or three of five.
-    Store(commands::store::StoreCommand),
+    Store(store::StoreCommand),
     /// Export a stopped store node's data for disaster recovery.
     ///
     /// If quorum is permanently lost, export each surviving node and pass the export with the highest log
     /// index to `leasehold store --restore`. To back up a running cluster, use `leasehold admin backup`.
-    StoreExport(commands::store_export::StoreExportCommand),
+    StoreExport(store_export::StoreExportCommand),
     /// Run a frontend (the DHCPv6 server).
     ///
     /// A frontend serves clients from address ranges that the store has granted to it. It keeps serving
     /// during a store outage, but cannot start serving without the store. On SIGTERM or SIGINT, it reports
     /// its remaining leases and returns its ranges before it exits.
-    Frontend(commands::NodeCommand),
+    Frontend(FrontendCommand),
     /// Show how long the local frontend can serve clients without the store.
     ///
     /// This command needs neither the store nor a certificate. Run it as root or as the frontend's user. It
@@ -66,12 +73,12 @@ enum Command {
     /// `active leases`: the number of leases known to the frontend, counted once a minute.
     ///
     /// `max validity`: the longest time for which those leases can stay valid if autonomy runs out.
-    FrontendStatus(commands::frontend_status::FrontendStatusCommand),
+    FrontendStatus(frontend_status::FrontendStatusCommand),
     /// Run a failover demo on this machine.
     ///
     /// Starts a cluster on loopback, kills processes while simulated clients request leases, and checks that
     /// no address was assigned twice.
-    Demo(demo::DemoCommand),
+    Demo(DemoCommand),
     /// Benchmark one frontend and a three-node store on this machine.
     Bench(bench::BenchCommand),
     /// Validate configuration files or print the network file schema.
@@ -80,7 +87,7 @@ enum Command {
     ///
     /// The cluster is selected by the first of these that is set: -c or --store, --context, the
     /// LEASEHOLD_CONTEXT variable, `leasehold context use`, and /etc/leasehold/admin.toml.
-    Admin(admin::AdminCommand),
+    Admin(AdminCommand),
     /// Monitor a cluster in the terminal.
     ///
     /// The screen refreshes every second and shows rows that need attention in red. Press q to quit. The
@@ -104,7 +111,7 @@ enum Command {
     ///
     /// Serves the console on 127.0.0.1 until you press Ctrl-C. The printed link grants the permissions of
     /// your certificate, so do not share it. On a remote machine, forward the port with `ssh -L`.
-    Console(admin::console::ConsoleCommand),
+    Console(ConsoleCommand),
     /// Save connection settings and switch between clusters.
     ///
     /// A context is a named admin profile. Contexts are stored in $XDG_CONFIG_HOME/leasehold, by default
@@ -117,7 +124,7 @@ enum Command {
     /// Load-test a DHCPv6 server with simulated clients.
     ///
     /// Validates every response and reports throughput and latency.
-    Load(load::LoadCommand),
+    Load(LoadCommand),
     /// Issue, renew, revoke and rotate certificates.
     Certs(certs::CertsCommand),
     /// Print a shell completion script.
@@ -144,7 +151,7 @@ pub fn main() -> ExitCode {
         let _ = nix::sys::prctl::set_thp_disable(true);
     }
     let outcome = run(cli);
-    commands::logging::shutdown();
+    logging::shutdown();
     match outcome {
         Ok(()) => ExitCode::SUCCESS,
         Err(Failure { kind: ExitKind::BrokenPipe, .. }) => output::exit_with_sigpipe(),
@@ -155,36 +162,28 @@ pub fn main() -> ExitCode {
     }
 }
 
-pub fn run(cli: Cli) -> Result<(), Failure> {
+fn run(cli: Cli) -> Result<(), Failure> {
     match cli.command {
         Command::Init(command) => init::run(command),
         Command::Import(command) => import::run(&command),
         Command::Shadow(command) => shadow::run(&command),
         Command::Export(command) => export::run(&command),
-        Command::Completions(command) => completion::run(&command),
-        Command::Man { folder: dir } => commands::manuals::man(&dir),
-        Command::Store(command) => commands::store::run(&command),
-        Command::StoreExport(command) => commands::store_export::run(&command),
-        Command::Frontend(command) => commands::frontend::run(&command),
-        Command::FrontendStatus(command) => commands::frontend_status::run(&command),
+        Command::Completions(command) => completion::run(&command, Cli::command()),
+        Command::Man { folder: dir } => manuals::man(Cli::command(), &dir),
+        Command::Store(command) => store::run(&command),
+        Command::StoreExport(command) => store_export::run(&command),
+        Command::Frontend(command) => frontend::run(&command),
+        Command::FrontendStatus(command) => frontend_status::run(&command),
         Command::Demo(command) => demo::run(&command),
         Command::Bench(command) => bench::run(&command),
         Command::Config(command) => config::run(&command),
-        Command::Admin(command) => admin::run(command),
+        Command::Admin(command) => leasehold_admin::run(&command),
         Command::Top(command) => top::run(&command),
-        Command::Console(command) => admin::console::run(&command),
+        Command::Console(command) => server::run(&command),
         Command::Context(command) => context::run(&command),
         Command::Doctor(command) => doctor::run(&command),
         Command::Routes(command) => routes::run(&command),
-        Command::Load(command) => load::run(command),
+        Command::Load(command) => leasehold_load::run(command),
         Command::Certs(command) => certs::run(command),
     }
-}
-
-/// A single-threaded runtime for commands that make only a few RPCs.
-pub(crate) fn runtime() -> Result<tokio::runtime::Runtime, Failure> {
-    tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build()
-        .map_err(|error| Failure::new(ExitKind::Other, format!("cannot start the runtime: {error}")))
 }

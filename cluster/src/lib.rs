@@ -1,30 +1,17 @@
-//! The `leasehold` command as a library: configuration, administration, certificates and the load generator.
+//! The `leasehold` binary. Start at [`cli`], which dispatches every subcommand.
 //!
-//! DHCPv6 and consensus are implemented in the `frontend` and `store` crates. The binary only calls [`cli::main`];
-//! tests and the demo use the modules directly. All printing goes through [`output`].
+//! This package runs the servers and holds what belongs to a node: its file, logging, monitoring, `init` and `doctor`.
+//! The other tools are in the crates nested in its directory, which link neither RocksDB nor openraft.
 
 // The print macros panic on a broken pipe.
 #![cfg_attr(not(test), warn(clippy::print_stdout, clippy::print_stderr))]
 
-pub mod admin;
-pub mod bench;
-pub mod certs;
 pub mod cli;
-pub mod commands;
+mod commands;
 mod completion;
-pub mod config;
-mod context;
-pub mod demo;
+mod config;
 mod doctor;
-pub mod exit;
-pub mod export;
-pub mod import;
-pub mod init;
-pub mod load;
-pub mod local;
+mod init;
+mod logging;
 mod monitoring;
-pub mod output;
-mod progress;
 mod routes;
-pub mod shadow;
-mod top;

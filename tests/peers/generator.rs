@@ -5,7 +5,7 @@ use std::net::SocketAddrV6;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
-use leasehold::load::{Plan, Run, Target};
+use leasehold_load::{Plan, Run, Target};
 use leasehold_tests::cluster::binary;
 use leasehold_tests::debian;
 use leasehold_tests::interop::load_report;

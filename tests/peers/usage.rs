@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::time::Duration;
 
-use leasehold::load::cpu::cpu_time;
+use leasehold_load::cpu::cpu_time;
 
 #[derive(Debug)]
 pub(crate) struct ProcessUsage {

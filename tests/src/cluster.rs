@@ -6,9 +6,9 @@ use std::path::PathBuf;
 use std::process::Child;
 use std::time::Duration;
 
-use leasehold::load::client::Behaviour;
-use leasehold::load::{Outcome, Plan, Run};
-use leasehold::local::{LocalCluster, Options};
+use leasehold_load::client::Behaviour;
+use leasehold_load::local::{LocalCluster, Options};
+use leasehold_load::{Outcome, Plan, Run};
 use leasehold_proto::lease::{Lease, LeaseState};
 use leasehold_proto::types::Prefix;
 

@@ -1,17 +1,28 @@
 //! `leasehold frontend -c FILE`.
 
+use std::path::PathBuf;
 use std::sync::Arc;
 
+use clap::Args;
+use leasehold_common::exit::{ExitKind, Failure};
+use leasehold_common::runtime;
 use leasehold_frontend::process::{FrontendConfig, FrontendProcess, LockFile, StartError};
 
-use super::{NodeCommand, logging, signals};
-use crate::cli::runtime;
+use super::signals;
 use crate::config::FrontendFile;
-use crate::exit::{ExitKind, Failure};
+use crate::logging;
 use crate::monitoring::{self, MonitoredFrontend};
 
+/// Arguments of `leasehold frontend`.
+#[derive(Args, Debug)]
+pub(crate) struct FrontendCommand {
+    /// Node file (validate it with `leasehold config check FILE`).
+    #[arg(short = 'c', long, value_name = "FILE")]
+    pub(super) config: PathBuf,
+}
+
 /// Serves until SIGTERM or SIGINT. It then stops making promises, reports all leases and returns its ranges.
-pub fn run(command: &NodeCommand) -> Result<(), Failure> {
+pub(crate) fn run(command: &FrontendCommand) -> Result<(), Failure> {
     let file = FrontendFile::load(&command.config).map_err(|e| Failure::new(ExitKind::Configuration, e))?;
     logging::init(file.log);
     let runtime = runtime()?;
@@ -34,7 +45,7 @@ pub fn run(command: &NodeCommand) -> Result<(), Failure> {
         }
     });
     // The frontend's own threads do the rest, so this call may block the runtime.
-    running.shutdown().map(|_| ()).map_err(|e| Failure::new(ExitKind::Other, e))
+    running.shutdown().map(|_| ()).map_err(Failure::other)
 }
 
 fn process_config(file: FrontendFile) -> Result<FrontendConfig, Failure> {

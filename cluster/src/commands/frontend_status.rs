@@ -9,18 +9,17 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Args;
+use leasehold_common::exit::{ExitKind, Failure};
+use leasehold_common::format::Output;
+use leasehold_common::table::{table, text};
+use leasehold_common::{output, runtime};
+use leasehold_config::PACKAGE_STATUS_SOCKET;
 use leasehold_frontend::process::status_socket::{
     BUDGET_REQUEST, BudgetView, PoolView, StatusResponse, VERSION,
 };
 use leasehold_proto::time::format_millis;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::UnixStream;
-
-use crate::admin::Output;
-use crate::admin::table::{table, text};
-use crate::cli::runtime;
-use crate::exit::{ExitKind, Failure};
-use crate::output;
 
 /// The frontend responds within milliseconds, or drops a stalled request after 2 s.
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -29,9 +28,9 @@ const RESPONSE_LEN_MAX: u64 = 16 << 20;
 
 /// Arguments of `leasehold frontend-status`.
 #[derive(Args, Debug)]
-pub struct FrontendStatusCommand {
+pub(crate) struct FrontendStatusCommand {
     /// Status socket of the frontend (`status_socket` in its node file).
-    #[arg(long, value_name = "PATH", default_value = crate::config::PACKAGE_STATUS_SOCKET)]
+    #[arg(long, value_name = "PATH", default_value = PACKAGE_STATUS_SOCKET)]
     socket: PathBuf,
     /// Output format.
     #[arg(long, value_enum, default_value_t = Output::Table)]
@@ -43,7 +42,7 @@ pub struct FrontendStatusCommand {
 
 /// Why a status query failed.
 #[derive(Debug, thiserror::Error)]
-pub enum QueryError {
+pub(crate) enum QueryError {
     #[error("cannot reach the frontend at {}: {}", path.display(), why_unreachable(path, source))]
     Unreachable { path: PathBuf, source: std::io::Error },
     #[error("the frontend at {} did not send a complete response within {} s", path.display(), TIMEOUT.as_secs())]
@@ -82,7 +81,7 @@ impl QueryError {
     }
 }
 
-pub fn run(command: &FrontendStatusCommand) -> Result<(), Failure> {
+pub(crate) fn run(command: &FrontendStatusCommand) -> Result<(), Failure> {
     let path = &command.socket;
     let budget = runtime()?.block_on(query(path)).map_err(|error| Failure::new(error.kind(), error))?;
     let format = if command.json { Output::Json } else { command.output };
@@ -90,7 +89,7 @@ pub fn run(command: &FrontendStatusCommand) -> Result<(), Failure> {
 }
 
 /// Fetches a frontend's survival budget.
-pub async fn query(path: &Path) -> Result<BudgetView, QueryError> {
+pub(crate) async fn query(path: &Path) -> Result<BudgetView, QueryError> {
     let invalid = |what: String| QueryError::InvalidResponse { path: path.to_owned(), what };
     let response = match tokio::time::timeout(TIMEOUT, exchange(path)).await {
         Ok(Ok(response)) => response,

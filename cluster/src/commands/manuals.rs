@@ -2,14 +2,11 @@
 
 use std::path::Path;
 
-use clap::CommandFactory;
-
-use crate::cli::Cli;
-use crate::exit::{ExitKind, Failure};
+use clap::Command;
+use leasehold_common::exit::Failure;
 
 /// Writes one page per command.
-pub(crate) fn man(dir: &Path) -> Result<(), Failure> {
-    let written = std::fs::create_dir_all(dir).and_then(|()| clap_mangen::generate_to(Cli::command(), dir));
-    written
-        .map_err(|error| Failure::new(ExitKind::Other, format!("cannot write to {}: {error}", dir.display())))
+pub(crate) fn man(cli: Command, dir: &Path) -> Result<(), Failure> {
+    let written = std::fs::create_dir_all(dir).and_then(|()| clap_mangen::generate_to(cli, dir));
+    written.map_err(|error| Failure::other(format!("cannot write to {}: {error}", dir.display())))
 }

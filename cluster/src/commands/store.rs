@@ -4,17 +4,17 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use clap::Args;
+use leasehold_common::exit::{ExitKind, Failure};
 use leasehold_store::{RestoreFrom, StartError, StopReason, StoreProcess};
 use leasehold_store_raft::OnDamage;
 
-use super::{logging, signals};
+use super::signals;
 use crate::config::StoreFile;
-use crate::exit::{ExitKind, Failure};
-use crate::monitoring;
+use crate::{logging, monitoring};
 
 /// Arguments of `leasehold store`.
 #[derive(Args, Debug)]
-pub struct StoreCommand {
+pub(crate) struct StoreCommand {
     /// Node file (validate it with `leasehold config check FILE`).
     #[arg(short = 'c', long, value_name = "FILE")]
     config: PathBuf,
@@ -50,7 +50,7 @@ pub struct StoreCommand {
 }
 
 /// Runs until SIGTERM, SIGINT or a fatal error.
-pub fn run(command: &StoreCommand) -> Result<(), Failure> {
+pub(crate) fn run(command: &StoreCommand) -> Result<(), Failure> {
     let file = StoreFile::load(&command.config).map_err(|e| Failure::new(ExitKind::Configuration, e))?;
     logging::init(file.log);
     let mut process = file.process;
@@ -65,7 +65,7 @@ pub fn run(command: &StoreCommand) -> Result<(), Failure> {
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .build()
-        .map_err(|error| Failure::new(ExitKind::Other, format!("cannot start the runtime: {error}")))?;
+        .map_err(|error| Failure::other(format!("cannot start the runtime: {error}")))?;
     runtime.block_on(async {
         let running =
             Arc::new(StoreProcess::start(process).await.map_err(|e| Failure::new(exit_kind(&e), e))?);
@@ -84,7 +84,7 @@ pub fn run(command: &StoreCommand) -> Result<(), Failure> {
                 // Log reference: The store node has stopped because of the failure in the message. See
                 // `store_stops`.
                 tracing::error!(event = "stopped_by_failure", "stopped: {message}");
-                Err(Failure::new(ExitKind::Other, message))
+                Err(Failure::other(message))
             }
         }
     })

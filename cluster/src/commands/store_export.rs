@@ -4,16 +4,16 @@
 use std::path::PathBuf;
 
 use clap::Args;
+use leasehold_common::exit::{ExitKind, Failure};
+use leasehold_common::output;
 use leasehold_store::export;
 use leasehold_store_raft::rocks::DiskLimits;
 
 use crate::config::StoreFile;
-use crate::exit::{ExitKind, Failure};
-use crate::output;
 
 /// Arguments of `leasehold store-export`.
 #[derive(Args, Debug)]
-pub struct StoreExportCommand {
+pub(crate) struct StoreExportCommand {
     /// Node file of the stopped store node.
     #[arg(short = 'c', long, value_name = "FILE")]
     config: PathBuf,
@@ -23,10 +23,10 @@ pub struct StoreExportCommand {
 }
 
 /// Writes the export and prints a summary.
-pub fn run(command: &StoreExportCommand) -> Result<(), Failure> {
+pub(crate) fn run(command: &StoreExportCommand) -> Result<(), Failure> {
     let file = StoreFile::load(&command.config).map_err(|e| Failure::new(ExitKind::Configuration, e))?;
     let report = export::export(&file.process.data_dir, &DiskLimits::default(), &command.out)
-        .map_err(|e| Failure::new(ExitKind::Other, e))?;
+        .map_err(Failure::other)?;
     output::print(format_args!(
         "{}: cluster {}, incarnation {}, as of log index {}, network version {}, {} lease records",
         command.out.display(),

@@ -8,13 +8,12 @@ mod names;
 
 use std::ffi::{OsStr, OsString};
 
-use clap::{Arg, Args, Command, CommandFactory, ValueHint};
+use clap::{Arg, Args, Command, ValueHint};
 use clap_complete::Shell;
 use clap_complete::engine::{ArgValueCandidates, ArgValueCompleter, CompletionCandidate, complete};
+use leasehold_common::exit::Failure;
+use leasehold_common::output;
 
-use crate::cli::Cli;
-use crate::exit::Failure;
-use crate::output;
 use line::PartialLine;
 use names::NameKind;
 
@@ -31,9 +30,9 @@ pub(crate) struct CompletionsCommand {
     asked: Vec<String>,
 }
 
-pub(crate) fn run(command: &CompletionsCommand) -> Result<(), Failure> {
+pub(crate) fn run(command: &CompletionsCommand, mut cli: Command) -> Result<(), Failure> {
     if let [before, whole, end @ ..] = command.asked.as_slice() {
-        let lines = complete_line(command.shell, before, whole, end.first().map_or("", String::as_str));
+        let lines = complete_line(cli, command.shell, before, whole, end.first().map_or("", String::as_str));
         return output::print(lines.map_or_else(|| "words".to_owned(), |lines| lines.join("\n")));
     }
     let mut script = Vec::new();
@@ -41,15 +40,15 @@ pub(crate) fn run(command: &CompletionsCommand) -> Result<(), Failure> {
         Shell::Bash => script.extend(include_bytes!("leasehold.bash")),
         Shell::Zsh => script.extend(include_bytes!("leasehold.zsh")),
         Shell::Fish => script.extend(include_bytes!("leasehold.fish")),
-        other => clap_complete::generate(other, &mut Cli::command(), "leasehold", &mut script),
+        other => clap_complete::generate(other, &mut cli, "leasehold", &mut script),
     }
     output::print(String::from_utf8_lossy(&script).trim_end())
 }
 
-fn complete_line(shell: Shell, before: &str, whole: &str, end: &str) -> Option<Vec<String>> {
+fn complete_line(cli: Command, shell: Shell, before: &str, whole: &str, end: &str) -> Option<Vec<String>> {
     let typed = PartialLine::parse(before)?;
     let all_words = shlex::split(whole).unwrap_or_else(|| typed.words.clone());
-    let mut command = with_completers(Cli::command(), "", false, &all_words);
+    let mut command = with_completers(cli, "", false, &all_words);
     let words: Vec<OsString> = typed.words.iter().map(OsString::from).collect();
     let found = complete(&mut command, words, typed.words.len() - 1, None).ok()?;
     let mut found: Vec<(&str, &CompletionCandidate)> =
@@ -121,7 +120,10 @@ fn takes_file(command: &str, argument: &Arg) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use clap::CommandFactory;
+
     use super::*;
+    use crate::cli::Cli;
 
     #[test]
     fn completes_commands_options_values_and_files() {
@@ -138,7 +140,11 @@ mod tests {
             ("leasehold admin network apply --dry", "--dry", "words|--dry-run"),
             ("leasehold admin -c /no/such/file leases --pool ", "", "words"),
         ] {
-            assert_eq!(complete_line(Shell::Bash, line, line, end).unwrap().join("|"), lines, "{line}");
+            assert_eq!(
+                complete_line(Cli::command(), Shell::Bash, line, line, end).unwrap().join("|"),
+                lines,
+                "{line}"
+            );
         }
     }
 }

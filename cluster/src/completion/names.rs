@@ -4,11 +4,9 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use clap::{CommandFactory, Parser};
+use leasehold_admin::client::{AdminError, Contexts, StoreAccess, StoreArguments};
+use leasehold_common::runtime;
 use leasehold_proto::v1;
-
-use crate::admin::StoreArguments;
-use crate::admin::connect::{AdminError, StoreAccess};
-use crate::context::Contexts;
 
 /// How long a completion waits for the cluster.
 const TIMEOUT: Duration = Duration::from_secs(1);
@@ -35,7 +33,7 @@ pub(super) fn find(kind: NameKind, words: &[String]) -> Option<BTreeSet<String>>
         return Some(Contexts::for_user().ok()?.names().into_iter().collect());
     }
     let access = StoreOptions::try_parse_from(store_options(words)).ok()?.store.access().ok()?;
-    let runtime = crate::cli::runtime().ok()?;
+    let runtime = runtime().ok()?;
     let names =
         runtime.block_on(async { tokio::time::timeout(TIMEOUT, fetch(kind, &access.sticky())).await });
     // Do not wait for a pending DNS lookup.

@@ -3,28 +3,24 @@
 use std::net::{Ipv6Addr, SocketAddrV6};
 use std::path::{Path, PathBuf};
 
+use leasehold_config::address::peer_address;
+use leasehold_config::parser::{Located, Problems, Source, Table, parse};
+use leasehold_config::security::{name, read_security, security_text};
+use leasehold_config::{ConfigErrors, SOCKET_PATH_MAX};
 use leasehold_frontend::leasequery::LeasequeryConfig;
 use leasehold_frontend::process::{FrontendInterface, Overload};
 use leasehold_proto::types::FrontendId;
 use leasehold_proto_grpc::tls::{SecurityConfig, TlsFiles};
 use serde::Serialize;
 
-use super::common::{
-    LogConfig, MetricsConfig, name, peer_address, read_log, read_metrics, read_security, security_text,
-};
-use super::document::{Located, Table};
-use super::error::{ConfigErrors, Problems, Source};
 use super::leasequery::{self, LeasequeryText};
-use super::syntax::parse;
+use super::monitoring::{LogConfig, MetricsConfig, read_log, read_metrics};
 
 /// RFC 9915 §7.2. Other ports are only useful for tests, since clients and relays always use this one.
 const SERVER_PORT: u16 = 547;
 
 /// Longest name of a network interface, in bytes: `IFNAMSIZ` without the final zero.
 const INTERFACE_NAME_MAX: usize = 15;
-
-/// Longest path of a Unix socket, in bytes: `sun_path` without the final zero.
-pub(crate) const SOCKET_PATH_MAX: usize = 107;
 
 /// The receive buffer must hold a batch of ordinary datagrams and fit the kernel's counter.
 const RECEIVE_BUFFER_LEN_MIN: u64 = 64 << 10;
@@ -35,35 +31,35 @@ const SEND_THREADS_MAX: u64 = 16;
 
 /// The content of a frontend's file.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct FrontendFile {
+pub(crate) struct FrontendFile {
     /// The frontend's name, as in its certificate and in the network's relationships.
-    pub name: FrontendId,
+    pub(crate) name: FrontendId,
     /// The cluster's name, as in all certificates.
-    pub cluster: String,
+    pub(crate) cluster: String,
     /// Addresses of store nodes, at least one.
-    pub store: Vec<String>,
+    pub(crate) store: Vec<String>,
     /// The DHCPv6 listen address: `[::]:547`, or a specific address for unicast only.
-    pub listen: SocketAddrV6,
+    pub(crate) listen: SocketAddrV6,
     /// The socket for `leasehold frontend-status`. Disabled if `None`.
-    pub status_socket: Option<PathBuf>,
+    pub(crate) status_socket: Option<PathBuf>,
     /// Locked while the frontend runs, so that a restarted frontend can prove that its predecessor has terminated.
     /// Defaults to a file in `/run/lock` or another location that outlives the process.
-    pub lock_file: Option<PathBuf>,
+    pub(crate) lock_file: Option<PathBuf>,
     /// The interfaces to serve. Empty if the frontend only receives unicast from relays.
-    pub interfaces: Vec<FrontendInterface>,
+    pub(crate) interfaces: Vec<FrontendInterface>,
     /// What happens when more messages arrive than can be answered.
-    pub overload: Overload,
+    pub(crate) overload: Overload,
     /// Whether leasequeries are answered.
-    pub leasequery: Option<LeasequeryConfig>,
-    pub security: SecurityConfig,
-    pub log: LogConfig,
+    pub(crate) leasequery: Option<LeasequeryConfig>,
+    pub(crate) security: SecurityConfig,
+    pub(crate) log: LogConfig,
     /// Whether metrics are served.
-    pub metrics: Option<MetricsConfig>,
+    pub(crate) metrics: Option<MetricsConfig>,
 }
 
 impl FrontendFile {
     /// Loads and validates a file. Relative paths are resolved against its directory.
-    pub fn load(path: &Path) -> Result<Self, ConfigErrors> {
+    pub(crate) fn load(path: &Path) -> Result<Self, ConfigErrors> {
         Self::from_source(&Source::read(path)?)
     }
 
@@ -75,7 +71,7 @@ impl FrontendFile {
     }
 
     /// Serializes the file with all defaults. Fails if a path is not UTF-8.
-    pub fn to_toml(&self) -> Result<String, toml::ser::Error> {
+    pub(crate) fn to_toml(&self) -> Result<String, toml::ser::Error> {
         let (insecure_loopback, tls) = security_text(&self.security);
         toml::to_string(&FrontendText {
             insecure_loopback,

@@ -3,13 +3,10 @@
 use std::path::Path;
 use std::time::Duration;
 
+use leasehold_config::parser::{Shape, Source, Table};
+use leasehold_config::{format_duration, parse_duration};
 use leasehold_store::history::{HistoryConfig, LinesConfig, LinesTarget};
 use serde::Serialize;
-
-use super::document::Table;
-use super::duration::{format_duration, parse_duration};
-use super::error::Source;
-use super::outline::Shape;
 
 /// A shorter `keep` is almost certainly a mistake, such as `6m` for six months.
 const KEEP_MIN: Duration = Duration::from_secs(3600);

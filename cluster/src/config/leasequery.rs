@@ -1,13 +1,11 @@
 //! `[leasequery]` in the file of a frontend.
 
+use leasehold_config::parse_prefix_or_address;
+use leasehold_config::parser::{Source, Table};
+use leasehold_config::security::read_tls;
 use leasehold_frontend::leasequery::LeasequeryConfig;
 use leasehold_proto_grpc::tls::TlsFiles;
 use serde::Serialize;
-
-use super::common::read_tls;
-use super::document::Table;
-use super::error::Source;
-use super::network::parse_prefix_or_address;
 
 /// RFC 5460 §5.6.
 const CONNECTIONS_DEFAULT: usize = 10;

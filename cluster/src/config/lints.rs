@@ -9,71 +9,20 @@ use std::io::ErrorKind;
 use std::net::IpAddr;
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use leasehold_config::parser::Table;
 use leasehold_proto_grpc::identity::Role;
-use leasehold_proto_grpc::tls::{Material, SecurityConfig, TlsError, TlsFiles};
+use leasehold_proto_grpc::tls::{Material, TlsError, TlsFiles};
 use leasehold_store::history::LinesConfig;
 
-use super::document::Table;
-use super::error::{Problems, Source};
-use super::syntax::parse;
-use super::{AnyConfig, FrontendFile, StoreFile};
+use super::frontend::FrontendFile;
+use super::store::StoreFile;
 
 /// Warn if a certificate expires sooner than this.
 const DAYS_LEFT_MIN: i64 = 30;
 const DAY_SECS: i64 = 86_400;
 
-/// Adds warnings about a checked file to its source.
-pub(super) fn check(source: &Source, config: &AnyConfig) {
-    let problems = Problems::new(source);
-    if let Some(document) = parse(&problems) {
-        let mut root = Table::root(&document, &problems);
-        if let AnyConfig::Store(store) = config
-            && let Some(table) = root.table("store")
-        {
-            check_node_count(&table, store);
-            check_locations(&table, store);
-            check_secrets(&mut root, store);
-        }
-        if let AnyConfig::Frontend(frontend) = config {
-            check_relays(&mut root, frontend);
-        }
-        for key in ["frontend", "admin"] {
-            if let Some(mut table) = root.table(key) {
-                check_duplicate_addresses(&mut table);
-            }
-        }
-        let (security, expected) = match config {
-            AnyConfig::Store(StoreFile { process: c, .. }) => {
-                (&c.security, Some((c.cluster.as_str(), Role::Store, c.name.as_str())))
-            }
-            AnyConfig::Frontend(c) => {
-                (&c.security, Some((c.cluster.as_str(), Role::Frontend, c.name.as_str())))
-            }
-            AnyConfig::Admin(profile) => (&profile.security, None),
-            AnyConfig::Network(_) => return,
-        };
-        match security {
-            SecurityConfig::Tls(files) => {
-                if let Some(table) = root.table("tls") {
-                    check_certificates(&table, files, expected);
-                }
-            }
-            // An administrator's file opens no port.
-            SecurityConfig::InsecureLoopback if expected.is_some() => root.warning(
-                root.offset("insecure_loopback"),
-                "insecure_loopback",
-                "any user of this machine can impersonate a store node, frontend or administrator; \
-                 configure [tls] unless this is a test setup",
-            ),
-            SecurityConfig::InsecureLoopback => {}
-        }
-    }
-    // The document was parsed before, so there are no errors. The warnings go to the source.
-    let _ = problems.finish(Some(()));
-}
-
 /// Warns about a single node or an even count: four nodes tolerate no more failures than three.
-fn check_node_count(table: &Table<'_>, store: &StoreFile) {
+pub(super) fn check_node_count(table: &Table<'_>, store: &StoreFile) {
     let nodes = store.process.nodes.len();
     if nodes == 1 {
         let message = "only one node is listed: its disk holds the only copy of the leases, and frontends cannot \
@@ -92,7 +41,7 @@ fn check_node_count(table: &Table<'_>, store: &StoreFile) {
 }
 
 /// Warns about `~` in the data directory and about wildcard node addresses.
-fn check_locations(table: &Table<'_>, store: &StoreFile) {
+pub(super) fn check_locations(table: &Table<'_>, store: &StoreFile) {
     if store.process.data_dir.iter().any(|part| part == "~") {
         let message = "`~` is not expanded; use the full path of the home directory";
         table.warning(table.offset("data"), "data", message);
@@ -110,7 +59,7 @@ fn check_locations(table: &Table<'_>, store: &StoreFile) {
 }
 
 /// Warns about a history hash key or DNS keys that would prevent startup.
-fn check_secrets(root: &mut Table<'_>, store: &StoreFile) {
+pub(super) fn check_secrets(root: &mut Table<'_>, store: &StoreFile) {
     let lines = store.process.history.as_ref().and_then(|history| history.lines.as_ref());
     if let (Some(Err(error)), Some(table)) = (lines.map(LinesConfig::check), root.table("history")) {
         table.warning(table.offset("hash_key"), "hash_key", error.to_string());
@@ -121,7 +70,7 @@ fn check_secrets(root: &mut Table<'_>, store: &StoreFile) {
 }
 
 /// Warns about a duplicate address, which is probably a typo for another node.
-fn check_duplicate_addresses(table: &mut Table<'_>) {
+pub(super) fn check_duplicate_addresses(table: &mut Table<'_>) {
     let mut listed = BTreeSet::new();
     for address in table.list("store", |text| Ok(text.to_owned())) {
         if !listed.insert(address.value.clone()) {
@@ -132,7 +81,7 @@ fn check_duplicate_addresses(table: &mut Table<'_>) {
 }
 
 /// Warns of interfaces that serve clients and relays, since any client there can pass as a relay.
-fn check_relays(root: &mut Table<'_>, frontend: &FrontendFile) {
+pub(super) fn check_relays(root: &mut Table<'_>, frontend: &FrontendFile) {
     for (table, interface) in root.tables("interface").iter().zip(&frontend.interfaces) {
         if interface.relays && interface.link.is_some() {
             let message = format!(
@@ -163,7 +112,7 @@ fn key_of(error: &TlsError, files: &TlsFiles) -> &'static str {
     }
 }
 
-fn check_certificates(table: &Table<'_>, files: &TlsFiles, expected: Option<(&str, Role, &str)>) {
+pub(super) fn check_certificates(table: &Table<'_>, files: &TlsFiles, expected: Option<(&str, Role, &str)>) {
     let each = [
         ("ca", Some(&files.ca)),
         ("cert", Some(&files.cert)),

@@ -4,36 +4,32 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::time::Duration;
 
+use leasehold_config::address::{listen_address, peer_address};
+use leasehold_config::parser::{Located, Problems, Shape, Source, Table, parse};
+use leasehold_config::security::{name, read_security, security_text};
+use leasehold_config::{ConfigErrors, format_duration, parse_duration};
 use leasehold_proto_grpc::tls::TlsFiles;
 use leasehold_store::StoreConfig;
 use leasehold_store_raft::rocks::DiskLimits;
 use leasehold_store_raft::{NodeAddress, OnDamage, Timing};
 use serde::Serialize;
 
-use super::common::{
-    LogConfig, MetricsConfig, listen_address, name, peer_address, read_log, read_metrics, read_security,
-    security_text,
-};
-use super::document::{Located, Table};
-use super::duration::{format_duration, parse_duration};
-use super::error::{ConfigErrors, Problems, Source};
 use super::history::{self, HistoryText};
-use super::outline::Shape;
-use super::syntax::parse;
+use super::monitoring::{LogConfig, MetricsConfig, read_log, read_metrics};
 
 /// The content of a store node's file.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct StoreFile {
+pub(crate) struct StoreFile {
     /// Settings that exist only on the command line are left at their defaults.
-    pub process: StoreConfig,
-    pub log: LogConfig,
+    pub(crate) process: StoreConfig,
+    pub(crate) log: LogConfig,
     /// Whether metrics are served.
-    pub metrics: Option<MetricsConfig>,
+    pub(crate) metrics: Option<MetricsConfig>,
 }
 
 impl StoreFile {
     /// Loads and validates a file. Relative paths are resolved against its directory.
-    pub fn load(path: &Path) -> Result<Self, ConfigErrors> {
+    pub(crate) fn load(path: &Path) -> Result<Self, ConfigErrors> {
         Self::from_source(&Source::read(path)?)
     }
 
@@ -45,7 +41,7 @@ impl StoreFile {
     }
 
     /// Serializes the file with all defaults. Fails if a path is not UTF-8.
-    pub fn to_toml(&self) -> Result<String, toml::ser::Error> {
+    pub(crate) fn to_toml(&self) -> Result<String, toml::ser::Error> {
         let process = &self.process;
         let (insecure_loopback, tls) = security_text(&process.security);
         toml::to_string(&StoreText {

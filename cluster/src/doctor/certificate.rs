@@ -3,12 +3,12 @@
 use std::io::ErrorKind;
 use std::path::PathBuf;
 
+use leasehold_admin::certs::ca_expiry_unix_secs;
 use leasehold_proto::time::format_millis;
 use leasehold_proto_grpc::process::unix_ms;
 use leasehold_proto_grpc::tls::{Security, TlsError, TlsFiles};
 
 use super::report::{Verdict, finding};
-use crate::certs::ca_expiry_unix_secs;
 
 /// Warn early about CA expiry, because a rotation requires work on every machine.
 const CA_EXPIRY_WARNING_SECS: i64 = 90 * 86_400;
@@ -122,8 +122,8 @@ pub(super) fn unusable(error: &TlsError) -> Verdict {
 
 #[cfg(test)]
 mod tests {
-    use super::super::report::render;
     use super::*;
+    use crate::doctor::report::render;
 
     #[test]
     fn checks_identity_dates_and_missing_crl() {

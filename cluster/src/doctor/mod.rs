@@ -11,11 +11,13 @@ mod report;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use leasehold_admin::client::{ProfileSource, StoreArguments};
+use leasehold_common::exit::{ExitKind, Failure};
+use leasehold_common::format::{Output, json};
+use leasehold_common::{output, runtime};
+use leasehold_config::PACKAGE_DIR;
 
-use crate::admin::{self, Output, ProfileSource, StoreArguments};
-use crate::config::PACKAGE_DIR;
-use crate::exit::{ExitKind, Failure};
-use crate::output;
+use node::disk;
 use report::{Check, Report, Verdict};
 
 /// Arguments of `leasehold doctor`.
@@ -37,14 +39,14 @@ pub(crate) struct DoctorCommand {
 /// Runs `leasehold doctor`, with the same exit codes as `leasehold admin status --check`.
 pub(crate) fn run(command: &DoctorCommand) -> Result<(), Failure> {
     if let Some(dir) = &command.measure_disk {
-        return output::print(admin::json(&node::disk::measure(dir))?);
+        return output::print(json(&disk::measure(dir))?);
     }
     let mut files = command.files.clone();
     if files.is_empty() {
         files = ["store.toml", "frontend.toml"].map(|name| Path::new(PACKAGE_DIR).join(name)).into();
         files.retain(|file| file.exists());
     }
-    let (runtime, mut report) = (crate::cli::runtime()?, Report::default());
+    let (runtime, mut report) = (runtime()?, Report::default());
     for file in &files {
         runtime.block_on(node::check(file, &mut report));
     }

@@ -1,8 +1,7 @@
 //! Collects and formats the results of the checks.
 
+use leasehold_common::output::sanitize;
 use serde::{Serialize, Serializer};
-
-use crate::output::sanitize;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Check {

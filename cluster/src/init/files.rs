@@ -6,12 +6,13 @@ use std::net::SocketAddr;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
+use leasehold_admin::certs::{CertificateAuthority, DEFAULT_DAYS, Validity};
+use leasehold_common::exit::Failure;
+use leasehold_config::PACKAGE_STATUS_SOCKET;
 use leasehold_proto_grpc::identity::Role;
 
 use super::site::{Node, STORE_PORT, Site};
-use crate::certs::{CertificateAuthority, DEFAULT_DAYS, Validity};
-use crate::config::{AnyConfig, PACKAGE_STATUS_SOCKET};
-use crate::exit::{ExitKind, Failure};
+use crate::config::AnyConfig;
 
 /// Every entry that may be created in the site's directory.
 pub(super) const TOP_LEVEL: [&str; 9] = [
@@ -77,10 +78,10 @@ fn write_checked(path: &Path, text: &str) -> Result<(), Failure> {
         let lines: Vec<String> =
             errors.0.iter().map(|error| format!("  {}: {}", error.field, error.message)).collect();
         let file = path.file_name().unwrap_or_default().display();
-        Failure::new(
-            ExitKind::Usage,
-            format!("no files were written because {file} would have errors:\n{}", lines.join("\n")),
-        )
+        Failure::usage(format!(
+            "no files were written because {file} would have errors:\n{}",
+            lines.join("\n")
+        ))
     })
 }
 
@@ -89,7 +90,7 @@ fn create_private_dir(path: &Path) -> Result<(), Failure> {
 }
 
 fn write_error(path: &Path, error: &std::io::Error) -> Failure {
-    Failure::new(ExitKind::Other, format!("cannot write {}: {error}", path.display()))
+    Failure::other(format!("cannot write {}: {error}", path.display()))
 }
 
 fn list(items: impl Iterator<Item = String>) -> toml::Value {

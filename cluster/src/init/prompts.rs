@@ -3,12 +3,12 @@
 use std::io::{BufRead, Write};
 use std::net::Ipv6Addr;
 
+use leasehold_common::exit::Failure;
+use leasehold_common::output;
 use nix::ifaddrs::getifaddrs;
 
-use super::InitCommand;
-use super::site::{parse_host, parse_prefix};
-use crate::exit::{ExitKind, Failure};
-use crate::output;
+use super::arguments::{InitCommand, parse_host, parse_prefix};
+use super::start;
 
 const ATTEMPTS_MAX: usize = 5;
 
@@ -37,10 +37,7 @@ impl<W: Write, R: BufRead> Prompter<'_, W, R> {
                 Err(reason) => drop(writeln!(self.out, "  {}", output::sanitize(&reason))),
             }
         }
-        Err(Failure::new(
-            ExitKind::Usage,
-            "\nNo files were written. Run `leasehold init --help` to list the options.",
-        ))
+        Err(Failure::usage("\nNo files were written. Run `leasehold init --help` to list the options."))
     }
 
     /// Prompts for a list. `none` means an empty list.
@@ -136,10 +133,7 @@ pub(super) fn prompt(
             |word: &str| word.parse::<Ipv6Addr>().map_err(|_| format!("`{word}` is not an IPv6 address"));
         command.dns = prompter.prompt_list("DNS servers for clients", "none", &[], address)?;
     }
-    if command.store.is_empty()
-        && command.dir.is_none()
-        && !command.start
-        && super::start::require_systemd().is_ok()
+    if command.store.is_empty() && command.dir.is_none() && !command.start && start::require_systemd().is_ok()
     {
         command.start =
             output::confirm("Start the services and serve clients now?", prompter.out, prompter.input);

@@ -3,10 +3,11 @@
 use std::net::{IpAddr, Ipv6Addr};
 use std::path::Path;
 
+use leasehold_admin::client::Contexts;
+use leasehold_config::PACKAGE_DIR;
 use leasehold_proto::types::Prefix;
 
-use super::InitCommand;
-use crate::config::{PACKAGE_DIR, peer_address};
+use super::arguments::InitCommand;
 
 pub(super) const STORE_PORT: u16 = 7547;
 /// Frontends are called `fe-a` to `fe-z`.
@@ -32,26 +33,6 @@ pub(super) struct Site {
     pub(super) delegated: Option<(Prefix, u8)>,
     pub(super) dns: Vec<Ipv6Addr>,
     pub(super) metrics: IpAddr,
-}
-
-/// Parses a prefix, allowing host bits as in the output of `ip address`.
-pub(super) fn parse_prefix(text: &str) -> Result<Prefix, String> {
-    let (address, length) = text.trim().split_once('/').unwrap_or_default();
-    let prefix = address.parse::<Ipv6Addr>().ok().zip(length.parse().ok());
-    let prefix = prefix.and_then(|(address, length)| Prefix::containing(address.to_bits(), length).ok());
-    prefix.ok_or_else(|| format!("`{text}` is not an IPv6 prefix; use the form 2001:db8:1::/64"))
-}
-
-/// Parses a hostname or address. The result is also used as a directory name.
-pub(super) fn parse_host(text: &str) -> Result<String, String> {
-    let host = text.trim().trim_start_matches('[').trim_end_matches(']').to_lowercase();
-    match host.parse::<IpAddr>() {
-        Ok(address) => Ok(address.to_string()),
-        Err(_) if host.starts_with(char::is_alphanumeric) && peer_address(&format!("{host}:1")).is_ok() => {
-            Ok(host)
-        }
-        Err(_) => Err(format!("invalid host `{text}`: expected a hostname or IP address without a port")),
-    }
 }
 
 impl Node {
@@ -160,7 +141,7 @@ impl Site {
             }
         }
         // An active context would override the package's profile.
-        let admin = if is_packaged && matches!(crate::context::Contexts::selected(), Ok(None)) {
+        let admin = if is_packaged && matches!(Contexts::selected(), Ok(None)) {
             "leasehold admin".to_owned()
         } else {
             format!("leasehold admin -c {dir}/admin.toml")

@@ -7,12 +7,11 @@ use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
+use leasehold_admin::client::StoreAccess;
+use leasehold_common::exit::{ExitKind, Failure};
+use leasehold_common::{output, runtime};
+use leasehold_config::AdminProfile;
 use leasehold_proto::v1;
-
-use crate::admin::connect::StoreAccess;
-use crate::config::AdminProfile;
-use crate::exit::{ExitKind, Failure};
-use crate::output;
 
 const UNITS: [&str; 2] = ["leasehold-store", "leasehold-frontend"];
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -26,8 +25,7 @@ pub(super) fn require_systemd() -> Result<(), Failure> {
     if sd_notify::booted().unwrap_or(false) && has_units() {
         return Ok(());
     }
-    Err(Failure::new(
-        ExitKind::Usage,
+    Err(Failure::usage(
         "--start requires systemd and the unit files from the package; omit it and start the nodes manually",
     ))
 }
@@ -42,7 +40,7 @@ pub(super) fn start(dir: &Path) -> Result<(), Failure> {
     let failed = |what: &str| {
         let logs = format!("check `journalctl -u {} -u {}`", UNITS[0], UNITS[1]);
         let then = format!("After fixing the problem, run `{apply}`");
-        Failure::new(ExitKind::Other, format!("the files were written, but {what}; {logs}. {then}"))
+        Failure::other(format!("the files were written, but {what}; {logs}. {then}"))
     };
     let run = |command: &mut Command, what| {
         if command.status().is_ok_and(|s| s.success()) { Ok(()) } else { Err(failed(what)) }
@@ -57,7 +55,7 @@ pub(super) fn start(dir: &Path) -> Result<(), Failure> {
         profile.store,
         profile.security.open().map_err(|e| Failure::new(ExitKind::Configuration, e))?,
     );
-    let runtime = crate::cli::runtime()?;
+    let runtime = runtime()?;
     let wait_for = |what, is_ready: fn(&v1::StatusAnswer) -> bool| {
         let started = Instant::now();
         while started.elapsed() < TIMEOUT {
@@ -71,13 +69,10 @@ pub(super) fn start(dir: &Path) -> Result<(), Failure> {
         Err(failed(what))
     };
     if wait_for("the store node is not responding", |status| status.incarnation > 0)?.network_version > 0 {
-        return Err(Failure::new(
-            ExitKind::Other,
-            format!(
-                "the services are running, but the store still contains an earlier site's data and network \
+        return Err(Failure::other(format!(
+            "the services are running, but the store still contains an earlier site's data and network \
                  configuration; to replace that configuration, run `{apply}`"
-            ),
-        ));
+        )));
     }
     let program = std::env::current_exe().unwrap_or_else(|_| "leasehold".into());
     run(

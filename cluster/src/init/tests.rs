@@ -4,6 +4,7 @@ use std::os::unix::fs::PermissionsExt;
 
 use clap::Parser;
 
+use super::prompts;
 use super::*;
 use crate::config::AnyConfig;
 
@@ -15,7 +16,7 @@ struct Cli {
 
 fn init(dir: &Path, line: &str) -> Result<(), Failure> {
     let args = ["init", "--dir", dir.to_str().unwrap()].into_iter().chain(line.split(' '));
-    run(Cli::try_parse_from(args).map_err(|error| Failure::new(ExitKind::Usage, error))?.init)
+    run(Cli::try_parse_from(args).map_err(Failure::usage)?.init)
 }
 
 #[test]

@@ -13,7 +13,8 @@ use leasehold_proto::session::UpdateRefusal;
 use leasehold_proto_grpc::tls::Security;
 use tokio::sync::watch;
 
-use super::{MetricSet, Monitored, write_common};
+use super::metric_set::MetricSet;
+use super::process::{Monitored, write_common};
 
 /// The packet thread publishes its metrics every second. It is considered stalled once they are this old.
 const STALL_THRESHOLD: Duration = Duration::from_secs(10);

@@ -13,10 +13,10 @@ use hyper::header::{CONTENT_TYPE, HeaderValue};
 use hyper::server::conn::http1;
 use hyper::{Method, Request, Response, StatusCode};
 use hyper_util::rt::TokioIo;
+use leasehold_common::exit::Failure;
 use tokio::task::{AbortHandle, JoinSet};
 
-use super::Monitored;
-use crate::exit::{ExitKind, Failure};
+use super::process::{self, Monitored};
 
 /// At this limit the oldest connection is closed, so that idle connections cannot lock out Prometheus.
 const CONNECTIONS_MAX: usize = 32;
@@ -38,7 +38,7 @@ pub(crate) fn listen(address: Option<SocketAddr>) -> Result<Option<TcpListener>,
         TcpListener::bind(address).and_then(|socket| socket.set_nonblocking(true).map(|()| socket));
     listener.map(Some).map_err(|error| {
         let remedy = "choose another address or port for `listen` under [metrics]";
-        Failure::new(ExitKind::Other, format!("cannot serve metrics on {address}: {error}; {remedy}"))
+        Failure::other(format!("cannot serve metrics on {address}: {error}; {remedy}"))
     })
 }
 
@@ -107,7 +107,7 @@ impl Handler {
         let mut cached = self.cache.lock().unwrap_or_else(PoisonError::into_inner);
         cached.take_if(|(rendered_at, _)| rendered_at.elapsed() > CACHE_TTL);
         let render = || {
-            let text = super::collect(&*self.process).text();
+            let text = process::collect(&*self.process).text();
             (Instant::now(), text.into())
         };
         cached.get_or_insert_with(render).1.clone()

@@ -7,7 +7,8 @@ use leasehold_store_core::machine::{Counters, NameCounts};
 use leasehold_store_core::manager::RelationshipState;
 use leasehold_store_raft::{NodeMetrics, NodeRole};
 
-use super::{MetricSet, Monitored, write_common};
+use super::metric_set::MetricSet;
+use super::process::{Monitored, write_common};
 
 /// The row of an unlabelled metric that may be absent.
 fn optional<F>(value: Option<F>) -> Option<([&'static str; 0], F)> {

@@ -2,7 +2,7 @@
 
 use sd_notify::NotifyState;
 
-use super::Monitored;
+use super::process::Monitored;
 
 pub(super) struct Notifier {
     /// The last status sent. `None` if not running under systemd.

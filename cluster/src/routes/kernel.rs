@@ -5,13 +5,13 @@ use std::fmt::Write;
 use std::net::Ipv6Addr;
 use std::process::Stdio;
 
+use leasehold_config::parse_prefix_or_address;
 use leasehold_proto::types::Prefix;
 use serde::Deserialize;
 use tokio::io::AsyncWriteExt;
 use tokio::process::Command;
 
 use super::table::{Change, Hop};
-use crate::config::parse_prefix_or_address;
 
 /// The routes that this command owns, identified by table and protocol number.
 #[derive(Debug, Clone, Copy)]

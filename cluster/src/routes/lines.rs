@@ -1,11 +1,11 @@
 //! Formats route changes as a line-oriented feed.
 
+use leasehold_common::exit::Failure;
+use leasehold_common::format::Output;
 use leasehold_proto::v1::Revision;
 use serde_json::json;
 
 use super::table::{Change, Hop};
-use crate::admin::Output;
-use crate::exit::Failure;
 
 /// Formats the changes of one revision. A snapshot starts with `reset`, which makes the consumer drop its routes.
 pub(super) fn lines(

@@ -6,6 +6,7 @@
 mod kernel;
 mod lines;
 mod table;
+
 #[cfg(test)]
 mod tests;
 
@@ -13,16 +14,16 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use clap::Args;
+use leasehold_admin::client::{StoreAccess, StoreArguments};
+use leasehold_common::exit::{ExitKind, Failure};
+use leasehold_common::format::Output;
+use leasehold_common::{output, runtime};
+use leasehold_config::parse_prefix_or_address;
 use leasehold_proto::types::Prefix;
 use leasehold_proto::v1::watch_leases_request::From;
 use leasehold_proto::v1::{HeldLease, LeaseSelection, Revision, ShowNetworkRequest};
 use leasehold_proto_grpc::feed::{Feed, FeedError, Watch};
 
-use crate::admin::connect::StoreAccess;
-use crate::admin::{Output, StoreArguments};
-use crate::config::parse_prefix_or_address;
-use crate::exit::{ExitKind, Failure};
-use crate::output;
 use kernel::Kernel;
 use lines::lines;
 use table::{RouteTable, Router};
@@ -110,7 +111,7 @@ pub(crate) fn run(command: &RoutesCommand) -> Result<(), Failure> {
         table: command.table.unwrap_or(libc::RT_TABLE_MAIN.into()),
         protocol: command.protocol,
     });
-    crate::cli::runtime()?.block_on(async {
+    runtime()?.block_on(async {
         let feed = access.feed().map_err(|error| Failure::new(ExitKind::Configuration, error))?;
         let table = RouteTable::new(router, command.aggregate);
         Follower {
@@ -181,7 +182,7 @@ impl<'c> Follower<'c> {
                     }
                     if self.command.once {
                         return self.problems[1].take().map_or(Ok(()), |_| {
-                            Err(Failure::new(ExitKind::Other, "failed to install some routes in the kernel"))
+                            Err(Failure::other("failed to install some routes in the kernel"))
                         });
                     }
                     watch.get_or_insert_with(|| self.feed.watch(&SELECTION, Some(From::After(revision))));

@@ -3,7 +3,7 @@
 use std::fs;
 use std::process::{Command, Stdio};
 
-use leasehold::local::{LocalCluster, Options};
+use leasehold_load::local::{LocalCluster, Options};
 use serde_json::{Value, json};
 
 const BINARY: &str = env!("CARGO_BIN_EXE_leasehold");

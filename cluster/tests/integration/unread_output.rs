@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use clap::CommandFactory;
 use leasehold::cli::Cli;
-use leasehold::local::{LocalCluster, Options};
+use leasehold_load::local::{LocalCluster, Options};
 
 const BINARY: &str = env!("CARGO_BIN_EXE_leasehold");
 const NETWORK: &str = "[[link]]\nname = \"lan\"\nprefixes = [\"2001:db8::/64\"]\nreconfigure = true\n\
@@ -71,7 +71,7 @@ fn sigpipe_ends_commands_but_not_nodes() {
     let (profile, network, socket) = (file("admin.toml"), file("network.toml"), file("fe-a.sock"));
     let (pki, cert, export) = (file("pki"), file("pki/store-s.pem"), file("export"));
     let (site, pages, capture, back) = (file("site"), file("pages"), file("capture"), file("back"));
-    let kea = concat!(env!("CARGO_MANIFEST_DIR"), "/src/import/kea-dhcp6.conf");
+    let kea = concat!(env!("CARGO_MANIFEST_DIR"), "/migrate/src/import/kea-dhcp6.conf");
     pcap_file::pcap::PcapWriter::new(std::fs::File::create(&capture).unwrap()).unwrap();
     let (store_file, frontend_file) =
         (cluster.layout().config_file("store-1"), cluster.layout().config_file("fe-a"));

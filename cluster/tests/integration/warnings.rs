@@ -6,7 +6,7 @@ use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
-use leasehold::local::{LocalCluster, Options};
+use leasehold_load::local::{LocalCluster, Options};
 
 const BINARY: &str = env!("CARGO_BIN_EXE_leasehold");
 

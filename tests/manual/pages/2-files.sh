@@ -20,12 +20,12 @@ run 'network show' lan-addresses
 run 'config schema'
 
 page docs/guides/migration.md desk
-cp cluster/src/import/kea-dhcp6.conf "$WORK/desk/home"
+cp cluster/migrate/src/import/kea-dhcp6.conf "$WORK/desk/home"
 echo 00:03:00:01:52:54:00:00:00:07 >"$WORK/desk/home/kea-dhcp6-serverid"
 run 'import kea' 'not converted'
 run 'config check' 00:03:00:01:52:54:00:00:00:07
 
-cp cluster/src/import/dhcpd6.conf "$WORK/desk/home"
+cp cluster/migrate/src/import/dhcpd6.conf "$WORK/desk/home"
 echo 'server-duid 00:03:00:01:52:54:00:00:00:08;' >"$WORK/desk/home/dhcpd6.leases"
 run 'import dhcpd' 'not converted'
 run 'config check' 00:03:00:01:52:54:00:00:00:08

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use leasehold::load::oracle::{ClientNumber, DuplicateAssignment, Oracle};
+use leasehold_load::oracle::{ClientNumber, DuplicateAssignment, Oracle};
 use leasehold_proto::time::{Lifetime, LocalTime};
 use leasehold_proto::types::Prefix;
 

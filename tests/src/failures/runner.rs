@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::{Result, bail, ensure};
-use leasehold::load::Outcome;
+use leasehold_load::Outcome;
 use leasehold_proto::types::Prefix;
 
 use super::checker::{Wait, WaitKind};

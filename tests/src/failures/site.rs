@@ -8,9 +8,9 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context as _, Result};
-use leasehold::load::client::Behaviour;
-use leasehold::load::message::ClientDuid;
-use leasehold::load::{Outcome, Plan, Run, Target};
+use leasehold_load::client::Behaviour;
+use leasehold_load::message::ClientDuid;
+use leasehold_load::{Outcome, Plan, Run, Target};
 use leasehold_proto::types::Prefix;
 
 use super::checker::TrafficChecker;

@@ -5,7 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, bail};
-use leasehold::certs::{CertificateAuthority, Validity};
+use leasehold_admin::certs::{CertificateAuthority, Validity};
 use leasehold_proto_grpc::identity::Role;
 
 use super::{INFINITE, Setup};

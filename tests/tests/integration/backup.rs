@@ -5,7 +5,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use leasehold::load::Run;
+use leasehold_load::Run;
 use leasehold_tests::cluster::{
     KillOnDrop, active_leases, binary, expect_clean, renewal_plan, start_serving, wait_for_renewals,
 };

@@ -4,9 +4,9 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
-use leasehold::load::{Plan, Run};
-use leasehold::local::LocalCluster;
 use leasehold_frontend::process::status_socket::BudgetView;
+use leasehold_load::local::LocalCluster;
+use leasehold_load::{Plan, Run};
 use leasehold_tests::cluster::{NETWORK, binary, lay_out, new_client_plan, start_serving};
 
 const STORES: [&str; 3] = ["store-1", "store-2", "store-3"];

@@ -3,8 +3,8 @@
 use std::fs;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use leasehold::certs::{CertificateAuthority, Validity};
-use leasehold::load::Run;
+use leasehold_admin::certs::{CertificateAuthority, Validity};
+use leasehold_load::Run;
 use leasehold_proto_grpc::identity::Role;
 use leasehold_tests::cluster::{binary, expect_clean, renewal_plan, start_serving};
 
@@ -19,7 +19,7 @@ const IDENTITIES: [(Role, &str); 6] = [
     (Role::Admin, "admin"),
 ];
 
-fn findings(cluster: &leasehold::local::LocalCluster) -> String {
+fn findings(cluster: &leasehold_load::local::LocalCluster) -> String {
     String::from_utf8_lossy(&admin(cluster, &["status", "--check"]).stdout).into()
 }
 

@@ -5,8 +5,8 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use leasehold::load::Run;
-use leasehold::local::LocalCluster;
+use leasehold_load::Run;
+use leasehold_load::local::LocalCluster;
 use leasehold_tests::cluster::{KillOnDrop, binary, configure, lay_out, renewal_plan, start_serving};
 use nix::sys::signal::Signal;
 use serde_json::Value;
@@ -197,7 +197,7 @@ fn bash_completes_cluster_objects_and_files() {
     cluster.signal("store-1", Signal::SIGSTOP).unwrap();
     let (line, started) = ("leasehold admin -c admin.toml ranges --pool ", std::time::Instant::now());
     assert_eq!(expect_exit(0, leasehold(home, "completions bash --").args([line, line, ""])), "words\n");
-    assert!(started.elapsed() < leasehold::admin::connect::CALL_TIMEOUT);
+    assert!(started.elapsed() < leasehold_admin::client::CALL_TIMEOUT);
 }
 
 #[test]

@@ -7,8 +7,8 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use leasehold::load::Run;
-use leasehold::local::{LocalCluster, Options};
+use leasehold_load::Run;
+use leasehold_load::local::{LocalCluster, Options};
 use leasehold_tests::cluster::{
     binary, build_preload, configure, expect_all_committed, lay_out, new_client_plan, wait_for_elapsed,
 };

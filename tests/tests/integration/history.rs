@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::process::Command;
 
-use leasehold::local::LocalCluster;
+use leasehold_load::local::LocalCluster;
 use leasehold_tests::cluster::{NETWORK, binary, configure, lay_out};
 use serde_json::Value;
 

@@ -4,8 +4,8 @@ use std::fmt::Write as _;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
-use leasehold::load::message::ClientDuid;
-use leasehold::load::{Plan, Run, Target};
+use leasehold_load::message::ClientDuid;
+use leasehold_load::{Plan, Run, Target};
 use leasehold_proto::types::{Duid, Prefix};
 use leasehold_tests::cluster::{LINK_ADDRESS, binary, servers, start_serving};
 use leasehold_tests::interop::{Deployment, Setup};

@@ -4,7 +4,7 @@ use std::net::{SocketAddr, TcpStream};
 use std::os::unix::net::UnixDatagram;
 use std::process::{Command, Stdio};
 
-use leasehold::local::LocalCluster;
+use leasehold_load::local::LocalCluster;
 use leasehold_tests::cluster::{KillOnDrop, NETWORK, binary, configure, lay_out, start_serving};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;

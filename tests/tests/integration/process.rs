@@ -6,8 +6,8 @@
 use std::process::Command;
 use std::time::Duration;
 
-use leasehold::load::Run;
-use leasehold::local::free_address;
+use leasehold_load::Run;
+use leasehold_load::local::free_address;
 use leasehold_tests::cluster::{
     binary, configure, expect_all_committed, expect_clean, lay_out, new_client_plan, renewal_plan,
     start_serving, under_load, under_load_with, wait_for_elapsed, wait_for_leases,

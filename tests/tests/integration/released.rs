@@ -5,7 +5,7 @@
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-use leasehold::local::LocalCluster;
+use leasehold_load::local::LocalCluster;
 use leasehold_tests::cluster::{KillOnDrop, binary, lay_out};
 use leasehold_tests::released::{expect_fields, strip_volatile};
 use serde_json::Value;

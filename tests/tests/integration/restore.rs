@@ -5,8 +5,8 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use leasehold::load::{Plan, Run};
-use leasehold::local::LocalCluster;
+use leasehold_load::local::LocalCluster;
+use leasehold_load::{Plan, Run};
 use leasehold_tests::cluster::{
     KillOnDrop, TIMEOUT, active_leases, binary, expect_all_committed, expect_clean, new_client_plan,
     renewal_plan, start_serving, wait_for_renewals,

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-use leasehold::load::Run;
+use leasehold_load::Run;
 use leasehold_proto_grpc::tls::{Material, TlsFiles};
 use leasehold_tests::cluster::{binary, configure, expect_clean, lay_out, renewal_plan};
 

@@ -5,8 +5,8 @@ use std::net::{SocketAddr, TcpStream};
 use std::process::Output;
 use std::time::Duration;
 
-use leasehold::load::{Outcome, Plan, Run};
-use leasehold::local::LocalCluster;
+use leasehold_load::local::LocalCluster;
+use leasehold_load::{Outcome, Plan, Run};
 use leasehold_tests::cluster::{binary, expect_all_committed, expect_clean, new_client_plan};
 use leasehold_tests::released;
 use serde_json::Value;
@@ -22,7 +22,7 @@ pub(crate) fn append_config(cluster: &LocalCluster, name: &str, table: &str) {
 
 /// Enables a process's metrics endpoint and returns its address.
 pub(crate) fn add_metrics(cluster: &LocalCluster, name: &str) -> SocketAddr {
-    let address = leasehold::local::free_address().unwrap().into();
+    let address = leasehold_load::local::free_address().unwrap().into();
     append_config(cluster, name, &format!("[metrics]\nlisten = \"{address}\""));
     address
 }

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use leasehold::load::Run;
-use leasehold::local::LocalCluster;
+use leasehold_load::Run;
+use leasehold_load::local::LocalCluster;
 use leasehold_tests::cluster::{expect_clean, renewal_plan, start_serving};
 use nix::sys::signal::Signal;
 

@@ -5,8 +5,8 @@ use std::process::{Child, Command, Stdio};
 use std::sync::mpsc;
 use std::time::Duration;
 
-use leasehold::load::Run;
-use leasehold::load::message::ClientDuid;
+use leasehold_load::Run;
+use leasehold_load::message::ClientDuid;
 use leasehold_tests::cluster::{binary, renewal_plan, start_serving};
 use serde_json::Value;
 

@@ -4,8 +4,8 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-use leasehold::load::{Plan, Run};
-use leasehold::local::LocalCluster;
+use leasehold_load::local::LocalCluster;
+use leasehold_load::{Plan, Run};
 use leasehold_proto::v1;
 use leasehold_tests::cluster::{
     LINK_ADDRESS, NETWORK, binary, configure, expect_clean, lay_out, new_client_plan, servers, under_load,

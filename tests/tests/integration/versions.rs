@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
-use leasehold::load::Run;
+use leasehold_load::Run;
 use leasehold_tests::cluster::{
     NETWORK, binary, expect_clean, new_client_plan, start_serving, wait_for_elapsed,
 };

@@ -46,7 +46,7 @@ export const moment = (iso: string | null) => (iso ? local.format(new Date(iso))
 
 export const colons = (hex: string) => hex.replace(/(..)(?=.)/g, "$1:");
 
-// Keep consistent with `state_label` in cluster/src/admin/table.rs.
+// Keep consistent with `state_label` in cluster/admin/src/commands/frontends.rs.
 const STATE_LABELS = new Map([
   ["live", "up"],
   ["not heard", "down"],

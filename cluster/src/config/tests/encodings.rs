@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
-use super::super::AnyConfig;
 use super::NETWORK;
+use crate::config::any::AnyConfig;
 
 const STORE: &str = "insecure_loopback = true\n[store]\nname = \"s1\"\ncluster = \"demo\"\ndata = \"/d\"\n\
                      listen = \"127.0.0.1:7001\"\n[[store.node]]\nname = \"s1\"\naddress = \"127.0.0.1:7001\"\n";

@@ -5,12 +5,13 @@
 
 use std::path::Path;
 
+use leasehold_config::ConfigErrors;
+use leasehold_config::parser::Source;
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 
-use super::super::error::Source;
-use super::super::{AnyConfig, ConfigErrors};
 use super::NETWORK;
+use crate::config::any::AnyConfig;
 
 const GUIDES: &str = concat!(
     include_str!("../../../../docs/guides/administration.md"),
@@ -153,7 +154,7 @@ fn sec_06_mutated_files_never_panic_and_errors_have_lines() {
     let mut originals = examples();
     assert!(originals.len() >= 5, "{} examples in README.md and docs/getting-started.md", originals.len());
     originals.push(NETWORK.to_owned());
-    originals.push(include_str!("../network/tests/everything.toml").to_owned());
+    originals.push(include_str!("../../../config/src/network/tests/everything.toml").to_owned());
     for original in &originals {
         check_invariants(original);
     }

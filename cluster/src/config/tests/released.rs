@@ -5,10 +5,11 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use clap::{Arg, CommandFactory};
+use leasehold_config::{NetworkConfig, network_view};
 use serde_json::Value;
 
-use super::super::{AnyConfig, NetworkConfig, network_view};
 use crate::cli::Cli;
+use crate::config::any::AnyConfig;
 
 /// The directories of all releases that contain this path.
 fn releases(with: &str) -> Vec<PathBuf> {

@@ -3,10 +3,11 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
+use leasehold_admin::certs::{CertificateAuthority, Validity};
+use leasehold_config::{NetworkConfig, lines};
 use leasehold_proto_grpc::identity::Role;
 
-use super::super::{AnyConfig, NetworkConfig, lines};
-use crate::certs::{CertificateAuthority, Validity};
+use crate::config::any::AnyConfig;
 
 /// Writes `text` to a file in `dir` and returns its warnings, with the directory stripped.
 fn warnings(dir: &Path, text: &str) -> String {

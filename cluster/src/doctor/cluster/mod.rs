@@ -3,14 +3,16 @@
 mod scan;
 mod service;
 mod store;
+mod warnings;
+
 #[cfg(test)]
 mod tests;
-mod warnings;
+
+use leasehold_admin::client::StoreAccess;
+use leasehold_common::exit::Failure;
 
 use super::certificate;
 use super::report::{Check, Report, Verdict};
-use crate::admin::connect::StoreAccess;
-use crate::exit::Failure;
 use scan::ClusterScan;
 
 /// The checks that need a response from the store.

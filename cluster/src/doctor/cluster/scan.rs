@@ -3,13 +3,13 @@
 use std::collections::BTreeSet;
 
 use futures::future::join_all;
+use leasehold_admin::client::{AdminError, StoreAccess};
+use leasehold_common::exit::{ExitKind, Failure};
 use leasehold_proto::v1;
 use leasehold_proto_grpc::identity::Role;
 use leasehold_proto_grpc::process::unix_ms;
 
-use crate::admin::connect::{AdminError, StoreAccess};
 use crate::doctor::node::reach;
-use crate::exit::{ExitKind, Failure};
 
 /// One store node's local view.
 #[derive(Clone, Debug, Default)]

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
+use leasehold_admin::commands::pools::in_use;
 use leasehold_proto::time::format_millis;
 use leasehold_proto::v1;
 
-use crate::admin::dashboard::in_use;
 use crate::doctor::report::{Verdict, finding};
 
 pub(super) const ENLARGE: &str =

@@ -2,13 +2,13 @@
 
 use std::collections::BTreeSet;
 
+use leasehold_common::exit::ExitKind;
 use leasehold_proto::time::format_millis;
 use leasehold_proto::v1;
 use leasehold_proto_grpc::identity::Role;
 
 use super::scan::{ClusterScan, NodeResponse, UnreachableNode};
 use crate::doctor::report::{Verdict, finding};
-use crate::exit::ExitKind;
 
 /// Matches the alert `LeaseholdClockWrong`. A frontend's report may be a few seconds old.
 const CLOCK_SKEW_MAX_MS: u64 = 10_000;

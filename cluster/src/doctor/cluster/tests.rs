@@ -1,11 +1,12 @@
 //! Tests the cluster checks on synthetic data. tests/tests/integration/doctor injects real faults.
 
+use leasehold_common::exit::ExitKind;
 use leasehold_proto::v1;
 
 use super::scan::{NodeResponse, UnreachableNode};
+use super::store;
 use super::*;
 use crate::doctor::report::render;
-use crate::exit::ExitKind;
 
 const NOW_MS: u64 = 1_800_000_000_000;
 

@@ -20,7 +20,7 @@ const SAMPLING_TIME: Duration = Duration::from_secs(1);
 const TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(in crate::doctor) enum Measurement {
+pub(crate) enum Measurement {
     Writes {
         usual: Duration,
         free_bytes: Option<u64>,

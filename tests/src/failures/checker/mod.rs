@@ -9,11 +9,11 @@ use std::collections::BTreeMap;
 use std::net::Ipv6Addr;
 use std::time::Duration;
 
-use leasehold::load::oracle::ClientNumber;
 use leasehold_frontend_core::codec::decode;
 use leasehold_frontend_core::codec::message::{ClientMessage, MessageKind, TransactionId};
 use leasehold_frontend_core::codec::reply::{ServerMessage, ServerMessageKind, unwrap_relay_reply};
 use leasehold_frontend_core::codec::wire::{SERVER_PORT, msg, status};
+use leasehold_load::oracle::ClientNumber;
 use leasehold_proto::time::{Lifetime, LocalTime};
 use leasehold_proto::types::Prefix;
 

@@ -8,14 +8,14 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use anyhow::{Result, anyhow, ensure};
-use leasehold::load::client::{Behaviour, Client, Phase, ResponseOutcome};
-use leasehold::load::message::{ClientDuid, MESSAGE_LEN_MAX};
-use leasehold::load::validation::Fault;
 use leasehold_frontend::io::clock::now;
 use leasehold_frontend_core::codec::encode::Writer;
 use leasehold_frontend_core::codec::relay::RelayHeader;
 use leasehold_frontend_core::codec::reply::{ServerMessage, unwrap_relay_reply};
 use leasehold_frontend_core::codec::wire::{SERVER_PORT, msg, opt};
+use leasehold_load::client::{Behaviour, Client, Phase, ResponseOutcome};
+use leasehold_load::message::{ClientDuid, MESSAGE_LEN_MAX};
+use leasehold_load::validation::Fault;
 use leasehold_proto::time::LocalTime;
 use leasehold_proto::types::Prefix;
 use rand::rngs::SmallRng;

@@ -4,8 +4,8 @@ use std::path::PathBuf;
 use std::process::{Command, Output};
 use std::time::Duration;
 
-use leasehold::load::Run;
-use leasehold::local::LocalCluster;
+use leasehold_load::Run;
+use leasehold_load::local::LocalCluster;
 use leasehold_proto_grpc::identity::Role;
 use leasehold_tests::cluster::{active_leases, binary, renewal_plan, start_serving};
 use serde_json::Value;

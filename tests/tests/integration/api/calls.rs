@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::process::{Command, Stdio};
 
-use leasehold::local::LocalCluster;
+use leasehold_load::local::LocalCluster;
 use leasehold_tests::cluster::{KillOnDrop, NETWORK, binary, lay_out};
 
 use crate::site::{append_config, check_contains, obtain_leases, until};

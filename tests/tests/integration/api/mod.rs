@@ -10,8 +10,8 @@ use std::fs::File;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
-use leasehold::certs::{CertificateAuthority, Validity};
-use leasehold::local::LocalCluster;
+use leasehold_admin::certs::{CertificateAuthority, Validity};
+use leasehold_load::local::LocalCluster;
 use leasehold_proto_grpc::identity::Role;
 use leasehold_tests::cluster::KillOnDrop;
 

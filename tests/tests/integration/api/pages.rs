@@ -4,8 +4,8 @@ use std::net::Ipv6Addr;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
-use leasehold::admin::connect::AdminError;
-use leasehold::local::LocalCluster;
+use leasehold_admin::client::AdminError;
+use leasehold_load::local::LocalCluster;
 use leasehold_proto::v1;
 use leasehold_tests::cluster::{binary, start_serving};
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::process::Command;
 
-use leasehold::local::LocalCluster;
+use leasehold_load::local::LocalCluster;
 use leasehold_tests::cluster::{active_leases, binary, start_serving};
 use serde_json::Value;
 

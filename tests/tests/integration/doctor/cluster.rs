@@ -6,8 +6,8 @@ use std::net::UdpSocket;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
-use leasehold::certs::{CertificateAuthority, Validity};
-use leasehold::local::LocalCluster;
+use leasehold_admin::certs::{CertificateAuthority, Validity};
+use leasehold_load::local::LocalCluster;
 use leasehold_proto_grpc::process::unix_ms;
 use leasehold_tests::cluster::{NETWORK, binary, build_preload, configure, lay_out};
 use leasehold_tests::released;

@@ -4,7 +4,7 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::process::Command;
 
-use leasehold::certs::CertificateAuthority;
+use leasehold_admin::certs::CertificateAuthority;
 use leasehold_tests::cluster::{binary, build_preload, lay_out};
 use leasehold_tests::disks::Disks;
 

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::net::Ipv6Addr;
 use std::time::Duration;
 
-use leasehold::load::client::Behaviour;
-use leasehold::load::{Plan, Run};
+use leasehold_load::client::Behaviour;
+use leasehold_load::{Plan, Run};
 use leasehold_tests::cluster::{LINK_ADDRESS, expect_clean};
 use serde_json::Value;
 

@@ -25,7 +25,7 @@ pub(super) struct Site {
 }
 
 fn free_address() -> String {
-    leasehold::local::free_address().unwrap().to_string()
+    leasehold_load::local::free_address().unwrap().to_string()
 }
 
 /// Polls `check` until it returns `Ok`.
@@ -43,7 +43,7 @@ impl Site {
         let mut site = Self {
             running: BTreeMap::new(),
             addresses: BTreeMap::from([("store-1".to_owned(), free_address())]),
-            servers: (0..2).map(|_| leasehold::local::free_address().unwrap()).collect(),
+            servers: (0..2).map(|_| leasehold_load::local::free_address().unwrap()).collect(),
             dir: tempfile::tempdir().unwrap(),
         };
         site.run(&["init", "--dir", ".", "--prefix", "2001:db8:1::/64"]);

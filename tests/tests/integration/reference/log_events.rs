@@ -39,11 +39,21 @@ fn collect(directory: &Path, events: &mut Events) {
     }
 }
 
+/// Collects from the crate in `directory` and from the crates nested in it.
+fn collect_crates(directory: &Path, events: &mut Events) {
+    collect(&directory.join("src"), events);
+    for path in std::fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path()) {
+        if path.join("Cargo.toml").exists() {
+            collect_crates(&path, events);
+        }
+    }
+}
+
 #[test]
 fn the_log_reference_is_current() {
     let mut events = Events::new();
     for part in ["proto", "store", "frontend", "cluster"] {
-        collect(&Path::new("..").join(part).join("src"), &mut events);
+        collect_crates(&Path::new("..").join(part), &mut events);
     }
     let at = |level| {
         events

@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use leasehold::load::client::Behaviour;
-use leasehold::load::{Plan, Run, Target};
+use leasehold_load::client::Behaviour;
+use leasehold_load::{Plan, Run, Target};
 use leasehold_tests::interop::{Deployment, Setup};
 use leasehold_tests::netns::{Lab, Node, Place, Side, in_lab, wait_until};
 use leasehold_tests::table;

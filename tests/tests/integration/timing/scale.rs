@@ -11,9 +11,9 @@ use std::net::Ipv6Addr;
 use std::process::Command;
 use std::time::Duration;
 
-use leasehold::load::client::Behaviour;
-use leasehold::load::{Outcome, Plan, Run};
-use leasehold::local::LocalCluster;
+use leasehold_load::client::Behaviour;
+use leasehold_load::local::LocalCluster;
+use leasehold_load::{Outcome, Plan, Run};
 use leasehold_tests::cluster::{binary, expect_all_committed, lay_out, servers, wait_for_elapsed};
 
 const FIVE: [&str; 5] = ["fe-1", "fe-2", "fe-3", "fe-4", "fe-5"];

@@ -1,0 +1,244 @@
+//! A cluster's certificate authority (CA).
+//!
+//! The CA directory contains `ca.pem`, `ca.key`, `crl.pem`, and a copy of each certificate in `issued`. The CA signs
+//! only for the cluster named in its own certificate, and issues no intermediates. Certificates are backdated by a
+//! day in case a node's clock is behind. Private keys are never printed or logged (SEC-07).
+
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+use std::{fs, io};
+
+use leasehold_proto_grpc::identity::{Identity, Role, check_name};
+use leasehold_proto_grpc::tls::{TlsFiles, explain_pem};
+use rcgen::{
+    BasicConstraints, Certificate, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose,
+    IsCa, Issuer, KeyPair, KeyUsagePurpose, PublicKeyData, SanType, date_time_ymd,
+};
+use rustls_pki_types::CertificateDer;
+use rustls_pki_types::pem::PemObject;
+use x509_parser::prelude::{FromDer, X509Certificate};
+
+use super::bundle::Bundle;
+use super::crl::Revocations;
+use super::error::CertsError;
+use super::files::{CA_FILE, CRL_FILE, ISSUED_DIR, KEY_FILE, PUBLIC, SECRET, file_error, read, write_set};
+use super::validity::{MAX_DAYS, Validity, since_epoch};
+
+#[derive(Clone, Debug)]
+pub struct IssuedCert {
+    pub identity: Identity,
+    /// The paths for a node's `[tls]` table.
+    pub files: TlsFiles,
+    /// Set if the CA could not save a copy. Revoking the certificate then requires its file.
+    pub copy_error: Option<String>,
+}
+
+/// A CA with its signing key.
+#[derive(Debug)]
+pub struct CertificateAuthority {
+    pub(super) dir: PathBuf,
+    cluster: String,
+    /// The issuer name in certificates and revocation lists.
+    pub(super) subject: String,
+    pub(super) issuer: Issuer<'static, KeyPair>,
+}
+
+impl CertificateAuthority {
+    /// Creates a CA with an empty revocation list, creating `dir` if necessary. Fails if the cluster name is invalid
+    /// or CA files already exist.
+    pub fn create(dir: &Path, cluster: &str) -> Result<Self, CertsError> {
+        check_name("cluster name", cluster)?;
+        let key = KeyPair::generate()?;
+        let secret = key.serialize_pem();
+        let (certificate, list) = self_signed(cluster, key)?;
+        fs::create_dir_all(dir).map_err(|source| CertsError::File { path: dir.to_owned(), source })?;
+        write_set(&[
+            (&dir.join(KEY_FILE), &secret, SECRET),
+            (&dir.join(CA_FILE), &certificate, PUBLIC),
+            (&dir.join(CRL_FILE), &list, PUBLIC),
+        ])?;
+        Self::open(dir)
+    }
+
+    /// Opens the CA in `dir`.
+    pub fn open(dir: &Path) -> Result<Self, CertsError> {
+        Self::with_key(dir, KEY_FILE)
+    }
+
+    /// Opens the CA whose key file is `name`. During a rotation the directory holds two CAs.
+    pub(super) fn with_key(dir: &Path, name: &str) -> Result<Self, CertsError> {
+        let (cas, key_file) = (Bundle::from_ca_dir(dir)?, dir.join(name));
+        let key = read_key(&key_file)?;
+        let Some(own) = cas.find_by_key(&key) else {
+            let detail = "the key does not match ca.pem in the same directory".to_owned();
+            return Err(CertsError::Content { path: key_file, detail });
+        };
+        check_name("cluster name", &own.cluster)?;
+        let issuer = Issuer::from_ca_cert_der(&CertificateDer::from(&own.der[..]), key)?;
+        Ok(Self {
+            dir: dir.to_owned(),
+            cluster: own.cluster.clone(),
+            subject: own.ca_subject.clone(),
+            issuer,
+        })
+    }
+
+    #[must_use]
+    pub fn cluster(&self) -> &str {
+        &self.cluster
+    }
+
+    /// The CA certificate, which every node needs.
+    #[must_use]
+    pub fn ca_file(&self) -> PathBuf {
+        self.dir.join(CA_FILE)
+    }
+
+    /// The revocation list, which every node should have.
+    #[must_use]
+    pub fn crl_file(&self) -> PathBuf {
+        self.dir.join(CRL_FILE)
+    }
+
+    #[must_use]
+    pub fn key_file(&self) -> PathBuf {
+        self.dir.join(KEY_FILE)
+    }
+
+    /// Issues a certificate with a new key, as `ROLE-NAME.pem` and `ROLE-NAME.key` in `out`. Only store and frontend
+    /// certificates allow server authentication. Fails if the name is invalid or the files exist.
+    pub fn issue(
+        &self,
+        role: Role,
+        name: &str,
+        validity: Validity,
+        out: &Path,
+    ) -> Result<IssuedCert, CertsError> {
+        let identity = Identity::new(self.cluster.as_str(), role, name)?;
+        let key = KeyPair::generate()?;
+        let certificate = self.sign(&identity, validity, &key)?;
+        fs::create_dir_all(out).map_err(|source| CertsError::File { path: out.to_owned(), source })?;
+        let files = TlsFiles {
+            ca: self.ca_file(),
+            cert: out.join(format!("{role}-{name}.pem")),
+            key: out.join(format!("{role}-{name}.key")),
+            crl: Some(self.crl_file()),
+        };
+        write_set(&[(&files.key, &key.serialize_pem(), SECRET), (&files.cert, &certificate.pem(), PUBLIC)])?;
+        let copy_error = self.save_copy(&identity, certificate.der(), &certificate.pem());
+        Ok(IssuedCert { identity, files, copy_error })
+    }
+
+    pub(super) fn sign(
+        &self,
+        identity: &Identity,
+        validity: Validity,
+        key: &impl PublicKeyData,
+    ) -> Result<Certificate, CertsError> {
+        let mut params = params(validity, &format!("{} {}", identity.role(), identity.name()), &self.cluster);
+        params.subject_alt_names = vec![SanType::URI(identity.to_string().try_into()?)];
+        if identity.role() == Role::Store {
+            params
+                .subject_alt_names
+                .push(SanType::DnsName(leasehold_proto_grpc::identity::STORE_HOST_NAME.try_into()?));
+        }
+        params.use_authority_key_identifier_extension = true;
+        params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
+        params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
+        if matches!(identity.role(), Role::Store | Role::Frontend) {
+            params.extended_key_usages.push(ExtendedKeyUsagePurpose::ServerAuth);
+        }
+        // rcgen would derive the serial number from the key, which does not change on renewal.
+        let mut serial = [0x40; 17];
+        getrandom::fill(&mut serial[1..]).map_err(|_| rcgen::Error::RingUnspecified)?;
+        params.serial_number = Some(serial.to_vec().into());
+        Ok(params.signed_by(key, &self.issuer)?)
+    }
+
+    /// Saves a copy, so that the certificate can be revoked even if its file is lost or stolen. Returns a message on
+    /// failure, which is not fatal because the CA directory may be read-only.
+    pub(super) fn save_copy(
+        &self,
+        identity: &Identity,
+        der: &CertificateDer<'_>,
+        pem: &str,
+    ) -> Option<String> {
+        let copies = self.dir.join(ISSUED_DIR);
+        let save = || {
+            let serial = with_parsed(&copies, der, |parsed| parsed.raw_serial_as_string())?;
+            let copy = copies.join(format!(
+                "{}-{}-{}.pem",
+                identity.role(),
+                identity.name(),
+                serial.replace(':', "")
+            ));
+            fs::create_dir_all(&copies)
+                .map_err(|source| CertsError::File { path: copies.clone(), source })?;
+            if copy.exists() { Ok(()) } else { write_set(&[(&copy, pem, PUBLIC)]) }
+        };
+        save().err().map(|error| error.to_string())
+    }
+}
+
+/// Lists the saved copies of issued certificates.
+pub(super) fn copies(dir: &Path) -> Result<Vec<PathBuf>, CertsError> {
+    let dir = dir.join(ISSUED_DIR);
+    match fs::read_dir(&dir).and_then(Iterator::collect::<Result<Vec<_>, _>>) {
+        Err(source) if source.kind() != io::ErrorKind::NotFound => {
+            Err(CertsError::File { path: dir, source })
+        }
+        copies => Ok(copies.unwrap_or_default().iter().map(fs::DirEntry::path).collect()),
+    }
+}
+
+/// Returns a self-signed CA certificate and its empty revocation list, as PEM.
+pub(super) fn self_signed(cluster: &str, key: KeyPair) -> Result<(String, String), CertsError> {
+    // Include part of the key identifier, to distinguish two CAs of one cluster.
+    let key_id = CertificateParams::default().key_identifier(&key);
+    let key_id: String = key_id.iter().take(4).map(|byte| format!("{byte:02x}")).collect();
+    let name = format!("leasehold certificate authority {key_id}");
+    let mut params = params(Validity::days(MAX_DAYS)?, &name, cluster);
+    params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
+    params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
+    let certificate = params.self_signed(&key)?.pem();
+    Ok((certificate, Revocations::default().sign(&Issuer::new(params, key))?))
+}
+
+/// Reads a CA key, refusing one that is accessible to all users.
+pub(super) fn read_key(path: &Path) -> Result<KeyPair, CertsError> {
+    let mode = fs::metadata(path).map_err(file_error(path))?.permissions().mode() & 0o777;
+    if mode & 0o007 != 0 {
+        return Err(CertsError::KeyExposed { path: path.to_owned(), mode });
+    }
+    KeyPair::from_pem(&read(path)?)
+        .map_err(|_| CertsError::Content { path: path.to_owned(), detail: "no private key found".to_owned() })
+}
+
+fn params(validity: Validity, common_name: &str, cluster: &str) -> CertificateParams {
+    let mut name = DistinguishedName::new();
+    name.push(DnType::OrganizationName, cluster);
+    name.push(DnType::CommonName, common_name);
+    let mut params = CertificateParams::default();
+    params.distinguished_name = name;
+    params.not_before = date_time_ymd(1970, 1, 1) + since_epoch(validity.not_before_unix_secs);
+    params.not_after = date_time_ymd(1970, 1, 1) + since_epoch(validity.not_after_unix_secs);
+    params
+}
+
+pub(super) fn first_certificate(path: &Path) -> Result<CertificateDer<'static>, CertsError> {
+    let text = read(path)?;
+    CertificateDer::from_pem_slice(text.as_bytes()).map_err(|error| CertsError::Content {
+        path: path.to_owned(),
+        detail: explain_pem(&error, text.as_bytes(), "CERTIFICATE"),
+    })
+}
+
+pub(super) fn with_parsed<T>(
+    path: &Path,
+    certificate: &CertificateDer<'_>,
+    f: impl FnOnce(&X509Certificate<'_>) -> T,
+) -> Result<T, CertsError> {
+    X509Certificate::from_der(certificate)
+        .map(|(_, parsed)| f(&parsed))
+        .map_err(|e| CertsError::Content { path: path.to_owned(), detail: e.to_string() })
+}

@@ -1,0 +1,213 @@
+//! `leasehold certs`: issues, renews, revokes and rotates a cluster's certificates. They are verified in
+//! `leasehold_proto_grpc::tls`.
+//!
+//! Files are overwritten only by renewal, revocation (the list only grows) and rotation. New keys have mode 0600.
+
+mod bundle;
+mod ca;
+mod crl;
+mod error;
+mod files;
+mod renewal;
+mod revocation;
+mod rotate;
+mod show;
+mod validity;
+
+#[cfg(test)]
+mod tests;
+
+use std::path::{Path, PathBuf};
+
+use clap::{Args, Subcommand};
+use leasehold_common::exit::Failure;
+use leasehold_common::output;
+use leasehold_proto_grpc::identity::Role;
+use leasehold_proto_grpc::tls::TlsFiles;
+
+pub use bundle::ca_expiry_unix_secs;
+pub use ca::{CertificateAuthority, IssuedCert};
+pub use error::CertsError;
+pub use show::inspect;
+pub use validity::{DEFAULT_DAYS, Validity};
+
+/// Arguments of `leasehold certs`.
+#[derive(Args, Debug)]
+pub struct CertsCommand {
+    #[command(subcommand)]
+    action: CertsAction,
+}
+
+#[derive(Debug, Subcommand)]
+enum CertsAction {
+    /// Create a certificate authority (CA) for a new cluster.
+    Init {
+        /// Directory for the CA certificate, key and revocation list (created if missing).
+        #[arg(long)]
+        dir: PathBuf,
+        /// Cluster name (lowercase letters, digits, `-` and `.`).
+        #[arg(long)]
+        cluster: String,
+    },
+    /// Issue a certificate and key for a node or user.
+    ///
+    /// Writes ROLE-NAME.pem and ROLE-NAME.key, and prints the `[tls]` table that refers to them. Existing
+    /// files are never overwritten.
+    Issue {
+        /// CA directory.
+        #[arg(long)]
+        dir: PathBuf,
+        /// Role: store, frontend, admin, operator or viewer.
+        #[arg(long)]
+        role: Role,
+        /// Node or user name (lowercase letters, digits, `-` and `.`).
+        #[arg(long)]
+        name: String,
+        /// Validity period in days.
+        #[arg(long, default_value_t = DEFAULT_DAYS)]
+        days: u32,
+        /// Output directory [default: the CA directory].
+        #[arg(long)]
+        out: Option<PathBuf>,
+    },
+    /// Renew certificates in place, keeping their keys.
+    ///
+    /// A running node loads its renewed certificate within seconds, without a restart.
+    Renew {
+        /// CA directory.
+        #[arg(long)]
+        dir: PathBuf,
+        /// Certificate files (PEM).
+        #[arg(required = true)]
+        files: Vec<PathBuf>,
+        /// Validity period in days.
+        #[arg(long, default_value_t = DEFAULT_DAYS)]
+        days: u32,
+    },
+    /// Show the contents of a certificate or revocation list.
+    Show {
+        /// Certificate or revocation list file (PEM).
+        file: PathBuf,
+    },
+    /// Revoke a certificate, or all certificates of a node or user.
+    ///
+    /// Updates crl.pem in the CA directory. Copy that file to every node for the revocation to take effect.
+    Revoke {
+        /// CA directory.
+        #[arg(long)]
+        dir: PathBuf,
+        /// Certificate file to revoke (PEM).
+        #[arg(required_unless_present = "name", conflicts_with = "name")]
+        file: Option<PathBuf>,
+        /// Role of the node or user given by --name.
+        #[arg(long, requires = "name")]
+        role: Option<Role>,
+        /// Revoke all certificates issued to this node or user (requires --role).
+        #[arg(long, requires = "role")]
+        name: Option<String>,
+    },
+    /// Replace the CA and all certificates without downtime.
+    ///
+    /// Run `trust`, `reissue` and `finish` in that order, and copy the changed files to each machine after
+    /// every step. All steps are safe to repeat. `reissue` and `finish` exit with code 7 if they would lock
+    /// out a node or user.
+    #[command(subcommand)]
+    Rotate(Box<rotate::Step>),
+}
+
+/// Runs `leasehold certs`. A failure leaves no partially written files.
+pub fn run(command: CertsCommand) -> Result<(), Failure> {
+    let message = match command.action {
+        CertsAction::Init { dir, cluster } => {
+            let ca = CertificateAuthority::create(&dir, &cluster)?;
+            format!(
+                "Created the CA for cluster {cluster}:
+  {}  (copy to every node: `ca` under [tls])
+  {}  (copy to every node: `crl` under [tls]; updated by `leasehold certs revoke`)
+  {}  (keep it secret and back it up)
+Next, issue a certificate for each node and user:
+  leasehold certs issue --dir {} --role store|frontend|admin|operator|viewer --name NAME",
+                ca.ca_file().display(),
+                ca.crl_file().display(),
+                ca.key_file().display(),
+                dir.display(),
+            )
+        }
+        CertsAction::Issue { dir, role, name, days, out } => {
+            let ca = CertificateAuthority::open(&dir)?;
+            let issued = ca.issue(role, &name, Validity::days(days)?, out.as_deref().unwrap_or(&dir))?;
+            let tls_table = tls_table(&issued.files)?;
+            format!(
+                "{}Issued {} for {days} days. Renew it with `leasehold certs renew` before it expires.\n\
+                 Add this to the node file or admin profile:\n{tls_table}",
+                issued.copy_error.map_or_else(String::new, |why| {
+                    format!(
+                        "warning: cannot save a copy in the CA directory, so you will need the \
+                         certificate file to revoke it: {why}\n"
+                    )
+                }),
+                issued.identity
+            )
+        }
+        CertsAction::Renew { dir, files, days } => {
+            let (ca, validity) = (CertificateAuthority::open(&dir)?, Validity::days(days)?);
+            for file in files {
+                let (identity, copy_error) = ca.renew(&file, validity)?;
+                output::print(format_args!("Renewed {identity} in {} for {days} days.", file.display()))?;
+                copy_error.inspect(|why| {
+                    output::eprint(format_args!(
+                        "warning: cannot save a copy of the certificate in the CA directory: {why}"
+                    ))
+                });
+            }
+            "Nodes load renewed certificates within seconds, without a restart. If a node runs on another \
+             machine, copy its certificate there."
+                .to_owned()
+        }
+        CertsAction::Rotate(step) => return rotate::run(&step),
+        CertsAction::Show { file } => inspect(&file)?,
+        CertsAction::Revoke { dir, file, role, name } => {
+            let ca = CertificateAuthority::open(&dir)?;
+            let revoked = match (file, role, name) {
+                (None, Some(role), Some(name)) => {
+                    let (who, copies) = ca.revoke_all(role, &name)?;
+                    let files: String = copies.iter().map(|file| format!("  {}\n", file.display())).collect();
+                    format!(
+                        "these certificates issued to {who}:\n{files}To revoke a certificate that is not \
+                         listed, specify its file"
+                    )
+                }
+                (file, ..) => ca.revoke(&file.unwrap_or_default())?.to_string(),
+            };
+            format!(
+                "Revoked {revoked}.\nCopy {} to every node, replacing the existing list. Within \
+                 seconds, nodes close and reject connections that use a revoked certificate; no restart \
+                 is needed.\nIf you revoked a frontend's certificate, also stop the frontend. Otherwise \
+                 it keeps serving clients until its autonomy expires.",
+                ca.crl_file().display()
+            )
+        }
+    };
+    output::print(message.trim_end_matches('\n'))
+}
+
+/// The `[tls]` table with absolute paths.
+fn tls_table(files: &TlsFiles) -> Result<String, CertsError> {
+    let absolute = |path: &Path| {
+        std::path::absolute(path).map_err(|source| CertsError::File { path: path.to_owned(), source })
+    };
+    let mut lines = vec!["[tls]".to_owned()];
+    let entries = [
+        ("ca", Some(&files.ca)),
+        ("cert", Some(&files.cert)),
+        ("key", Some(&files.key)),
+        ("crl", files.crl.as_ref()),
+    ];
+    for (key, path) in entries {
+        if let Some(path) = path {
+            let text = absolute(path)?.to_string_lossy().into_owned();
+            lines.push(format!("{key} = {}", toml::Value::String(text)));
+        }
+    }
+    Ok(lines.join("\n"))
+}

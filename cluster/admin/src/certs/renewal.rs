@@ -1,0 +1,31 @@
+//! Renews certificates in place. The key is kept, so only one file changes and no secret has to be copied.
+
+use std::path::Path;
+
+use leasehold_proto_grpc::identity::Identity;
+use leasehold_proto_grpc::tls::certificate_info;
+use rcgen::SubjectPublicKeyInfo;
+
+use super::ca::{CertificateAuthority, first_certificate};
+use super::error::CertsError;
+use super::files::replace;
+use super::revocation::{is_revoked, public_key};
+use super::validity::Validity;
+
+impl CertificateAuthority {
+    /// Replaces a certificate with a new one for the same identity and key. Returns the identity and any error from
+    /// saving the CA's copy. Fails if the certificate is revoked or from another CA.
+    pub fn renew(&self, path: &Path, validity: Validity) -> Result<(Identity, Option<String>), CertsError> {
+        let identity = certificate_info(&first_certificate(path)?)?.identity;
+        // Keep the same CA during a rotation, since not every node may trust the new one yet.
+        let signer = self.signer_of(path)?;
+        if is_revoked(&self.dir, path)? {
+            return Err(CertsError::Revoked { path: path.to_owned(), identity: Box::new(identity) });
+        }
+        let key = SubjectPublicKeyInfo::from_der(&public_key(path)?)?;
+        let certificate = signer.sign(&identity, validity, &key)?;
+        replace(path, &certificate.pem())?;
+        let copy_error = self.save_copy(&identity, certificate.der(), &certificate.pem());
+        Ok((identity, copy_error))
+    }
+}

@@ -1,0 +1,127 @@
+//! Checks that the running cluster is ready for the next rotation step. Processes report their loaded certificates to
+//! the leader, which reveals files that were not copied or are unreadable.
+
+use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
+
+use leasehold_common::exit::Failure;
+use leasehold_common::runtime;
+use leasehold_proto::v1;
+use leasehold_proto_grpc::identity::Role;
+use leasehold_proto_grpc::process::process_info;
+
+use crate::client::StoreArguments;
+
+/// Processes reload their files and report to the leader once a second.
+const TIMEOUT: Duration = Duration::from_secs(3);
+const POLL: Duration = Duration::from_millis(200);
+
+/// What a step requires of every process.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Requirement {
+    /// It trusts the new CA.
+    Trust,
+    /// It also has a certificate from the new CA.
+    Certificate,
+}
+
+/// Queries the cluster and returns a message for each obstacle.
+pub(super) fn check(
+    store: &StoreArguments,
+    new: &str,
+    requirement: Requirement,
+) -> Result<Vec<String>, Failure> {
+    let (access, runtime, start) = (store.access()?, runtime()?, Instant::now());
+    store.print_context();
+    let mut found = loop {
+        let status = access.call(async |mut store| store.status(v1::StatusRequest::default()).await);
+        let nodes =
+            access.call(async |mut store| store.list_store_nodes(v1::ListStoreNodesRequest::default()).await);
+        let found = obstacles(&runtime.block_on(status)?, &runtime.block_on(nodes)?.nodes, new, requirement);
+        if found.is_empty() || start.elapsed() > TIMEOUT {
+            break found;
+        }
+        std::thread::sleep(POLL);
+    };
+    found.extend(
+        obstacle(Some(&process_info(access.security())), new, requirement)
+            .map(|why| format!("this profile {why}")),
+    );
+    Ok(found)
+}
+
+/// Checks every store member, and every frontend that is configured or connected.
+fn obstacles(
+    status: &v1::StatusAnswer,
+    nodes: &[v1::StoreNodeInfo],
+    new: &str,
+    requirement: Requirement,
+) -> Vec<String> {
+    let partners = status.relationships.iter().flat_map(|r| [&r.primary, &r.secondary]);
+    let all: BTreeSet<(&str, &String)> = (nodes.iter().map(|node| (Role::Store.as_str(), &node.name)))
+        .chain(partners.filter(|name| !name.is_empty()).map(|name| (Role::Frontend.as_str(), name)))
+        .chain(status.processes.iter().map(|process| (process.role.as_str(), &process.name)))
+        .collect();
+    let describe = |(role, name): (&str, &String)| {
+        let reported = status.processes.iter().find(|process| process.role == role && process.name == *name);
+        obstacle(reported.and_then(|process| process.info.as_ref()), new, requirement)
+            .map(|why| format!("{role} {name} {why}"))
+    };
+    all.into_iter().filter_map(describe).collect()
+}
+
+fn obstacle(info: Option<&v1::ProcessInfo>, new: &str, requirement: Requirement) -> Option<&'static str> {
+    let Some(info) = info else {
+        return Some(
+            "is down, so its certificates cannot be checked; start it or remove it from the cluster",
+        );
+    };
+    if info.trusted.is_empty() {
+        Some(
+            "does not report its trusted CAs because it runs an older release or does not use TLS; \
+             upgrade it or configure [tls]",
+        )
+    } else if !info.trusted.iter().any(|trusted| trusted == new) {
+        Some("does not trust the new CA yet; copy both ca.pem and crl.pem to it")
+    } else if requirement == Requirement::Certificate && info.authority != new {
+        Some("still uses a certificate from the old CA; copy its new certificate and key to it")
+    } else {
+        None
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn down_or_outdated_process_blocks_rotation() {
+        let reported = |role: &str, name: &str, ca: &str, trusted: &[&str]| v1::HeardProcess {
+            role: role.to_owned(),
+            name: name.to_owned(),
+            info: Some(v1::ProcessInfo {
+                authority: ca.to_owned(),
+                trusted: trusted.iter().map(ToString::to_string).collect(),
+                ..Default::default()
+            }),
+        };
+        let status = v1::StatusAnswer {
+            relationships: vec![v1::RelationshipStatus { primary: "a".to_owned(), ..Default::default() }],
+            processes: vec![
+                reported("store", "a", "new", &["old", "new"]),
+                reported("store", "b", "old", &["old", "new"]),
+                reported("frontend", "c", "old", &["old"]),
+                reported("frontend", "d", "", &[]),
+            ],
+            ..Default::default()
+        };
+        let nodes = ["a", "b"].map(|name| v1::StoreNodeInfo { name: name.to_owned(), ..Default::default() });
+        let found = |requirement| -> Vec<String> {
+            let found = obstacles(&status, &nodes, "new", requirement);
+            found.iter().map(|why| why.split(' ').take(5).collect::<Vec<_>>().join(" ")).collect()
+        };
+        let always = ["frontend a is down, so", "frontend c does not trust", "frontend d does not report"];
+        assert_eq!(found(Requirement::Trust), always);
+        assert_eq!(found(Requirement::Certificate), [&always[..], &["store b still uses a"]].concat());
+    }
+}

@@ -1,0 +1,298 @@
+//! The store client, with failover between nodes.
+//!
+//! Tries the configured nodes in order and follows up to [`REDIRECTS_MAX`] redirects to the leader. Any node may
+//! serve a read, because reads are linearizable unless stale ones are requested. Unreachable addresses are recorded
+//! even if another node responds, or a typo would go unnoticed until the other nodes fail.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::error::Error as _;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant};
+
+use leasehold_common::exit::{ExitKind, Failure};
+use leasehold_common::progress;
+use leasehold_proto_grpc::feed::Feed;
+use leasehold_proto_grpc::services::admin_client::AdminClient;
+use leasehold_proto_grpc::tls::{ExpectedServer, Security, TlsError, channel, connector, endpoint};
+use tokio::task::JoinSet;
+use tonic::transport::Channel;
+use tonic::{Code, Response, Status};
+
+use super::election::RetryState;
+
+/// Timeout for one RPC to one node.
+pub const CALL_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Maximum redirects per call. An election may change the leader once or twice meanwhile.
+const REDIRECTS_MAX: usize = 4;
+
+/// How long a command keeps retrying during an election.
+const ELECTION_TIMEOUT: Duration = Duration::from_secs(8);
+const ELECTION_PAUSE: Duration = Duration::from_millis(200);
+
+/// The gRPC metadata key for the leader's address.
+pub const LEADER_METADATA: &str = "leasehold-leader";
+
+/// Why a request to the store failed.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum AdminError {
+    /// No node could be reached.
+    #[error("cannot reach any store node:\n{}", tried.join("\n"))]
+    Unreachable {
+        /// Each address with its reason.
+        tried: Vec<String>,
+    },
+    /// Some nodes responded, but none could handle the request.
+    #[error("the store is unavailable:\n{}", tried.join("\n"))]
+    Unavailable {
+        /// Each address with its reason.
+        tried: Vec<String>,
+    },
+    #[error("refused by {address}: {message}")]
+    Refused { address: String, message: String },
+    #[error("{message}")]
+    NotFound { message: String },
+}
+
+/// In bytes. A configuration can be 8 MiB, and a range list larger.
+const RESPONSE_LEN_MAX: usize = 64 << 20;
+
+/// A client for the store's admin services.
+#[derive(Clone, Debug)]
+pub struct StoreAccess {
+    addresses: Vec<String>,
+    security: Security,
+    /// The error for each unreachable configured address.
+    unreachable: Arc<Mutex<BTreeMap<String, String>>>,
+    /// The last node that responded, if this client is sticky.
+    last: Option<Arc<Mutex<Option<Connection>>>>,
+    /// Whether calls retry during an election and show a spinner.
+    is_interactive: bool,
+}
+
+type Connection = (String, Channel);
+
+impl StoreAccess {
+    /// `addresses` must not be empty.
+    #[must_use]
+    pub fn new(addresses: Vec<String>, security: Security) -> Self {
+        Self { addresses, security, unreachable: Arc::default(), last: None, is_interactive: false }
+    }
+
+    /// Enables retries during elections, for callers without their own retry loop.
+    pub(super) fn interactive(self) -> Self {
+        Self { is_interactive: true, ..self }
+    }
+
+    /// Returns a client for a series of calls. It reuses the connection to the last node that responded.
+    pub fn sticky(&self) -> Self {
+        Self { last: Some(Arc::default()), ..self.clone() }
+    }
+
+    /// Returns a `Leases` service client for the same nodes. Requires a tokio runtime.
+    pub fn feed(&self) -> Result<Feed, TlsError> {
+        Feed::new(&self.addresses, &self.security)
+    }
+
+    pub fn addresses(&self) -> &[String] {
+        &self.addresses
+    }
+
+    pub fn security(&self) -> &Security {
+        &self.security
+    }
+
+    /// The required server identity. Not checked without TLS.
+    pub fn expected_server(&self) -> ExpectedServer {
+        let cluster = self.security.identity().map(|own| own.cluster().to_owned()).unwrap_or_default();
+        ExpectedServer::any_store(cluster)
+    }
+
+    fn client(&self, address: &str) -> Result<Channel, String> {
+        channel(address, &self.security, self.expected_server()).map_err(|error| error.to_string())
+    }
+
+    /// Returns a client that also tries these nodes.
+    pub(crate) fn with_nodes(&self, more: impl Iterator<Item = String>) -> Self {
+        let more = more.filter(|address| !self.addresses.contains(address));
+        Self::new(self.addresses.iter().cloned().chain(more).collect(), self.security.clone())
+    }
+
+    /// The configured addresses found unreachable so far, with their errors.
+    #[must_use]
+    pub fn unreachable(&self) -> BTreeMap<String, String> {
+        self.unreachable.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    fn record_unreachable(&self, address: &str, why: String) {
+        if self.addresses.iter().any(|given| given == address) {
+            self.unreachable.lock().unwrap_or_else(PoisonError::into_inner).insert(address.to_owned(), why);
+        }
+    }
+
+    /// Connects to all configured addresses concurrently and records the unreachable ones.
+    pub async fn probe_all(&self) {
+        let mut attempts = JoinSet::new();
+        for address in &self.addresses {
+            let (address, connector) = (address.clone(), connector(&self.security, self.expected_server()));
+            attempts.spawn(async move {
+                let failed = match endpoint(&address) {
+                    Ok(endpoint) => {
+                        endpoint.connect_with_connector(connector).await.err().map(|e| root_cause(&e))
+                    }
+                    Err(error) => Some(error.to_string()),
+                };
+                (address, failed)
+            });
+        }
+        while let Some(done) = attempts.join_next().await {
+            if let Ok((address, Some(why))) = done {
+                self.record_unreachable(&address, why);
+            }
+        }
+    }
+
+    /// Sends an RPC to the first node that can handle it. Fails if none can, or if one refuses.
+    pub async fn call<T>(
+        &self,
+        rpc: impl AsyncFn(AdminClient<Channel>) -> Result<Response<T>, Status>,
+    ) -> Result<T, AdminError> {
+        let admin = |channel| AdminClient::new(channel).max_decoding_message_size(RESPONSE_LEN_MAX);
+        self.call_on(async |channel| rpc(admin(channel)).await).await
+    }
+
+    /// Like [`StoreAccess::call`], for any of the store's services.
+    pub(crate) async fn call_on<T>(
+        &self,
+        rpc: impl AsyncFn(Channel) -> Result<Response<T>, Status>,
+    ) -> Result<T, AdminError> {
+        let start = Instant::now();
+        // Boxed, because a command's future may contain many calls.
+        let rounds = Box::pin(async {
+            loop {
+                let mut retry = RetryState::default();
+                let response = self.try_nodes(&rpc, &mut retry).await;
+                let may_wait = self.is_interactive && start.elapsed() < ELECTION_TIMEOUT;
+                if response.is_ok() || !may_wait || !retry.should_retry() {
+                    return response;
+                }
+                drop(response);
+                tokio::time::sleep(ELECTION_PAUSE).await;
+            }
+        });
+        // Users of a sticky client show their own progress.
+        if self.is_interactive && self.last.is_none() {
+            progress::with_spinner("waiting for the store", rounds).await
+        } else {
+            rounds.await
+        }
+    }
+
+    /// Tries each node once, following redirects.
+    async fn try_nodes<T>(
+        &self,
+        rpc: &impl AsyncFn(Channel) -> Result<Response<T>, Status>,
+        retry: &mut RetryState,
+    ) -> Result<T, AdminError> {
+        // Each address, with the node that redirected to it, if any.
+        let mut next: VecDeque<(String, Option<String>)> =
+            self.addresses.iter().map(|address| (address.clone(), None)).collect();
+        let last = || self.last.as_ref().map(|last| last.lock().unwrap_or_else(PoisonError::into_inner));
+        let mut connected = last().and_then(|mut last| last.take()).map(|(address, client)| {
+            next.push_front((address, None));
+            client
+        });
+        let mut tried = Vec::new();
+        let mut redirects = 0;
+        let mut any_reached = false;
+        while let Some((address, redirected_by)) = next.pop_front() {
+            let label = match &redirected_by {
+                Some(by) => format!("  {address} (leader address reported by {by})"),
+                None => format!("  {address}"),
+            };
+            let client = match connected.take().map_or_else(|| self.client(&address), Ok) {
+                Ok(client) => client,
+                Err(message) => {
+                    tried.push(format!("{label}: {message}"));
+                    self.record_unreachable(&address, message);
+                    continue;
+                }
+            };
+            let status = match tokio::time::timeout(CALL_TIMEOUT, rpc(client.clone())).await {
+                Ok(Ok(response)) => {
+                    if let Some(mut last) = last() {
+                        *last = Some((address, client));
+                    }
+                    return Ok(response.into_inner());
+                }
+                Ok(Err(status)) => status,
+                Err(_) => {
+                    Status::deadline_exceeded(format!("no response within {} s", CALL_TIMEOUT.as_secs()))
+                }
+            };
+            let leader = leader_of(&status);
+            if leader.is_some() {
+                retry.record_redirect();
+            } else {
+                retry.record_error(&status);
+            }
+            match leader {
+                Some(leader) if redirects < REDIRECTS_MAX => {
+                    redirects += 1;
+                    // This node responded, even if the leader turns out to be unreachable.
+                    any_reached = true;
+                    next.push_front((leader, Some(address)));
+                }
+                _ if is_transient(status.code()) => {
+                    // Only locally generated statuses have a source.
+                    let is_unreachable = status.source().is_some() || status.code() == Code::DeadlineExceeded;
+                    if is_unreachable {
+                        self.record_unreachable(&address, status.message().to_owned());
+                    }
+                    any_reached |= !is_unreachable;
+                    tried.push(format!("{label}: {}", status.message()));
+                }
+                _ if status.code() == Code::NotFound => {
+                    return Err(AdminError::NotFound { message: status.message().to_owned() });
+                }
+                _ if status.code() == Code::Unimplemented => {
+                    let message =
+                        "the node runs an older release that does not support this request; upgrade it \
+                         first"
+                            .to_owned();
+                    return Err(AdminError::Refused { address, message });
+                }
+                _ => return Err(AdminError::Refused { address, message: status.message().to_owned() }),
+            }
+        }
+        Err(if any_reached { AdminError::Unavailable { tried } } else { AdminError::Unreachable { tried } })
+    }
+}
+
+/// Whether another node, or the same one a moment later, may succeed.
+fn is_transient(code: Code) -> bool {
+    matches!(code, Code::Unavailable | Code::DeadlineExceeded | Code::Cancelled | Code::Unknown)
+}
+
+fn root_cause(error: &dyn std::error::Error) -> String {
+    error.source().map_or_else(|| error.to_string(), root_cause)
+}
+
+fn leader_of(status: &Status) -> Option<String> {
+    if !matches!(status.code(), Code::FailedPrecondition | Code::Unavailable) {
+        return None;
+    }
+    let leader = status.metadata().get(LEADER_METADATA)?.to_str().ok()?;
+    (!leader.is_empty()).then(|| leader.to_owned())
+}
+
+impl From<AdminError> for Failure {
+    fn from(error: AdminError) -> Self {
+        let kind = match &error {
+            AdminError::Unreachable { .. } | AdminError::Unavailable { .. } => ExitKind::Unreachable,
+            AdminError::Refused { .. } => ExitKind::Refused,
+            AdminError::NotFound { .. } => ExitKind::Other,
+        };
+        Self::new(kind, error)
+    }
+}

@@ -1,0 +1,17 @@
+//! The store client. [`StoreArguments`] selects a cluster, and [`StoreAccess`] calls it with failover between nodes.
+
+mod access;
+mod arguments;
+mod contexts;
+mod election;
+mod pages;
+mod retry;
+mod watcher;
+
+pub use access::{AdminError, CALL_TIMEOUT, LEADER_METADATA, StoreAccess};
+pub use arguments::{ProfileSource, StoreArguments};
+pub(crate) use contexts::CONTEXT_ENV;
+pub use contexts::Contexts;
+pub use pages::Pages;
+pub(crate) use retry::{Poller, retry_during_election};
+pub use watcher::{Chunk, Watcher};

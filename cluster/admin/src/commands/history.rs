@@ -1,0 +1,278 @@
+//! `leasehold admin history`: queries the lease history by address, client or period.
+
+use std::net::Ipv6Addr;
+
+use clap::{ArgGroup, Args};
+use leasehold_common::exit::Failure;
+use leasehold_common::format::Output;
+use leasehold_common::output;
+use leasehold_common::table::{dash_if_empty, table, text};
+use leasehold_proto::types::Duid;
+use leasehold_proto::v1::find_holdings_request::Of;
+use leasehold_proto::v1::{self, TimeSpan};
+use leasehold_store_formats::history::{ChangeView, ClientView, format_timestamp};
+use serde::Serialize;
+
+use crate::client::StoreAccess;
+use crate::datetime;
+use crate::options::GlobalOptions;
+use crate::selectors::{duid_hint, parse_duid, parse_lease};
+
+/// Shorter gaps are not reported, because a follower always lags slightly.
+const GAP_MIN_MS: u64 = 500;
+
+/// Arguments of `leasehold admin history`.
+#[derive(Args, Debug)]
+#[command(
+    group(ArgGroup::new("something").args(["address", "duid", "at", "from", "until"]).required(true).multiple(true)),
+    after_help = "TIME is a local time (\"2026-03-01 14:30\"), a timestamp (2026-03-01T13:30:00Z), a date, or \
+        a duration before now (2h, 3d). A date covers the whole day, and a time without seconds \
+        covers the whole minute."
+)]
+pub(crate) struct HistoryArguments {
+    /// Show the clients that had this address, or a delegated prefix containing it.
+    #[arg(value_parser = parse_query_address, conflicts_with = "duid")]
+    address: Option<QueryAddress>,
+    /// Show this client's leases (DUID in hex; colons or dashes are optional).
+    #[arg(long, value_parser = parse_duid)]
+    duid: Option<Duid>,
+    /// Time to look up.
+    #[arg(long, value_name = "TIME", value_parser = datetime::parse, conflicts_with_all = ["from", "until"])]
+    at: Option<TimeSpan>,
+    /// Start of the period to search.
+    #[arg(long, value_name = "TIME", value_parser = datetime::parse)]
+    from: Option<TimeSpan>,
+    /// End of the period to search.
+    #[arg(long, value_name = "TIME", value_parser = datetime::parse)]
+    until: Option<TimeSpan>,
+}
+
+/// An address, or the first one of a prefix.
+#[derive(Clone, Copy, Debug)]
+struct QueryAddress {
+    first: Ipv6Addr,
+    is_prefix: bool,
+}
+
+fn parse_query_address(text: &str) -> Result<QueryAddress, String> {
+    let is_prefix = text.split_once('/').is_some_and(|(_, length)| length.trim() != "128");
+    Ok(QueryAddress { first: parse_lease(text)?, is_prefix })
+}
+
+impl HistoryArguments {
+    fn during(&self) -> Result<Option<TimeSpan>, Failure> {
+        let during = TimeSpan {
+            from_unix_ms: self.from.map_or(0, |from| from.from_unix_ms),
+            until_unix_ms: self.until.map_or(u64::MAX, |until| until.until_unix_ms),
+        };
+        if during.from_unix_ms > during.until_unix_ms {
+            return Err(Failure::usage("--from must not be later than --until"));
+        }
+        Ok(self.at.or(self.from.or(self.until).map(|_| during)))
+    }
+}
+
+/// The JSON output. Field names are stable.
+#[derive(Serialize)]
+struct AssignmentsView {
+    holdings: Vec<AssignmentView>,
+    more: bool,
+    missing: Vec<SpanView>,
+    node: String,
+    outages: Vec<SpanView>,
+    recorded_from: Option<String>,
+}
+
+#[derive(Serialize)]
+struct AssignmentView {
+    #[serde(flatten)]
+    span: SpanView,
+    end: String,
+    #[serde(flatten)]
+    holder: ClientView,
+}
+
+#[derive(Serialize)]
+struct SpanView {
+    from: Option<String>,
+    until: Option<String>,
+}
+
+impl SpanView {
+    fn new(from_unix_ms: u64, until_unix_ms: u64) -> Self {
+        Self { from: format_timestamp(from_unix_ms), until: format_timestamp(until_unix_ms) }
+    }
+}
+
+pub(super) async fn run(
+    global: &GlobalOptions,
+    access: &StoreAccess,
+    args: &HistoryArguments,
+) -> Result<String, Failure> {
+    let (stale, during) = (global.stale, args.during()?);
+    let of = match (args.address, &args.duid) {
+        (Some(address), _) => Of::Address(address.first.octets().to_vec()),
+        (None, Some(duid)) => Of::Duid(duid.as_bytes().to_vec()),
+        (None, None) => return changes(global, &access.sticky(), during).await.map(|()| String::new()),
+    };
+    let request = v1::FindHoldingsRequest { stale, during, of: Some(of) };
+    let response = access.call(async |mut store| store.find_holdings(request.clone()).await).await?;
+    warn_missing(&response.node, &response.missing);
+    warn_outages(&response.outages);
+    warn_history_start(&response, during);
+    if response.more {
+        output::eprint(
+            "warning: too many results, so later assignments are omitted; search a shorter period",
+        );
+    }
+    if let Some(QueryAddress { first, is_prefix: true }) = args.address {
+        output::eprint(format_args!(
+            "note: the results cover only {first}, the first address of the prefix. To find other leases \
+             in the prefix, query each address, or list all changes by passing only --from and --until"
+        ));
+    }
+    if response.holdings.is_empty() {
+        let period = during.map(|span| format!(" {}", span_text(span))).unwrap_or_default();
+        output::eprint(duid_hint(args.duid.as_ref()).unwrap_or_else(|| format!("no records found{period}")));
+    }
+    let view = |assignment: &v1::Holding| AssignmentView {
+        span: SpanView::new(assignment.from_unix_ms, assignment.until_unix_ms),
+        end: assignment.end.clone(),
+        holder: ClientView::from(&assignment.holder.clone().unwrap_or_default()),
+    };
+    let mut rows = table(["from", "until", "end", "lease", "ia", "duid", "link", "relay", "port"]);
+    let mut holdings = Vec::new();
+    for assignment in &response.holdings {
+        let shown = view(assignment);
+        if global.filter.matches(&shown)? {
+            let when = [
+                datetime::text(assignment.from_unix_ms),
+                datetime::text(assignment.until_unix_ms),
+                assignment.end.clone(),
+            ];
+            rows.add_row(when.into_iter().chain(cells(&shown.holder)));
+            holdings.push(shown);
+        }
+    }
+    let views =
+        |spans: &[TimeSpan]| spans.iter().map(|s| SpanView::new(s.from_unix_ms, s.until_unix_ms)).collect();
+    let view = AssignmentsView {
+        holdings,
+        more: response.more,
+        missing: views(&response.missing),
+        outages: views(&response.outages),
+        recorded_from: format_timestamp(response.recorded_from_unix_ms),
+        node: response.node,
+    };
+    global.render(&view, |_| text(&rows))
+}
+
+/// Prints all changes in a period, chunk by chunk. JSON has one change per line, like the history file.
+async fn changes(
+    global: &GlobalOptions,
+    access: &StoreAccess,
+    during: Option<TimeSpan>,
+) -> Result<(), Failure> {
+    let mut request = v1::ListChangesRequest { stale: global.stale, during, after: Vec::new() };
+    let mut last_node = String::new();
+    loop {
+        let chunk = access.call(async |mut store| store.list_changes(request.clone()).await).await?;
+        if chunk.node != std::mem::replace(&mut last_node, chunk.node.clone()) {
+            warn_missing(&chunk.node, &chunk.missing);
+            warn_outages(&chunk.outages);
+        }
+        let mut rows = table(["time", "change", "lease", "ia", "duid", "link", "relay", "port"]);
+        let mut lines = Vec::new();
+        for change in &chunk.changes {
+            let shown = ChangeView::from(change);
+            if !global.filter.matches(&shown)? {
+                continue;
+            }
+            if global.output != Output::Table {
+                lines.push(global.output.render_item(&shown, |_| String::new())?);
+            } else {
+                rows.add_row(
+                    [datetime::text(change.at_unix_ms), shown.change.to_owned()]
+                        .into_iter()
+                        .chain(cells(&shown.holder)),
+                );
+            }
+        }
+        if global.output == Output::Table {
+            lines.extend(text(&rows).lines().skip((!request.after.is_empty()).into()).map(str::to_owned));
+        }
+        if !lines.is_empty() {
+            output::print(lines.join("\n"))?;
+        }
+        if chunk.next.is_empty() {
+            return Ok(());
+        }
+        request.after = chunk.next;
+    }
+}
+
+fn cells(holder: &ClientView) -> [String; 6] {
+    let ClientView {
+        lease, ia, duid, link, relay, interface_id, remote_id, subscriber_id, link_layer, ..
+    } = holder;
+    let names = [
+        ("interface", interface_id),
+        ("remote", remote_id),
+        ("subscriber", subscriber_id),
+        ("mac", link_layer),
+    ];
+    let port: Vec<String> =
+        names.into_iter().filter_map(|(what, name)| Some(format!("{what} {}", name.as_ref()?))).collect();
+    [
+        lease.clone(),
+        (*ia).to_owned(),
+        duid.clone(),
+        link.clone(),
+        dash_if_empty(relay.as_deref().unwrap_or_default()),
+        dash_if_empty(&port.join(", ")),
+    ]
+}
+
+fn span_text(span: TimeSpan) -> String {
+    match span {
+        TimeSpan { from_unix_ms: 0, until_unix_ms } => format!("up to {}", datetime::text(until_unix_ms)),
+        TimeSpan { from_unix_ms, until_unix_ms: u64::MAX } => {
+            format!("since {}", datetime::text(from_unix_ms))
+        }
+        _ => format!("from {} to {}", datetime::text(span.from_unix_ms), datetime::text(span.until_unix_ms)),
+    }
+}
+
+pub fn is_reportable(gap: &TimeSpan) -> bool {
+    gap.until_unix_ms.saturating_sub(gap.from_unix_ms) >= GAP_MIN_MS
+}
+
+fn warn_missing(node: &str, missing: &[TimeSpan]) {
+    for gap in missing.iter().filter(|gap| is_reportable(gap)) {
+        output::eprint(format_args!("warning: {node} has no lease history {}", span_text(*gap)));
+    }
+}
+
+/// Warns that leases assigned before the history starts appear only if they changed later or are still valid.
+fn warn_history_start(response: &v1::FindHoldingsAnswer, during: Option<TimeSpan>) {
+    let (node, from) = (&response.node, response.recorded_from_unix_ms);
+    let begins = format!("the lease history on {node} starts at {}", datetime::text(from));
+    if response.holdings.iter().any(|assignment| assignment.from_unix_ms < from) {
+        output::eprint(format_args!(
+            "warning: {begins}. Assignments that started earlier show the first recorded relay port, \
+             which may not be the original one"
+        ));
+    } else if during.is_none() || response.holdings.is_empty() {
+        output::eprint(format_args!("note: {begins}; fixed leases last renewed before then may be missing"));
+    }
+}
+
+fn warn_outages(outages: &[TimeSpan]) {
+    for outage in outages {
+        output::eprint(format_args!(
+            "warning: the store was unavailable {}. Changes in that period were recorded late or not at \
+             all, so leases may appear to end later than they did",
+            span_text(*outage)
+        ));
+    }
+}

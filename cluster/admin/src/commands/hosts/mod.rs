@@ -1,0 +1,174 @@
+//! `leasehold admin hosts`: manages the host reservations kept in the store, outside the network file
+//! (docs/guides/reservations.md).
+//!
+//! Only the syntax is checked here. The store validates each host.
+
+mod change;
+mod columns;
+mod csv_file;
+mod list;
+mod names;
+mod units;
+pub(super) mod waits;
+
+#[cfg(test)]
+mod tests;
+
+use std::path::PathBuf;
+
+use clap::{ArgGroup, Args, Subcommand};
+use leasehold_common::exit::Failure;
+use leasehold_config::{HostNotation, IDENTIFIER_KEYS};
+use leasehold_proto::v1;
+
+use crate::client::StoreAccess;
+use crate::options::{CommandKind, GlobalOptions};
+pub use csv_file::{notation, read_hosts};
+pub use list::for_each;
+
+/// Without a subcommand, hosts are listed.
+#[derive(Args, Debug)]
+pub(crate) struct HostsCommand {
+    #[command(flatten)]
+    filter: list::Filter,
+    #[command(subcommand)]
+    action: Option<HostsAction>,
+}
+
+impl HostsCommand {
+    pub(crate) fn kind(&self) -> CommandKind {
+        match self.action {
+            None | Some(HostsAction::List(_)) => CommandKind::List,
+            Some(HostsAction::Export) => CommandKind::ReadOnce,
+            Some(_) => CommandKind::Mutation,
+        }
+    }
+}
+
+#[derive(Debug, Subcommand)]
+enum HostsAction {
+    /// List host reservations and pending changes (the default).
+    ///
+    /// Includes reservations from both the store and the network file.
+    List(list::Filter),
+    /// Add a host reservation to the store.
+    ///
+    /// Identify the client by its DUID, its hardware address, or the options that its relay adds. If the
+    /// reservation cannot take effect immediately, for example because the address is leased to another
+    /// client, the command reports how long it will take.
+    Add(Box<NewHost>),
+    /// Remove host reservations from the store.
+    Remove {
+        /// Reservation names.
+        #[arg(required = true, value_name = "NAME")]
+        names: Vec<String>,
+    },
+    /// Import host reservations from a CSV file.
+    ///
+    /// Each row replaces any reservation of the same name. Reservations that are not in the file are kept. If
+    /// some rows are invalid, the others are still imported and the exit code is 3.
+    Import {
+        /// CSV file with a header row, such as `name,mac,address`.
+        file: PathBuf,
+    },
+    /// Print the store's host reservations as CSV.
+    ///
+    /// The output can be read by `import`. Reservations in the network file are not included.
+    Export,
+}
+
+#[derive(Args, Debug)]
+#[command(group(ArgGroup::new("known_by").args(IDENTIFIER_KEYS).required(true).multiple(true)))]
+struct NewHost {
+    /// Reservation name (lowercase letters, digits, `-` and `.`).
+    name: String,
+    /// Client DUID in hex.
+    #[arg(long, conflicts_with = "link_layer")]
+    duid: Option<String>,
+    /// Client hardware address, as reported by the relay or contained in the DUID.
+    #[arg(long, visible_alias = "mac", value_name = "MAC")]
+    link_layer: Option<String>,
+    /// Interface-Id sent by the relay (a string, or hex prefixed with 0x).
+    #[arg(long, value_name = "ID")]
+    interface_id: Option<String>,
+    /// Remote-Id sent by the relay.
+    #[arg(long, value_name = "ENTERPRISE:ID")]
+    remote_id: Option<String>,
+    /// Subscriber-Id sent by the relay.
+    #[arg(long, value_name = "ID")]
+    subscriber_id: Option<String>,
+    /// Link name, if it cannot be inferred from the reserved addresses.
+    #[arg(long)]
+    link: Option<String>,
+    /// Address to reserve (repeatable).
+    #[arg(long)]
+    address: Vec<String>,
+    /// Delegated prefix to reserve (repeatable).
+    #[arg(long)]
+    prefix: Vec<String>,
+    /// Domain name to assign to the client.
+    #[arg(long)]
+    hostname: Option<String>,
+    /// Preferred lifetime, such as 12h or infinite.
+    #[arg(long, value_name = "DURATION")]
+    preferred_lifetime: Option<String>,
+    /// Valid lifetime, such as 1d or infinite.
+    #[arg(long, value_name = "DURATION")]
+    valid_lifetime: Option<String>,
+    /// Class to assign the client to (repeatable).
+    #[arg(long)]
+    class: Vec<String>,
+    /// Comma-separated DHCP options in network file syntax.
+    ///
+    /// Example: 'dns_servers = ["2001:db8::53"]'
+    #[arg(long, value_name = "TOML")]
+    options: Option<String>,
+    /// Replace any reservation of the same name, discarding all of its settings.
+    #[arg(long)]
+    replace: bool,
+}
+
+impl NewHost {
+    fn host(&self, notation: &mut HostNotation) -> Result<v1::Host, String> {
+        let mut host = v1::Host { name: self.name.clone(), ..Default::default() };
+        for (key, texts) in [
+            ("link", self.link.as_slice()),
+            ("duid", self.duid.as_slice()),
+            ("link_layer", self.link_layer.as_slice()),
+            ("interface_id", self.interface_id.as_slice()),
+            ("remote_id", self.remote_id.as_slice()),
+            ("subscriber_id", self.subscriber_id.as_slice()),
+            ("addresses", &self.address),
+            ("prefixes", &self.prefix),
+            ("hostname", self.hostname.as_slice()),
+            ("preferred_lifetime", self.preferred_lifetime.as_slice()),
+            ("valid_lifetime", self.valid_lifetime.as_slice()),
+            ("classes", &self.class),
+            ("options", self.options.as_slice()),
+        ] {
+            texts.iter().try_for_each(|text| notation.set(&mut host, key, text))?;
+        }
+        Ok(host)
+    }
+}
+
+pub(super) async fn run(
+    global: &GlobalOptions,
+    access: &StoreAccess,
+    hosts: &HostsCommand,
+) -> Result<String, Failure> {
+    match &hosts.action {
+        None => list::list(global, access, &hosts.filter).await,
+        Some(_) if hosts.filter != list::Filter::default() => Err(Failure::usage(
+            "--name, --address, --waiting and --limit are list filters; put them after `list`",
+        )),
+        Some(HostsAction::List(filter)) => list::list(global, access, filter).await,
+        Some(HostsAction::Export) => list::export(access, global.stale).await,
+        Some(HostsAction::Add(new)) => {
+            let host = new.host(&mut notation(access, false).await?).map_err(Failure::usage)?;
+            change::add(global, access, host, new.replace).await
+        }
+        Some(HostsAction::Remove { names }) => change::remove(global, access, names).await,
+        Some(HostsAction::Import { file }) => change::import(global, access, file).await,
+    }
+}

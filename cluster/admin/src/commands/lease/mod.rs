@@ -1,0 +1,74 @@
+//! `leasehold admin lease`: shows, frees or quarantines one lease.
+
+pub(super) mod quarantine;
+pub(crate) mod view;
+
+use std::net::Ipv6Addr;
+
+use clap::Subcommand;
+use leasehold_common::exit::Failure;
+use leasehold_proto::v1;
+
+use crate::client::StoreAccess;
+use crate::confirm;
+use crate::options::GlobalOptions;
+use crate::selectors::parse_lease;
+pub use quarantine::{QuarantineAction, parse_quarantine_ms};
+pub use view::LeaseView;
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum LeaseAction {
+    #[command(flatten)]
+    Quarantine(QuarantineAction),
+    /// Forcibly free a lease (risks a duplicate assignment).
+    ///
+    /// Ends the lease as if its client had released it. Use this for a lease that would otherwise never
+    /// become free, such as an infinite lease known to a frontend that is permanently lost.
+    ///
+    /// If the client is still using the address, the address may be assigned twice. `lease end` does not have
+    /// this risk.
+    Free {
+        /// Leased address or delegated prefix.
+        #[arg(value_parser = parse_with_length)]
+        address: (Ipv6Addr, u32),
+        /// Confirm that no client is using the address (required without a terminal).
+        #[arg(long)]
+        i_made_sure: bool,
+    },
+}
+
+/// Parses an address with an optional prefix length (0 if absent).
+fn parse_with_length(text: &str) -> Result<(Ipv6Addr, u32), String> {
+    let length = text.split_once('/').and_then(|(_, length)| length.trim().parse().ok());
+    Ok((parse_lease(text)?, length.unwrap_or(0)))
+}
+
+pub(super) async fn show(
+    global: &GlobalOptions,
+    access: &StoreAccess,
+    address: Option<Ipv6Addr>,
+) -> Result<String, Failure> {
+    let address = address.unwrap_or(Ipv6Addr::UNSPECIFIED);
+    let request = v1::FindLeaseRequest { stale: global.stale, address: address.octets().to_vec() };
+    let response = access.call(async |mut store| store.find_lease(request.clone()).await).await?;
+    global.render(&LeaseView::new(&response), view::format_details)
+}
+
+pub(super) async fn free(
+    global: &GlobalOptions,
+    access: &StoreAccess,
+    (address, prefix_length): (Ipv6Addr, u32),
+    i_made_sure: bool,
+) -> Result<String, Failure> {
+    if !i_made_sure {
+        let effect = format!("free {address} for assignment to another client");
+        let risk = format!(
+            "If a client is still using {address}, the address may be assigned twice. Make sure that \
+             it is not in use"
+        );
+        confirm::safety_override(&global.store, &effect, &risk)?;
+    }
+    let request = v1::FreeLeaseRequest { address: address.octets().to_vec(), prefix_length };
+    let response = access.call(async |mut store| store.free_lease(request.clone()).await).await?;
+    global.render(&LeaseView::new(&response), view::format_details)
+}

@@ -1,0 +1,102 @@
+//! `leasehold admin leases`. JSON and YAML are printed page by page, to bound memory use.
+
+use clap::{Args, ValueEnum};
+use leasehold_common::exit::Failure;
+use leasehold_common::format::Output;
+use leasehold_common::output;
+use leasehold_common::progress::Counter;
+use leasehold_proto::types::Duid;
+use leasehold_proto::v1;
+
+use super::lease::view::{self, LeaseView};
+use crate::client::StoreAccess;
+use crate::options::GlobalOptions;
+use crate::selectors::{duid_hint, hint_if, parse_duid};
+
+#[derive(Args, Debug)]
+pub(crate) struct LeaseFilter {
+    /// Show only this client (DUID in hex; colons or dashes are optional).
+    #[arg(long, value_parser = parse_duid)]
+    pub(crate) duid: Option<Duid>,
+    /// Show only leases on this link.
+    #[arg(long)]
+    pub(crate) link: Option<String>,
+    /// Show only leases from this pool.
+    #[arg(long)]
+    pub(super) pool: Option<String>,
+    /// Show only leases in this state.
+    #[arg(long, value_enum)]
+    pub(crate) state: Option<StateFilter>,
+    /// Maximum number of leases to list [default: no limit].
+    #[arg(long, default_value_t = 0, hide_default_value = true)]
+    pub(crate) limit: u32,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum StateFilter {
+    Active = v1::LeaseState::Active as isize,
+    Expired = v1::LeaseState::Expired as isize,
+    Released = v1::LeaseState::Released as isize,
+    PendingFree = v1::LeaseState::PendingFree as isize,
+    Free = v1::LeaseState::Free as isize,
+    FreeBackup = v1::LeaseState::FreeBackup as isize,
+    Abandoned = v1::LeaseState::Abandoned as isize,
+    Reset = v1::LeaseState::Reset as isize,
+}
+
+pub(super) async fn run(
+    global: &GlobalOptions,
+    access: &StoreAccess,
+    filter: &LeaseFilter,
+) -> Result<String, Failure> {
+    let request = v1::ListLeasesRequest {
+        stale: global.stale,
+        link: filter.link.clone().unwrap_or_default(),
+        pool: filter.pool.clone().unwrap_or_default(),
+        duid: filter.duid.as_ref().map(|duid| duid.as_bytes().to_vec()).unwrap_or_default(),
+        state: filter.state.map_or(0, |state| state as i32),
+        // The limit counts the rows that `--filter` keeps.
+        limit: if global.filter.is_empty() { filter.limit } else { 0 },
+    };
+    // A table needs all rows for the widths of its columns.
+    let is_streaming = global.output != Output::Table && global.watch.is_none();
+    let (mut pages, progress) = (access.pages(&request), Counter::new("leases read"));
+    let (mut views, mut read, mut has_started) = (Vec::new(), 0, false);
+    let mut remaining = if filter.limit == 0 { usize::MAX } else { filter.limit as usize };
+    while remaining > 0
+        && let Some(page) = pages.next().await?
+    {
+        read += page.leases.len() as u64;
+        let mut kept = global.filter.apply(page.leases.iter().map(LeaseView::new))?;
+        kept.truncate(remaining);
+        remaining -= kept.len();
+        if is_streaming && !views.is_empty() && !kept.is_empty() {
+            output::print(render_part(global.output, &std::mem::take(&mut views), !has_started, false)?)?;
+            has_started = true;
+        } else if !has_started {
+            progress.set(read);
+        }
+        views.extend(kept);
+    }
+    if has_started {
+        return render_part(global.output, &views, false, true);
+    }
+    hint_if(views.is_empty(), duid_hint(filter.duid.as_ref()));
+    global.render(&views, |views| view::format_table(views))
+}
+
+/// Renders part of a longer list. YAML lists concatenate; JSON needs its brackets adjusted.
+fn render_part(
+    output: Output,
+    views: &[LeaseView],
+    is_first: bool,
+    is_last: bool,
+) -> Result<String, Failure> {
+    let whole = output.render(&views, |_| String::new())?;
+    Ok(match whole.strip_prefix("[\n").and_then(|rest| rest.strip_suffix("\n]")) {
+        Some(rows) => {
+            format!("{}{rows}{}", if is_first { "[\n" } else { "" }, if is_last { "\n]" } else { "," })
+        }
+        None => whole,
+    })
+}

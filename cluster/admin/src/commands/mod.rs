@@ -1,0 +1,273 @@
+//! The subcommands of `leasehold admin`, one module each with its arguments, calls and output.
+//!
+//! To add one, write its module (`ranges` is a small example), then add a variant to `Action` and an arm to
+//! `execute`. If it only reads, also list it in `Action::kind`.
+
+mod audit;
+pub(crate) mod backup;
+mod conflicts;
+pub mod events;
+mod follow;
+mod frontend;
+pub mod frontends;
+pub mod history;
+pub mod hosts;
+pub mod lease;
+mod leases;
+mod names;
+pub mod network;
+pub mod nodes;
+pub mod pools;
+pub mod ranges;
+mod reconfigure;
+pub mod registrations;
+pub mod status;
+pub mod trace;
+
+use std::net::Ipv6Addr;
+
+use clap::Subcommand;
+use leasehold_common::exit::Failure;
+
+use crate::client::StoreAccess;
+use crate::options::{CommandKind, GlobalOptions};
+use crate::selectors::{hint_if, parse_lease};
+use frontend::FrontendAction;
+use lease::{LeaseAction, quarantine};
+use leases::LeaseFilter;
+use network::NetworkAction;
+use registrations::RegistrationFilter;
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum Action {
+    /// Show the leader, lease counts, relationship states and warnings.
+    ///
+    /// A relationship is a pair of frontends that act as one DHCP server. It is in one of these states (RFC
+    /// 8156):
+    ///
+    /// NORMAL: all of its frontends are serving clients.
+    ///
+    /// COMMUNICATIONS-INTERRUPTED: the store is receiving no heartbeat from one partner, which may still be
+    /// serving clients, or neither partner is serving.
+    ///
+    /// PARTNER-DOWN: one partner is serving. The other is drained, stopped or declared down, or has never
+    /// connected.
+    ///
+    /// RECOVER: one partner is starting up or shutting down.
+    ///
+    /// UNKNOWN: the queried node is not the leader, so it cannot determine which frontends are up.
+    ///
+    /// If the store has no quorum, add --stale.
+    Status {
+        /// Print only problems, and exit with code 7 if there are any.
+        #[arg(long)]
+        check: bool,
+    },
+    /// Search the lease history by address, client or time.
+    ///
+    /// Given an address or --duid, lists the matching assignments. Given only times, lists every lease change
+    /// in that period.
+    History(history::HistoryArguments),
+    /// Back up a running cluster to a file.
+    ///
+    /// To restore a backup, use `leasehold store --restore`.
+    Backup(backup::BackupArguments),
+    /// List leases.
+    ///
+    /// ACTIVE leases are in use. EXPIRED, RELEASED and PENDING-FREE leases have ended, but cannot be
+    /// reassigned yet. ABANDONED leases are quarantined after a Decline or an operator action. RESET leases
+    /// are out of quarantine, but cannot be reassigned yet. FREE leases are available, and show the last
+    /// client that had them. FREE-BACKUP is an RFC 8156 state that Leasehold does not use.
+    Leases(LeaseFilter),
+    /// Show, end or quarantine a lease.
+    #[command(args_conflicts_with_subcommands = true, subcommand_negates_reqs = true)]
+    Lease {
+        /// Leased address, delegated prefix, or any address within a delegated prefix.
+        #[arg(value_parser = parse_lease, required = true)]
+        address: Option<Ipv6Addr>,
+        #[command(subcommand)]
+        action: Option<LeaseAction>,
+    },
+    /// List self-generated addresses that clients have registered (RFC 9686).
+    Registrations(RegistrationFilter),
+    /// List or change host reservations.
+    Hosts(Box<hosts::HostsCommand>),
+    /// List DNS names and the status of their updates.
+    ///
+    /// The AAAA and PTR columns show the status of each update: `done`, `waiting`, `refused` by the DNS
+    /// server, or `taken` if the name is already in use.
+    Names(names::NamesCommand),
+    /// List ranges and the frontends that own them.
+    ///
+    /// A range is a part of a pool that the store grants to one frontend, which then assigns leases from it.
+    Ranges {
+        /// Show only ranges of this pool.
+        #[arg(long)]
+        pool: Option<String>,
+    },
+    /// Show pool usage.
+    ///
+    /// Sizes are in addresses, or in prefixes for a prefix pool. The main columns are:
+    ///
+    /// `granted`: space that the store has granted to frontends, whether leased or not.
+    ///
+    /// `not granted`: space that the store can still grant (`free` in JSON).
+    ///
+    /// `closed`, `reopens`: space that belonged to a crashed frontend, and when it can be used again.
+    ///
+    /// `reserve`: how many new leases each frontend could assign without the store. This is not counted for
+    /// pools larger than 65,536; use `leasehold frontend-status` for those.
+    ///
+    /// A pool is marked `shrinking` while it has leases beyond its new end.
+    Pools,
+    /// List frontends and their sessions.
+    ///
+    /// A frontend opens a new session each time it starts. A crashed session stays in the list until it has
+    /// fully expired. The main columns are:
+    ///
+    /// `epoch`: the session number.
+    ///
+    /// `session`: normally `current`. A session is `superseded` if the frontend has opened a newer one,
+    /// `terminated` if its process is known to have exited, `declared down` after `frontend declare-down`,
+    /// and `ended` if its autonomy can no longer be extended.
+    ///
+    /// `up`: whether the frontend is sending heartbeats and serving clients (`live` in JSON). A frontend that
+    /// is disconnected from the store may still be serving clients.
+    ///
+    /// `autonomy renewed`: when the store last extended the session's autonomy.
+    ///
+    /// `ranges`, `closed`: the number of granted and closed ranges.
+    ///
+    /// `unreported`: lease updates that the store has not acknowledged yet.
+    ///
+    /// `sequence`, `acked index`: the last batch of updates that the store applied, and the last log index
+    /// that the frontend received.
+    ///
+    /// `network`, `version`: the versions of the frontend's network configuration and binary.
+    Frontends,
+    /// Add, drain, retire or remove a frontend, or declare it down.
+    #[command(subcommand)]
+    Frontend(FrontendAction),
+    /// List lease conflicts.
+    ///
+    /// The kind `two-clients` means that one address was assigned to two clients. The kind `two-addresses`
+    /// means that one client IA was assigned two addresses.
+    Conflicts {
+        /// Show only conflicts numbered higher than N.
+        #[arg(long, value_name = "N", default_value_t = 0, hide_default_value = true)]
+        after: u64,
+    },
+    /// List cluster events.
+    ///
+    /// Events include leader changes, relationship and link state changes, full or nearly full pools, and
+    /// operator actions. The store keeps the last 10,000.
+    Events {
+        /// Show only events numbered higher than N.
+        #[arg(long, value_name = "N", default_value_t = 0, hide_default_value = true)]
+        after: u64,
+    },
+    /// Stream events, lease changes or pool changes.
+    ///
+    /// Runs until you press Ctrl-C. If a store node fails, the stream resumes on another node. With --output
+    /// json, each line is one object.
+    #[command(subcommand)]
+    Follow(follow::FollowTarget),
+    /// Show the audit log.
+    ///
+    /// Each record shows who requested a change or a backup, from which address, with which certificate, and
+    /// the result. The store keeps the last 100,000 records. Requires the admin role.
+    Audit {
+        /// Show only records numbered higher than N.
+        #[arg(long, value_name = "N", default_value_t = 0, hide_default_value = true)]
+        after: u64,
+    },
+    /// Send Reconfigure messages to clients.
+    ///
+    /// Makes clients refresh their leases or options immediately. Only clients that have a lease and accept
+    /// Reconfigure are contacted, and only on links with `reconfigure = true`.
+    Reconfigure(reconfigure::ReconfigureCommand),
+    /// Trace one client's messages in real time.
+    ///
+    /// Shows each message that a frontend receives from the client, the link and classes selected for it, and
+    /// the response or the reason why none was sent. Times are in UTC. Up to eight traces can run at a time.
+    Trace(trace::TraceArguments),
+    /// List store nodes or change the store's membership.
+    ///
+    /// Membership commands are safe to run again if they are interrupted.
+    Nodes {
+        #[command(subcommand)]
+        action: Option<nodes::NodeAction>,
+    },
+    /// Apply, show, compare or roll back the network configuration.
+    #[command(subcommand)]
+    Network(NetworkAction),
+}
+
+impl Action {
+    pub(crate) fn kind(&self) -> CommandKind {
+        match self {
+            Self::Leases(_)
+            | Self::Registrations(_)
+            | Self::Ranges { .. }
+            | Self::Pools
+            | Self::Frontends
+            | Self::Conflicts { .. }
+            | Self::Events { .. }
+            | Self::Nodes { action: None }
+            | Self::Audit { .. }
+            | Self::Network(NetworkAction::History) => CommandKind::List,
+            Self::Hosts(hosts) => hosts.kind(),
+            Self::Names(names) if names.is_list() => CommandKind::List,
+            Self::History(_) | Self::Follow(_) => CommandKind::Stream,
+            Self::Status { check: false }
+            | Self::Lease { action: None, .. }
+            | Self::Network(NetworkAction::Show { .. } | NetworkAction::Diff { .. }) => CommandKind::Show,
+            Self::Status { check: true } | Self::Backup(_) | Self::Trace(_) => CommandKind::ReadOnce,
+            // The safe default: new commands cannot be watched until listed above.
+            _ => CommandKind::Mutation,
+        }
+    }
+}
+
+/// Runs one command and returns the text to print.
+pub(crate) async fn execute(
+    global: &GlobalOptions,
+    access: &StoreAccess,
+    action: &Action,
+) -> Result<String, Failure> {
+    match action {
+        Action::History(arguments) => history::run(global, access, arguments).await,
+        Action::Backup(backup) => {
+            global.render(&backup.take(access, global.stale).await?, backup::written_message)
+        }
+        Action::Status { check } => status::run(global, access, *check).await,
+        Action::Leases(filter) => leases::run(global, access, filter).await,
+        Action::Lease { action: Some(LeaseAction::Free { address, i_made_sure }), .. } => {
+            lease::free(global, access, *address, *i_made_sure).await
+        }
+        Action::Lease { action: Some(LeaseAction::Quarantine(action)), .. } => {
+            quarantine::run(global, access, action).await
+        }
+        Action::Follow(target) => follow::run(global, access, target).await,
+        Action::Audit { after } => audit::run(global, &access.sticky(), *after).await,
+        Action::Lease { address, .. } => lease::show(global, access, *address).await,
+        Action::Registrations(filter) => registrations::run(global, access, filter).await,
+        Action::Ranges { pool } => ranges::run(global, access, pool.as_deref()).await,
+        Action::Frontends => frontends::run(global, access).await,
+        Action::Frontend(action) => frontend::run(global, access, action).await,
+        Action::Pools => pools::run(global, access).await,
+        Action::Conflicts { after } => conflicts::run(global, access, *after).await,
+        Action::Events { after } => events::run(global, access, *after).await,
+        Action::Reconfigure(arguments) => reconfigure::run(global, access, arguments).await,
+        Action::Trace(arguments) => {
+            hint_if(true, arguments.hint());
+            trace::run(global.output, access, arguments, &mut std::io::stdout()).await?;
+            Ok(String::new())
+        }
+        Action::Nodes { action: Some(action) } => nodes::run(global, access, action).await,
+        Action::Nodes { action: None } => nodes::list(global, access).await,
+        Action::Hosts(hosts) => hosts::run(global, &access.sticky(), hosts).await,
+        Action::Names(names) => names::run(global, &access.sticky(), names).await,
+        Action::Network(action) => network::run(global, access, action).await,
+    }
+}

@@ -1,0 +1,140 @@
+//! `leasehold admin network`: applies network files and inspects current and past versions.
+//!
+//! A change is validated by the store and printed before it is applied. If clients would lose their leases or their
+//! server, an interactive run asks for confirmation. A rollback applies the old version as if it were a file.
+
+mod apply;
+mod only;
+mod plan;
+mod unserved;
+pub(super) mod versions;
+pub mod view;
+
+use std::path::PathBuf;
+
+use clap::Subcommand;
+use leasehold_common::exit::Failure;
+use leasehold_config::{NetworkConfig, differences, network_toml, network_view, resolve_against};
+use leasehold_proto::network::Network;
+use leasehold_proto::v1;
+
+use crate::client::StoreAccess;
+use crate::options::GlobalOptions;
+use apply::{ApplyOptions, apply};
+pub use plan::{Plan, active_network};
+use versions::as_file;
+pub use versions::{as_text, config_error, fetch_version, require_valid};
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum NetworkAction {
+    /// Validate and apply a network file.
+    ///
+    /// Prints the changes before applying them. If clients would lose their leases or their server, the
+    /// command asks for confirmation, but only when run from a terminal.
+    Apply {
+        /// Network file.
+        file: PathBuf,
+        #[command(flatten)]
+        how: ApplyOptions,
+    },
+    /// Print the network configuration, including default values.
+    ///
+    /// The default output is a network file that you can edit and apply.
+    Show {
+        /// Version number from `network history` [default: the active version].
+        #[arg(value_parser = clap::value_parser!(u64).range(1..))]
+        version: Option<u64>,
+    },
+    /// List the versions that operators have applied.
+    ///
+    /// The store keeps the last 100 versions, up to a total of 16 MiB.
+    History,
+    /// Compare two network configurations.
+    ///
+    /// To see what a file would change, run `diff current FILE`.
+    Diff {
+        /// Old configuration: a version number, a file, or `current`.
+        from: String,
+        /// New configuration: a version number, a file, or `current`.
+        #[arg(default_value = "current")]
+        to: String,
+    },
+    /// Reapply an earlier version.
+    ///
+    /// This creates a new version, with the same checks and confirmation as `apply`. It also restores the
+    /// server DUIDs of the earlier version.
+    Rollback {
+        /// Version number from `network history`.
+        #[arg(value_parser = clap::value_parser!(u64).range(1..))]
+        version: u64,
+        #[command(flatten)]
+        how: ApplyOptions,
+    },
+}
+
+/// One side of a diff.
+#[derive(Clone, Debug)]
+enum DiffSource {
+    /// A stored version; 0 is the active one.
+    Version(u64),
+    File(Box<v1::Network>),
+}
+
+impl DiffSource {
+    /// Reads a file if the text is neither a version nor `current`.
+    fn read(text: &str) -> Result<Self, Failure> {
+        Ok(match text.parse() {
+            Ok(version) if version > 0 => Self::Version(version),
+            _ if text == "current" => Self::Version(0),
+            _ => Self::File(Box::new(
+                NetworkConfig::check(text.as_ref()).map_err(config_error)?.config.to_wire(),
+            )),
+        })
+    }
+
+    async fn network(self, access: &StoreAccess, stale: bool) -> Result<v1::Network, Failure> {
+        match self {
+            Self::Version(version) => Ok(fetch_version(access, version, stale).await?),
+            Self::File(network) => Ok(*network),
+        }
+    }
+}
+
+pub(super) async fn run(
+    global: &GlobalOptions,
+    access: &StoreAccess,
+    action: &NetworkAction,
+) -> Result<String, Failure> {
+    let stale = global.stale;
+    match action {
+        NetworkAction::Apply { file, how } => {
+            // Read before any call, so that errors in the file are reported even if no store node can be reached.
+            let file = NetworkConfig::check(file).map_err(config_error)?;
+            apply(global, access, &file, how, how.note.clone().unwrap_or_default()).await
+        }
+        NetworkAction::Rollback { version, how } => {
+            let file = as_file(&fetch_version(access, *version, false).await?)?;
+            let note = how.note.clone().unwrap_or_else(|| format!("rollback to version {version}"));
+            apply(global, access, &file, how, note).await
+        }
+        NetworkAction::Show { version } => {
+            let stored = fetch_version(access, version.unwrap_or(0), stale).await?;
+            let network = require_valid(Network::from_wire(&stored))?;
+            let file = network_toml(&network).map_err(Failure::other)?;
+            global.render(&network_view(&network), |_| file)
+        }
+        NetworkAction::History => {
+            let request = v1::ListNetworkVersionsRequest { stale };
+            let response = access.call(async |mut store| store.list_network_versions(request).await).await?;
+            global.render_list(&response.versions, view::version, view::versions)
+        }
+        NetworkAction::Diff { from, to } => {
+            // Files first, as above.
+            let (old, new) = (DiffSource::read(from)?, DiffSource::read(to)?);
+            let (old, new) = (old.network(access, stale).await?, new.network(access, stale).await?);
+            let (before, after) = (resolve_against(&new, old.clone()), resolve_against(&old, new));
+            let diff = differences(&require_valid(before)?, &require_valid(after)?);
+            global.render(&diff, |diff| view::differences(diff, usize::MAX))
+        }
+    }
+}

@@ -1,0 +1,175 @@
+//! Plans a network change with a dry run on the store, and applies it.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use leasehold_common::exit::{ExitKind, Failure};
+use leasehold_config::parser::Checked;
+use leasehold_config::{ConfigError, NetworkConfig, differences, resolve_against};
+use leasehold_proto::network::Network;
+use leasehold_proto::v1;
+
+use super::versions::{as_file, fetch_version, require_valid};
+use super::view::AppliedView;
+use super::{only, unserved};
+use crate::client::{AdminError, StoreAccess};
+use crate::commands::hosts::waits;
+
+const OLD_LEADER_WARNING: &str = "warning: the store's leader runs release 0.1.0, which ignores unknown keys and \
+    assigns new addresses to the clients of any pool that is renamed, moved or resized. Finish the \
+    upgrade first";
+
+/// Fetches the active configuration, if any. Waits briefly for a leader, because the first configuration is often
+/// applied right after the nodes start.
+pub async fn active_network(access: &StoreAccess) -> Result<Option<v1::Network>, AdminError> {
+    const LEADER_TIMEOUT: Duration = Duration::from_secs(5);
+    let start = Instant::now();
+    loop {
+        match fetch_version(access, 0, false).await {
+            Ok(network) => return Ok(Some(network)),
+            Err(AdminError::NotFound { .. }) => return Ok(None),
+            Err(AdminError::Unavailable { .. }) if start.elapsed() < LEADER_TIMEOUT => {}
+            Err(error) => return Err(error),
+        }
+        tokio::time::sleep(LEADER_TIMEOUT / 25).await;
+    }
+}
+
+pub struct Plan {
+    pub change: AppliedView,
+    pub warnings: Vec<String>,
+    pub file_warnings: Vec<ConfigError>,
+    /// Set if clients would lose their leases or their server, or if that cannot be ruled out.
+    pub is_disruptive: bool,
+    /// The version being replaced; 0 if there is none.
+    pub based_on: u64,
+    request: v1::ApplyNetworkRequest,
+    /// The addresses and prefixes of added, removed or changed hosts.
+    reserved: Vec<v1::Prefix>,
+}
+
+impl Plan {
+    /// Builds the plan without changing anything. `only` restricts it to one relationship.
+    pub async fn new(
+        access: &StoreAccess,
+        file: &Checked<NetworkConfig>,
+        expected_version: u64,
+        only: Option<&str>,
+        note: String,
+    ) -> Result<Self, Failure> {
+        let mut request = v1::ApplyNetworkRequest {
+            network: Some(file.config.to_wire()),
+            expected_version,
+            dry_run: true,
+            note,
+        };
+        let active = active_network(access).await?;
+        let mut left_out = Vec::new();
+        if let Some(name) = only {
+            let refused =
+                |why: String| Failure::new(ExitKind::Configuration, format!("--only {name}: {why}"));
+            let old = active.as_ref().ok_or_else(|| {
+                refused("there is no network configuration yet; apply the whole file".into())
+            })?;
+            let part = only::merge(name, &as_file(old)?.config.to_wire(), &file.config.to_wire())
+                .map_err(refused)?;
+            // If the merged configuration is invalid, the store reports the error.
+            if let (Ok(part), Ok(whole)) =
+                (resolve_against(old, part.clone()), resolve_against(old, file.config.to_wire()))
+            {
+                left_out = differences(&part, &whole);
+            }
+            request.network = Some(part);
+            request.note = format!("{} (only {name})", request.note).trim_start().to_owned();
+            // The rest of the configuration was copied from this version, so it must still be active.
+            if expected_version == 0 {
+                request.expected_version = old.version;
+            }
+        }
+        let wanted = request.network.clone().unwrap_or_default();
+        let reserved = changed_reservations(active.as_ref().map_or(&[], |old| &old.hosts), &wanted.hosts);
+        let planned = access.call(async |mut store| store.apply_network(request.clone()).await).await?;
+        if !planned.counts_changes && wanted.classes.iter().any(|class| !class.test.is_empty()) {
+            let message = "the leader runs release 0.1.0, which drops class `test` keys; upgrade it first";
+            return Err(Failure::new(ExitKind::Refused, message));
+        }
+        let mut change = AppliedView { left_out, ..AppliedView::new(&planned, true) };
+        let mut warnings = Vec::new();
+        let mut is_disruptive = !planned.changes.is_empty();
+        if let Some(old) = &active {
+            let new = require_valid(resolve_against(old, wanted));
+            match require_valid(Network::from_wire(old)).and_then(|old| Ok((old, new?))) {
+                Ok((old, new)) => {
+                    change.differences = Some(differences(&old, &new));
+                    match unserved::check(access, &old, &new).await {
+                        Ok(lines) => change.unserved = lines,
+                        Err(error) => {
+                            warnings.push(format!(
+                                "cannot check whether all clients will have a running frontend: {error}"
+                            ));
+                            is_disruptive = true;
+                        }
+                    }
+                    is_disruptive |= changes_server(&old, &new) || !change.unserved.is_empty();
+                }
+                // Only a warning: the store has accepted the file, and its validation is authoritative.
+                Err(error) => {
+                    warnings.push(format!("cannot determine what will change: {error}"));
+                    is_disruptive = true;
+                }
+            }
+        }
+        if !planned.counts_changes && change.differences.as_ref().is_some_and(|lines| !lines.is_empty()) {
+            warnings.push(OLD_LEADER_WARNING.to_owned());
+            is_disruptive = true;
+        }
+        warnings.extend(planned.warnings);
+        let file_warnings = [file.warnings.clone(), unseen_frontends(access, file).await].concat();
+        let based_on = active.map_or(0, |network| network.version);
+        Ok(Self { change, warnings, file_warnings, is_disruptive, based_on, request, reserved })
+    }
+
+    /// Applies the plan. If `confirmed_version` is set, fails unless that version is still active.
+    pub async fn apply(
+        self,
+        access: &StoreAccess,
+        confirmed_version: Option<u64>,
+    ) -> Result<AppliedView, Failure> {
+        let expected_version = confirmed_version.unwrap_or(self.request.expected_version);
+        let request = v1::ApplyNetworkRequest { dry_run: false, expected_version, ..self.request };
+        let response = access.call(async |mut store| store.apply_network(request.clone()).await).await?;
+        let mut change = AppliedView { version: response.version, dry_run: false, ..self.change };
+        if !self.reserved.is_empty() {
+            change.waits = waits::after_change(&access.sticky(), self.reserved).await;
+        }
+        Ok(change)
+    }
+}
+
+fn changed_reservations(old: &[v1::Host], new: &[v1::Host]) -> Vec<v1::Prefix> {
+    let only_in = |one: &[v1::Host], other: &[v1::Host]| -> Vec<v1::Prefix> {
+        let other: BTreeMap<_, _> = other.iter().map(|host| (&host.name, host)).collect();
+        one.iter()
+            .filter(|host| other.get(&host.name) != Some(host))
+            .flat_map(|host| host.fixed.clone())
+            .collect()
+    };
+    [only_in(old, new), only_in(new, old)].concat()
+}
+
+/// Whether a relationship gets another server DUID, so that its clients have to find the server again.
+fn changes_server(old: &Network, new: &Network) -> bool {
+    let duids: BTreeMap<_, _> = old.relationships.iter().map(|r| (&r.name, &r.server_duid)).collect();
+    new.relationships.iter().any(|r| duids.get(&r.name).is_some_and(|duid| **duid != r.server_duid))
+}
+
+/// Warns about configured frontends that have never connected. Empty if the query fails.
+async fn unseen_frontends(access: &StoreAccess, file: &Checked<NetworkConfig>) -> Vec<ConfigError> {
+    let request = v1::ListFrontendsRequest { stale: false };
+    let response = access.call(async |mut store| store.list_frontends(request).await).await;
+    // The list includes frontends that are configured but have no session yet.
+    let has_session = |frontend: &v1::FrontendInfo| frontend.epoch != 0;
+    let seen =
+        response.map(|response| response.frontends.into_iter().filter(has_session).map(|f| f.name).collect());
+    seen.map(|seen| file.unseen_frontends(&seen)).unwrap_or_default()
+}

@@ -1,0 +1,289 @@
+//! `leasehold admin nodes`: lists or changes the store's membership.
+//!
+//! Each RPC advances a change by one step and is safe to repeat, so a command repeats it until the change is
+//! complete, even across an election.
+
+use std::cell::Cell;
+
+use clap::Subcommand;
+use leasehold_common::exit::Failure;
+use leasehold_common::output;
+use leasehold_common::table::{dash_if_empty, table, text, yes_no};
+use leasehold_config::address::peer_address;
+use leasehold_proto::v1;
+use leasehold_proto_grpc::services::members_client::MembersClient;
+use serde::Serialize;
+use tonic::transport::Channel;
+use tonic::{Response, Status};
+
+use crate::client::{AdminError, LEADER_METADATA, Poller, StoreAccess, retry_during_election};
+use crate::confirm;
+use crate::options::GlobalOptions;
+use crate::selectors::hint_if;
+use crate::view::done_label;
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum NodeAction {
+    /// Add a store node.
+    ///
+    /// Start the new node with an empty data directory first. It joins as a learner, receives a copy of the
+    /// data, and becomes a voter once it has caught up.
+    Add {
+        /// Node name, as in its certificate.
+        name: String,
+        /// Address of the new node (HOST:PORT), as in its node file.
+        #[arg(value_parser = peer_address)]
+        address: String,
+        /// Keep the node as a non-voting learner until you run `promote`.
+        #[arg(long)]
+        learner: bool,
+    },
+    /// Promote a learner to a voter once it has caught up.
+    Promote {
+        /// Node name.
+        name: String,
+    },
+    /// Remove a store node permanently.
+    ///
+    /// The node does not need to be running. If it is running, it shuts down. Its data directory cannot be
+    /// reused.
+    Remove {
+        /// Node name.
+        name: String,
+        /// Skip the confirmation prompt (shown only in a terminal).
+        #[arg(long)]
+        yes: bool,
+    },
+    /// Replace a failed store node.
+    ///
+    /// Start the new node with an empty data directory first. The old node's data directory cannot be reused.
+    Replace {
+        /// Name of the node to replace.
+        name: String,
+        /// Address of the new node (HOST:PORT), as in its node file.
+        #[arg(value_parser = peer_address)]
+        address: String,
+        /// Name of the new node [default: the old node's name].
+        #[arg(long, value_name = "NAME")]
+        with: Option<String>,
+        /// Skip the confirmation prompt (shown only in a terminal).
+        #[arg(long)]
+        yes: bool,
+    },
+    /// Change the address of a store node.
+    ///
+    /// Start the node at the new address first, with its existing data directory.
+    Move {
+        /// Node name.
+        name: String,
+        /// New address (HOST:PORT), as in the node file.
+        #[arg(value_parser = peer_address)]
+        address: String,
+    },
+    /// Transfer leadership to a store node.
+    Lead {
+        /// Node name.
+        name: String,
+    },
+}
+
+/// The outcome of a change.
+#[derive(Debug, Serialize)]
+struct ChangeView {
+    node: String,
+    done: String,
+    /// False if no change was needed.
+    changed: bool,
+    nodes: Vec<v1::StoreNodeInfo>,
+    warnings: Vec<String>,
+}
+
+pub(super) async fn run(
+    global: &GlobalOptions,
+    configured: &StoreAccess,
+    action: &NodeAction,
+) -> Result<String, Failure> {
+    // Use all members, since the nodes in the profile may be the ones being removed.
+    let request = v1::ListStoreNodesRequest { stale: true };
+    let before = configured.call(async |mut store| store.list_store_nodes(request).await).await?.nodes;
+    let access = &configured.with_nodes(before.iter().map(|node| node.address.clone()));
+    let (name, done, change) = match action {
+        NodeAction::Add { name, address, learner } => {
+            let request = v1::AddMemberRequest { name: name.clone(), address: address.clone() };
+            let mut change =
+                complete(access, async |mut store| store.add_member(request.clone()).await).await?;
+            if !learner {
+                let promoted = promote(access, name).await.map_err(|failure| Failure {
+                    message: format!(
+                        "{failure}\n{name} is still a learner; run this command again or remove the \
+                         node"
+                    ),
+                    ..failure
+                })?;
+                change = v1::MemberChange { changed: change.changed || promoted.changed, ..promoted };
+            }
+            let is_learner = change.nodes.iter().any(|node| node.name == *name && node.role == "learner");
+            (name, if is_learner { "is a learner" } else { "votes" }.to_owned(), change)
+        }
+        NodeAction::Promote { name } => (name, "votes".to_owned(), promote(access, name).await?),
+        NodeAction::Remove { name, yes } => {
+            let request = |dry_run| v1::RemoveMemberRequest { name: name.clone(), dry_run };
+            let plan = check(access, async |mut store| store.remove_member(request(true)).await).await?;
+            if plan.changed {
+                confirm::plan(&removal_plan(name, &plan.nodes), *yes)?;
+            }
+            let change =
+                complete(access, async |mut store| store.remove_member(request(false)).await).await?;
+            (name, "is removed".to_owned(), change)
+        }
+        NodeAction::Replace { name, address, with, yes } => {
+            let new_name = with.as_ref().unwrap_or(name);
+            let request = |dry_run| v1::ReplaceMemberRequest {
+                name: name.clone(),
+                new_name: new_name.clone(),
+                address: address.clone(),
+                dry_run,
+            };
+            if check(access, async |mut store| store.replace_member(request(true)).await).await?.changed {
+                let plan = format!(
+                    "{new_name} at {address} will receive a copy of the data and replace {name}. The old \
+                     data directory of {name} cannot be reused."
+                );
+                confirm::plan(&plan, *yes)?;
+            }
+            let change =
+                complete(access, async |mut store| store.replace_member(request(false)).await).await?;
+            (name, format!("is replaced by {new_name} at {address}"), change)
+        }
+        NodeAction::Move { name, address } => {
+            let request = v1::MoveMemberRequest { name: name.clone(), address: address.clone() };
+            let change = complete(access, async |mut store| store.move_member(request.clone()).await).await?;
+            (name, format!("is at {address}"), change)
+        }
+        NodeAction::Lead { name } => (name, "leads".to_owned(), transfer_leadership(access, name).await?),
+    };
+    let v1::MemberChange { changed, nodes, mut warnings, .. } = change;
+    if !matches!(action, NodeAction::Lead { .. }) {
+        warnings.extend(unlisted_warning(configured.addresses(), &nodes));
+    }
+    for warning in &warnings {
+        output::eprint(format_args!("warning: {warning}"));
+    }
+    let view = ChangeView { node: name.clone(), done, changed, nodes, warnings };
+    global.render(&view, |view| {
+        let already = if view.changed { "" } else { " (no change needed)" };
+        format!("{} {}{already}\n{}", view.node, done_label(&view.done), format_table(&view.nodes))
+    })
+}
+
+pub async fn transfer_leadership(access: &StoreAccess, name: &str) -> Result<v1::MemberChange, Failure> {
+    let request = v1::MoveLeadershipRequest { name: name.to_owned() };
+    complete(access, async |mut store| store.move_leadership(request.clone()).await).await
+}
+
+async fn promote(access: &StoreAccess, name: &str) -> Result<v1::MemberChange, Failure> {
+    let request = v1::PromoteMemberRequest { name: name.to_owned() };
+    complete(access, async |mut store| store.promote_member(request.clone()).await).await
+}
+
+type ChangeResult = Result<Response<v1::MemberChange>, Status>;
+
+/// Repeats a call until its change is complete.
+async fn complete(
+    access: &StoreAccess,
+    rpc: impl AsyncFn(MembersClient<Channel>) -> ChangeResult,
+) -> Result<v1::MemberChange, Failure> {
+    let (poller, mut changed) = (Poller::start(), false);
+    loop {
+        let change = call(access, &rpc).await?;
+        changed |= change.changed;
+        if change.waits_for.is_empty() {
+            return Ok(v1::MemberChange { changed, ..change });
+        }
+        poller.wait(&change.waits_for).await?;
+    }
+}
+
+/// Repeats a dry run until it is known whether there is anything to change.
+async fn check(
+    access: &StoreAccess,
+    rpc: impl AsyncFn(MembersClient<Channel>) -> ChangeResult,
+) -> Result<v1::MemberChange, Failure> {
+    let poller = Poller::start();
+    loop {
+        let plan = call(access, &rpc).await?;
+        if plan.changed || plan.waits_for.is_empty() {
+            return Ok(plan);
+        }
+        poller.wait(&plan.waits_for).await?;
+    }
+}
+
+async fn call(
+    access: &StoreAccess,
+    rpc: &impl AsyncFn(MembersClient<Channel>) -> ChangeResult,
+) -> Result<v1::MemberChange, AdminError> {
+    retry_during_election(async || {
+        let is_redirect = Cell::new(false);
+        let result = access.call_on(async |channel| {
+            let result = rpc(MembersClient::new(channel)).await;
+            is_redirect
+                .set(result.as_ref().is_err_and(|status| status.metadata().contains_key(LEADER_METADATA)));
+            result
+        });
+        match result.await {
+            // The redirect limit was hit while following a stale leader address.
+            Err(AdminError::Refused { address, message }) if is_redirect.get() => {
+                Err(AdminError::Unavailable { tried: vec![format!("  {address}: {message}")] })
+            }
+            result => result,
+        }
+    })
+    .await
+}
+
+/// Describes the effect of removing a node.
+fn removal_plan(name: &str, nodes: &[v1::StoreNodeInfo]) -> String {
+    let is_leader = nodes.iter().any(|node| node.name == name && node.role == "leader");
+    let first = if is_leader { "transfer leadership, " } else { "" };
+    let voters: Vec<_> = nodes.iter().filter(|node| node.name != name && node.role != "learner").collect();
+    let spare = voters.iter().filter(|node| node.reachable).count().saturating_sub(voters.len() / 2 + 1);
+    let names: Vec<&str> = voters.iter().map(|node| node.name.as_str()).collect();
+    format!(
+        "{name} will {first}leave the store and shut down. Its data directory cannot be reused. Remaining \
+         voters: {}. The store can tolerate losing {spare} more of them.",
+        names.join(", ")
+    )
+}
+
+/// Warns if the profile omits some members, in which case the frontends' node files probably do too.
+fn unlisted_warning(configured: &[String], nodes: &[v1::StoreNodeInfo]) -> Option<String> {
+    let all: Vec<&String> = nodes.iter().map(|node| &node.address).collect();
+    all.iter().any(|address| !configured.contains(address)).then(|| {
+        format!("update the list of store nodes in frontend node files and admin profiles: store = {all:?}")
+    })
+}
+
+pub(super) async fn list(global: &GlobalOptions, access: &StoreAccess) -> Result<String, Failure> {
+    let request = v1::ListStoreNodesRequest { stale: global.stale };
+    let response = access.call(async |mut store| store.list_store_nodes(request).await).await?;
+    let hint = "warning: the responding node has no leader, so this list may be out of date";
+    hint_if(response.nodes.iter().all(|node| node.role != "leader"), Some(hint.to_owned()));
+    global.render(&global.filter.apply(response.nodes)?, |nodes| format_table(nodes))
+}
+
+fn format_table(nodes: &[v1::StoreNodeInfo]) -> String {
+    let mut rows = table(["node", "address", "raft id", "role", "reachable", "matched index", "version"]);
+    for node in nodes {
+        rows.add_row([
+            node.name.clone(),
+            node.address.clone(),
+            node.raft_id.to_string(),
+            node.role.clone(),
+            yes_no(node.reachable),
+            node.matched_index.to_string(),
+            dash_if_empty(&node.version),
+        ]);
+    }
+    text(&rows)
+}

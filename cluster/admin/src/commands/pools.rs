@@ -1,0 +1,151 @@
+//! `leasehold admin pools`: shows pool usage.
+
+use std::collections::BTreeMap;
+
+use leasehold_common::bytes::hex;
+use leasehold_common::exit::Failure;
+use leasehold_common::table::{dash_if_empty, or_dash, table, text};
+use leasehold_proto::time::format_millis;
+use leasehold_proto::v1;
+use serde::Serialize;
+
+use crate::client::StoreAccess;
+use crate::options::GlobalOptions;
+use crate::view::{difference, finite_time, non_empty, state_name};
+
+/// One generation of a pool. Counts are addresses or delegated prefixes, as decimal text, since a pool may have 2^64.
+#[derive(Debug, Serialize)]
+pub struct PoolView {
+    pub pool: String,
+    pub id: u32,
+    pub relationship: Option<String>,
+    pub retired: bool,
+    pub shrinking: bool,
+    pub renew_only: bool,
+    pub waits_after_restore: bool,
+    pub slots: String,
+    pub granted: String,
+    pub closed: String,
+    pub free: String,
+    /// Time until the first and the last closed range reopen. An inner `null` means that operator action is required.
+    pub closed_for_ms: Option<(Option<i64>, Option<i64>)>,
+    pub leases: BTreeMap<String, u64>,
+    /// Reserved, registered or anycast, and without a lease.
+    pub set_aside: u64,
+    /// Each frontend's reserve. Empty for pools larger than 65,536.
+    pub shares: Vec<PoolShareView>,
+}
+
+/// A frontend's share of a pool.
+#[derive(Debug, Serialize)]
+pub struct PoolShareView {
+    pub frontend: String,
+    pub granted: u64,
+    pub free: u64,
+}
+
+/// Pools, by name.
+pub fn views(response: &v1::ListPoolsAnswer) -> Vec<PoolView> {
+    let count = |bytes: &[u8]| {
+        <[u8; 16]>::try_from(bytes).map_or_else(|_| hex(bytes), |o| u128::from_be_bytes(o).to_string())
+    };
+    let until = |ms| finite_time(ms).map(|at| difference(at, response.cluster_time_ms));
+    let share = |share: &v1::PoolShare| PoolShareView {
+        frontend: share.frontend.clone(),
+        granted: share.granted,
+        free: share.free,
+    };
+    let view = |info: &v1::PoolInfo| PoolView {
+        pool: info.name.clone(),
+        id: info.id,
+        relationship: non_empty(&info.relationship),
+        retired: info.retired,
+        shrinking: info.shrinking,
+        renew_only: info.renew_only,
+        waits_after_restore: info.waits_after_restore,
+        slots: count(&info.slots),
+        granted: count(&info.granted),
+        closed: count(&info.closed),
+        free: count(&info.free),
+        closed_for_ms: (info.closed_first_ms > 0)
+            .then(|| (until(info.closed_first_ms), until(info.closed_last_ms))),
+        leases: info.leases.iter().map(|entry| (state_name(entry.state), entry.count)).collect(),
+        set_aside: info.set_aside,
+        shares: info.shares.iter().map(share).collect(),
+    };
+    response.pools.iter().map(view).collect()
+}
+
+/// The number of addresses or prefixes unavailable to new clients.
+pub fn in_use(pool: &v1::PoolInfo) -> u128 {
+    let is_free = |state| matches!(state, v1::LeaseState::Free | v1::LeaseState::FreeBackup);
+    let leased = pool.leases.iter().filter(|of| !is_free(of.state())).map(|of| of.count);
+    leased.chain([pool.set_aside]).map(u128::from).sum()
+}
+
+pub(super) async fn run(global: &GlobalOptions, access: &StoreAccess) -> Result<String, Failure> {
+    let request = v1::ListPoolsRequest { stale: global.stale };
+    let response = access.call(async |mut store| store.list_pools(request).await).await?;
+    let views = global.filter.apply(views(&response))?;
+    global.render(&views, |views| format_table(views))
+}
+
+pub(crate) fn format_table(views: &[PoolView]) -> String {
+    let header = [
+        "pool",
+        "relationship",
+        "size",
+        "granted",
+        "not granted",
+        "closed",
+        "reopens",
+        "leases",
+        "reserve",
+        "",
+    ];
+    let mut rows = table(header);
+    for view in views {
+        let reopens = |ms: Option<i64>| {
+            ms.map_or_else(
+                || "after operator action".to_owned(),
+                |ms| format!("in {}", format_millis(ms.max(0).unsigned_abs())),
+            )
+        };
+        let until = match view.closed_for_ms {
+            None => "-".to_owned(),
+            Some((first, last)) if first == last => reopens(last),
+            Some((first, last)) => format!("first {}, last {}", reopens(first), reopens(last)),
+        };
+        let leases: Vec<String> =
+            view.leases.iter().map(|(state, count)| format!("{count} {state}")).collect();
+        let reserves: Vec<String> =
+            view.shares.iter().map(|share| format!("{} {}", share.frontend, share.free)).collect();
+        let notes: Vec<&str> = [
+            (view.retired, "retired"),
+            (view.shrinking, "shrinking"),
+            (view.renew_only, "no new clients (renew_only)"),
+            (view.waits_after_restore, "on hold after a restore"),
+        ]
+        .into_iter()
+        .filter_map(|(is, label)| is.then_some(label))
+        .collect();
+        rows.add_row([
+            view.pool.clone(),
+            or_dash(view.relationship.as_ref()),
+            view.slots.clone(),
+            view.granted.clone(),
+            view.free.clone(),
+            view.closed.clone(),
+            until,
+            if leases.is_empty() { "none".to_owned() } else { leases.join(", ") },
+            // The store counts the reserve only in small pools.
+            if reserves.is_empty() && view.granted != "0" {
+                "not counted".to_owned()
+            } else {
+                dash_if_empty(&reserves.join(", "))
+            },
+            notes.join(", "),
+        ]);
+    }
+    text(&rows)
+}

@@ -1,0 +1,55 @@
+//! `leasehold admin ranges`: lists ranges and the frontends that own them.
+
+use leasehold_common::exit::Failure;
+use leasehold_common::table::{dash_if_empty, table, text};
+use leasehold_proto::v1;
+
+use crate::client::StoreAccess;
+use crate::options::GlobalOptions;
+use crate::view::{JsonRecord, address, non_empty};
+
+pub(super) async fn run(
+    global: &GlobalOptions,
+    access: &StoreAccess,
+    pool: Option<&str>,
+) -> Result<String, Failure> {
+    let request = v1::ListRangesRequest { stale: global.stale, pool: pool.unwrap_or_default().to_owned() };
+    let response = access.call(async |mut store| store.list_ranges(request.clone()).await).await?;
+    global.render_list(&response.ranges, record, format_table)
+}
+
+pub fn record(info: &v1::RangeInfo) -> JsonRecord {
+    JsonRecord(vec![
+        ("pool", info.pool.as_str().into()),
+        ("slice", info.slice.into()),
+        ("first", address(&info.first).map(|first| first.to_string()).into()),
+        ("last", address(&info.last).map(|last| last.to_string()).into()),
+        ("length_bits", info.length_bits.into()),
+        ("state", info.state.as_str().into()),
+        ("frontend", non_empty(&info.frontend).into()),
+        ("epoch", info.epoch.into()),
+        ("leases", info.leases.into()),
+    ])
+}
+
+fn format_table(ranges: &[v1::RangeInfo]) -> String {
+    let mut rows = table(["pool", "index", "first", "last", "state", "frontend", "epoch", "leases"]);
+    for range in ranges {
+        let bound = |bytes: &[u8]| match (address(bytes), range.length_bits) {
+            (None, _) => "-".to_owned(),
+            (Some(address), 128) => address.to_string(),
+            (Some(address), length) => format!("{address}/{length}"),
+        };
+        rows.add_row([
+            range.pool.clone(),
+            range.slice.to_string(),
+            bound(&range.first),
+            bound(&range.last),
+            range.state.clone(),
+            dash_if_empty(&range.frontend),
+            range.epoch.to_string(),
+            range.leases.to_string(),
+        ]);
+    }
+    text(&rows)
+}

@@ -1,0 +1,105 @@
+//! `leasehold admin reconfigure`: makes clients renew, rebind or request information immediately.
+//!
+//! The store counts the eligible clients, and the frontends send the messages.
+
+use clap::{Args, ValueEnum};
+use leasehold_common::exit::Failure;
+use leasehold_proto::types::Duid;
+use leasehold_proto::v1;
+use leasehold_proto::v1::reconfigure_request::Whom;
+use serde::Serialize;
+
+use crate::client::StoreAccess;
+use crate::options::GlobalOptions;
+use crate::selectors::parse_duid;
+
+/// Whom, and for what.
+#[derive(Args, Debug)]
+pub(crate) struct ReconfigureCommand {
+    #[command(flatten)]
+    whom: TargetArgs,
+    /// Message that the clients should send in response.
+    #[arg(long, value_enum)]
+    message: Message,
+}
+
+#[derive(Args, Debug)]
+#[group(required = true, multiple = false)]
+struct TargetArgs {
+    /// Reconfigure this client (DUID in hex; colons or dashes are optional).
+    #[arg(long, value_parser = parse_duid)]
+    duid: Option<Duid>,
+    /// Reconfigure all clients on this link.
+    #[arg(long)]
+    link: Option<String>,
+    /// Reconfigure all clients with a lease from this pool.
+    ///
+    /// Under `[auto]`, specify one shard of the pool, such as lan#0.
+    #[arg(long)]
+    pool: Option<String>,
+    /// Reconfigure all clients.
+    #[arg(long)]
+    all: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+enum Message {
+    /// Extend leases and refresh options.
+    Renew = v1::ReconfigureMessage::Renew as isize,
+    /// Like renew, but any server may respond.
+    Rebind = v1::ReconfigureMessage::Rebind as isize,
+    /// Refresh options only.
+    InformationRequest = v1::ReconfigureMessage::InformationRequest as isize,
+}
+
+impl Message {
+    fn name(self) -> &'static str {
+        match self {
+            Self::Renew => "Renew",
+            Self::Rebind => "Rebind",
+            Self::InformationRequest => "Information-request",
+        }
+    }
+}
+
+impl ReconfigureCommand {
+    fn request(&self) -> v1::ReconfigureRequest {
+        let TargetArgs { duid, link, pool, all } = &self.whom;
+        let duid = duid.as_ref().map(|duid| Whom::Duid(duid.as_bytes().to_vec()));
+        let link = link.clone().map(Whom::Link);
+        let pool = pool.clone().map(Whom::Pool);
+        let whom = duid.or(link).or(pool).or_else(|| all.then_some(Whom::Everyone(true)));
+        v1::ReconfigureRequest { whom, message: self.message as i32 }
+    }
+}
+
+/// Submits the request to the store.
+pub(super) async fn run(
+    global: &GlobalOptions,
+    access: &StoreAccess,
+    arguments: &ReconfigureCommand,
+) -> Result<String, Failure> {
+    let request = arguments.request();
+    let response = access.call(async |mut store| store.reconfigure(request.clone()).await).await?;
+    let view = ReconfigureView {
+        number: response.number,
+        leases: response.leases,
+        message: arguments.message.name(),
+    };
+    global.render(&view, summary)
+}
+
+/// The outcome of `reconfigure`.
+#[derive(Debug, Serialize)]
+struct ReconfigureView {
+    /// The request's sequence number, counted since bootstrap.
+    number: u64,
+    /// The number of leases whose clients accept Reconfigure.
+    leases: u64,
+    message: &'static str,
+}
+
+fn summary(view: &ReconfigureView) -> String {
+    let ReconfigureView { number, leases, message } = view;
+    format!("Reconfigure request {number}: asking the clients of {leases} leases to send {message}")
+}

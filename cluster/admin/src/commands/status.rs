@@ -1,0 +1,214 @@
+//! `leasehold admin status`: the state of the cluster or, with `--check`, the problems that need attention.
+
+use std::collections::BTreeMap;
+
+use comfy_table::{Table, presets};
+use leasehold_common::exit::{ExitKind, Failure};
+use leasehold_common::output;
+use leasehold_common::table::{or_dash, table, text, yes_no};
+use leasehold_proto::time::format_millis;
+use leasehold_proto::v1;
+use serde::Serialize;
+
+use crate::client::StoreAccess;
+use crate::options::GlobalOptions;
+use crate::view::{JsonRecord, ago, non_empty, state_name};
+
+#[derive(Debug, Serialize)]
+pub struct StatusView {
+    pub cluster: String,
+    pub node: String,
+    pub leader: Option<String>,
+    pub term: u64,
+    pub applied_index: u64,
+    pub cluster_time_ms: u64,
+    pub incarnation: u32,
+    /// After a restore, no ranges are granted until this time.
+    pub grants_held_until_ms: Option<u64>,
+    /// Pools exempt from the hold.
+    pub pools_not_held: Vec<String>,
+    /// The hold ends early once these frontends have reported their leases.
+    pub frontends_awaited: Vec<String>,
+    pub network_version: u64,
+    pub leases: BTreeMap<String, u64>,
+    /// The number of active fixed leases. `leases` counts only leases from pools.
+    pub fixed_leases: u64,
+    pub reservations: u64,
+    pub reservations_waiting: u64,
+    pub relationships: Vec<RelationshipView>,
+    /// Problems that do not stop service, one sentence each.
+    pub warnings: Vec<String>,
+}
+
+impl StatusView {
+    pub fn new(response: &v1::StatusAnswer) -> Self {
+        let leases = response.leases.iter().map(|entry| (state_name(entry.state), entry.count));
+        let relationships = response.relationships.iter().map(|r| RelationshipView {
+            name: r.name.clone(),
+            state: r.state.clone(),
+            reason: non_empty(&r.reason),
+            since_ms: r.since_ms,
+            primary: r.primary.clone(),
+            primary_live: r.primary_live,
+            secondary: non_empty(&r.secondary),
+            secondary_live: non_empty(&r.secondary).map(|_| r.secondary_live),
+        });
+        Self {
+            cluster: response.cluster.clone(),
+            node: response.node.clone(),
+            leader: non_empty(&response.leader),
+            term: response.term,
+            applied_index: response.applied_index,
+            cluster_time_ms: response.cluster_time_ms,
+            incarnation: response.incarnation,
+            grants_held_until_ms: (response.grants_held_until_ms > response.cluster_time_ms)
+                .then_some(response.grants_held_until_ms),
+            frontends_awaited: response.frontends_awaited.clone(),
+            pools_not_held: response.pools_not_held.clone(),
+            network_version: response.network_version,
+            leases: leases.collect(),
+            fixed_leases: response.fixed_leases,
+            reservations: response.reservations,
+            reservations_waiting: response.reservations_waiting,
+            relationships: relationships.collect(),
+            warnings: response.warnings.clone(),
+        }
+    }
+}
+
+#[derive(Debug, Serialize)]
+pub struct RelationshipView {
+    pub name: String,
+    pub state: String,
+    pub reason: Option<String>,
+    pub since_ms: u64,
+    pub primary: String,
+    pub primary_live: bool,
+    pub secondary: Option<String>,
+    pub secondary_live: Option<bool>,
+}
+
+pub(super) async fn run(
+    global: &GlobalOptions,
+    access: &StoreAccess,
+    check: bool,
+) -> Result<String, Failure> {
+    let response =
+        access.call(async |mut store| store.status(v1::StatusRequest { stale: global.stale }).await).await?;
+    let mut status = StatusView::new(&response);
+    status
+        .warnings
+        .extend(access.security().expiry_warning().map(|warning| format!("this profile: {warning}")));
+    if check { report(global, &status) } else { global.render(&status, format_table) }
+}
+
+/// Returns a success message, or prints the findings and fails.
+pub(super) fn report(global: &GlobalOptions, status: &StatusView) -> Result<String, Failure> {
+    let found = findings(status);
+    let summary = if found.is_empty() { "no problems found".to_owned() } else { found.join("\n") };
+    let text = global.render(&JsonRecord(vec![("findings", found.clone().into())]), |_| summary)?;
+    if found.is_empty() {
+        return Ok(text);
+    }
+    output::print(text)?;
+    Err(Failure::new(ExitKind::NeedsAttention, format!("problems found: {}", found.len())))
+}
+
+fn findings(status: &StatusView) -> Vec<String> {
+    let mut found = Vec::new();
+    if status.leader.is_none() {
+        found.push("the store has no leader; bring enough store nodes back to restore quorum".to_owned());
+    } else if status.network_version == 0 {
+        found.push("there is no network configuration; run `leasehold admin network apply FILE`".to_owned());
+    }
+    // RECOVER needs no operator action, and UNKNOWN only means that this node is not the leader.
+    let failed =
+        status.relationships.iter().filter(|r| !["NORMAL", "RECOVER", "UNKNOWN"].contains(&r.state.as_str()));
+    found.extend(
+        failed.map(|r| format!("{} is {}: {}", r.name, r.state, r.reason.as_deref().unwrap_or_default())),
+    );
+    if status.grants_held_until_ms.is_some() {
+        found.push(
+            "new clients are on hold after a restore; `leasehold admin status` shows for how long".to_owned(),
+        );
+    }
+    found.extend(status.warnings.iter().cloned());
+    found
+}
+
+pub(crate) fn format_table(view: &StatusView) -> String {
+    let mut fields = Table::new();
+    fields.load_preset(presets::NOTHING);
+    let leader = view.leader.clone().unwrap_or_else(|| "none; the store cannot accept writes".to_owned());
+    let leases: Vec<String> = view.leases.iter().map(|(state, count)| format!("{count} {state}")).collect();
+    for (label, value) in [
+        ("cluster", view.cluster.clone()),
+        ("queried node", view.node.clone()),
+        ("leader", format!("{leader} (term {})", view.term)),
+        ("applied", format!("log index {}", view.applied_index)),
+        (
+            "cluster time",
+            format!("{} (incarnation {})", format_millis(view.cluster_time_ms), view.incarnation),
+        ),
+        ("network", format!("version {}", view.network_version)),
+        ("leases", if leases.is_empty() { "none".to_owned() } else { leases.join(", ") }),
+    ] {
+        fields.add_row([label.to_owned(), value]);
+    }
+    if view.reservations > 0 {
+        let StatusView { fixed_leases, reservations, reservations_waiting, .. } = view;
+        fields.add_row([
+            "reservations".to_owned(),
+            format!("{reservations} ({fixed_leases} in use, {reservations_waiting} pending)"),
+        ]);
+    }
+    if let Some(until) = view.grants_held_until_ms {
+        let held = match until {
+            u64::MAX => {
+                "until an operator overrides the hold (a pool has unlimited autonomy or lifetimes)".to_owned()
+            }
+            until => format!("for another {}", format_millis(until.saturating_sub(view.cluster_time_ms))),
+        };
+        let exceptions = match view.pools_not_held.as_slice() {
+            [] => String::new(),
+            pools => format!(", except in {}", pools.join(", ")),
+        };
+        let earlier = match view.frontends_awaited.as_slice() {
+            [] => String::new(),
+            names => format!(
+                ". The hold ends early once these frontends report their leases, which they cannot do if \
+                 restarted: {}",
+                names.join(", ")
+            ),
+        };
+        fields.add_row([
+            "restore hold".to_owned(),
+            format!("no ranges will be granted {held}{exceptions}{earlier}"),
+        ]);
+    }
+    let mut out = text(&fields);
+    if !view.relationships.is_empty() {
+        let header = ["relationship", "state", "primary", "up", "secondary", "up", "changed", "reason"];
+        let mut relationships = table(header);
+        for r in &view.relationships {
+            let up = |live: bool| if r.state == "UNKNOWN" { "unknown".to_owned() } else { yes_no(live) };
+            relationships.add_row([
+                r.name.clone(),
+                r.state.clone(),
+                r.primary.clone(),
+                up(r.primary_live),
+                or_dash(r.secondary.as_ref()),
+                r.secondary_live.map_or_else(|| "-".to_owned(), up),
+                if r.since_ms == 0 { "-".to_owned() } else { ago(view.cluster_time_ms, r.since_ms) },
+                or_dash(r.reason.as_ref()),
+            ]);
+        }
+        out.push_str("\n\n");
+        out.push_str(&text(&relationships));
+    }
+    for warning in &view.warnings {
+        out.push_str("\n\nwarning: ");
+        out.push_str(warning);
+    }
+    out
+}

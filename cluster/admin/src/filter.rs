@@ -1,0 +1,157 @@
+//! `--filter`: selects list rows by their JSON fields.
+
+use clap::Args;
+use leasehold_common::exit::Failure;
+use leasehold_proto::types::did_you_mean;
+use serde::Serialize;
+use serde_json::Value;
+
+/// The conditions that a row must meet, all of them.
+#[derive(Args, Debug)]
+pub(crate) struct RowFilter {
+    /// Show only rows that match FIELD=VALUE, FIELD!=VALUE or FIELD~SUBSTRING.
+    ///
+    /// Use the field names of --output json, with dots for nested fields. Values are case-insensitive. If the
+    /// option is repeated, a row must match every condition.
+    #[arg(long = "filter", global = true, value_name = "CONDITION", value_parser = Condition::parse)]
+    conditions: Vec<Condition>,
+}
+
+#[derive(Clone, Debug)]
+struct Condition {
+    /// The dotted field path, split into segments.
+    path: Vec<String>,
+    operator: Operator,
+    /// Lowercased.
+    value: String,
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Operator {
+    Equals,
+    NotEquals,
+    Contains,
+}
+
+impl RowFilter {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.conditions.is_empty()
+    }
+
+    /// Fails if a condition refers to an unknown field.
+    pub(crate) fn matches(&self, row: &impl Serialize) -> Result<bool, Failure> {
+        if self.is_empty() {
+            return Ok(true);
+        }
+        let row = serde_json::to_value(row).map_err(Failure::other)?;
+        // No short-circuit, so that an unknown field is reported even if another condition rejects the row.
+        self.conditions.iter().try_fold(true, |all, condition| Ok(condition.matches(&row)? && all))
+    }
+
+    /// Returns the matching rows.
+    pub(crate) fn apply<V: Serialize>(&self, rows: impl IntoIterator<Item = V>) -> Result<Vec<V>, Failure> {
+        let select = |row: V| self.matches(&row).map(|is_kept| is_kept.then_some(row)).transpose();
+        rows.into_iter().filter_map(select).collect()
+    }
+}
+
+impl Condition {
+    fn parse(text: &str) -> Result<Self, String> {
+        let (field, rest) = text.split_at(text.find(['=', '!', '~']).unwrap_or(0));
+        let mut tests =
+            [("=", Operator::Equals), ("!=", Operator::NotEquals), ("~", Operator::Contains)].into_iter();
+        match tests.find_map(|(symbol, operator)| Some((operator, rest.strip_prefix(symbol)?))) {
+            Some((operator, value)) if !field.trim().is_empty() => Ok(Self {
+                path: field.trim().split('.').map(str::to_owned).collect(),
+                operator,
+                value: value.trim().to_lowercase(),
+            }),
+            _ => {
+                Err("expected FIELD=VALUE, FIELD!=VALUE or FIELD~SUBSTRING, such as state=active".to_owned())
+            }
+        }
+    }
+
+    fn matches(&self, row: &Value) -> Result<bool, Failure> {
+        let field = &self.path[0];
+        if row.get(field).is_none() {
+            let known: Vec<&str> =
+                row.as_object().iter().flat_map(|row| row.keys()).map(|key| &**key).collect();
+            let hint = did_you_mean(field, known.iter().copied());
+            let message =
+                format!("--filter: unknown field `{field}`{hint}\nAvailable fields: {}", known.join(", "));
+            return Err(Failure::usage(message));
+        }
+        let is = |spelling: &str| spelling == self.value;
+        Ok(match self.operator {
+            Operator::Equals => any(row, &self.path, &is),
+            Operator::NotEquals => !any(row, &self.path, &is),
+            Operator::Contains => any(row, &self.path, &|spelling| spelling.contains(&self.value)),
+        })
+    }
+}
+
+/// Whether any value at `path` satisfies `test`. Both the JSON and the table spelling are tried.
+fn any(value: &Value, path: &[String], test: &dyn Fn(&str) -> bool) -> bool {
+    match (value, path) {
+        (Value::Array(items), _) if !items.is_empty() => items.iter().any(|item| any(item, path, test)),
+        (Value::Object(fields), [field, rest @ ..]) => {
+            any(fields.get(field).unwrap_or(&Value::Null), rest, test)
+        }
+        (Value::Null | Value::Array(_), _) | (_, [_, ..]) => test(""),
+        (Value::Bool(true), []) => test("true") || test("yes"),
+        (Value::Bool(false), []) => test("false") || test("no"),
+        (Value::String(text), []) => test(&text.to_lowercase()),
+        (other, []) => test(&other.to_string().to_lowercase()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use leasehold_common::exit::ExitKind;
+
+    fn names(conditions: &[&str]) -> Result<String, Failure> {
+        let rows = [
+            json!({ "name": "a", "state": "ACTIVE", "live": true, "host": null, "shares": [{ "free": 4 }, { "free": 0 }] }),
+            json!({ "name": "b", "state": "FREE", "live": false, "host": "x=y", "shares": [] }),
+        ];
+        let conditions = conditions.iter().map(|text| Condition::parse(text).unwrap()).collect();
+        Ok(RowFilter { conditions }.apply(&rows)?.iter().filter_map(|row| row["name"].as_str()).collect())
+    }
+
+    #[test]
+    fn rows_are_chosen_by_their_fields() {
+        for (conditions, kept) in [
+            (&[][..], "ab"),
+            (&["state=active"], "a"),
+            (&["state=act"], ""),
+            (&["state!=active"], "b"),
+            (&["state~E"], "ab"),
+            (&["state~E", "live=no"], "b"),
+            (&["live=true"], "a"),
+            (&["host="], "a"),
+            (&["host=x=y"], "b"),
+            (&["shares.free=0"], "a"),
+            (&["shares.free!=0"], "b"),
+            (&["shares="], "b"),
+        ] {
+            assert_eq!(names(conditions).unwrap(), kept, "{conditions:?}");
+        }
+    }
+
+    #[test]
+    fn invalid_condition_is_refused_with_field_list() {
+        let failure = names(&["name=nobody", "stat=active"]).unwrap_err();
+        assert_eq!(failure.kind, ExitKind::Usage);
+        assert!(
+            failure.message.ends_with("`state`?\nAvailable fields: host, live, name, shares, state"),
+            "{failure}"
+        );
+        for text in ["", "state", "=a", "state!a", "~a"] {
+            assert!(Condition::parse(text).is_err(), "{text}");
+        }
+    }
+}

@@ -1,0 +1,71 @@
+//! Administration of a cluster: `leasehold admin`, [`certs`] and [`context`].
+//!
+//! Start at [`commands`], which has one module per admin command. They reach the store through [`client`], as do the
+//! other tools. Client-controlled bytes are printed in hex or escaped. Reconfigure keys are never printed (SEC-07).
+
+// The print macros panic on a broken pipe.
+#![cfg_attr(not(test), warn(clippy::print_stdout, clippy::print_stderr))]
+
+pub mod certs;
+pub mod client;
+pub mod commands;
+mod confirm;
+pub mod context;
+mod datetime;
+mod filter;
+mod options;
+pub mod selectors;
+pub mod view;
+mod watch;
+
+#[cfg(test)]
+mod tests;
+
+use clap::Args;
+use leasehold_common::exit::Failure;
+use leasehold_common::{output, runtime};
+
+use commands::{Action, backup, execute};
+use options::{CommandKind, GlobalOptions};
+
+/// Arguments of `leasehold admin`.
+#[derive(Args, Debug)]
+pub struct AdminCommand {
+    #[command(flatten)]
+    global: GlobalOptions,
+    #[command(subcommand)]
+    action: Action,
+}
+
+/// Runs `leasehold admin`.
+pub fn run(command: &AdminCommand) -> Result<(), Failure> {
+    let AdminCommand { global, action } = command;
+    let kind = action.kind();
+    kind.check(global)?;
+    if let Action::Backup(backup) = action
+        && backup.check
+    {
+        return output::print(global.render(&backup.check()?, backup::valid_message)?);
+    }
+    let access = global.store.access()?;
+    let runtime = runtime()?;
+    if let Some(interval) = global.watch {
+        return runtime.block_on(watch::run(global, &access, action, interval));
+    }
+    if kind == CommandKind::Mutation || matches!(action, Action::Backup(_)) {
+        global.store.print_context();
+    }
+    let text = runtime.block_on(execute(global, &access, action))?;
+    if !text.is_empty() {
+        output::print(text.trim_end_matches('\n'))?;
+    }
+    if matches!(action, Action::Status { .. }) {
+        runtime.block_on(access.probe_all());
+    }
+    for (address, why) in access.unreachable() {
+        output::eprint(format_args!(
+            "warning: store node {address} is unreachable, so another node was used: {why}"
+        ));
+    }
+    Ok(())
+}

@@ -1,0 +1,108 @@
+//! The global options of `leasehold admin`, and the rendering that they control.
+
+use std::time::Duration;
+
+use clap::Args;
+use leasehold_common::exit::Failure;
+use leasehold_common::format::Output;
+use leasehold_config::{format_duration, parse_duration};
+use serde::Serialize;
+
+use crate::client::StoreArguments;
+use crate::filter::RowFilter;
+use crate::view::JsonRecord;
+
+/// Each round costs the leader a read.
+const INTERVAL_MIN: Duration = Duration::from_millis(100);
+
+/// The options that every admin command accepts.
+#[derive(Args, Debug)]
+pub(crate) struct GlobalOptions {
+    #[command(flatten)]
+    pub(crate) store: StoreArguments,
+    /// Output format.
+    #[arg(long, global = true, value_enum, default_value_t = Output::Table)]
+    pub(crate) output: Output,
+    #[command(flatten)]
+    pub(crate) filter: RowFilter,
+    /// Repeat the command every 2s, or at the given interval (--watch=10s).
+    ///
+    /// Works with commands that show current state, such as `status`, `pools` and `events`.
+    #[arg(long, global = true, value_name = "DURATION", value_parser = parse_interval)]
+    #[arg(num_args = 0..=1, require_equals = true, default_missing_value = "2s")]
+    pub(crate) watch: Option<Duration>,
+    /// Read one node's local state, which may be out of date but needs no quorum.
+    #[arg(long, global = true)]
+    pub(crate) stale: bool,
+}
+
+impl GlobalOptions {
+    /// Renders a result in the selected format. Lists must already be filtered.
+    pub(crate) fn render<V: Serialize>(
+        &self,
+        view: &V,
+        table: impl FnOnce(&V) -> String,
+    ) -> Result<String, Failure> {
+        match self.watch {
+            None => self.output.render(view, table),
+            Some(_) => self.output.render_item(view, table),
+        }
+    }
+
+    /// Filters a list and renders it as records or as a table.
+    pub(crate) fn render_list<T: Clone>(
+        &self,
+        items: &[T],
+        record: impl Fn(&T) -> JsonRecord,
+        table: impl FnOnce(&[T]) -> String,
+    ) -> Result<String, Failure> {
+        let (mut kept, mut records) = (Vec::new(), Vec::new());
+        for item in items {
+            let record = record(item);
+            if self.filter.matches(&record)? {
+                kept.push(item.clone());
+                records.push(record);
+            }
+        }
+        self.render(&records, |_| table(&kept))
+    }
+}
+
+pub(crate) fn parse_interval(text: &str) -> Result<Duration, String> {
+    let interval = parse_duration(text)?;
+    if interval < INTERVAL_MIN {
+        Err(format!("the interval must be at least {}", format_duration(INTERVAL_MIN)))
+    } else {
+        Ok(interval)
+    }
+}
+
+/// Decides whether a command supports `--watch` and `--filter`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum CommandKind {
+    /// Prints a list.
+    List,
+    /// Prints a list incrementally.
+    Stream,
+    /// Prints a single object.
+    Show,
+    /// Read-only, but not meant to be repeated.
+    ReadOnce,
+    /// May modify the cluster.
+    Mutation,
+}
+
+impl CommandKind {
+    /// Rejects `--watch` and `--filter` on commands that do not support them.
+    pub(crate) fn check(self, global: &GlobalOptions) -> Result<(), Failure> {
+        let problem = if global.watch.is_some() && !matches!(self, Self::List | Self::Show) {
+            "--watch works only with commands that show current state, such as `status`, `pools` and \
+             `events`"
+        } else if !global.filter.is_empty() && !matches!(self, Self::List | Self::Stream) {
+            "--filter works only with commands that print a list, such as `leases`, `pools` and `events`"
+        } else {
+            return Ok(());
+        };
+        Err(Failure::usage(format!("{problem}; remove the option")))
+    }
+}

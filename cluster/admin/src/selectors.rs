@@ -1,0 +1,53 @@
+//! Parses the DUIDs and addresses that select a client or lease, and explains empty results.
+
+use std::net::Ipv6Addr;
+
+use leasehold_common::output;
+use leasehold_config::hardware_address_hint;
+use leasehold_proto::types::{Duid, Prefix};
+
+/// Parses a DUID. Also accepts Kea's log format, `duid=[00:01:…]`.
+pub fn parse_duid(text: &str) -> Result<Duid, String> {
+    let bare = text.trim().trim_end_matches(',');
+    let bare = bare.strip_prefix("duid=").unwrap_or(bare);
+    bare.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')).unwrap_or(bare).parse()
+}
+
+/// Explains an empty result if the DUID looks like a hardware address.
+pub(crate) fn duid_hint(duid: Option<&Duid>) -> Option<String> {
+    Some(format!("nothing found: {}", hardware_address_hint(duid?)?))
+}
+
+/// Parses an address, or a prefix as its first address.
+pub(crate) fn parse_lease(text: &str) -> Result<Ipv6Addr, String> {
+    let address = match text.parse::<Prefix>() {
+        Ok(prefix) => Ok(Ipv6Addr::from_bits(prefix.bits())),
+        Err(_) => text.parse(),
+    };
+    address.map_err(|_| "expected an IPv6 address or prefix".to_owned())
+}
+
+/// Prints the hint if there was nothing to show.
+pub(crate) fn hint_if(is_empty: bool, hint: Option<String>) {
+    if let Some(hint) = hint.filter(|_| is_empty) {
+        output::eprint(hint);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn parses_kea_format_and_detects_hardware_address() {
+        for text in
+            ["duid=[00:01:ab:0c]", "duid=[00:01:ab:0c],", "[00:01:ab:0c]", "duid=0001ab0c", "0001ab0c"]
+        {
+            assert_eq!(parse_duid(text).unwrap().as_bytes(), [0, 1, 0xab, 0xc], "{text}");
+        }
+        assert!(parse_duid("duid=[00:01:ab:0c").is_err());
+        let hint_for = |text: &str| duid_hint(Some(&parse_duid(text).unwrap()));
+        assert!(hint_for("52:54:00:12:34:56").unwrap().contains("often uses 00:03:00:01:52:54:00:12:34:56"));
+        assert_eq!(hint_for("00:03:00:01:52:54:00:12:34:56"), None);
+    }
+}

@@ -1,0 +1,55 @@
+//! Tests of output that operators must not misread.
+
+use super::*;
+use crate::commands::pools;
+use crate::commands::status::{self, StatusView};
+
+#[tokio::test]
+async fn unconfirmed_override_explains_risk() {
+    let store = serve(Node::default()).await.to_string();
+    for line in [
+        ["lease", "free", "2001:db8::1"],
+        ["frontend", "remove", "fe-b"],
+        ["frontend", "declare-down", "fe-b"],
+    ] {
+        let failure = admin(&[&["--store", &store], &line[..]].concat()).await.unwrap_err();
+        assert_eq!(failure.kind, ExitKind::Usage);
+        assert!(failure.message.contains("assigned twice") && failure.message.contains("--i-made-sure"));
+    }
+}
+
+#[test]
+fn past_times_and_uncounted_reserves_are_labelled() {
+    let mut info = info();
+    info.lease.as_mut().unwrap().acked_until_ms = 914_000;
+    assert!(view::format_details(&view::LeaseView::new(&info)).contains("until 1m 26s ago"));
+    for (granted, is_shown) in [(512u128, true), (0, false)] {
+        let pool = v1::PoolInfo { granted: granted.to_be_bytes().to_vec(), ..Default::default() };
+        let views = pools::views(&v1::ListPoolsAnswer { pools: vec![pool], cluster_time_ms: 0 });
+        assert_eq!(pools::format_table(&views).contains("not counted"), is_shown);
+    }
+}
+
+#[test]
+fn frontends_are_not_shown_as_down_when_their_state_is_unknown() {
+    let mut response = v1::StatusAnswer { relationships: vec![Default::default()], ..Default::default() };
+    for (state, is_unknown) in [("UNKNOWN", true), ("PARTNER-DOWN", false)] {
+        response.relationships[0].state = state.into();
+        assert_eq!(status::format_table(&StatusView::new(&response)).contains("unknown"), is_unknown);
+    }
+}
+
+#[test]
+fn an_ended_lease_explains_its_quarantine() {
+    let lease =
+        view::LeaseView { frontend: None, epoch: 0, in_quarantine: true, ..view::LeaseView::new(&info()) };
+    let text = view::format_details(&lease);
+    assert!(text.contains("the store or an operator") && text.contains("old lease expires"), "{text}");
+}
+
+#[test]
+fn pool_shows_why_it_accepts_no_new_clients() {
+    let pool = v1::PoolInfo { renew_only: true, waits_after_restore: true, ..Default::default() };
+    let views = pools::views(&v1::ListPoolsAnswer { pools: vec![pool], cluster_time_ms: 0 });
+    assert!(pools::format_table(&views).contains("no new clients (renew_only), on hold after a restore"));
+}

@@ -1,0 +1,147 @@
+//! Writing to standard output and standard error.
+//!
+//! `println!` panics on a broken pipe, as in `leasehold certs issue … | head -1`. These functions return a
+//! [`Failure`] instead, so that the command can stop its children and remove temporary directories before exiting by
+//! SIGPIPE. Logs bypass this module, because long-running commands must survive a closed pipe.
+
+use std::fmt::Display;
+use std::io::{self, BufRead, ErrorKind, IsTerminal, Write};
+use std::process::ExitCode;
+
+use nix::sys::signal::{SigHandler, Signal, raise, signal};
+
+use crate::exit::{ExitKind, Failure};
+
+/// Prints a line to standard output. Fails on a broken pipe or any other write error.
+pub fn print(text: impl Display) -> Result<(), Failure> {
+    let mut out = io::stdout().lock();
+    if out.is_terminal() { print_to(&mut out, sanitize_lines(text)) } else { print_to(&mut out, text) }
+}
+
+/// Returns (columns, lines) if standard output is a terminal of known size.
+pub fn terminal_size() -> Option<(u16, u16)> {
+    // Unit tests must not depend on the terminal in which they are started.
+    let (lines, columns) = console::Term::stdout().size_checked().filter(|_| !cfg!(test))?;
+    Some((columns, lines))
+}
+
+/// Replaces the screen's contents. The lines must fit and must have passed through [`sanitize`].
+pub fn redraw(lines: &[String]) -> Result<(), Failure> {
+    // Each line is erased just before it is written, so that the screen does not flicker.
+    let lines: Vec<String> = lines.iter().map(|line| format!("\x1b[K{line}")).collect();
+    let mut out = io::stdout().lock();
+    print_to(&mut out, format_args!("\x1b[H{}", lines.join("\n")))?;
+    // The next redraw reports a closed terminal.
+    let _ = out.write_all(b"\x1b[J").and_then(|()| out.flush());
+    Ok(())
+}
+
+/// Like [`sanitize`], but keeps newlines.
+pub fn sanitize_lines(text: impl Display) -> String {
+    text.to_string().split('\n').map(sanitize).collect::<Vec<_>>().join("\n")
+}
+
+/// Like [`print`], to any writer.
+pub fn print_to(out: &mut impl Write, text: impl Display) -> Result<(), Failure> {
+    writeln!(out, "{text}").and_then(|()| out.flush()).map_err(|error| match error.kind() {
+        ErrorKind::BrokenPipe => Failure::new(ExitKind::BrokenPipe, "standard output was closed"),
+        _ => Failure::other(format!("cannot write to standard output: {error}")),
+    })
+}
+
+/// Prints a line to standard error, ignoring write errors.
+pub fn eprint(text: impl Display) {
+    let mut error = io::stderr().lock();
+    let _ = if error.is_terminal() {
+        writeln!(error, "{}", sanitize_lines(text))
+    } else {
+        writeln!(error, "{text}")
+    };
+}
+
+/// Escapes control characters (except tab) and bidirectional overrides in the form `\u001b`, which is valid in TOML
+/// and JSON.
+pub fn sanitize(text: &str) -> String {
+    let needs_escape = |c: char| {
+        c.is_control() && c != '\t'
+            || matches!(c, '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
+    };
+    let escaped = |c: char| if needs_escape(c) { format!("\\u{:04x}", u32::from(c)) } else { c.to_string() };
+    if text.contains(needs_escape) { text.chars().map(escaped).collect() } else { text.to_owned() }
+}
+
+/// Returns the terminal to prompt on, or `None` if the command is not interactive. Works even if one of the output
+/// streams is redirected.
+pub fn terminal() -> Option<Box<dyn Write>> {
+    if cfg!(test) || !io::stdin().is_terminal() {
+        None
+    } else if io::stderr().is_terminal() {
+        Some(Box::new(io::stderr()))
+    } else {
+        io::stdout().is_terminal().then(|| Box::new(io::stdout()) as Box<dyn Write>)
+    }
+}
+
+/// Prompts on a [`terminal`]. Anything but `y` or `yes` means no.
+pub fn confirm(question: &str, out: &mut impl Write, input: &mut impl BufRead) -> bool {
+    let _ = write!(out, "{question} [y/N] ").and_then(|()| out.flush());
+    let mut answer = String::new();
+    // A read error means no.
+    let _ = input.read_line(&mut answer);
+    ["y", "yes"].contains(&answer.trim().to_lowercase().as_str())
+}
+
+/// Exits by SIGPIPE, like other Unix tools. Rust ignores the signal at startup, so the default action is restored
+/// first. Returns only if the signal is blocked.
+pub fn exit_with_sigpipe() -> ExitCode {
+    #[expect(unsafe_code, reason = "nix marks every change of a handler as unsafe")]
+    // SAFETY: the process ends here, so nothing relies on the handler that is replaced.
+    let restored = unsafe { signal(Signal::SIGPIPE, SigHandler::SigDfl) };
+    if restored.is_ok() {
+        let _ = raise(Signal::SIGPIPE);
+    }
+    ExitCode::from(ExitKind::BrokenPipe as u8)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A writer that always fails with the same error.
+    struct FailingWriter(ErrorKind);
+
+    impl Write for FailingWriter {
+        fn write(&mut self, _: &[u8]) -> io::Result<usize> {
+            Err(self.0.into())
+        }
+
+        fn flush(&mut self) -> io::Result<()> {
+            Ok(())
+        }
+    }
+
+    #[test]
+    fn broken_pipe_is_distinguished_from_full_disk() {
+        let kind = |error| print_to(&mut FailingWriter(error), "text").unwrap_err().kind;
+        assert_eq!(kind(ErrorKind::BrokenPipe), ExitKind::BrokenPipe);
+        assert_eq!(kind(ErrorKind::StorageFull), ExitKind::Other);
+        let mut out = Vec::new();
+        print_to(&mut out, "text").unwrap();
+        assert_eq!(out, b"text\n");
+    }
+
+    #[test]
+    fn only_control_characters_are_escaped() {
+        assert_eq!(sanitize("für die Küche: 客人"), "für die Küche: 客人");
+        assert_eq!(sanitize("a\u{1b}[2J\u{9b}\n\u{202e}b"), "a\\u001b[2J\\u009b\\u000a\\u202eb");
+    }
+
+    #[test]
+    fn confirm_defaults_to_no() {
+        for (answer, is_yes) in [("y\n", true), ("Yes\n", true), ("\n", false), ("", false), ("n\n", false)] {
+            let mut prompt = Vec::new();
+            assert_eq!(confirm("Go on?", &mut prompt, &mut answer.as_bytes()), is_yes, "{answer:?}");
+            assert_eq!(prompt, b"Go on? [y/N] ");
+        }
+    }
+}

@@ -1,0 +1,139 @@
+//! Plain-text tables, without escape sequences so that they can be piped.
+//!
+//! Tables wider than the terminal are wrapped. Nothing is truncated, and addresses stay on one line so that they can
+//! be copied.
+
+use comfy_table::{Row, Table, presets};
+use console::measure_text_width;
+
+use crate::output::{self, sanitize};
+
+/// Indentation of continuation lines.
+const INDENT: &str = "     ";
+
+/// An empty table with these columns.
+pub fn table<const N: usize>(header: [&str; N]) -> Table {
+    let mut table = Table::new();
+    table.load_preset(presets::NOTHING).set_header(header);
+    table
+}
+
+/// Renders a table without trailing spaces, wrapped to the terminal if there is one.
+pub fn text(table: &Table) -> String {
+    if let Some(fitted) = output::terminal_size().and_then(|(width, _)| wrap_table(table, width.into())) {
+        return fitted;
+    }
+    table.lines().map(|line| line.trim_end().to_owned()).collect::<Vec<_>>().join("\n")
+}
+
+pub fn yes_no(flag: bool) -> String {
+    if flag { "yes" } else { "no" }.to_owned()
+}
+
+pub fn or_dash(text: Option<&String>) -> String {
+    text.cloned().unwrap_or_else(|| "-".to_owned())
+}
+
+pub fn dash_if_empty(text: &str) -> String {
+    if text.is_empty() { "-" } else { text }.to_owned()
+}
+
+/// Wraps the table to `width`, or returns `None` if it already fits. Cells of overflowing columns move below their
+/// row, labelled with their heading.
+pub(crate) fn wrap_table(table: &Table, width: usize) -> Option<String> {
+    // A column has a space on each side.
+    let widths: Vec<usize> = table.column_max_content_widths().iter().map(|w| usize::from(*w) + 2).collect();
+    let fitting = (1..=widths.len()).take_while(|count| widths[..*count].iter().sum::<usize>() <= width + 1);
+    let fitting = fitting.count().max(1);
+    if fitting >= widths.len() {
+        return None;
+    }
+    let cells = |row: &Row| row.cell_iter().map(|cell| sanitize(&cell.content())).collect::<Vec<_>>();
+    let columns = |cells: &[String]| -> String {
+        let padded = |(cell, width): (&String, &usize)| {
+            format!(" {cell}{}", " ".repeat(width.saturating_sub(1 + measure_text_width(cell))))
+        };
+        cells.iter().zip(&widths).take(fitting).map(padded).collect()
+    };
+    let header = table.header().map(cells);
+    let mut lines: Vec<String> = header.iter().map(|header| columns(header)).collect();
+    for row in table.row_iter().map(cells) {
+        let first = columns(&row);
+        let Some(header) = &header else {
+            // In a key-value table, the value wraps beside its key.
+            let indent = " ".repeat(measure_text_width(&first) + 1);
+            lines.push(first + " ");
+            fill(&mut lines, &row.get(fitting..).unwrap_or_default().join(" "), &indent, width);
+            continue;
+        };
+        lines.push(first);
+        let rest =
+            header.iter().zip(&row).skip(fitting).filter(|(_, cell)| !matches!(cell.as_str(), "" | "-"));
+        for (at, (heading, cell)) in rest.enumerate() {
+            let text = if heading.is_empty() { cell.clone() } else { format!("{heading}: {cell}") };
+            match lines.last_mut() {
+                Some(last) if at > 0 && measure_text_width(last) + 3 + measure_text_width(&text) <= width => {
+                    *last = format!("{last}   {text}");
+                }
+                _ => {
+                    lines.push(INDENT.to_owned());
+                    fill(&mut lines, &text, INDENT, width);
+                }
+            }
+        }
+    }
+    Some(lines.iter().map(|line| line.trim_end()).collect::<Vec<_>>().join("\n"))
+}
+
+/// Appends `text` to the last line, with word wrapping.
+fn fill(lines: &mut Vec<String>, text: &str, indent: &str, width: usize) {
+    for (at, word) in text.split_whitespace().enumerate() {
+        match lines.last_mut() {
+            Some(last) if at == 0 => last.push_str(word),
+            Some(last) if measure_text_width(last) + 1 + measure_text_width(word) <= width => {
+                *last = format!("{last} {word}");
+            }
+            _ => lines.push(format!("{indent}{word}")),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::table;
+    use super::text;
+    use super::*;
+
+    #[test]
+    fn cells_that_do_not_fit_go_below_their_row() {
+        let mut rows = table(["lease", "state", "duid", "reason"]);
+        rows.add_row(["2001:db8::1", "ACTIVE", "000300015254", "the partner is not heard on this link"]);
+        rows.add_row(["2001:db8::22", "FREE", "0001", "-"]);
+        let widest = text(&rows).lines().map(str::len).max().unwrap();
+        assert_eq!(wrap_table(&rows, widest), None);
+        assert!(wrap_table(&rows, widest - 1).is_some());
+        assert_eq!(
+            wrap_table(&rows, 30).unwrap().lines().collect::<Vec<_>>(),
+            [
+                " lease         state",
+                " 2001:db8::1   ACTIVE",
+                "     duid: 000300015254",
+                "     reason: the partner is",
+                "     not heard on this link",
+                " 2001:db8::22  FREE",
+                "     duid: 0001",
+            ]
+        );
+        assert!(wrap_table(&rows, 1).unwrap().contains("\n     000300015254\n"), "a word stays whole");
+    }
+
+    #[test]
+    fn long_value_wraps_beside_its_key() {
+        let mut facts = Table::new();
+        facts.add_row(["held", "for another hour, or less"]).add_row(["leader", "store-1"]);
+        assert_eq!(
+            wrap_table(&facts, 24).unwrap(),
+            " held    for another\n         hour, or less\n leader  store-1"
+        );
+    }
+}

@@ -1,0 +1,75 @@
+//! Reads the hosts of a network file.
+
+use leasehold_proto::network::keys::Notation;
+use leasehold_proto::types::Prefix;
+use leasehold_proto::v1;
+
+use super::classes::TESTS;
+use super::keys::{narrow, value};
+use super::lints;
+use super::location::Locations;
+use super::reader::{NetworkReader, names};
+use super::values::{parse_ipv6, parse_prefix};
+use crate::parser::Table;
+
+/// The keys that identify a host. They use the same syntax as class tests.
+pub const IDENTIFIER_KEYS: [&str; 5] = ["duid", "link_layer", "interface_id", "remote_id", "subscriber_id"];
+
+/// The field for one of [`IDENTIFIER_KEYS`].
+pub(super) fn identifier_mut<'h>(host: &'h mut v1::Host, key: &str) -> Option<&'h mut Vec<u8>> {
+    let v1::Host { duid, link_layer, interface_id, remote_id, subscriber_id, .. } = host;
+    [duid, link_layer, interface_id, remote_id, subscriber_id]
+        .into_iter()
+        .nth(IDENTIFIER_KEYS.iter().position(|k| *k == key)?)
+}
+
+/// Reads one of a host's `addresses`.
+pub(super) fn parse_fixed_address(text: &str) -> Result<v1::Prefix, String> {
+    let bare = text.strip_suffix("/128").unwrap_or(text);
+    if bare.contains('/') {
+        return Err(format!(
+            "`{text}` has a prefix length; remove the length, or use `prefixes` for a delegated prefix"
+        ));
+    }
+    Ok(Prefix::address(parse_ipv6(bare)?).into())
+}
+
+/// Reads one of a host's `prefixes`.
+pub(super) fn parse_fixed_prefix(text: &str) -> Result<v1::Prefix, String> {
+    match parse_prefix(text)? {
+        prefix if prefix.is_address() => Err(format!("`{text}` is a single address; move it to `addresses`")),
+        prefix => Ok(prefix.into()),
+    }
+}
+
+impl NetworkReader {
+    pub(super) fn read_host(&mut self, mut table: Table<'_>) {
+        let mut locations = Locations::new(&table);
+        let mut host = v1::Host {
+            name: self.name(&mut table, "name", "specify a name for the host reservation"),
+            ..Default::default()
+        };
+        host.link = table.string("link").map(|link| link.value).unwrap_or_default();
+        for test in TESTS {
+            if let Some(bytes) = identifier_mut(&mut host, test.key)
+                && let Some(found) = table.parsed(test.key, test.parse)
+            {
+                if test.field == v1::ClientField::Duid {
+                    lints::duid(&table, found.at, &found.value);
+                }
+                *bytes = found.value;
+            }
+        }
+        let addresses = table.one_or_list("addresses", parse_fixed_address);
+        let prefixes = table.one_or_list("prefixes", parse_fixed_prefix);
+        host.fixed = addresses.into_iter().chain(prefixes).map(|fixed| fixed.value).collect();
+        host.hostname = table.string("hostname").map(|name| name.value).unwrap_or_default();
+        [host.preferred_lifetime_secs, host.valid_lifetime_secs] = ["preferred_lifetime", "valid_lifetime"]
+            .map(|key| value(&mut table, key, Notation::Lifetime).map_or(0, narrow));
+        host.classes = names(&mut table, "classes");
+        host.options = self.read_options(table.table("options"), &mut locations);
+        table.finish();
+        self.hosts.push(locations);
+        self.wire.hosts.push(host);
+    }
+}

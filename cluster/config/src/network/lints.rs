@@ -1,0 +1,230 @@
+//! Warnings about settings in a network file that are valid but probably mistakes.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use leasehold_proto::network::Network;
+use leasehold_proto::network::keys::{LIFETIMES, POOL};
+use leasehold_proto::pool::Pool;
+use leasehold_proto::types::{Duid, IaKind, Prefix, RelationshipId};
+
+use super::location::Locations;
+use crate::parser::{Problems, Table};
+
+/// The fewest ranges of a pool that two partners can share, with a reserve for each.
+const RANGES_MIN: u64 = 4;
+
+/// Warns about an implausible DUID: a hardware address, or one of the wrong length.
+pub(super) fn duid(table: &Table<'_>, at: usize, bytes: &[u8]) {
+    let diagnose = |duid: Duid| {
+        hardware_address_hint(&duid)
+            .or_else(|| duid.format_warning().map(|problem| format!("`{duid}` {problem}")))
+    };
+    if let Some(message) = Duid::new(bytes).ok().and_then(diagnose) {
+        table.warning(at, "duid", message);
+    }
+}
+
+/// The warning about a DUID that looks like a hardware address.
+pub fn hardware_address_hint(duid: &Duid) -> Option<String> {
+    duid.looks_like_link_layer().then(|| {
+        format!(
+            "`{duid}` looks like a hardware address, not a DUID; find the client's DUID with `leasehold \
+             admin leases` (a client without a clock often uses 00:03:00:01:{duid})"
+        )
+    })
+}
+
+/// Warns of links whose addresses and prefixes are in different relationships: only one of them answers a client.
+pub(super) fn relationships(network: &Network, locations: &[Locations], problems: &Problems<'_>) {
+    for link in &network.links {
+        let mut kinds: BTreeMap<RelationshipId, (bool, bool)> = BTreeMap::new();
+        // All `[auto]` pools count as one relationship.
+        for pool in network.pools.iter().filter(|pool| pool.link == link.id) {
+            let (addresses, prefixes) = kinds.entry(pool.relationship).or_default();
+            *(if pool.kind == IaKind::Pd { prefixes } else { addresses }) = true;
+        }
+        if !kinds.values().any(|(addresses, _)| *addresses) || !kinds.values().any(|(_, prefixes)| *prefixes)
+        {
+            continue;
+        }
+        for (relationship, location) in network.relationships.iter().zip(locations) {
+            let (has, lacks) = match kinds.get(&relationship.id) {
+                Some((true, false)) => ("addresses", "prefixes"),
+                Some((false, true)) => ("prefixes", "addresses"),
+                _ => continue,
+            };
+            let message = format!(
+                "the {has} of link `{}` are in this relationship but its {lacks} are in another, so a \
+                 router that requests both gets only one; list both pools in the same relationship",
+                link.name
+            );
+            let (at, path) = location.locate_field("pools");
+            problems.warn(at, path, message);
+        }
+    }
+}
+
+/// Warns about sequentially allocated pools that include the likely router address.
+pub(super) fn routers(network: &Network, locations: &[Locations], problems: &Problems<'_>) {
+    for (pool, location) in network.pools.iter().zip(locations) {
+        let is_in_order = pool.kind == IaKind::Na && pool.in_order;
+        let link = network.links.iter().find(|link| is_in_order && link.id == pool.link);
+        for prefix in link.map_or(&[][..], |link| &link.prefixes) {
+            let router = Prefix::address(prefix.bits() | 1);
+            if prefix.len_bits() < 127 && pool.geometry.slot_of(router).is_some() {
+                let message = format!(
+                    "includes {router}, which is usually the router's address and would be assigned to one \
+                     of the first clients; exclude manually configured addresses from the pool"
+                );
+                let (at, path) = location.locate_field("addresses");
+                problems.warn(at, path, message);
+            }
+        }
+    }
+}
+
+/// Warns about class-restricted pools listed after an unrestricted pool, which takes precedence.
+pub(super) fn order(network: &Network, locations: &[Locations], problems: &Problems<'_>) {
+    let alike = |a: &Pool, b: &Pool| {
+        (a.link, a.kind, a.relationship) == (b.link, b.kind, b.relationship)
+            && a.geometry.length_bits() == b.geometry.length_bits()
+    };
+    let order = |pool: &Pool| {
+        let relationship = network.relationships.iter().find(|r| r.id == pool.relationship)?;
+        relationship.pools.iter().position(|id| *id == pool.id)
+    };
+    for (pool, location) in network.pools.iter().zip(locations).filter(|(pool, _)| !pool.classes.is_empty()) {
+        let is_before =
+            |other: &&Pool| other.classes.is_empty() && alike(pool, other) && order(other) < order(pool);
+        if let Some(open) = network.pools.iter().find(is_before) {
+            let message = format!(
+                "this pool is used only when pool `{}` is exhausted, because that pool accepts all clients \
+                 and is listed earlier in the relationship's `pools`",
+                open.name
+            );
+            let (at, path) = location.locate_field("classes");
+            problems.warn(at, path, message);
+        }
+    }
+}
+
+/// Warns of classes that have no test, unless a host of the file is a member.
+pub(super) fn classes_without_tests(network: &Network, locations: &[Locations], problems: &Problems<'_>) {
+    let named: BTreeSet<&String> = network.hosts.iter().flat_map(|host| &host.settings().classes).collect();
+    for (class, location) in network.classes.iter().zip(locations) {
+        if !class.has_test() && !named.contains(&class.name) {
+            let (at, path) = location.locate_field("name");
+            problems.warn(
+                at,
+                path,
+                "the class has no test, so it matches only host reservations that list it in `classes`; to \
+                 match other clients, add a test such as `vendor_class`",
+            );
+        }
+    }
+}
+
+/// Warns about links without a pool. Frontends serve only links on which they have pools.
+pub(super) fn unserved_links(network: &Network, locations: &[Locations], problems: &Problems<'_>) {
+    for (link, location) in network.links.iter().zip(locations) {
+        if !network.pools.iter().any(|pool| pool.link == link.id) {
+            let message = format!(
+                "`{}` has no [[pool]], so its clients get no response; add a small pool even if they only \
+                 need options",
+                link.name
+            );
+            let (at, path) = location.locate_field("name");
+            problems.warn(at, path, message);
+        }
+    }
+}
+
+/// Warns about prefix pools with a single prefix, and about prefixes too long for SLAAC.
+pub(super) fn lengths(network: &Network, locations: &[Locations], problems: &Problems<'_>) {
+    for (pool, location) in network.pools.iter().zip(locations).filter(|(pool, _)| pool.kind == IaKind::Pd) {
+        let length = pool.geometry.length_bits();
+        let message = if pool.geometry.last_slot() == 0 {
+            format!("equals the length of the pool's prefix, so a single client gets the whole /{length}")
+        } else if length > 64 {
+            format!("a /{length} is too small for address autoconfiguration (SLAAC), which requires a /64")
+        } else {
+            continue;
+        };
+        let (at, path) = location.locate_field("delegated_length");
+        problems.warn(at, path, message);
+    }
+}
+
+/// Warns if an explicit `range_size` leaves so few ranges that one frontend may own them all. This happens when a
+/// pool is shrunk in the output of `network show`. `by_default` lists the pools that omit the key.
+pub(super) fn ranges(
+    network: &Network,
+    locations: &[Locations],
+    by_default: &BTreeSet<String>,
+    problems: &Problems<'_>,
+) {
+    for (pool, location) in
+        network.pools.iter().zip(locations).filter(|(pool, _)| !by_default.contains(&pool.name))
+    {
+        let ranges = pool.geometry.last_range_index().saturating_add(1);
+        if ranges < RANGES_MIN && pool.geometry.last_slot() >= RANGES_MIN {
+            let (at, path) = location.locate_field("range_size");
+            let message = format!(
+                "divides the pool into too few ranges ({ranges}), so if a frontend fails its partner may \
+                 have none; omit `range_size` to use the default"
+            );
+            problems.warn(at, path, message);
+        }
+    }
+}
+
+/// Warns about keys in `[lifetimes]` and `[link.lifetimes]` that no pool inherits. `network show` copies inherited
+/// values into each pool, so editing these tables in its output has no effect.
+pub(super) fn unused_lifetimes(
+    network: &Network,
+    global: &Locations,
+    links: &[Locations],
+    problems: &Problems<'_>,
+) {
+    let wire = network.to_wire();
+    let per_link =
+        wire.links.iter().zip(links).map(|(link, location)| (link.lifetimes, Some(&link.name), location));
+    for (lifetimes, link, location) in per_link.chain([(wire.lifetimes, None, global)]) {
+        let Some(mut lifetimes) = lifetimes else { continue };
+        let mut pools: Vec<_> =
+            wire.pools.iter().filter(|pool| link.is_none_or(|link| pool.link == *link)).cloned().collect();
+        for key in LIFETIMES {
+            let pool_key = POOL.iter().find(|pool_key| pool_key.name.replace("_lifetime", "") == key.name);
+            let (Some(value), Some(pool_key)) = (key.get(&mut lifetimes), pool_key) else { continue };
+            if !pools.is_empty() && pools.iter_mut().all(|pool| pool_key.get(pool) != Some(value)) {
+                let from = if link.is_some() { "" } else { " or its link" };
+                let message = format!(
+                    "has no effect because every pool has a different `{}`, set on the pool{from}; change \
+                     or remove those settings",
+                    pool_key.name
+                );
+                let (at, path) = location.locate_field(&format!("lifetimes.{}", key.name));
+                problems.warn(at, path, message);
+            }
+        }
+    }
+}
+
+/// Warns of links where only routers that support Prefix Exclude (RFC 6603) can get a prefix.
+pub(super) fn excluded_parts(network: &Network, locations: &[Locations], problems: &Problems<'_>) {
+    for link in &network.links {
+        let mut prefixes = (network.pools.iter().zip(locations))
+            .filter(|(pool, _)| pool.link == link.id && pool.kind == IaKind::Pd)
+            .peekable();
+        let Some((_, location)) = prefixes.peek().copied() else { continue };
+        if prefixes.all(|(pool, _)| pool.exclude.is_some()) {
+            let message = format!(
+                "set on every prefix pool of link `{}`, so routers that do not request option 67 get no \
+                 prefix; add a pool without `exclude_length` for them",
+                link.name
+            );
+            let (at, path) = location.locate_field("exclude_length");
+            problems.warn(at, path, message);
+        }
+    }
+}

@@ -1,0 +1,119 @@
+//! Serializes a network configuration as a network file, with all defaults.
+//!
+//! The file round-trips, except for the ids and versions that the store assigns.
+
+pub(super) mod items;
+mod options;
+
+use std::collections::BTreeMap;
+
+use leasehold_proto::network::keys::{LIFETIMES, LIMITS, SERVER, TIMING};
+use leasehold_proto::network::{Network, fill_implicit_defaults};
+use leasehold_proto::options::Dictionary;
+use leasehold_proto::v1;
+use serde::Serialize;
+
+use super::dns::NamesText;
+use super::keys::KeyValues;
+use items::{AutoText, ClassText, LinkText, PoolText, RelationshipText, host};
+use options::OptionsText;
+
+/// The same as [`network_toml`], as a value.
+pub(super) fn network_table(network: &Network) -> toml::Table {
+    // Every value has a TOML form.
+    toml::Table::try_from(text(network)).unwrap_or_default()
+}
+
+/// Serializes the configuration. Does not fail in practice, since every value has a TOML form.
+pub fn network_toml(network: &Network) -> Result<String, toml::ser::Error> {
+    toml::to_string(&text(network))
+}
+
+/// The structured form, including the store-assigned version and server DUIDs.
+#[must_use]
+pub fn network_view(network: &Network) -> impl Serialize + use<> {
+    let duids = network.relationships.iter().map(|r| (r.name.clone(), r.server_duid.to_string()));
+    StoredNetworkText { version: network.version, server_duids: duids.collect(), file: text(network) }
+}
+
+#[derive(Serialize)]
+struct StoredNetworkText {
+    version: u64,
+    server_duids: BTreeMap<String, String>,
+    #[serde(flatten)]
+    file: NetworkText,
+}
+
+#[derive(Serialize)]
+struct NetworkText {
+    timing: KeyValues,
+    server: ServerText,
+    #[serde(skip_serializing_if = "KeyValues::is_empty")]
+    limits: KeyValues,
+    #[serde(skip_serializing_if = "KeyValues::is_empty")]
+    lifetimes: KeyValues,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    names: Option<NamesText>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    zone: Vec<v1::Zone>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    option: Vec<v1::OptionDefinition>,
+    #[serde(skip_serializing_if = "OptionsText::is_empty")]
+    options: OptionsText,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    class: Vec<ClassText>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    host: Vec<KeyValues>,
+    link: Vec<LinkText>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pool: Vec<PoolText>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    relationship: Vec<RelationshipText>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    auto: Option<AutoText>,
+}
+
+#[derive(Serialize)]
+struct ServerText {
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    relays: Vec<String>,
+    relay_supplied: Vec<u16>,
+    #[serde(flatten)]
+    values: KeyValues,
+}
+
+fn text(network: &Network) -> NetworkText {
+    let mut wire = network.to_wire().clone();
+    // A stored configuration may omit some defaults.
+    fill_implicit_defaults(&mut wire);
+    // A checked network has no invalid definition.
+    let dictionary = Dictionary::new(&wire.definitions).unwrap_or_default();
+    // Both forms have their items in the same order.
+    let links = network.links.iter().zip(std::mem::take(&mut wire.links));
+    let pools = network.pools.iter().zip(std::mem::take(&mut wire.pools));
+    NetworkText {
+        timing: KeyValues::new(TIMING, &mut wire.timing.unwrap_or_default()),
+        server: ServerText {
+            relays: network.relays.iter().map(ToString::to_string).collect(),
+            relay_supplied: network.relay_supplied.clone(),
+            values: KeyValues::new(SERVER, &mut wire),
+        },
+        limits: KeyValues::sorted(LIMITS, &mut wire.limits.unwrap_or_default()),
+        lifetimes: KeyValues::sorted(LIFETIMES, &mut wire.lifetimes.unwrap_or_default()),
+        names: wire.names.map(NamesText::new),
+        zone: wire.zones,
+        option: wire.definitions,
+        options: OptionsText::new(&dictionary, wire.options.as_ref()),
+        class: wire.classes.into_iter().map(|class| ClassText::new(&dictionary, class)).collect(),
+        host: wire.hosts.into_iter().map(|wire| host(&dictionary, wire)).collect(),
+        link: links.map(|(link, wire)| LinkText::new(&dictionary, link, wire)).collect(),
+        pool: pools.map(|(pool, wire)| PoolText::new(&dictionary, pool, wire)).collect(),
+        relationship: wire.relationships.into_iter().map(RelationshipText::new).collect(),
+        auto: wire.auto.map(AutoText::new),
+    }
+}
+
+/// Converts one scope's options to their TOML table.
+pub fn options_table(dictionary: &Dictionary, options: &v1::DhcpOptions) -> toml::Table {
+    OptionsText::new(dictionary, Some(options)).0
+}

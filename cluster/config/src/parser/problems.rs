@@ -1,0 +1,110 @@
+//! Collects the errors and warnings of one file.
+//!
+//! Parsing continues after an error, so that all errors are reported together, in file order.
+
+use std::cell::RefCell;
+use std::collections::BTreeSet;
+
+use super::confusables;
+use super::outline::{KnownKey, Outline};
+use super::source::Source;
+use crate::error::{ConfigError, ConfigErrors};
+
+/// A file without errors, and the warnings about it.
+#[derive(Clone, Debug)]
+pub struct Checked<T> {
+    pub config: T,
+    /// The warnings, in the order of the file's lines.
+    pub warnings: Vec<ConfigError>,
+    pub source: Source,
+}
+
+impl<T> Checked<T> {
+    /// Parses `source` with `read` and collects its warnings.
+    pub fn read(
+        source: Source,
+        read: impl FnOnce(&Source) -> Result<T, ConfigErrors>,
+    ) -> Result<Self, ConfigErrors> {
+        let config = read(&source)?;
+        Ok(Self { config, warnings: source.warnings.take(), source })
+    }
+}
+
+/// Collects errors and warnings while a file is read.
+#[derive(Debug)]
+pub struct Problems<'s> {
+    pub source: &'s Source,
+    found: RefCell<Vec<ConfigError>>,
+    /// The declared keys of each table, if they are being collected.
+    outlines: Option<RefCell<Vec<Outline>>>,
+}
+
+impl<'s> Problems<'s> {
+    pub fn new(source: &'s Source) -> Self {
+        Self { source, found: RefCell::new(Vec::new()), outlines: None }
+    }
+
+    /// Also collects the declared keys, for the schema.
+    pub(crate) fn with_outlines(source: &'s Source) -> Self {
+        Self { outlines: Some(RefCell::default()), ..Self::new(source) }
+    }
+
+    /// Records a table's declared keys.
+    pub(super) fn outline(&self, path: &str, known: &[KnownKey], is_open: bool) {
+        if let Some(outlines) = &self.outlines {
+            outlines.borrow_mut().push(Outline { path: path.to_owned(), known: known.to_vec(), is_open });
+        }
+    }
+
+    /// Returns the declared keys of every table that was read.
+    pub(crate) fn into_outlines(self) -> Vec<Outline> {
+        self.outlines.map(RefCell::into_inner).unwrap_or_default()
+    }
+
+    /// Records an error at a byte offset.
+    pub fn add(&self, offset: usize, field: impl Into<String>, message: impl Into<String>) {
+        self.record(offset, field.into(), message.into(), false);
+    }
+
+    /// Records a warning.
+    pub fn warn(&self, offset: usize, field: impl Into<String>, message: impl Into<String>) {
+        self.record(offset, field.into(), message.into(), true);
+    }
+
+    fn record(&self, offset: usize, field: String, message: String, is_warning: bool) {
+        self.found.borrow_mut().push(ConfigError {
+            file: self.source.path.clone(),
+            line: self.source.line(offset),
+            field,
+            message: confusables::annotate(message),
+            is_warning,
+        });
+    }
+
+    /// The fields that have errors so far.
+    pub(crate) fn fields(&self) -> BTreeSet<String> {
+        let found = self.found.borrow();
+        found.iter().filter(|found| !found.is_warning).map(|found| found.field.clone()).collect()
+    }
+
+    /// Returns the value if there were no errors, and moves the warnings to the source. A missing value without a
+    /// recorded error is a bug.
+    pub fn finish<T>(self, value: Option<T>) -> Result<T, ConfigErrors> {
+        let mut found = self.found.into_inner();
+        let any_error = found.iter().any(|found| !found.is_warning);
+        found.sort_by_key(|error| error.line);
+        // The TOML parser may report the same error several times.
+        let mut seen = BTreeSet::new();
+        found.retain(|error| seen.insert(error.to_string()));
+        match value {
+            Some(value) if !any_error => {
+                self.source.warnings.borrow_mut().extend(found);
+                Ok(value)
+            }
+            _ => {
+                debug_assert!(any_error, "a rejected value must have an error");
+                Err(ConfigErrors(found))
+            }
+        }
+    }
+}

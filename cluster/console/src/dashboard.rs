@@ -1,0 +1,185 @@
+//! Dashboard state shared by `top` and the console: the store's latest responses and the rates derived from them.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::time::Instant;
+
+use leasehold_admin::client::{AdminError, StoreAccess};
+use leasehold_admin::commands::frontends;
+use leasehold_proto::histogram::BUCKETS_US;
+use leasehold_proto::v1;
+
+/// The window for rates and latencies, on the frontend's clock.
+const WINDOW_MS: u64 = 5_000;
+/// More than a screen can show.
+const EVENTS_MAX: usize = 200;
+const RATE_HISTORY_MAX: usize = 500;
+
+/// The store's responses to one poll.
+#[derive(Debug, Default)]
+pub(crate) struct Snapshot {
+    pub(crate) status: v1::StatusAnswer,
+    pub(crate) frontends: Vec<v1::FrontendInfo>,
+    pub(crate) pools: Vec<v1::PoolInfo>,
+    /// Events since the previous poll.
+    pub(crate) events: Vec<v1::EventInfo>,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Dashboard {
+    pub(crate) snapshot: Snapshot,
+    pub(crate) updated_at: Option<Instant>,
+    /// Why the last poll failed.
+    pub(crate) problem: Option<String>,
+    /// Newest first.
+    pub(crate) events: VecDeque<v1::EventInfo>,
+    /// Total replies/s at each poll, newest first.
+    pub(crate) rate_history: VecDeque<u64>,
+    /// Keyed by session epoch, so that counters of different processes are never compared.
+    pub(crate) samples: BTreeMap<u64, VecDeque<v1::FrontendActivity>>,
+}
+
+/// A frontend's recent throughput (per second) and latency.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Rates {
+    pub(crate) messages: u64,
+    pub(crate) answers: u64,
+    /// p50 and p99. `u64::MAX` means above the last bucket.
+    pub(crate) latency_us: [Option<u64>; 2],
+}
+
+impl Snapshot {
+    /// `cursor` is the incarnation and newest event number, from [`Dashboard::cursor`].
+    pub(crate) async fn fetch(
+        access: &StoreAccess,
+        cursor: (u32, u64),
+        stale: bool,
+    ) -> Result<Self, AdminError> {
+        let status = access.call(async |mut store| store.status(v1::StatusRequest { stale }).await).await?;
+        let frontends = access
+            .call(async |mut store| store.list_frontends(v1::ListFrontendsRequest { stale }).await)
+            .await?;
+        let pools =
+            access.call(async |mut store| store.list_pools(v1::ListPoolsRequest { stale }).await).await?;
+        // Event numbers may restart after a restore.
+        let after = if status.incarnation == cursor.0 { cursor.1 } else { 0 };
+        let request = v1::ListEventsRequest { after, stale };
+        let events = access.call(async |mut store| store.list_events(request).await).await?;
+        Ok(Self { status, frontends: frontends.frontends, pools: pools.pools, events: events.events })
+    }
+}
+
+impl Dashboard {
+    pub(crate) fn cursor(&self) -> (u32, u64) {
+        (self.snapshot.status.incarnation, self.events.front().map_or(0, |event| event.number))
+    }
+
+    pub(crate) fn add(&mut self, mut snapshot: Snapshot) {
+        if snapshot.status.incarnation != self.snapshot.status.incarnation {
+            *self = Self::default();
+        }
+        snapshot.events.drain(..).for_each(|event| self.events.push_front(event));
+        self.events.truncate(EVENTS_MAX);
+        snapshot.frontends.retain(|frontend| frontend.current || frontend.epoch == 0);
+        self.samples.retain(|epoch, _| snapshot.frontends.iter().any(|frontend| frontend.epoch == *epoch));
+        for frontend in &snapshot.frontends {
+            let Some(now) = &frontend.activity else { continue };
+            let samples = self.samples.entry(frontend.epoch).or_default();
+            if samples.back().is_none_or(|last| last.at_ms < now.at_ms) {
+                samples.push_back(now.clone());
+            }
+            while samples.len() > 2 && now.at_ms.saturating_sub(samples[0].at_ms) > WINDOW_MS {
+                samples.pop_front();
+            }
+        }
+        (self.snapshot, self.updated_at, self.problem) = (snapshot, Some(Instant::now()), None);
+        if let Some(answers) = self.reply_rate() {
+            self.rate_history.push_front(answers);
+            self.rate_history.truncate(RATE_HISTORY_MAX);
+        }
+    }
+
+    /// Total replies/s; `None` if no frontend has rates yet.
+    pub(crate) fn reply_rate(&self) -> Option<u64> {
+        let rates = self.snapshot.frontends.iter().filter_map(|frontend| self.rates(frontend));
+        rates.map(|rates| rates.answers).reduce(u64::saturating_add)
+    }
+
+    /// Whether another poll would provide rates that are still missing.
+    pub(crate) fn lacks_rates(&self) -> bool {
+        let mut frontends = self.snapshot.frontends.iter();
+        frontends
+            .any(|frontend| frontend.live && frontend.activity.is_some() && self.rates(frontend).is_none())
+    }
+
+    /// `None` unless the frontend is up and has reported two samples.
+    pub(crate) fn rates(&self, frontend: &v1::FrontendInfo) -> Option<Rates> {
+        let samples =
+            self.samples.get(&frontend.epoch).filter(|samples| frontend.live && samples.len() > 1)?;
+        let (old, new) = (samples.front()?, samples.back()?);
+        let elapsed_ms = new.at_ms - old.at_ms;
+        let rate = |old: u64, new: u64| {
+            new.saturating_sub(old).saturating_mul(1000).saturating_add(elapsed_ms / 2) / elapsed_ms
+        };
+        let counts =
+            old.answer_times.iter().zip(&new.answer_times).map(|(old, new)| new.saturating_sub(*old));
+        let counts: Vec<u128> = counts.map(u128::from).collect();
+        Some(Rates {
+            messages: rate(old.messages, new.messages),
+            answers: rate(old.answers, new.answers),
+            latency_us: [50, 99].map(|percent| percentile(&counts, percent)),
+        })
+    }
+}
+
+/// A short label for the frontend's state.
+pub(crate) fn state_of(frontend: &v1::FrontendInfo) -> &'static str {
+    match frontends::session(frontend) {
+        "current" if !frontend.live => "not heard",
+        "current" if !frontend.links_down.is_empty() => "link down",
+        "current" => "live",
+        other => other,
+    }
+}
+
+/// The upper bound of the histogram bucket that contains the percentile.
+fn percentile(counts: &[u128], percent: u128) -> Option<u64> {
+    let (all, mut below) = (counts.iter().sum::<u128>(), 0_u128);
+    let bucket = counts.iter().position(|count| {
+        below += count;
+        all > 0 && below * 100 >= all * percent
+    })?;
+    Some(BUCKETS_US.get(bucket).copied().unwrap_or(u64::MAX))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn snapshot(epoch: u64, secs: u64, quick: u64, slow: u64) -> Snapshot {
+        let activity = Some(v1::FrontendActivity {
+            at_ms: secs * 1000,
+            messages: 2 * (quick + slow),
+            answers: quick + slow,
+            answer_times: vec![0, quick, 0, 0, slow],
+            ..Default::default()
+        });
+        let frontend = v1::FrontendInfo { epoch, current: true, live: true, activity, ..Default::default() };
+        Snapshot { frontends: vec![frontend], ..Snapshot::default() }
+    }
+
+    #[test]
+    fn rates_cover_recent_window_of_one_session() {
+        let mut dashboard = Dashboard::default();
+        let mut after = |look| {
+            dashboard.add(look);
+            dashboard.rates(&dashboard.snapshot.frontends[0])
+        };
+        assert_eq!(after(snapshot(1, 10, 0, 9000)), None);
+        assert_eq!(after(snapshot(1, 10, 0, 9000)), None, "the same sample twice");
+        let busy = Rates { messages: 100, answers: 50, latency_us: [Some(100), Some(1000)] };
+        assert_eq!(after(snapshot(1, 12, 90, 9010)), Some(busy));
+        let idle = Rates { messages: 0, answers: 0, latency_us: [None, None] };
+        assert_eq!(after(snapshot(1, 16, 90, 9010)), Some(idle));
+        assert_eq!(after(snapshot(2, 17, 1, 0)), None, "the frontend restarted");
+    }
+}

@@ -1,0 +1,77 @@
+//! The state of a conversion, which `classes`, `links` and `hosts` add to.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use leasehold_proto::types::Prefix;
+
+use super::options::Definitions;
+use super::scope::Scope;
+use super::syntax::Statement;
+use crate::import::draft::{NameAllocator, Table};
+
+pub(super) struct Conversion<'s> {
+    pub(super) definitions: Definitions,
+    pub(super) global: Scope<'s>,
+    pub(super) classes: Vec<Table>,
+    /// Classes generated from conditionals. Later ones override earlier ones.
+    pub(super) condition_classes: Vec<Table>,
+    /// Converted class names, keyed by dhcpd's name here and by pool access test in `guards`.
+    pub(super) class_by_name: BTreeMap<String, String>,
+    pub(super) guards: BTreeMap<String, String>,
+    /// The preferred and valid lifetimes of classes.
+    pub(super) class_lifetimes: Vec<[u32; 2]>,
+    /// For each subnet, the class that passes the subnet's options to its hosts.
+    pub(super) subnet_classes: BTreeMap<Prefix, (String, Table)>,
+    /// Links, pools and hosts.
+    pub(super) tables: Vec<Table>,
+    pub(super) links: BTreeMap<String, Link<'s>>,
+    pub(super) pools: Vec<String>,
+    pub(super) hosts: Vec<&'s Statement>,
+    /// Host declarations with their enclosing scope and link. `subnets` has the same for each subnet.
+    pub(super) declared_hosts: Vec<(&'s Statement, Scope<'s>, Option<String>)>,
+    pub(super) subnets: BTreeMap<Prefix, (Scope<'s>, String)>,
+    /// Maps the first address of each `prefix6` to its last address and subnet.
+    pub(super) delegated: BTreeMap<u128, (u128, Prefix)>,
+    /// Vendors with options on a link or pool. `block_vendors` lists those of each class and host.
+    pub(super) link_vendors: BTreeSet<u32>,
+    pub(super) block_vendors: Vec<(&'s Statement, Vec<u32>)>,
+    pub(super) class_names: NameAllocator,
+    pub(super) link_names: NameAllocator,
+    pub(super) pool_names: NameAllocator,
+    pub(super) host_names: NameAllocator,
+}
+
+impl<'s> Conversion<'s> {
+    pub(super) fn new(definitions: Definitions, global: Scope<'s>) -> Self {
+        Self {
+            definitions,
+            global,
+            classes: Vec::new(),
+            condition_classes: Vec::new(),
+            class_by_name: BTreeMap::new(),
+            guards: BTreeMap::new(),
+            class_lifetimes: Vec::new(),
+            subnet_classes: BTreeMap::new(),
+            tables: Vec::new(),
+            links: BTreeMap::new(),
+            pools: Vec::new(),
+            hosts: Vec::new(),
+            declared_hosts: Vec::new(),
+            subnets: BTreeMap::new(),
+            delegated: BTreeMap::new(),
+            link_vendors: BTreeSet::new(),
+            block_vendors: Vec::new(),
+            class_names: NameAllocator::default(),
+            link_names: NameAllocator::default(),
+            pool_names: NameAllocator::default(),
+            host_names: NameAllocator::default(),
+        }
+    }
+}
+
+/// The link settings needed to convert hosts.
+pub(super) struct Link<'s> {
+    pub(super) scope: Scope<'s>,
+    /// The preferred and valid lifetimes of the link and its pools.
+    pub(super) lifetimes: BTreeSet<[u32; 2]>,
+}

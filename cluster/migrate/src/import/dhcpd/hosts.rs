@@ -1,0 +1,196 @@
+//! Converts dhcpd's `host` declarations to host reservations.
+
+use std::net::Ipv6Addr;
+use std::ops::Bound::Included;
+
+use leasehold_common::bytes::hex;
+use leasehold_proto::options::format_bytes;
+use leasehold_proto::types::Prefix;
+
+use super::conversion::Conversion;
+use super::scope::Scope;
+use super::syntax::{Statement, Token};
+use crate::import::draft::Table;
+use crate::import::report::HasVerdict;
+use crate::import::values;
+
+fn colon_hex(bytes: &[u8]) -> String {
+    bytes.chunks(1).map(hex).collect::<Vec<_>>().join(":")
+}
+
+impl<'s> Conversion<'s> {
+    /// In dhcpd a host applies on all links, wherever it is declared. `link` only determines where its prefixes
+    /// belong.
+    pub(super) fn host(&mut self, block: &'s Statement, parent: &Scope<'s>, link: Option<&str>) {
+        let statements =
+            |key: &'static str| block.children().iter().filter(move |statement| statement.is(key));
+        let mut identifiers =
+            statements("host-identifier").chain(statements("hardware")).filter_map(|statement| {
+                statement.mark_converted();
+                Some((
+                    statement,
+                    self.identifier(statement).map_or_else(|reason| statement.refuse(reason), Some)?,
+                ))
+            });
+        let Some((_, (key, value))) = identifiers.next() else {
+            return block.mark_skipped("missing `hardware` or a supported `host-identifier`");
+        };
+        identifiers.for_each(|(other, _)| {
+            other.mark_skipped(format!(
+                "the reservation matches on {key} only; add a second reservation for this identifier"
+            ))
+        });
+        block.mark_converted();
+        let fixed = |key| {
+            let all = statements(key)
+                .inspect(|statement| statement.mark_converted())
+                .map(|statement| statement.joined(1));
+            all.flat_map(|all| all.split(',').map(str::to_owned).collect::<Vec<_>>()).collect::<Vec<_>>()
+        };
+        let (addresses, prefixes) = (fixed("fixed-address6"), fixed("fixed-prefix6"));
+        let mut table = Table::new("[[host]]");
+        table.set("name", self.host_names.allocate(&block.joined(1)));
+        if addresses.is_empty() && !prefixes.is_empty() {
+            let only = self.links.keys().next().filter(|_| self.links.len() == 1).map(String::as_str);
+            link.or(only).into_iter().for_each(|link| table.set("link", link));
+        } else if addresses.is_empty() && link.is_some() {
+            block.mark_changed(
+                "on other links, this host does not receive the options of the subnet in which it is \
+                 declared",
+            );
+        }
+        let subnet = self.subnet_of(addresses.first(), prefixes.first(), parent);
+        let has_fixed = !addresses.is_empty() || !prefixes.is_empty();
+        // A pool lease already carries the subnet's options.
+        let class = subnet.filter(|_| has_fixed).and_then(|subnet| self.class_of_subnet(subnet));
+        table.set("classes", Vec::from_iter(class));
+        let subnet = subnet.and_then(|subnet| self.subnets.get(&subnet));
+        let parent =
+            &subnet.map_or_else(|| parent.clone(), |(subnet, _)| subnet.overlay(parent, &self.definitions));
+        let inherited = subnet.map_or(&self.global, |(subnet, _)| subnet).lifetimes();
+        let link = subnet.map(|(_, link)| link.as_str()).or(link);
+        let links = link.map_or(self.links.range::<str, _>(..), |link| {
+            self.links.range::<str, _>((Included(link), Included(link)))
+        });
+        let mut pool_lifetimes = links.flat_map(|(_, link)| &link.lifetimes);
+        let has_all_fixed = !addresses.is_empty() && !prefixes.is_empty();
+        table.set(key, value);
+        table.set("addresses", addresses);
+        table.set("prefixes", prefixes);
+        if let Some(name) =
+            statements("ddns-hostname").find(|name| matches!(name.tokens[1..], [Token::Text(_)]))
+        {
+            name.mark_changed(
+                "the name is sent to the client; to enable DNS updates, set `update` in [names]",
+            );
+            table.set("hostname", name.joined(1));
+        }
+        let mut scope = parent.without_lifetimes().child(block, &self.definitions);
+        let has_own = scope.valid.or(scope.preferred).is_some() || parent.lifetimes() != inherited;
+        // Without explicit lifetimes, the host would use those of its link's first pool.
+        if has_own || has_fixed && pool_lifetimes.clone().any(|other| *other != inherited) {
+            scope.valid = scope.valid.or(parent.valid).or(Some((parent.lifetimes()[1], block)));
+            if !has_own && !self.class_lifetimes.is_empty() {
+                block.mark_changed(
+                    "fixed leases use the subnet's lifetimes, even if a class sets different ones",
+                );
+            }
+        }
+        let own = scope.write_own_lifetimes(parent, &mut table);
+        if own
+            .is_some_and(|own| has_own && !has_all_fixed && pool_lifetimes.any(|lifetimes| *lifetimes != own))
+        {
+            block.mark_changed(
+                "the lifetimes apply only to fixed leases; for pool leases, add the host to a class that \
+                 sets them",
+            );
+        }
+        self.block_vendors.push((block, scope.vendors()));
+        scope.write_options(&self.definitions, &mut table);
+        table.comments = block.take_comments();
+        self.hosts.push(block);
+        self.tables.push(table);
+    }
+
+    /// Finds the subnet that a host inherits from: the one containing its address or prefix, else the one it is
+    /// declared in, else the only subnet.
+    fn subnet_of(
+        &self,
+        address: Option<&String>,
+        prefix: Option<&String>,
+        declared: &Scope<'_>,
+    ) -> Option<Prefix> {
+        let address =
+            address.and_then(|text| text.parse::<Ipv6Addr>().ok()).map(|ip| Prefix::address(ip.to_bits()));
+        let containing = address.and_then(|address| {
+            self.subnets
+                .range(..=address)
+                .next_back()
+                .map(|(subnet, _)| *subnet)
+                .filter(|subnet| subnet.contains(address))
+        });
+        let delegating = prefix.and_then(|text| values::prefix(text)).and_then(|prefix| {
+            let (_, (last, subnet)) = self.delegated.range(..=prefix.bits()).next_back()?;
+            (prefix.bits() <= *last).then_some(*subnet)
+        });
+        let only = self.subnets.keys().next().copied().filter(|_| self.subnets.len() == 1);
+        containing.or(delegating).or(declared.subnet).or(only)
+    }
+
+    /// Returns the class that carries the subnet's options that are not set on its link. It is placed after dhcpd's
+    /// classes, which take precedence over subnets.
+    fn class_of_subnet(&mut self, subnet: Prefix) -> Option<String> {
+        let (scope, _) = self.subnets.get(&subnet).filter(|(scope, _)| scope.has_options())?;
+        let (name, _) = self.subnet_classes.entry(subnet).or_insert_with(|| {
+            let name = self.class_names.allocate(&format!("hosts-of-{subnet}").replace("::", ""));
+            let mut table = Table::new("[[class]]");
+            table.set("name", name.as_str());
+            scope.clone().write_options(&self.definitions, &mut table);
+            (name, table)
+        });
+        Some(name.clone())
+    }
+
+    /// Converts a host identifier statement to a reservation key and value.
+    fn identifier(&self, statement: &Statement) -> Result<(&'static str, String), String> {
+        let words = statement.words();
+        let words: Vec<&str> = words.iter().map(String::as_str).collect();
+        let (name, from, from_relay) = match words[..] {
+            ["hardware", "ethernet", _] => {
+                return Ok((
+                    "link_layer",
+                    colon_hex(&statement.tokens[2].bytes().ok_or("invalid hardware address")?),
+                ));
+            }
+            [_, "option", name, _, ..] => (name, 3, false),
+            [_, "v6relopt", level, name, _, ..] => (name, 4, level != "0"),
+            _ => return Err("unsupported syntax".to_owned()),
+        };
+        let option = self.definitions.by_name(name)?;
+        let data = option.encode(&statement.tokens[from..])?;
+        if from_relay {
+            statement.mark_changed(
+                "if several relays supply this option, the value from the relay closest to the client is \
+                 used",
+            );
+        } else if option.code != 1 {
+            statement.mark_changed(
+                "matched against options added by relays, whereas dhcpd checks only the client's message",
+            );
+        }
+        Ok(match (option.enterprise, option.code, data.split_first_chunk::<4>()) {
+            (None, 1, _) => ("duid", colon_hex(&data)),
+            (None, 18, _) => ("interface_id", format_bytes(&data)),
+            (None, 37, Some((number, id))) => {
+                ("remote_id", format!("{}:{}", u32::from_be_bytes(*number), format_bytes(id)))
+            }
+            (None, 38, _) => ("subscriber_id", format_bytes(&data)),
+            (None, 79, Some(([0, 1, ..], _))) => ("link_layer", colon_hex(&data[2..])),
+            _ => return Err(
+                "unsupported identifier; a reservation can match a DUID, a hardware address, or a relay's \
+                 Interface-Id, Remote-Id or Subscriber-Id"
+                    .to_owned(),
+            ),
+        })
+    }
+}

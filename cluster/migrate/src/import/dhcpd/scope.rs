@@ -1,0 +1,299 @@
+//! The effective parameters of a block, including inherited ones.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use leasehold_config::options_table;
+use leasehold_proto::options::{catalogue, is_requestable};
+use leasehold_proto::types::Prefix;
+use leasehold_proto::v1::{DhcpOption, DhcpOptions};
+
+use super::options::Definitions;
+use super::syntax::{Statement, number};
+use crate::import::draft::{Table, lifetime};
+use crate::import::report::{HasVerdict, Verdict};
+
+/// dhcpd's defaults.
+const DEFAULT_VALID_SECS: u32 = 43_200;
+const DEFAULT_CACHE_PERCENT: u32 = 25;
+
+const VENDOR_OPTS: u32 = 17;
+const PREFERENCE: u16 = 7;
+const RAPID_COMMIT: u16 = 14;
+const SERVER_ID: u16 = 2;
+
+/// A numeric parameter and the statement that sets it.
+pub(super) type Setting<'s> = Option<(u32, &'s Statement)>;
+
+#[derive(Clone, Copy, PartialEq)]
+enum BlockKind {
+    Top,
+    Class,
+    Other,
+}
+
+#[derive(Clone, Default)]
+pub(super) struct Scope<'s> {
+    /// The parameter statements of this block and its ancestors, outermost first.
+    statements: Vec<&'s Statement>,
+    /// Options not yet written to an enclosing table, by code.
+    options: BTreeMap<u16, Vec<u8>>,
+    /// All vendor options, by enterprise and code. In Leasehold, a vendor's options are overridden as a unit.
+    vendor_options: BTreeMap<(u32, u16), Vec<u8>>,
+    /// Vendors with an option not yet written to an enclosing table.
+    vendors: BTreeSet<u32>,
+    comments: Vec<String>,
+    /// The enclosing subnet.
+    pub(super) subnet: Option<Prefix>,
+    pub(super) valid: Setting<'s>,
+    pub(super) preferred: Setting<'s>,
+    timers: [Setting<'s>; 2],
+    cache_percent: Setting<'s>,
+    pub(super) preference: Option<u8>,
+    pub(super) rapid_commit: bool,
+    pub(super) server_id: Option<Vec<u8>>,
+}
+
+impl<'s> Scope<'s> {
+    /// Returns the scope of a nested block. Statement order does not matter.
+    pub(super) fn child(&self, block: &'s Statement, definitions: &Definitions) -> Self {
+        let mut scope = self.clone();
+        let kind = match block.tokens.first() {
+            None => BlockKind::Top,
+            _ if block.is("class") || block.is("subclass") => BlockKind::Class,
+            _ => BlockKind::Other,
+        };
+        for statement in block.children().iter().filter(|statement| statement.verdict().is_none()) {
+            scope.apply(statement, kind, definitions);
+            // Top-level parameters are common to all scopes, so they need no tracking.
+            let is_converted = matches!(statement.verdict(), Some(Verdict::Converted | Verdict::Changed(_)));
+            scope.statements.extend((is_converted && kind != BlockKind::Top).then_some(statement));
+        }
+        scope
+    }
+
+    /// Applies the statement if it sets a parameter.
+    fn apply(&mut self, statement: &'s Statement, kind: BlockKind, definitions: &Definitions) {
+        let words = statement.words();
+        let (field, value) = match &words.iter().map(String::as_str).collect::<Vec<_>>()[..] {
+            ["default-lease-time", secs] => (&mut self.valid, *secs),
+            ["preferred-lifetime", secs] => (&mut self.preferred, *secs),
+            ["option", "dhcp-renewal-time", secs] => (&mut self.timers[0], *secs),
+            ["option", "dhcp-rebinding-time", secs] => (&mut self.timers[1], *secs),
+            ["dhcp-cache-threshold", percent] => (&mut self.cache_percent, *percent),
+            ["option" | "supersede", name, ..] => {
+                match self.option(statement, name, definitions, kind) {
+                    Ok(()) => statement.mark_converted(),
+                    Err(reason) => statement.mark_skipped(reason),
+                }
+                return self.comments.extend(statement.take_comments());
+            }
+            _ => return,
+        };
+        match number(value).and_then(|number| {
+            u32::try_from(number).or_else(|_| i32::try_from(number).map(i32::cast_unsigned)).ok()
+        }) {
+            Some(number) => {
+                statement.mark_converted();
+                *field = Some((number, statement));
+            }
+            None => statement.mark_skipped("expected an integer"),
+        }
+    }
+
+    fn option(
+        &mut self,
+        statement: &Statement,
+        name: &str,
+        definitions: &Definitions,
+        kind: BlockKind,
+    ) -> Result<(), String> {
+        let (option, is_global) = (definitions.by_name(name)?, kind == BlockKind::Top);
+        let (code, data) = (option.code, option.encode(&statement.tokens[2..])?);
+        if let Some(vendor) = option.enterprise {
+            self.vendors.insert(vendor);
+            self.vendor_options.insert((vendor, code), data);
+            return Ok(());
+        }
+        match (code, catalogue::reserved(code)) {
+            (PREFERENCE, _) if kind != BlockKind::Other => self.preference = data.first().copied(),
+            (RAPID_COMMIT, _) if is_global => self.rapid_commit = true,
+            (SERVER_ID, _) if is_global => self.server_id = Some(data),
+            (_, Some(reserved)) => {
+                return Err(format!("cannot import option {code} here ({})", reserved.description));
+            }
+            // HTTP boot needs Vendor Class in the response.
+            _ if !is_requestable(code) && !is_global => {
+                self.insert_checked(code, data, definitions)?;
+                statement.mark_changed("sent to all clients in this scope, even if they do not request it");
+            }
+            _ if !is_requestable(code) => {
+                return Err(
+                    "clients cannot request this option; to send it to all clients, add it to `options` and \
+                     `force`"
+                        .to_owned(),
+                );
+            }
+            _ => self.insert_checked(code, data, definitions)?,
+        }
+        Ok(())
+    }
+
+    fn insert_checked(&mut self, code: u16, data: Vec<u8>, definitions: &Definitions) -> Result<(), String> {
+        let validated = definitions.dictionary.check(code.into(), &data);
+        validated
+            .and_then(|()| definitions.dictionary.check_new(code.into(), &data))
+            .map_err(|error| error.to_string())?;
+        self.options.insert(code, data);
+        Ok(())
+    }
+
+    /// The vendors for which this scope sets options.
+    pub(super) fn vendors(&self) -> Vec<u32> {
+        self.vendors.iter().copied().collect()
+    }
+
+    pub(super) fn in_subnet(&self, subnet: Option<Prefix>) -> Self {
+        Self { subnet: subnet.or(self.subnet), ..self.clone() }
+    }
+
+    /// Returns this subnet scope without its options, overlaid with the parameters of the blocks that enclose a host
+    /// but not the subnet.
+    pub(super) fn overlay(&self, groups: &Self, definitions: &Definitions) -> Self {
+        let shared = self
+            .statements
+            .iter()
+            .zip(&groups.statements)
+            .take_while(|(one, other)| std::ptr::eq(**one, **other))
+            .count();
+        let (options, vendors, comments) = (BTreeMap::new(), BTreeSet::new(), groups.comments.clone());
+        let mut merged = Self { options, vendors, comments, ..self.clone() };
+        groups.statements[shared..]
+            .iter()
+            .for_each(|statement| merged.apply(statement, BlockKind::Other, definitions));
+        merged
+    }
+
+    pub(super) fn has_options(&self) -> bool {
+        !self.options.is_empty() || !self.vendors.is_empty()
+    }
+
+    /// Moves the options into `table`, so that nested tables do not repeat them.
+    pub(super) fn write_options(&mut self, definitions: &Definitions, table: &mut Table) {
+        let option = |code: u32, data| DhcpOption {
+            code,
+            data,
+            forced: u16::try_from(code).is_ok_and(|code| !is_requestable(code)),
+        };
+        let mut options: Vec<_> = std::mem::take(&mut self.options)
+            .into_iter()
+            .map(|(code, data)| option(code.into(), data))
+            .collect();
+        for vendor in std::mem::take(&mut self.vendors) {
+            let suboptions =
+                self.vendor_options.range((vendor, 0)..=(vendor, u16::MAX)).flat_map(|((_, code), data)| {
+                    [
+                        &code.to_be_bytes()[..],
+                        &u16::try_from(data.len()).unwrap_or(u16::MAX).to_be_bytes(),
+                        data,
+                    ]
+                    .concat()
+                });
+            options.push(option(VENDOR_OPTS, vendor.to_be_bytes().into_iter().chain(suboptions).collect()));
+        }
+        table.options =
+            options_table(&definitions.dictionary, &DhcpOptions { options, ..DhcpOptions::default() });
+        table.option_comments = std::mem::take(&mut self.comments);
+    }
+
+    /// The base scope for a class or host, which inherits no lifetimes.
+    pub(super) fn without_lifetimes(&self) -> Self {
+        Self {
+            valid: None,
+            preferred: None,
+            timers: [None; 2],
+            cache_percent: None,
+            preference: None,
+            ..self.clone()
+        }
+    }
+
+    /// The preferred and the valid lifetime.
+    pub(super) fn lifetimes(&self) -> [u32; 2] {
+        let valid = self.valid.map_or(DEFAULT_VALID_SECS, |(secs, _)| secs.max(1));
+        let preferred = match self.preferred {
+            Some((secs, statement)) if secs > valid => {
+                statement.mark_changed(
+                    "reduced to the valid lifetime, because clients discard a lease whose preferred \
+                     lifetime is longer",
+                );
+                valid
+            }
+            Some((secs, _)) => secs,
+            None if valid == u32::MAX => valid,
+            None => valid / 2 + valid / 8,
+        };
+        [preferred.max(1), valid]
+    }
+
+    /// T1 and T2 as fractions of the preferred lifetime.
+    fn timer_fractions(&self) -> [f64; 2] {
+        let preferred = f64::from(self.lifetimes()[0]);
+        let fraction = |setting: Setting<'_>, default: f64, max: f64| {
+            let Some((secs, statement)) = setting.filter(|(secs, _)| *secs > 0) else {
+                return default.min(max);
+            };
+            let fraction = ((f64::from(secs) / preferred * 1000.0).round() / 1000.0).clamp(0.001, max);
+            if self.lifetimes()[0] == u32::MAX {
+                statement.mark_changed("a lease with an infinite preferred lifetime is never renewed");
+            } else if (fraction * preferred - f64::from(secs)).abs() >= 0.5 {
+                statement.mark_changed(format!(
+                    "converted to {fraction} of the preferred lifetime (about {:.0} s)",
+                    fraction * preferred
+                ));
+            }
+            fraction
+        };
+        let t2 = fraction(self.timers[1], 0.8, 1.0);
+        [fraction(self.timers[0], 0.5, t2), t2]
+    }
+
+    pub(super) fn has_same_times(&self, other: &Self) -> bool {
+        (self.lifetimes(), self.timer_fractions()) == (other.lifetimes(), other.timer_fractions())
+    }
+
+    /// Writes the lifetimes under the given keys, followed by T1 and T2.
+    pub(super) fn write_times(&self, [preferred, valid]: [&'static str; 2], table: &mut Table) {
+        let comments = |setting: Setting<'_>| {
+            setting.map(|(_, statement)| statement.take_comments()).unwrap_or_default()
+        };
+        let (secs, timer_fractions) = (self.lifetimes(), self.timer_fractions());
+        table.set_with_comments(preferred, lifetime(secs[0]), comments(self.preferred));
+        table.set_with_comments(valid, lifetime(secs[1]), comments(self.valid));
+        table.set_with_comments("t1", timer_fractions[0], comments(self.timers[0]));
+        table.set_with_comments("t2", timer_fractions[1], comments(self.timers[1]));
+    }
+
+    pub(super) fn write_cache(&self, pool: &mut Table) {
+        let percent = self.cache_percent.map_or(DEFAULT_CACHE_PERCENT, |(percent, _)| percent.min(100));
+        if percent > 0 {
+            pool.set("cache_threshold", f64::from(percent) / 100.0);
+        }
+    }
+
+    /// Writes and returns the lifetimes of a class or host, if it sets any. An unset one comes from `parent`.
+    pub(super) fn write_own_lifetimes(&self, parent: &Self, table: &mut Table) -> Option<[u32; 2]> {
+        for (_, statement) in self.timers.iter().chain([&self.cache_percent]).flatten() {
+            statement.mark_skipped("supported for pools, but not for classes or hosts");
+        }
+        self.valid.or(self.preferred)?;
+        let merged = Self {
+            valid: self.valid.or(parent.valid),
+            preferred: self.preferred.or(parent.preferred),
+            ..Self::default()
+        };
+        let secs @ [preferred, valid] = merged.lifetimes();
+        table.set("preferred_lifetime", lifetime(preferred));
+        table.set("valid_lifetime", lifetime(valid));
+        Some(secs)
+    }
+}

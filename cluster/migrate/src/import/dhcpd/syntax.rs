@@ -1,0 +1,256 @@
+//! Parses dhcpd's files into statements: tokens followed by a semicolon or a braced block.
+
+use std::cell::RefCell;
+use std::fmt;
+use std::path::Path;
+use std::rc::Rc;
+
+use leasehold_common::bytes::unquote;
+use leasehold_config::parser::Source;
+
+use crate::import::report::{HasVerdict, Verdict};
+
+const DEPTH_MAX: usize = 32;
+/// Maximum total size of all files. Each file counts as at least [`FILE_LEN_MIN`] bytes.
+const BYTES_MAX: usize = 64 << 20;
+const FILE_LEN_MIN: usize = 1 << 10;
+const PUNCTUATION: &str = ";{},()=!~";
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Token {
+    /// A name, number, address or punctuation character.
+    Word(String),
+    /// A double-quoted string.
+    Text(Vec<u8>),
+}
+
+impl Token {
+    /// Returns an empty string for a quoted token.
+    pub(super) fn word(&self) -> &str {
+        if let Self::Word(word) = self { word } else { "" }
+    }
+
+    /// The token's text, without quotes.
+    pub(super) fn unquoted(&self) -> String {
+        match self {
+            Self::Word(word) => word.clone(),
+            Self::Text(text) => String::from_utf8_lossy(text).into_owned(),
+        }
+    }
+
+    /// The bytes of a quoted string or of colon-separated hex numbers.
+    pub(super) fn bytes(&self) -> Option<Vec<u8>> {
+        match self {
+            Self::Word(word) => word.split(':').map(|byte| u8::from_str_radix(byte, 16).ok()).collect(),
+            Self::Text(text) => Some(text.clone()),
+        }
+    }
+}
+
+/// Parses a C-style number: hexadecimal after `0x`, octal after `0`.
+pub(super) fn number(word: &str) -> Option<i64> {
+    match (word.strip_prefix("0x"), word.strip_prefix('0')) {
+        (Some(digits), _) => i64::from_str_radix(digits, 16).ok(),
+        (_, Some(_)) => i64::from_str_radix(word, 8).ok(),
+        _ => word.parse().ok(),
+    }
+}
+
+impl fmt::Display for Token {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Word(word) => out.write_str(word),
+            Self::Text(text) => write!(out, "\"{}\"", text.escape_ascii()),
+        }
+    }
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Statement {
+    pub(super) file: Rc<str>,
+    pub(super) line: usize,
+    pub(super) tokens: Vec<Token>,
+    pub(super) block: Option<Vec<Statement>>,
+    /// Comments not yet written to the network file.
+    pub(super) comments: RefCell<Vec<String>>,
+    pub(super) verdict: RefCell<Option<Verdict>>,
+}
+
+impl HasVerdict for Statement {
+    fn verdict_cell(&self) -> &RefCell<Option<Verdict>> {
+        &self.verdict
+    }
+}
+
+impl Statement {
+    /// The words in lower case, because dhcpd's keywords are case-insensitive.
+    pub(super) fn words(&self) -> Vec<String> {
+        self.tokens.iter().map(|token| token.word().to_ascii_lowercase()).collect()
+    }
+
+    pub(super) fn is(&self, keyword: &str) -> bool {
+        self.tokens.first().is_some_and(|token| token.word().eq_ignore_ascii_case(keyword))
+    }
+
+    pub(super) fn children(&self) -> &[Self] {
+        self.block.as_deref().unwrap_or_default()
+    }
+
+    /// Concatenates the tokens starting at index `from`.
+    pub(super) fn joined(&self, from: usize) -> String {
+        self.tokens.iter().skip(from).map(Token::unquoted).collect()
+    }
+
+    /// Takes the comments of this statement and its descendants.
+    pub(super) fn take_comments(&self) -> Vec<String> {
+        self.comments.take().into_iter().chain(self.children().iter().flat_map(Self::take_comments)).collect()
+    }
+}
+
+pub(super) struct Parser<'t> {
+    file: Rc<str>,
+    rest: &'t str,
+    pub(super) line: usize,
+    comments: Vec<String>,
+}
+
+impl<'t> Parser<'t> {
+    pub(super) fn new(file: &Path, text: &'t str) -> Self {
+        Self { file: file.display().to_string().into(), rest: text, line: 1, comments: Vec::new() }
+    }
+
+    fn advance(&mut self, len: usize) -> &'t str {
+        let (taken, rest) = self.rest.split_at(len);
+        (self.rest, self.line) = (rest, self.line + taken.matches('\n').count());
+        taken
+    }
+
+    fn comment(&mut self) {
+        let text = self.advance(self.rest.find('\n').unwrap_or(self.rest.len())).trim_start_matches('#');
+        self.comments.push(text.strip_prefix(' ').unwrap_or(text).to_owned());
+    }
+
+    /// Skips whitespace and comments, and returns the next character.
+    fn peek(&mut self) -> Option<char> {
+        loop {
+            self.advance(self.rest.len() - self.rest.trim_start().len());
+            if !self.rest.starts_with('#') {
+                return self.rest.chars().next();
+            }
+            self.comment();
+        }
+    }
+
+    fn text(&mut self) -> Result<Token, &'static str> {
+        let (text, len) = unquote(self.rest)?;
+        self.advance(len);
+        Ok(Token::Text(text))
+    }
+
+    /// The next statement. `None` at the end of the block or of the file.
+    pub(super) fn statement(&mut self, depth: usize) -> Result<Option<Statement>, &'static str> {
+        while self.peek() == Some(';') {
+            self.advance(1);
+        }
+        match (self.peek(), depth) {
+            (None, 0) | (Some('}'), 1..) => return Ok(None),
+            (_, DEPTH_MAX..) => return Err("too many nested blocks"),
+            _ => {}
+        }
+        let mut statement =
+            Statement { file: Rc::clone(&self.file), line: self.line, ..Statement::default() };
+        let comments = loop {
+            // The type of an option may be a record in braces.
+            let is_type =
+                statement.is("option") && statement.tokens.get(2).is_some_and(|token| token.word() == "code");
+            let token = match self.peek().ok_or("unexpected end of file; check for a missing `;` or `}`")? {
+                ';' => break Vec::new(),
+                '{' if !is_type => {
+                    self.advance(1);
+                    let (before, mut block) = (std::mem::take(&mut self.comments), Vec::new());
+                    while let Some(inner) = self.statement(depth + 1)? {
+                        block.push(inner);
+                    }
+                    statement.block = Some(block);
+                    break before;
+                }
+                '}' if !is_type => {
+                    return Err("unexpected `}`; check for a missing `;` or an extra `}`");
+                }
+                '"' => self.text()?,
+                punctuation if PUNCTUATION.contains(punctuation) => Token::Word(self.advance(1).to_owned()),
+                _ => {
+                    let end = self
+                        .rest
+                        .find(|c: char| c.is_whitespace() || PUNCTUATION.contains(c) || "\"#".contains(c));
+                    Token::Word(self.advance(end.unwrap_or(self.rest.len())).to_owned())
+                }
+            };
+            statement.tokens.push(token);
+        };
+        self.advance(1);
+        self.rest = self.rest.trim_start_matches([' ', '\t']);
+        if self.rest.starts_with('#') {
+            self.comment();
+        }
+        statement.comments = RefCell::new([comments, std::mem::take(&mut self.comments)].concat());
+        Ok(Some(statement))
+    }
+}
+
+/// Parses a configuration and its includes. The returned root holds the top-level statements and any trailing
+/// comments.
+pub(super) fn read(path: &Path) -> Result<Statement, String> {
+    read_file(path, 0, &mut 0)
+}
+
+fn read_file(path: &Path, depth: usize, bytes: &mut usize) -> Result<Statement, String> {
+    let source = Source::read(path).map_err(|errors| errors.to_string())?;
+    *bytes += source.text.len().max(FILE_LEN_MIN);
+    if depth > DEPTH_MAX || *bytes > BYTES_MAX {
+        return Err(format!(
+            "{}: includes are circular or exceed {} MiB in total",
+            path.display(),
+            BYTES_MAX >> 20
+        ));
+    }
+    let (mut parser, mut block) = (Parser::new(path, &source.text), Vec::new());
+    while let Some(statement) =
+        parser.statement(0).map_err(|reason| format!("{}:{}: {reason}", path.display(), parser.line))?
+    {
+        block.push(statement);
+    }
+    let block = Some(expand_includes(block, &source, depth, bytes)?);
+    Ok(Statement { block, comments: RefCell::new(parser.comments), ..Statement::default() })
+}
+
+fn expand_includes(
+    block: Vec<Statement>,
+    source: &Source,
+    depth: usize,
+    bytes: &mut usize,
+) -> Result<Vec<Statement>, String> {
+    let mut all = Vec::new();
+    for mut statement in block {
+        if let Some(inner) = statement.block.take() {
+            statement.block = Some(expand_includes(inner, source, depth + 1, bytes)?);
+        }
+        let mut included = Vec::new();
+        if statement.is("include") {
+            // The files may have been copied from another machine into a single directory.
+            let specified = source.resolve(&statement.joined(1));
+            let sibling = specified.file_name().map(|name| source.resolve(&name.to_string_lossy()));
+            let path = sibling.filter(|path| !specified.exists() && path.exists()).unwrap_or(specified);
+            let file = read_file(&path, depth + 1, bytes);
+            let file = file.map_err(|reason| {
+                if depth == 0 { format!("{}:{}: {reason}", statement.file, statement.line) } else { reason }
+            })?;
+            statement.comments.borrow_mut().append(&mut file.comments.take());
+            statement.mark_converted();
+            included = file.block.unwrap_or_default();
+        }
+        all.push(statement);
+        all.append(&mut included);
+    }
+    Ok(all)
+}

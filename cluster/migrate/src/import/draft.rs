@@ -1,0 +1,175 @@
+//! Building blocks for a generated network file: commented TOML tables and valid, unique names.
+
+use std::collections::BTreeMap;
+use std::net::Ipv6Addr;
+
+use leasehold_common::output::sanitize;
+use leasehold_config::{host_cell, lifetime_text};
+use leasehold_proto::time::Lifetime;
+use leasehold_proto::types::Prefix;
+use leasehold_proto::v1;
+
+use super::values;
+
+/// Maximum name length, leaving room for a numeric suffix.
+const NAME_LEN_MAX: usize = 54;
+
+/// 100::, the start of an unrouted block.
+const UNROUTED: u128 = 0x100 << 112;
+
+/// A TOML table in the network file.
+#[derive(Debug, Default)]
+pub(super) struct Table {
+    /// For example, `[[pool]]`.
+    header: &'static str,
+    pub(super) comments: Vec<String>,
+    keys: Vec<(&'static str, toml::Value, Vec<String>)>,
+    pub(super) options: toml::Table,
+    pub(super) option_comments: Vec<String>,
+    pub(super) is_commented_out: bool,
+}
+
+impl Table {
+    pub(super) fn new(header: &'static str) -> Self {
+        Self { header, ..Self::default() }
+    }
+
+    pub(super) fn definition(option: &v1::OptionDefinition, comments: Vec<String>) -> Self {
+        let mut table = Self { comments, ..Self::new("[[option]]") };
+        table.set("name", option.name.as_str());
+        option.enterprise.into_iter().for_each(|number| table.set("enterprise", number));
+        table.set("code", option.code);
+        table.set("type", option.r#type.as_str());
+        table
+    }
+
+    /// A pool that assigns no leases, needed because only links with a pool are served.
+    pub(super) fn placeholder_pool(name: &str, link: &str, on_link: Prefix, link_index: usize) -> Self {
+        let mut table = Self::new("[[pool]]");
+        table.comments = vec![
+            "Placeholder pool that assigns no leases. A link is served only if it has a pool.".to_owned(),
+        ];
+        table.set("name", name);
+        table.set("link", link);
+        if values::is_link_local(on_link) {
+            table.set("prefixes", format!("{}/64", Ipv6Addr::from(UNROUTED | (link_index as u128) << 64)));
+            table.set("delegated_length", 64);
+        } else {
+            table.set(
+                "addresses",
+                format!("{}/128", Ipv6Addr::from(on_link.last_bits().min(on_link.bits() | 1))),
+            );
+        }
+        table.set("renew_only", true);
+        table
+    }
+
+    pub(super) fn is_host(&self) -> bool {
+        self.header == "[[host]]"
+    }
+
+    /// Formats one of a host's keys as a CSV cell.
+    pub(super) fn cell(&self, key: &str) -> String {
+        match self.keys.iter().find(|(known, ..)| *known == key) {
+            Some((_, value, _)) => host_cell(key, value),
+            None if key == "options" && !self.options.is_empty() => {
+                host_cell(key, &self.options.clone().into())
+            }
+            None => String::new(),
+        }
+    }
+
+    pub(super) fn set(&mut self, key: &'static str, value: impl Into<toml::Value>) {
+        self.set_with_comments(key, value, Vec::new());
+    }
+
+    /// Sets a key with comments. Empty arrays are omitted.
+    pub(super) fn set_with_comments(
+        &mut self,
+        key: &'static str,
+        value: impl Into<toml::Value>,
+        comments: Vec<String>,
+    ) {
+        match value.into() {
+            toml::Value::Array(items) if items.is_empty() => self.comments.extend(comments),
+            value => self.keys.push((key, value, comments)),
+        }
+    }
+
+    pub(super) fn text(&self) -> String {
+        let mut text = comment(&self.comments);
+        let marker = if self.is_commented_out { "# " } else { "" };
+        let line = |text: &mut String, line: &str| {
+            text.extend(line.lines().map(|line| format!("{marker}{line}\n")));
+        };
+        if !self.keys.is_empty() {
+            line(&mut text, self.header);
+        }
+        for (key, value, comments) in &self.keys {
+            text += &comment(comments);
+            line(&mut text, &format!("{key} = {value}"));
+        }
+        text += &comment(&self.option_comments);
+        if !self.options.is_empty() {
+            let owner = self.header.trim_matches(['[', ']']);
+            line(
+                &mut text,
+                &if owner == "options" { self.header.to_owned() } else { format!("[{owner}.options]") },
+            );
+        }
+        for (key, value) in &self.options {
+            line(&mut text, &format!("{key} = {value}"));
+        }
+        if text.is_empty() { text } else { text + "\n" }
+    }
+}
+
+pub(crate) fn lifetime(secs: u32) -> String {
+    lifetime_text(Lifetime::from_wire(secs))
+}
+
+/// Widens the global lifetime bounds to cover these values, because class lifetimes must lie within the bounds.
+pub(super) fn write_bounds(preferred: &[u32], valid: &[u32], table: &mut Table) {
+    let min_max =
+        |all: &[u32]| (all.iter().copied().min().unwrap_or(0), all.iter().copied().max().unwrap_or(0));
+    let (preferred, valid) = (min_max(preferred), min_max(valid));
+    let comments = vec!["These bounds are wide enough for the lifetimes that classes set.".to_owned()];
+    table.set_with_comments("preferred_min", lifetime(preferred.0.min(valid.0)), comments);
+    table.set("preferred_max", lifetime(preferred.1.min(valid.1)));
+    table.set("valid_min", lifetime(valid.0));
+    table.set("valid_max", lifetime(valid.1));
+}
+
+/// Formats `texts` as TOML comments, sanitised so that no input can escape the comment.
+pub(super) fn comment(texts: &[String]) -> String {
+    let lines = texts.iter().flat_map(|text| text.split('\n')).map(|line| line.replace('\t', "    "));
+    lines.map(|line| format!("# {}", sanitize(line.trim_end())).trim_end().to_owned() + "\n").collect()
+}
+
+/// Allocates unique names for one kind of item. Maps each name to the number of times it was requested.
+#[derive(Debug, Default)]
+pub(super) struct NameAllocator(BTreeMap<String, usize>);
+
+impl NameAllocator {
+    /// Returns a valid, unique name that is as close as possible to `preferred`.
+    pub(super) fn allocate(&mut self, preferred: &str) -> String {
+        let sanitise =
+            |c: char| if c.is_ascii_alphanumeric() || c == '.' { c.to_ascii_lowercase() } else { '-' };
+        let sanitised: String = preferred
+            .chars()
+            .map(sanitise)
+            .skip_while(|c| !c.is_ascii_alphanumeric())
+            .take(NAME_LEN_MAX)
+            .collect();
+        let stem =
+            Some(sanitised.trim_end_matches(['-', '.'])).filter(|stem| !stem.is_empty()).unwrap_or("unnamed");
+        let mut name = stem.to_owned();
+        while self.0.contains_key(&name) {
+            let count = self.0.entry(stem.to_owned()).or_default();
+            *count += 1;
+            name = format!("{stem}-{count}");
+        }
+        self.0.insert(name.clone(), 1);
+        name
+    }
+}

@@ -1,0 +1,167 @@
+//! Converts a Kea DHCPv6 configuration (docs/guides/migration.md).
+//!
+//! `json` parses the file into `node`s. Reading a parameter marks it as converted, and the caller can then mark it as
+//! changed or skipped. `verdicts` finally visits every node, so that none is silently ignored.
+
+mod classes;
+mod conversion;
+pub(crate) mod database;
+mod definitions;
+mod hosts;
+mod json;
+pub(super) mod leases;
+mod lifetimes;
+mod links;
+mod names;
+mod node;
+mod options;
+mod pools;
+mod selection;
+mod stored_hosts;
+mod subnet;
+pub(crate) mod subnet_ids;
+mod verdicts;
+
+use std::collections::BTreeSet;
+
+use leasehold_proto::expression::kea_names;
+use leasehold_proto::options::catalogue;
+
+use super::draft::{NameAllocator, Table, comment};
+use super::finish::{self, Imported, Settings};
+use super::report::{HasVerdict, Report};
+use super::values;
+use classes::Classes;
+use conversion::Conversion;
+use definitions::Definitions;
+use lifetimes::Lifetimes;
+use node::{Node, server_of};
+
+/// The option that Kea always accepts from relays.
+const ERP_LOCAL_DOMAIN: u16 = 65;
+
+const HW_ADDRESS_NOTE: &str = "Leasehold reads a client's hardware address from relay option 79, falling back to the link-local \
+     address or the DUID. Kea checks the DUID first, and also checks Remote-Id and DOCSIS options. Run \
+     `leasehold shadow` to find affected clients, and identify them by `duid` or `remote_id` instead";
+
+pub(super) fn import(settings: &Settings) -> Result<Imported, String> {
+    let mut root = json::read(&settings.file)?;
+    if settings.hosts.is_some() {
+        stored_hosts::add(&mut root)?;
+    }
+    let server = server_of(&root)?;
+    let (mut head, mut report) = (Vec::new(), Report::default());
+    let first = comment(&[root.comments.take(), server.comments.take()].concat());
+    let mut conversion = Conversion {
+        server,
+        definitions: Definitions::read(server, &mut head),
+        classes: Classes::new(server),
+        lifetimes: Lifetimes::from_scopes(&[server]),
+        tables: Vec::new(),
+        link_names: NameAllocator::default(),
+        pool_names: NameAllocator::default(),
+        host_names: NameAllocator::default(),
+        pools: Vec::new(),
+        hosts: Vec::new(),
+        global_hosts: Vec::new(),
+        global_by_address: hosts::global_by_address(server),
+    };
+    let preference = conversion.definitions.preference(server);
+    let links = links::group(server);
+    head.extend(conversion.globals(&links));
+    conversion.links(&links);
+    conversion.other_global_hosts();
+    if conversion.hosts.iter().any(|host| host.get("hw-address").is_some()) {
+        report.notes.push(HW_ADDRESS_NOTE.to_owned());
+    }
+    let relationship = conversion.relationship(settings, preference, &mut report);
+    let Conversion { classes, definitions, mut tables, hosts, .. } = conversion;
+    head.extend(classes.tables(server, &definitions));
+    let rest = Some(comment(&root.take_comments())).filter(|rest| !rest.is_empty());
+    let rest = rest
+        .map(|rest| format!("# Other comments from the Kea configuration:\n#\n{rest}"))
+        .unwrap_or_default();
+    head.append(&mut tables);
+    head.push(relationship);
+    let (text, hosts) =
+        finish::render(settings, [&first, &rest], head, |at, reason| hosts[at].mark_skipped(reason));
+    verdicts::collect(server, "", "", &mut report.entries);
+    if let node::Json::Map(members) = &root.value {
+        for (key, node) in members.iter().filter(|(key, _)| key != "Dhcp6" && root.get("Dhcp6").is_some()) {
+            verdicts::collect(node, key, key, &mut report.entries);
+        }
+    }
+    Ok(Imported { text, hosts, report })
+}
+
+impl Conversion<'_> {
+    fn globals(&self, links: &[Vec<subnet::Subnet<'_>>]) -> [Table; 4] {
+        let [mut server, mut lifetimes, mut options] =
+            ["[server]", "[lifetimes]", "[options]"].map(Table::new);
+        let key = "relay-supplied-options";
+        let code = |text: &&str| {
+            let code = text.parse().ok().or_else(|| Some(kea_names().find(|(name, _)| name == text)?.1));
+            code.or_else(|| self.server.get(key)?.refuse(format!("unknown option `{text}`")))
+        };
+        let codes: Option<Vec<u16>> = self.server.strings(&[key]).iter().map(code).collect();
+        if let Some(codes) = codes.filter(|codes| !codes.is_empty()) {
+            let (codes, reserved): (Vec<u16>, Vec<u16>) = codes.iter().partition(|code| {
+                catalogue::reserved(**code).or_else(|| catalogue::newly_reserved(**code)).is_none()
+            });
+            if !reserved.is_empty() {
+                self.server.mark_key_changed(
+                    key,
+                    format!("relays cannot supply options {reserved:?}, which are reserved by the protocol"),
+                );
+            }
+            let codes: BTreeSet<u32> = codes.into_iter().chain([ERP_LOCAL_DOMAIN]).map(u32::from).collect();
+            server.set_with_comments("relay_supplied", Vec::from_iter(codes), self.server.comments_of(key));
+        }
+        self.lifetimes.write(["preferred", "valid"], self.server, &mut lifetimes);
+        let subnet_lifetimes = links.iter().flatten().map(|subnet| Lifetimes::from_scopes(&subnet.scopes));
+        lifetimes::write_bounds(
+            self.server,
+            &Vec::from_iter(subnet_lifetimes.chain([self.lifetimes])),
+            &mut lifetimes,
+        );
+        self.definitions.write(self.definitions.options(&[self.server], 1), &[self.server], &mut options);
+        [server, lifetimes, names::global_table(self.server), options]
+    }
+
+    fn relationship(&mut self, settings: &Settings, preference: Option<u8>, report: &mut Report) -> Table {
+        // Class-restricted pools must be tried before open ones.
+        self.pools.sort_by_key(|(is_open, _)| *is_open);
+        let pools = self.pools.iter().map(|(_, name)| name.clone()).collect();
+        let duid = match &settings.server_duid {
+            Some(duid) => {
+                self.server.mark_key_skipped("server-id", "overridden by --server-duid");
+                Some(duid.as_bytes().to_vec())
+            }
+            None => self.server.get("server-id").and_then(server_duid),
+        };
+        if duid.is_none() {
+            report.notes.push(finish::missing_duid_note("Kea", "/var/lib/kea/kea-dhcp6-serverid"));
+        }
+        let mut table = finish::relationship("kea", settings, pools, preference, duid.as_deref());
+        table.comments = self.server.comments_of("server-id");
+        table
+    }
+}
+
+/// Returns the DUID (RFC 9915 §11) if `server-id` specifies all of it.
+fn server_duid(node: &Node) -> Option<Vec<u8>> {
+    let number = |key| node.number(key).filter(|number| *number > 0).map(u32::to_be_bytes);
+    let (hardware, time, enterprise) =
+        (number("htype").unwrap_or([0, 0, 0, 1]), number("time"), number("enterprise-id"));
+    node.flag("persist");
+    let head = match node.text("type") {
+        Some("LLT") => time.map(|time| [&[0, 1], &hardware[2..], &time].concat()),
+        Some("EN") => Some([&[0, 2][..], &enterprise.unwrap_or(2495u32.to_be_bytes())].concat()),
+        Some("LL") => Some([&[0, 3], &hardware[2..]].concat()),
+        _ => None,
+    };
+    let duid = head
+        .zip(node.text("identifier").and_then(values::parse_binary))
+        .map(|(head, rest)| [head, rest].concat());
+    duid.or_else(|| node.refuse("Kea generated part of the DUID; pass the complete DUID with --server-duid"))
+}

@@ -1,0 +1,65 @@
+//! Kea's subnet IDs, which its leases and host tables refer to.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use leasehold_proto::types::Prefix;
+
+use super::database::{Database, Dialect};
+use super::json;
+use super::node::{Node, server_of};
+use super::subnet::delegated_in;
+use crate::import::values;
+
+/// Pairs each subnet with its ID. Up to version 2.4, Kea assigns missing IDs from 1, shared networks first.
+pub(super) fn with_ids(server: &Node) -> Vec<(u32, &Node)> {
+    let shared = server.list("shared-networks").iter().flat_map(|network| network.list("subnet6"));
+    let mut auto_ids = 1..;
+    let number =
+        |subnet: &Node| subnet.number("id").filter(|id| *id > 0).or_else(|| auto_ids.next()).unwrap_or(0);
+    let all: Vec<&Node> = shared.chain(server.list("subnet6")).collect();
+    all.iter().copied().map(number).zip(all.iter().copied()).collect()
+}
+
+/// The parts of a Kea configuration that an export needs.
+pub(crate) struct Subnets {
+    on_link: BTreeMap<Prefix, u32>,
+    delegated: BTreeMap<Prefix, u32>,
+    /// `None` if Kea stores its leases in a file.
+    pub(crate) database: Option<Dialect>,
+}
+
+impl Subnets {
+    pub(crate) fn read(file: &Path) -> Result<Self, String> {
+        let root = json::read(file)?;
+        let server = server_of(&root)?;
+        let database =
+            server.get("lease-database").and_then(Database::from_node).map(|database| database.dialect);
+        let mut subnets = Self { on_link: BTreeMap::new(), delegated: BTreeMap::new(), database };
+        for (id, subnet) in with_ids(server) {
+            subnets.on_link.extend(subnet.text("subnet").and_then(values::prefix).map(|prefix| (prefix, id)));
+            subnets.delegated.extend(delegated_in(subnet).map(|prefix| (prefix, id)));
+        }
+        Ok(subnets)
+    }
+
+    /// The ID of the subnet that contains `address`.
+    pub(crate) fn id_for_address(&self, address: Prefix) -> Option<u32> {
+        find_containing(&self.on_link, address)
+    }
+
+    /// The ID of the subnet that delegates `prefix`, through a pool or a reservation in the file.
+    pub(crate) fn id_for_delegated(&self, prefix: Prefix) -> Option<u32> {
+        find_containing(&self.delegated, prefix)
+    }
+}
+
+fn find_containing(subnets: &BTreeMap<Prefix, u32>, inner: Prefix) -> Option<u32> {
+    let nearest = subnets.range(..=inner).next_back().filter(|(outer, _)| outer.contains(inner));
+    let any = || {
+        (0..inner.len_bits())
+            .rev()
+            .find_map(|bits| subnets.get(&Prefix::containing(inner.bits(), bits.into()).ok()?))
+    };
+    nearest.map(|(_, id)| id).or_else(any).copied()
+}

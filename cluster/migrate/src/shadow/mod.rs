@@ -1,0 +1,286 @@
+//! `leasehold shadow`: captures a live server's traffic and reports where Leasehold would respond differently
+//! (docs/guides/migration.md).
+//!
+//! `capture` reads datagrams and `pairs` matches messages with responses. The `twin` produces Leasehold's response,
+//! `compare` and `options` find the differences, and `tally` counts them. `lease_sync` keeps the twin's leases in
+//! step with the live server's.
+
+mod capture;
+mod compare;
+mod lease_sync;
+mod options;
+mod pairs;
+mod tally;
+mod twin;
+
+#[cfg(test)]
+mod tests;
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::time::{Duration, Instant};
+
+use clap::{ArgGroup, Args};
+use leasehold_admin::commands::hosts::read_hosts;
+use leasehold_common::bytes::hex;
+use leasehold_common::exit::{ExitKind, Failure};
+use leasehold_common::format::Output;
+use leasehold_common::output;
+use leasehold_config::{NetworkConfig, parse_duration};
+use leasehold_frontend_core::codec::decode;
+use leasehold_frontend_core::codec::reply::ServerMessage;
+use leasehold_frontend_core::codec::wire::opt;
+use leasehold_frontend_core::engine::{Interface, Packet};
+use leasehold_proto::network::Network;
+use leasehold_proto::options::Dictionary;
+use leasehold_proto::types::did_you_mean;
+use leasehold_proto::v1;
+use nix::sys::signal::{SigSet, Signal};
+
+use capture::CaptureEvent;
+use compare::Comparison;
+use pairs::{Pair, Pairs};
+use tally::Tally;
+use twin::Twin;
+
+/// Maximum number of datagrams queued for comparison.
+const QUEUE_LEN: usize = 16_384;
+/// The twin is reset at this many leases, to bound memory. It relearns each lease on renewal.
+const LEARNT_MAX: usize = 500_000;
+
+/// Arguments of `leasehold shadow`.
+#[derive(Args, Debug)]
+#[command(group(ArgGroup::new("from").args(["interface", "read"]).required(true)))]
+pub struct ShadowCommand {
+    /// Network file to compare with the live server.
+    network: PathBuf,
+    /// Capture on this interface of the live server. LINK is the link of its directly attached clients. May be repeated.
+    #[arg(long, value_name = "NAME[=LINK]")]
+    interface: Vec<String>,
+    /// Read a pcap or pcapng file instead of capturing.
+    #[arg(long, value_name = "FILE")]
+    read: Option<PathBuf>,
+    /// Link of the directly attached clients in the capture file.
+    #[arg(long, requires = "read", conflicts_with = "interface")]
+    link: Option<String>,
+    /// Additional host reservations, in the CSV format of `admin hosts import`.
+    #[arg(long, value_name = "FILE")]
+    hosts: Option<PathBuf>,
+    /// Capture for this long, for example 10m [default: until Ctrl-C].
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration, conflicts_with = "read")]
+    duration: Option<Duration>,
+    /// Output format.
+    #[arg(long, value_enum, default_value_t = Output::Table)]
+    output: Output,
+}
+
+struct Shadow {
+    twin: Twin,
+    /// The inputs needed to rebuild the twin.
+    twin_inputs: (v1::Network, Vec<v1::Host>, Vec<Interface>),
+    network: Arc<Network>,
+    dictionary: Dictionary,
+    /// The server DUIDs in the network file.
+    server_duids: Vec<Vec<u8>>,
+    pairs: Pairs,
+    tally: Tally,
+    /// Whether to print the first difference of each kind immediately.
+    is_live: bool,
+}
+
+/// Runs `leasehold shadow`.
+///
+/// # Errors
+///
+/// Fails if a file cannot be read or an interface cannot be captured.
+pub fn run(command: &ShadowCommand) -> Result<(), Failure> {
+    let config_error = |reason: String| Failure::new(ExitKind::Configuration, reason);
+    let network =
+        NetworkConfig::load(&command.network).map_err(|errors| config_error(errors.to_string()))?.to_wire();
+    let hosts = command
+        .hosts
+        .as_ref()
+        .map(|file| read_hosts(file, &network.definitions))
+        .transpose()
+        .map_err(config_error)?;
+    let sources = command
+        .interface
+        .iter()
+        .map(|arg| arg.split_once('=').map_or((&arg[..], None), |(name, link)| (name, Some(link))));
+    let sources = sources.chain(command.read.as_ref().map(|_| ("capture", command.link.as_deref())));
+    let interface = |(index, (name, link)): (u32, (&str, Option<&str>))| Interface {
+        index,
+        name: name.to_owned(),
+        link: link.map(str::to_owned),
+        relays: true,
+    };
+    let interfaces: Vec<Interface> = (1..).zip(sources).map(interface).collect();
+    let links = || network.links.iter().map(|link| link.name.as_str());
+    if let Some(unknown) = interfaces
+        .iter()
+        .filter_map(|interface| interface.link.as_deref())
+        .find(|name| !links().any(|link| link == *name))
+    {
+        return Err(Failure::usage(format!(
+            "there is no link `{unknown}`{}",
+            did_you_mean(unknown, links())
+        )));
+    }
+    let mut shadow =
+        Shadow::new(network, &hosts.unwrap_or_default(), interfaces.clone()).map_err(config_error)?;
+    match &command.read {
+        Some(file) => capture::read(file, |event| shadow.handle(event)).map_err(config_error)?,
+        None => shadow.listen(&interfaces, command.duration).map_err(Failure::other)?,
+    }
+    let tally = shadow.finish();
+    output::print(command.output.render(&tally, |tally| tally.text())?)
+}
+
+impl Shadow {
+    fn new(wire: v1::Network, hosts: &[v1::Host], interfaces: Vec<Interface>) -> Result<Self, String> {
+        let server_duids = wire.relationships.iter().map(|ours| ours.server_duid.clone()).collect();
+        let dictionary = Dictionary::new(&wire.definitions).unwrap_or_default();
+        let (twin, network) = Twin::new(wire.clone(), hosts, interfaces.clone())?;
+        Ok(Self {
+            twin,
+            twin_inputs: (wire, hosts.to_vec(), interfaces),
+            network,
+            dictionary,
+            server_duids,
+            pairs: Pairs::default(),
+            tally: Tally::default(),
+            is_live: false,
+        })
+    }
+
+    fn listen(&mut self, interfaces: &[Interface], duration: Option<Duration>) -> Result<(), String> {
+        let sockets: Vec<_> =
+            interfaces.iter().map(|interface| capture::open(&interface.name)).collect::<Result<_, _>>()?;
+        let (started, (sender, incoming)) = (Instant::now(), mpsc::sync_channel(QUEUE_LEN));
+        let signals = SigSet::from_iter([Signal::SIGINT, Signal::SIGTERM]);
+        signals.thread_block().map_err(|error| format!("cannot install signal handlers: {error}"))?;
+        for (at, socket) in sockets.into_iter().enumerate() {
+            let sender = sender.clone();
+            std::thread::spawn(move || capture::listen(&socket, at, started, &sender));
+        }
+        std::thread::spawn(move || signals.wait().map(|_| sender.send(CaptureEvent::End(None))));
+        self.is_live = true;
+        output::eprint("Listening without responding. Press Ctrl-C to stop and print a summary.");
+        while duration.is_none_or(|duration| started.elapsed() < duration) {
+            match incoming.recv_timeout(Duration::from_millis(200)).map(|incoming| self.handle(incoming)) {
+                Ok(true) => {}
+                Err(RecvTimeoutError::Timeout) => self.advance_to(started.elapsed()),
+                Ok(false) | Err(RecvTimeoutError::Disconnected) => break,
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns `false` at the end of the capture.
+    fn handle(&mut self, event: CaptureEvent) -> bool {
+        match event {
+            CaptureEvent::Datagram(datagram) => {
+                self.advance_to(datagram.at);
+                if let Some(pair) = self.pairs.push(datagram) {
+                    self.compare_pair(&pair);
+                }
+            }
+            CaptureEvent::Missed(count) => self.tally.missed_packets += count,
+            CaptureEvent::End(reason) => {
+                reason.into_iter().for_each(|reason| output::eprint(format_args!("warning: {reason}")));
+                return false;
+            }
+        }
+        true
+    }
+
+    fn advance_to(&mut self, now: Duration) {
+        while let Some(pair) = self.pairs.pop_overdue(now) {
+            self.compare_pair(&pair);
+        }
+        let (wire, hosts, interfaces) = &self.twin_inputs;
+        if self.twin.learnt >= LEARNT_MAX
+            && let Ok(fresh) = Twin::new(wire.clone(), hosts, interfaces.clone())
+        {
+            (self.twin, self.network) = fresh;
+        }
+        self.twin.advance_to(now);
+    }
+
+    fn compare_pair(&mut self, Pair { message: datagram, client, response }: &Pair) {
+        // Declared first, because the two responses must share a borrow lifetime.
+        let twin_response;
+        let Ok(live) = response.as_deref().map(ServerMessage::decode).transpose() else {
+            self.tally.missed_packets += 1;
+            return;
+        };
+        // Readdress the message to the twin, so that a different server DUID does not mask other differences.
+        let (server, ours) = (
+            live.as_ref().and_then(|live| live.server_id),
+            self.network.relationships[0].server_duid.clone(),
+        );
+        let addressee =
+            pairs::innermost(&datagram.payload).and_then(|(inner, _)| pairs::option(inner, opt::SERVER_ID));
+        let is_for_us = addressee.is_some_and(|addressee| {
+            Some(addressee) == server || self.server_duids.iter().any(|duid| duid == addressee)
+        });
+        let readdressed = pairs::with_server_id(&datagram.payload, ours.as_bytes(), 0).filter(|_| is_for_us);
+        let bytes = readdressed.as_ref().unwrap_or(&datagram.payload);
+        let message = decode(bytes).ok().map(|decoded| decoded.message);
+        if let Some((message, live)) = message.as_ref().zip(live.as_ref()) {
+            lease_sync::before_request(&mut self.twin, message, live);
+        }
+        let ((source, source_port), destination) = (datagram.source, datagram.destination);
+        let interface_index = u32::try_from(datagram.interface + 1).unwrap_or(0);
+        let event;
+        (twin_response, event) =
+            self.twin.handle(&Packet { bytes, source, source_port, destination, interface_index }, *client);
+        let response = twin_response
+            .as_deref()
+            .and_then(|response| ServerMessage::decode(pairs::innermost(response)?.0).ok());
+        let (network, dictionary, machine) = (&*self.network, &self.dictionary, &self.twin.machine);
+        let mut comparison = Comparison {
+            network,
+            dictionary,
+            machine,
+            message: message.as_ref(),
+            event: &event,
+            differences: Vec::new(),
+        };
+        comparison.compare(live.as_ref(), response.as_ref());
+        if let Some(server) = server.filter(|server| self.server_duids.iter().all(|duid| duid != server)) {
+            let ours = self
+                .server_duids
+                .first()
+                .filter(|duid| !duid.is_empty())
+                .map_or("a generated DUID".to_owned(), |duid| hex(duid));
+            comparison.record_if_different("server DUID", [hex(server), ours], |_| {
+                "clients renew with the DUID of their current server: set `server_duid`".to_owned()
+            });
+        }
+        let differences = comparison.differences;
+        self.tally.compared += 1;
+        self.tally.answered += u64::from(live.is_some());
+        self.tally.alike += u64::from(differences.is_empty());
+        self.tally.only_expected +=
+            u64::from(!differences.is_empty() && differences.iter().all(|difference| difference.is_expected));
+        let client_label = if event.duid.is_empty() { client.to_string() } else { hex(&event.duid) };
+        for difference in differences {
+            let kind = if event.message.is_empty() { "message" } else { &event.message };
+            if let Some(new) =
+                self.tally.add([kind, &event.link, &client_label], difference).filter(|_| self.is_live)
+            {
+                output::eprint(new.line());
+            }
+        }
+        lease_sync::after_response(&mut self.twin, live.as_ref(), response.as_ref());
+    }
+
+    fn finish(mut self) -> Tally {
+        (self.tally.unfinished, self.tally.lone_answers) =
+            (self.pairs.pending() as u64, self.pairs.unmatched_responses);
+        self.tally.finish();
+        self.tally
+    }
+}

@@ -1,0 +1,77 @@
+//! The command line of `leasehold init`.
+
+use std::net::{IpAddr, Ipv6Addr};
+use std::path::PathBuf;
+
+use clap::Args;
+use leasehold_config::address::peer_address;
+use leasehold_proto::types::Prefix;
+
+/// Arguments of `leasehold init`.
+#[derive(Args, Debug, Default)]
+#[command(
+    after_help = "Without --prefix, init prompts for the settings when run in a terminal. Without --store and \
+         --frontend, it sets up a single-machine site."
+)]
+pub(crate) struct InitCommand {
+    /// Prefix of the client link to assign addresses from, such as 2001:db8:1::/64.
+    #[arg(long, value_parser = parse_prefix)]
+    pub(super) prefix: Option<Prefix>,
+    /// Frontend interface on the client link; omit if all clients are behind relays.
+    #[arg(long, value_name = "NAME")]
+    pub(super) interface: Option<String>,
+    /// Frontend interface that receives relayed messages.
+    #[arg(long, value_name = "NAME")]
+    pub(super) relay_interface: Option<String>,
+    /// Prefix pool for delegation to routers, such as 2001:db8:f000::/36.
+    #[arg(long, value_name = "PREFIX", value_parser = parse_prefix)]
+    pub(super) delegate: Option<Prefix>,
+    /// Length of the delegated prefixes [default: 56].
+    #[arg(long, value_name = "BITS", requires = "delegate")]
+    pub(super) delegated_length: Option<u8>,
+    /// DNS servers for clients; may be repeated.
+    #[arg(long, value_name = "ADDRESS", value_delimiter = ',')]
+    pub(super) dns: Vec<Ipv6Addr>,
+    /// Hostname or address of a store node; specify three or five.
+    #[arg(long, value_name = "HOST", value_delimiter = ',', value_parser = parse_host, requires = "frontend")]
+    pub(super) store: Vec<String>,
+    /// Hostname or address of a frontend; specify two or more for failover.
+    ///
+    /// A frontend can share a machine with a store node.
+    #[arg(long, value_name = "HOST", value_delimiter = ',', value_parser = parse_host, requires = "store")]
+    pub(super) frontend: Vec<String>,
+    /// Cluster name [default: site].
+    #[arg(long, value_name = "NAME")]
+    pub(super) cluster: Option<String>,
+    /// Listen address for metrics [default: ::1].
+    ///
+    /// Use :: to listen on all addresses. Metrics are served without authentication.
+    #[arg(long, value_name = "ADDRESS")]
+    pub(super) metrics: Option<IpAddr>,
+    /// Output directory [default: /etc/leasehold].
+    #[arg(long)]
+    pub(super) dir: Option<PathBuf>,
+    /// Start both services with systemd and apply the network file (single-machine sites only).
+    #[arg(long, conflicts_with_all = ["store", "dir"])]
+    pub(super) start: bool,
+}
+
+/// Parses a prefix, allowing host bits as in the output of `ip address`.
+pub(super) fn parse_prefix(text: &str) -> Result<Prefix, String> {
+    let (address, length) = text.trim().split_once('/').unwrap_or_default();
+    let prefix = address.parse::<Ipv6Addr>().ok().zip(length.parse().ok());
+    let prefix = prefix.and_then(|(address, length)| Prefix::containing(address.to_bits(), length).ok());
+    prefix.ok_or_else(|| format!("`{text}` is not an IPv6 prefix; use the form 2001:db8:1::/64"))
+}
+
+/// Parses a hostname or address. The result is also used as a directory name.
+pub(super) fn parse_host(text: &str) -> Result<String, String> {
+    let host = text.trim().trim_start_matches('[').trim_end_matches(']').to_lowercase();
+    match host.parse::<IpAddr>() {
+        Ok(address) => Ok(address.to_string()),
+        Err(_) if host.starts_with(char::is_alphanumeric) && peer_address(&format!("{host}:1")).is_ok() => {
+            Ok(host)
+        }
+        Err(_) => Err(format!("invalid host `{text}`: expected a hostname or IP address without a port")),
+    }
+}
