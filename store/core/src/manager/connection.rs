@@ -1,11 +1,19 @@
 //! Per-connection state of the session manager.
 
-use super::{Token, TraceId};
+use super::traces::TraceId;
 use leasehold_proto::session::{Heartbeat, Inquiry, Liveness};
 use leasehold_proto::time::LocalTime;
 use leasehold_proto::types::{Epoch, FrontendId, LogIndex, Prefix, RangeId, UpdateSeq};
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
+
+/// Identifies a frontend connection. Assigned by the shell and never reused.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct ConnectionId(pub u64);
+
+/// Matches a proposed command to its outcome.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Token(pub u64);
 
 /// The kind of a proposed command.
 #[derive(Debug, Clone, Copy)]

@@ -1,7 +1,7 @@
 //! Refuses evicted or unknown sessions (docs/design/safety.md#eviction).
 
-use super::connection::Proposal;
-use super::{ConnectionId, SessionManager};
+use super::connection::{ConnectionId, Proposal};
+use super::state::SessionManager;
 use crate::machine::{Audience, Event, Machine, SessionView};
 use leasehold_proto::session::{RefusalReason, StoreEvent};
 use leasehold_proto::types::Epoch;

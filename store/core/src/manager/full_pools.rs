@@ -1,6 +1,6 @@
 //! Emits journal events when pools fill up or recover. The state is kept only in the current leader's memory.
 
-use super::JournalEvent;
+use super::relationships::JournalEvent;
 use crate::machine::{Machine, PoolFill};
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::types::PoolId;

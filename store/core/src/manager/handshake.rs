@@ -1,9 +1,9 @@
 //! Opens and resumes sessions, and dispatches their messages after the Welcome.
 
-use super::connection::{Connection, Load, Progress, Proposal, Stream};
+use super::connection::{Connection, ConnectionId, Load, Progress, Proposal, Stream, Token};
 use super::eviction::has_ended;
 use super::hosts::needs_hosts;
-use super::{ConnectionId, ManagerOutput, SessionManager, Token};
+use super::state::{ManagerOutput, SessionManager};
 use crate::machine::{Command, Machine, SessionView};
 use leasehold_proto::session::{FromStore, Hello, RefusalReason, StoreEvent, StreamEntry, ToStore, Welcome};
 use leasehold_proto::time::LocalTime;
@@ -258,7 +258,7 @@ impl SessionManager {
                 let response = FromStore::Lookup { link, duid, leases, index: machine.applied() };
                 self.out.push(ManagerOutput::Send(id, response));
             }
-            ToStore::Trace(report) => self.handle_trace_report(&frontend, report),
+            ToStore::Trace(report) => self.traces.record_report(&frontend, report),
             ToStore::Inquire(inquiry) => self.queue_inquiry(id, inquiry),
             ToStore::Denied(inquiry) => self.forward_denial(id, inquiry, machine),
             ToStore::Batch(_) | ToStore::Heartbeat(_) | ToStore::Hello(_) => {

@@ -3,8 +3,8 @@
 //! A first-release frontend would assign reserved addresses to any client. It is refused before it can acknowledge a
 //! reservation, so the state machine waits for it like any unreachable session.
 
-use super::connection::Load;
-use super::{ConnectionId, SessionManager};
+use super::connection::{ConnectionId, Load};
+use super::state::SessionManager;
 use crate::machine::{Event, Machine};
 use leasehold_proto::host::HostEvent;
 use leasehold_proto::session::{LoadChunk, RefusalReason, StoreEvent};

@@ -9,8 +9,8 @@
 //! Inquiries go through the store because a relay may reach only one partner. They are encoded as lookups so that
 //! older releases can parse them; with such a release on the path, the client gets no response.
 
-use super::connection::Connection;
-use super::{ConnectionId, ManagerOutput, SessionManager, Token};
+use super::connection::{Connection, ConnectionId, Token};
+use super::state::{ManagerOutput, SessionManager};
 use crate::machine::{Machine, Promiser};
 use leasehold_proto::session::{FromStore, Inquiry};
 use leasehold_proto::types::Epoch;

@@ -1,7 +1,8 @@
 //! Streams state to a session: live log entries, catch-up from the history, and full loads.
 
-use super::connection::Load;
-use super::{ConnectionId, ManagerOutput, SessionManager, hosts};
+use super::connection::{ConnectionId, Load};
+use super::hosts;
+use super::state::{ManagerOutput, SessionManager};
 use crate::machine::{Audience, Event, Machine};
 use leasehold_proto::session::{FromStore, LoadChunk, StreamEntry};
 use leasehold_proto::types::{Epoch, FrontendId, LogIndex};

@@ -1,11 +1,5 @@
 //! Client traces of the current term, at most [`TRACES_MAX`]. Traces bypass batch ordering and the log.
-//!
-//! Sessions receive the trace list when they connect and whenever it changes. Reported events are restricted to
-//! active traces and labelled with the connection's frontend. Collect them with
-//! [`SessionManager::drain_trace_output`] after each call.
 
-use super::{ConnectionId, ManagerOutput, SessionManager};
-use leasehold_proto::session::FromStore;
 use leasehold_proto::trace::{TRACES_MAX, TraceFilter, TraceReport, TracedClient};
 use leasehold_proto::types::FrontendId;
 use leasehold_proto::v1;
@@ -43,7 +37,7 @@ pub enum TraceOutput {
 pub(super) struct Traces {
     active: BTreeMap<TraceId, ActiveTrace>,
     last: u64,
-    out: Vec<TraceOutput>,
+    pub(super) out: Vec<TraceOutput>,
 }
 
 #[derive(Debug)]
@@ -66,73 +60,33 @@ impl Traces {
         }
     }
 
-    fn ids(&self) -> Vec<TraceId> {
+    pub(super) fn ids(&self) -> Vec<TraceId> {
         self.active.keys().copied().collect()
     }
 
-    fn filters(&self) -> Vec<TraceFilter> {
+    pub(super) fn filters(&self) -> Vec<TraceFilter> {
         let filter =
             |(id, active): (&TraceId, &ActiveTrace)| TraceFilter { id: id.0, client: active.client.clone() };
         self.active.iter().map(filter).collect()
     }
-}
 
-impl SessionManager {
-    /// Starts tracing a client.
-    ///
-    /// # Errors
-    /// Fails if this node is not the leader or too many traces are running.
-    pub fn start_trace(&mut self, client: TracedClient) -> Result<TraceId, TraceRefusal> {
-        if !self.leading {
-            return Err(TraceRefusal::NotLeading);
-        }
-        if self.traces.active.len() >= TRACES_MAX {
+    pub(super) fn start(&mut self, client: TracedClient) -> Result<TraceId, TraceRefusal> {
+        if self.active.len() >= TRACES_MAX {
             return Err(TraceRefusal::TooMany);
         }
-        self.traces.last += 1;
-        let id = TraceId(self.traces.last);
-        self.traces.active.insert(id, ActiveTrace { client, listening: BTreeSet::new() });
-        self.broadcast_traces();
+        self.last += 1;
+        let id = TraceId(self.last);
+        self.active.insert(id, ActiveTrace { client, listening: BTreeSet::new() });
         Ok(id)
     }
 
-    /// Ends a trace. Does nothing if it has ended already.
-    pub fn end_trace(&mut self, id: TraceId) {
-        if self.traces.active.remove(&id).is_some() {
-            self.broadcast_traces();
-        }
+    /// Returns whether the trace was active.
+    pub(super) fn end(&mut self, id: TraceId) -> bool {
+        self.active.remove(&id).is_some()
     }
 
-    /// The currently connected frontends.
-    #[must_use]
-    pub fn connected(&self) -> BTreeSet<FrontendId> {
-        self.by_epoch.values().filter_map(|id| self.connections.get(id)).map(|c| c.frontend.clone()).collect()
-    }
-
-    /// Moves the frontends' reports into `out`.
-    pub fn drain_trace_output(&mut self, out: &mut Vec<TraceOutput>) {
-        out.append(&mut self.traces.out);
-    }
-
-    /// Sends the trace list to every session whose copy is stale.
-    fn broadcast_traces(&mut self) {
-        let ids: Vec<ConnectionId> = self.by_epoch.values().copied().collect();
-        for id in ids {
-            self.send_traces(id);
-        }
-    }
-
-    /// Sends the trace list to one session if its copy is stale.
-    pub(super) fn send_traces(&mut self, id: ConnectionId) {
-        let active = self.traces.ids();
-        let stream = self.connections.get_mut(&id).and_then(|c| c.stream.as_mut());
-        let Some(stream) = stream.filter(|s| s.sent_traces != active) else { return };
-        stream.sent_traces = active;
-        self.out.push(ManagerOutput::Send(id, FromStore::Traces(self.traces.filters())));
-    }
-
-    pub(super) fn handle_trace_report(&mut self, frontend: &FrontendId, report: TraceReport) {
-        let Traces { active, out, .. } = &mut self.traces;
+    pub(super) fn record_report(&mut self, frontend: &FrontendId, report: TraceReport) {
+        let Self { active, out, .. } = self;
         let mut following = Vec::new();
         for id in report.in_force.into_iter().take(TRACES_MAX).map(TraceId) {
             let Some(trace) = active.get_mut(&id) else { continue };

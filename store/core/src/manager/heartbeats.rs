@@ -3,8 +3,8 @@
 //! Each session receives the status of its partners and of its own frontend, so both partners choose the responder
 //! from the same data (FO-910). A status is sent exactly when it differs from the last one sent.
 
-use super::connection::Connection;
-use super::{ConnectionId, ManagerOutput, SessionManager};
+use super::connection::{Connection, ConnectionId};
+use super::state::{ManagerOutput, SessionManager};
 use crate::machine::{Machine, SessionView};
 use leasehold_proto::network::Relationship;
 use leasehold_proto::session::{FromStore, Heartbeat, InterfaceHealth, Liveness};
