@@ -1,58 +1,14 @@
 //! The commands in a log entry, and their Protobuf encoding.
 
-use super::QuarantineRequest;
-use leasehold_proto::convert::ConvertError;
+use super::format::{FORMAT_VERSION, FormatError, check_format};
+use leasehold_proto::convert::{self, ConvertError};
 use leasehold_proto::reconfigure::{ReconfigureMessage, ReconfigureScope, ReconfigureSecret};
 use leasehold_proto::session::{HostProof, SessionBatch};
 use leasehold_proto::time::ClusterTime;
-use leasehold_proto::types::{Epoch, FrontendId, Prefix};
+use leasehold_proto::types::{BindingKey, Epoch, FrontendId, Prefix};
 use leasehold_proto::v1;
 use std::num::NonZeroU64;
 use std::sync::Arc;
-
-/// The version of the command and row encoding, and of the commands' semantics. Each entry is applied according to
-/// its own version.
-///
-/// Version 3 adds per-pool T1 and T2, links shared with other servers, per-link lease limits, requests for a specific
-/// range, and the `FORMAT_*` changes below.
-pub const FORMAT_VERSION: u32 = 3;
-/// The format of the first release, and the oldest supported one.
-pub const FORMAT_FIRST: u32 = 2;
-/// Since this format, a removed frontend's sessions are not extended, and cannot change anything after acknowledging
-/// the removal.
-pub(super) const FORMAT_MEMBERSHIP: u32 = 3;
-/// Since this format, the times in a session's updates are clamped to what it could have promised.
-pub(super) const FORMAT_TIMES_BOUNDED: u32 = 3;
-/// Since this format, a link's free records are capped at its lease limit, and pools drop their oldest ones.
-pub(super) const FORMAT_FREE_BOUNDED: u32 = 3;
-/// Since this format, links and relationships keep their identity when removed and added again.
-pub(super) const FORMAT_NAMES_KEPT: u32 = 3;
-/// Since this format, generated server DUIDs are 10 bytes long instead of 18.
-pub(super) const FORMAT_SHORT_DUIDS: u32 = 3;
-/// Since this format, a registration lasts as long as the client registered it for, and its address may lie in the
-/// client's own delegated prefix.
-pub(super) const FORMAT_AS_REGISTERED: u32 = 3;
-
-/// Since this format, a session may request a specific range, or ranges only as a reserve. Its partner is asked to
-/// return as many ranges as the session needs.
-pub(super) const FORMAT_RANGES_CHOSEN: u32 = 3;
-
-/// Since this format, leases migrate to the pool that covers their addresses after a change, and a renamed pool keeps
-/// its generation.
-pub(super) const FORMAT_LEASES_FOLLOW: u32 = 3;
-
-/// Since this format, the versions of the network that operators apply are kept.
-pub(super) const FORMAT_VERSIONS_KEPT: u32 = 3;
-
-/// Since this format, lowered timing margins take effect after a wait, and a session that is proven terminated or
-/// evicted does not block a lease for an `acked_until` acknowledged later.
-pub(super) const FORMAT_WAITS_END: u32 = 3;
-
-/// Since this format, an address returns to quarantine if a promise for it is reported after the quarantine ended.
-pub(super) const FORMAT_QUARANTINE_RESUMES: u32 = 3;
-
-/// Since this format, frontends hand their state over to a restored cluster.
-pub(super) const FORMAT_HANDOVER: u32 = 3;
 
 /// The content of one log entry.
 #[derive(Debug, Clone, PartialEq)]
@@ -194,25 +150,6 @@ pub enum CommandError {
     Content(#[from] ConvertError),
 }
 
-/// An unsupported format version.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-pub enum FormatError {
-    /// Written by a newer release.
-    #[error("format {0} is newer than the supported format {FORMAT_VERSION}: upgrade this node")]
-    Newer(u32),
-    /// Written before the first release.
-    #[error("format {0} was never released: the first released format is {FORMAT_FIRST}")]
-    Unreleased(u32),
-}
-
-pub(super) fn check_format(format: u32) -> Result<(), FormatError> {
-    match format {
-        ..FORMAT_FIRST => Err(FormatError::Unreleased(format)),
-        FORMAT_FIRST..=FORMAT_VERSION => Ok(()),
-        _ => Err(FormatError::Newer(format)),
-    }
-}
-
 impl CommandBatch {
     /// Creates a batch in the current format.
     #[must_use]
@@ -254,8 +191,7 @@ impl Command {
                 cluster: f.cluster,
                 incarnation: u16::try_from(f.incarnation)
                     .map_err(|_| ConvertError::Unknown("incarnation", i64::from(f.incarnation)))?,
-                server_duid_seed: leasehold_proto::convert::address(&f.server_duid_seed, "server_duid_seed")?
-                    .to_be_bytes(),
+                server_duid_seed: convert::address(&f.server_duid_seed, "server_duid_seed")?.to_be_bytes(),
                 restored: f.restored.map(|r| RestoreOptions {
                     without_waiting: r.without_waiting,
                     ahead_seed: NonZeroU64::new(r.ahead_seed),
@@ -284,9 +220,9 @@ impl Command {
                 frontend: FrontendId::new(&r.frontend).map_err(ConvertError::from)?,
                 newest: Epoch(r.newest),
             },
-            Body::FreeLease(e) => Self::FreeLease(leasehold_proto::convert::prefix(
-                e.prefix.as_ref().ok_or(ConvertError::Missing("prefix"))?,
-            )?),
+            Body::FreeLease(e) => {
+                Self::FreeLease(convert::prefix(e.prefix.as_ref().ok_or(ConvertError::Missing("prefix"))?)?)
+            }
             Body::PutHosts(v1::PutHosts { hosts, replace }) => Self::PutHosts { hosts, replace },
             Body::RemoveHosts(v1::RemoveHosts { names }) => Self::RemoveHosts(names),
             Body::ImportLeases(import) => Self::ImportLeases(import),
@@ -376,5 +312,48 @@ impl Command {
             }),
         };
         v1::Command { body: Some(body) }
+    }
+}
+
+/// An operator's quarantine request.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct QuarantineRequest {
+    pub prefix: Prefix,
+    /// The expected binding, in case the address has been reassigned since.
+    pub binding: BindingKey,
+    pub action: QuarantineAction,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum QuarantineAction {
+    /// Revokes the lease, waiting only for its promises to run out.
+    End,
+    /// Keeps the address unavailable for this many milliseconds.
+    Hold(u64),
+    /// Ends the quarantine as soon as the promises have run out.
+    Lift,
+}
+
+impl QuarantineRequest {
+    pub(crate) fn from_wire(raw: &v1::Quarantine) -> Result<Self, ConvertError> {
+        Ok(Self {
+            prefix: convert::prefix(raw.prefix.as_ref().ok_or(ConvertError::Missing("prefix"))?)?,
+            binding: raw.binding.as_ref().ok_or(ConvertError::Missing("binding"))?.try_into()?,
+            action: match (raw.only_begin, raw.only_change) {
+                (true, _) => QuarantineAction::End,
+                (_, true) => QuarantineAction::Lift,
+                _ => QuarantineAction::Hold(raw.for_ms),
+            },
+        })
+    }
+
+    pub(crate) fn to_wire(&self) -> v1::Quarantine {
+        v1::Quarantine {
+            prefix: Some(self.prefix.into()),
+            binding: Some((&self.binding).into()),
+            for_ms: if let QuarantineAction::Hold(ms) = self.action { ms } else { 0 },
+            only_begin: self.action == QuarantineAction::End,
+            only_change: self.action == QuarantineAction::Lift,
+        }
     }
 }

@@ -1,9 +1,13 @@
 //! The result of an apply: outcomes for the proposers, events for sessions, rows for the disk.
 
-use super::{HeldChange, ReconfigureRefusal};
 use crate::row::Rows;
+use leasehold_proto::lease::Lease;
+use leasehold_proto::pool::Pool;
+use leasehold_proto::registration::Registration;
 use leasehold_proto::session::StoreEvent;
-use leasehold_proto::types::{Epoch, RelationshipId, UpdateSeq};
+use leasehold_proto::types::{Epoch, FrontendId, RelationshipId, UpdateSeq};
+use leasehold_proto::v1::ChangeKind;
+use std::sync::Arc;
 
 /// Everything that one apply produced.
 #[derive(Debug, Clone, Default)]
@@ -142,4 +146,45 @@ impl Applied {
     pub(super) fn emit(&mut self, audience: Audience, event: StoreEvent) {
         self.events.push(Event { audience, event });
     }
+}
+
+pub(crate) fn invalid(errors: Vec<leasehold_proto::network::NetworkError>) -> NetworkRefusal {
+    NetworkRefusal::Invalid(errors.iter().map(ToString::to_string).collect())
+}
+
+/// The subject of a change.
+#[derive(Debug, Clone)]
+pub enum ChangedRecord {
+    /// A lease, and its pool unless it is a fixed one.
+    Lease(Arc<Lease>, Option<Arc<Pool>>),
+    /// A self-assigned address.
+    Registration(Arc<Registration>),
+}
+
+/// A change for the lease history.
+#[derive(Debug, Clone)]
+pub struct Change {
+    pub kind: ChangeKind,
+    /// The record: after the change, or before it if the change is an end.
+    pub record: ChangedRecord,
+    /// The frontend that reported the change, or `None` if the store made it.
+    pub frontend: Option<FrontendId>,
+}
+
+/// An entry's change to the held lease of an address or prefix. At least one side is `Some`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct HeldChange {
+    pub old: Option<Arc<Lease>>,
+    pub new: Option<Arc<Lease>>,
+}
+
+/// Why a Reconfigure request was refused.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum ReconfigureRefusal {
+    /// No link ever had `reconfigure`, so no client has a key.
+    #[error("no client has a Reconfigure key: `reconfigure` has never been enabled on a link")]
+    NoKeys,
+    /// The configuration has no such link or pool.
+    #[error("the link or pool has been removed from the configuration")]
+    Unknown,
 }

@@ -122,7 +122,7 @@ fn invalid_imports_are_refused_and_reservation_waits_for_imported_lease() {
     ] {
         assert_eq!(import(&mut fx, refused, true), Refused);
     }
-    assert!(fx.machine.leases.is_empty());
+    assert!(fx.machine.leases_from(std::ops::Bound::Unbounded).next().is_none());
     // The old server lets another client's lease run out before the host gets the address.
     assert_eq!(import(&mut fx, lease(0x11, 2, 100), false), Taken);
     let is_open = |fx: &Fixture| fx.machine.reservation(address(0x11)).unwrap().access == Access::Open;

@@ -247,7 +247,7 @@ fn sec_01_lease_churn_does_not_leak_timers() {
         fx.acknowledge(a);
         fx.acknowledge(b);
     }
-    assert!(fx.machine.timers.len() < 1100, "{} timers for 4 leases", fx.machine.timers.len());
+    assert!(fx.machine.timer_count() < 1100, "{} timers for 4 leases", fx.machine.timer_count());
     // The last assignment still expires on time.
     fx.promise(a, address(0x10), 1).unwrap();
     fx.advance(u64::from(MCLT_SECS) * 2);
@@ -269,7 +269,7 @@ fn sec_01_blocked_lease_churn_does_not_leak_timers() {
         fx.acknowledge(a);
         fx.acknowledge(b);
     }
-    assert!(fx.machine.timers.len() < 1100, "{} timers for 1 lease", fx.machine.timers.len());
+    assert!(fx.machine.timer_count() < 1100, "{} timers for 1 lease", fx.machine.timer_count());
 }
 
 #[test]

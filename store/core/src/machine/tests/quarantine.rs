@@ -41,7 +41,7 @@ fn r2_a_lease_that_an_operator_ends_waits_for_every_promise() {
     fx.promise(a, address(0x10), 1).unwrap();
     assert_eq!(state_after(&mut fx, a, PROMISED_SECS - 10), LeaseState::Abandoned);
     assert_eq!(state_after(&mut fx, a, PROMISED_SECS), LeaseState::Free);
-    assert!(fx.machine.quarantines.is_empty());
+    assert_eq!(fx.machine.quarantine_count(), 0);
 }
 
 #[test]

@@ -295,7 +295,7 @@ fn sv_381_row_from_newer_release_is_refused() {
 #[test]
 fn sec_01_repeated_refreshes_do_not_leak_timers() {
     let (mut fx, a, _) = setup();
-    let before = fx.machine.timers.len();
+    let before = fx.machine.timer_count();
     for n in 0..50 {
         report(&mut fx, a, 0x99, 1, 1000 + n);
     }
@@ -303,10 +303,10 @@ fn sec_01_repeated_refreshes_do_not_leak_timers() {
     for n in 0..50 {
         report(&mut fx, a, 0x99, (n % 2) as u8 + 1, 2000 - n);
     }
-    assert_eq!(fx.machine.timers.len(), before + 1, "one timer per registration");
+    assert_eq!(fx.machine.timer_count(), before + 1, "one timer per registration");
     report(&mut fx, a, 0x99, 2, 0);
     assert!(!is_registered(&fx, 0x99));
-    assert_eq!(fx.machine.timers.len(), before);
+    assert_eq!(fx.machine.timer_count(), before);
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! FO-907: restoring a cluster from the rows of an old one.
 
 use super::fixture::{AUTONOMY_SECS, Fixture, MCLT_SECS, VALID_SECS, address, bits, frontend, network};
-use crate::machine::ranges::AHEAD_BY;
+use crate::machine::rules::ranges::ahead::AHEAD_BY;
 use crate::machine::{
     Bootstrap, Command, CommandBatch, Machine, OldRows, Outcome, RestoreOptions, invariants,
 };

@@ -1,0 +1,75 @@
+//! The versions of the log format, and what each one changed.
+
+/// The version of the command and row encoding, and of the commands' semantics. Each entry is applied according to
+/// its own version.
+///
+/// Version 3 adds per-pool T1 and T2, links shared with other servers, per-link lease limits, requests for a specific
+/// range, and the `FORMAT_*` changes below.
+pub const FORMAT_VERSION: u32 = 3;
+
+/// The format of the first release, and the oldest supported one.
+pub const FORMAT_FIRST: u32 = 2;
+
+/// Since this format, a removed frontend's sessions are not extended, and cannot change anything after acknowledging
+/// the removal.
+pub(crate) const FORMAT_MEMBERSHIP: u32 = 3;
+
+/// Since this format, the times in a session's updates are clamped to what it could have promised.
+pub(crate) const FORMAT_TIMES_BOUNDED: u32 = 3;
+
+/// Since this format, a link's free records are capped at its lease limit, and pools drop their oldest ones.
+pub(crate) const FORMAT_FREE_BOUNDED: u32 = 3;
+
+/// Since this format, links and relationships keep their identity when removed and added again.
+pub(crate) const FORMAT_NAMES_KEPT: u32 = 3;
+
+/// Since this format, generated server DUIDs are 10 bytes long instead of 18.
+pub(crate) const FORMAT_SHORT_DUIDS: u32 = 3;
+
+/// Since this format, a registration lasts as long as the client registered it for, and its address may lie in the
+/// client's own delegated prefix.
+pub(crate) const FORMAT_AS_REGISTERED: u32 = 3;
+
+/// Since this format, a session may request a specific range, or ranges only as a reserve. Its partner is asked to
+/// return as many ranges as the session needs.
+pub(crate) const FORMAT_RANGES_CHOSEN: u32 = 3;
+
+/// Since this format, leases migrate to the pool that covers their addresses after a change, and a renamed pool keeps
+/// its generation.
+pub(crate) const FORMAT_LEASES_FOLLOW: u32 = 3;
+
+/// Since this format, the versions of the network that operators apply are kept.
+pub(crate) const FORMAT_VERSIONS_KEPT: u32 = 3;
+
+/// Since this format, lowered timing margins take effect after a wait, and a session that is proven terminated or
+/// evicted does not block a lease for an `acked_until` acknowledged later.
+pub(crate) const FORMAT_WAITS_END: u32 = 3;
+
+/// Since this format, an address returns to quarantine if a promise for it is reported after the quarantine ended.
+pub(crate) const FORMAT_QUARANTINE_RESUMES: u32 = 3;
+
+/// Since this format, frontends hand their state over to a restored cluster.
+pub(crate) const FORMAT_HANDOVER: u32 = 3;
+
+/// Maximum due leases handled per apply, and maximum leases freed per relationship. While work remains, the leader
+/// proposes another entry immediately.
+pub const STEP_MAX: usize = 2048;
+
+/// An unsupported format version.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum FormatError {
+    /// Written by a newer release.
+    #[error("format {0} is newer than the supported format {FORMAT_VERSION}: upgrade this node")]
+    Newer(u32),
+    /// Written before the first release.
+    #[error("format {0} was never released: the first released format is {FORMAT_FIRST}")]
+    Unreleased(u32),
+}
+
+pub(crate) fn check_format(format: u32) -> Result<(), FormatError> {
+    match format {
+        ..FORMAT_FIRST => Err(FormatError::Unreleased(format)),
+        FORMAT_FIRST..=FORMAT_VERSION => Ok(()),
+        _ => Err(FormatError::Newer(format)),
+    }
+}

@@ -1,0 +1,241 @@
+//! Applies a log entry: dispatches its commands, then does the work that has become due.
+//!
+//! The order of the steps is part of the log format. Changing it requires a new version in `format`.
+
+use super::Machine;
+use crate::machine::command::{Command, CommandBatch};
+use crate::machine::format::{FORMAT_LEASES_FOLLOW, FORMAT_WAITS_END};
+use crate::machine::outcome::{Applied, Audience, Change, Outcome};
+use crate::machine::rules::hosts::{edit, fixed_leases};
+use crate::machine::rules::import::{self, Import, import_result};
+use crate::machine::rules::leases::{quarantine, update};
+use crate::machine::rules::network::{cleanup, margins, reshape, successors, versions};
+use crate::machine::rules::ranges::{grants, ownership};
+use crate::machine::rules::sessions::{opening, termination};
+use crate::machine::rules::{changes, held, reconfigure};
+use crate::machine::tables::RowKey;
+use leasehold_proto::lease::{Lease, LeaseState};
+use leasehold_proto::sabotage::{Mechanism, is_off};
+use leasehold_proto::session::{BatchOutcome, SessionBatch, StoreEvent};
+use leasehold_proto::types::{Epoch, FrontendId, LogIndex, UpdateSeq};
+use leasehold_proto::v1;
+use std::sync::Arc;
+
+impl Machine {
+    /// Applies one committed batch of commands.
+    ///
+    /// Cluster time advances to the batch's timestamp but never moves backwards (FO-906).
+    ///
+    /// # Panics
+    /// If `index` is not above the last applied index.
+    pub fn apply(&mut self, index: LogIndex, batch: &CommandBatch) -> Applied {
+        assert!(index > self.cluster.applied, "log index {index} applied after {}", self.cluster.applied);
+        let reported_before = held::all_reported_until(&self.cluster, &self.sessions);
+        self.cluster.applied = index;
+        self.cluster.time = self.cluster.time.max(batch.stamp);
+        if self.cluster.format != batch.format {
+            self.change_format(batch.format);
+        }
+        let mut out = Applied::default();
+        for command in &batch.commands {
+            let outcome = self.dispatch(command, &mut out);
+            out.outcomes.push(outcome);
+        }
+        if margins::lower_margins(
+            &mut self.cluster,
+            &self.sessions,
+            &self.pools,
+            &self.leases,
+            &self.reservations,
+        ) {
+            self.rebuild_timers();
+        }
+        self.session_writer().defer_blocked_leases();
+        self.run_due(&mut out);
+        self.session_writer().defer_blocked_leases();
+        self.reclaimer().free_acknowledged(&mut out);
+        self.settle(&mut out);
+        self.host_writer()
+            .settle_reservations(!out.events.is_empty() || !batch.commands.is_empty(), &mut out);
+        let leases = self.leases.take_changed();
+        held::collect_held_changes(
+            &self.cluster,
+            &self.sessions,
+            &self.leases,
+            &mut self.reservations,
+            &leases,
+            reported_before,
+            &mut out,
+        );
+        out.held.iter().for_each(|change| self.name_writer().sync(change));
+        self.take_changed_rows(&leases, &mut out);
+        out
+    }
+
+    /// Like [`Machine::apply`], but also returns the changes for the lease history, in order.
+    pub fn apply_with_changes(&mut self, index: LogIndex, batch: &CommandBatch) -> (Applied, Vec<Change>) {
+        self.activity.changes = Some(Vec::new());
+        let applied = self.apply(index, batch);
+        (applied, self.activity.changes.take().unwrap_or_default())
+    }
+
+    fn change_format(&mut self, format: u32) {
+        self.cluster.format = format;
+        // Lease migration between pools depends on the format, so successor pools are prepared when it changes.
+        if self.cluster.format >= FORMAT_LEASES_FOLLOW {
+            reshape::init_unacked_limits(&self.cluster, &mut self.pools);
+        }
+        cleanup::find_unsettled(&mut self.sessions, &mut self.pools);
+        versions::save_initial_version(&mut self.cluster);
+        successors::prepare_successors(&self.cluster, &mut self.sessions, &mut self.pools);
+        // The format also determines which sessions block the freeing of an ended lease.
+        self.leases.rescan_all();
+        self.session_writer().schedule_sessions();
+    }
+
+    fn dispatch(&mut self, command: &Command, out: &mut Applied) -> Outcome {
+        match command {
+            Command::Bootstrap(params) => self.bootstrap(params),
+            Command::OpenSession { frontend, host } => {
+                opening::open(&mut self.session_writer(), frontend, *host, out)
+            }
+            Command::Session(batch) => self.apply_batch(batch, out),
+            Command::ApplyNetwork { expected_version, network, about } => {
+                self.apply_network(*expected_version, network, about, out)
+            }
+            Command::RestoreRows { first, rows } => self.restore_rows(*first, &rows.0),
+            Command::DeclareDown { frontend, newest } => {
+                termination::declare_down(&mut self.session_writer(), frontend, *newest, out)
+            }
+            Command::WithdrawDown { frontend } => {
+                termination::withdraw_down(&mut self.session_writer(), frontend, out)
+            }
+            Command::RemoveFrontend { frontend, newest } => self.remove_frontend(frontend, *newest, out),
+            Command::FreeLease(prefix) => {
+                let was_fixed = fixed_leases::force_free_fixed(&mut self.host_writer(), *prefix, out);
+                Outcome::LeaseFreed(self.lease_writer().force_free(*prefix, out) || was_fixed)
+            }
+            Command::PutHosts { hosts, replace } => {
+                edit::put_hosts(&mut self.host_writer(), hosts, *replace, out)
+            }
+            Command::RemoveHosts(names) => edit::remove_hosts(&mut self.host_writer(), names, out),
+            Command::ImportLeases(import) => self.import_leases(import, out),
+            Command::NameResults(results) => self.name_writer().apply_results(results),
+            Command::RetryNames(request) => self.name_writer().retry(request),
+            Command::RecordEvents(events) => self.journal.record(events),
+            Command::RecordCalls(records) => self.audit.record(records),
+            Command::Quarantine(request) => quarantine::apply_request(&mut self.lease_writer(), request, out),
+            Command::Rebalance => self.rebalance(out),
+            Command::Drain { frontend, on } => self.drain(frontend, *on, out),
+            Command::InitSecret(secret) => reconfigure::init_secret(&mut self.cluster, secret, out),
+            Command::Reconfigure { target, message } => {
+                reconfigure::request_reconfigure(&mut self.cluster, &self.pools, target, *message, out)
+            }
+        }
+    }
+
+    /// Applies each batch exactly once, in sequence order (docs/design/safety.md#message-ordering).
+    fn apply_batch(&mut self, batch: &SessionBatch, out: &mut Applied) -> Outcome {
+        let epoch = batch.epoch;
+        let Some(session) = self.sessions.get(&epoch) else { return Outcome::UnknownSession };
+        let (applied, is_terminated) = (session.applied_sequence, session.is_terminated());
+        if batch.sequence <= applied && !is_off(Mechanism::Idempotence) {
+            return Outcome::BatchRepeated { applied };
+        }
+        if batch.sequence > applied.next() {
+            return Outcome::BatchOutOfOrder { applied };
+        }
+        if let Some(session) = self.sessions.get_mut(epoch) {
+            session.applied_sequence = applied.max(batch.sequence);
+            if session.superseded_by.is_some() && self.cluster.format >= FORMAT_WAITS_END {
+                session.last_batch_at = self.cluster.time;
+            }
+        }
+        let joins_late = applied == UpdateSeq(0) && is_terminated;
+        if is_terminated {
+            // A fully expired session's updates are refused (R4). Reclaim its ranges first, so that it cannot return
+            // them as if it had closed cleanly.
+            self.session_writer().reopen_expired_ranges(epoch, out);
+        }
+        if joins_late {
+            // From now on it counts as a session that may have extended leases that ended.
+            self.session_writer().rescan_for_session(epoch);
+        }
+        let refused = update::apply_updates(&mut self.lease_writer(), epoch, batch, out);
+        if let Some(part) = &batch.handover {
+            self.apply_handover(epoch, part, out);
+        }
+        fixed_leases::apply_fixed(&mut self.host_writer(), epoch, &batch.fixed, out);
+        self.registrar().apply_updates(epoch, &batch.registrations, out);
+        ownership::free_returned(&self.pools, &mut self.ranges, epoch, &batch.returned, out);
+        // Extend using the autonomy from before this batch, which may acknowledge a shorter one.
+        let extended = self.session_writer().extend(epoch);
+        self.session_writer().acknowledge_events(epoch, batch);
+        if batch.closing {
+            self.session_writer().close(epoch, out);
+        }
+        grants::grant_requested(&mut self.range_allocator(), epoch, &batch.requests, out);
+        let outcome = BatchOutcome { sequence: batch.sequence, stamp: self.cluster.time, extended, refused };
+        out.emit(Audience::Session(epoch), StoreEvent::Batch(outcome));
+        Outcome::BatchApplied(batch.sequence)
+    }
+
+    fn import_leases(&mut self, import: &v1::ImportLeases, out: &mut Applied) -> Outcome {
+        let import_one = |raw| {
+            let action = self.import_checker().check(raw, import.replace);
+            let result = import_result(&action);
+            match action {
+                Ok(Import::Record(lease)) => self.put_imported(lease, out),
+                Ok(Import::Fixed(lease, _)) => {
+                    let displaced =
+                        self.leases.get(&lease.prefix).filter(|old| old.binding.duid != lease.binding.duid);
+                    if let Some(ended) = displaced.and_then(|old| import::expired_record(&self.cluster, old))
+                    {
+                        self.put_imported(ended, out);
+                    }
+                    fixed_leases::import_fixed(&mut self.host_writer(), lease, out);
+                }
+                Ok(Import::EndOfFixed(prefix)) => {
+                    fixed_leases::end_imported_fixed(&mut self.host_writer(), prefix, out)
+                }
+                Ok(Import::Nothing(_)) | Err(_) => {}
+            }
+            result
+        };
+        Outcome::Imported(import.leases.iter().map(import_one).collect())
+    }
+
+    fn put_imported(&mut self, lease: Lease, out: &mut Applied) {
+        if let Some(state) = self.pools.get(&lease.pool) {
+            out.emit(
+                Audience::Relationship(state.pool.relationship),
+                StoreEvent::Lease(Arc::new(lease.clone())),
+            );
+        }
+        let is_displaced = |old: &&Arc<Lease>| old.binding != lease.binding;
+        if let Some(old) = self.leases.get(&lease.prefix).filter(is_displaced).cloned() {
+            let ended = Lease { state: LeaseState::PendingFree, epoch: Epoch::NONE, ..Lease::clone(&old) };
+            changes::record_lease_change(
+                &self.sessions,
+                &self.pools,
+                &self.leases,
+                &mut self.activity,
+                Some(old),
+                &ended,
+            );
+        }
+        if lease.state != LeaseState::Expired {
+            fixed_leases::wait_for_imported(&mut self.host_writer(), lease.prefix, out);
+        }
+        self.registrar().end_registrations_in(&lease, out);
+        self.lease_writer().put(lease);
+    }
+
+    fn remove_frontend(&mut self, frontend: &FrontendId, newest: Epoch, out: &mut Applied) -> Outcome {
+        let outcome = termination::remove_frontend(&mut self.session_writer(), frontend, newest, out);
+        if matches!(outcome, Outcome::Declared(_)) && self.cluster.draining.remove(frontend) {
+            self.cluster.touch(RowKey::Draining);
+        }
+        outcome
+    }
+}

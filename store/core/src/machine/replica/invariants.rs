@@ -1,0 +1,193 @@
+//! Invariants that must hold after every apply. Checked by tests and the simulation, not in production.
+
+use super::Machine;
+use crate::machine::rules::hosts::lookup;
+use crate::machine::rules::ranges::ahead::AHEAD_BY;
+use crate::machine::tables::{RangeUse, ReservationRecord};
+use leasehold_proto::host::Access;
+use leasehold_proto::lease::{Lease, LeaseState};
+use leasehold_proto::types::Prefix;
+
+/// Checks all invariants. Skipped during a restore, when most do not hold yet.
+///
+/// # Errors
+/// Describes the first violation.
+pub fn check(machine: &Machine) -> Result<(), String> {
+    if machine.is_restoring() {
+        return Ok(());
+    }
+    leases_do_not_overlap(machine)?;
+    granted_spans_are_disjoint(machine)?;
+    registrations_do_not_overlap_leases(machine)?;
+    range_owners_exist(machine)?;
+    machine.leases.check(&machine.pools)?;
+    machine.ranges.check()?;
+    machine.check_hosts()?;
+    ranges_are_accounted_for(machine)?;
+    owned_ranges_do_not_overlap(machine)
+}
+
+/// No two lease records overlap (PD-11).
+///
+/// # Errors
+/// Identifies the overlapping records.
+pub fn leases_do_not_overlap(machine: &Machine) -> Result<(), String> {
+    let mut last: Option<Prefix> = None;
+    for (prefix, lease) in machine.leases.iter() {
+        if lease.prefix != *prefix {
+            return Err(format!("the record of {prefix} says {}", lease.prefix));
+        }
+        if let Some(before) = last.filter(|b| b.overlaps(*prefix)) {
+            return Err(format!("{before} and {prefix} overlap"));
+        }
+        last = Some(*prefix);
+    }
+    Ok(())
+}
+
+/// The spans of `granted_before` are disjoint and non-adjacent, so an R7 lookup needs to check only one.
+///
+/// # Errors
+/// Identifies the offending spans.
+pub fn granted_spans_are_disjoint(machine: &Machine) -> Result<(), String> {
+    let spans = machine.ranges.granted_before.spans();
+    match spans.clone().zip(spans.skip(1)).find(|((_, last), (next, _))| last.saturating_add(1) >= *next) {
+        Some(((first, _), (next, _))) => {
+            Err(format!("the spans at {} and {} touch", Prefix::address(first), Prefix::address(next)))
+        }
+        None => Ok(()),
+    }
+}
+
+/// No registered address lies in a non-free lease, other than the registering client's delegated prefix, and no
+/// stored registration has ended.
+///
+/// # Errors
+/// Identifies the address.
+pub fn registrations_do_not_overlap_leases(machine: &Machine) -> Result<(), String> {
+    for (address, registration) in machine.registrations.iter() {
+        let at = Prefix::address(*address);
+        let conflicts =
+            |l: &Lease| l.state != LeaseState::Free && !l.is_prefix_of(registration.link, &registration.duid);
+        if machine.lease_covering(*address).is_some_and(|l| conflicts(l)) {
+            return Err(format!("{at} is registered and leased"));
+        }
+        if registration.address != *address || registration.has_ended() {
+            return Err(format!("the registration of {at} has the wrong address or has ended"));
+        }
+    }
+    Ok(())
+}
+
+/// Every owned range belongs to a known session, and is closed if that session has terminated (R6).
+///
+/// # Errors
+/// Identifies the range.
+pub fn range_owners_exist(machine: &Machine) -> Result<(), String> {
+    for (range, state) in machine.ranges.iter() {
+        let Some(owner) = state.owner() else { continue };
+        let Some(session) = machine.sessions.get(&owner) else {
+            return Err(format!("range {range} is owned by session {owner}, which is unknown"));
+        };
+        if session.is_terminated() && state.used == RangeUse::Granted(owner) {
+            return Err(format!("range {range} is open although its owner {owner} has terminated"));
+        }
+    }
+    Ok(())
+}
+
+/// Exactly the ranges granted or skipped so far have records, apart from those granted ahead after a restore.
+///
+/// # Errors
+/// Identifies the pool.
+pub fn ranges_are_accounted_for(machine: &Machine) -> Result<(), String> {
+    for (id, pool) in machine.pools.iter().filter(|(_, p)| p.retired.is_none()) {
+        let near = pool.next_fresh_index.saturating_add(AHEAD_BY / 2);
+        let records = machine.ranges.keys().filter(|r| r.pool == *id && r.index < near);
+        if !records.map(|r| r.index).eq(0..pool.next_fresh_index) {
+            return Err(format!("pool {id} is missing a range record below {}", pool.next_fresh_index));
+        }
+    }
+    Ok(())
+}
+
+/// No offered address lies in two owned ranges, within or across pools (R1, and the rule for configuration changes).
+///
+/// # Errors
+/// Identifies the overlapping ranges.
+pub fn owned_ranges_do_not_overlap(machine: &Machine) -> Result<(), String> {
+    let mut spans = Vec::new();
+    for range in machine.ranges.owned() {
+        let Some(pool) = machine.pools.get(&range.pool) else {
+            return Err(format!("range {range} has no pool"));
+        };
+        let geometry = &pool.pool.geometry;
+        let Some((first, last)) = geometry.slots_of(range.index) else {
+            return Err(format!("range {range} lies past its pool's end"));
+        };
+        // If the pool was truncated within this range, the owner may use only the part before the new end.
+        let last = last.min(pool.offered_last_slot);
+        if first <= last {
+            spans.push((geometry.prefix_at(first).bits(), geometry.prefix_at(last).last_bits(), range));
+        }
+    }
+    spans.sort_unstable();
+    match spans.windows(2).find(|pair| pair[0].1 >= pair[1].0) {
+        Some(pair) => Err(format!("ranges {} and {} overlap", pair[0].2, pair[1].2)),
+        None => Ok(()),
+    }
+}
+
+impl Machine {
+    /// Returns a description of the first violation.
+    fn check_hosts(&self) -> Result<(), String> {
+        self.hosts.check()?;
+        self.reservations.check()?;
+        for host in self.hosts.values().chain(self.cluster.network.iter().flat_map(|network| &network.hosts))
+        {
+            if lookup::host_named(&self.cluster, &self.hosts, &host.name) != Some(host)
+                || lookup::host_with(&self.cluster, &self.hosts, &host.key) != Some(host)
+            {
+                return Err(format!("host `{}` is not found by its name and its key", host.name));
+            }
+            let host_of = |prefix| self.reservations.shared(prefix)?.host.as_ref();
+            if let Some(prefix) = host.fixed.iter().find(|prefix| host_of(**prefix) != Some(&host.key)) {
+                return Err(format!("{prefix} is not reserved for host `{}`", host.name));
+            }
+        }
+        self.reservations.iter().try_for_each(|(prefix, record)| {
+            self.reservation_fault(record)
+                .map_or(Ok(()), |fault| Err(format!("the reservation of {prefix} {fault}")))
+        })
+    }
+
+    fn reservation_fault(&self, record: &ReservationRecord) -> Option<&'static str> {
+        let (shared, waits) = (&record.shared, record.wait.is_some());
+        let Some(key) = &shared.host else {
+            return (!waits || shared.access != Access::Nobody).then_some("has no host, and does not end");
+        };
+        let access_valid = match shared.access {
+            Access::Nobody => waits,
+            Access::Open => !waits && (key.is_port() || record.assigned_since.is_some()),
+            Access::Only(_) => (waits || key.is_port()) && record.assigned_since.is_some(),
+            Access::Paused(_) => waits && key.is_port(),
+        };
+        let others =
+            || self.reservations.overlapping(shared.prefix).filter(|r| r.shared.prefix != shared.prefix);
+        let faults = [
+            (!access_valid, "has an access that does not fit its state"),
+            (
+                lookup::host_with(&self.cluster, &self.hosts, key)
+                    .is_none_or(|host| !host.fixed.contains(&shared.prefix)),
+                "is not its host's",
+            ),
+            (others().any(|other| other.shared.host.is_some()), "overlaps with one that does not end"),
+            (!waits && others().any(|other| other.shared.lease.is_some()), "overlaps with a fixed lease"),
+            (
+                !waits && self.obstacles().pool_lease_obstacles(shared.prefix).next().is_some(),
+                "overlaps with a lease of a pool",
+            ),
+        ];
+        faults.into_iter().find_map(|(violated, fault)| violated.then_some(fault))
+    }
+}

@@ -1,0 +1,151 @@
+//! The order of the steps in a configuration change. The steps themselves are in `rules/network`.
+
+use super::Machine;
+use crate::machine::format::STEP_MAX;
+use crate::machine::outcome::{Applied, Audience, NetworkRefusal, Outcome, invalid};
+use crate::machine::rules::hosts::{edit, lookup};
+use crate::machine::rules::network::versions::{self, clear_ids};
+use crate::machine::rules::network::{cleanup, install, rebalance};
+use crate::machine::rules::sessions::former_partners;
+use crate::machine::tables::RowKey;
+use leasehold_proto::network::Network;
+use leasehold_proto::session::StoreEvent;
+use leasehold_proto::types::FrontendId;
+use leasehold_proto::v1;
+use std::sync::Arc;
+
+impl Machine {
+    pub(super) fn apply_network(
+        &mut self,
+        expected_version: u64,
+        wire: &v1::Network,
+        about: &v1::VersionNote,
+        out: &mut Applied,
+    ) -> Outcome {
+        if self.cluster.identity.is_none() {
+            return Outcome::NotBootstrapped;
+        }
+        if let Err(refusal) = versions::check_expected(&self.cluster, expected_version) {
+            return Outcome::NetworkRefused(refusal);
+        }
+        let current = self.cluster.network.as_ref().map_or(0, |n| n.version);
+        let numbered = rebalance::expand_network(&self.cluster, &self.sessions, &self.pools, wire)
+            .and_then(|wire| self.number_network(wire, current + 1));
+        match numbered {
+            Ok(network) => {
+                let version = self.activate_network(network, out);
+                versions::save_written(&mut self.cluster, wire);
+                versions::save_version(&mut self.cluster, about.clone());
+                Outcome::NetworkApplied { version }
+            }
+            Err(refusal) => Outcome::NetworkRefused(refusal),
+        }
+    }
+
+    /// Gives a version and ids to a concrete configuration, and validates it.
+    fn number_network(&mut self, mut wire: v1::Network, version: u64) -> Result<Network, NetworkRefusal> {
+        wire.version = version;
+        // Validate before allocating ids, so that a refused configuration changes nothing.
+        clear_ids(&mut wire);
+        lookup::check_file_hosts(
+            &self.cluster,
+            &self.hosts,
+            &self.reservations,
+            &Network::from_wire(&wire).map_err(invalid)?,
+        )?;
+        install::assign_ids(&mut self.cluster, &self.sessions, &self.pools, &self.ranges, &self.leases, wire)
+    }
+
+    /// Activates a configuration whose ids have been assigned.
+    fn activate_network(&mut self, numbered: Network, out: &mut Applied) -> u64 {
+        let version = numbered.version;
+        let changes_deadlines = install::changes_deadlines(&self.pools, &numbered);
+        if self.cluster.network.as_ref().is_none_or(|old| old.timing != numbered.timing) {
+            self.cluster.margins.update(numbered.timing);
+        }
+        install::update_members(&self.cluster, &mut self.sessions, &numbered);
+        install::update_pools(
+            &self.cluster,
+            &mut self.sessions,
+            &mut self.pools,
+            &mut self.ranges,
+            &mut self.leases,
+            &numbered,
+        );
+        // The members decide which sessions could have extended a lease.
+        self.leases.rescan_all();
+        let network = Arc::new(numbered);
+        let old = self.cluster.network.replace(Arc::clone(&network));
+        self.registrar().close_registrations();
+        self.cluster.touch(RowKey::Network);
+        out.emit(Audience::Everyone, StoreEvent::Network(Arc::clone(&network)));
+        edit::sync_file_hosts(&mut self.host_writer(), old.as_deref(), &network, out);
+        if changes_deadlines {
+            self.rebuild_timers();
+        } else {
+            // Session deadlines depend on the pools.
+            self.session_writer().schedule_sessions();
+        }
+        version
+    }
+
+    /// Performs the next rebalancing step, if any.
+    pub(super) fn rebalance(&mut self, out: &mut Applied) -> Outcome {
+        let Some(next) = rebalance::next_rebalance_step(&self.cluster, &self.sessions, &self.pools) else {
+            return Outcome::Rebalanced(None);
+        };
+        let version = self.cluster.network.as_ref().map_or(0, |n| n.version) + 1;
+        match self.number_network(next, version) {
+            Ok(network) => Outcome::Rebalanced(Some(self.activate_network(network, out))),
+            Err(refusal) => Outcome::NetworkRefused(refusal),
+        }
+    }
+
+    /// A draining frontend returns its ranges and is granted no new ones, even across restarts. Its leases are
+    /// unaffected, and its partners renew them (R5).
+    pub(super) fn drain(&mut self, frontend: &FrontendId, on: bool, out: &mut Applied) -> Outcome {
+        let changed = if on {
+            self.cluster.draining.insert(frontend.clone())
+        } else {
+            self.cluster.draining.remove(frontend)
+        };
+        if changed {
+            self.cluster.touch(RowKey::Draining);
+            if let Some(epoch) = self.sessions.current(frontend) {
+                out.emit(Audience::Session(epoch), StoreEvent::Draining { on });
+            }
+            self.rebalance(out);
+        }
+        Outcome::Drained { changed }
+    }
+
+    /// Releases what retired pools, truncated pools and former partners hold, as sessions acknowledge the change.
+    /// Cheap when nothing is pending.
+    pub(super) fn settle(&mut self, out: &mut Applied) {
+        let mut budget = STEP_MAX;
+        if cleanup::settle_pools(&mut self.reclaimer(), &mut budget, out) {
+            // Session deadlines depend on the pools. If one has moved earlier, every replica needs a new timer.
+            self.session_writer().schedule_sessions();
+        }
+        former_partners::settle_former_partners(&mut self.session_writer(), &mut budget, out);
+        self.pools.more_to_settle = budget == 0;
+    }
+
+    /// Checks whether a configuration may be proposed, ignoring its version. It must have its defaults filled in,
+    /// pass `Network::accept`, and be consistent after expansion. This is stricter than applying, which must accept
+    /// anything that an earlier release logged.
+    ///
+    /// # Errors
+    /// Lists the problems found.
+    pub fn check_network(&self, wire: &v1::Network) -> Result<(), NetworkRefusal> {
+        let mut concrete = rebalance::expand_network(&self.cluster, &self.sessions, &self.pools, wire)?;
+        let mut unnumbered = wire.clone();
+        clear_ids(&mut unnumbered);
+        Network::accept(&unnumbered).map_err(invalid)?;
+        // The store assigns ids itself, by name.
+        clear_ids(&mut concrete);
+        let network = Network::from_wire(&concrete).map_err(invalid)?;
+        lookup::check_file_hosts(&self.cluster, &self.hosts, &self.reservations, &network)?;
+        lookup::check_store_hosts(&self.cluster, &self.hosts, &network)
+    }
+}

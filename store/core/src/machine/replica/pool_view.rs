@@ -1,0 +1,245 @@
+//! Read-only pool statistics for operators.
+//!
+//! Uses incrementally maintained counts, and scans leases or ranges only in small or shrunken pools, so it is cheap
+//! enough to call under the lock.
+//!
+//! Limitation: after a pool is reshaped, its closed ranges count under the retired generation, so the new
+//! generation's totals do not add up.
+
+use super::Machine;
+use crate::machine::rules::deadlines::sessions::full_expiry;
+use crate::machine::rules::ranges::closed::slots_within;
+use crate::machine::tables::{PoolState, RangeUse};
+use leasehold_proto::lease::LeaseState;
+use leasehold_proto::time::ClusterTime;
+use leasehold_proto::types::{FrontendId, PoolId, Prefix, RangeId, RelationshipId};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Shares are not computed for pools with more slots than this.
+const SCAN_SLOTS_MAX: u64 = 65_536;
+
+/// When a pool's closed ranges reopen, unless their owners are proven terminated or declared down first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct ClosedUntil {
+    /// When the first of them opens. [`ClusterTime::NEVER`] if autonomy is unlimited.
+    pub first: ClusterTime,
+    /// When the last of them opens.
+    pub last: ClusterTime,
+}
+
+/// The state of a pool generation. Slots are addresses or delegated prefixes.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct PoolView {
+    pub id: PoolId,
+    pub name: String,
+    pub relationship: RelationshipId,
+    /// The pool was removed from the configuration, and remains only until its leases and ranges have ended.
+    pub retired: bool,
+    /// The pool was truncated and still has leases or ranges past its new end.
+    pub shrinking: bool,
+    /// The pool accepts no new clients.
+    pub renew_only: bool,
+    /// Grants are suspended because the old cluster's promises may still be valid.
+    pub waits_after_restore: bool,
+    /// Slots that the pool offers.
+    pub slots: u128,
+    /// Slots in open ranges that have an owner.
+    pub granted: u128,
+    /// Slots in ranges whose owners have terminated but not fully expired.
+    pub closed: u128,
+    /// When the closed ranges open again. None if no range is closed.
+    pub closed_until: Option<ClosedUntil>,
+    /// Slots that can be granted now, or once other pools no longer hold them.
+    pub free: u128,
+    /// Lease records by state, in the order of [`LeaseState::ALL`], zeros included. A free record remembers the last
+    /// client of an address.
+    pub leases: Vec<(LeaseState, u64)>,
+}
+
+/// The utilisation of a pool that accepts new clients.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct PoolFill<'m> {
+    pub name: &'m str,
+    pub id: PoolId,
+    /// Slots that are leased or waiting to be freed.
+    pub used: u128,
+    /// Slots that the pool offers.
+    pub slots: u128,
+}
+
+impl PoolFill<'_> {
+    /// Whether utilisation is at least `percent`.
+    #[must_use]
+    pub fn reaches(&self, percent: u8) -> bool {
+        self.used * 100 >= self.slots * u128::from(percent)
+    }
+}
+
+/// A frontend's share of a pool: what it could assign while the store is unreachable.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct PoolShare {
+    pub frontend: FrontendId,
+    /// Slots in its open ranges.
+    pub granted: u64,
+    /// Granted slots with no lease known to the store.
+    pub free: u64,
+}
+
+impl Machine {
+    /// Each frontend's share of a pool. Scans all its leases, so it returns nothing for large pools.
+    #[must_use]
+    pub fn pool_shares(&self, id: PoolId) -> Vec<PoolShare> {
+        let Some(state) = self.pools.get(&id).filter(|state| state.offered_last_slot < SCAN_SLOTS_MAX) else {
+            return Vec::new();
+        };
+        let set_aside = self.slots_set_aside(id);
+        let mut shares: BTreeMap<&FrontendId, PoolShare> = BTreeMap::new();
+        for (range, used) in
+            self.ranges.range(RangeId { pool: id, index: 0 }..=RangeId { pool: id, index: u64::MAX })
+        {
+            let RangeUse::Granted(owner) = used.used else { continue };
+            let Some(session) = self.sessions.get(&owner) else { continue };
+            let Some((first, last)) = state.pool.geometry.slots_of(range.index) else { continue };
+            let slots = (last.min(state.offered_last_slot) + 1).saturating_sub(first);
+            let new = || PoolShare { frontend: session.frontend.clone(), granted: 0, free: 0 };
+            let share = shares.entry(&session.frontend).or_insert_with(new);
+            share.granted += slots;
+            if !state.pool.renew_only {
+                share.free += slots
+                    .saturating_sub(self.leases_in(*range) + set_aside.range(first..=last).count() as u64);
+            }
+        }
+        shares.into_values().collect()
+    }
+
+    /// The utilisation of each pool that accepts new clients.
+    pub fn pool_fills(&self) -> impl Iterator<Item = PoolFill<'_>> {
+        self.pools.values().filter(|state| state.retired.is_none() && !state.pool.renew_only).map(|state| {
+            let leases = self.leases.of_pool(state.pool.id);
+            let used = (leases.all() - leases.in_state(LeaseState::Free)).into();
+            PoolFill {
+                name: &state.pool.name,
+                id: state.pool.id,
+                used,
+                slots: u128::from(state.offered_last_slot) + 1,
+            }
+        })
+    }
+
+    /// Unleased slots that cannot be assigned because they are reserved, registered or a link's anycast address.
+    /// Requires a full scan, so it returns nothing for large pools.
+    #[must_use]
+    pub fn slots_set_aside(&self, id: PoolId) -> BTreeSet<u64> {
+        let Some(state) = self.pools.get(&id).filter(|state| state.offered_last_slot < SCAN_SLOTS_MAX) else {
+            return BTreeSet::new();
+        };
+        let geometry = &state.pool.geometry;
+        let (head, last) = (geometry.prefix_at(0), geometry.prefix_at(state.offered_last_slot).last_bits());
+        let reserved =
+            self.reservations.above(Some(head)).take_while(|reservation| reservation.prefix.bits() <= last);
+        let reserved = self.reservations.at(head).chain(reserved).map(|reservation| reservation.prefix);
+        let registered =
+            self.registrations.range(head.bits()..=last).map(|(address, _)| Prefix::address(*address));
+        let link = self.cluster.network.as_ref().and_then(|network| network.link(state.pool.link));
+        let on_link =
+            link.into_iter().flat_map(|link| &link.prefixes).filter(|prefix| prefix.len_bits() < 127);
+        let anycast = on_link.filter(|_| head.is_address()).map(|prefix| Prefix::address(prefix.bits()));
+        let spans = reserved.chain(registered).chain(anycast);
+        let spans =
+            spans.filter_map(|prefix| geometry.slots_between(prefix.bits(), prefix.last_bits().min(last)));
+        let has_no_lease = |slot: &u64| {
+            self.leases.get(&geometry.prefix_at(*slot)).is_none_or(|lease| lease.state == LeaseState::Free)
+        };
+        spans.flat_map(|(first, last)| first..=last).filter(has_no_lease).collect()
+    }
+
+    /// The names of all pool generations.
+    pub fn pool_names(&self) -> impl Iterator<Item = &str> {
+        self.pools.values().map(|state| state.pool.name.as_str())
+    }
+
+    /// All pool generations, ordered by id.
+    pub fn pool_views(&self) -> impl Iterator<Item = PoolView> {
+        self.pools.values().map(|p| self.pool_view(p))
+    }
+
+    /// How many of the slots that a pool offers lie in owned ranges, including ranges of former pools.
+    fn owned_slots(&self, state: &PoolState) -> u128 {
+        let owned = std::iter::once(state).chain(self.pools.former_pools(state)).filter_map(|source| {
+            let (from, to) = slots_within(source, state)?;
+            let (id, geometry, ranges) =
+                (source.pool.id, &source.pool.geometry, self.ranges.of_pool(source.pool.id));
+            let count = match (geometry.range_index_of(from), geometry.range_index_of(to)) {
+                (0, last) if last == geometry.last_range_index() => {
+                    ranges.granted + ranges.closed.values().sum::<u64>()
+                }
+                (first, last) => self.ranges.owned_between(id, first, last).count() as u64,
+            };
+            // The first and last range may extend beyond the pool.
+            let is_owned = |slot| {
+                self.ranges.is_owned_between(id, geometry.range_index_of(slot), geometry.range_index_of(slot))
+            };
+            let mask = (1u64 << geometry.range_bits()) - 1;
+            let before = if is_owned(from) { from & mask } else { 0 };
+            let after = if is_owned(to) { mask - (to & mask) } else { 0 };
+            Some((u128::from(count) << geometry.range_bits()) - u128::from(before) - u128::from(after))
+        });
+        owned.sum()
+    }
+
+    fn pool_view(&self, state: &PoolState) -> PoolView {
+        let id = state.pool.id;
+        let (ranges, leases) = (self.ranges.of_pool(id), self.leases.of_pool(id));
+        let geometry = &state.pool.geometry;
+        let last = geometry.last_range_index();
+        let missing =
+            ((u128::from(last) + 1) << geometry.range_bits()) - (u128::from(geometry.last_slot()) + 1);
+        let last_range = self.ranges.get(&RangeId { pool: id, index: last }).map(|range| range.used);
+        let slots_of = |ranges: u64, has_last: bool| {
+            (u128::from(ranges) << geometry.range_bits()) - if has_last { missing } else { 0 }
+        };
+        let granted = slots_of(ranges.granted, matches!(last_range, Some(RangeUse::Granted(_))));
+        let closed = slots_of(ranges.closed.values().sum(), matches!(last_range, Some(RangeUse::Closed(_))));
+        let expiries = ranges
+            .closed
+            .keys()
+            .filter_map(|epoch| self.sessions.get(epoch))
+            .map(|session| full_expiry(&self.cluster, session, state, ClusterTime::ZERO));
+        let closed_until = expiries.fold(None, |until: Option<ClosedUntil>, expiry| {
+            Some(until.map_or(ClosedUntil { first: expiry, last: expiry }, |u| ClosedUntil {
+                first: u.first.min(expiry),
+                last: u.last.max(expiry),
+            }))
+        });
+        let retired = state.retired.is_some();
+        let slots = if retired { 0 } else { u128::from(state.offered_last_slot) + 1 };
+        PoolView {
+            id,
+            name: state.pool.name.clone(),
+            relationship: state.pool.relationship,
+            retired,
+            shrinking: state.truncated.is_some(),
+            renew_only: state.pool.renew_only,
+            waits_after_restore: !retired && self.cluster.grants_are_held() && state.ahead_next == 0,
+            slots,
+            granted,
+            closed,
+            closed_until,
+            free: slots.saturating_sub(self.owned_slots(state)),
+            leases: LeaseState::ALL.iter().map(|s| (*s, leases.in_state(*s))).collect(),
+        }
+    }
+
+    /// The number of non-free leases in a range.
+    #[must_use]
+    pub fn leases_in(&self, range: RangeId) -> u64 {
+        let Some(state) = self.pools.get(&range.pool) else { return 0 };
+        let geometry = &state.pool.geometry;
+        let Some((first, last)) = geometry.slots_of(range.index) else { return 0 };
+        let held = self
+            .leases
+            .range(geometry.prefix_at(first)..=geometry.prefix_at(last))
+            .filter(|(_, l)| l.pool == range.pool && l.state != LeaseState::Free);
+        u64::try_from(held.count()).unwrap_or(u64::MAX)
+    }
+}

@@ -1,0 +1,530 @@
+//! Read-only access to the state machine, for session streams and administration.
+
+use super::Machine;
+use crate::machine::format::FORMAT_VERSION;
+use crate::machine::outcome::{Audience, NetworkRefusal};
+use crate::machine::rules::deadlines::leases::lease_deadline;
+use crate::machine::rules::deadlines::sessions::admits;
+use crate::machine::rules::hosts::obstacles::Obstacle;
+use crate::machine::rules::hosts::{fixed_leases, lookup};
+use crate::machine::rules::import::import_result;
+use crate::machine::rules::leases::adoption::{self, Promiser};
+use crate::machine::rules::names::{self, NameJob};
+use crate::machine::rules::network::{consequences, rebalance, versions};
+use crate::machine::rules::{held, membership};
+use crate::machine::tables::{Conflict, Counters, NameCounts, RangeUse};
+use leasehold_proto::host::{Host, HostKey, Reservation};
+use leasehold_proto::lease::{Lease, LeaseState};
+use leasehold_proto::network::Network;
+use leasehold_proto::pool::Pool;
+use leasehold_proto::reconfigure::ReconfigureSecret;
+use leasehold_proto::registration::Registration;
+use leasehold_proto::session::{Inquiry, RangeRecord};
+use leasehold_proto::time::ClusterTime;
+use leasehold_proto::types::{
+    Duid, Epoch, FrontendId, LinkId, LogIndex, PoolId, Prefix, RangeId, RelationshipId, UpdateSeq,
+};
+use leasehold_proto::v1::{self, AuditRecord, EventRow, NameRow};
+use prost::Message;
+use std::ops::Bound;
+use std::sync::Arc;
+
+/// A snapshot of a session, for operators and the session manager.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct SessionView {
+    pub epoch: Epoch,
+    pub frontend: FrontendId,
+    /// Whether it is the newest session of its frontend.
+    pub current: bool,
+    /// The newer session of the same frontend.
+    pub superseded_by: Option<Epoch>,
+    /// The log index at which it was superseded. 0 if it was not.
+    pub superseded_index: LogIndex,
+    /// When a later process on the same host proved that this one had terminated (R6).
+    pub proven_terminated: Option<ClusterTime>,
+    /// When an operator declared its frontend down (R4).
+    pub declared_down: Option<ClusterTime>,
+    /// Whether an operator has permanently removed its frontend.
+    pub removed: bool,
+    /// Stopped cleanly.
+    pub closed: bool,
+    /// Whether it is past its deadline, and so is never extended again.
+    pub ended: bool,
+    /// The sequence number of the last applied batch.
+    pub applied_sequence: UpdateSeq,
+    /// The log index up to which it has acknowledged events.
+    pub acked_index: LogIndex,
+    pub extended_at: ClusterTime,
+    pub opened_at: ClusterTime,
+}
+
+/// The state of a range.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum RangeStatus {
+    /// Its owner assigns leases from it.
+    Granted,
+    /// Its owner has terminated but not fully expired.
+    Closed,
+    /// Returned or reopened; it has no owner.
+    Free,
+}
+
+/// A range that has been granted at least once.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct RangeView {
+    pub range: RangeId,
+    /// Its owner; none when free.
+    pub owner: Option<(Epoch, FrontendId)>,
+    pub status: RangeStatus,
+}
+
+impl Machine {
+    /// Whether there are records of leases in a relationship.
+    #[must_use]
+    pub fn has_leases_of(&self, relationship: RelationshipId) -> bool {
+        let pools = self.pools.values().filter(|state| state.pool.relationship == relationship);
+        pools.map(|state| self.leases.of_pool(state.pool.id)).any(|leases| leases.all() > 0)
+    }
+
+    /// Cluster time as of the last entry applied.
+    #[must_use]
+    pub fn time(&self) -> ClusterTime {
+        self.cluster.time
+    }
+
+    /// Index of the last entry applied.
+    #[must_use]
+    pub fn applied(&self) -> LogIndex {
+        self.cluster.applied
+    }
+
+    /// The format of the last applied entry, or the current format if there is none. Rows use it too, so any release
+    /// that can read the log can read the rows.
+    #[must_use]
+    pub fn format(&self) -> u32 {
+        if self.cluster.format == 0 { FORMAT_VERSION } else { self.cluster.format }
+    }
+
+    /// The cluster's name and incarnation, once bootstrapped.
+    #[must_use]
+    pub fn cluster(&self) -> Option<(&str, u16)> {
+        self.cluster.identity.as_ref().map(|c| (c.name.as_str(), c.incarnation))
+    }
+
+    /// The seed for server DUIDs, once bootstrapped.
+    #[must_use]
+    pub fn server_duid_seed(&self) -> Option<[u8; 16]> {
+        self.cluster.identity.as_ref().map(|c| c.server_duid_seed)
+    }
+
+    /// The configuration, once one was applied.
+    #[must_use]
+    pub fn network(&self) -> Option<&Arc<Network>> {
+        self.cluster.network.as_ref()
+    }
+
+    #[must_use]
+    pub fn counters(&self) -> &Counters {
+        &self.activity.counters
+    }
+
+    /// The epoch of the most recently opened session.
+    #[must_use]
+    pub fn newest_epoch(&self) -> Epoch {
+        self.cluster
+            .identity
+            .as_ref()
+            .map_or(Epoch::NONE, |c| Epoch::new(c.incarnation, self.sessions.epoch_counter))
+    }
+
+    #[must_use]
+    pub fn session(&self, epoch: Epoch) -> Option<SessionView> {
+        self.sessions.get(&epoch).map(|s| SessionView {
+            epoch,
+            frontend: s.frontend.clone(),
+            current: s.superseded_by.is_none(),
+            superseded_by: s.superseded_by,
+            superseded_index: s.superseded_index,
+            proven_terminated: s.proven_terminated,
+            declared_down: s.declared_down,
+            removed: s.superseded_by.is_none() && s.knows_until.is_some(),
+            closed: s.closed,
+            ended: s.ended,
+            applied_sequence: s.applied_sequence,
+            acked_index: s.acked_index,
+            extended_at: s.extended_at,
+            opened_at: s.opened_at,
+        })
+    }
+
+    /// All sessions, by epoch.
+    pub fn sessions(&self) -> impl Iterator<Item = SessionView> {
+        self.sessions.keys().filter_map(|e| self.session(*e))
+    }
+
+    /// Whether an event is for a session.
+    #[must_use]
+    pub fn concerns(&self, audience: Audience, epoch: Epoch, frontend: &FrontendId) -> bool {
+        match audience {
+            Audience::Session(e) => e == epoch,
+            Audience::Everyone => true,
+            Audience::Relationship(r) => self.sessions.is_member(r, frontend),
+            Audience::RelationshipExcept(r, e) => e != epoch && self.sessions.is_member(r, frontend),
+        }
+    }
+
+    /// Whether an event for one session is meant for a session of this frontend.
+    #[must_use]
+    pub fn concerns_frontend(&self, audience: Audience, frontend: &FrontendId) -> bool {
+        match audience {
+            Audience::Session(epoch) => self.sessions.get(&epoch).is_some_and(|s| s.frontend == *frontend),
+            _ => false,
+        }
+    }
+
+    /// A pool generation, retired ones included.
+    #[must_use]
+    pub fn pool(&self, id: PoolId) -> Option<&Arc<Pool>> {
+        self.pools.get(&id).map(|p| &p.pool)
+    }
+
+    /// A lease by address or prefix.
+    #[must_use]
+    pub fn lease(&self, prefix: Prefix) -> Option<&Arc<Lease>> {
+        self.leases.get(&prefix)
+    }
+
+    /// The lease whose address or prefix contains an address.
+    #[must_use]
+    pub fn lease_covering(&self, address: u128) -> Option<&Arc<Lease>> {
+        self.leases.covering(address)
+    }
+
+    /// Leases starting at `from`, in prefix order. Read them in chunks to avoid holding the lock for long.
+    pub fn leases_from(&self, from: Bound<Prefix>) -> impl Iterator<Item = &Arc<Lease>> {
+        self.leases.range((from, Bound::Unbounded)).map(|(_, l)| l)
+    }
+
+    /// Every lease of one client on one link.
+    pub fn leases_of_client(&self, link: LinkId, duid: &Duid) -> impl Iterator<Item = &Arc<Lease>> {
+        self.leases.of_client(link, duid)
+    }
+
+    /// Whether a frontend is, or recently was, a partner in the pool's relationship.
+    #[must_use]
+    pub fn pool_concerns(&self, pool: PoolId, frontend: &FrontendId) -> bool {
+        self.pools.get(&pool).is_some_and(|p| self.sessions.is_member(p.pool.relationship, frontend))
+    }
+
+    /// All ranges ever granted, by pool and range index.
+    pub fn ranges(&self) -> impl Iterator<Item = RangeView> {
+        self.ranges.iter().map(|(range, state)| {
+            let session = state.owner().and_then(|epoch| self.sessions.get_key_value(&epoch));
+            let owner = session.map(|(epoch, session)| (*epoch, session.frontend.clone()));
+            let status = match state.used {
+                RangeUse::Granted(_) => RangeStatus::Granted,
+                RangeUse::Closed(_) => RangeStatus::Closed,
+                RangeUse::Free | RangeUse::Skipped => RangeStatus::Free,
+            };
+            RangeView { range: *range, owner, status }
+        })
+    }
+
+    /// Owned ranges after `after`, in order. Read them in chunks to avoid holding the lock for long.
+    pub fn owned_ranges_above(&self, after: Option<RangeId>) -> impl Iterator<Item = RangeRecord> {
+        self.ranges.owned_above(after).filter_map(|range| {
+            let state = self.ranges.get(&range)?;
+            let used = state.used;
+            let (RangeUse::Granted(owner) | RangeUse::Closed(owner)) = used else { return None };
+            let frontend = self.sessions.get(&owner).map(|session| session.frontend.clone());
+            let closed = matches!(used, RangeUse::Closed(_));
+            Some(RangeRecord { range, owner, frontend, closed, fresh: false, replaced: state.replaced })
+        })
+    }
+
+    /// The audit records after `number`, oldest first.
+    pub fn audit_after(&self, number: u64) -> impl Iterator<Item = (u64, &AuditRecord)> {
+        self.audit.range((Bound::Excluded(number), Bound::Unbounded)).map(|(number, call)| (*number, call))
+    }
+
+    /// The frontends that have yet to hand over before the wait ends early. Empty if the wait cannot end early.
+    pub fn awaited_frontends(&self) -> impl Iterator<Item = &FrontendId> {
+        self.cluster
+            .old_frontends
+            .awaited()
+            .filter(|_| self.cluster.old_frontends.may_end_wait && self.cluster.grants_are_held())
+    }
+
+    /// All leases that clients may be using, in unspecified order.
+    #[must_use]
+    pub fn all_held(&self) -> Vec<Arc<Lease>> {
+        held::all(&self.cluster, &self.sessions, &self.leases, &self.reservations)
+    }
+
+    /// A reservation's lease as shown to operators. Expiry is computed here, because no log entry records it.
+    #[must_use]
+    pub fn fixed_lease(&self, reservation: &Reservation) -> Option<Arc<Lease>> {
+        fixed_leases::fixed_lease(&self.cluster, reservation)
+    }
+
+    /// A reservation's obstacles, each with the current upper bound on when it clears.
+    pub fn obstacles_of(&self, prefix: Prefix) -> impl Iterator<Item = (Obstacle<'_>, ClusterTime)> {
+        self.obstacles().at(prefix)
+    }
+
+    /// The reservations that overlap with an address or prefix.
+    pub fn reservations_at(&self, prefix: Prefix) -> impl Iterator<Item = &Arc<Reservation>> {
+        self.reservations.at(prefix)
+    }
+
+    /// The reservation of exactly this address or prefix.
+    #[must_use]
+    pub fn reservation(&self, prefix: Prefix) -> Option<&Arc<Reservation>> {
+        self.reservations.shared(prefix)
+    }
+
+    /// Reservations after `after`, in order. Read them in chunks to avoid holding the lock for long.
+    pub fn reservations_above(&self, after: Option<Prefix>) -> impl Iterator<Item = &Arc<Reservation>> {
+        self.reservations.above(after)
+    }
+
+    /// Like [`Self::reservations_above`], but only those waiting to start, change clients or end.
+    pub fn waiting_reservations_above(
+        &self,
+        after: Option<Prefix>,
+    ) -> impl Iterator<Item = &Arc<Reservation>> {
+        self.reservations.waiting_above(after)
+    }
+
+    /// Whether a reservation is waiting to start, change clients or end.
+    #[must_use]
+    pub fn is_reservation_waiting(&self, prefix: Prefix) -> bool {
+        self.reservations.is_waiting(prefix)
+    }
+
+    /// Finds a host by name, in the store or the network file.
+    #[must_use]
+    pub fn host_named(&self, name: &str) -> Option<&Arc<Host>> {
+        lookup::host_named(&self.cluster, &self.hosts, name)
+    }
+
+    /// Finds a host by key, in the store or the network file.
+    #[must_use]
+    pub fn host_with(&self, key: &HostKey) -> Option<&Arc<Host>> {
+        lookup::host_with(&self.cluster, &self.hosts, key)
+    }
+
+    /// Store-managed hosts after `name`, in name order. Read them in chunks to avoid holding the lock for long.
+    pub fn hosts_after(&self, name: &str) -> impl Iterator<Item = &Arc<Host>> + use<'_> {
+        self.hosts.after(name)
+    }
+
+    /// Store-managed hosts starting at a row number, for a load.
+    pub fn hosts_from(&self, number: u64) -> impl Iterator<Item = (&u64, &Arc<Host>)> {
+        self.hosts.range(number..)
+    }
+
+    /// Whether sessions have hosts or reservations to load.
+    #[must_use]
+    pub fn has_hosts(&self) -> bool {
+        !self.hosts.is_empty() || !self.reservations.is_empty()
+    }
+
+    /// The number of the latest event; 0 if there is none.
+    #[must_use]
+    pub fn last_event(&self) -> u64 {
+        self.journal.last_number()
+    }
+
+    /// The events after `number`, oldest first.
+    pub fn events_after(&self, number: u64) -> impl Iterator<Item = (u64, &EventRow)> {
+        self.journal
+            .range((Bound::Excluded(number), Bound::Unbounded))
+            .map(|(number, event)| (*number, event))
+    }
+
+    /// Who may have assigned an unrecorded lease, as of the last applied entry.
+    #[must_use]
+    pub fn promiser_of(&self, inquiry: &Inquiry) -> Promiser {
+        adoption::promiser_of(
+            &self.cluster,
+            &self.pools,
+            &self.ranges,
+            &self.leases,
+            &self.reservations,
+            inquiry,
+        )
+    }
+
+    /// The latest conflicts by number, oldest first. Numbers only grow.
+    pub fn conflicts(&self) -> impl Iterator<Item = (u64, &Conflict)> {
+        self.leases.conflicts.iter().map(|(number, conflict)| (*number, conflict))
+    }
+
+    /// Dry run: returns the results without importing.
+    #[must_use]
+    pub fn try_import(&self, import: &v1::ImportLeases) -> Vec<v1::ImportResult> {
+        import
+            .leases
+            .iter()
+            .map(|raw| import_result(&self.import_checker().check(raw, import.replace)))
+            .collect()
+    }
+
+    /// When the quarantine of a lease ends, if it is in one.
+    #[must_use]
+    pub fn quarantine_until(&self, prefix: Prefix) -> Option<ClusterTime> {
+        (self.leases.get(&prefix)?.state == LeaseState::Abandoned)
+            .then(|| lease_deadline(&self.cluster, &self.pools, &self.leases, prefix))
+    }
+
+    /// The zones with pending updates.
+    pub fn pending_zones(&self) -> impl Iterator<Item = &str> {
+        self.dns.queues().keys().map(String::as_str)
+    }
+
+    /// The addresses and rows whose next update goes to a zone, oldest first.
+    pub fn pending_names(&self, zone: &str) -> impl Iterator<Item = (u128, &NameRow)> {
+        let queue = self.dns.queues().get(zone).into_iter().flatten();
+        queue.filter_map(|(_, address)| Some((*address, self.dns.get(address)?)))
+    }
+
+    /// The pending update for an address in a zone.
+    #[must_use]
+    pub fn name_job(&self, zone: &str, address: u128) -> Option<NameJob> {
+        names::name_job(&self.dns, zone, address)
+    }
+
+    /// The rows starting at `from`, in address order.
+    pub fn names_from(&self, from: Bound<u128>) -> impl Iterator<Item = &NameRow> {
+        self.dns.range((from, Bound::Unbounded)).map(|(_, row)| row)
+    }
+
+    #[must_use]
+    pub fn name_counts(&self) -> NameCounts {
+        self.dns.counts()
+    }
+
+    /// The active pools whose leases would end or move to another server under this configuration.
+    #[must_use]
+    pub fn consequences(&self, written: &v1::Network) -> Vec<v1::PoolChange> {
+        consequences::preview(
+            &self.cluster,
+            &self.sessions,
+            &self.pools,
+            &self.leases,
+            &self.reservations,
+            written,
+        )
+    }
+
+    /// The configuration as written, with the ids and server DUIDs that the store assigned.
+    #[must_use]
+    pub fn written_network(&self) -> Option<v1::Network> {
+        versions::written_network(&self.cluster)
+    }
+
+    /// Whether a rebalancing step is pending, in which case the leader proposes
+    /// [`Command::Rebalance`](crate::machine::Command::Rebalance). Takes tens of microseconds, so do not call it per
+    /// entry.
+    ///
+    /// The leader checks once a second. That also paces the steps, each of which makes a new partner load leases.
+    #[must_use]
+    pub fn needs_rebalance(&self) -> bool {
+        rebalance::next_rebalance_step(&self.cluster, &self.sessions, &self.pools).is_some()
+    }
+
+    /// Whether the configuration uses `[auto]`.
+    #[must_use]
+    pub fn uses_auto(&self) -> bool {
+        self.cluster.written.as_ref().is_some_and(|written| written.auto.is_some())
+    }
+
+    /// Checks whether a change that is based on version `expected` may be applied. 0 accepts any version.
+    ///
+    /// # Errors
+    /// When an operator has applied another one since, or there is no such version yet.
+    pub fn check_expected(&self, expected: u64) -> Result<(), NetworkRefusal> {
+        versions::check_expected(&self.cluster, expected)
+    }
+
+    /// The kept versions by number, oldest first, each with who applied it.
+    pub fn versions(&self) -> impl DoubleEndedIterator<Item = (u64, v1::VersionNote)> {
+        self.cluster.versions.iter().map(|(number, row)| (*number, row.about.clone().unwrap_or_default()))
+    }
+
+    /// The configuration of a kept version, as it was written, with the server DUIDs of that time.
+    #[must_use]
+    pub fn version(&self, number: u64) -> Option<v1::Network> {
+        v1::Network::decode(self.cluster.versions.get(&number)?.network.as_slice()).ok()
+    }
+
+    /// The pools that can grant ranges while old promises may be valid.
+    pub fn pools_ahead(&self) -> impl Iterator<Item = &str> {
+        let ahead =
+            self.pools.values().filter(|state| state.ahead_next > 0 && self.cluster.grants_are_held());
+        ahead.map(|state| state.pool.name.as_str())
+    }
+
+    /// The secret from which clients' keys are derived. None until a link needs it.
+    #[must_use]
+    pub fn reconfigure_secret(&self) -> Option<&ReconfigureSecret> {
+        self.cluster.reconfigure.secret.as_ref()
+    }
+
+    /// The number of Reconfigure requests since bootstrap.
+    #[must_use]
+    pub fn reconfigure_requests(&self) -> u64 {
+        self.cluster.reconfigure.requests
+    }
+
+    /// Whether a frontend is, or recently was, a partner in a relationship with a pool on `link`.
+    #[must_use]
+    pub fn link_concerns(&self, link: LinkId, frontend: &FrontendId) -> bool {
+        membership::link_concerns(&self.sessions, &self.pools, link, frontend)
+    }
+
+    #[must_use]
+    pub fn registration(&self, address: u128) -> Option<&Arc<Registration>> {
+        self.registrations.get(&address)
+    }
+
+    /// Registrations after `after`, in address order. Read them in chunks to avoid holding the lock for long.
+    pub fn registrations_above(&self, after: Option<u128>) -> impl Iterator<Item = &Arc<Registration>> {
+        let from = after.map_or(Bound::Unbounded, Bound::Excluded);
+        self.registrations.range((from, Bound::Unbounded)).map(|(_, r)| r)
+    }
+
+    #[must_use]
+    pub fn is_draining(&self, frontend: &FrontendId) -> bool {
+        self.cluster.draining.contains(frontend)
+    }
+
+    pub fn draining(&self) -> impl Iterator<Item = &FrontendId> {
+        self.cluster.draining.iter()
+    }
+
+    /// Whether a session must receive no more events, although its process may still be running. Also true for
+    /// deleted sessions.
+    #[must_use]
+    pub fn is_evicted(&self, epoch: Epoch) -> bool {
+        let session = self.sessions.get(&epoch);
+        session.is_none_or(|s| {
+            s.superseded_by.is_some() && s.knows_until.is_some() && s.proven_terminated.is_none()
+        })
+    }
+
+    /// Whether a frontend is listed in a relationship or under `[auto]`. Always true before the first configuration,
+    /// when there is no secret to protect.
+    #[must_use]
+    pub fn is_configured(&self, frontend: &FrontendId) -> bool {
+        self.cluster.is_configured(frontend)
+    }
+
+    /// Whether a frontend may have a session. Opening one (`Epoch::NONE`) requires it to be configured. A removed
+    /// frontend may keep its session while it may have promises to report.
+    #[must_use]
+    pub fn admits(&self, frontend: &FrontendId, epoch: Epoch) -> bool {
+        admits(&self.cluster, &self.sessions, &self.pools, &self.leases, frontend, epoch)
+    }
+}

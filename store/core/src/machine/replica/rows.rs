@@ -1,0 +1,291 @@
+//! Encodes the state as rows, for the state database and snapshots.
+//!
+//! Each changed record is encoded once, at the end of an apply. [`Machine::from_rows`] rebuilds the state and its
+//! indexes.
+
+use super::Machine;
+use crate::machine::format::check_format;
+use crate::machine::outcome::Applied;
+use crate::machine::rules::network::cleanup;
+use crate::machine::tables::{
+    Conflict, Identity, LeaseChange, Margins, Members, OldFrontends, PoolState, RangeState, Reconfigure,
+    RowKey, Session,
+};
+use crate::row::{Row, RowError};
+use leasehold_proto::convert::{ConvertError, address};
+use leasehold_proto::lease::Lease;
+use leasehold_proto::lease::TYPICAL_LEASE_LEN;
+use leasehold_proto::network::Network;
+use leasehold_proto::reconfigure::ReconfigureSecret;
+use leasehold_proto::registration::Registration;
+use leasehold_proto::time::ClusterTime;
+use leasehold_proto::types::{FrontendId, LogIndex, Prefix};
+use leasehold_proto::v1;
+use prost::Message;
+use std::sync::Arc;
+
+impl Machine {
+    pub(super) fn take_changed_rows(&mut self, mut leases: &[LeaseChange], out: &mut Applied) {
+        // Cluster time and the log index are in one small row, which changes with every entry.
+        let mut changed = vec![RowKey::Cluster];
+        changed.extend(std::mem::take(&mut self.cluster.changed));
+        changed.extend(self.sessions.relationships.take_changed().into_iter().map(RowKey::Relationship));
+        changed.extend(self.pools.take_changed().into_iter().map(RowKey::Pool));
+        changed.extend(self.sessions.take_changed().into_iter().map(RowKey::Session));
+        changed.extend(self.ranges.take_changed().into_iter().map(RowKey::Range));
+        changed.extend(self.leases.conflicts.take_changed().into_iter().map(RowKey::Conflict));
+        changed.extend(self.registrations.take_changed().into_iter().map(RowKey::Registration));
+        changed.extend(self.ranges.granted_before.take_changed().into_iter().map(RowKey::GrantedBefore));
+        changed.extend(self.cluster.versions.take_changed().into_iter().map(RowKey::Version));
+        changed.extend(self.hosts.take_changed().into_iter().map(RowKey::Host));
+        changed.extend(self.reservations.take_changed().into_iter().map(RowKey::Reservation));
+        changed.extend(self.journal.take_changed().into_iter().map(RowKey::Event));
+        changed.extend(self.dns.take_changed().into_iter().map(RowKey::Name));
+        changed.extend(self.audit.take_changed().into_iter().map(RowKey::Audit));
+        changed.extend(self.leases.quarantines.take_changed().into_iter().map(RowKey::Quarantine));
+        // A restore marks lease rows directly. All leases then take the slower path, which deduplicates keys.
+        if changed.iter().any(|key| matches!(key, RowKey::Lease(_))) {
+            changed.extend(std::mem::take(&mut leases).iter().map(|change| RowKey::Lease(change.prefix)));
+        }
+        changed.sort();
+        changed.dedup();
+        let row = |key: &RowKey| Row { key: key.encode(), value: self.row(*key) };
+        let (before, after) =
+            changed.split_at(changed.partition_point(|key| *key < RowKey::Lease(Prefix::address(0))));
+        out.rows.reserve(changed.len() + leases.len(), TYPICAL_LEASE_LEN);
+        out.rows.extend(before.iter().map(row));
+        for LeaseChange { prefix, new, .. } in leases {
+            let value = new.as_ref().map(|lease| |bytes: &mut Vec<u8>| lease.encode(bytes));
+            out.rows.write(|bytes| RowKey::Lease(*prefix).write(bytes), value);
+        }
+        out.rows.extend(after.iter().map(row));
+    }
+
+    /// All rows, in key order: the canonical form of the whole state.
+    pub fn rows(&self) -> impl Iterator<Item = (Vec<u8>, Vec<u8>)> {
+        let keys = [RowKey::Cluster, RowKey::Network]
+            .into_iter()
+            .chain(self.sessions.relationships.keys().map(|k| RowKey::Relationship(*k)))
+            .chain(self.pools.keys().map(|k| RowKey::Pool(*k)))
+            .chain(self.sessions.keys().map(|k| RowKey::Session(*k)))
+            .chain(self.ranges.keys().map(|k| RowKey::Range(*k)))
+            .chain(self.leases.keys().map(|k| RowKey::Lease(*k)))
+            .chain([RowKey::Draining])
+            .chain(self.leases.conflicts.keys().map(|k| RowKey::Conflict(*k)))
+            .chain([RowKey::Written])
+            .chain(self.registrations.keys().map(|k| RowKey::Registration(*k)))
+            .chain(self.ranges.granted_before.spans().map(|(first, _)| RowKey::GrantedBefore(first)))
+            .chain(self.cluster.versions.keys().map(|k| RowKey::Version(*k)))
+            .chain(self.hosts.keys().map(|k| RowKey::Host(*k)))
+            .chain(self.reservations.keys().map(|k| RowKey::Reservation(*k)))
+            .chain([RowKey::Handover])
+            .chain(self.journal.keys().map(|k| RowKey::Event(*k)))
+            .chain(self.dns.keys().map(|k| RowKey::Name(*k)))
+            .chain(self.audit.keys().map(|k| RowKey::Audit(*k)))
+            .chain(self.leases.quarantines.keys().map(|k| RowKey::Quarantine(*k)));
+        keys.filter_map(|k| self.row(k).map(|value| (k.encode(), value)))
+    }
+
+    /// Encodes a record, or returns `None` if it does not exist.
+    fn row(&self, key: RowKey) -> Option<Vec<u8>> {
+        Some(match key {
+            RowKey::Cluster => self.cluster_row().encode_to_vec(),
+            RowKey::Network => self.cluster.network.as_ref()?.to_wire().encode_to_vec(),
+            RowKey::Relationship(id) => self.sessions.relationships.get(&id)?.to_row(id).encode_to_vec(),
+            RowKey::Pool(id) => self.pools.get(&id)?.to_row().encode_to_vec(),
+            RowKey::Session(epoch) => self.sessions.get(&epoch)?.to_row(epoch).encode_to_vec(),
+            RowKey::Range(range) => self.ranges.get(&range)?.to_row(range).encode_to_vec(),
+            RowKey::Lease(prefix) => self.leases.get(&prefix)?.encode_to_vec(),
+            RowKey::Draining => {
+                if self.cluster.draining.is_empty() {
+                    return None;
+                }
+                let frontends = self.cluster.draining.iter().map(|f| f.as_str().to_owned()).collect();
+                v1::DrainingRow { frontends }.encode_to_vec()
+            }
+            RowKey::Conflict(number) => self.leases.conflicts.get(&number)?.to_row(number).encode_to_vec(),
+            RowKey::Written => self.cluster.written.as_ref()?.encode_to_vec(),
+            RowKey::Registration(address) => {
+                let registration = Some(self.registrations.get(&address)?.as_ref().into());
+                v1::RegistrationRow { format_version: self.format(), registration }.encode_to_vec()
+            }
+            RowKey::GrantedBefore(first) => {
+                let last = self.ranges.granted_before.last_of(first)?.to_be_bytes().to_vec();
+                v1::HistoryRow { format_version: self.format(), first: first.to_be_bytes().to_vec(), last }
+                    .encode_to_vec()
+            }
+            RowKey::Handover => self.cluster.old_frontends.to_row(self.format())?.encode_to_vec(),
+            RowKey::Version(number) => self.cluster.versions.get(&number)?.encode_to_vec(),
+            RowKey::Name(address) => self.dns.get(&address)?.encode_to_vec(),
+            RowKey::Event(number) => self.journal.get(&number)?.encode_to_vec(),
+            RowKey::Audit(number) => self.audit.get(&number)?.encode_to_vec(),
+            RowKey::Quarantine(prefix) => {
+                v1::QuarantineRow { until_ms: self.leases.quarantines.get(&prefix)?.as_millis() }
+                    .encode_to_vec()
+            }
+            RowKey::Host(number) => v1::Host::from(self.hosts.get(&number)?.as_ref()).encode_to_vec(),
+            RowKey::Reservation(prefix) => self.reservations.get(&prefix)?.to_row().encode_to_vec(),
+        })
+    }
+
+    fn cluster_row(&self) -> v1::ClusterRow {
+        let (cluster, incarnation, seed) = match &self.cluster.identity {
+            Some(c) => (c.name.clone(), u32::from(c.incarnation), c.server_duid_seed.to_vec()),
+            None => Default::default(),
+        };
+        let (timing_max, timing_lowering) = self.cluster.margins.to_row();
+        v1::ClusterRow {
+            format_version: self.format(),
+            cluster,
+            incarnation,
+            time_ms: self.cluster.time.as_millis(),
+            epoch_counter: self.sessions.epoch_counter,
+            server_duid_seed: seed,
+            next_id: self.cluster.next_id,
+            acked_until_max_ms: self.leases.acked_until_max().as_millis(),
+            applied_index: self.cluster.applied.0,
+            grants_held_until_ms: self.cluster.old_promises_until.as_millis(),
+            restoring: self.cluster.restoring,
+            timing_max,
+            timing_lowering,
+            reservations: self.reservations.to_row(),
+            reconfigure_secret: self.cluster.reconfigure.secret.as_ref().map(Into::into),
+            reconfigure_orders: self.cluster.reconfigure.requests,
+        }
+    }
+
+    /// Rebuilds the state machine from rows in key order. With no rows, it is not yet bootstrapped.
+    ///
+    /// # Errors
+    /// If a row is invalid or was written by a newer release.
+    pub fn from_rows(rows: &mut dyn Iterator<Item = (Vec<u8>, Vec<u8>)>) -> Result<Self, RowError> {
+        let mut machine = Self::default();
+        let mut leases = Vec::new();
+        for (key, value) in rows {
+            let result = RowKey::decode(&key).and_then(|kind| match kind {
+                RowKey::Lease(_) => Lease::decode(&value)
+                    .map(|lease| leases.push((lease.prefix, Arc::new(lease))))
+                    .map_err(text),
+                _ => machine.load_row(kind, &value),
+            });
+            result.map_err(|detail| RowError { key, detail })?;
+        }
+        machine.leases.load_all(leases);
+        // During a restore, the final bootstrap command builds the indexes.
+        if !machine.cluster.restoring {
+            machine.rebuild_indexes();
+        }
+        Ok(machine)
+    }
+
+    /// Rebuilds all derived state after a restart or restore.
+    pub(super) fn rebuild_indexes(&mut self) {
+        self.leases.rebuild_indexes(&self.pools);
+        cleanup::find_unsettled(&mut self.sessions, &mut self.pools);
+        self.rebuild_timers();
+    }
+
+    pub(super) fn load_row(&mut self, kind: RowKey, value: &[u8]) -> Result<(), String> {
+        match kind {
+            RowKey::Cluster => self.load_cluster(&decode(value)?)?,
+            RowKey::Network => {
+                let network = Network::from_wire(&decode(value)?)
+                    .map_err(|e| e.iter().map(ToString::to_string).collect::<Vec<_>>().join("; "))?;
+                self.cluster.network = Some(Arc::new(network));
+            }
+            RowKey::Relationship(id) => {
+                self.sessions.relationships.load(id, Members::from_row(&decode(value)?)?)
+            }
+            RowKey::Pool(id) => self.pools.load(id, PoolState::from_row(&decode(value)?)?),
+            RowKey::Session(epoch) => self.sessions.load(epoch, Session::from_row(&decode(value)?)?),
+            RowKey::Range(range) => self.ranges.load(range, RangeState::from_row(&decode(value)?)),
+            RowKey::Lease(_) => self.leases.load(Lease::decode(value).map_err(text)?),
+            RowKey::Draining => {
+                let row: v1::DrainingRow = decode(value)?;
+                for frontend in &row.frontends {
+                    self.cluster.draining.insert(FrontendId::new(frontend).map_err(|e| e.to_string())?);
+                }
+            }
+            RowKey::Conflict(number) => {
+                self.leases.conflicts.load(number, Conflict::from_row(&decode(value)?).map_err(text)?);
+            }
+            RowKey::Written => self.cluster.written = Some(Arc::new(decode(value)?)),
+            RowKey::Registration(address) => {
+                let row: v1::RegistrationRow = decode(value)?;
+                check(row.format_version)?;
+                let raw = row.registration.as_ref().ok_or("`registration` is missing")?;
+                self.registrations.load(address, Arc::new(Registration::try_from(raw).map_err(text)?));
+            }
+            RowKey::GrantedBefore(first) => {
+                let row: v1::HistoryRow = decode(value)?;
+                check(row.format_version)?;
+                let last = address(&row.last, "last").map_err(text)?;
+                if last < first {
+                    return Err("`last` is before `first`".to_owned());
+                }
+                self.ranges.granted_before.load(first, last);
+            }
+            RowKey::Handover => {
+                let row: v1::HandoverRow = decode(value)?;
+                check(row.format_version)?;
+                self.cluster.old_frontends = OldFrontends::from_row(&row).map_err(text)?;
+            }
+            RowKey::Version(number) => self.cluster.versions.load(number, decode(value)?),
+            RowKey::Name(address) => self.dns.load(address, decode(value)?),
+            RowKey::Event(number) => self.journal.load(number, decode(value)?),
+            RowKey::Audit(number) => self.audit.load(number, decode(value)?),
+            RowKey::Quarantine(prefix) => {
+                let row: v1::QuarantineRow = decode(value)?;
+                self.leases.quarantines.load(prefix, ClusterTime::from_millis(row.until_ms));
+            }
+            RowKey::Host(number) => {
+                self.hosts.load(number, (&decode::<v1::Host>(value)?).try_into().map_err(text)?)
+            }
+            RowKey::Reservation(_) => self.reservations.load(decode(value)?).map_err(text)?,
+        }
+        Ok(())
+    }
+
+    fn load_cluster(&mut self, row: &v1::ClusterRow) -> Result<(), String> {
+        check(row.format_version)?;
+        self.cluster.format = row.format_version;
+        if !row.cluster.is_empty() {
+            self.cluster.identity = Some(Identity {
+                name: row.cluster.clone(),
+                incarnation: u16::try_from(row.incarnation).map_err(|_| "`incarnation` is out of bounds")?,
+                server_duid_seed: row
+                    .server_duid_seed
+                    .as_slice()
+                    .try_into()
+                    .map_err(|_| "`server_duid_seed` is not 16 bytes")?,
+            });
+        }
+        self.cluster.time = ClusterTime::from_millis(row.time_ms);
+        self.sessions.epoch_counter = row.epoch_counter;
+        self.cluster.next_id = row.next_id;
+        self.leases.load_acked_until_max(ClusterTime::from_millis(row.acked_until_max_ms));
+        self.cluster.applied = LogIndex(row.applied_index);
+        self.cluster.old_promises_until = ClusterTime::from_millis(row.grants_held_until_ms);
+        self.cluster.restoring = row.restoring;
+        self.cluster.margins = Margins::from_row(row);
+        if let Some(state) = &row.reservations {
+            self.reservations.load_state(state).map_err(text)?;
+        }
+        let secret =
+            row.reconfigure_secret.as_ref().map(ReconfigureSecret::try_from).transpose().map_err(text)?;
+        self.cluster.reconfigure = Reconfigure { secret, requests: row.reconfigure_orders };
+        Ok(())
+    }
+}
+
+fn check(format: u32) -> Result<(), String> {
+    check_format(format).map_err(|error| error.to_string())
+}
+
+fn text(error: ConvertError) -> String {
+    error.to_string()
+}
+
+fn decode<M: Message + Default>(value: &[u8]) -> Result<M, String> {
+    M::decode(value).map_err(|e| e.to_string())
+}

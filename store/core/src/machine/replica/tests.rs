@@ -1,0 +1,53 @@
+//! Tests that need access to the tables.
+
+use super::Machine;
+use crate::machine::command::{Command, CommandBatch};
+use crate::machine::tables::journal::{EVENTS_MAX, RECORDS_MAX};
+use leasehold_proto::lifetimes::Timing;
+use leasehold_proto::time::ClusterTime;
+use leasehold_proto::types::LogIndex;
+use leasehold_proto::v1::{AuditRecord, EventRow};
+
+impl Machine {
+    pub(crate) fn timing(&self) -> Timing {
+        self.cluster.timing()
+    }
+
+    pub(crate) fn timer_count(&self) -> usize {
+        self.timers.len()
+    }
+
+    pub(crate) fn quarantine_count(&self) -> usize {
+        self.leases.quarantines.len()
+    }
+}
+
+#[test]
+fn journal_is_bounded_and_numbering_survives_restart() {
+    let batch = |count| {
+        CommandBatch::new(ClusterTime::ZERO, vec![Command::RecordEvents(vec![EventRow::default(); count])])
+    };
+    let mut machine = Machine::default();
+    machine.apply(LogIndex(1), &batch(EVENTS_MAX + 10));
+    let mut machine = Machine::from_rows(&mut machine.rows()).unwrap();
+    machine.apply(LogIndex(2), &CommandBatch::decode(&batch(1).encode()).unwrap());
+    let numbers: Vec<u64> = machine.events_after(0).map(|(number, _)| number).collect();
+    assert_eq!(numbers, (12..=10_011).collect::<Vec<_>>());
+    assert_eq!(machine.events_after(u64::MAX).count(), 0);
+}
+
+#[test]
+fn result_updates_its_call_after_restart_and_oldest_record_is_dropped() {
+    let record = |id, result: &str| AuditRecord { id, result: result.into(), ..Default::default() };
+    let batch = |records| CommandBatch::new(ClusterTime::ZERO, vec![Command::RecordCalls(records)]);
+    let mut machine = Machine::default();
+    let last = RECORDS_MAX as u64;
+    (1..last).for_each(|number| machine.audit.load(number, record(number, "done")));
+    machine.apply(LogIndex(1), &batch(vec![record(last, "")]));
+    let mut machine = Machine::from_rows(&mut machine.rows()).unwrap();
+    let more = batch(vec![record(0, ""), record(last, "refused")]);
+    machine.apply(LogIndex(2), &CommandBatch::decode(&more.encode()).unwrap());
+    let latest: Vec<_> = machine.audit_after(last - 1).map(|(n, call)| (n, call.result.as_str())).collect();
+    assert_eq!(latest, [(last, "refused"), (last + 1, "")]);
+    assert_eq!(machine.audit_after(0).next().unwrap().0, 2);
+}

@@ -1,0 +1,64 @@
+//! Dispatches due timers to the rules.
+
+use super::Machine;
+use crate::machine::format::STEP_MAX;
+use crate::machine::outcome::Applied;
+use crate::machine::rules::deadlines::leases::{free_deadline, lease_deadline};
+use crate::machine::rules::leases::writer;
+use crate::machine::rules::registrations;
+use crate::machine::tables::{Timer, Timers};
+use leasehold_proto::time::ClusterTime;
+
+impl Machine {
+    /// When the state machine next has work due. The leader must then propose a batch, even an empty one.
+    #[must_use]
+    pub fn next_due(&self) -> Option<ClusterTime> {
+        let deadline = if self.leases.more_to_free || self.pools.more_to_settle {
+            Some(self.cluster.time)
+        } else {
+            self.timers.first()
+        };
+        deadline
+            .into_iter()
+            .chain(self.reservations.next_due(self.cluster.time).filter(|_| !self.cluster.restoring))
+            .min()
+    }
+
+    /// Fires due timers, making at most [`STEP_MAX`] changes. Stale timers do not count, so replicas with different
+    /// stale timers still do the same work in each step.
+    pub(super) fn run_due(&mut self, out: &mut Applied) {
+        let mut fired = 0;
+        while fired < STEP_MAX {
+            let Some((deadline, timer)) = self.timers.pop_due(self.cluster.time) else { return };
+            let actual = match timer {
+                Timer::Session(epoch) => self.session_writer().next_session_timer(epoch),
+                Timer::Lease(prefix) => lease_deadline(&self.cluster, &self.pools, &self.leases, prefix),
+                Timer::Free(prefix) => {
+                    free_deadline(&self.cluster, &self.sessions, &self.pools, &self.leases, prefix)
+                }
+                Timer::Registration(address) => {
+                    registrations::registration_deadline(&self.registrations, address.to_bits())
+                }
+            };
+            if actual > deadline {
+                // Stale timer. Requeue it even if the actual deadline has also passed, to preserve the order.
+                self.timers.schedule(actual, timer);
+                continue;
+            }
+            fired += usize::from(match timer {
+                Timer::Session(epoch) => self.session_writer().session_due(epoch, out),
+                Timer::Lease(prefix) => self.lease_writer().lease_due(prefix, out),
+                Timer::Free(prefix) => self.reclaimer().free_due(prefix, out),
+                Timer::Registration(address) => self.registrar().registration_due(address.to_bits(), out),
+            });
+        }
+    }
+
+    /// Rebuilds all timers from the records, after a restart or a configuration change that moves deadlines.
+    pub(super) fn rebuild_timers(&mut self) {
+        self.timers = Timers::default();
+        writer::schedule_leases(&self.cluster, &self.pools, &mut self.leases, &mut self.timers);
+        registrations::schedule_registrations(&self.registrations, &mut self.timers);
+        self.session_writer().schedule_sessions();
+    }
+}

@@ -1,0 +1,113 @@
+//! Collects an entry's changes for the lease history: assignments, renewals and ends.
+//!
+//! Collection is optional and does not affect the replicated state.
+
+use crate::machine::outcome::{Change, ChangedRecord};
+use crate::machine::tables::{Activity, Cluster, LeaseTable, PoolTable, RegistrationTable, SessionTable};
+use leasehold_proto::lease::{Lease, LeaseState};
+use leasehold_proto::registration::Registration;
+use leasehold_proto::time::ClusterTime;
+use leasehold_proto::types::Epoch;
+use leasehold_proto::v1::ChangeKind;
+use std::sync::Arc;
+
+/// A renewal is recorded only if it moves the expiry into another interval of this length, so a client that renews
+/// continuously adds six changes an hour.
+const RENEWAL_STEP_MS: u64 = 600_000;
+
+fn is_same_step(one: ClusterTime, other: ClusterTime) -> bool {
+    one.as_millis() / RENEWAL_STEP_MS == other.as_millis() / RENEWAL_STEP_MS
+}
+
+/// Records the change from `old` to `new`, if it affects the client.
+pub(crate) fn record_lease_change(
+    sessions: &SessionTable,
+    pools: &PoolTable,
+    leases: &LeaseTable,
+    activity: &mut Activity,
+    old: Option<Arc<Lease>>,
+    new: &Lease,
+) {
+    if activity.changes.is_none() {
+        return;
+    }
+    let old = old.filter(|old| old.state == LeaseState::Active);
+    let (kind, lease) = match (old, new.state) {
+        (Some(old), LeaseState::Active)
+            if old.binding == new.binding && old.state_since == new.state_since =>
+        {
+            // A restored record has no session. Always record its first renewal, because the history may show it
+            // as ended.
+            let is_first = old.epoch.is_none() && !new.epoch.is_none();
+            if !is_first && is_same_step(old.valid_until, new.valid_until) && old.extra == new.extra {
+                return;
+            }
+            (ChangeKind::Renewed, Arc::new(new.clone()))
+        }
+        (_, LeaseState::Active) => (ChangeKind::Leased, Arc::new(new.clone())),
+        (None, _) => return,
+        (Some(old), LeaseState::Released) => (ChangeKind::Released, old),
+        (Some(old), LeaseState::Expired) => (ChangeKind::Expired, old),
+        (Some(old), LeaseState::Abandoned) if !leases.quarantines.contains_key(&new.prefix) => {
+            (ChangeKind::Declined, old)
+        }
+        (Some(old), _) => (ChangeKind::Ended, old),
+    };
+    let pool = pools.get(&lease.pool).map(|state| Arc::clone(&state.pool));
+    push_change(sessions, activity, kind, ChangedRecord::Lease(lease, pool), new.epoch);
+}
+
+/// Records a registration. Must be called before it is stored.
+pub(super) fn record_registration(
+    sessions: &SessionTable,
+    registrations: &RegistrationTable,
+    activity: &mut Activity,
+    new: &Arc<Registration>,
+) {
+    let kind = match registrations.get(&new.address).cloned() {
+        Some(old) if old.duid != new.duid => {
+            push_change(sessions, activity, ChangeKind::Ended, ChangedRecord::Registration(old), new.epoch);
+            ChangeKind::Registered
+        }
+        Some(old)
+            if !old.epoch.is_none()
+                && old.valid_until <= new.valid_until
+                && is_same_step(old.valid_until, new.valid_until)
+                && old.extra == new.extra =>
+        {
+            return;
+        }
+        Some(_) => ChangeKind::Renewed,
+        None => ChangeKind::Registered,
+    };
+    push_change(sessions, activity, kind, ChangedRecord::Registration(Arc::clone(new)), new.epoch);
+}
+
+/// Records the end of a registration. `epoch` is the reporting session, if any.
+pub(super) fn record_registration_end(
+    cluster: &Cluster,
+    sessions: &SessionTable,
+    activity: &mut Activity,
+    ended: &Arc<Registration>,
+    epoch: Epoch,
+) {
+    let kind = match epoch.is_none() {
+        false => ChangeKind::Released,
+        true if ended.valid_until <= cluster.time => ChangeKind::Expired,
+        true => ChangeKind::Ended,
+    };
+    push_change(sessions, activity, kind, ChangedRecord::Registration(Arc::clone(ended)), epoch);
+}
+
+fn push_change(
+    sessions: &SessionTable,
+    activity: &mut Activity,
+    kind: ChangeKind,
+    record: ChangedRecord,
+    epoch: Epoch,
+) {
+    if let Some(changes) = &mut activity.changes {
+        let frontend = sessions.get(&epoch).map(|session| session.frontend.clone());
+        changes.push(Change { kind, record, frontend });
+    }
+}

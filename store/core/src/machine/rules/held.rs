@@ -1,0 +1,100 @@
+//! Tracks held leases, i.e. those that clients may be using. DNS records, leasequery and routes are based on them.
+//!
+//! An expired lease counts as held until it is freed, because an unreachable frontend may have extended it (R2,
+//! DN-15). Likewise, a fixed lease counts until every session has reported after its expiry.
+
+use crate::machine::outcome::{Applied, HeldChange};
+use crate::machine::tables::{Cluster, LeaseChange, LeaseTable, ReservationTable, SessionTable};
+use leasehold_proto::lease::{Lease, LeaseState};
+use leasehold_proto::time::ClusterTime;
+use leasehold_proto::types::Prefix;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// Selects the held lease of an address. A fixed lease is newer than the pool's record and takes precedence.
+fn held<'l>(
+    fixed: Option<&'l Arc<Lease>>,
+    pool_lease: Option<&'l Arc<Lease>>,
+    reported_until: ClusterTime,
+) -> Option<&'l Arc<Lease>> {
+    let fixed = fixed.filter(|lease| lease.state == LeaseState::Active && reported_until < lease.valid_until);
+    fixed.or(pool_lease.filter(|lease| matches!(lease.state, LeaseState::Active | LeaseState::Expired)))
+}
+
+fn is_equivalent(old: &Lease, new: &Lease) -> bool {
+    (old.valid_until, &old.binding, &old.extra) == (new.valid_until, &new.binding, &new.extra)
+}
+
+/// The time up to which every session that may have made promises has reported.
+pub(crate) fn all_reported_until(cluster: &Cluster, sessions: &SessionTable) -> ClusterTime {
+    sessions.values().filter(|session| !session.closed).map(|s| s.extended_at).fold(cluster.time, Ord::min)
+}
+
+pub(super) fn held_at<'a>(
+    cluster: &'a Cluster,
+    sessions: &'a SessionTable,
+    leases: &'a LeaseTable,
+    reservations: &'a ReservationTable,
+    prefix: Prefix,
+) -> Option<&'a Arc<Lease>> {
+    held(reservations.fixed_lease(prefix), leases.get(&prefix), all_reported_until(cluster, sessions))
+}
+
+/// All leases that clients may be using, in unspecified order.
+pub(crate) fn all(
+    cluster: &Cluster,
+    sessions: &SessionTable,
+    leases: &LeaseTable,
+    reservations: &ReservationTable,
+) -> Vec<Arc<Lease>> {
+    let reported_until = all_reported_until(cluster, sessions);
+    let fixed =
+        reservations.above(None).filter_map(|reserved| held(reserved.lease.as_ref(), None, reported_until));
+    let pool_leases = leases
+        .values()
+        .filter(|lease| held(reservations.fixed_lease(lease.prefix), None, reported_until).is_none());
+    fixed.chain(pool_leases.filter_map(|lease| held(None, Some(lease), reported_until))).cloned().collect()
+}
+
+/// Collects the entry's changes to held leases. `reported_before` is
+/// [`all_reported_until`] as of the previous entry.
+pub(crate) fn collect_held_changes(
+    cluster: &Cluster,
+    sessions: &SessionTable,
+    leases: &LeaseTable,
+    reservations: &mut ReservationTable,
+    pool_leases: &[LeaseChange],
+    reported_before: ClusterTime,
+    out: &mut Applied,
+) {
+    let reported_until = all_reported_until(cluster, sessions);
+    let changed = reservations.take_previous();
+    let expired = reservations
+        .expiring_between(reported_before, reported_until)
+        .map(|at| (at, reservations.fixed_lease(at).cloned()));
+    // The first item for each address is its lease before the entry.
+    let mut fixed_before = BTreeMap::new();
+    for (prefix, lease) in changed.into_iter().chain(expired) {
+        fixed_before.entry(prefix).or_insert(lease);
+    }
+    let mut push = |old: Option<&Arc<Lease>>, new: Option<&Arc<Lease>>| {
+        if old.zip(new).map_or(old.is_some() || new.is_some(), |(old, new)| !is_equivalent(old, new)) {
+            out.held.push(HeldChange { old: old.cloned(), new: new.cloned() });
+        }
+    };
+    for LeaseChange { prefix, old, new } in pool_leases {
+        let (fixed, before) = (reservations.fixed_lease(*prefix), fixed_before.remove(prefix));
+        let before = before.as_ref().map_or(fixed, Option::as_ref);
+        push(held(before, old.as_ref(), reported_before), held(fixed, new.as_ref(), reported_until));
+    }
+    for (prefix, before) in &fixed_before {
+        let pool_lease = leases.get(prefix);
+        push(
+            held(before.as_ref(), pool_lease, reported_before),
+            held(reservations.fixed_lease(*prefix), pool_lease, reported_until),
+        );
+    }
+    if !fixed_before.is_empty() {
+        out.held.sort_by_key(|change| change.new.as_ref().or(change.old.as_ref()).map(|lease| lease.prefix));
+    }
+}

@@ -1,0 +1,132 @@
+//! Adds, changes and removes hosts, in the store and in the network file.
+
+use super::lookup::{find_clash, host_named};
+use super::transfer::HostWriter;
+use crate::machine::outcome::{Applied, Audience, Outcome};
+use leasehold_proto::host::{Host, HostEvent};
+use leasehold_proto::network::{Network, NetworkError};
+use leasehold_proto::session::StoreEvent;
+use leasehold_proto::v1::{self, HostChange, HostResult};
+use prost::Message;
+use std::sync::Arc;
+
+/// Maximum hosts in the store. Every store node and frontend keeps them all in memory.
+pub const HOSTS_MAX: usize = 1 << 22;
+
+/// Maximum hosts per command.
+pub const HOSTS_PER_COMMAND: usize = 1000;
+
+/// Maximum encoded size of a host. More options would not fit in a Reply.
+const BYTES_MAX: usize = 4096;
+
+fn result(outcome: Result<HostChange, String>) -> HostResult {
+    let change = outcome.as_ref().map_or(HostChange::Refused, |change| *change);
+    HostResult { change: change.into(), refusal: outcome.err().unwrap_or_default() }
+}
+
+fn join_errors(errors: &[NetworkError]) -> String {
+    errors.iter().map(ToString::to_string).collect::<Vec<_>>().join("; ")
+}
+
+/// Adds hosts to the store, accepting or refusing each independently. With `replace`, a host replaces one of the
+/// same name.
+pub(crate) fn put_hosts(
+    writer: &mut HostWriter<'_>,
+    hosts: &[v1::Host],
+    replace: bool,
+    out: &mut Applied,
+) -> Outcome {
+    let Some(network) = writer.cluster.network.clone().filter(|_| writer.cluster.identity.is_some()) else {
+        let refusal = result(Err("there is no network configuration yet: apply one first".to_owned()));
+        return Outcome::Hosts(vec![refusal; hosts.len()]);
+    };
+    let put = |(raw, checked): (&v1::Host, Result<Host, Vec<NetworkError>>)| match checked {
+        Err(errors) => Err(join_errors(&errors)),
+        Ok(_) if raw.encoded_len() > BYTES_MAX => {
+            Err(format!("a host reservation is limited to {BYTES_MAX} bytes: move its options to a class"))
+        }
+        Ok(host) => put_host(writer, &network, Arc::new(host), replace, out),
+    };
+    Outcome::Hosts(hosts.iter().zip(network.check_hosts(hosts)).map(put).map(result).collect())
+}
+
+fn put_host(
+    writer: &mut HostWriter<'_>,
+    network: &Network,
+    host: Arc<Host>,
+    replace: bool,
+    out: &mut Applied,
+) -> Result<HostChange, String> {
+    let name = &host.name;
+    match writer.hosts.named(name) {
+        Some(old) if *old == host => return Ok(HostChange::Unchanged),
+        Some(_) if !replace => {
+            return Err(format!("host `{name}` already exists: use --replace, or choose another name"));
+        }
+        None if network.host_named(name).is_some() => return Err(defined_in_file_error(name)),
+        None if writer.hosts.len() >= HOSTS_MAX => {
+            return Err(format!("the store has reached its limit of {HOSTS_MAX} host reservations"));
+        }
+        _ => {}
+    }
+    if let Some(clash) =
+        find_clash(writer.cluster, writer.hosts, writer.reservations, &host, |other| other.name != *name)
+    {
+        return Err(clash);
+    }
+    let old = writer.hosts.remove(name);
+    if let Some(old) = &old {
+        withdraw(writer, old, Some(&host), out);
+    }
+    writer.hosts.add(Arc::clone(&host));
+    writer.reserve_for(&host, out);
+    out.emit(Audience::Everyone, StoreEvent::Host(HostEvent::Host(host)));
+    Ok(if old.is_some() { HostChange::Changed } else { HostChange::Added })
+}
+
+pub(crate) fn remove_hosts(writer: &mut HostWriter<'_>, names: &[String], out: &mut Applied) -> Outcome {
+    if writer.cluster.identity.is_none() {
+        return Outcome::NotBootstrapped;
+    }
+    let remove = |name: &String| match writer.hosts.remove(name) {
+        Some(old) => {
+            withdraw(writer, &old, None, out);
+            Ok(HostChange::Removed)
+        }
+        None if host_named(writer.cluster, writer.hosts, name).is_some() => Err(defined_in_file_error(name)),
+        None => Err(format!("there is no host `{name}`")),
+    };
+    Outcome::Hosts(names.iter().map(remove).map(result).collect())
+}
+
+/// Removes a host of the store and ends its reservations, except those that `new` keeps under the same key.
+fn withdraw(writer: &mut HostWriter<'_>, old: &Host, new: Option<&Host>, out: &mut Applied) {
+    let new = new.filter(|new| new.key == old.key);
+    if new.is_none() {
+        out.emit(Audience::Everyone, StoreEvent::Host(HostEvent::HostRemoved(old.key.clone())));
+    }
+    writer.end_reservations(old, new, out);
+}
+
+/// Updates reservations to match the hosts of a newly applied network file.
+pub(crate) fn sync_file_hosts(
+    writer: &mut HostWriter<'_>,
+    old: Option<&Network>,
+    new: &Network,
+    out: &mut Applied,
+) {
+    // Before the first reservation exists, no session can have assigned one under another network.
+    if writer.reservations.bounds_max().is_some() {
+        writer.reservations.network_changed(writer.cluster.applied);
+    }
+    for host in old.iter().flat_map(|old| &old.hosts) {
+        writer.end_reservations(host, new.host_by_key(&host.key).map(AsRef::as_ref), out);
+    }
+    for host in &new.hosts {
+        writer.reserve_for(host, out);
+    }
+}
+
+fn defined_in_file_error(name: &str) -> String {
+    format!("host `{name}` is defined in the network file: change it there")
+}

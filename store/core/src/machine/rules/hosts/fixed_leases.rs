@@ -1,0 +1,264 @@
+//! Applies updates to fixed leases: promises, releases, declines and claims of port reservations.
+//!
+//! A host may use several DUIDs or IAIDs. The record holds the latest binding, and its `acked_until` is when the
+//! promises to the other bindings end.
+
+use super::lookup::host_with;
+use super::transfer::HostWriter;
+use crate::machine::outcome::Applied;
+use crate::machine::rules::changes::record_lease_change;
+use crate::machine::rules::deadlines::fixed::{fixed_lease_expiry, max_fixed_expiry_from_now};
+use crate::machine::tables::{Cluster, ReservationRecord};
+use leasehold_proto::host::{Access, Reservation};
+use leasehold_proto::lease::{Lease, LeaseState, LeaseUpdate, UpdateKind};
+use leasehold_proto::lifetimes::LifetimeHint;
+use leasehold_proto::time::ClusterTime;
+use leasehold_proto::types::{Epoch, LogIndex, PoolId, Prefix};
+use std::sync::Arc;
+
+/// Applies a batch's fixed lease updates. Stale updates are silently ignored.
+pub(crate) fn apply_fixed(
+    writer: &mut HostWriter<'_>,
+    epoch: Epoch,
+    updates: &[LeaseUpdate],
+    out: &mut Applied,
+) {
+    for update in updates {
+        let Some(old) = writer.reservations.get(&update.prefix) else { continue };
+        let new = match update.kind {
+            UpdateKind::Promise => promise_fixed(writer, epoch, update, old.clone()),
+            UpdateKind::Release => {
+                release_fixed(writer.cluster, epoch, update, old.clone(), LeaseState::Released)
+            }
+            UpdateKind::Decline => {
+                release_fixed(writer.cluster, epoch, update, old.clone(), LeaseState::Abandoned)
+            }
+            UpdateKind::Adopt => claim_port(writer.cluster, update, old.clone()),
+        };
+        let Some(new) = new else { continue };
+        let notify = !is_plain_renewal(&old.shared, &new.shared);
+        if let Some(lease) = new.shared.lease.as_deref().filter(|_| update.kind != UpdateKind::Adopt) {
+            record_lease_change(
+                writer.sessions,
+                writer.pools,
+                writer.leases,
+                writer.activity,
+                old.shared.lease.clone(),
+                lease,
+            );
+        }
+        if notify { writer.reservations.put(new, out) } else { writer.reservations.put_silently(new) }
+    }
+}
+
+fn promise_fixed(
+    writer: &HostWriter<'_>,
+    epoch: Epoch,
+    update: &LeaseUpdate,
+    mut record: ReservationRecord,
+) -> Option<ReservationRecord> {
+    // A promise based on a version before `oldest` has already run out during an earlier wait.
+    let former = record.wait.as_ref().and_then(|wait| wait.former);
+    let oldest = former.map_or(record.shared.since, |former| former.since);
+    if !(oldest..=record.shared.since).contains(&update.base_version) {
+        return None;
+    }
+    // A faulty frontend must not be able to block an address forever.
+    let latest = max_fixed_expiry_from_now(writer.cluster, writer.reservations);
+    let mut lease = Lease {
+        prefix: update.prefix,
+        pool: PoolId(0),
+        binding: update.binding.clone(),
+        state: LeaseState::Active,
+        state_since: writer.cluster.time,
+        valid_until: update.valid_until.min(latest),
+        preferred: update.preferred,
+        valid: update.valid.min(record.shared.bounds.valid),
+        acked_until: update.ack_until.min(latest),
+        client_last_contact: update.client_last_contact.min(writer.cluster.time),
+        epoch,
+        version: writer.cluster.applied,
+        others_version: LogIndex(0),
+        created: update.base_version,
+        extra: update.extra.clone(),
+    };
+    if let Some(old) = record.shared.lease.as_deref().filter(|old| old.state != LeaseState::Released) {
+        // A late or shorter promise must not hide a longer one (R2).
+        lease.valid_until = lease.valid_until.max(old.valid_until);
+        lease.valid = lease.valid.max(old.valid);
+        let others_until = if old.binding == lease.binding { old.acked_until } else { old.valid_until };
+        lease.acked_until = lease.acked_until.max(others_until);
+        lease.created = lease.created.max(old.created);
+        lease.others_version = changed_by_others(old, epoch);
+        if old.state == LeaseState::Active
+            && old.binding == lease.binding
+            && writer.cluster.time < old.valid_until
+        {
+            lease.state_since = old.state_since;
+        }
+    }
+    // Configured lifetimes may have increased since the reservation was created.
+    let host = record.shared.host.as_ref().and_then(|key| host_with(writer.cluster, writer.hosts, key));
+    let terms = host.zip(writer.cluster.network.as_ref()).map(|(host, network)| {
+        network.fixed_terms(host, record.link, update.prefix, LifetimeHint::default())
+    });
+    let shared = record.shared_mut();
+    shared.bounds = terms.map_or(shared.bounds, |terms| terms.bounds.at_least(shared.bounds));
+    shared.lease = Some(Arc::new(lease));
+    Some(record)
+}
+
+/// Applies a Release or Decline, unless another session has committed a promise that the sender had not seen
+/// (R2). A Release is also ignored while a promise to another binding of the host may be valid.
+fn release_fixed(
+    cluster: &Cluster,
+    epoch: Epoch,
+    update: &LeaseUpdate,
+    mut record: ReservationRecord,
+    state: LeaseState,
+) -> Option<ReservationRecord> {
+    let lease = Arc::make_mut(record.shared_mut().lease.as_mut()?);
+    if lease.binding != update.binding || changed_by_others(lease, epoch) > update.base_version {
+        return None;
+    }
+    let others_expiry =
+        fixed_lease_expiry(cluster, &Lease { valid_until: lease.acked_until, ..lease.clone() });
+    if state == LeaseState::Released && lease.acked_until > ClusterTime::ZERO && cluster.time < others_expiry
+    {
+        return None;
+    }
+    (lease.state, lease.state_since) = (state, cluster.time);
+    Some(record)
+}
+
+/// Applies a client's claim of a port reservation, unless another client's lease is still valid.
+///
+/// Ignored claims are not recorded, so `admin hosts` shows no wait for a replacement router. After a frontend
+/// crash, a Release does not end that wait; `admin lease free` does.
+fn claim_port(
+    cluster: &Cluster,
+    update: &LeaseUpdate,
+    mut record: ReservationRecord,
+) -> Option<ReservationRecord> {
+    if !record.is_port() || update.base_version != record.shared.since {
+        return None;
+    }
+    let duid = update.binding.duid.clone();
+    let is_in_use =
+        record.shared.lease.as_ref().is_some_and(|lease| cluster.time < fixed_lease_expiry(cluster, lease));
+    match record.shared.access.clone() {
+        Access::Open => record.allow(Access::Only(duid), cluster.applied),
+        Access::Paused(last) if last == duid => record.allow(Access::Only(duid), cluster.applied),
+        Access::Only(last) if last != duid && !is_in_use => {
+            record.stop(cluster.applied, cluster.time).claimed_by = Some(duid);
+            record.allow(Access::Paused(last), cluster.applied);
+        }
+        _ => return None,
+    }
+    Some(record)
+}
+
+/// Records a fixed lease assigned by another server, so that the reservation does not end before it.
+pub(crate) fn import_fixed(writer: &mut HostWriter<'_>, mut lease: Lease, out: &mut Applied) {
+    let held = writer.reservations.shared(lease.prefix).and_then(|reserved| reserved.lease.as_ref());
+    if held.is_some_and(|held| held.binding.duid != lease.binding.duid) {
+        end_imported_fixed(writer, lease.prefix, out);
+    }
+    let Some(mut record) = writer.reservations.get(&lease.prefix).cloned() else { return };
+    let old = record.shared.lease.clone().filter(|old| old.state == LeaseState::Active);
+    match old.as_deref() {
+        Some(old) if old.valid_until >= lease.valid_until => return,
+        Some(old) => {
+            lease = Lease { valid_until: lease.valid_until, valid: lease.valid.max(old.valid), ..old.clone() }
+        }
+        None => lease.created = record.shared.since,
+    }
+    let is_open_port = record.is_port() && record.shared.access == Access::Open;
+    if is_open_port || matches!(record.shared.access, Access::Only(_) | Access::Paused(_)) {
+        record.allow(Access::Only(lease.binding.duid.clone()), writer.cluster.applied);
+    }
+    record.assigned_since = record.assigned_since.or(Some(writer.cluster.applied));
+    record_lease_change(writer.sessions, writer.pools, writer.leases, writer.activity, old, &lease);
+    record.shared_mut().lease = Some(Arc::new(lease));
+    writer.reservations.put(record, out);
+}
+
+/// Ends a fixed lease that the other server has ended or reassigned.
+pub(crate) fn end_imported_fixed(writer: &mut HostWriter<'_>, prefix: Prefix, out: &mut Applied) {
+    let Some(mut record) = writer.reservations.get(&prefix).cloned() else { return };
+    let Some(old) = record.shared_mut().lease.take() else { return };
+    let ended = Lease { state: LeaseState::PendingFree, epoch: Epoch::NONE, ..Lease::clone(&old) };
+    record_lease_change(writer.sessions, writer.pools, writer.leases, writer.activity, Some(old), &ended);
+    writer.reservations.put(record, out);
+}
+
+/// Operator override: frees a fixed lease regardless of what terminated sessions may have promised. Returns
+/// whether anything changed.
+pub(crate) fn force_free_fixed(writer: &mut HostWriter<'_>, prefix: Prefix, out: &mut Applied) -> bool {
+    let Some(mut record) = writer.reservations.get(&prefix).cloned() else { return false };
+    if let Some(former) = record.wait.as_mut().and_then(|wait| wait.former.as_mut()) {
+        former.is_overridden = true;
+    }
+    if let Some(lease) =
+        record.shared_mut().lease.as_mut().filter(|lease| lease.state != LeaseState::Released)
+    {
+        let ended = Lease { state: LeaseState::PendingFree, epoch: Epoch::NONE, ..Lease::clone(lease) };
+        record_lease_change(
+            writer.sessions,
+            writer.pools,
+            writer.leases,
+            writer.activity,
+            Some(Arc::clone(lease)),
+            &ended,
+        );
+        let lease = Arc::make_mut(lease);
+        (lease.state, lease.state_since) = (LeaseState::Released, writer.cluster.time);
+    }
+    let changes = writer.reservations.get(&prefix) != Some(&record);
+    if changes {
+        writer.reservations.put(record, out);
+    }
+    changes
+}
+
+/// A reservation's lease as shown to operators. Expiry is computed here, because no log entry records it.
+pub(crate) fn fixed_lease(cluster: &Cluster, reservation: &Reservation) -> Option<Arc<Lease>> {
+    let mut lease = reservation.lease.clone()?;
+    if lease.acked_until > ClusterTime::ZERO {
+        Arc::make_mut(&mut lease).acked_until = ClusterTime::ZERO;
+    }
+    let expiry = fixed_lease_expiry(cluster, &lease);
+    if lease.state == LeaseState::Active && expiry <= cluster.time {
+        let lease = Arc::make_mut(&mut lease);
+        (lease.state, lease.state_since) = (LeaseState::Expired, expiry);
+    }
+    Some(lease)
+}
+
+/// The log index of the last promise by a session other than `epoch`.
+fn changed_by_others(lease: &Lease, epoch: Epoch) -> LogIndex {
+    if lease.epoch == epoch { lease.others_version } else { lease.version }
+}
+
+/// Whether only the lease's times differ. Plain renewals emit no event, because it would go to every frontend.
+fn is_plain_renewal(old: &Reservation, new: &Reservation) -> bool {
+    let is_same = |(old, new): (&Lease, &Lease)| {
+        (&old.binding, old.state, old.state_since, &old.extra)
+            == (&new.binding, new.state, new.state_since, &new.extra)
+    };
+    (&old.access, old.bounds) == (&new.access, new.bounds)
+        && old.lease.as_deref().zip(new.lease.as_deref()).is_some_and(is_same)
+}
+
+/// Makes reservations that overlap an imported pool lease wait for it, as if they had been added after it.
+pub(crate) fn wait_for_imported(writer: &mut HostWriter<'_>, lease: Prefix, out: &mut Applied) {
+    let reserved: Vec<Prefix> =
+        writer.reservations.overlapping(lease).map(|record| record.shared.prefix).collect();
+    for prefix in reserved {
+        end_imported_fixed(writer, prefix, out);
+        let Some(mut record) = writer.reservations.get(&prefix).cloned() else { continue };
+        record.stop(writer.cluster.applied, writer.cluster.time).taken_from_pools =
+            Some(writer.cluster.applied);
+        writer.reservations.put(record, out);
+    }
+}

@@ -1,0 +1,121 @@
+//! Finds hosts in the store and the network file, and clashes between them.
+//!
+//! Limitation: a host keyed by DUID does not clash with one keyed by the hardware address inside that DUID.
+
+use crate::machine::outcome::NetworkRefusal;
+use crate::machine::tables::{Cluster, HostTable, ReservationTable};
+use leasehold_proto::host::{Host, HostKey};
+use leasehold_proto::network::Network;
+use std::sync::Arc;
+
+/// Maximum hosts listed when a network is refused.
+const CLASHES_MAX: usize = 20;
+
+/// Finds a host by name, in the store or the network file.
+pub(crate) fn host_named<'a>(
+    cluster: &'a Cluster,
+    hosts: &'a HostTable,
+    name: &str,
+) -> Option<&'a Arc<Host>> {
+    hosts.named(name).or_else(|| cluster.network.as_ref()?.host_named(name))
+}
+
+/// Finds a host by key, in the store or the network file.
+pub(crate) fn host_with<'a>(
+    cluster: &'a Cluster,
+    hosts: &'a HostTable,
+    key: &HostKey,
+) -> Option<&'a Arc<Host>> {
+    hosts.with_key(key).or_else(|| cluster.network.as_ref()?.host_by_key(key))
+}
+
+/// Describes a key or address conflict between `host` and another host selected by `include`.
+pub(super) fn find_clash(
+    cluster: &Cluster,
+    hosts: &HostTable,
+    reservations: &ReservationTable,
+    host: &Host,
+    include: impl Fn(&Host) -> bool,
+) -> Option<String> {
+    let describe = |other: &Host| {
+        let source = if hosts.named(&other.name).is_some() { "store" } else { "network file" };
+        format!("host `{}` in the {source}", other.name)
+    };
+    if let Some(other) = host_with(cluster, hosts, &host.key).filter(|other| include(other)) {
+        return Some(format!("{} matches the same client: keep only one of the two", describe(other)));
+    }
+    host.fixed.iter().flat_map(|prefix| reservations.at(*prefix)).find_map(|taken| {
+        let other = host_with(cluster, hosts, taken.host.as_ref()?).filter(|other| include(other))?;
+        Some(format!("{} is already reserved for {}", taken.prefix, describe(other)))
+    })
+}
+
+/// Refuses a network whose hosts clash with those of the store.
+pub(crate) fn check_file_hosts(
+    cluster: &Cluster,
+    hosts: &HostTable,
+    reservations: &ReservationTable,
+    new: &Network,
+) -> Result<(), NetworkRefusal> {
+    let clashes = new.hosts.iter().filter_map(|host| {
+        let duplicate = hosts
+            .named(&host.name)
+            .map(|_| "a host with this name already exists in the store: remove one of the two".to_owned());
+        let clash = duplicate.or_else(|| {
+            find_clash(cluster, hosts, reservations, host, |other| hosts.named(&other.name).is_some())
+        })?;
+        Some(format!("host `{}` in the network file: {clash}", host.name))
+    });
+    refuse(clashes)
+}
+
+/// Refuses a network that removes the link or a class of one of the store's hosts, or that does not allow the
+/// host's addresses. This looks at every host, so it runs only before a network is proposed.
+pub(crate) fn check_store_hosts(
+    cluster: &Cluster,
+    hosts: &HostTable,
+    new: &Network,
+) -> Result<(), NetworkRefusal> {
+    let Some(old) = &cluster.network else { return Ok(()) };
+    let has_class = |name: &String| new.classes.iter().any(|class| class.name == *name);
+    let keeps_links = old
+        .links
+        .iter()
+        .all(|link| new.link_named(&link.name).is_some_and(|new| new.prefixes == link.prefixes));
+    let layout = |network: &Network| -> Vec<_> {
+        let link = |id| network.link(id).map(|link| link.name.clone());
+        network.pools.iter().map(|pool| (pool.geometry, pool.exclude, link(pool.link))).collect()
+    };
+    let keeps_layout = keeps_links && old.links.len() == new.links.len() && layout(old) == layout(new);
+    if keeps_layout && old.classes.iter().all(|class| has_class(&class.name)) {
+        return Ok(());
+    }
+    let missing = |host: &Host| {
+        if let Some(class) = host.settings().classes.iter().find(|name| !has_class(name)) {
+            return Some(format!("class `{class}`"));
+        }
+        let name = Some(host.key.link()).filter(|name| !name.is_empty())?;
+        let Some(link) = new.link_named(name) else { return Some(format!("link `{name}`")) };
+        if let Some(off) = host.fixed.iter().find(|prefix| link.is_off_link(**prefix)) {
+            return Some(format!("a prefix on link `{name}` that contains {off}"));
+        }
+        host.fixed.iter().find_map(|prefix| {
+            Some(format!(
+                "{prefix}, which in the new configuration {}",
+                new.reservation_error(link, *prefix)?
+            ))
+        })
+    };
+    refuse(hosts.values().filter_map(|host| {
+        Some(format!(
+            "host `{}` in the store needs {}: undo that change, or update the host first",
+            host.name,
+            missing(host)?
+        ))
+    }))
+}
+
+fn refuse(reasons: impl Iterator<Item = String>) -> Result<(), NetworkRefusal> {
+    let reasons: Vec<String> = reasons.take(CLASHES_MAX).collect();
+    if reasons.is_empty() { Ok(()) } else { Err(NetworkRefusal::Invalid(reasons)) }
+}

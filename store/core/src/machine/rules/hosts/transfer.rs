@@ -1,0 +1,167 @@
+//! R10: starting, transferring and ending reservations. `obstacles` determines when a wait is over.
+
+use super::obstacles::{Obstacle, Obstacles};
+use crate::machine::outcome::Applied;
+use crate::machine::tables::{
+    Activity, Cluster, HostTable, LeaseTable, PoolTable, RangeTable, ReservationRecord, ReservationTable,
+    SessionTable, Wait,
+};
+use leasehold_proto::host::{Access, FixedBounds, Host, Reservation};
+use leasehold_proto::lease::LeaseState;
+use leasehold_proto::lifetimes::LifetimeHint;
+use leasehold_proto::types::{Duid, Prefix};
+use std::sync::Arc;
+
+/// The tables that changing a host or its reservations touches. An ended reservation marks its ranges (R7).
+pub(crate) struct HostWriter<'a> {
+    pub(crate) cluster: &'a Cluster,
+    pub(crate) sessions: &'a SessionTable,
+    pub(crate) pools: &'a PoolTable,
+    pub(crate) ranges: &'a mut RangeTable,
+    pub(crate) leases: &'a LeaseTable,
+    pub(crate) hosts: &'a mut HostTable,
+    pub(crate) reservations: &'a mut ReservationTable,
+    pub(crate) activity: &'a mut Activity,
+}
+
+impl HostWriter<'_> {
+    /// Reserves a host's addresses and prefixes, which must not belong to another host.
+    pub(super) fn reserve_for(&mut self, host: &Host, out: &mut Applied) {
+        let Some(network) = self.cluster.network.clone() else { return };
+        let Some(link) = network.link_named(host.key.link()).map(|link| link.id) else { return };
+        for &prefix in &host.fixed {
+            let mut record = self.reservations.get(&prefix).cloned().unwrap_or_else(|| {
+                let (since, bounds) = (self.cluster.applied, FixedBounds::ZERO);
+                let shared =
+                    Reservation { prefix, host: None, access: Access::Nobody, since, bounds, lease: None };
+                let wait = Wait { taken_from_pools: Some(since), ..Wait::default() };
+                ReservationRecord {
+                    shared: Arc::new(shared),
+                    link,
+                    assigned_since: None,
+                    wait: Some(Box::new(wait)),
+                }
+            });
+            record.link = link;
+            let shared = record.shared_mut();
+            shared.host = Some(host.key.clone());
+            shared.bounds = shared
+                .bounds
+                .at_least(network.fixed_terms(host, link, prefix, LifetimeHint::default()).bounds);
+            let record = self.try_advance(&record).unwrap_or(record);
+            if self.reservations.get(&prefix) != Some(&record) {
+                self.reservations.put(record, out);
+            }
+        }
+    }
+
+    /// Starts ending the reservations of `old` that `new` does not keep. Both must have the same key.
+    pub(super) fn end_reservations(&mut self, old: &Host, new: Option<&Host>, out: &mut Applied) {
+        for prefix in old.fixed.iter().filter(|prefix| new.is_none_or(|new| !new.fixed.contains(prefix))) {
+            let Some(mut record) = self.reservations.get(prefix).cloned() else { continue };
+            record.stop(self.cluster.applied, self.cluster.time);
+            record.shared_mut().host = None;
+            self.reservations.put(record, out);
+        }
+    }
+
+    /// Checks a batch of waiting reservations. `has_changes` means that this entry may have ended a wait.
+    pub(crate) fn settle_reservations(&mut self, has_changes: bool, out: &mut Applied) {
+        if self.cluster.restoring {
+            return;
+        }
+        if has_changes {
+            self.reservations.request_round(self.cluster.time);
+        }
+        let Some(prefixes) = self.reservations.next_scan(self.cluster.time) else { return };
+        for &prefix in &prefixes {
+            let Some(record) = self.reservations.get(&prefix) else { continue };
+            let obstacle = self.obstacles().of(record).next().map(|(_, until)| until);
+            if obstacle.is_none() && record.shared.host.is_none() {
+                if record.wait.as_ref().is_some_and(|wait| wait.taken_from_pools.is_none()) {
+                    self.forbid_adoption(prefix);
+                }
+                self.reservations.remove(prefix, out);
+                // Another reservation may have waited for this one.
+                self.reservations.request_round(self.cluster.time);
+            } else if let Some(record) = self.try_advance(record) {
+                self.reservations.put(record, out);
+            }
+            if let Some(until) = obstacle.filter(|until| *until > self.cluster.time) {
+                self.reservations.request_round(until);
+            }
+        }
+        self.reservations.finish_scan(&prefixes, self.cluster.time);
+    }
+
+    /// Forbids adoption (R7) where a reservation has ended. A fixed lease leaves no record, so its address looks
+    /// unused, and the former client could otherwise take it from a new client whose lease is still unreported.
+    ///
+    /// Limitation: nothing is recorded outside pools, although a pool may cover the address later.
+    fn forbid_adoption(&mut self, prefix: Prefix) {
+        let pools = self.cluster.network.iter().flat_map(|network| network.pools_at(prefix));
+        for ranges in pools.filter_map(|pool| pool.ranges_at(prefix)) {
+            if !self.ranges.contains_key(ranges.end()) {
+                // A range that was never granted has no record to mark. It is checked against `granted_before` when it
+                // is granted.
+                self.ranges.granted_before.add(prefix.bits(), prefix.last_bits());
+            }
+            let granted: Vec<_> = self.ranges.range(ranges).map(|(range, _)| *range).collect();
+            granted.into_iter().for_each(|range| self.ranges.mark_unclean(range));
+        }
+    }
+
+    /// The new record of a waiting reservation, if it can be opened to more clients now. `None` if nothing changes.
+    ///
+    /// Limitations: a host that changes its DUID must wait for the old DUID's lease to end. A host whose enlarged
+    /// prefix overlaps other clients' leases loses its old prefix and uses a pool until they end.
+    fn try_advance(&self, record: &ReservationRecord) -> Option<ReservationRecord> {
+        let wait = record.wait.as_deref().filter(|_| record.shared.host.is_some())?;
+        if self.obstacles().of(record).next().is_some() {
+            // The current client need not wait for its own lease. Frontends check that it matches the host's key.
+            if record.shared.access != Access::Nobody {
+                return None;
+            }
+            let client = self.current_client(&record.shared).or_else(|| self.sole_blocking_client(record))?;
+            let mut record = record.clone();
+            record.allow(Access::Only(client.clone()), self.cluster.applied);
+            return Some(record);
+        }
+        let mut record = ReservationRecord { wait: None, ..record.clone() };
+        if !matches!(record.shared.access, Access::Only(_)) {
+            record.assigned_since = None;
+        }
+        let access = match (&record.shared.access, &wait.claimed_by) {
+            (Access::Only(duid), _) | (_, Some(duid)) if record.is_port() => Access::Only(duid.clone()),
+            _ => Access::Open,
+        };
+        record.allow(access, self.cluster.applied);
+        let shared = record.shared_mut();
+        shared.lease.take_if(|lease| lease.created < shared.since);
+        Some(record)
+    }
+
+    /// The client that holds everything a reservation waits for, if there is one. This happens when its prefix is made
+    /// longer or shorter.
+    fn sole_blocking_client<'m>(&'m self, record: &'m ReservationRecord) -> Option<&'m Duid> {
+        let mut clients = self.obstacles().of(record).map(|(obstacle, _)| match obstacle {
+            Obstacle::Lease(lease) if lease.state == LeaseState::Active => Some(&lease.binding.duid),
+            Obstacle::Reservation(other) => self.current_client(&self.reservations.get(&other)?.shared),
+            _ => None,
+        });
+        let first = clients.next()??;
+        clients.all(|client| client == Some(first)).then_some(first)
+    }
+
+    /// The only client that may hold a promise for a reserved address.
+    fn current_client<'m>(&'m self, reservation: &'m Reservation) -> Option<&'m Duid> {
+        let pool_lease =
+            |prefix: Prefix| self.leases.get(&prefix).filter(|lease| lease.state == LeaseState::Active);
+        reservation.lease.as_ref().or_else(|| pool_lease(reservation.prefix)).map(|lease| &lease.binding.duid)
+    }
+
+    fn obstacles(&self) -> Obstacles<'_> {
+        let Self { cluster, sessions, pools, ranges, leases, reservations, .. } = self;
+        Obstacles { cluster, sessions, pools, ranges, leases, reservations }
+    }
+}

@@ -1,0 +1,309 @@
+//! Decides what to do with a lease that another server assigned, without changing state.
+//!
+//! Like an adopted lease (R7), an imported lease is recorded regardless of who owns its range. If the owner has
+//! assigned the address meanwhile, its update reveals the conflict (R8).
+
+use super::leases::writer::stamp;
+use crate::machine::tables::{Cluster, LeaseTable, PoolTable, ReservationTable, SessionTable};
+use leasehold_proto::convert::{self, ConvertError};
+use leasehold_proto::host::{Access, Reservation};
+use leasehold_proto::lease::{Lease, LeaseState};
+use leasehold_proto::pool::Pool;
+use leasehold_proto::time::{ClusterTime, Lifetime};
+use leasehold_proto::types::{
+    BindingKey, Duid, Epoch, IaKind, Iaid, LinkId, LogIndex, PoolId, Prefix, UpdateSeq,
+};
+use leasehold_proto::v1::{self, ImportChange};
+use std::sync::Arc;
+use std::time::Duration;
+
+/// Repeated imports of one lease yield expiry times that differ by the request latency.
+const EXPIRY_TOLERANCE: Duration = Duration::from_secs(5);
+
+const ALREADY_ASSIGNED: &str =
+    "already assigned to another client, or ended in this cluster: if the file is newer, use --replace";
+
+/// The action to take for an imported lease.
+pub(crate) enum Import {
+    Record(Lease),
+    /// The flag is whether the client is known to be the reserved host.
+    Fixed(Lease, bool),
+    EndOfFixed(Prefix),
+    Nothing(ImportChange),
+}
+
+pub(crate) fn import_result(action: &Result<Import, String>) -> v1::ImportResult {
+    let (change, refusal) = match action {
+        Ok(Import::Record(Lease { state: LeaseState::Expired, .. })) => {
+            (ImportChange::Withdrawn, String::new())
+        }
+        Ok(Import::Record(_)) => (ImportChange::Taken, String::new()),
+        Ok(Import::Fixed(_, true)) => (ImportChange::Fixed, String::new()),
+        Ok(Import::Fixed(_, false)) => (ImportChange::PerhapsFixed, String::new()),
+        Ok(Import::EndOfFixed(_)) => (ImportChange::Withdrawn, String::new()),
+        Ok(Import::Nothing(change)) => (*change, String::new()),
+        Err(reason) => (ImportChange::Refused, reason.clone()),
+    };
+    v1::ImportResult { change: change.into(), refusal }
+}
+
+/// An unexpired lease from the other server.
+struct Candidate<'r> {
+    raw: &'r v1::ImportedLease,
+    prefix: Prefix,
+    kind: IaKind,
+    duid: Duid,
+    /// Whether it overrides the store's record.
+    replace: bool,
+}
+
+impl<'r> Candidate<'r> {
+    fn from_wire(raw: &'r v1::ImportedLease, replace: bool) -> Result<Self, ConvertError> {
+        let prefix = convert::prefix(raw.prefix.as_ref().ok_or(ConvertError::Missing("prefix"))?)?;
+        Ok(Self { raw, prefix, kind: raw.kind.try_into()?, duid: Duid::new(&raw.duid)?, replace })
+    }
+
+    fn binding(&self, link: LinkId) -> BindingKey {
+        BindingKey { link, duid: self.duid.clone(), kind: self.kind, iaid: Iaid(self.raw.iaid) }
+    }
+}
+
+/// Whether a lease was imported and no frontend has updated it since.
+fn is_untouched_import(lease: &Lease) -> bool {
+    lease.epoch.is_none() && lease.others_version == LogIndex(0) && lease.created > LogIndex(0)
+}
+
+/// The tables that an imported lease is checked against.
+pub(crate) struct ImportChecker<'a> {
+    pub(crate) cluster: &'a Cluster,
+    pub(crate) sessions: &'a SessionTable,
+    pub(crate) pools: &'a PoolTable,
+    pub(crate) leases: &'a LeaseTable,
+    pub(crate) reservations: &'a ReservationTable,
+}
+
+impl ImportChecker<'_> {
+    pub(crate) fn check(&self, raw: &v1::ImportedLease, replace: bool) -> Result<Import, String> {
+        if raw.left_secs == 0 {
+            return Ok(self.check_ended_import(raw));
+        }
+        let candidate = Candidate::from_wire(raw, replace).map_err(|error| error.to_string())?;
+        let prefix = candidate.prefix;
+        let network = self.cluster.network.as_ref().filter(|_| self.cluster.identity.is_some());
+        let network = network.ok_or("there is no network configuration yet: apply one first")?;
+        let mut pools = network.pools_at(prefix).filter_map(|pool| self.pools.get(&pool.id));
+        let home = pools.find(|state| state.pool.kind == candidate.kind && state.offers(prefix));
+        if let Some(reserved) = self.reservations.at(prefix).next()
+            && let Some(import) = self.check_reserved_import(&candidate, reserved, home.is_some())?
+        {
+            return Ok(import);
+        }
+        let home = home.ok_or(
+            "not in any pool or host reservation: import the hosts first, or add a pool with `renew_only`",
+        )?;
+        let mut lease = self.imported_lease(raw, prefix, candidate.binding(home.pool.link), Some(&home.pool));
+        if let Some(own) = self.fixed_leases_at(prefix).find(|fixed| fixed.binding.duid == candidate.duid) {
+            // It replaces the client's fixed lease, so it must not end earlier (R2).
+            lease.valid_until = lease.valid_until.max(own.valid_until);
+        }
+        Ok(self.check_pool_import(&candidate, lease)?)
+    }
+
+    fn is_unexpired(&self, lease: &Lease) -> bool {
+        lease.state == LeaseState::Active && self.cluster.time < lease.valid_until
+    }
+
+    /// The unexpired fixed leases that overlap `prefix`.
+    fn fixed_leases_at(&self, prefix: Prefix) -> impl Iterator<Item = &Arc<Lease>> {
+        self.reservations
+            .at(prefix)
+            .filter_map(|reserved| reserved.lease.as_ref())
+            .filter(|lease| self.is_unexpired(lease))
+    }
+
+    /// Checks a lease that overlaps a reservation. `None` means that it becomes a pool lease, which the reservation
+    /// waits for.
+    fn check_reserved_import(
+        &self,
+        candidate: &Candidate<'_>,
+        reserved: &Reservation,
+        is_in_pool: bool,
+    ) -> Result<Option<Import>, &'static str> {
+        let &Candidate { raw, prefix, ref duid, replace, .. } = candidate;
+        let ends = self.cluster.time.after_lifetime(Lifetime::from_wire(raw.left_secs));
+        let pool_lease = self
+            .leases
+            .get(&prefix)
+            .filter(|old| self.is_unexpired(old) || old.state == LeaseState::Abandoned);
+        let mut others =
+            self.fixed_leases_at(prefix).chain(pool_lease).filter(|old| old.binding.duid != *duid);
+        // A disconnected frontend may have extended another client's apparently expired lease (R2).
+        let is_in_doubt = !self.knows_all_promises()
+            && matches!(&reserved.access, Access::Only(last) | Access::Paused(last) if last != duid);
+        if !replace && (is_in_doubt || !others.all(|old| self.is_outdated(old, ends))) {
+            return Err(ALREADY_ASSIGNED);
+        }
+        let own =
+            self.fixed_leases_at(prefix).find(|fixed| (fixed.prefix, &fixed.binding.duid) == (prefix, duid));
+        let key = reserved.host.as_ref().filter(|_| reserved.prefix == prefix && !raw.declined);
+        let matches_host = key.map_or(Some(false), |key| key.matches(duid, &raw.hardware_address));
+        let link =
+            key.zip(self.cluster.network.as_ref()).and_then(|(key, network)| network.link_named(key.link()));
+        let is_open_to_others = match &reserved.access {
+            Access::Nobody => false,
+            Access::Only(only) => only != duid || pool_lease.is_none(),
+            Access::Open | Access::Paused(_) => true,
+        };
+        // If it is unknown whether the client is the host, keep it as a pool lease. If it is the host, it is still
+        // served meanwhile.
+        if let Some(link) = link.filter(|_| matches_host.unwrap_or(own.is_some() || !is_in_pool)) {
+            let lease = self.imported_lease(raw, prefix, candidate.binding(link.id), None);
+            Ok(Some(Import::Fixed(lease, matches_host.is_some())))
+        } else if let Some(own) = own.filter(|_| reserved.host.is_none()) {
+            // The reservation is ending, and waits for this lease.
+            Ok(Some(if raw.declined || ends <= own.valid_until + EXPIRY_TOLERANCE {
+                Import::Nothing(ImportChange::Known)
+            } else {
+                Import::Fixed(self.imported_lease(raw, prefix, own.binding.clone(), None), true)
+            }))
+        } else if !is_in_pool {
+            Err("reserved for another client: remove the reservation until this lease expires")
+        } else if is_open_to_others && !replace && !self.knows_all_promises() {
+            Err("a frontend may already have assigned it to its reserved host: stop the frontends, or use \
+         --replace")
+        } else {
+            Ok(None)
+        }
+    }
+
+    /// Checks a new pool lease against the existing record.
+    fn check_pool_import(&self, candidate: &Candidate<'_>, lease: Lease) -> Result<Import, &'static str> {
+        let &Candidate { raw, prefix, replace, .. } = candidate;
+        // Records do not overlap, so only the last one starting before the end can conflict.
+        let last = self.leases.range(..=Prefix::address(prefix.last_bits())).next_back();
+        let Some((_, old)) = last.filter(|(other, _)| other.overlaps(prefix)) else {
+            return Ok(Import::Record(lease));
+        };
+        if (old.prefix, old.pool) != (prefix, lease.pool) {
+            return Err("overlaps a lease of a removed pool: wait until that lease is freed");
+        }
+        let is_same = (&old.binding, old.state) == (&lease.binding, lease.state);
+        let is_declined = raw.declined && old.state == LeaseState::Abandoned;
+        if is_declined || is_same && lease.valid_until <= old.valid_until + EXPIRY_TOLERANCE {
+            return Ok(Import::Nothing(ImportChange::Known));
+        }
+        if old.binding == lease.binding
+            && !raw.declined
+            && old.state != LeaseState::Free
+            && (replace || matches!(old.state, LeaseState::Active | LeaseState::Expired))
+        {
+            return Ok(Import::Record(self.merge_extension(old, &lease)));
+        }
+        // A disconnected frontend may have extended a lease that has ended but is not yet free (R2).
+        let ends = if raw.declined { ClusterTime::NEVER } else { lease.valid_until };
+        let is_replaceable = match old.state {
+            // Frontends have leased it before, and may have done so again.
+            LeaseState::Free => is_untouched_import(old) || self.knows_all_promises(),
+            _ => self.is_outdated(old, ends),
+        };
+        if !is_replaceable && !replace {
+            return Err(ALREADY_ASSIGNED);
+        }
+        Ok(Import::Record(lease))
+    }
+
+    /// Merges an extension by the other server into the record. Times never decrease (R2).
+    fn merge_extension(&self, old: &Lease, new: &Lease) -> Lease {
+        let mut merged = Lease {
+            state: new.state,
+            state_since: if old.state == new.state { old.state_since } else { self.cluster.time },
+            valid_until: new.valid_until.max(old.valid_until),
+            preferred: new.preferred,
+            valid: new.valid.max(old.valid),
+            acked_until: new.acked_until.max(old.acked_until),
+            client_last_contact: old.client_last_contact.max(new.client_last_contact),
+            ..old.clone()
+        };
+        stamp(self.cluster, &mut merged, Epoch::NONE);
+        merged
+    }
+
+    /// Checks a lease that has ended on the other server.
+    fn check_ended_import(&self, raw: &v1::ImportedLease) -> Import {
+        let prefix = raw.prefix.as_ref().and_then(|prefix| convert::prefix(prefix).ok());
+        // Other servers keep no client for a declined address.
+        let is_zero = |duid: &[u8]| duid.iter().all(|byte| *byte == 0);
+        let is_match = |old: &&Arc<Lease>| {
+            let duid = old.binding.duid.as_bytes();
+            is_untouched_import(old) && (duid == raw.duid || is_zero(duid) && is_zero(&raw.duid))
+        };
+        let fixed =
+            prefix.and_then(|prefix| self.reservations.shared(prefix)?.lease.as_ref()).filter(is_match);
+        if let Some(fixed) =
+            fixed.filter(|fixed| fixed.state == LeaseState::Active && self.knows_all_promises())
+        {
+            return Import::EndOfFixed(fixed.prefix);
+        }
+        let old = prefix.and_then(|prefix| self.leases.get(&prefix)).filter(is_match);
+        old.and_then(|old| expired_record(self.cluster, old))
+            .map_or(Import::Nothing(ImportChange::Ended), Import::Record)
+    }
+
+    /// Whether an imported lease ending at `ends` supersedes another client's record.
+    fn is_outdated(&self, old: &Lease, ends: ClusterTime) -> bool {
+        is_untouched_import(old)
+            && (ends >= old.valid_until || old.state != LeaseState::Active)
+            && self.knows_all_promises()
+    }
+
+    /// Whether no frontend can have made a promise that the store does not know.
+    fn knows_all_promises(&self) -> bool {
+        self.sessions.values().all(|session| session.closed || session.applied_sequence == UpdateSeq(0))
+            && !self.cluster.old_promises_may_hold()
+    }
+
+    fn imported_lease(
+        &self,
+        raw: &v1::ImportedLease,
+        prefix: Prefix,
+        binding: BindingKey,
+        pool: Option<&Pool>,
+    ) -> Lease {
+        // dhcpd keeps declined addresses indefinitely.
+        let limit = pool
+            .filter(|_| raw.declined)
+            .map_or(Lifetime::INFINITE, |pool| Lifetime::from_duration_floor(pool.decline_quarantine));
+        let remaining = Lifetime::from_wire(raw.left_secs).min(limit);
+        let valid = Lifetime::from_wire(raw.valid_lifetime_secs).min(limit).max(remaining);
+        let age_ms = u64::from(valid.to_wire() - remaining.to_wire()) * 1000;
+        Lease {
+            prefix,
+            pool: pool.map_or(PoolId(0), |pool| pool.id),
+            binding,
+            state: if raw.declined { LeaseState::Abandoned } else { LeaseState::Active },
+            state_since: self.cluster.time,
+            valid_until: self.cluster.time.after_lifetime(remaining),
+            preferred: Lifetime::from_wire(raw.preferred_lifetime_secs).min(valid),
+            valid,
+            // A single distant `acked_until` would delay the full expiry of every crashed session.
+            acked_until: pool.map_or(ClusterTime::ZERO, |pool| {
+                self.cluster.time.after_lifetime(remaining.min(pool.valid))
+            }),
+            client_last_contact: ClusterTime::from_millis(
+                self.cluster.time.as_millis().saturating_sub(age_ms),
+            ),
+            epoch: Epoch::NONE,
+            version: self.cluster.applied,
+            others_version: LogIndex(0),
+            created: self.cluster.applied,
+            extra: None,
+        }
+    }
+}
+
+/// The record that ends a lease now. It is freed under R2, so unreported promises still count.
+pub(crate) fn expired_record(cluster: &Cluster, old: &Lease) -> Option<Lease> {
+    let mut ended = Lease { state: LeaseState::Expired, state_since: cluster.time, ..old.clone() };
+    stamp(cluster, &mut ended, Epoch::NONE);
+    matches!(old.state, LeaseState::Active | LeaseState::Abandoned).then_some(ended)
+}

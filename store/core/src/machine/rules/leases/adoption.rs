@@ -1,0 +1,122 @@
+//! R7: adoption of leases that a session assigned but never committed.
+//!
+//! When a client renews an unrecorded address, the store accepts the claim only if an honest client could have no
+//! other reason to make it: the address never had a record, and its range was granted and never reclaimed from a
+//! session that did not close cleanly. The Reply waits for the commit, so the lease is recorded before the client
+//! receives it. Frontends rate-limit these requests.
+//!
+//! If the range has no owner or a serving one, frontends send an inquiry instead; see [`promiser_of`].
+
+use super::conflicts::record_two_addresses;
+use super::promise::{LeasePool, fresh_lease, is_same_assignment, promise_existing};
+use super::writer::LeaseWriter;
+use crate::machine::outcome::{Applied, Audience};
+use crate::machine::rules::ranges::selection::held_by_others;
+use crate::machine::tables::{Cluster, LeaseTable, PoolTable, RangeTable, RangeUse, ReservationTable};
+use leasehold_proto::lease::{Lease, LeaseState, LeaseUpdate};
+use leasehold_proto::sabotage::{Mechanism, is_off};
+use leasehold_proto::session::{Inquiry, UpdateRefusal};
+use leasehold_proto::types::{Epoch, LogIndex};
+
+/// Maximum records scanned to check whether another pool holds the address.
+const SCAN_MAX: usize = 16;
+
+/// Who may have assigned a lease that the store has no record of.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Promiser {
+    Nobody,
+    /// Only the session that owns the range.
+    Owner(Epoch),
+    /// The possible assigner cannot be queried, or the lease's own record answers the inquiry.
+    Unknown,
+}
+
+/// R7. An address already recorded for this client is simply extended.
+pub(super) fn adopt(
+    writer: &mut LeaseWriter<'_>,
+    epoch: Epoch,
+    update: &LeaseUpdate,
+    record: Option<&Lease>,
+    home: LeasePool,
+    out: &mut Applied,
+) -> Result<(), UpdateRefusal> {
+    match record {
+        _ if is_off(Mechanism::AdoptionConditions) => {}
+        // It may be a fixed lease that the requesting frontend has not seen.
+        _ if writer.reservations.at(update.prefix).next().is_some() => {
+            return Err(UpdateRefusal::NotAdopted);
+        }
+        // A freed address is not adopted: the range owner may have reassigned it without reporting that yet.
+        Some(record)
+            if is_same_assignment(writer.cluster, record, update) && record.state != LeaseState::Free =>
+        {
+            return promise_existing(writer, epoch, update, record, home, out);
+        }
+        None if may_have_been_promised(writer.pools, writer.ranges, epoch, update) => {}
+        Some(_) | None => return Err(UpdateRefusal::NotAdopted),
+    }
+    let mut lease = fresh_lease(writer, epoch, update, home);
+    // The session that originally assigned the lease may have been superseded since, but still knows it (R2).
+    lease.created = LogIndex(0);
+    record_two_addresses(writer, epoch, &lease);
+    writer.registrar().end_registrations_in(&lease, out);
+    writer.put(lease);
+    writer.activity.counters.adopted += 1;
+    // The adopting session receives the record before its batch outcome.
+    writer.emit_lease(update, Audience::Relationship(home.relationship), out);
+    Ok(())
+}
+
+/// Who may have assigned an unrecorded lease, as of the last applied entry.
+///
+/// Nothing is assigned from an unowned range (R1). Former owners' leases are recorded if they returned the range,
+/// and have run out if they fully expired (R4). Neither holds for owners in another pool with the same addresses,
+/// or for sessions from before a restore.
+pub(crate) fn promiser_of(
+    cluster: &Cluster,
+    pools: &PoolTable,
+    ranges: &RangeTable,
+    leases: &LeaseTable,
+    reservations: &ReservationTable,
+    inquiry: &Inquiry,
+) -> Promiser {
+    let Some(pool) = pools.get(&inquiry.pool).filter(|p| p.offers(inquiry.prefix)) else {
+        return Promiser::Unknown;
+    };
+    if reservations.at(inquiry.prefix).next().is_some() {
+        return Promiser::Unknown;
+    }
+    if let Some(lease) = leases.get(&inquiry.prefix).filter(|l| l.state != LeaseState::Free) {
+        // The address cannot be reassigned until this lease is free (R2).
+        let same_binding = lease.binding == inquiry.binding;
+        return if same_binding { Promiser::Unknown } else { Promiser::Nobody };
+    }
+    let range = pool.pool.range_of(inquiry.prefix).and_then(|range| ranges.get(&range));
+    match range.map(|range| range.used) {
+        Some(RangeUse::Closed(_)) => Promiser::Unknown,
+        Some(RangeUse::Granted(owner)) => Promiser::Owner(owner),
+        Some(RangeUse::Free | RangeUse::Skipped) | None => {
+            let (first, last) = (inquiry.prefix.bits(), inquiry.prefix.last_bits());
+            let mut budget = SCAN_MAX;
+            let is_held = held_by_others(pools, ranges, leases, inquiry.pool, first, last, &mut budget);
+            if is_held || cluster.old_promises_may_hold() { Promiser::Unknown } else { Promiser::Nobody }
+        }
+    }
+}
+
+/// Whether an honest client can hold this unrecorded address. The range must have an owner, and every promise
+/// from it must be either reported or still valid. The requester must not be the owner, because it has reported
+/// all its own leases.
+fn may_have_been_promised(
+    pools: &PoolTable,
+    ranges: &RangeTable,
+    epoch: Epoch,
+    update: &LeaseUpdate,
+) -> bool {
+    pools
+        .get(&update.pool)
+        .filter(|p| p.offers(update.prefix))
+        .and_then(|p| p.pool.range_of(update.prefix))
+        .and_then(|range| ranges.get(&range))
+        .is_some_and(|range| !range.unclean && range.owner().is_some_and(|owner| owner != epoch))
+}

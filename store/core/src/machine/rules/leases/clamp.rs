@@ -1,0 +1,64 @@
+//! Clamps the times in a session's updates to what a correct frontend can send.
+//!
+//! Otherwise a faulty frontend could block an address forever, or delay the full expiry of every crashed session with
+//! one excessive `acked_until`.
+//!
+//! The limits follow from R3 and R4. A frontend makes promises before its deadline or the lease's `acked_until`, for
+//! at most one MCLT beyond that, and requests acknowledgement of at most T1 plus the longest lifetime. Clamping must
+//! never shorten a real promise, or the lease would be freed too early. With unlimited autonomy, a promise can be
+//! made at any time.
+
+use super::promise::is_same_assignment;
+use crate::machine::tables::{Cluster, PoolState, SessionTable};
+use leasehold_proto::lease::{Lease, LeaseUpdate, UpdateKind};
+use leasehold_proto::time::ClusterTime;
+use leasehold_proto::types::Epoch;
+
+/// How many lifetimes a promise may be ahead of cluster time.
+///
+/// Cluster time pauses without a leader, while a frontend past its deadline keeps extending leases until
+/// `acked_until`, so reported times can run ahead. Without a bound, each such time could justify acknowledging a
+/// later one. Normally two lifetimes are acknowledged, and an outage that uses up all eight is over before the next
+/// one.
+const LIFETIMES_AHEAD: u32 = 8;
+
+/// Whether two updates make the same promise. Ignores fields that may need clamping even for a correct frontend: the
+/// last contact time (its estimate of cluster time runs ahead while there is no leader) and the lifetime (a late
+/// update may repeat that of a deleted imported lease).
+pub(super) fn is_same_promise(a: &LeaseUpdate, b: &LeaseUpdate) -> bool {
+    let promise = |u: &LeaseUpdate| (u.valid_until, u.ack_until);
+    matches!(a.kind, UpdateKind::Release | UpdateKind::Decline) || promise(a) == promise(b)
+}
+
+/// Returns the clamped update, or `None` if it is within the limits.
+pub(super) fn clamp_times(
+    cluster: &Cluster,
+    sessions: &SessionTable,
+    epoch: Epoch,
+    update: &LeaseUpdate,
+    pool: &PoolState,
+    record: Option<&Lease>,
+) -> Option<LeaseUpdate> {
+    let session = sessions.get(&epoch)?;
+    let assignment = record.filter(|record| is_same_assignment(cluster, record, update));
+    let acked_until = assignment.map_or(ClusterTime::ZERO, |r| r.acked_until);
+    let deadline = session.extended_at + pool.autonomy_max + cluster.timing().margin(pool.autonomy_max);
+    let longest = assignment.map_or(pool.valid_max, |r| r.valid.max(pool.valid_max));
+    let furthest = cluster.time + longest.as_duration().saturating_mul(LIFETIMES_AHEAD);
+    let latest = cluster.time.max(deadline).max(acked_until.min(furthest));
+    // An imported lease may last longer than any promise, and frontends repeat its end.
+    let recorded = assignment.map_or(ClusterTime::ZERO, |r| r.valid_until);
+    let valid_until = update.valid_until.min(recorded.max(latest + pool.mclt_max));
+    let valid = update.valid.min(longest);
+    let preferred = update.preferred.min(valid);
+    // T1 is part of the preferred lifetime, so the valid lifetime is an upper bound for it.
+    let ack_until = update.ack_until.min(latest.after_lifetime(longest).after_lifetime(longest));
+    let client_last_contact = update.client_last_contact.min(latest);
+    let within_limits = (valid_until, valid, preferred, ack_until, client_last_contact)
+        == (update.valid_until, update.valid, update.preferred, update.ack_until, update.client_last_contact);
+    let clamped = || {
+        let update = update.clone();
+        LeaseUpdate { valid_until, valid, preferred, ack_until, client_last_contact, ..update }
+    };
+    (!within_limits).then(clamped)
+}

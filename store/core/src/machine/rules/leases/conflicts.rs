@@ -1,0 +1,73 @@
+//! Records the latest [`CONFLICTS_MAX`] conflicts for `admin conflicts`. The records affect no decisions.
+//!
+//! R8 (one address, two clients) requires an override or clock drift beyond the configured limit. The lease committed
+//! first wins, and the other client finds out at its next Renew (FO-810). R9 (one binding, two addresses) is normal
+//! after a partition; the next Renew shows which address the client uses. A late update from a fully expired session
+//! is refused and is not a conflict.
+
+use super::writer::LeaseWriter;
+use crate::machine::format::FORMAT_LEASES_FOLLOW;
+use crate::machine::tables::{Conflict, ConflictKind};
+use leasehold_proto::lease::{Lease, LeaseState, LeaseUpdate};
+use leasehold_proto::types::{BindingKey, Epoch, Prefix};
+
+const CONFLICTS_MAX: usize = 1000;
+
+/// R8: records that an update promised another client's address.
+pub(super) fn record_two_clients(
+    writer: &mut LeaseWriter<'_>,
+    epoch: Epoch,
+    update: &LeaseUpdate,
+    record: &Lease,
+) {
+    let kind = ConflictKind::TwoClients { lost: update.binding.clone(), valid_until: update.valid_until };
+    record_conflict(writer, epoch, update.prefix, record.binding.clone(), kind);
+}
+
+/// R9: records a conflict if the binding still has another address from another session, unless that address's
+/// pool was removed.
+pub(super) fn record_two_addresses(writer: &mut LeaseWriter<'_>, epoch: Epoch, lease: &Lease) {
+    let is_offered = |lease: &Lease| {
+        let (kind, link) = (lease.binding.kind, lease.binding.link);
+        let mut pools = writer.pools.values().filter(|p| (p.pool.kind, p.pool.link) == (kind, link));
+        writer.cluster.format < FORMAT_LEASES_FOLLOW || pools.any(|pool| pool.offers(lease.prefix))
+    };
+    let earlier = writer
+        .leases
+        .of_binding(&lease.binding)
+        .find(|l| {
+            l.prefix != lease.prefix && l.state == LeaseState::Active && l.epoch != epoch && is_offered(l)
+        })
+        .map(|l| l.prefix);
+    if let Some(earlier) = earlier {
+        record_conflict(
+            writer,
+            epoch,
+            lease.prefix,
+            lease.binding.clone(),
+            ConflictKind::TwoAddresses { earlier },
+        );
+    }
+}
+
+fn record_conflict(
+    writer: &mut LeaseWriter<'_>,
+    epoch: Epoch,
+    prefix: Prefix,
+    kept: BindingKey,
+    kind: ConflictKind,
+) {
+    let Some(frontend) = writer.sessions.get(&epoch).map(|s| s.frontend.clone()) else { return };
+    match kind {
+        ConflictKind::TwoClients { .. } => writer.activity.counters.conflicts_two_clients += 1,
+        ConflictKind::TwoAddresses { .. } => writer.activity.counters.conflicts_two_addresses += 1,
+    }
+    let number = writer.leases.conflicts.last_key_value().map_or(1, |(last, _)| last + 1);
+    let conflict = Conflict { at: writer.cluster.time, prefix, kept, frontend, epoch, kind };
+    writer.leases.conflicts.insert(number, conflict);
+    if writer.leases.conflicts.len() > CONFLICTS_MAX
+        && let Some(oldest) = writer.leases.conflicts.keys().next().copied()
+    {
+        writer.leases.conflicts.remove(&oldest);
+    }
+}

@@ -1,0 +1,194 @@
+//! Records a promise as a new lease (R1) or as the extension of a recorded one (R2, R5).
+
+use super::conflicts::{record_two_addresses, record_two_clients};
+use super::writer::{LeaseWriter, lease_in_pool, stamp};
+use crate::machine::format::{FORMAT_LEASES_FOLLOW, FORMAT_QUARANTINE_RESUMES};
+use crate::machine::outcome::{Applied, Audience};
+use crate::machine::rules::membership::left_at;
+use crate::machine::tables::{Cluster, PoolState, PoolTable};
+use leasehold_proto::lease::{Lease, LeaseState, LeaseUpdate};
+use leasehold_proto::sabotage::{Mechanism, is_off};
+use leasehold_proto::session::UpdateRefusal;
+use leasehold_proto::types::{Epoch, LogIndex, PoolId, RelationshipId};
+
+/// A lease's current pool, which differs from the update's if the session has not seen a configuration change yet.
+#[derive(Clone, Copy)]
+pub(super) struct LeasePool {
+    pub(super) pool: PoolId,
+    pub(super) relationship: RelationshipId,
+}
+
+impl LeasePool {
+    /// The recipients of a lease changed by `sender`.
+    pub(super) fn audience(self, sender: Epoch, with_sender: bool) -> Audience {
+        if with_sender {
+            Audience::Relationship(self.relationship)
+        } else {
+            Audience::RelationshipExcept(self.relationship, sender)
+        }
+    }
+}
+
+/// Whether an update matches the recorded client and pool. The lease may have migrated to another pool since the
+/// session saw it.
+pub(super) fn is_same_assignment(cluster: &Cluster, record: &Lease, update: &LeaseUpdate) -> bool {
+    record.binding == update.binding && (record.pool == update.pool || cluster.format >= FORMAT_LEASES_FOLLOW)
+}
+
+/// R1: a new assignment must lie in a range granted to the session. Frontends check this too. Closed ranges
+/// count, because a superseded session may report earlier promises late.
+///
+/// After a configuration change, an update may specify the new pool for a lease assigned from a range of the old
+/// one.
+fn owns_range(writer: &LeaseWriter<'_>, epoch: Epoch, update: &LeaseUpdate) -> bool {
+    let owns = |pool: &PoolState| {
+        let range = pool.pool.range_of(update.prefix).and_then(|range| writer.ranges.get(&range));
+        range.is_some_and(|range| range.owner() == Some(epoch))
+    };
+    let is_compatible =
+        |pool: &&PoolState| (pool.pool.kind, pool.pool.link) == (update.binding.kind, update.binding.link);
+    writer.pools.get(&update.pool).is_some_and(owns)
+        || writer.cluster.format >= FORMAT_LEASES_FOLLOW
+            && writer.pools.values().filter(is_compatible).any(owns)
+}
+
+pub(super) fn create(
+    writer: &mut LeaseWriter<'_>,
+    epoch: Epoch,
+    update: &LeaseUpdate,
+    home: LeasePool,
+    out: &mut Applied,
+) -> Result<(), UpdateRefusal> {
+    let is_granted = owns_range(writer, epoch, update) && !writer.reservations.blocks(update.prefix);
+    if !is_granted && !is_off(Mechanism::StoreFence) {
+        return Err(UpdateRefusal::NotGranted);
+    }
+    let lease = fresh_lease(writer, epoch, update, home);
+    record_two_addresses(writer, epoch, &lease);
+    writer.registrar().end_registrations_in(&lease, out);
+    writer.put(lease);
+    writer.emit_lease(update, home.audience(epoch, update.pool != home.pool), out);
+    Ok(())
+}
+
+/// The log index from which sessions may know of an assignment that this session reports now. If the session was
+/// superseded or its frontend left the relationship, it created the assignment before learning that, so the index
+/// is backdated.
+fn creation_index(writer: &LeaseWriter<'_>, epoch: Epoch, home: LeasePool) -> LogIndex {
+    let Some(session) = writer.sessions.get(&epoch) else { return writer.cluster.applied };
+    let superseded = session.superseded_by.map(|_| session.superseded_index);
+    let left = left_at(writer.cluster, writer.sessions, home.relationship, session);
+    superseded.into_iter().chain(left).min().unwrap_or(writer.cluster.applied)
+}
+
+/// Creates the record of a new assignment, which does not inherit `acked_until` (R2).
+pub(super) fn fresh_lease(
+    writer: &LeaseWriter<'_>,
+    epoch: Epoch,
+    update: &LeaseUpdate,
+    home: LeasePool,
+) -> Lease {
+    Lease {
+        prefix: update.prefix,
+        pool: home.pool,
+        binding: update.binding.clone(),
+        state: LeaseState::Active,
+        state_since: writer.cluster.time,
+        valid_until: update.valid_until,
+        preferred: update.preferred,
+        valid: update.valid,
+        acked_until: update.ack_until,
+        client_last_contact: update.client_last_contact,
+        epoch,
+        version: writer.cluster.applied,
+        others_version: LogIndex(0),
+        created: creation_index(writer, epoch, home),
+        extra: update.extra.clone(),
+    }
+}
+
+/// R5 and R2: applies a promise for an address that already has a record.
+pub(super) fn promise_existing(
+    writer: &mut LeaseWriter<'_>,
+    epoch: Epoch,
+    update: &LeaseUpdate,
+    record: &Lease,
+    home: LeasePool,
+    out: &mut Applied,
+) -> Result<(), UpdateRefusal> {
+    if record.state == LeaseState::Free {
+        return create(writer, epoch, update, home, out);
+    }
+    let is_other = !is_same_assignment(writer.cluster, record, update);
+    if is_other && !is_off(Mechanism::FirstCommitWins) {
+        // R8: the lease committed first wins. The same client in a pool and its replacement is not a conflict.
+        if record.binding != update.binding {
+            record_two_clients(writer, epoch, update, record);
+        }
+        return Err(UpdateRefusal::OtherClient);
+    }
+    let mut lease =
+        if is_other { fresh_lease(writer, epoch, update, home) } else { acknowledge(record, update) };
+    let migrates = lease.pool != home.pool;
+    let before = writer.pools.get(&lease.pool).filter(|_| migrates).map(|state| state.pool.relationship);
+    if migrates {
+        lease = lease_in_pool(writer.pools, home.pool, &lease);
+    }
+    stamp(writer.cluster, &mut lease, epoch);
+    // Only some ended leases become active again. A declined address stays in quarantine, whatever the client's
+    // other partner promised meanwhile.
+    let revived = record.state.is_revivable();
+    if revived {
+        lease.state = LeaseState::Active;
+        lease.state_since = writer.cluster.time;
+        writer.activity.counters.reactivated += 1;
+    }
+    // The quarantine ended before this promise was reported. The address must not be freed while the promise is
+    // valid.
+    let requarantined =
+        record.state == LeaseState::Reset && writer.cluster.format >= FORMAT_QUARANTINE_RESUMES;
+    if requarantined {
+        lease.state = LeaseState::Abandoned;
+    }
+    writer.put(lease);
+    // Include the sender if it revived the record, because its stream has already reported the lease as ended.
+    writer.emit_lease(update, home.audience(epoch, revived || requarantined || migrates), out);
+    if let Some(before) = before.filter(|before| *before != home.relationship) {
+        writer.emit_lease(update, Audience::Relationship(before), out);
+    }
+    Ok(())
+}
+
+/// The store's part of R3: within one assignment, `acked_until` and the expiry never decrease (R2).
+fn acknowledge(record: &Lease, update: &LeaseUpdate) -> Lease {
+    let mut lease = record.clone();
+    let lowers = is_off(Mechanism::MaxMerge);
+    if lowers || update.valid_until >= record.valid_until {
+        lease.valid_until = update.valid_until;
+        lease.preferred = update.preferred;
+    }
+    // The margin must cover the longest promise that may still be valid. While `acked_until` does not advance,
+    // later promises are shorter but end at the same time, and the Reply with the shorter one may be lost.
+    lease.valid = record.valid.max(update.valid);
+    lease.acked_until = if lowers { update.ack_until } else { record.acked_until.max(update.ack_until) };
+    lease.client_last_contact = record.client_last_contact.max(update.client_last_contact);
+    if update.extra.is_some() {
+        lease.extra.clone_from(&update.extra);
+    }
+    lease
+}
+
+/// Resolves an update's pool. A session that has not seen a change may specify a pool that now has a successor.
+pub(super) fn pool_of_update<'a>(
+    cluster: &'a Cluster,
+    pools: &'a PoolTable,
+    update: &LeaseUpdate,
+) -> Option<&'a PoolState> {
+    let named = pools.get(&update.pool);
+    if cluster.format < FORMAT_LEASES_FOLLOW || named.is_some_and(|pool| pool.offers(update.prefix)) {
+        return named;
+    }
+    let (kind, link) = (update.binding.kind, update.binding.link);
+    let mut compatible = pools.values().filter(|p| (p.pool.kind, p.pool.link) == (kind, link));
+    compatible.find(|pool| pool.offers(update.prefix)).or(named)
+}

@@ -1,0 +1,156 @@
+//! Applies sessions' promises, releases and declines, enforcing R1, R2, R4 and R5.
+//!
+//! Every change sets the record's version to the log index and is sent to the relationship's sessions.
+
+use super::adoption::adopt;
+use super::clamp::{clamp_times, is_same_promise};
+use super::promise::{LeasePool, create, is_same_assignment, pool_of_update, promise_existing};
+use super::writer::{LeaseWriter, stamp};
+use crate::machine::format::{FORMAT_LEASES_FOLLOW, FORMAT_TIMES_BOUNDED};
+use crate::machine::outcome::{Applied, Audience};
+use crate::machine::rules::deadlines::leases::could_have_extended;
+use crate::machine::rules::deadlines::sessions::is_fully_expired;
+use crate::machine::rules::membership::{is_extendable, may_report};
+use crate::machine::tables::PoolState;
+use leasehold_proto::lease::{Lease, LeaseState, LeaseUpdate, UpdateKind};
+use leasehold_proto::sabotage::{Mechanism, is_off};
+use leasehold_proto::session::{SessionBatch, StoreEvent, UpdateOutcome, UpdateRefusal};
+use leasehold_proto::time::ClusterTime;
+use leasehold_proto::types::Epoch;
+use std::sync::Arc;
+
+pub(crate) fn apply_updates(
+    writer: &mut LeaseWriter<'_>,
+    epoch: Epoch,
+    batch: &SessionBatch,
+    out: &mut Applied,
+) -> Vec<UpdateOutcome> {
+    let mut refused = Vec::new();
+    for update in &batch.updates {
+        match apply_update(writer, epoch, update, out) {
+            Ok(()) => writer.activity.counters.updates += 1,
+            Err(refusal) => {
+                *writer.activity.counters.refused.entry(refusal).or_default() += 1;
+                refused.push(UpdateOutcome { prefix: update.prefix, refusal });
+            }
+        }
+    }
+    refused
+}
+
+fn apply_update(
+    writer: &mut LeaseWriter<'_>,
+    epoch: Epoch,
+    update: &LeaseUpdate,
+    out: &mut Applied,
+) -> Result<(), UpdateRefusal> {
+    let pool = pool_of_update(writer.cluster, writer.pools, update).ok_or(UpdateRefusal::UnknownPool)?;
+    let matches_pool = pool.pool.range_of(update.prefix).is_some()
+        && pool.pool.kind == update.binding.kind
+        && pool.pool.link == update.binding.link;
+    if !matches_pool {
+        return Err(UpdateRefusal::UnknownPool);
+    }
+    let home = LeasePool { pool: pool.pool.id, relationship: pool.pool.relationship };
+    let record = writer.leases.get(&update.prefix).cloned();
+    fence(writer, epoch, update, pool, record.as_deref())?;
+    let bounded = (writer.cluster.format >= FORMAT_TIMES_BOUNDED)
+        .then(|| clamp_times(writer.cluster, writer.sessions, epoch, update, pool, record.as_deref()))
+        .flatten();
+    writer.activity.counters.times_bounded +=
+        u64::from(bounded.as_ref().is_some_and(|clamped| !is_same_promise(update, clamped)));
+    let update = bounded.as_ref().unwrap_or(update);
+    match (update.kind, record) {
+        (UpdateKind::Promise, None) => create(writer, epoch, update, home, out),
+        (UpdateKind::Promise, Some(record)) => promise_existing(writer, epoch, update, &record, home, out),
+        (UpdateKind::Adopt, record) => adopt(writer, epoch, update, record.as_deref(), home, out),
+        (UpdateKind::Release | UpdateKind::Decline, None) => Err(UpdateRefusal::UnknownLease),
+        (UpdateKind::Release, Some(record)) => {
+            end_lease(writer, epoch, update, &record, LeaseState::Released, out)
+        }
+        (UpdateKind::Decline, Some(record)) => {
+            end_lease(writer, epoch, update, &record, LeaseState::Abandoned, out)
+        }
+    }
+}
+
+/// R4: refuses updates from fully expired sessions and from frontends outside the lease's relationship.
+fn fence(
+    writer: &LeaseWriter<'_>,
+    epoch: Epoch,
+    update: &LeaseUpdate,
+    pool: &PoolState,
+    record: Option<&Lease>,
+) -> Result<(), UpdateRefusal> {
+    let Some(session) = writer.sessions.get(&epoch) else { return Err(UpdateRefusal::Fenced) };
+    // `acked_until` is specific to one assignment (R2). That of another client's record, or of a replacement
+    // pool's, does not bound this session's promises.
+    let assignment = record.filter(|record| {
+        is_same_assignment(writer.cluster, record, update)
+            && (writer.cluster.format < FORMAT_LEASES_FOLLOW || could_have_extended(session, record))
+    });
+    // Ignore `acked_until` if the frontend was removed from the configuration, or the session could keep raising
+    // it and never fully expire. The store still waits for its promises (R2).
+    let assignment = assignment.filter(|_| is_extendable(writer.cluster, session));
+    let acked_until = assignment.map_or(ClusterTime::ZERO, |r| r.acked_until);
+    if is_fully_expired(writer.cluster, session, pool, acked_until) && !is_off(Mechanism::LateUpdates) {
+        return Err(UpdateRefusal::Fenced);
+    }
+    if !may_report(writer.cluster, writer.sessions, pool.pool.relationship, session) {
+        return Err(UpdateRefusal::NotGranted);
+    }
+    Ok(())
+}
+
+/// R2: a Release or Decline is refused when another session changed the record since the version it was based on.
+fn release_refusal(epoch: Epoch, update: &LeaseUpdate, record: &Lease) -> Option<UpdateRefusal> {
+    if record.binding != update.binding {
+        return Some(UpdateRefusal::OtherClient);
+    }
+    let by_others = if record.epoch == epoch { record.others_version } else { record.version };
+    let changed = by_others > update.base_version && !is_off(Mechanism::RecordVersions);
+    changed.then_some(UpdateRefusal::ChangedSince)
+}
+
+fn end_lease(
+    writer: &mut LeaseWriter<'_>,
+    epoch: Epoch,
+    update: &LeaseUpdate,
+    record: &Lease,
+    state: LeaseState,
+    out: &mut Applied,
+) -> Result<(), UpdateRefusal> {
+    // The record may belong to an earlier pool, and so to another relationship.
+    let Some(relationship) = writer.pools.get(&record.pool).map(|p| p.pool.relationship) else {
+        return Err(UpdateRefusal::UnknownLease);
+    };
+    if !writer
+        .sessions
+        .get(&epoch)
+        .is_some_and(|s| may_report(writer.cluster, writer.sessions, relationship, s))
+    {
+        return Err(UpdateRefusal::NotGranted);
+    }
+    if let Some(refusal) = release_refusal(epoch, update, record) {
+        // The sender has already dropped the lease, so send it the current record.
+        out.emit(Audience::Session(epoch), StoreEvent::Lease(Arc::new(record.clone())));
+        return Err(refusal);
+    }
+    let ends = match record.state {
+        LeaseState::Active => true,
+        // An address that was found in use stays in quarantine, even if its lease had already ended.
+        LeaseState::Expired | LeaseState::Released | LeaseState::Reset => state == LeaseState::Abandoned,
+        LeaseState::Free => return Err(UpdateRefusal::UnknownLease),
+        LeaseState::Abandoned | LeaseState::PendingFree | LeaseState::FreeBackup => false,
+    };
+    if ends {
+        let mut lease = record.clone();
+        lease.state = state;
+        lease.state_since = writer.cluster.time;
+        lease.client_last_contact = record.client_last_contact.max(update.client_last_contact);
+        stamp(writer.cluster, &mut lease, epoch);
+        writer.put(lease);
+    }
+    writer.emit_lease(update, Audience::Relationship(relationship), out);
+    Ok(())
+}

@@ -1,0 +1,196 @@
+//! Stores and expires leases. Every changed record goes through [`LeaseWriter::put`], which schedules its timer.
+
+use crate::machine::format::FORMAT_FREE_BOUNDED;
+use crate::machine::outcome::{Applied, Audience};
+use crate::machine::rules::changes::record_lease_change;
+use crate::machine::rules::deadlines::leases::{end_time, free_deadline, lease_deadline};
+use crate::machine::rules::registrations::Registrar;
+use crate::machine::tables::{
+    Activity, Cluster, LeaseTable, PoolTable, RangeTable, RegistrationTable, ReservationTable, SessionTable,
+    Timer, Timers,
+};
+use leasehold_proto::lease::{Lease, LeaseState, LeaseUpdate};
+use leasehold_proto::lifetimes::expires_at;
+use leasehold_proto::session::StoreEvent;
+use leasehold_proto::time::ClusterTime;
+use leasehold_proto::types::{Epoch, LinkId, PoolId, Prefix, RelationshipId};
+use std::sync::Arc;
+
+/// Timers checked per new timer while there are too many.
+const PRUNE_BATCH: usize = 4;
+
+/// Timers tolerated in addition to two per record.
+const SLACK: usize = 1000;
+
+/// The tables that storing a lease touches. A new lease ends the registrations that it covers, and a dropped record
+/// marks its range (R7).
+pub(crate) struct LeaseWriter<'a> {
+    pub(crate) cluster: &'a Cluster,
+    pub(crate) sessions: &'a SessionTable,
+    pub(crate) pools: &'a PoolTable,
+    pub(crate) ranges: &'a mut RangeTable,
+    pub(crate) leases: &'a mut LeaseTable,
+    pub(crate) registrations: &'a mut RegistrationTable,
+    pub(crate) reservations: &'a ReservationTable,
+    pub(crate) timers: &'a mut Timers,
+    pub(crate) activity: &'a mut Activity,
+}
+
+impl LeaseWriter<'_> {
+    /// Stores a record that is new or changed.
+    pub(crate) fn put(&mut self, lease: Lease) {
+        if lease.state != LeaseState::Abandoned {
+            self.leases.quarantines.remove(&lease.prefix);
+        }
+        let free_max = if lease.state == LeaseState::Free {
+            free_max(self.cluster, lease.binding.link)
+        } else {
+            u64::MAX
+        };
+        let lease = Arc::new(lease);
+        let old = self.leases.put(&lease, self.pools, self.ranges, free_max);
+        if !has_earlier_timer(self.cluster, old.as_deref(), &lease) {
+            self.timers.schedule(
+                end_time(self.cluster, self.pools, self.leases, &lease),
+                Timer::Lease(lease.prefix),
+            );
+        }
+        record_lease_change(self.sessions, self.pools, self.leases, self.activity, old, &lease);
+        self.prune_timers();
+    }
+
+    /// Expires a due lease or ends its quarantine. Returns whether anything changed.
+    pub(crate) fn lease_due(&mut self, prefix: Prefix, out: &mut Applied) -> bool {
+        let Some(lease) = self.leases.get(&prefix) else { return false };
+        let next = match lease.state {
+            LeaseState::Active => LeaseState::Expired,
+            LeaseState::Abandoned => LeaseState::Reset,
+            _ => return false,
+        };
+        let Some(relationship) = self.pools.get(&lease.pool).map(|p| p.pool.relationship) else {
+            return false;
+        };
+        let ended = lease.as_ref().clone();
+        self.activity.counters.expired += u64::from(next == LeaseState::Expired);
+        self.end_as(next, ended, relationship, out);
+        true
+    }
+
+    /// Operator override: the lease becomes free once all active sessions have acknowledged this. Returns whether
+    /// there was one to free.
+    pub(crate) fn force_free(&mut self, prefix: Prefix, out: &mut Applied) -> bool {
+        let has_ended = [LeaseState::Free, LeaseState::PendingFree];
+        let lease = self.leases.get(&prefix).filter(|lease| !has_ended.contains(&lease.state)).cloned();
+        let pool = lease.as_ref().and_then(|lease| self.pools.get(&lease.pool));
+        let relationship = pool.map(|state| state.pool.relationship);
+        let (Some(lease), Some(relationship)) = (lease, relationship) else {
+            return false;
+        };
+        self.end_as(LeaseState::PendingFree, lease.as_ref().clone(), relationship, out);
+        true
+    }
+
+    pub(super) fn end_as(
+        &mut self,
+        state: LeaseState,
+        mut lease: Lease,
+        relationship: RelationshipId,
+        out: &mut Applied,
+    ) {
+        lease.state = state;
+        lease.state_since = self.cluster.time;
+        stamp(self.cluster, &mut lease, Epoch::NONE);
+        out.emit(Audience::Relationship(relationship), StoreEvent::Lease(Arc::new(lease.clone())));
+        self.put(lease);
+    }
+
+    /// Checks a few timers if they far outnumber the records. A stale lease timer moves to the actual deadline, where
+    /// it merges with duplicates, or is dropped if there is none.
+    fn prune_timers(&mut self) {
+        let records = self.leases.len() + self.registrations.len() + self.sessions.len();
+        for _ in 0..PRUNE_BATCH {
+            if self.timers.len() <= 2 * records + SLACK {
+                return;
+            }
+            let Some((deadline, timer)) = self.timers.next_to_prune() else { return };
+            let actual = match timer {
+                Timer::Lease(prefix) => lease_deadline(self.cluster, self.pools, self.leases, prefix),
+                Timer::Free(prefix) => {
+                    free_deadline(self.cluster, self.sessions, self.pools, self.leases, prefix)
+                }
+                Timer::Session(_) | Timer::Registration(_) => continue,
+            };
+            if actual > deadline {
+                self.timers.cancel(deadline, timer);
+                self.timers.schedule(actual, timer);
+            }
+        }
+    }
+
+    pub(super) fn emit_lease(&self, update: &LeaseUpdate, audience: Audience, out: &mut Applied) {
+        if let Some(lease) = self.leases.get_recent(update.prefix) {
+            out.emit(audience, StoreEvent::Lease(Arc::clone(lease)));
+        }
+    }
+
+    pub(super) fn registrar(&mut self) -> Registrar<'_> {
+        let Self { cluster, sessions, pools, leases, registrations, timers, activity, .. } = self;
+        Registrar { cluster, sessions, pools, leases, registrations, timers, activity }
+    }
+}
+
+/// Maximum free records on a link, equal to its lease limit. Stops clients that lease and release under changing
+/// identities from exhausting memory. Beyond it, the last client of a freed address is not remembered.
+fn free_max(cluster: &Cluster, link: LinkId) -> u64 {
+    let link = cluster.network.as_ref().and_then(|n| n.link(link));
+    let max = link.map_or(u32::MAX, |l| l.limits.leases_per_link);
+    if max == u32::MAX || cluster.format < FORMAT_FREE_BOUNDED { u64::MAX } else { u64::from(max) }
+}
+
+/// Whether the lease already has a timer at or before its new expiry. That timer is rescheduled when it fires, so
+/// renewals need no timer update.
+fn has_earlier_timer(cluster: &Cluster, old: Option<&Lease>, lease: &Lease) -> bool {
+    let expiry = |l: &Lease| expires_at(l.valid_until, l.valid, &cluster.timing());
+    old.is_some_and(|old| {
+        old.state == LeaseState::Active
+            && lease.state == LeaseState::Active
+            && old.valid_until != ClusterTime::NEVER
+            && expiry(old) <= expiry(lease)
+    })
+}
+
+/// Rebuilds the queues of ended leases and the timers of all others.
+pub(crate) fn schedule_leases(
+    cluster: &Cluster,
+    pools: &PoolTable,
+    leases: &mut LeaseTable,
+    timers: &mut Timers,
+) {
+    leases.rebuild_queues(pools);
+    let pool_leases = leases.values().filter(|lease| pools.contains_key(&lease.pool));
+    timers.schedule_all(
+        pool_leases.map(|lease| (end_time(cluster, pools, leases, lease), Timer::Lease(lease.prefix))),
+    );
+}
+
+/// Sets the record's session and version. Also keeps the version of the last change by another session, so that a
+/// late promise cannot hide that change from a session that has not seen it.
+pub(crate) fn stamp(cluster: &Cluster, lease: &mut Lease, epoch: Epoch) {
+    if lease.epoch != epoch {
+        lease.others_version = lease.version;
+    }
+    lease.epoch = epoch;
+    lease.version = cluster.applied;
+}
+
+/// A copy of `lease` in `pool`. The reconfigure key is dropped if the logical server changes.
+pub(crate) fn lease_in_pool(pools: &PoolTable, pool: PoolId, lease: &Lease) -> Lease {
+    let server_of = |id| pools.get(&id).map(|state| state.pool.relationship);
+    let is_same_server = lease.pool == pool || server_of(lease.pool) == server_of(pool);
+    let mut lease = lease.clone();
+    lease.pool = pool;
+    if !is_same_server && let Some(extra) = lease.extra.as_ref().filter(|extra| extra.reconfigure()) {
+        lease.extra = Some(extra.without_key());
+    }
+    lease
+}

@@ -1,0 +1,22 @@
+//! The decisions of the state machine. A rule's signature shows which tables it can read and change.
+//!
+//! Most rules take their tables as arguments. Those that need many share a struct of references, such as
+//! `LeaseWriter`, which borrows mutably only the tables that these rules change.
+//!
+//! `membership` and `deadlines` only read, and the others build on them: `ranges`, then `leases`, then `sessions`
+//! and `network`.
+
+pub(crate) mod changes;
+pub(crate) mod deadlines;
+pub(crate) mod handover;
+pub(crate) mod held;
+pub(crate) mod hosts;
+pub(crate) mod import;
+pub(crate) mod leases;
+pub(crate) mod membership;
+pub(crate) mod names;
+pub(crate) mod network;
+pub(crate) mod ranges;
+pub(crate) mod reconfigure;
+pub(crate) mod registrations;
+pub(crate) mod sessions;

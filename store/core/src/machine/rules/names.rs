@@ -1,0 +1,262 @@
+//! The queue of DNS updates: a row for each address of which the DNS may have records (DN-14, DN-16).
+//!
+//! The entry that changes a lease changes its row too, so no crash can separate the two. The leader sends the updates
+//! and commits their results. An address has one row: its old name is removed before a new one is added (DN-17).
+//!
+//! Limitations: DNS records added after a backup are orphaned by a restore unless their clients renew. If a client
+//! moves and releases while the DNS server is down, its name may revert to the old address until that lease ends.
+
+use super::held::held_at;
+use crate::machine::outcome::{HeldChange, Outcome};
+use crate::machine::tables::{Cluster, LeaseTable, NameTable, ReservationTable, SessionTable, ready_updates};
+use leasehold_proto::convert;
+use leasehold_proto::lease::Lease;
+use leasehold_proto::network::names::FLAG_S;
+use leasehold_proto::types::Prefix;
+use leasehold_proto::v1::{self, NameRow, UpdateState, ZoneUpdate};
+use std::cmp::Ordering;
+
+/// Maximum rows per command or list page.
+pub const NAMES_PER_BATCH: usize = 2048;
+
+/// With this many rows pending or refused, new names are deferred until their next renewal. Bounds memory while a DNS
+/// server is down.
+const WAITING_MAX: u64 = 1 << 20;
+
+/// Maximum rows examined per name, since any number of clients may request the same one.
+const ROWS_PER_NAME_MAX: usize = 256;
+
+/// A pending DNS update.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct NameJob {
+    pub address: u128,
+    pub row: NameRow,
+    /// Whether this updates the PTR record.
+    pub is_reverse: bool,
+    /// All of the client's addresses under this name.
+    pub addresses: Vec<u128>,
+}
+
+impl NameJob {
+    /// The name of the update, and whether its record is to be removed.
+    #[must_use]
+    pub fn subject(&self) -> (&str, bool) {
+        match self.row.reverse.as_ref().filter(|update| self.is_reverse && !update.old_fqdn.is_empty()) {
+            Some(update) => (&update.old_fqdn, true),
+            None => (&self.row.fqdn, self.row.removing),
+        }
+    }
+}
+
+fn zone_of(update: Option<&ZoneUpdate>) -> Option<&str> {
+    update.map(|update| update.zone.as_str())
+}
+
+/// Whether `new` includes all records of `row`. It may add a PTR record.
+fn covers(new: &NameRow, row: &NameRow) -> bool {
+    (&new.fqdn, &new.duid) == (&row.fqdn, &row.duid)
+        && zone_of(new.forward.as_ref()) == zone_of(row.forward.as_ref())
+        && row.reverse.as_ref().is_none_or(|old| zone_of(new.reverse.as_ref()) == Some(&old.zone))
+}
+
+/// The row for the next name, if only the PTR removal remains of `row`. The new row inherits that removal, so an
+/// unreachable or refusing reverse zone never blocks an AAAA record.
+fn successor(row: &NameRow, mut new: NameRow) -> Option<NameRow> {
+    let old = row.reverse.as_ref().filter(|_| row.removing && row.forward.is_none())?;
+    match &mut new.reverse {
+        // The row's own PTR record is not sent before the older one is removed.
+        Some(update) if update.zone == old.zone => {
+            update.old_fqdn.clone_from(if old.old_fqdn.is_empty() { &row.fqdn } else { &old.old_fqdn });
+        }
+        _ if old.state() == UpdateState::Refused => {}
+        _ => return None,
+    }
+    Some(new)
+}
+
+/// The DNS rows, and the tables that determine which lease holds an address.
+pub(crate) struct NameWriter<'a> {
+    pub(crate) cluster: &'a Cluster,
+    pub(crate) sessions: &'a SessionTable,
+    pub(crate) leases: &'a LeaseTable,
+    pub(crate) reservations: &'a ReservationTable,
+    pub(crate) dns: &'a mut NameTable,
+}
+
+impl NameWriter<'_> {
+    /// The desired row for a lease.
+    fn desired_name(&self, lease: &Lease) -> Option<NameRow> {
+        self.desired_name_and_stale(lease).map(|(row, _)| row)
+    }
+
+    /// The desired row for a lease, and the addresses that its client has moved away from.
+    fn desired_name_and_stale(&self, lease: &Lease) -> Option<(NameRow, Vec<u128>)> {
+        let network = self.cluster.network.as_ref()?;
+        let names = network.link(lease.binding.link)?.names.as_ref().filter(|names| names.updates())?;
+        let name = lease.extra.as_ref()?.name().filter(|name| !name.is_cleared())?;
+        let waiting = |zone: &v1::Zone| ZoneUpdate {
+            zone: zone.name.clone(),
+            state: UpdateState::Waiting.into(),
+            ..ZoneUpdate::default()
+        };
+        let forward =
+            network.forward_zone(&name.fqdn).filter(|_| name.flags & u32::from(FLAG_S) != 0).map(waiting);
+        let reverse = network.reverse_zone(lease.prefix.bits()).map(waiting);
+        let row = (forward.is_some() || reverse.is_some()).then(|| NameRow {
+            address: lease.prefix.bits().to_be_bytes().to_vec(),
+            fqdn: name.fqdn.clone(),
+            duid: lease.binding.duid.as_bytes().to_vec(),
+            ttl_secs: names.ttl_secs(lease.valid),
+            removing: false,
+            forward,
+            reverse,
+            version: self.cluster.applied.0,
+        })?;
+        let mut stale = Vec::new();
+        for other in self.same_ia_leases(lease, &row) {
+            match other.client_last_contact.cmp(&lease.client_last_contact) {
+                Ordering::Greater => return None,
+                Ordering::Less => stale.push(other.prefix.bits()),
+                Ordering::Equal => {}
+            }
+        }
+        Some((row, stale))
+    }
+
+    /// The leases with this name for the client's IA, on any link. Only the most recently assigned or extended ones
+    /// keep the name; the client has left the others, although they remain recorded until they expire.
+    fn same_ia_leases(&self, lease: &Lease, row: &NameRow) -> impl Iterator<Item = &Lease> {
+        let siblings = self.dns.siblings(row).take(ROWS_PER_NAME_MAX).filter(|(_, other)| !other.removing);
+        let leases = siblings.filter_map(|(at, _)| {
+            held_at(self.cluster, self.sessions, self.leases, self.reservations, Prefix::address(at))
+        });
+        leases.map(AsRef::as_ref).filter(|other| other.binding.iaid == lease.binding.iaid)
+    }
+
+    pub(crate) fn sync(&mut self, change: &HeldChange) {
+        let Some(lease) =
+            change.new.as_ref().or(change.old.as_ref()).filter(|lease| lease.prefix.is_address())
+        else {
+            return;
+        };
+        let (desired, stale) =
+            change.new.as_ref().and_then(|lease| self.desired_name_and_stale(lease)).unzip();
+        self.reconcile_name(lease.prefix.bits(), desired);
+        stale.into_iter().flatten().for_each(|address| self.reconcile_name(address, None));
+    }
+
+    /// Moves an address's row one step towards the desired state, retrying failed updates.
+    fn reconcile_name(&mut self, address: u128, desired: Option<NameRow>) {
+        let Some(row) = self.dns.get(&address) else {
+            let counts = self.dns.counts();
+            if desired.is_some() && counts.waiting + counts.refused < WAITING_MAX {
+                self.dns.set(address, desired);
+            }
+            return;
+        };
+        let has_failed = matches!(row.state(), UpdateState::Taken | UpdateState::Refused);
+        if row.removing {
+            match desired.and_then(|new| successor(row, new)) {
+                Some(next) => self.dns.set(address, Some(next)),
+                None if has_failed => self.requeue_name(address, true),
+                None => {}
+            }
+            return;
+        }
+        match desired.filter(|new| covers(new, row)) {
+            None => self.requeue_name(address, true),
+            Some(new) if row.reverse.is_none() && new.reverse.is_some() => {
+                self.dns.set(address, Some(NameRow { reverse: new.reverse, ..row.clone() }));
+            }
+            Some(_) if has_failed => self.requeue_name(address, false),
+            Some(_) => {}
+        }
+    }
+
+    /// Marks all of a row's updates as pending.
+    fn requeue_name(&mut self, address: u128, removing: bool) {
+        let Some(mut row) = self.dns.get(&address).cloned() else { return };
+        for update in row.forward.iter_mut().chain(&mut row.reverse) {
+            update.set_state(UpdateState::Waiting);
+            update.problem.clear();
+        }
+        self.dns.set(address, Some(NameRow { removing, version: self.cluster.applied.0, ..row }));
+    }
+
+    /// Drops a row and queues the address's current name, if any.
+    fn drop_name(&mut self, address: u128) {
+        self.dns.set(address, None);
+        self.reconcile_name(address, self.name_at(address));
+    }
+
+    fn name_at(&self, address: u128) -> Option<NameRow> {
+        self.desired_name(held_at(
+            self.cluster,
+            self.sessions,
+            self.leases,
+            self.reservations,
+            Prefix::address(address),
+        )?)
+    }
+
+    /// Retries a freed name for one of the clients that found it taken.
+    fn reassign_name(&mut self, fqdn: &str) {
+        let is_taken = |(_, row): &(u128, &NameRow)| row.state() == UpdateState::Taken;
+        let Some((_, next)) = self.dns.named(fqdn).take(ROWS_PER_NAME_MAX).find(is_taken) else { return };
+        let addresses: Vec<_> = self.dns.siblings(next).filter(is_taken).map(|(at, _)| at).collect();
+        addresses.into_iter().for_each(|address| self.requeue_name(address, false));
+    }
+
+    pub(crate) fn apply_results(&mut self, results: &[v1::NameResult]) -> Outcome {
+        Outcome::Names(results.iter().map(|result| u32::from(self.apply_result(result).is_some())).sum())
+    }
+
+    fn apply_result(&mut self, result: &v1::NameResult) -> Option<()> {
+        let address = convert::address(&result.address, "address").ok()?;
+        let is_current = |row: &&NameRow| (row.version, row.removing) == (result.version, result.removing);
+        let mut row = self.dns.get(&address).filter(is_current)?.clone();
+        let update = if result.reverse { &mut row.reverse } else { &mut row.forward };
+        let mut answered = update.take()?;
+        let is_done = result.state() == UpdateState::Done;
+        if is_done && !answered.old_fqdn.is_empty() {
+            // Bump the version so that this result is not mistaken for that of the row's own update, which follows.
+            answered.old_fqdn.clear();
+            (*update, row.version) = (Some(answered), self.cluster.applied.0);
+        } else if !(is_done && row.removing) {
+            *update = Some(ZoneUpdate { state: result.state, problem: result.problem.clone(), ..answered });
+        } else if !result.reverse {
+            self.reassign_name(&row.fqdn);
+        }
+        if row.forward.is_none() && row.reverse.is_none() {
+            self.drop_name(address);
+        } else {
+            let next = self.name_at(address).and_then(|new| successor(&row, new));
+            self.dns.set(address, next.or(Some(row)));
+        }
+        Some(())
+    }
+
+    pub(crate) fn retry(&mut self, request: &v1::RepeatNames) -> Outcome {
+        let mut changed = 0;
+        for address in request.addresses.iter().filter_map(|bytes| convert::address(bytes, "address").ok()) {
+            match self.dns.get(&address).map(|row| row.removing) {
+                Some(true) if request.forget => self.drop_name(address),
+                Some(removing) if !request.forget => self.requeue_name(address, removing),
+                _ => continue,
+            }
+            changed += 1;
+        }
+        Outcome::Names(changed)
+    }
+}
+
+/// The pending update for an address in a zone.
+pub(crate) fn name_job(dns: &NameTable, zone: &str, address: u128) -> Option<NameJob> {
+    let row = dns.get(&address)?;
+    let (_, is_reverse) = ready_updates(row).find(|(update, _)| update.zone == zone)?;
+    let siblings = dns.siblings(row).take(ROWS_PER_NAME_MAX);
+    let siblings = siblings
+        .filter(|(at, other)| *at != address && !other.removing && other.forward.is_some())
+        .map(|(at, _)| at);
+    Some(NameJob { address, row: row.clone(), is_reverse, addresses: siblings.chain([address]).collect() })
+}

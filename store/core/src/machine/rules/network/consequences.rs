@@ -1,0 +1,192 @@
+//! Previews a configuration's effect on clients.
+//!
+//! Runs under the lock, so it scans only the parts of pools that change.
+//!
+//! Not reported: a `leases_per_link` below current usage, pool leases that hosts give up for fixed ones, and clients
+//! that move because another restricted pool admits them.
+
+use super::rebalance::expand_network;
+use crate::machine::tables::{Cluster, LeaseTable, PoolState, PoolTable, ReservationTable, SessionTable};
+use leasehold_proto::lease::LeaseState;
+use leasehold_proto::types::{PoolId, Prefix};
+use leasehold_proto::{convert, v1};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The addresses of a pool in the new configuration, and its server's DUID if that is known already.
+struct NewPool<'w> {
+    first: u128,
+    last: u128,
+    server: Option<&'w [u8]>,
+    /// Empty if the pool is open to all clients.
+    classes: &'w [String],
+}
+
+/// By link, kind and length, in the order of addresses.
+type NewPools<'w> = BTreeMap<(&'w str, i32, u32), Vec<NewPool<'w>>>;
+
+/// The active pools whose leases would end or move to another server under this configuration.
+pub(crate) fn preview(
+    cluster: &Cluster,
+    sessions: &SessionTable,
+    pools: &PoolTable,
+    leases: &LeaseTable,
+    reservations: &ReservationTable,
+    written: &v1::Network,
+) -> Vec<v1::PoolChange> {
+    let Ok(concrete) = expand_network(cluster, sessions, pools, written) else { return Vec::new() };
+    let active = pools.values().filter(|state| state.retired.is_none());
+    let offers = new_pools(cluster, &concrete);
+    let (same_classes, reserved) =
+        (same_classes(cluster, &concrete), newly_reserved(leases, reservations, &concrete));
+    let (open_before, open) =
+        (open_pools(active.clone().map(|state| &state.wire)), open_pools(&concrete.pools));
+    let all = active.map(|state| {
+        // Clients that no longer match their pool's classes stay in it unless another pool is open to them.
+        let link = (state.wire.link.as_str(), state.wire.kind);
+        let can_move = open.contains(&link) && !open_before.contains(&link);
+        let same_classes = if can_move { &BTreeSet::new() } else { &same_classes };
+        let offered = offers.get(&shape(&state.wire)).map_or(&[][..], Vec::as_slice);
+        let reserved = reserved.get(&state.pool.id).copied().unwrap_or(0);
+        v1::PoolChange { reserved, ..pool_change(cluster, pools, leases, state, offered, same_classes) }
+    });
+    all.filter(|pool| pool.run_out + pool.other_server + pool.by_class + pool.reserved > 0).collect()
+}
+
+/// The classes whose tests are unchanged.
+fn same_classes<'w>(cluster: &Cluster, new: &'w v1::Network) -> BTreeSet<&'w str> {
+    let old = cluster.network.iter().flat_map(|network| &network.to_wire().classes);
+    let old: BTreeMap<&str, _> =
+        old.map(|class| (class.name.as_str(), (&class.tests, &class.test))).collect();
+    let mut has_changed = false;
+    let same = new.classes.iter().filter(|class| {
+        let is_same = old.get(class.name.as_str()) == Some(&(&class.tests, &class.test));
+        has_changed |= !is_same;
+        // An expression may refer to an earlier class.
+        is_same && !(has_changed && class.test.contains("member"))
+    });
+    same.map(|class| class.name.as_str()).collect()
+}
+
+/// For each pool, the number of active leases on addresses that the file's hosts newly reserve. A lease of a client
+/// with the host's DUID does not count.
+fn newly_reserved(
+    leases: &LeaseTable,
+    reservations: &ReservationTable,
+    new: &v1::Network,
+) -> BTreeMap<PoolId, u64> {
+    let mut counts = BTreeMap::new();
+    for host in &new.hosts {
+        let fixed = host.fixed.iter().filter_map(|raw| convert::prefix(raw).ok());
+        for prefix in fixed.filter(|prefix| reservations.shared(*prefix).is_none()) {
+            let around = leases.covering(prefix.bits());
+            let from = around.map_or(prefix, |lease| lease.prefix);
+            for (_, lease) in leases.range(from..).take_while(|(at, _)| at.bits() <= prefix.last_bits()) {
+                if lease.state == LeaseState::Active && lease.binding.duid.as_bytes() != host.duid {
+                    *counts.entry(lease.pool).or_default() += 1;
+                }
+            }
+        }
+    }
+    counts
+}
+
+/// `offered` lists the new pools with the same link and lease kind.
+fn pool_change(
+    cluster: &Cluster,
+    pools: &PoolTable,
+    leases: &LeaseTable,
+    state: &PoolState,
+    offered: &[NewPool<'_>],
+    same_classes: &BTreeSet<&str>,
+) -> v1::PoolChange {
+    let (id, geometry) = (state.pool.id, &state.pool.geometry);
+    let end = geometry.prefix_at(state.offered_last_slot).last_bits();
+    let before = cluster.network.as_ref().and_then(|n| n.relationship(state.pool.relationship));
+    let before = before.map(|relationship| relationship.server_duid.as_bytes());
+    let (mut run_out, mut other_server, mut by_class) = (0, 0, 0);
+    // The first address not yet accounted for.
+    let mut next = Some(geometry.first_bits());
+    let start = offered.partition_point(|successor| successor.last < geometry.first_bits());
+    for successor in &offered[start..] {
+        let Some(from) = next.filter(|from| *from <= end) else { break };
+        if successor.last < from || successor.first > end {
+            continue;
+        }
+        if successor.first > from {
+            run_out += active_between(pools, leases, id, from, successor.first - 1);
+        }
+        if before != successor.server {
+            other_server +=
+                active_between(pools, leases, id, successor.first.max(from), successor.last.min(end));
+        }
+        let stays =
+            |class: &String| successor.classes.contains(class) && same_classes.contains(class.as_str());
+        let admitted = &state.wire.classes;
+        if !successor.classes.is_empty() && (admitted.is_empty() || !admitted.iter().all(stays)) {
+            by_class += active_between(pools, leases, id, successor.first.max(from), successor.last.min(end));
+        }
+        next = successor.last.checked_add(1);
+    }
+    if let Some(from) = next.filter(|from| *from <= end) {
+        run_out += active_between(pools, leases, id, from, end);
+    }
+    let active = leases.of_pool(id).in_state(LeaseState::Active);
+    v1::PoolChange {
+        pool: state.pool.name.clone(),
+        leases: active,
+        run_out,
+        other_server,
+        by_class,
+        reserved: 0,
+    }
+}
+
+/// Indexes the pools of the new configuration.
+fn new_pools<'w>(cluster: &'w Cluster, new: &'w v1::Network) -> NewPools<'w> {
+    let mut servers = BTreeMap::new();
+    for server in &new.relationships {
+        servers.extend(server.pools.iter().map(|pool| (pool.as_str(), duid_of(cluster, server))));
+    }
+    let mut offers = NewPools::new();
+    for pool in &new.pools {
+        let Ok((first, last)) = convert::pool_bounds(pool) else { continue };
+        let unit = 1u128.checked_shl(128u32.saturating_sub(pool.length_bits));
+        let last = last | unit.map_or(u128::MAX, |unit| unit - 1);
+        let server = servers.get(pool.name.as_str()).copied().flatten();
+        offers.entry(shape(pool)).or_default().push(NewPool { first, last, server, classes: &pool.classes });
+    }
+    offers.values_mut().for_each(|offers| offers.sort_unstable_by_key(|offered| offered.first));
+    offers
+}
+
+/// A relationship's server DUID in the new configuration, or `None` if one will be generated.
+fn duid_of<'w>(cluster: &'w Cluster, server: &'w v1::Relationship) -> Option<&'w [u8]> {
+    if !server.server_duid.is_empty() {
+        return Some(&server.server_duid);
+    }
+    let known = cluster.network.as_ref()?.relationships.iter().find(|r| r.name == server.name)?;
+    Some(known.server_duid.as_bytes())
+}
+
+fn active_between(pools: &PoolTable, leases: &LeaseTable, pool: PoolId, first: u128, last: u128) -> u64 {
+    let Some(state) = pools.get(&pool) else { return 0 };
+    let geometry = &state.pool.geometry;
+    if first <= geometry.first_bits() && last >= geometry.last_bits() {
+        return leases.of_pool(pool).in_state(LeaseState::Active);
+    }
+    let length = u32::from(geometry.length_bits());
+    let from = Prefix::containing(first, length).unwrap_or(Prefix::address(first));
+    let between = leases.range(from..=Prefix::address(last));
+    let active = between.filter(|(_, lease)| lease.pool == pool && lease.state == LeaseState::Active);
+    u64::try_from(active.count()).unwrap_or(u64::MAX)
+}
+
+/// The links and kinds of leases that have a pool open to every new client.
+fn open_pools<'w>(pools: impl IntoIterator<Item = &'w v1::Pool>) -> BTreeSet<(&'w str, i32)> {
+    let open = pools.into_iter().filter(|pool| pool.classes.is_empty() && !pool.renew_only);
+    open.map(|pool| (pool.link.as_str(), pool.kind)).collect()
+}
+
+fn shape(pool: &v1::Pool) -> (&str, i32, u32) {
+    (&pool.link, pool.kind, pool.length_bits)
+}

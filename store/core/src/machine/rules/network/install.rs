@@ -1,0 +1,186 @@
+//! Applies a network configuration: assigns ids and updates pool generations and relationship members.
+//!
+//! Links and relationships keep their id by name, even if removed and added again. A pool keeps its id, ranges and
+//! leases while its kind, link, relationship and geometry (apart from its end) are unchanged. Otherwise a new
+//! generation replaces it and its leases migrate (`successors`). Only older log formats revive a retired pool.
+//!
+//! No lease or grant is deleted: an old pool's addresses are reused only under R2 and R4 (`reshape`). `[auto]` is
+//! expanded first (`rebalance`), so frontends see only concrete configurations. The proposer fills in defaults, so
+//! that a log entry means the same to every release.
+
+use super::reshape::{reshape, retire, same_generation};
+use super::successors::prepare_successors;
+use crate::machine::format::{FORMAT_LEASES_FOLLOW, FORMAT_NAMES_KEPT, FORMAT_SHORT_DUIDS};
+use crate::machine::outcome::{NetworkRefusal, invalid};
+use crate::machine::rules::ranges::granted_before::refresh_former_grants;
+use crate::machine::tables::{Cluster, LeaseTable, PoolState, PoolTable, RangeTable, SessionTable};
+use leasehold_proto::network::Network;
+use leasehold_proto::pool::Pool;
+use leasehold_proto::types::{Duid, FrontendId, PoolId, RelationshipId};
+use leasehold_proto::v1;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Whether a configuration changes timer deadlines. An earlier deadline needs a new timer; a later one is noticed
+/// when the old timer fires.
+pub(crate) fn changes_deadlines(pools: &PoolTable, new: &Network) -> bool {
+    let quarantine_before = |id| pools.get(&id).map(|state| state.pool.decline_quarantine);
+    new.pools.iter().any(|p| quarantine_before(p.id).is_some_and(|before| before != p.decline_quarantine))
+}
+
+/// Assigns ids and server DUIDs to a valid, concrete configuration that has no ids.
+pub(crate) fn assign_ids(
+    cluster: &mut Cluster,
+    sessions: &SessionTable,
+    pools: &PoolTable,
+    ranges: &RangeTable,
+    leases: &LeaseTable,
+    mut wire: v1::Network,
+) -> Result<Network, NetworkRefusal> {
+    let old = cluster.network.clone();
+    for link in &mut wire.links {
+        let kept = old.as_ref().and_then(|n| n.links.iter().find(|l| l.name == link.name)).map(|l| l.id.0);
+        link.id =
+            kept.or_else(|| former_link(cluster, pools, &link.name)).unwrap_or_else(|| cluster.new_id());
+    }
+    let current = |name: &str| {
+        let relationship = old.as_ref()?.relationships.iter().find(|r| r.name == name)?;
+        Some((relationship.id.0, relationship.server_duid.clone()))
+    };
+    let duid_of = |r: &v1::Relationship| match current(&r.name) {
+        Some((_, duid)) if r.server_duid.is_empty() => duid.as_bytes().to_vec(),
+        _ => r.server_duid.clone(),
+    };
+    let names: BTreeMap<Vec<u8>, String> =
+        wire.relationships.iter().map(|r| (duid_of(r), r.name.clone())).collect();
+    for relationship in &mut wire.relationships {
+        // If the relationship was renamed, its DUID now belongs to the new name.
+        let is_available =
+            |duid: &Duid| names.get(duid.as_bytes()).is_none_or(|name| *name == relationship.name);
+        let former =
+            || former_relationship(sessions, &relationship.name).filter(|(_, duid)| is_available(duid));
+        let kept = current(&relationship.name).or_else(former);
+        relationship.id = kept.as_ref().map(|(id, _)| *id).unwrap_or_else(|| cluster.new_id());
+        if relationship.server_duid.is_empty() {
+            let duid = kept.map(|(_, duid)| duid).unwrap_or_else(|| new_duid(cluster, relationship.id));
+            relationship.server_duid = duid.as_bytes().to_vec();
+        }
+    }
+    // Parse again with link and relationship ids, to compare pool generations.
+    let numbered = Network::from_wire(&wire).map_err(invalid)?;
+    let mut by_first: BTreeMap<u128, Vec<&PoolState>> = BTreeMap::new();
+    for state in pools.values() {
+        by_first.entry(state.pool.geometry.first_bits()).or_default().push(state);
+    }
+    // Since this format, an active pool is identified by its addresses, which no other active pool can share.
+    let by_addresses = cluster.format >= FORMAT_LEASES_FOLLOW;
+    let existing_id = |checked: &Pool| {
+        let at_first = by_first.get(&checked.geometry.first_bits()).map_or(&[][..], Vec::as_slice);
+        let same = |p: &&&PoolState| {
+            let same_name = p.pool.name == checked.name;
+            (same_name || by_addresses && p.retired.is_none())
+                && same_generation(cluster, pools, ranges, leases, p, checked)
+        };
+        // Prefer an active pool to a retired one.
+        at_first.iter().filter(same).min_by_key(|p| p.retired.is_some()).map(|p| p.pool.id.0)
+    };
+    let kept: Vec<Option<u32>> = numbered.pools.iter().map(existing_id).collect();
+    for (pool, kept) in wire.pools.iter_mut().zip(kept) {
+        pool.id = kept.unwrap_or_else(|| cluster.new_id());
+    }
+    Network::from_wire(&wire).map_err(invalid)
+}
+
+/// The id of a removed link, while any of its retired pools remains.
+fn former_link(cluster: &Cluster, pools: &PoolTable, name: &str) -> Option<u32> {
+    let on_link = |state: &&PoolState| state.retired.is_some() && state.wire.link == name;
+    let ids = pools.values().filter(on_link).map(|state| state.pool.link.0);
+    ids.max().filter(|_| cluster.format >= FORMAT_NAMES_KEPT)
+}
+
+/// The id and server DUID of a removed relationship.
+fn former_relationship(sessions: &SessionTable, name: &str) -> Option<(u32, Duid)> {
+    let former = sessions.relationships.iter().rev();
+    let mut former = former.filter_map(|(id, members)| Some((id.0, members.former.as_ref()?)));
+    former.find(|(_, former)| former.0 == name).map(|(id, former)| (id, former.1.clone()))
+}
+
+/// Derives a server DUID from the cluster's seed. It is deterministic and unique to the relationship.
+///
+/// It uses a locally administered Ethernet address, because some clients (NetX Duo, Arm's middleware, game
+/// consoles) parse the supposedly opaque DUID and reject the UUID type.
+fn new_duid(cluster: &Cluster, relationship: u32) -> Duid {
+    let mut uuid = cluster.identity.as_ref().map(|c| c.server_duid_seed).unwrap_or_default();
+    if cluster.format >= FORMAT_SHORT_DUIDS {
+        let [a, b, c, d, e, f, ..] = uuid;
+        let [g, h, i, j] = (u32::from_be_bytes([c, d, e, f]) ^ relationship).to_be_bytes();
+        return Duid::from_ethernet([(a & 0xfc) | 0x02, b, g, h, i, j]);
+    }
+    for (byte, number) in uuid[12..].iter_mut().zip(relationship.to_be_bytes()) {
+        *byte ^= number;
+    }
+    uuid[6] = (uuid[6] & 0x0f) | 0x40;
+    uuid[8] = (uuid[8] & 0x3f) | 0x80;
+    Duid::from_uuid(uuid)
+}
+
+pub(crate) fn update_members(cluster: &Cluster, sessions: &mut SessionTable, network: &Network) {
+    let mut partners: BTreeMap<RelationshipId, BTreeSet<FrontendId>> = BTreeMap::new();
+    for r in &network.relationships {
+        partners.insert(r.id, std::iter::once(&r.primary).chain(&r.secondary).cloned().collect());
+    }
+    let applied = cluster.applied;
+    let ids: BTreeSet<RelationshipId> =
+        sessions.relationships.keys().copied().chain(partners.keys().copied()).collect();
+    for id in ids {
+        let now = partners.remove(&id).unwrap_or_default();
+        let mut members = sessions.relationships.get(&id).cloned().unwrap_or_default();
+        if cluster.format >= FORMAT_NAMES_KEPT {
+            let old = cluster.network.as_ref().and_then(|old| old.relationship(id));
+            members.former = match old {
+                _ if !now.is_empty() => None,
+                Some(old) => Some((old.name.clone(), old.server_duid.clone())),
+                None => members.former,
+            };
+        }
+        for (frontend, since) in &mut members.frontends {
+            if !now.contains(frontend) {
+                *since = Some(since.unwrap_or(applied));
+                sessions.former_partners.insert((id, frontend.clone()));
+                members.joined.remove(frontend);
+            }
+        }
+        for frontend in now {
+            members.joined.entry(frontend.clone()).or_insert(applied);
+            members.settled.remove(&frontend);
+            members.frontends.insert(frontend, None);
+        }
+        sessions.relationships.insert(id, members);
+    }
+}
+
+pub(crate) fn update_pools(
+    cluster: &Cluster,
+    sessions: &mut SessionTable,
+    pools: &mut PoolTable,
+    ranges: &mut RangeTable,
+    leases: &mut LeaseTable,
+    network: &Network,
+) {
+    refresh_former_grants(pools, ranges);
+    let configured: BTreeSet<PoolId> = network.pools.iter().map(|p| p.id).collect();
+    let removed: Vec<PoolId> = pools
+        .values()
+        .filter(|p| p.retired.is_none() && !configured.contains(&p.pool.id))
+        .map(|p| p.pool.id)
+        .collect();
+    for id in removed {
+        retire(cluster, pools, ranges, leases, id);
+    }
+    for (pool, wire) in network.pools.iter().zip(&network.to_wire().pools) {
+        if !pools.contains_key(&pool.id) {
+            pools.insert(pool.id, PoolState::new(pool, wire));
+        }
+        reshape(cluster, sessions, pools, ranges, leases, pool, wire);
+    }
+    prepare_successors(cluster, sessions, pools);
+}

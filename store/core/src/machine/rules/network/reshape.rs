@@ -1,0 +1,237 @@
+//! Grows, truncates and retires live pools. `cleanup` releases what they lose.
+//!
+//! A pool whose end moves keeps its generation, leases, ranges and grants.
+//! - Growing: new ranges are granted as usual. The owner of a range clipped at the old end may use the rest once it
+//!   has seen the change.
+//! - Truncating: nothing past the new end is granted, but late updates there are accepted and those leases end under
+//!   R2. Ranges there are reclaimed when their owners acknowledge the change or fully expire (R4). The stored extent
+//!   shrinks once nothing remains.
+//! - Any other change creates a new generation. The old one is retired in the same way, and its leases migrate
+//!   (`successors`).
+//!
+//! No other pool may grant an address until the old pool has released it (`ranges/selection`).
+//!
+//! Shrinking or removing a pool counts the affected records in one step, whose duration grows with their number.
+
+use crate::machine::format::{FORMAT_LEASES_FOLLOW, FORMAT_TIMES_BOUNDED};
+use crate::machine::rules::ranges::granted_before::{record_former_grants, was_granted_before};
+use crate::machine::rules::ranges::selection::held_by_others;
+use crate::machine::tables::{
+    Cluster, LeaseTable, PoolState, PoolTable, PromiseLimits, RangeTable, SessionTable, max_lifetime,
+};
+use leasehold_proto::pool::{Geometry, Pool};
+use leasehold_proto::time::Lifetime;
+use leasehold_proto::types::{PoolId, RangeId};
+use leasehold_proto::v1;
+use std::sync::Arc;
+
+/// Maximum records scanned to decide whether a clipped range may grow.
+const GROWTH_SCAN_MAX: usize = 65_536;
+
+/// Whether a configured pool continues a stored generation: same kind, link, relationship and geometry, apart
+/// from its end. A retired pool matches only in older log formats, if its geometry is identical and all its range
+/// records remain.
+pub(super) fn same_generation(
+    cluster: &Cluster,
+    pools: &PoolTable,
+    ranges: &RangeTable,
+    leases: &LeaseTable,
+    old: &PoolState,
+    new: &Pool,
+) -> bool {
+    let is_compatible =
+        (old.pool.kind, old.pool.link, old.pool.relationship) == (new.kind, new.link, new.relationship);
+    if old.retired.is_some() {
+        // A new generation inherits the leases (`successors`). Frontends must relearn what others have done with
+        // them.
+        if cluster.format >= FORMAT_LEASES_FOLLOW {
+            return false;
+        }
+        let is_whole = old.offered_last_slot == old.pool.geometry.last_slot();
+        let has_all_ranges = ranges.of_pool(old.pool.id).all() == old.next_fresh_index;
+        return is_compatible && is_whole && old.pool.geometry == new.geometry && has_all_ranges;
+    }
+    is_compatible
+        && old.pool.geometry.eq_ignoring_end(&new.geometry)
+        && [old.offered_last_slot, old.pool.geometry.last_slot()]
+            .into_iter()
+            .all(|end| clipped_range_can_grow(pools, ranges, leases, old, end, &new.geometry))
+        && regrown_part_is_clear(pools, ranges, leases, old, &new.geometry)
+}
+
+/// Revives a retired pool. Other pools may hold its addresses by now, so each range is rechecked before it is
+/// granted, and previously granted ranges allow no adoption (R7).
+fn revive(pools: &mut PoolTable, ranges: &mut RangeTable, leases: &mut LeaseTable, id: PoolId) {
+    let Some(state) = pools.get_mut(id).filter(|state| state.retired.is_some()) else { return };
+    state.retired = None;
+    state.sweep_from = None;
+    leases.count_past_end(state);
+    for index in ranges.of_pool(id).free.clone() {
+        ranges.skip(RangeId { pool: id, index });
+    }
+}
+
+/// Whether the range clipped at `end` (the offered or stored end) may grow. Its owner gets the remainder, so no
+/// other pool may hold anything there. Other ranges are checked when granted.
+fn clipped_range_can_grow(
+    pools: &PoolTable,
+    ranges: &RangeTable,
+    leases: &LeaseTable,
+    old: &PoolState,
+    end: u64,
+    grown: &Geometry,
+) -> bool {
+    let Some(from) = end.checked_add(1).filter(|slot| *slot <= grown.last_slot()) else {
+        return true;
+    };
+    let index = grown.range_index_of(end);
+    let skipped = &ranges.of_pool(old.pool.id).skipped;
+    let is_recorded = ranges.contains_key(&RangeId { pool: old.pool.id, index });
+    let checked_on_grant = !is_recorded || skipped.contains(&index);
+    let Some((_, to)) = grown.slots_of(index).filter(|(_, to)| *to >= from && !checked_on_grant) else {
+        return true;
+    };
+    let (first, last) = (grown.prefix_at(from).bits(), grown.prefix_at(to).last_bits());
+    let mut budget = GROWTH_SCAN_MAX;
+    !held_by_others(pools, ranges, leases, old.pool.id, first, last, &mut budget)
+}
+
+/// Whether no other pool holds an address that would be offered again. This matters only while a range past the
+/// offered end has an owner, since it may have been granted when an earlier end lay within it.
+fn regrown_part_is_clear(
+    pools: &PoolTable,
+    ranges: &RangeTable,
+    leases: &LeaseTable,
+    old: &PoolState,
+    grown: &Geometry,
+) -> bool {
+    let id = old.pool.id;
+    let (from, to) =
+        (old.offered_last_slot.saturating_add(1), old.pool.geometry.last_slot().min(grown.last_slot()));
+    let next_index = old.last_offered_index().saturating_add(1);
+    if from > to || !ranges.is_owned_between(id, next_index, grown.range_index_of(to).max(next_index)) {
+        return true;
+    }
+    let mut budget = GROWTH_SCAN_MAX;
+    !held_by_others(
+        pools,
+        ranges,
+        leases,
+        id,
+        grown.prefix_at(from).bits(),
+        grown.prefix_at(to).last_bits(),
+        &mut budget,
+    )
+}
+
+/// Retires a pool that the configuration no longer has.
+pub(super) fn retire(
+    cluster: &Cluster,
+    pools: &mut PoolTable,
+    ranges: &mut RangeTable,
+    leases: &mut LeaseTable,
+    id: PoolId,
+) {
+    let at = cluster.applied;
+    let Some(state) = pools.get_mut(id) else { return };
+    state.retired = Some(at);
+    state.truncated = None;
+    state.sweep_from = Some(state.pool.geometry.first_bits());
+    leases.count_past_end(state);
+    pools.unsettled.insert(id);
+    record_former_grants(pools, ranges, id, 0);
+}
+
+/// Updates a stored pool's configuration within the same generation.
+pub(super) fn reshape(
+    cluster: &Cluster,
+    sessions: &SessionTable,
+    pools: &mut PoolTable,
+    ranges: &mut RangeTable,
+    leases: &mut LeaseTable,
+    pool: &Pool,
+    wire: &v1::Pool,
+) {
+    let at = cluster.applied;
+    revive(pools, ranges, leases, pool.id);
+    let all_acked = all_acked_limits(sessions, pools, pool.id);
+    let tracks_acks = cluster.format >= FORMAT_LEASES_FOLLOW;
+    let Some(state) = pools.get_mut(pool.id) else { return };
+    let (before, now) = (state.offered_last_slot, pool.geometry.last_slot());
+    let extent = state.pool.geometry;
+    let mut stored = pool.clone();
+    let mut stored_wire = wire.clone();
+    state.offered_last_slot = now;
+    if now < extent.last_slot() {
+        stored.geometry = extent;
+        let last = extent.prefix_at(extent.last_slot()).bits();
+        stored_wire.last = last.to_be_bytes().to_vec();
+        state.truncated = if now < before { Some(at) } else { state.truncated };
+    } else {
+        state.truncated = None;
+    }
+    state.mclt_max = state.mclt_max.max(pool.mclt.as_duration());
+    state.autonomy_max = state.autonomy_max.max(pool.autonomy);
+    if tracks_acks {
+        state.change_limits(PromiseLimits::of(pool), at, all_acked);
+    } else {
+        state.unacked = None;
+    }
+    state.pool = Arc::new(stored);
+    state.wire = stored_wire;
+    // Older row formats do not store this value, so it is derived from the configuration.
+    let is_kept = cluster.format >= FORMAT_TIMES_BOUNDED;
+    state.valid_max = max_lifetime(pool).max(if is_kept { state.valid_max } else { Lifetime::ZERO });
+    if now != before {
+        state.sweep_from = state.truncated.map(|_| extent.prefix_at(now + 1).bits());
+        leases.count_past_end(state);
+        skip_truncated_ranges(pools, ranges, pool.id);
+    }
+    if now < before {
+        record_former_grants(pools, ranges, pool.id, now + 1);
+    } else if now > before {
+        distrust_grown_ranges(pools, ranges, pool.id, before, extent.last_slot());
+    }
+    pools.unsettled.insert(pool.id);
+}
+
+/// Forbids adoption (R7) in clipped ranges that have grown over addresses that were granted before.
+fn distrust_grown_ranges(pools: &PoolTable, ranges: &mut RangeTable, id: PoolId, offered: u64, stored: u64) {
+    let Some(geometry) = pools.get(&id).map(|state| state.pool.geometry) else { return };
+    for end in [offered, stored] {
+        let range = RangeId { pool: id, index: geometry.range_index_of(end) };
+        if was_granted_before(pools, ranges, range) {
+            ranges.mark_unclean(range);
+        }
+    }
+}
+
+/// Marks free ranges that extend past the end as skipped, so that they are checked against other pools before
+/// being granted.
+fn skip_truncated_ranges(pools: &PoolTable, ranges: &mut RangeTable, id: PoolId) {
+    let Some(state) = pools.get(&id) else { return };
+    let free = ranges.of_pool(id).free.range(state.last_offered_index()..).copied();
+    let truncated: Vec<u64> = free.filter(|index| state.reaches_past_offer(*index)).collect();
+    for index in truncated {
+        ranges.skip(RangeId { pool: id, index });
+    }
+}
+
+/// Whether every session has acknowledged the last change of a pool's limits.
+fn all_acked_limits(sessions: &SessionTable, pools: &PoolTable, id: PoolId) -> bool {
+    let Some(unacked) = pools.get(&id).and_then(|state| state.unacked) else { return false };
+    sessions.all_acked(unacked.since)
+}
+
+/// Runs on upgrade to a format that tracks which limits each session has seen. Older formats apply a pool's
+/// largest values so far to all sessions.
+pub(crate) fn init_unacked_limits(cluster: &Cluster, pools: &mut PoolTable) {
+    let unknown: Vec<PoolId> =
+        pools.iter().filter(|(_, state)| state.unacked.is_none()).map(|(id, _)| *id).collect();
+    let at = cluster.applied;
+    for id in unknown {
+        if let Some(state) = pools.get_mut(id) {
+            state.inherit_limits(state.largest_ever(), at);
+        }
+    }
+}

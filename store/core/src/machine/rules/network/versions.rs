@@ -1,0 +1,95 @@
+//! Retains the configurations that operators applied, for `admin network history` and related commands, and detects
+//! concurrent changes.
+//!
+//! Automatic changes (`rebalance`) also increment the version, but are not retained.
+
+use crate::machine::format::FORMAT_VERSIONS_KEPT;
+use crate::machine::outcome::NetworkRefusal;
+use crate::machine::tables::{Cluster, RowKey};
+use leasehold_proto::v1;
+use prost::Message;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+const VERSIONS_MAX: usize = 100;
+
+/// Maximum total size of the retained versions. The latest, at most 8 MiB, is always retained.
+const BYTES_MAX: usize = 16 << 20;
+
+/// Stores the configuration as written, if its pools or relationships differ from the active one's.
+pub(crate) fn save_written(cluster: &mut Cluster, wire: &v1::Network) {
+    let active_pools = cluster.network.as_ref().map_or(0, |network| network.pools.len());
+    let written = (wire.auto.is_some() || wire.pools.len() != active_pools).then(|| {
+        let mut written = wire.clone();
+        clear_ids(&mut written);
+        written.version = 0;
+        Arc::new(written)
+    });
+    if cluster.written != written {
+        cluster.written = written;
+        cluster.touch(RowKey::Written);
+    }
+}
+
+/// The configuration as written, with the ids and server DUIDs that the store assigned.
+pub(crate) fn written_network(cluster: &Cluster) -> Option<v1::Network> {
+    let concrete = cluster.network.as_ref()?.to_wire();
+    let Some(written) = &cluster.written else { return Some(concrete.clone()) };
+    let mut out = v1::Network::clone(written);
+    out.version = concrete.version;
+    let links: BTreeMap<&str, u32> = concrete.links.iter().map(|l| (l.name.as_str(), l.id)).collect();
+    for link in &mut out.links {
+        link.id = links.get(link.name.as_str()).copied().unwrap_or(0);
+    }
+    let pools: BTreeMap<&str, u32> = concrete.pools.iter().map(|p| (p.name.as_str(), p.id)).collect();
+    for pool in &mut out.pools {
+        pool.id = pools.get(pool.name.as_str()).copied().unwrap_or(0);
+    }
+    for relationship in &mut out.relationships {
+        if let Some(numbered) = concrete.relationships.iter().find(|r| r.name == relationship.name) {
+            relationship.id = numbered.id;
+            relationship.server_duid.clone_from(&numbered.server_duid);
+        }
+    }
+    Some(out)
+}
+
+pub(crate) fn clear_ids(wire: &mut v1::Network) {
+    wire.links.iter_mut().for_each(|l| l.id = 0);
+    wire.pools.iter_mut().for_each(|p| p.id = 0);
+    wire.relationships.iter_mut().for_each(|r| r.id = 0);
+}
+
+/// Saves the configuration just applied, dropping the oldest versions beyond the limits.
+pub(crate) fn save_version(cluster: &mut Cluster, about: v1::VersionNote) {
+    if cluster.format < FORMAT_VERSIONS_KEPT {
+        return;
+    }
+    let Some(mut network) = written_network(cluster) else { return };
+    clear_ids(&mut network);
+    let row = v1::VersionRow { about: Some(about), network: network.encode_to_vec() };
+    cluster.versions.insert(network.version, row);
+    let mut bytes: usize = cluster.versions.values().map(Message::encoded_len).sum();
+    while cluster.versions.len() > VERSIONS_MAX || bytes > BYTES_MAX && cluster.versions.len() > 1 {
+        let Some(oldest) = cluster.versions.keys().next().copied() else { break };
+        bytes -= cluster.versions.remove(&oldest).map_or(0, |row| row.encoded_len());
+    }
+}
+
+/// Saves the current configuration, without an author, if an older format retained none. Operators can then roll
+/// back their first change.
+pub(crate) fn save_initial_version(cluster: &mut Cluster) {
+    if cluster.versions.is_empty() {
+        save_version(cluster, v1::VersionNote::default());
+    }
+}
+
+/// Checks whether a change that is based on version `expected` may be applied. 0 accepts any version.
+pub(crate) fn check_expected(cluster: &Cluster, expected: u64) -> Result<(), NetworkRefusal> {
+    let current = cluster.network.as_ref().map_or(0, |n| n.version);
+    let applied = cluster.versions.keys().next_back().copied().unwrap_or(current);
+    if expected == 0 || (applied..=current).contains(&expected) {
+        return Ok(());
+    }
+    Err(NetworkRefusal::Version { expected, current })
+}

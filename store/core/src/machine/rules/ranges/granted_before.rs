@@ -1,0 +1,47 @@
+//! Tracks addresses granted by pools, or parts of pools, that no longer exist (R7).
+//!
+//! A drained pool generation is deleted together with its lease records. A client claiming one of its addresses may
+//! have held it then, while another client has it now, so these addresses must not be adopted.
+//!
+//! Granted ranges are added when a pool is removed or truncated, and a restore adds all addresses. Overestimating is
+//! safe: it only refuses more adoptions.
+
+use crate::machine::tables::{PoolState, PoolTable, RangeTable};
+use leasehold_proto::types::{PoolId, RangeId};
+
+/// Records the addresses that a pool has granted from `from_slot` on, which it no longer offers.
+pub(crate) fn record_former_grants(pools: &PoolTable, ranges: &mut RangeTable, id: PoolId, from_slot: u64) {
+    let Some(state) = pools.get(&id) else { return };
+    let geometry = &state.pool.geometry;
+    let last_index = state.next_fresh_index.max(state.unclean_below).checked_sub(1);
+    let Some((_, last)) = last_index.and_then(|s| geometry.slots_of(s.min(geometry.last_range_index())))
+    else {
+        return;
+    };
+    if from_slot <= last {
+        let (first, last) = (geometry.prefix_at(from_slot).bits(), geometry.prefix_at(last).last_bits());
+        ranges.granted_before.add(first, last);
+    }
+}
+
+/// Records the grants of retired and truncated pools again. This has an effect only for a pool that was truncated
+/// and partly regrown, but every release does it on each configuration change, so all replicas must.
+pub(crate) fn refresh_former_grants(pools: &PoolTable, ranges: &mut RangeTable) {
+    let removed = |state: &PoolState| match (state.retired, state.truncated) {
+        (Some(_), _) => Some((state.pool.id, 0)),
+        (None, Some(_)) => Some((state.pool.id, state.offered_last_slot.saturating_add(1))),
+        (None, None) => None,
+    };
+    let removed: Vec<(PoolId, u64)> = pools.values().filter_map(removed).collect();
+    for (id, from_slot) in removed {
+        record_former_grants(pools, ranges, id, from_slot);
+    }
+}
+
+/// Whether a former pool, or a former part of a pool, had granted one of the addresses that a range offers.
+pub(crate) fn was_granted_before(pools: &PoolTable, ranges: &RangeTable, range: RangeId) -> bool {
+    pools
+        .get(&range.pool)
+        .and_then(|pool: &PoolState| pool.offered_bounds(range.index))
+        .is_some_and(|(first, last)| ranges.granted_before.intersects(first, last))
+}

@@ -1,0 +1,272 @@
+//! Decides how many ranges a session is granted (R1), and handles exhaustion. `selection` picks the ranges.
+//!
+//! If no range is available, the store asks the partner to return what it can spare, and reports the pool as
+//! exhausted only after [`RETURN_TIMEOUT`]. A client therefore gets NoAddrsAvail only when the whole pool is used up.
+//!
+//! A partner that returned nothing is not asked again for [`RETURN_BACKOFF`]. Returned ranges go to the session that
+//! needed them, and nothing is decided twice in one apply, so ranges cannot bounce between the partners.
+
+use super::ahead::grant_ahead;
+use super::closed::{closed_by, closed_in};
+use super::ownership::{emit_range, grant_range};
+use super::selection::{GRANT_MAX, RangeAllocator, RangeSearch, has_grantable_ranges};
+use crate::machine::format::FORMAT_RANGES_CHOSEN;
+use crate::machine::outcome::{Applied, Audience};
+use crate::machine::rules::deadlines::sessions::may_extend;
+use crate::machine::tables::{Cluster, PoolState, PoolTable, RangeState, RangeTable, RangeUse, SessionTable};
+use leasehold_proto::session::{RangeRecord, RangeRequest, StoreEvent};
+use leasehold_proto::time::ClusterTime;
+use leasehold_proto::types::{Epoch, FrontendId, PoolId, RangeId};
+use std::time::Duration;
+
+/// Maximum ranges and records scanned per batch.
+const SCAN_MAX: usize = 4096;
+
+/// Minimum interval between return requests for a pool after an unsuccessful one. Also how long returned ranges are
+/// kept for the session that needed them.
+const RETURN_BACKOFF: Duration = Duration::from_secs(5);
+
+/// How long the partner has to return ranges before the pool is reported as exhausted.
+const RETURN_TIMEOUT: Duration = Duration::from_secs(1);
+
+pub(crate) fn grant_requested(
+    allocator: &mut RangeAllocator<'_>,
+    epoch: Epoch,
+    requests: &[RangeRequest],
+    out: &mut Applied,
+) {
+    // R6: a session that cannot be extended gets no more ranges. Checked once per batch, because it iterates over
+    // all pools.
+    if requests.is_empty()
+        || !allocator.sessions.get(&epoch).is_some_and(|session| {
+            may_extend(allocator.cluster, allocator.sessions, allocator.pools, session)
+        })
+    {
+        return;
+    }
+    let mut budget = SCAN_MAX;
+    for request in requests {
+        grant(allocator, epoch, *request, &mut budget, out);
+    }
+}
+
+fn grant(
+    allocator: &mut RangeAllocator<'_>,
+    epoch: Epoch,
+    request: RangeRequest,
+    budget: &mut usize,
+    out: &mut Applied,
+) {
+    let Some(session) = allocator.sessions.get(&epoch) else { return };
+    let frontend = session.frontend.clone();
+    let is_new_format = allocator.cluster.format >= FORMAT_RANGES_CHOSEN;
+    let is_spare = request.is_spare && is_new_format;
+    let Some(pool) = allocator.pools.get(&request.pool) else { return };
+    let refused = pool.retired.is_some() || allocator.cluster.draining.contains(&frontend);
+    if refused || !is_partner(allocator.sessions, pool, &frontend) || request.ranges == 0 {
+        return;
+    }
+    if allocator.cluster.grants_are_held() {
+        return grant_ahead(allocator, epoch, &frontend, request, budget, out);
+    }
+    if is_kept_for_another(allocator, pool, epoch) {
+        // The pool has no range now, so there is nothing to keep for the other session.
+        if !is_spare && !has_grantable_ranges(allocator.ranges, pool) {
+            request_return(allocator, epoch, &frontend, request, out);
+        }
+        return;
+    }
+    // No reserve is granted while any range is closed. The store must check this: frontends do not see closed
+    // ranges of former pools.
+    if is_spare && closed_in(allocator.cluster, allocator.pools, allocator.ranges, pool).next().is_some() {
+        return;
+    }
+    let remaining_share = remaining_share(allocator, request.pool, epoch, &frontend);
+    if let Some(index) = request.index.filter(|_| is_new_format) {
+        let requested = RangeId { pool: request.pool, index };
+        if remaining_share > 0
+            && let Some(is_untouched) = allocator.pick_specific(requested, budget)
+        {
+            grant_range(allocator.pools, allocator.ranges, requested, epoch, &frontend, is_untouched, out);
+        }
+        return;
+    }
+    let limit = u64::from(request.ranges.min(GRANT_MAX)).min(remaining_share);
+    let mut granted = 0;
+    while granted < limit {
+        match allocator.pick_range(request.pool, budget) {
+            RangeSearch::Found(index, fresh) => {
+                grant_range(
+                    allocator.pools,
+                    allocator.ranges,
+                    RangeId { pool: request.pool, index },
+                    epoch,
+                    &frontend,
+                    fresh,
+                    out,
+                );
+                granted += 1;
+            }
+            RangeSearch::NotFound if granted == 0 && !is_spare => {
+                return request_return(allocator, epoch, &frontend, request, out);
+            }
+            RangeSearch::NotFound | RangeSearch::OutOfBudget => break,
+        }
+    }
+    if granted > 0
+        && let Some(pool) =
+            allocator.pools.get(&request.pool).filter(|pool| pool.return_requested_for == epoch)
+    {
+        // The partner returned ranges and may have more, so reset the backoff.
+        let requested_at = if is_new_format { ClusterTime::ZERO } else { pool.return_requested_at };
+        allocator.pools.clear_return_request(request.pool, requested_at);
+    }
+}
+
+/// Grants a fresh range for new clients to the owner of one that no longer allows adoption (R7). The owner stops
+/// assigning from the old range, so to avoid exhaustion, replacements come only from the lower half of a large
+/// pool.
+pub(crate) fn replace_range(allocator: &mut RangeAllocator<'_>, range: RangeId, out: &mut Applied) {
+    let (Some(state), Some(pool)) = (allocator.ranges.get(&range).copied(), allocator.pools.get(&range.pool))
+    else {
+        return;
+    };
+    let RangeState { used: RangeUse::Granted(owner), replaced: false, .. } = state else { return };
+    let Some(session) = allocator.sessions.get(&owner) else { return };
+    let (frontend, half) = (session.frontend.clone(), pool.last_offered_index() / 2);
+    let has_plenty = pool.pool.is_large() && pool.retired.is_none() && pool.next_fresh_index <= half;
+    let is_serving = || {
+        is_partner(allocator.sessions, pool, &frontend)
+            && !allocator.cluster.draining.contains(&frontend)
+            && may_extend(allocator.cluster, allocator.sessions, allocator.pools, session)
+    };
+    if !has_plenty || allocator.cluster.grants_are_held() || !is_serving() {
+        return;
+    }
+    let mut budget = SCAN_MAX;
+    let RangeSearch::Found(index, fresh) = allocator.pick_fresh(range.pool, half, &mut budget) else {
+        return;
+    };
+    grant_range(
+        allocator.pools,
+        allocator.ranges,
+        RangeId { pool: range.pool, index },
+        owner,
+        &frontend,
+        fresh,
+        out,
+    );
+    allocator.ranges.set(range, RangeState { replaced: true, ..state });
+    let frontend = Some(frontend);
+    emit_range(
+        allocator.pools,
+        RangeRecord { range, owner, frontend, closed: false, fresh: false, replaced: true },
+        out,
+    );
+}
+
+fn is_partner(sessions: &SessionTable, pool: &PoolState, frontend: &FrontendId) -> bool {
+    sessions
+        .relationships
+        .get(&pool.pool.relationship)
+        .is_some_and(|m| m.frontends.get(frontend) == Some(&None))
+}
+
+/// R6: how many more ranges a crash-looping frontend may be granted.
+///
+/// While its earlier sessions have closed ranges, half of the pool is kept for its partner. If a single crash
+/// closed more than that, it still gets a quarter of the remainder so that it can serve new clients. Reaching the
+/// limit is not reported as exhaustion, because the partner serves those clients. A frontend without a partner
+/// has no limit.
+fn remaining_share(allocator: &RangeAllocator<'_>, pool: PoolId, epoch: Epoch, frontend: &FrontendId) -> u64 {
+    let Some(state) = allocator.pools.get(&pool) else { return 0 };
+    let (closed, largest_crash) =
+        closed_by(allocator.cluster, allocator.sessions, allocator.pools, allocator.ranges, state, frontend);
+    if closed == 0 || partner_of(allocator.cluster, state, frontend).is_none() {
+        return u64::MAX;
+    }
+    let half = state.last_offered_index().div_ceil(2);
+    let rest = state.last_offered_index().saturating_add(1).saturating_sub(largest_crash);
+    let is_new_format = allocator.cluster.format >= FORMAT_RANGES_CHOSEN;
+    let limit = if is_new_format { half.max(largest_crash.saturating_add(rest / 4)) } else { half };
+    let left = limit.saturating_sub(closed);
+    left.saturating_sub(count_open_ranges(allocator.pools, allocator.ranges, pool, epoch, left))
+}
+
+/// Counts a session's open ranges, stopping at `up_to`.
+fn count_open_ranges(pools: &PoolTable, ranges: &RangeTable, pool: PoolId, epoch: Epoch, up_to: u64) -> u64 {
+    let last = pools.get(&pool).map_or(0, PoolState::last_offered_index);
+    let is_open =
+        |range: &RangeId| ranges.get(range).is_some_and(|state| matches!(state.used, RangeUse::Granted(_)));
+    let open = ranges
+        .owned_from(epoch, Some(RangeId { pool, index: 0 }))
+        .take_while(|range| range.index <= last)
+        .filter(is_open)
+        .take(usize::try_from(up_to).unwrap_or(usize::MAX));
+    u64::try_from(open.count()).unwrap_or(u64::MAX)
+}
+
+fn partner_of<'a>(cluster: &'a Cluster, pool: &PoolState, frontend: &FrontendId) -> Option<&'a FrontendId> {
+    cluster.network.as_ref()?.relationship(pool.pool.relationship)?.partner_of(frontend)
+}
+
+/// Whether returned ranges are being kept for another session that requested them first. Stops a session from
+/// regaining what it just returned.
+fn is_kept_for_another(allocator: &RangeAllocator<'_>, pool: &PoolState, epoch: Epoch) -> bool {
+    pool.return_requested_for != epoch
+        && allocator.cluster.time.saturating_since(pool.return_requested_at) < RETURN_BACKOFF
+        && allocator
+            .sessions
+            .get(&pool.return_requested_for)
+            .is_some_and(|s| may_extend(allocator.cluster, allocator.sessions, allocator.pools, s))
+}
+
+/// Called when no range is left. Asks the partner to return ranges, or reports the pool as exhausted.
+fn request_return(
+    allocator: &mut RangeAllocator<'_>,
+    epoch: Epoch,
+    frontend: &FrontendId,
+    request: RangeRequest,
+    out: &mut Applied,
+) {
+    let exhausted = StoreEvent::PoolExhausted { pool: request.pool, exhausted: true };
+    let Some((partner, partner_ranges)) = partner_with_ranges(allocator, request.pool, frontend) else {
+        return out.emit(Audience::Session(epoch), exhausted);
+    };
+    let Some(pool) = allocator.pools.get(&request.pool) else { return };
+    let is_new_format = allocator.cluster.format >= FORMAT_RANGES_CHOSEN;
+    let elapsed = allocator.cluster.time.saturating_since(pool.return_requested_at);
+    let was_requested = pool.return_requested_at != ClusterTime::ZERO;
+    if was_requested && (RETURN_TIMEOUT..RETURN_BACKOFF).contains(&elapsed) {
+        return out.emit(Audience::Session(epoch), exhausted);
+    }
+    let is_pending = was_requested && elapsed < RETURN_TIMEOUT;
+    // A session that was asked to return ranges but requests some instead has none to spare. Its partner may.
+    let is_target = is_new_format && ![epoch, Epoch::NONE].contains(&pool.return_requested_for);
+    if is_pending && !is_target {
+        return;
+    }
+    let requested_at = if is_pending { pool.return_requested_at } else { allocator.cluster.time };
+    let own = count_open_ranges(allocator.pools, allocator.ranges, request.pool, epoch, partner_ranges);
+    let even = u32::try_from((partner_ranges - own).div_ceil(2).max(1)).unwrap_or(u32::MAX);
+    // The partner knows how many it can spare. Its reserve may be all that is free.
+    let ranges = if is_new_format { request.ranges.max(1) } else { request.ranges.min(even) };
+    out.emit(Audience::Session(partner), StoreEvent::ReturnRanges { pool: request.pool, ranges });
+    allocator.pools.record_return_request(request.pool, epoch, requested_at);
+}
+
+/// The partner's session and its number of open ranges (capped), or `None` if it cannot be asked or has none.
+fn partner_with_ranges(
+    allocator: &RangeAllocator<'_>,
+    id: PoolId,
+    frontend: &FrontendId,
+) -> Option<(Epoch, u64)> {
+    let partner = partner_of(allocator.cluster, allocator.pools.get(&id)?, frontend)?;
+    let epoch = allocator.sessions.current(partner)?;
+    allocator
+        .sessions
+        .get(&epoch)
+        .filter(|s| may_extend(allocator.cluster, allocator.sessions, allocator.pools, s))?;
+    let ranges = count_open_ranges(allocator.pools, allocator.ranges, id, epoch, 2 * u64::from(GRANT_MAX));
+    (ranges > 0).then_some((epoch, ranges))
+}

@@ -1,0 +1,212 @@
+//! Selects the next range of a pool to grant.
+//!
+//! Candidates are free ranges, fresh ranges, and ranges skipped because another pool held something there
+//! (docs/design/safety.md#configuration-changes). Free ranges need no check, because a later pool with the same
+//! addresses must wait for them. Skipped ranges are rechecked round-robin, a bounded number at a time.
+
+use crate::machine::tables::{
+    Cluster, LeaseTable, PoolState, PoolTable, RangeState, RangeTable, RangeUse, ReservationTable,
+    SessionTable,
+};
+use leasehold_proto::types::{PoolId, Prefix, RangeId};
+
+/// Maximum ranges granted per request.
+pub(super) const GRANT_MAX: u32 = 256;
+
+/// The result of searching for a range to grant.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum RangeSearch {
+    /// The range index, and whether the range is untouched: never granted and without lease records.
+    Found(u64, bool),
+    NotFound,
+    /// The budget ran out; retry later.
+    OutOfBudget,
+}
+
+/// The tables that granting a range touches. Of a pool, it changes only the cursors and the return request.
+pub(crate) struct RangeAllocator<'a> {
+    pub(crate) cluster: &'a Cluster,
+    pub(crate) sessions: &'a SessionTable,
+    pub(crate) pools: &'a mut PoolTable,
+    pub(crate) ranges: &'a mut RangeTable,
+    pub(crate) leases: &'a LeaseTable,
+    pub(crate) reservations: &'a ReservationTable,
+}
+
+impl RangeAllocator<'_> {
+    /// Picks the next range to grant. `budget` bounds the ranges and records scanned.
+    pub(super) fn pick_range(&mut self, pool: PoolId, budget: &mut usize) -> RangeSearch {
+        let Some(state) = self.pools.get(&pool) else { return RangeSearch::NotFound };
+        let last = state.last_offered_index();
+        if let Some(index) = self.ranges.of_pool(pool).free.range(..=last).next() {
+            return RangeSearch::Found(*index, false);
+        }
+        match self.pick_fresh(pool, last, budget) {
+            RangeSearch::NotFound => self.pick_skipped(pool, last, budget),
+            found => found,
+        }
+    }
+
+    /// Picks a specific range if it can be granted, and returns whether it is untouched ([`RangeSearch::Found`]).
+    /// Fresh ranges below it get records as if granted and returned. Returns `None` if they exceed `budget`.
+    pub(super) fn pick_specific(&mut self, range: RangeId, budget: &mut usize) -> Option<bool> {
+        let RangeId { pool, index } = range;
+        let state = self.pools.get(&pool).filter(|state| index <= state.last_offered_index())?;
+        let is_untouched = state.next_fresh_index <= index && !self.has_records(pool, index);
+        while let Some(state) = self.pools.get(&pool).filter(|state| state.next_fresh_index <= index) {
+            if *budget == 0 || index - state.next_fresh_index >= *budget as u64 {
+                return None;
+            }
+            let (next, unclean_below) = (state.next_fresh_index, state.unclean_below);
+            self.pools.use_fresh_range(pool);
+            if self.ranges.contains_key(&RangeId { pool, index: next }) {
+                // Granted ahead after a restore (`ahead`).
+                continue;
+            }
+            let is_held = self.is_range_held(pool, next, budget);
+            let used = if is_held { RangeUse::Skipped } else { RangeUse::Free };
+            let unclean = is_held || next < unclean_below;
+            self.ranges.set(RangeId { pool, index: next }, RangeState { used, unclean, replaced: false });
+        }
+        match self.ranges.get(&range)?.used {
+            RangeUse::Free => Some(is_untouched),
+            RangeUse::Skipped if !self.is_range_held(pool, index, budget) => Some(is_untouched),
+            _ => None,
+        }
+    }
+
+    pub(super) fn pick_fresh(&mut self, pool: PoolId, last: u64, budget: &mut usize) -> RangeSearch {
+        while let Some(index) = self.pools.get(&pool).map(|state| state.next_fresh_index) {
+            if index > last {
+                return RangeSearch::NotFound;
+            }
+            if *budget == 0 {
+                return RangeSearch::OutOfBudget;
+            }
+            self.pools.use_fresh_range(pool);
+            if self.ranges.contains_key(&RangeId { pool, index }) {
+                // Granted ahead after a restore (`ahead`).
+                continue;
+            }
+            if !self.is_range_held(pool, index, budget) {
+                return RangeSearch::Found(index, !self.has_records(pool, index));
+            }
+            self.ranges.set(RangeId { pool, index }, RangeState::UNKNOWN);
+        }
+        RangeSearch::NotFound
+    }
+
+    fn pick_skipped(&mut self, pool: PoolId, last: u64, budget: &mut usize) -> RangeSearch {
+        let Some(state) = self.pools.get(&pool) else { return RangeSearch::NotFound };
+        let from = state.recheck_from;
+        let skipped = &self.ranges.of_pool(pool).skipped;
+        let after = skipped.range(from..).copied().take_while(|index| *index <= last);
+        let before = skipped.range(..from).copied().take_while(|index| *index <= last);
+        let candidates: Vec<u64> = after.chain(before).take(*budget + 1).collect();
+        for index in candidates {
+            if *budget == 0 {
+                self.pools.set_recheck_from(pool, index);
+                return RangeSearch::OutOfBudget;
+            }
+            if !self.is_range_held(pool, index, budget) {
+                self.pools.set_recheck_from(pool, index);
+                return RangeSearch::Found(index, false);
+            }
+        }
+        RangeSearch::NotFound
+    }
+
+    pub(super) fn is_range_held(&self, pool: PoolId, index: u64, budget: &mut usize) -> bool {
+        let bounds = self.pools.get(&pool).and_then(|p| p.offered_bounds(index));
+        let Some((first, last)) = bounds else { return true };
+        if self.cluster.is_closed_by_old_cluster(first, last) {
+            *budget = budget.saturating_sub(1);
+            return true;
+        }
+        // Only retired or truncated pools can overlap this one. Skip the others: there may be thousands, and this
+        // runs for every range.
+        let former = self.pools.unsettled.iter().filter_map(|id| self.pools.get(id));
+        debug_assert_eq!(
+            is_held_by(self.ranges, self.leases, former.clone(), pool, (first, last), &mut budget.clone()),
+            held_by_others(self.pools, self.ranges, self.leases, pool, first, last, &mut budget.clone()),
+            "a pool that is neither retired nor truncated overlaps with pool {pool}"
+        );
+        is_held_by(self.ranges, self.leases, former, pool, (first, last), budget)
+    }
+
+    /// Whether a range contains a lease or reservation. Even a never-granted range may have leases from former pools
+    /// (`network/successors`).
+    pub(super) fn has_records(&self, pool: PoolId, index: u64) -> bool {
+        let bounds = self.pools.get(&pool).and_then(|p| p.offered_bounds(index));
+        // Records do not overlap, so only the last one starting before the end needs checking.
+        bounds.is_none_or(|(first, last)| {
+            let before_end = self.leases.range(..=Prefix::address(last)).next_back();
+            before_end.is_some_and(|(prefix, _)| prefix.last_bits() >= first)
+                || self.reservations.intersecting(first, last).next().is_some()
+        })
+    }
+}
+
+/// Whether there may be a range to grant.
+pub(super) fn has_grantable_ranges(ranges: &RangeTable, state: &PoolState) -> bool {
+    let last = state.last_offered_index();
+    let of_pool = ranges.of_pool(state.pool.id);
+    state.next_fresh_index <= last
+        || of_pool.free.range(..=last).next().is_some()
+        || of_pool.skipped.range(..=last).next().is_some()
+}
+
+/// Whether another pool owns a range or has a record in `first..=last`. Free records count, because they must be
+/// dropped before being replaced. Returns true if the budget runs out.
+pub(crate) fn held_by_others(
+    pools: &PoolTable,
+    ranges: &RangeTable,
+    leases: &LeaseTable,
+    pool: PoolId,
+    first: u128,
+    last: u128,
+    budget: &mut usize,
+) -> bool {
+    is_held_by(ranges, leases, pools.values(), pool, (first, last), budget)
+}
+
+fn is_held_by<'m>(
+    ranges: &'m RangeTable,
+    leases: &'m LeaseTable,
+    pools: impl Iterator<Item = &'m PoolState>,
+    pool: PoolId,
+    (first, last): (u128, u128),
+    budget: &mut usize,
+) -> bool {
+    *budget = budget.saturating_sub(1);
+    let mut others = pools.filter(|p| {
+        p.pool.id != pool && p.pool.geometry.first_bits() <= last && first <= p.pool.geometry.last_bits()
+    });
+    let mut any = false;
+    let owned = others.any(|p| {
+        any = true;
+        let (from, to) = slots_between(p, first, last);
+        let geometry = &p.pool.geometry;
+        ranges.is_owned_between(p.pool.id, geometry.range_index_of(from), geometry.range_index_of(to))
+    });
+    if owned || !any {
+        return owned;
+    }
+    // Records do not overlap, so only the last one starting before `first` can extend into the span.
+    let before = leases.range(..Prefix::address(first)).next_back();
+    let before = before.filter(|(p, _)| p.last_bits() >= first);
+    let within = leases.range(Prefix::address(first)..=Prefix::address(last));
+    for (_, lease) in before.into_iter().chain(within) {
+        if lease.pool != pool || *budget == 0 {
+            return true;
+        }
+        *budget -= 1;
+    }
+    false
+}
+
+/// The first and last slot that intersect `first..=last`, which must overlap the pool.
+pub(super) fn slots_between(pool: &PoolState, first: u128, last: u128) -> (u64, u64) {
+    let geometry = &pool.pool.geometry;
+    geometry.slots_between(first, last).unwrap_or((0, geometry.last_slot()))
+}

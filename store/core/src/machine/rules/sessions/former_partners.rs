@@ -1,0 +1,88 @@
+//! Reclaims the ranges of a frontend that has left a relationship, then ends its membership.
+
+use super::lifecycle::SessionWriter;
+use crate::machine::format::FORMAT_MEMBERSHIP;
+use crate::machine::outcome::Applied;
+use crate::machine::rules::deadlines::sessions::is_fully_expired_in;
+use crate::machine::rules::ranges::ownership::free_range;
+use crate::machine::tables::Session;
+use leasehold_proto::types::{Epoch, FrontendId, RangeId, RelationshipId};
+
+/// Drops a former partner that owns no ranges and has reported everything, once it has acknowledged its remaining
+/// events. It then receives no more events for the relationship, and only its other pools determine its autonomy.
+/// Returns whether this is complete.
+fn forget_partner(
+    writer: &mut SessionWriter<'_>,
+    relationship: RelationshipId,
+    frontend: &FrontendId,
+) -> bool {
+    if writer.cluster.format < FORMAT_MEMBERSHIP {
+        return true;
+    }
+    let applied = writer.cluster.applied;
+    let Some(members) = writer.sessions.relationships.get(&relationship) else { return true };
+    let Some(settled) = members.settled.get(frontend).copied() else {
+        if let Some(members) = writer.sessions.relationships.get_mut(&relationship) {
+            members.settled.insert(frontend.clone(), applied);
+        }
+        return false;
+    };
+    let mut sessions = writer.sessions.values().filter(|session| session.frontend == *frontend);
+    let may_read = |s: &Session| {
+        !s.closed
+            && s.acked_index < settled
+            && !is_fully_expired_in(writer.cluster, writer.pools, writer.leases, relationship, s)
+    };
+    if sessions.any(may_read) {
+        return false;
+    }
+    if let Some(members) = writer.sessions.relationships.get_mut(&relationship) {
+        members.frontends.remove(frontend);
+        members.settled.remove(frontend);
+    }
+    // Ended leases no longer wait for this frontend, and its sessions' deadlines change with its pools.
+    writer.leases.rescan_relationship(relationship);
+    writer.schedule_sessions();
+    true
+}
+
+/// Reclaims the ranges of frontends that have acknowledged leaving a relationship, then removes their membership.
+pub(crate) fn settle_former_partners(writer: &mut SessionWriter<'_>, budget: &mut usize, out: &mut Applied) {
+    let former_partners: Vec<_> = writer.sessions.former_partners.iter().cloned().collect();
+    for (relationship, frontend) in former_partners {
+        let members = writer.sessions.relationships.get(&relationship);
+        let since = members.and_then(|m| m.frontends.get(&frontend).copied().flatten());
+        let Some(since) = since else {
+            writer.sessions.former_partners.remove(&(relationship, frontend));
+            continue;
+        };
+        let sessions: Vec<(Epoch, bool)> = writer
+            .sessions
+            .iter()
+            .filter(|(_, s)| s.frontend == frontend)
+            .map(|(epoch, s)| (*epoch, s.closed || s.acked_index >= since))
+            .collect();
+        let (mut owns, mut all_acked) = (false, true);
+        for (epoch, has_acked) in sessions {
+            all_acked &= has_acked
+                || writer.sessions.get(&epoch).is_some_and(|s| {
+                    is_fully_expired_in(writer.cluster, writer.pools, writer.leases, relationship, s)
+                });
+            let mut pools = writer.ranges.pools_owned_in(epoch);
+            pools.retain(|id| writer.pools.get(id).is_some_and(|p| p.pool.relationship == relationship));
+            for pool in pools {
+                let first = RangeId { pool, index: 0 };
+                let limit = if has_acked { *budget } else { 0 };
+                let ranges: Vec<RangeId> = writer.ranges.owned_from(epoch, Some(first)).take(limit).collect();
+                *budget -= ranges.len();
+                for range in ranges {
+                    free_range(writer.pools, writer.ranges, range, true, out);
+                }
+                owns |= writer.ranges.owned_from(epoch, Some(first)).next().is_some();
+            }
+        }
+        if !owns && all_acked && forget_partner(writer, relationship, &frontend) {
+            writer.sessions.former_partners.remove(&(relationship, frontend));
+        }
+    }
+}

@@ -1,0 +1,224 @@
+//! A session's extension, acknowledgements and clean stop, and the transitions that its timer triggers (R4).
+
+use super::eviction::{evict_if_due, eviction_time};
+use crate::machine::outcome::Applied;
+use crate::machine::rules::deadlines::fixed::max_fixed_expiry;
+use crate::machine::rules::deadlines::leases::{active_watermark, blocked_until};
+use crate::machine::rules::deadlines::sessions::{deadline_of, full_expiry, is_fully_expired, may_extend};
+use crate::machine::rules::leases::reclaim::defer_lease;
+use crate::machine::rules::membership::pools_of;
+use crate::machine::rules::ranges::ownership::{close_ranges_of, free_range, release_ranges_of};
+use crate::machine::tables::{
+    Activity, Cluster, LeaseTable, PoolTable, RangeTable, ReservationTable, Session, SessionTable, Timer,
+    Timers,
+};
+use leasehold_proto::session::SessionBatch;
+use leasehold_proto::time::ClusterTime;
+use leasehold_proto::types::{Epoch, RelationshipId};
+
+/// The tables that a session's transitions touch: they close or free its ranges, and requeue the ended leases that
+/// wait for it.
+pub(crate) struct SessionWriter<'a> {
+    pub(crate) cluster: &'a Cluster,
+    pub(crate) sessions: &'a mut SessionTable,
+    pub(crate) pools: &'a PoolTable,
+    pub(crate) ranges: &'a mut RangeTable,
+    pub(crate) leases: &'a mut LeaseTable,
+    pub(crate) reservations: &'a ReservationTable,
+    pub(crate) timers: &'a mut Timers,
+    pub(crate) activity: &'a mut Activity,
+}
+
+impl SessionWriter<'_> {
+    pub(crate) fn extend(&mut self, epoch: Epoch) -> bool {
+        let Some(session) = self.sessions.get(&epoch) else { return false };
+        let extends = may_extend(self.cluster, self.sessions, self.pools, session);
+        let time = self.cluster.time;
+        if extends && let Some(session) = self.sessions.get_mut(epoch) {
+            session.extended_at = time;
+        }
+        extends
+    }
+
+    /// Records that the session has seen all events up to an index, after its own earlier updates (R2). The index is
+    /// capped at the last applied one.
+    pub(crate) fn acknowledge_events(&mut self, epoch: Epoch, batch: &SessionBatch) {
+        let bound = self.cluster.applied;
+        let Some(session) = self.sessions.get_mut(epoch) else { return };
+        let before = session.acked_index;
+        let acked = before.max(batch.acked_index.min(bound));
+        let unblocks = session.is_terminated() && acked > before;
+        session.acked_index = acked;
+        if acked > before && self.pools.values().any(|pool| pool.crosses_limit_change(before, acked)) {
+            self.on_deadline_change(epoch);
+        } else if unblocks {
+            self.rescan_for_session(epoch);
+        }
+    }
+
+    /// Handles a clean stop (R4). All promises have been reported, so there is nothing to wait for.
+    pub(crate) fn close(&mut self, epoch: Epoch, out: &mut Applied) {
+        if let Some(session) = self.sessions.get_mut(epoch) {
+            session.closed = true;
+        }
+        release_ranges_of(self.pools, self.ranges, epoch, out);
+        self.rescan_for_session(epoch);
+        self.schedule_session(epoch);
+    }
+
+    /// Runs a session's due transitions: ending at its deadline, reopening its ranges per pool on full expiry,
+    /// eviction if superseded, and finally deletion. Returns whether anything changed.
+    pub(crate) fn session_due(&mut self, epoch: Epoch, out: &mut Applied) -> bool {
+        let Some(session) = self.sessions.get(&epoch) else { return false };
+        let mut changed = false;
+        if !session.is_terminated()
+            && !session.closed
+            && self.cluster.time >= deadline_of(self.sessions, self.pools, session)
+        {
+            if let Some(session) = self.sessions.get_mut(epoch) {
+                session.ended = true;
+            }
+            close_ranges_of(self.sessions, self.pools, self.ranges, epoch, out);
+            // From now on it blocks ended leases as a terminated session.
+            self.rescan_for_session(epoch);
+            self.defer_blocked_leases();
+            changed = true;
+        }
+        changed |= self.reopen_expired_ranges(epoch, out);
+        changed |= evict_if_due(self.cluster, self.sessions, self.pools, self.leases, epoch);
+        if self.can_delete_session(epoch) {
+            self.rescan_for_session(epoch);
+            self.sessions.forget(epoch);
+            return true;
+        }
+        self.schedule_session(epoch);
+        changed
+    }
+
+    /// Moves ended leases that only terminated sessions still block to the timer-driven queue.
+    ///
+    /// Runs before `run_due`, so that a replica rebuilt from rows acts at the same log index as one that never
+    /// restarted. Runs again before freeing, because `run_due` may end more leases or delete a blocking session.
+    pub(crate) fn defer_blocked_leases(&mut self) {
+        for relationship in self.leases.queues.relationships() {
+            let watermark = active_watermark(self.cluster, self.sessions, relationship);
+            for prefix in self.leases.queues.scan(relationship, watermark) {
+                let held = self
+                    .leases
+                    .get(&prefix)
+                    .filter(|l| blocked_until(self.cluster, self.sessions, self.pools, l).is_some())
+                    .cloned();
+                if let Some(lease) = held {
+                    defer_lease(
+                        self.cluster,
+                        self.sessions,
+                        self.pools,
+                        self.leases,
+                        self.timers,
+                        &lease,
+                        relationship,
+                    );
+                }
+            }
+        }
+    }
+
+    /// Schedules a rescan of the ended leases in a session's relationships, after it has terminated or come to block
+    /// fewer leases.
+    pub(crate) fn rescan_for_session(&mut self, epoch: Epoch) {
+        let Some(frontend) = self.sessions.get(&epoch).map(|s| s.frontend.clone()) else { return };
+        let relationships: Vec<RelationshipId> = self.sessions.relationships_of(&frontend).collect();
+        for relationship in relationships {
+            self.leases.rescan_relationship(relationship);
+        }
+    }
+
+    /// R4: frees a session's ranges in every pool for which it has fully expired.
+    pub(crate) fn reopen_expired_ranges(&mut self, epoch: Epoch, out: &mut Applied) -> bool {
+        let mut any = false;
+        for pool in self.ranges.pools_owned_in(epoch) {
+            let expired = match (self.sessions.get(&epoch), self.pools.get(&pool)) {
+                (Some(session), Some(pool)) => {
+                    is_fully_expired(self.cluster, session, pool, ClusterTime::ZERO)
+                }
+                _ => false,
+            };
+            if !expired {
+                continue;
+            }
+            for range in self.ranges.owned_by(epoch, Some(pool)) {
+                free_range(self.pools, self.ranges, range, false, out);
+                self.activity.counters.reopened += 1;
+                any = true;
+            }
+        }
+        any
+    }
+
+    /// When the first of a terminated session's ranges reopens.
+    fn next_reopening(&self, epoch: Epoch) -> ClusterTime {
+        let Some(session) = self.sessions.get(&epoch) else { return ClusterTime::NEVER };
+        self.ranges
+            .pools_owned_in(epoch)
+            .into_iter()
+            .filter_map(|p| self.pools.get(&p))
+            .map(|p| full_expiry(self.cluster, session, p, ClusterTime::ZERO))
+            .min()
+            .unwrap_or(ClusterTime::NEVER)
+    }
+
+    /// Whether a session was superseded or removed and all its promises have run out. Other frontends' latest
+    /// sessions are kept for display.
+    fn can_delete_session(&self, epoch: Epoch) -> bool {
+        let Some(session) = self.sessions.get(&epoch) else { return false };
+        is_obsolete(session) && self.cluster.time >= self.final_expiry(session)
+    }
+
+    /// When a session has fully expired for every lease.
+    fn final_expiry(&self, session: &Session) -> ClusterTime {
+        if session.closed {
+            return ClusterTime::ZERO;
+        }
+        let acked = self.leases.acked_until_max();
+        pools_of(self.sessions, self.pools, &session.frontend)
+            .map(|p| full_expiry(self.cluster, session, p, acked))
+            .fold(max_fixed_expiry(self.cluster, self.reservations, session), ClusterTime::max)
+    }
+
+    /// When `session_due` next has work to do.
+    pub(crate) fn next_session_timer(&self, epoch: Epoch) -> ClusterTime {
+        let Some(session) = self.sessions.get(&epoch) else { return ClusterTime::NEVER };
+        if !session.closed && !session.is_terminated() {
+            return deadline_of(self.sessions, self.pools, session);
+        }
+        let deletion = if is_obsolete(session) { self.final_expiry(session) } else { ClusterTime::NEVER };
+        self.next_reopening(epoch).min(deletion).min(eviction_time(
+            self.cluster,
+            self.sessions,
+            self.pools,
+            session,
+        ))
+    }
+
+    /// Schedules a timer for a session's next transition.
+    pub(super) fn schedule_session(&mut self, epoch: Epoch) {
+        self.timers.schedule(self.next_session_timer(epoch), Timer::Session(epoch));
+    }
+
+    pub(crate) fn schedule_sessions(&mut self) {
+        let sessions: Vec<Epoch> = self.sessions.keys().copied().collect();
+        for epoch in sessions {
+            self.schedule_session(epoch);
+        }
+    }
+
+    /// Updates everything that depends on a session's deadline.
+    pub(super) fn on_deadline_change(&mut self, epoch: Epoch) {
+        self.rescan_for_session(epoch);
+        self.schedule_session(epoch);
+    }
+}
+
+fn is_obsolete(session: &Session) -> bool {
+    session.superseded_by.is_some() || session.knows_until.is_some()
+}

@@ -1,0 +1,7 @@
+//! Transitions of sessions, each the store's record of one run of a frontend. Start at `lifecycle`.
+
+mod eviction;
+pub(crate) mod former_partners;
+pub(crate) mod lifecycle;
+pub(crate) mod opening;
+pub(crate) mod termination;

@@ -1,0 +1,41 @@
+//! What this node records for metrics and the lease history. It is not replicated and affects no decision.
+
+use crate::machine::outcome::Change;
+use leasehold_proto::session::UpdateRefusal;
+use std::collections::BTreeMap;
+
+#[derive(Debug, Default)]
+pub(crate) struct Activity {
+    /// Counts since this process started.
+    pub(crate) counters: Counters,
+    /// The changes of the entry that is being applied, if this node keeps a history.
+    pub(crate) changes: Option<Vec<Change>>,
+}
+
+/// Counters since process start.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Counters {
+    /// Updates that took effect.
+    pub updates: u64,
+    /// Updates refused, by cause.
+    pub refused: BTreeMap<UpdateRefusal, u64>,
+    /// Leases expired.
+    pub expired: u64,
+    /// Leases freed.
+    pub freed: u64,
+    /// Released or expired leases that an extension made active again.
+    pub reactivated: u64,
+    /// Ranges reopened after their owner fully expired.
+    pub reopened: u64,
+    /// Leases adopted (R7).
+    pub adopted: u64,
+    /// Addresses promised to two clients (R8).
+    pub conflicts_two_clients: u64,
+    /// Bindings that were assigned different addresses by two sessions (R9).
+    pub conflicts_two_addresses: u64,
+    /// Registrations that clients made, extended or ended (RFC 9686).
+    pub registrations: u64,
+    pub registrations_refused: u64,
+    /// Updates with times that no correct frontend can send.
+    pub times_bounded: u64,
+}

@@ -1,0 +1,115 @@
+//! Cluster-wide state: the position in the log, cluster time, the configuration and the wait after a restore.
+
+use super::margins::Margins;
+use super::old_frontends::OldFrontends;
+use super::records::Records;
+use super::row_key::RowKey;
+use crate::machine::format::FORMAT_LEASES_FOLLOW;
+use leasehold_proto::lease::Lease;
+use leasehold_proto::lifetimes::Timing;
+use leasehold_proto::network::Network;
+use leasehold_proto::reconfigure::ReconfigureSecret;
+use leasehold_proto::sabotage::{Mechanism, is_off};
+use leasehold_proto::time::ClusterTime;
+use leasehold_proto::types::{FrontendId, LogIndex};
+use leasehold_proto::v1;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+/// Nearly every rule reads this; few change it.
+#[derive(Debug, Default)]
+pub(crate) struct Cluster {
+    pub(crate) identity: Option<Identity>,
+    /// The index of the entry that is being applied, or was applied last.
+    pub(crate) applied: LogIndex,
+    pub(crate) time: ClusterTime,
+    /// The format of the entry that is being applied, or was applied last. 0: there was none yet.
+    pub(crate) format: u32,
+    pub(crate) network: Option<Arc<Network>>,
+    /// The configuration as written, if the store expands parts of it.
+    pub(crate) written: Option<Arc<v1::Network>>,
+    /// Recent configurations applied by operators, by version.
+    pub(crate) versions: Records<u64, v1::VersionRow>,
+    pub(crate) next_id: u32,
+    pub(crate) margins: Margins,
+    /// Frontends that return their ranges and are granted no new ones until draining is turned off.
+    pub(crate) draining: BTreeSet<FrontendId>,
+    pub(crate) reconfigure: Reconfigure,
+    /// Rows have been staged for a restore that is not yet complete.
+    pub(crate) restoring: bool,
+    /// After a restore, the old cluster's promises may be valid until this time.
+    pub(crate) old_promises_until: ClusterTime,
+    /// Handover state of the old cluster's frontends.
+    pub(crate) old_frontends: OldFrontends,
+    /// Rows to write, in addition to those tracked by the tables.
+    pub(crate) changed: BTreeSet<RowKey>,
+}
+
+/// The cluster's identity, set once at bootstrap.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Identity {
+    pub(crate) name: String,
+    pub(crate) incarnation: u16,
+    pub(crate) server_duid_seed: [u8; 16],
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct Reconfigure {
+    pub(crate) secret: Option<ReconfigureSecret>,
+    /// The number of requests since bootstrap.
+    pub(crate) requests: u64,
+}
+
+impl Cluster {
+    /// Whether grants are suspended because the old cluster's promises are unknown.
+    pub(crate) fn grants_are_held(&self) -> bool {
+        self.old_promises_may_hold() && !self.old_frontends.is_complete()
+    }
+
+    /// Whether promises of the old cluster may still be valid.
+    pub(crate) fn old_promises_may_hold(&self) -> bool {
+        self.time < self.old_promises_until && !is_off(Mechanism::WaitAfterRestore)
+    }
+
+    /// The time before which a lease must not expire or be freed, because the old cluster's sessions may have
+    /// extended it. Does not apply to leases created after the restore.
+    pub(crate) fn held_for_old_promises(&self, lease: &Lease) -> ClusterTime {
+        let is_new = lease.created > LogIndex(0) && self.format >= FORMAT_LEASES_FOLLOW;
+        if is_new || is_off(Mechanism::WaitAfterRestore) {
+            ClusterTime::ZERO
+        } else {
+            self.old_promises_until
+        }
+    }
+
+    /// Whether a frontend is listed in a relationship or under `[auto]`, or there is no configuration yet.
+    pub(crate) fn is_configured(&self, frontend: &FrontendId) -> bool {
+        let Some(network) = &self.network else { return true };
+        let is_in_auto = || {
+            let auto = self.written.as_ref().and_then(|written| written.auto.as_ref());
+            auto.is_some_and(|auto| auto.frontends.iter().any(|name| name == frontend.as_str()))
+        };
+        network.relationships.iter().any(|r| r.has_partner(frontend)) || is_in_auto()
+    }
+
+    /// Whether a terminated session of the old cluster may have leased an address in `first..=last`.
+    pub(crate) fn is_closed_by_old_cluster(&self, first: u128, last: u128) -> bool {
+        self.old_promises_may_hold() && self.old_frontends.closed.intersects(first, last)
+    }
+
+    /// The effective timing settings.
+    pub(crate) fn timing(&self) -> Timing {
+        self.margins.largest.unwrap_or_default()
+    }
+
+    /// Marks a row as changed. Tables do this automatically for their records.
+    pub(crate) fn touch(&mut self, key: RowKey) {
+        self.changed.insert(key);
+    }
+
+    /// Allocates a link, pool or relationship id.
+    pub(crate) fn new_id(&mut self) -> u32 {
+        self.next_id += 1;
+        self.next_id
+    }
+}

@@ -1,0 +1,72 @@
+//! The table of store-managed hosts. Hosts from the network file are kept in the network.
+
+use super::records::Records;
+use leasehold_proto::host::{Host, HostKey};
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::{Bound, Deref};
+use std::sync::Arc;
+
+/// Dereferences to a map by row number.
+#[derive(Debug, Default)]
+pub(crate) struct HostTable {
+    records: Records<u64, Arc<Host>>,
+    by_name: BTreeMap<Arc<str>, u64>,
+    by_key: BTreeMap<HostKey, u64>,
+}
+
+impl Deref for HostTable {
+    type Target = BTreeMap<u64, Arc<Host>>;
+
+    fn deref(&self) -> &Self::Target {
+        &self.records
+    }
+}
+
+impl HostTable {
+    pub(crate) fn named(&self, name: &str) -> Option<&Arc<Host>> {
+        self.records.get(self.by_name.get(name)?)
+    }
+
+    pub(crate) fn with_key(&self, key: &HostKey) -> Option<&Arc<Host>> {
+        self.records.get(self.by_key.get(key)?)
+    }
+
+    /// Adds a host. Its name and key must be unique.
+    pub(crate) fn add(&mut self, host: Arc<Host>) {
+        let number = self.records.keys().next_back().map_or(0, |last| last + 1);
+        self.index(number, &host);
+        self.records.insert(number, host);
+    }
+
+    pub(crate) fn remove(&mut self, name: &str) -> Option<Arc<Host>> {
+        let host = self.records.remove(&self.by_name.remove(name)?)?;
+        self.by_key.remove(&host.key);
+        Some(host)
+    }
+
+    /// Loads a host from its row.
+    pub(crate) fn load(&mut self, number: u64, host: Host) {
+        self.index(number, &host);
+        self.records.load(number, Arc::new(host));
+    }
+
+    fn index(&mut self, number: u64, host: &Host) {
+        self.by_name.insert(Arc::clone(&host.name), number);
+        self.by_key.insert(host.key.clone(), number);
+    }
+
+    /// Checks that each index has one entry per host.
+    pub(crate) fn check(&self) -> Result<(), String> {
+        let consistent = [self.by_name.len(), self.by_key.len()] == [self.records.len(); 2];
+        consistent.then_some(()).ok_or_else(|| "the indexes of hosts do not fit the records".to_owned())
+    }
+
+    pub(crate) fn take_changed(&mut self) -> BTreeSet<u64> {
+        self.records.take_changed()
+    }
+
+    pub(crate) fn after(&self, name: &str) -> impl Iterator<Item = &Arc<Host>> + use<'_> {
+        let after = self.by_name.range::<str, _>((Bound::Excluded(name), Bound::Unbounded));
+        after.filter_map(|(_, number)| self.get(number))
+    }
+}

@@ -1,0 +1,58 @@
+//! The journal of recent leader and operator events, and the audit log. Neither affects other state.
+//!
+//! Events are replicated because operators need them most just after a leader fails. After a restore, numbering
+//! continues from the backup, so a reader that resumes from a later number skips events.
+
+use super::records::Records;
+use crate::machine::outcome::Outcome;
+use leasehold_proto::v1::{AuditRecord, EventRow};
+
+/// The latest events, by number.
+pub(crate) type Journal = Records<u64, EventRow>;
+
+/// The latest audit records, by number.
+pub(crate) type AuditLog = Records<u64, AuditRecord>;
+
+/// Maximum number of events retained.
+pub const EVENTS_MAX: usize = 10_000;
+
+impl Journal {
+    pub(crate) fn record(&mut self, events: &[EventRow]) -> Outcome {
+        for event in events {
+            self.insert(self.last_number() + 1, event.clone());
+            if self.len() > EVENTS_MAX
+                && let Some(oldest) = self.keys().next().copied()
+            {
+                self.remove(&oldest);
+            }
+        }
+        Outcome::Recorded
+    }
+
+    pub(crate) fn last_number(&self) -> u64 {
+        self.last_key_value().map_or(0, |(number, _)| *number)
+    }
+}
+
+pub(crate) const RECORDS_MAX: usize = 100_000;
+
+/// How many recent records are searched for the call that a result belongs to. An unmatched result gets its own
+/// record.
+const MATCH_WINDOW: usize = 1024;
+
+impl AuditLog {
+    pub(crate) fn record(&mut self, records: &[AuditRecord]) -> Outcome {
+        for record in records {
+            let mut latest = self.iter().rev().take(MATCH_WINDOW);
+            let existing = latest.find(|(_, existing)| existing.id == record.id).map(|(number, _)| *number);
+            let next = self.last_key_value().map_or(1, |(number, _)| number + 1);
+            self.insert(existing.unwrap_or(next), record.clone());
+            if self.len() > RECORDS_MAX
+                && let Some(oldest) = self.keys().next().copied()
+            {
+                self.remove(&oldest);
+            }
+        }
+        Outcome::Recorded
+    }
+}

@@ -1,0 +1,362 @@
+//! The lease table: records, the binding index, counts, and the queues of ended leases.
+//!
+//! All mutations go through the table, which keeps rows, counts, index and queues consistent.
+
+mod bindings;
+pub(crate) mod conflict;
+mod queues;
+
+use super::pools::{PoolState, PoolTable};
+use super::ranges::RangeTable;
+use super::records::Records;
+use bindings::BindingIndex;
+use conflict::Conflict;
+use leasehold_proto::lease::{Lease, LeaseState};
+use leasehold_proto::registration::Registration;
+use leasehold_proto::time::ClusterTime;
+use leasehold_proto::types::{BindingKey, Duid, Epoch, LinkId, LogIndex, PoolId, Prefix, RelationshipId};
+use queues::FreeingQueues;
+use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Deref;
+use std::sync::Arc;
+
+/// Self-assigned addresses (RFC 9686), by address.
+pub(crate) type RegistrationTable = Records<u128, Arc<Registration>>;
+
+/// All lease records. Dereferences to a map by address or prefix.
+#[derive(Debug, Default)]
+pub(crate) struct LeaseTable {
+    records: BTreeMap<Prefix, Arc<Lease>>,
+    /// The highest `acked_until` of any lease so far. Bounds how long a terminated session can matter.
+    acked_until_max: ClusterTime,
+    by_binding: BindingIndex,
+    counts: LeaseCounts,
+    /// The changes since [`LeaseTable::take_changed`], in their order.
+    changed: Vec<LeaseChange>,
+    /// Ended leases that are not yet free. Other modules can move them between queues, but not add or remove them.
+    pub(crate) queues: FreeingQueues,
+    /// The last apply hit its work limit before freeing all eligible leases.
+    pub(crate) more_to_free: bool,
+    /// End times of quarantines set by operators.
+    pub(crate) quarantines: Records<Prefix, ClusterTime>,
+    /// The latest conflicts, by number.
+    pub(crate) conflicts: Records<u64, Conflict>,
+}
+
+/// A record before and after a change. Lets rows and watch events be built without another lookup.
+#[derive(Debug)]
+pub(crate) struct LeaseChange {
+    pub(crate) prefix: Prefix,
+    pub(crate) old: Option<Arc<Lease>>,
+    pub(crate) new: Option<Arc<Lease>>,
+}
+
+/// Record counts, maintained incrementally to avoid scans.
+#[derive(Debug, Default)]
+struct LeaseCounts {
+    by_pool: BTreeMap<PoolId, PoolLeases>,
+    free_on_link: BTreeMap<LinkId, u64>,
+    /// The free records of each pool, by when they became free.
+    free_by_age: BTreeSet<(PoolId, ClusterTime, Prefix)>,
+}
+
+/// The number of records of one pool generation.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct PoolLeases {
+    by_state: [u64; 9],
+    /// Records past the end of what the pool offers.
+    pub(crate) past_end: u64,
+}
+
+impl PoolLeases {
+    pub(crate) fn in_state(&self, state: LeaseState) -> u64 {
+        self.by_state.get(state as usize).copied().unwrap_or(0)
+    }
+
+    pub(crate) fn all(&self) -> u64 {
+        self.by_state.iter().sum()
+    }
+}
+
+impl Deref for LeaseTable {
+    type Target = BTreeMap<Prefix, Arc<Lease>>;
+
+    fn deref(&self) -> &BTreeMap<Prefix, Arc<Lease>> {
+        &self.records
+    }
+}
+
+fn relationship_of(lease: &Lease, pools: &PoolTable) -> Option<RelationshipId> {
+    pools.get(&lease.pool).map(|p| p.pool.relationship)
+}
+
+impl LeaseTable {
+    /// Inserts or replaces a record, and returns the previous one.
+    ///
+    /// A freed record is removed immediately if its link already has `free_max` free records, or if its address is no
+    /// longer offered, in which case it would only block other pools.
+    pub(crate) fn put(
+        &mut self,
+        lease: &Arc<Lease>,
+        pools: &PoolTable,
+        ranges: &mut RangeTable,
+        free_max: u64,
+    ) -> Option<Arc<Lease>> {
+        let prefix = lease.prefix;
+        self.acked_until_max = self.acked_until_max.max(lease.acked_until);
+        let entry = self.records.entry(prefix);
+        let old = if let Entry::Occupied(old) = &entry { Some(Arc::clone(old.get())) } else { None };
+        if let Some(old) = &old {
+            self.counts.count(old, pools, false);
+            if old.state.awaits_freeing()
+                && let Some(relationship) = relationship_of(old, pools)
+            {
+                self.queues.remove(relationship, (old.version, prefix));
+            }
+        }
+        if lease.state == LeaseState::Free {
+            let is_offered = pools.get(&lease.pool).is_some_and(|p| p.offers(prefix));
+            let free = self.counts.free_on_link.get(&lease.binding.link);
+            if !is_offered || free.is_some_and(|free| *free >= free_max) {
+                self.remove(prefix, pools, ranges);
+                return old;
+            }
+        } else if lease.state.awaits_freeing()
+            && let Some(relationship) = relationship_of(lease, pools)
+        {
+            self.queues.insert(relationship, (lease.version, prefix));
+        }
+        self.counts.count(lease, pools, true);
+        if old.as_ref().is_none_or(|old| old.binding != lease.binding) {
+            if let Some(old) = &old {
+                self.by_binding.remove(&old.binding, prefix);
+            }
+            self.by_binding.insert(&lease.binding, prefix);
+        }
+        entry.insert_entry(Arc::clone(lease));
+        self.changed.push(LeaseChange { prefix, old: old.clone(), new: Some(Arc::clone(lease)) });
+        old
+    }
+
+    /// Looks up a record, with a fast path for the most recently changed one.
+    pub(crate) fn get_recent(&self, prefix: Prefix) -> Option<&Arc<Lease>> {
+        match self.changed.last() {
+            Some(last) if last.prefix == prefix => last.new.as_ref(),
+            _ => self.records.get(&prefix),
+        }
+    }
+
+    /// Removes a free record.
+    pub(crate) fn drop_free(&mut self, prefix: Prefix, pools: &PoolTable, ranges: &mut RangeTable) {
+        if let Some(lease) = self.records.get(&prefix) {
+            self.counts.count(lease, pools, false);
+            self.remove(prefix, pools, ranges);
+        }
+    }
+
+    fn remove(&mut self, prefix: Prefix, pools: &PoolTable, ranges: &mut RangeTable) {
+        let Some(lease) = self.records.remove(&prefix) else { return };
+        self.by_binding.remove(&lease.binding, prefix);
+        // R7 adopts only addresses that never had a record, so mark the range.
+        if let Some(range) = pools.get(&lease.pool).and_then(|p| p.pool.range_of(prefix)) {
+            ranges.mark_unclean(range);
+        }
+        self.changed.push(LeaseChange { prefix, old: Some(lease), new: None });
+    }
+
+    /// Recounts the records past a pool's offered end after it is resized.
+    pub(crate) fn count_past_end(&mut self, state: &PoolState) {
+        let (id, geometry) = (state.pool.id, &state.pool.geometry);
+        let next = state.offered_last_slot.checked_add(1);
+        let past = next.filter(|slot| state.retired.is_none() && *slot <= geometry.last_slot());
+        let counted = past.map_or(0, |slot| {
+            let span = geometry.prefix_at(slot)..=Prefix::address(geometry.last_bits());
+            self.records.range(span).filter(|(_, l)| l.pool == id).count()
+        });
+        self.counts.by_pool.entry(id).or_default().past_end = u64::try_from(counted).unwrap_or(u64::MAX);
+    }
+
+    pub(crate) fn of_pool(&self, pool: PoolId) -> PoolLeases {
+        self.counts.by_pool.get(&pool).copied().unwrap_or_default()
+    }
+
+    /// The lease of a pool that has been free for the longest time.
+    pub(crate) fn oldest_free(&self, pool: PoolId) -> Option<&Arc<Lease>> {
+        let mut from_pool = self.counts.free_by_age.range((pool, ClusterTime::ZERO, Prefix::address(0))..);
+        from_pool.next().filter(|(of, ..)| *of == pool).and_then(|(.., prefix)| self.records.get(prefix))
+    }
+
+    /// Drops the counts of a pool that has no records left.
+    pub(crate) fn forget_pool(&mut self, pool: PoolId) {
+        self.counts.by_pool.remove(&pool);
+    }
+
+    /// The leases of one binding.
+    pub(crate) fn of_binding(&self, binding: &BindingKey) -> impl Iterator<Item = &Arc<Lease>> {
+        let candidates =
+            self.by_binding.binding_candidates(binding).filter_map(|prefix| self.records.get(&prefix));
+        candidates.filter(move |lease| lease.binding == *binding)
+    }
+
+    /// Every lease of one client on one link, in the order of bindings and addresses.
+    pub(crate) fn of_client(&self, link: LinkId, duid: &Duid) -> impl Iterator<Item = &Arc<Lease>> {
+        let candidates =
+            self.by_binding.client_candidates(link, duid).filter_map(|prefix| self.records.get(&prefix));
+        let mut own: Vec<_> =
+            candidates.filter(|lease| lease.binding.link == link && lease.binding.duid == *duid).collect();
+        own.sort_by_key(|lease| (lease.binding.kind, lease.binding.iaid, lease.prefix));
+        own.into_iter()
+    }
+
+    pub(crate) fn acked_until_max(&self) -> ClusterTime {
+        self.acked_until_max
+    }
+
+    /// Loads a record from its row. Must be followed by [`LeaseTable::rebuild_indexes`] and
+    /// [`LeaseTable::rebuild_queues`].
+    pub(crate) fn load(&mut self, lease: Lease) {
+        self.records.insert(lease.prefix, Arc::new(lease));
+    }
+
+    /// Bulk-loads records, which avoids searches and produces full tree nodes.
+    pub(crate) fn load_all(&mut self, leases: Vec<(Prefix, Arc<Lease>)>) {
+        self.records.append(&mut leases.into_iter().collect());
+    }
+
+    pub(crate) fn load_acked_until_max(&mut self, acked_until_max: ClusterTime) {
+        self.acked_until_max = acked_until_max;
+    }
+
+    /// Clears the old cluster's sessions and log indexes from a restored record.
+    pub(crate) fn detach(&mut self, prefix: Prefix, applied: LogIndex) {
+        let Some(record) = self.records.get_mut(&prefix) else { return };
+        let lease = Arc::make_mut(record);
+        lease.epoch = Epoch::NONE;
+        lease.version = applied;
+        lease.others_version = LogIndex(0);
+        lease.created = LogIndex(0);
+        // Only its row changes: for its client the lease is the same.
+        let same = Some(Arc::clone(record));
+        self.changed.push(LeaseChange { prefix, old: same.clone(), new: same });
+    }
+
+    /// Rebuilds the tree with full nodes. Inserting keys one at a time in order leaves them half empty.
+    pub(crate) fn compact(&mut self) {
+        self.records = std::mem::take(&mut self.records).into_iter().collect();
+    }
+
+    /// Rebuilds the binding index and the counts.
+    pub(crate) fn rebuild_indexes(&mut self, pools: &PoolTable) {
+        self.by_binding = BindingIndex::from_leases(self.bindings());
+        self.recount(pools);
+    }
+
+    fn bindings(&self) -> impl ExactSizeIterator<Item = (&BindingKey, Prefix)> {
+        self.records.iter().map(|(prefix, lease)| (&lease.binding, *prefix))
+    }
+
+    fn recount(&mut self, pools: &PoolTable) {
+        self.counts = LeaseCounts::default();
+        for lease in self.records.values() {
+            self.counts.count(lease, pools, true);
+        }
+    }
+
+    pub(crate) fn rebuild_queues(&mut self, pools: &PoolTable) {
+        self.queues = FreeingQueues::default();
+        for lease in self.records.values().filter(|l| l.state.awaits_freeing()) {
+            if let Some(relationship) = relationship_of(lease, pools) {
+                self.queues.insert(relationship, (lease.version, lease.prefix));
+            }
+        }
+    }
+
+    /// One change for each record that has changed, in the order of addresses.
+    pub(crate) fn take_changed(&mut self) -> Vec<LeaseChange> {
+        let mut changed = std::mem::take(&mut self.changed);
+        changed.sort_by_key(|change| change.prefix);
+        changed.dedup_by(|later, first| {
+            let is_same = later.prefix == first.prefix;
+            if is_same {
+                first.new = later.new.take();
+            }
+            is_same
+        });
+        changed
+    }
+
+    /// Checks the index, counts and queues against the records.
+    ///
+    /// # Errors
+    /// Identifies the inconsistent lease or pool.
+    pub(crate) fn check(&self, pools: &PoolTable) -> Result<(), String> {
+        let mut counts = LeaseCounts::default();
+        let mut ended = 0;
+        for (prefix, lease) in self.records.iter() {
+            counts.count(lease, pools, true);
+            if lease.acked_until > self.acked_until_max {
+                return Err(format!("{prefix} is acknowledged beyond the recorded maximum"));
+            }
+            if lease.state.awaits_freeing() {
+                ended += 1;
+                let relationship = relationship_of(lease, pools);
+                if !relationship.is_some_and(|r| self.queues.contains(r, (lease.version, *prefix))) {
+                    return Err(format!("{prefix} is {} and not queued for freeing", lease.state.name()));
+                }
+            }
+        }
+        if !self.by_binding.contains_exactly(self.bindings()) {
+            return Err("the index of bindings does not match the records".to_owned());
+        }
+        if self.counts.free_by_age != counts.free_by_age {
+            return Err("the index of free leases does not match the records".to_owned());
+        }
+        if self.queues.len() != ended {
+            return Err(format!("{} leases are queued for freeing, {ended} ended", self.queues.len()));
+        }
+        let counted = |counts: &LeaseCounts, id: &PoolId| counts.by_pool.get(id).copied().unwrap_or_default();
+        match pools.keys().find(|id| counted(&counts, id) != counted(&self.counts, id)) {
+            Some(id) => Err(format!("pool {id} counts {:?}", counted(&self.counts, id))),
+            None => Ok(()),
+        }
+    }
+
+    pub(crate) fn covering(&self, address: u128) -> Option<&Arc<Lease>> {
+        let at = Prefix::address(address);
+        // Leases do not overlap, so the only candidate is the last one starting at or before the address.
+        self.range(..=at).next_back().filter(|(p, _)| p.contains(at)).map(|(_, l)| l)
+    }
+
+    /// Schedules a rescan of a relationship's ended leases.
+    pub(crate) fn rescan_relationship(&mut self, relationship: RelationshipId) {
+        self.queues.rescan(relationship);
+    }
+
+    /// Schedules a rescan of all ended leases, e.g. after a membership change.
+    pub(crate) fn rescan_all(&mut self) {
+        self.queues.rescan_all();
+    }
+}
+
+impl LeaseCounts {
+    fn count(&mut self, lease: &Lease, pools: &PoolTable, added: bool) {
+        let change = |count: &mut u64| *count = if added { *count + 1 } else { count.saturating_sub(1) };
+        if lease.state == LeaseState::Free {
+            change(self.free_on_link.entry(lease.binding.link).or_default());
+            let key = (lease.pool, lease.state_since, lease.prefix);
+            if added {
+                self.free_by_age.insert(key);
+            } else {
+                self.free_by_age.remove(&key);
+            }
+        }
+        let pool_counts = self.by_pool.entry(lease.pool).or_default();
+        if let Some(count) = pool_counts.by_state.get_mut(lease.state as usize) {
+            change(count);
+        }
+        if pools.get(&lease.pool).is_some_and(|p| p.retired.is_none() && !p.offers(lease.prefix)) {
+            change(&mut pool_counts.past_end);
+        }
+    }
+}

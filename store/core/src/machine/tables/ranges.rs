@@ -1,0 +1,284 @@
+//! The range table, with indexes by owner and by pool.
+//!
+//! All mutations go through the table, which keeps rows and indexes consistent and gives each range at most one owner
+//! (R1).
+
+use super::address_spans::AddressSpans;
+use super::records::Records;
+use leasehold_proto::types::{Epoch, PoolId, RangeId};
+use leasehold_proto::v1;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::{Bound, Deref};
+
+/// What a range is used for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum RangeUse {
+    /// Its owner assigns leases from it.
+    Granted(Epoch),
+    /// Its owner has terminated but not fully expired.
+    Closed(Epoch),
+    /// It has no owner, and no other pool holds anything there.
+    Free,
+    /// It has no owner, and may be granted only if no other pool holds anything there.
+    Skipped,
+}
+
+/// A range that has been granted or skipped at least once.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct RangeState {
+    pub(crate) used: RangeUse,
+    /// A client may have held an address here that has no record now, so adoption is forbidden (R7).
+    pub(crate) unclean: bool,
+    /// The owner was granted another range for new clients, because this one is unclean.
+    pub(crate) replaced: bool,
+}
+
+impl RangeState {
+    /// A range in which other pools or an old cluster may have assigned leases.
+    pub(crate) const UNKNOWN: Self = Self { used: RangeUse::Skipped, unclean: true, replaced: false };
+
+    pub(crate) fn owner(&self) -> Option<Epoch> {
+        match self.used {
+            RangeUse::Granted(owner) | RangeUse::Closed(owner) => Some(owner),
+            RangeUse::Free | RangeUse::Skipped => None,
+        }
+    }
+
+    pub(crate) fn to_row(self, range: RangeId) -> v1::RangeRow {
+        v1::RangeRow {
+            range: Some(range.into()),
+            owner: self.owner().unwrap_or(Epoch::NONE).0,
+            closed: matches!(self.used, RangeUse::Closed(_)),
+            unclean: self.unclean,
+            passed: self.used == RangeUse::Skipped,
+            replaced: self.replaced,
+        }
+    }
+
+    pub(crate) fn from_row(row: &v1::RangeRow) -> Self {
+        let owner = Epoch(row.owner);
+        let used = match (owner.is_none(), row.closed, row.passed) {
+            (true, _, false) => RangeUse::Free,
+            (true, _, true) => RangeUse::Skipped,
+            (false, false, _) => RangeUse::Granted(owner),
+            (false, true, _) => RangeUse::Closed(owner),
+        };
+        Self { used, unclean: row.unclean, replaced: row.replaced }
+    }
+}
+
+/// All ranges ever granted or skipped. Dereferences to a read-only map.
+#[derive(Debug, Default)]
+pub(crate) struct RangeTable {
+    records: Records<RangeId, RangeState>,
+    /// Every range that has an owner. `by_owner` has the same ranges by owner.
+    owned: BTreeSet<RangeId>,
+    by_owner: BTreeSet<(Epoch, RangeId)>,
+    pools: BTreeMap<PoolId, PoolRanges>,
+    /// Addresses that were granted by pools, or parts of pools, that no longer exist.
+    pub(crate) granted_before: AddressSpans,
+}
+
+/// The ranges of one pool generation.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(crate) struct PoolRanges {
+    /// The number of open ranges that have an owner.
+    pub(crate) granted: u64,
+    /// The number of closed ranges by owner.
+    pub(crate) closed: BTreeMap<Epoch, u64>,
+    /// Indexes of previously granted, unowned ranges in which no other pool holds anything.
+    pub(crate) free: BTreeSet<u64>,
+    /// Indexes of unowned ranges in which another pool may hold something.
+    pub(crate) skipped: BTreeSet<u64>,
+}
+
+static NO_RANGES: PoolRanges =
+    PoolRanges { granted: 0, closed: BTreeMap::new(), free: BTreeSet::new(), skipped: BTreeSet::new() };
+
+impl PoolRanges {
+    /// The total number of range records.
+    pub(crate) fn all(&self) -> u64 {
+        let owned = self.granted + self.closed.values().sum::<u64>();
+        owned + self.free.len() as u64 + self.skipped.len() as u64
+    }
+
+    fn update(&mut self, index: u64, used: RangeUse, added: bool) {
+        let change = |count: &mut u64| *count = if added { *count + 1 } else { count.saturating_sub(1) };
+        let change_set = |set: &mut BTreeSet<u64>| {
+            if added {
+                set.insert(index);
+            } else {
+                set.remove(&index);
+            }
+        };
+        match used {
+            RangeUse::Granted(_) => change(&mut self.granted),
+            RangeUse::Closed(owner) => {
+                let count = self.closed.entry(owner).or_default();
+                change(count);
+                if *count == 0 {
+                    self.closed.remove(&owner);
+                }
+            }
+            RangeUse::Free => change_set(&mut self.free),
+            RangeUse::Skipped => change_set(&mut self.skipped),
+        }
+    }
+}
+
+impl Deref for RangeTable {
+    type Target = BTreeMap<RangeId, RangeState>;
+
+    fn deref(&self) -> &BTreeMap<RangeId, RangeState> {
+        &self.records
+    }
+}
+
+impl RangeTable {
+    /// Inserts or replaces a record.
+    pub(crate) fn set(&mut self, range: RangeId, state: RangeState) {
+        self.index(range, false);
+        self.records.insert(range, state);
+        self.index(range, true);
+    }
+
+    pub(crate) fn forget(&mut self, range: RangeId) {
+        self.index(range, false);
+        self.records.remove(&range);
+    }
+
+    /// Forbids adoption in a range (R7).
+    pub(crate) fn mark_unclean(&mut self, range: RangeId) {
+        if let Some(state) = self.records.get(&range).filter(|state| !state.unclean).copied() {
+            self.set(range, RangeState { unclean: true, ..state });
+        }
+    }
+
+    /// Marks an unowned range as skipped, so that it is checked against other pools before being granted.
+    pub(crate) fn skip(&mut self, range: RangeId) {
+        if let Some(state) = self.records.get(&range).filter(|state| state.owner().is_none()).copied() {
+            self.set(range, RangeState { used: RangeUse::Skipped, ..state });
+        }
+    }
+
+    /// Clears the owner of a restored range. It is checked against other pools before being granted.
+    pub(crate) fn detach(&mut self, range: RangeId) {
+        self.set(range, RangeState::UNKNOWN);
+    }
+
+    /// Loads a record from its row.
+    pub(crate) fn load(&mut self, range: RangeId, state: RangeState) {
+        self.records.load(range, state);
+        self.index(range, true);
+    }
+
+    /// Adds a record to the indexes, or removes it from them.
+    fn index(&mut self, range: RangeId, added: bool) {
+        let Some(state) = self.records.get(&range).copied() else { return };
+        self.pools.entry(range.pool).or_default().update(range.index, state.used, added);
+        if let Some(owner) = state.owner() {
+            if added {
+                self.owned.insert(range);
+                self.by_owner.insert((owner, range));
+            } else {
+                self.owned.remove(&range);
+                self.by_owner.remove(&(owner, range));
+            }
+        }
+    }
+
+    pub(crate) fn of_pool(&self, pool: PoolId) -> &PoolRanges {
+        self.pools.get(&pool).unwrap_or(&NO_RANGES)
+    }
+
+    /// Drops the indexes of a pool that has no ranges left.
+    pub(crate) fn forget_pool(&mut self, pool: PoolId) {
+        self.pools.remove(&pool);
+    }
+
+    /// Every range that has an owner.
+    pub(crate) fn owned(&self) -> impl Iterator<Item = RangeId> {
+        self.owned_above(None)
+    }
+
+    /// The owned ranges after `after`, in order.
+    pub(crate) fn owned_above(&self, after: Option<RangeId>) -> impl Iterator<Item = RangeId> {
+        let after = after.map_or(Bound::Unbounded, Bound::Excluded);
+        self.owned.range((after, Bound::Unbounded)).copied()
+    }
+
+    /// A session's ranges, ordered by pool and index. With `from`, only those in that pool from that index on.
+    pub(crate) fn owned_from(
+        &self,
+        owner: Epoch,
+        from: Option<RangeId>,
+    ) -> impl Iterator<Item = RangeId> + use<'_> {
+        let (first, last) = match from {
+            Some(range) => (range, RangeId { pool: range.pool, index: u64::MAX }),
+            None => {
+                (RangeId { pool: PoolId(0), index: 0 }, RangeId { pool: PoolId(u32::MAX), index: u64::MAX })
+            }
+        };
+        self.by_owner.range((owner, first)..=(owner, last)).map(|(_, range)| *range)
+    }
+
+    pub(crate) fn owned_by(&self, owner: Epoch, pool: Option<PoolId>) -> Vec<RangeId> {
+        self.owned_from(owner, pool.map(|pool| RangeId { pool, index: 0 })).collect()
+    }
+
+    /// The pools in which a session owns ranges.
+    pub(crate) fn pools_owned_in(&self, owner: Epoch) -> Vec<PoolId> {
+        let mut pools = Vec::new();
+        let mut from = PoolId(0);
+        let last = (owner, RangeId { pool: PoolId(u32::MAX), index: u64::MAX });
+        while let Some((_, range)) =
+            self.by_owner.range((owner, RangeId { pool: from, index: 0 })..=last).next()
+        {
+            pools.push(range.pool);
+            from = PoolId(range.pool.0.saturating_add(1));
+        }
+        pools
+    }
+
+    /// Whether any range of a pool with an index in `first..=last` is owned.
+    pub(crate) fn is_owned_between(&self, pool: PoolId, first: u64, last: u64) -> bool {
+        self.owned_between(pool, first, last).next().is_some()
+    }
+
+    /// The owned ranges of a pool with an index in `first..=last`.
+    pub(crate) fn owned_between(
+        &self,
+        pool: PoolId,
+        first: u64,
+        last: u64,
+    ) -> impl Iterator<Item = &RangeId> {
+        self.owned.range(RangeId { pool, index: first }..=RangeId { pool, index: last })
+    }
+
+    pub(crate) fn take_changed(&mut self) -> BTreeSet<RangeId> {
+        self.records.take_changed()
+    }
+
+    /// Checks the indexes against the records.
+    ///
+    /// # Errors
+    /// Identifies the inconsistent pool.
+    pub(crate) fn check(&self) -> Result<(), String> {
+        let mut rebuilt = Self::default();
+        for (range, state) in self.records.iter() {
+            rebuilt.set(*range, *state);
+        }
+        if rebuilt.owned != self.owned || rebuilt.by_owner != self.by_owner {
+            return Err("the index of owners does not match the ranges".to_owned());
+        }
+        match rebuilt
+            .pools
+            .keys()
+            .chain(self.pools.keys())
+            .find(|id| rebuilt.of_pool(**id) != self.of_pool(**id))
+        {
+            Some(id) => Err(format!("pool {id} counts {:?}", self.of_pool(*id))),
+            None => Ok(()),
+        }
+    }
+}

@@ -1,0 +1,117 @@
+//! The store's record of a reservation, and its row.
+
+use leasehold_proto::convert::ConvertError;
+use leasehold_proto::host::{Access, Reservation};
+use leasehold_proto::time::ClusterTime;
+use leasehold_proto::types::{Duid, LinkId, LogIndex};
+use leasehold_proto::v1;
+use std::sync::Arc;
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct ReservationRecord {
+    /// The part sent to frontends.
+    pub(crate) shared: Arc<Reservation>,
+    /// The link of its host, or of its last host if the reservation is ending.
+    pub(crate) link: LinkId,
+    /// The log index from which sessions may have assigned it to a client.
+    pub(crate) assigned_since: Option<LogIndex>,
+    /// Set while the reservation is waiting to start, change clients or end.
+    pub(crate) wait: Option<Box<Wait>>,
+}
+
+/// Whose promises a reservation waits for.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct Wait {
+    /// The log index at which the address was withdrawn from the pools. `None` once no pool lease can exist there.
+    pub(crate) taken_from_pools: Option<LogIndex>,
+    pub(crate) former: Option<FormerLeases>,
+    /// The client on the host's port that gets the reservation next.
+    pub(crate) claimed_by: Option<Duid>,
+}
+
+/// Fixed leases that sessions may have assigned to a client that is losing the reservation.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct FormerLeases {
+    /// The earliest reservation `since` under which they may have been assigned.
+    pub(crate) since: LogIndex,
+    /// When sessions were instructed to stop assigning it.
+    pub(crate) stopped_at: ClusterTime,
+    /// The link on which they were assigned, or `None` if there were several.
+    pub(crate) link: Option<LinkId>,
+    /// An operator has overridden the wait for terminated sessions.
+    pub(crate) is_overridden: bool,
+}
+
+impl ReservationRecord {
+    pub(crate) fn shared_mut(&mut self) -> &mut Reservation {
+        Arc::make_mut(&mut self.shared)
+    }
+
+    /// Sets which clients may get the reserved address, from log index `at` on.
+    pub(crate) fn allow(&mut self, access: Access, at: LogIndex) {
+        let is_assignable = match access {
+            Access::Only(_) => true,
+            Access::Open => !self.is_port(),
+            Access::Nobody | Access::Paused(_) => false,
+        };
+        self.assigned_since = self.assigned_since.or(is_assignable.then_some(at));
+        self.shared_mut().access = access;
+    }
+
+    /// Closes the reservation to all clients and starts waiting for outstanding promises.
+    pub(crate) fn stop(&mut self, at: LogIndex, now: ClusterTime) -> &mut Wait {
+        self.allow(Access::Nobody, at);
+        let before = std::mem::replace(&mut self.shared_mut().since, at);
+        let wait = self.wait.get_or_insert_default();
+        let link = Some(self.link).filter(|link| wait.former.is_none_or(|former| former.link == Some(*link)));
+        let since = wait.former.map_or(before, |former| former.since);
+        wait.former =
+            self.assigned_since.map(|_| FormerLeases { since, stopped_at: now, link, is_overridden: false });
+        wait.claimed_by = None;
+        wait
+    }
+
+    pub(crate) fn is_port(&self) -> bool {
+        self.shared.host.as_ref().is_some_and(|key| key.is_port())
+    }
+
+    pub(crate) fn to_row(&self) -> v1::ReservationRow {
+        let wait = |wait: &Wait| v1::ReservationWait {
+            taken_from_pools: wait.taken_from_pools.map(|index| index.0),
+            stopped_at_ms: wait.former.map(|former| former.stopped_at.as_millis()),
+            former_since: wait.former.map_or(0, |former| former.since.0),
+            former_link: wait.former.and_then(|former| former.link).map(|link| link.0),
+            overridden: wait.former.is_some_and(|former| former.is_overridden),
+            claimed_by: wait.claimed_by.as_ref().map(|duid| duid.as_bytes().to_vec()),
+        };
+        v1::ReservationRow {
+            reservation: Some(self.shared.as_ref().into()),
+            link: self.link.0,
+            given_since: self.assigned_since.map(|index| index.0),
+            wait: self.wait.as_deref().map(wait),
+        }
+    }
+
+    pub(crate) fn from_row(row: &v1::ReservationRow) -> Result<Self, ConvertError> {
+        let wait = |wait: &v1::ReservationWait| -> Result<_, ConvertError> {
+            Ok(Box::new(Wait {
+                taken_from_pools: wait.taken_from_pools.map(LogIndex),
+                former: wait.stopped_at_ms.map(|ms| FormerLeases {
+                    since: LogIndex(wait.former_since),
+                    stopped_at: ClusterTime::from_millis(ms),
+                    link: wait.former_link.map(LinkId),
+                    is_overridden: wait.overridden,
+                }),
+                claimed_by: wait.claimed_by.as_deref().map(Duid::new).transpose()?,
+            }))
+        };
+        Ok(Self {
+            shared: Arc::new(
+                row.reservation.as_ref().ok_or(ConvertError::Missing("reservation"))?.try_into()?,
+            ),
+            link: LinkId(row.link),
+            assigned_since: row.given_since.map(LogIndex),
+            wait: row.wait.as_ref().map(wait).transpose()?,
+        })
+    }
+}

@@ -1,0 +1,275 @@
+//! The reservation table, and the scan rounds that check waiting reservations.
+
+use super::records::Records;
+use super::reservation_record::ReservationRecord;
+use crate::machine::format::STEP_MAX;
+use crate::machine::outcome::{Applied, Audience};
+use leasehold_proto::convert::{self, ConvertError};
+use leasehold_proto::host::{Access, FixedBounds, HostEvent, PrefixLengths, Reservation};
+use leasehold_proto::lease::Lease;
+use leasehold_proto::session::StoreEvent;
+use leasehold_proto::time::ClusterTime;
+use leasehold_proto::types::{Epoch, LogIndex, Prefix};
+use leasehold_proto::v1;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::{Bound, Deref};
+use std::sync::Arc;
+use std::time::Duration;
+
+/// The pause between two rounds, per waiting reservation. Rounds then take about 1 % of the time.
+const PAUSE_PER_RESERVATION: Duration = Duration::from_micros(100);
+
+/// Dereferences to a map by prefix. Two reservations overlap only while one is ending.
+#[derive(Debug, Default)]
+pub(crate) struct ReservationTable {
+    records: Records<Prefix, ReservationRecord>,
+    lengths: PrefixLengths,
+    waiting: BTreeSet<Prefix>,
+    /// Fixed leases ordered by expiry.
+    by_expiry: BTreeSet<(ClusterTime, Prefix)>,
+    previous: PreviousLeases,
+    /// The largest bounds that a reservation ever had.
+    bounds_max: Option<FixedBounds>,
+    /// The log index of the current configuration. Not updated before the cluster's first reservation.
+    network_index: LogIndex,
+    /// The last reservation checked by the round in progress.
+    cursor: Option<Prefix>,
+    next_round: ClusterTime,
+    /// When a round may next have work. Not replicated: it only prompts the leader to propose an entry.
+    requested_at: ClusterTime,
+}
+
+impl Deref for ReservationTable {
+    type Target = BTreeMap<Prefix, ReservationRecord>;
+
+    fn deref(&self) -> &Self::Target {
+        &self.records
+    }
+}
+
+impl ReservationTable {
+    /// Stores a record and notifies all sessions.
+    pub(crate) fn put(&mut self, record: ReservationRecord, out: &mut Applied) {
+        out.emit(Audience::Everyone, StoreEvent::Host(HostEvent::Reservation(Arc::clone(&record.shared))));
+        self.put_silently(record);
+    }
+
+    /// Stores a record without notifying sessions.
+    pub(crate) fn put_silently(&mut self, record: ReservationRecord) {
+        self.bounds_max = Some(record.shared.bounds.at_least(self.bounds_max.unwrap_or(FixedBounds::ZERO)));
+        self.save_previous(record.shared.prefix);
+        self.index(&record);
+        self.records.insert(record.shared.prefix, record);
+    }
+
+    pub(crate) fn remove(&mut self, prefix: Prefix, out: &mut Applied) {
+        self.save_previous(prefix);
+        if self.records.remove(&prefix).is_some() {
+            self.lengths.remove(prefix);
+            self.waiting.remove(&prefix);
+            out.emit(Audience::Everyone, StoreEvent::Host(HostEvent::ReservationEnded(prefix)));
+        }
+    }
+
+    /// Saves the fixed lease of a record that is about to change.
+    fn save_previous(&mut self, prefix: Prefix) {
+        let lease = self.records.get(&prefix).and_then(|record| record.shared.lease.clone());
+        if let Some(lease) = &lease {
+            self.by_expiry.remove(&(lease.valid_until, prefix));
+        }
+        self.previous.push((prefix, lease));
+    }
+
+    pub(crate) fn take_previous(&mut self) -> PreviousLeases {
+        std::mem::take(&mut self.previous)
+    }
+
+    /// The fixed leases that expire between two times, given in either order.
+    pub(crate) fn expiring_between(
+        &self,
+        one: ClusterTime,
+        other: ClusterTime,
+    ) -> impl Iterator<Item = Prefix> {
+        let after = (Bound::Excluded((one.min(other), Prefix::address(u128::MAX))), Bound::Unbounded);
+        self.by_expiry
+            .range(after)
+            .take_while(move |(end, _)| *end <= one.max(other))
+            .map(|(_, prefix)| *prefix)
+    }
+
+    fn index(&mut self, record: &ReservationRecord) {
+        let prefix = record.shared.prefix;
+        self.by_expiry.extend(record.shared.lease.as_ref().map(|lease| (lease.valid_until, prefix)));
+        if !self.records.contains_key(&prefix) {
+            self.lengths.add(prefix);
+        }
+        if record.wait.is_some() {
+            self.waiting.insert(prefix);
+        } else {
+            self.waiting.remove(&prefix);
+        }
+    }
+
+    /// The reservations that intersect `first..=last`.
+    pub(crate) fn intersecting(&self, first: u128, last: u128) -> impl Iterator<Item = &ReservationRecord> {
+        let around =
+            self.lengths.enclosing(Prefix::address(first)).filter_map(|outer| self.records.get(&outer));
+        around.chain(
+            self.records.range(Prefix::address(first)..=Prefix::address(last)).map(|(_, record)| record),
+        )
+    }
+
+    pub(crate) fn overlapping(&self, prefix: Prefix) -> impl Iterator<Item = &ReservationRecord> {
+        self.intersecting(prefix.bits(), prefix.last_bits())
+    }
+
+    /// Whether `prefix` overlaps a reservation that all range owners have seen. If so, no correct session can have
+    /// leased it from a pool.
+    pub(crate) fn blocks(&self, prefix: Prefix) -> bool {
+        self.overlapping(prefix)
+            .any(|record| record.wait.as_ref().is_none_or(|wait| wait.taken_from_pools.is_none()))
+    }
+
+    pub(crate) fn bounds_max(&self) -> Option<FixedBounds> {
+        self.bounds_max
+    }
+
+    pub(crate) fn network_index(&self) -> LogIndex {
+        self.network_index
+    }
+
+    pub(crate) fn network_changed(&mut self, at: LogIndex) {
+        self.network_index = at;
+    }
+
+    /// The reservations to check in this log entry. After `Some`, the caller must call
+    /// [`ReservationTable::finish_scan`].
+    pub(crate) fn next_scan(&mut self, now: ClusterTime) -> Option<Vec<Prefix>> {
+        if self.cursor.is_none() {
+            if self.waiting.is_empty() || now < self.next_round {
+                return None;
+            }
+            self.requested_at = ClusterTime::NEVER;
+        }
+        Some(self.waiting.range(above(self.cursor)).copied().take(STEP_MAX).collect())
+    }
+
+    pub(crate) fn finish_scan(&mut self, scanned: &[Prefix], now: ClusterTime) {
+        self.cursor = scanned.get(STEP_MAX - 1).copied();
+        self.next_round = now + PAUSE_PER_RESERVATION * u32::try_from(self.waiting.len()).unwrap_or(u32::MAX);
+    }
+
+    /// Requests a round at `at`, when a wait may end.
+    pub(crate) fn request_round(&mut self, at: ClusterTime) {
+        self.requested_at = self.requested_at.min(at);
+    }
+
+    /// When scanning next needs a log entry.
+    pub(crate) fn next_due(&self, now: ClusterTime) -> Option<ClusterTime> {
+        let next = Some(self.requested_at.max(self.next_round))
+            .filter(|at| *at < ClusterTime::NEVER && !self.waiting.is_empty());
+        self.cursor.map(|_| now).or(next)
+    }
+
+    /// The reservation state in the cluster row, or `None` if there has never been a reservation.
+    pub(crate) fn to_row(&self) -> Option<v1::ReservationsState> {
+        let (autonomy_ms_max, valid_secs_max) = self.bounds_max?.to_wire();
+        Some(v1::ReservationsState {
+            autonomy_ms_max,
+            valid_secs_max,
+            network_index: self.network_index.0,
+            looked_at: self.cursor.map(Into::into),
+            next_round_ms: self.next_round.as_millis(),
+        })
+    }
+
+    pub(crate) fn load_state(&mut self, row: &v1::ReservationsState) -> Result<(), ConvertError> {
+        self.bounds_max = Some(FixedBounds::from_wire(row.autonomy_ms_max, row.valid_secs_max));
+        self.network_index = LogIndex(row.network_index);
+        self.cursor = row.looked_at.as_ref().map(convert::prefix).transpose()?;
+        self.next_round = ClusterTime::from_millis(row.next_round_ms);
+        Ok(())
+    }
+
+    /// Loads a record from its row.
+    pub(crate) fn load(&mut self, row: v1::ReservationRow) -> Result<(), ConvertError> {
+        let row = &row;
+        let record = ReservationRecord::from_row(row)?;
+        self.index(&record);
+        self.records.load(record.shared.prefix, record);
+        Ok(())
+    }
+
+    /// Clears the old cluster's sessions and log indexes from a restored record.
+    pub(crate) fn detach(&mut self, prefix: Prefix, applied: LogIndex) {
+        let Some(mut record) = self.records.get(&prefix).cloned() else { return };
+        record.assigned_since = record.assigned_since.map(|_| applied);
+        if let Some(wait) = &mut record.wait {
+            wait.taken_from_pools = wait.taken_from_pools.map(|_| applied);
+            wait.former.iter_mut().for_each(|former| former.since = applied);
+        } else if record.is_port() && record.shared.access == Access::Open {
+            // A client may have claimed it after the export.
+            record.stop(applied, ClusterTime::ZERO);
+        }
+        let shared = record.shared_mut();
+        if let Some(lease) = shared.lease.as_mut().map(Arc::make_mut) {
+            lease.created = if lease.created < shared.since { LogIndex(0) } else { applied };
+            (lease.epoch, lease.version, lease.others_version) = (Epoch::NONE, applied, LogIndex(0));
+        }
+        shared.since = applied;
+        self.network_index = applied;
+        self.put_silently(record);
+    }
+
+    /// Checks the indexes and `bounds_max` against the records.
+    pub(crate) fn check(&self) -> Result<(), String> {
+        let mut lengths = PrefixLengths::default();
+        self.keys().for_each(|prefix| lengths.add(*prefix));
+        let waiting =
+            self.values().filter(|record| record.wait.is_some()).map(|record| &record.shared.prefix);
+        let is_covered = |bounds| self.bounds_max.is_some_and(|max| max.at_least(bounds) == max);
+        let consistent = lengths == self.lengths
+            && waiting.eq(&self.waiting)
+            && self.values().all(|r| is_covered(r.shared.bounds));
+        consistent
+            .then_some(())
+            .ok_or_else(|| "the indexes of reservations do not fit the records".to_owned())
+    }
+
+    pub(crate) fn take_changed(&mut self) -> BTreeSet<Prefix> {
+        self.records.take_changed()
+    }
+
+    /// The reservations that overlap `prefix`, as sent to frontends.
+    pub(crate) fn at(&self, prefix: Prefix) -> impl Iterator<Item = &Arc<Reservation>> {
+        self.overlapping(prefix).map(|record| &record.shared)
+    }
+
+    /// The reservation of exactly this prefix, as sent to frontends.
+    pub(crate) fn shared(&self, prefix: Prefix) -> Option<&Arc<Reservation>> {
+        self.get(&prefix).map(|record| &record.shared)
+    }
+
+    pub(crate) fn above(&self, after: Option<Prefix>) -> impl Iterator<Item = &Arc<Reservation>> {
+        self.range(above(after)).map(|(_, record)| &record.shared)
+    }
+
+    pub(crate) fn waiting_above(&self, after: Option<Prefix>) -> impl Iterator<Item = &Arc<Reservation>> {
+        self.waiting.range(above(after)).filter_map(|prefix| self.shared(*prefix))
+    }
+
+    pub(crate) fn is_waiting(&self, prefix: Prefix) -> bool {
+        self.waiting.contains(&prefix)
+    }
+
+    pub(crate) fn fixed_lease(&self, prefix: Prefix) -> Option<&Arc<Lease>> {
+        self.shared(prefix)?.lease.as_ref()
+    }
+}
+
+fn above(prefix: Option<Prefix>) -> (Bound<Prefix>, Bound<Prefix>) {
+    (prefix.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded)
+}
+
+/// The previous lease of each changed reservation, in the order of the changes.
+pub(crate) type PreviousLeases = Vec<(Prefix, Option<Arc<Lease>>)>;

@@ -1,0 +1,146 @@
+//! Row keys: a family byte followed by an order-preserving key.
+
+use leasehold_proto::types::{Epoch, PoolId, Prefix, RangeId, RelationshipId};
+
+/// Identifies a row. Families are ordered so that rows can be restored in key order: pools precede leases.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum RowKey {
+    Cluster,
+    Network,
+    Relationship(RelationshipId),
+    Pool(PoolId),
+    Session(Epoch),
+    Range(RangeId),
+    Lease(Prefix),
+    Draining,
+    Conflict(u64),
+    Written,
+    Registration(u128),
+    GrantedBefore(u128),
+    Version(u64),
+    Host(u64),
+    Reservation(Prefix),
+    Handover,
+    Event(u64),
+    Name(u128),
+    Audit(u64),
+    Quarantine(Prefix),
+}
+
+impl RowKey {
+    pub(crate) fn encode(self) -> Vec<u8> {
+        let mut key = Vec::with_capacity(18);
+        self.write(&mut key);
+        key
+    }
+
+    pub(crate) fn write(self, key: &mut Vec<u8>) {
+        match self {
+            Self::Cluster => key.push(1),
+            Self::Network => key.push(2),
+            Self::Relationship(id) => {
+                key.push(3);
+                key.extend(id.0.to_be_bytes());
+            }
+            Self::Pool(id) => {
+                key.push(4);
+                key.extend(id.0.to_be_bytes());
+            }
+            Self::Session(epoch) => {
+                key.push(5);
+                key.extend(epoch.0.to_be_bytes());
+            }
+            Self::Range(range) => {
+                key.push(6);
+                key.extend(range.pool.0.to_be_bytes());
+                key.extend(range.index.to_be_bytes());
+            }
+            Self::Lease(prefix) | Self::Reservation(prefix) | Self::Quarantine(prefix) => {
+                key.push(match self {
+                    Self::Lease(_) => 7,
+                    Self::Reservation(_) => 15,
+                    _ => 20,
+                });
+                key.extend(prefix.bits().to_be_bytes());
+                key.push(prefix.len_bits());
+            }
+            Self::Draining => key.push(8),
+            Self::Conflict(number) => {
+                key.push(9);
+                key.extend(number.to_be_bytes());
+            }
+            Self::Written => key.push(10),
+            Self::Handover => key.push(16),
+            Self::Registration(address) | Self::Name(address) => {
+                key.push(if matches!(self, Self::Name(_)) { 18 } else { 11 });
+                key.extend(address.to_be_bytes());
+            }
+            Self::GrantedBefore(first) => {
+                key.push(12);
+                key.extend(first.to_be_bytes());
+            }
+            Self::Version(number) => {
+                key.push(13);
+                key.extend(number.to_be_bytes());
+            }
+            Self::Event(number) | Self::Audit(number) => {
+                key.push(if matches!(self, Self::Event(_)) { 17 } else { 19 });
+                key.extend(number.to_be_bytes());
+            }
+            Self::Host(number) => {
+                key.push(14);
+                key.extend(number.to_be_bytes());
+            }
+        }
+    }
+
+    pub(crate) fn decode(key: &[u8]) -> Result<Self, String> {
+        let unknown = "unknown row type, possibly written by a newer release";
+        Self::parse(key).ok_or_else(|| unknown.to_owned())
+    }
+
+    fn parse(key: &[u8]) -> Option<Self> {
+        let (family, rest) = key.split_first()?;
+        let number = |bytes: &[u8]| bytes.try_into().map(u64::from_be_bytes).ok();
+        let id = |bytes: &[u8]| bytes.try_into().map(u32::from_be_bytes).ok();
+        let prefix = |bytes: &[u8]| {
+            let (bits, length) = bytes.split_first_chunk()?;
+            Prefix::new(u128::from_be_bytes(*bits), u32::from(*length.first()?)).ok()
+        };
+        Some(match family {
+            1 => Self::Cluster,
+            2 => Self::Network,
+            3 => Self::Relationship(RelationshipId(id(rest)?)),
+            4 => Self::Pool(PoolId(id(rest)?)),
+            5 => Self::Session(Epoch(number(rest)?)),
+            6 => {
+                let (pool, index) = rest.split_at_checked(4)?;
+                Self::Range(RangeId { pool: PoolId(id(pool)?), index: number(index)? })
+            }
+            7 => Self::Lease(prefix(rest)?),
+            8 => Self::Draining,
+            9 => Self::Conflict(number(rest)?),
+            10 => Self::Written,
+            11 => Self::Registration(rest.try_into().map(u128::from_be_bytes).ok()?),
+            12 => Self::GrantedBefore(rest.try_into().map(u128::from_be_bytes).ok()?),
+            13 => Self::Version(number(rest)?),
+            14 => Self::Host(number(rest)?),
+            15 => Self::Reservation(prefix(rest)?),
+            16 => Self::Handover,
+            17 => Self::Event(number(rest)?),
+            18 => Self::Name(rest.try_into().map(u128::from_be_bytes).ok()?),
+            19 => Self::Audit(number(rest)?),
+            20 => Self::Quarantine(prefix(rest)?),
+            _ => return None,
+        })
+    }
+}
+
+/// The address or prefix of a row that holds a pool lease or fixed lease.
+#[must_use]
+pub fn lease_of_row(key: &[u8]) -> Option<Prefix> {
+    match RowKey::parse(key)? {
+        RowKey::Lease(prefix) | RowKey::Reservation(prefix) => Some(prefix),
+        _ => None,
+    }
+}
