@@ -14,7 +14,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use nix::unistd::Uid;
 
-use super::DiskError;
+use super::error::DiskError;
 
 const CURRENT: &str = "state.current";
 const CONDEMNED: &str = "condemned";

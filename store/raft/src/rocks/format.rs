@@ -4,7 +4,8 @@ use std::path::Path;
 
 use rocksdb::{Cache, ColumnFamilyDescriptor, DB, DEFAULT_COLUMN_FAMILY_NAME, Options, WriteOptions};
 
-use super::{DiskError, options};
+use super::error::DiskError;
+use super::options;
 
 /// The column for metadata.
 pub(crate) const META: &str = "meta";

@@ -17,7 +17,7 @@ use leasehold_proto::v1::{Change, HistoryMark, OutgoingChanges, Prefix};
 use prost::Message;
 use rocksdb::{Cache, ColumnFamily, DB, WriteBatch, WriteOptions};
 
-use super::DiskError;
+use super::error::DiskError;
 use super::format::{self, META};
 
 const CHANGES: &str = "changes";

@@ -9,8 +9,9 @@ use leasehold_proto::v1::RaftDiskIdentity;
 use prost::Message;
 use rocksdb::{Cache, DB, Direction, IteratorMode, WriteBatch, WriteOptions};
 
+use super::error::DiskError;
 use super::format::{self, META};
-use super::{DiskError, DiskLimits, options};
+use super::options::{self, DiskLimits};
 
 const ENTRIES: &str = "entries";
 const IDENTITY_KEY: &[u8] = b"identity";

@@ -8,8 +8,9 @@ use std::path::{Path, PathBuf};
 use rocksdb::checkpoint::Checkpoint;
 use rocksdb::{Cache, DB, FlushOptions, IteratorMode, WriteBatch, WriteOptions};
 
+use super::error::DiskError;
 use super::format::{self, META};
-use super::{DiskError, DiskLimits, options};
+use super::options::{self, DiskLimits};
 
 const ROWS: &str = "rows";
 const MARK_KEY: &[u8] = b"mark";

@@ -12,7 +12,7 @@ use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
-use super::DiskError;
+use super::error::DiskError;
 
 const LENGTH: usize = 28;
 

@@ -1,4 +1,4 @@
-//! The `Members` gRPC service: authorises, validates and journals membership changes, which `raft` carries out.
+//! The `Members` gRPC service: authorises, validates and journals membership changes, which Raft carries out.
 //!
 //! Once started, a step runs to completion and records its event, even if the caller disconnects.
 
