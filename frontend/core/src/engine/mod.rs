@@ -79,7 +79,7 @@ impl Engine {
 
     /// Sets the host proof sent to the store, which lets a successor prove that this process has terminated (R6).
     pub fn set_host_proof(&mut self, proof: Option<leasehold_proto::session::HostProof>) {
-        self.leases.set_host_proof(proof);
+        self.leases.session_mut().set_host_proof(proof);
     }
 
     /// Sets the state of all interfaces in the node file, including absent ones. Call it whenever one appears,
@@ -97,7 +97,7 @@ impl Engine {
         {
             let verdict = relays::check(network, self.local.interfaces(), &self.leases, packet);
             // Do not report the relay until the lease scan finishes: it may turn out to serve existing clients.
-            if verdict != Err(RelayRefusal::UnlistedInterface) || self.leases.knows_relays() {
+            if verdict != Err(RelayRefusal::UnlistedInterface) || self.leases.known_relays().knows_relays() {
                 self.ignored_relays.record(packet, verdict);
             }
         }
@@ -115,26 +115,27 @@ impl Engine {
         let mut failbacks = notifications.iter().filter(|item| self.is_failback(item)).peekable();
         if failbacks.peek().is_some() {
             let was_down = failbacks.any(|item| matches!(item, Notification::Liveness { .. }));
-            self.leases.start_failback(now, was_down);
+            self.leases.session_mut().start_failback(now, was_down);
         }
         for item in &notifications {
             match item {
                 Notification::CaughtUp => self.handler(now, replies).on_caught_up(),
                 Notification::Network => {
                     if let Some(network) = self.leases.network() {
-                        let before = self.local.set_network(network.clone(), self.leases.frontend());
+                        let before =
+                            self.local.set_network(network.clone(), self.leases.session().frontend());
                         self.ignored_relays.reset();
                         self.handler(now, replies).on_network_change(before.as_ref());
                     }
                 }
                 // Only changes that give this frontend more to answer: it came up, or another frontend went down.
                 Notification::Liveness { frontend, live }
-                    if *live == (frontend == self.leases.frontend()) =>
+                    if *live == (frontend == self.leases.session().frontend()) =>
                 {
                     self.handler(now, replies).on_status_change(frontend, None);
                 }
                 Notification::Links { frontend, down, up } => {
-                    match if frontend == self.leases.frontend() { up } else { down }.as_slice() {
+                    match if frontend == self.leases.session().frontend() { up } else { down }.as_slice() {
                         [] => {}
                         [link] => self.handler(now, replies).on_status_change(frontend, Some(*link)),
                         _ => self.handler(now, replies).on_status_change(frontend, None),
@@ -172,7 +173,7 @@ impl Engine {
     /// Whether this frontend belongs to any relationship. True until there is a configuration.
     #[must_use]
     pub fn is_configured(&self) -> bool {
-        self.leases.has_relationship()
+        self.leases.own_network().has_relationship(self.leases.session().frontend())
     }
 
     /// The notifications from the last [`Engine::apply`], in order. The shell logs them and reacts if the session or
@@ -230,7 +231,7 @@ impl Engine {
 
     /// Sets the interface and relay status for the next heartbeat.
     pub fn report_health(&mut self, interfaces: Vec<InterfaceHealth>, relays_seen: Vec<u128>) {
-        self.leases.report_health(interfaces, relays_seen);
+        self.leases.session_mut().report_health(interfaces, relays_seen);
     }
 
     /// Appends pending messages for the store to `out`, in order.
@@ -254,7 +255,7 @@ impl Engine {
     /// Detects process stalls. A shell that honours [`Engine::next_deadline`] calls this with each new clock reading,
     /// before any other input.
     pub fn on_wake(&mut self, now: LocalTime) {
-        self.leases.detect_stall(now);
+        self.leases.session_mut().detect_stall(now);
     }
 
     /// Starts a batch of replies (R4).
@@ -266,7 +267,7 @@ impl Engine {
     /// and report drops with [`Engine::record_late_replies`].
     #[must_use]
     pub fn send_before(&self) -> LocalTime {
-        self.leases.send_before()
+        self.leases.session().send_before()
     }
 
     /// Counts replies that were dropped for missing [`Engine::send_before`].
@@ -282,14 +283,16 @@ impl Engine {
     /// Whether this frontend is taking clients back from its partner.
     fn is_failback(&self, notification: &Notification) -> bool {
         match notification {
-            Notification::Liveness { frontend, live: true } => frontend == self.leases.frontend(),
-            Notification::Links { frontend, up, .. } => !up.is_empty() && frontend == self.leases.frontend(),
+            Notification::Liveness { frontend, live: true } => frontend == self.leases.session().frontend(),
+            Notification::Links { frontend, up, .. } => {
+                !up.is_empty() && frontend == self.leases.session().frontend()
+            }
             _ => false,
         }
     }
 
     fn update_reachability(&mut self, now: LocalTime) {
-        if self.reachability.update(now, self.leases.is_connected()) {
+        if self.reachability.update(now, self.leases.session().is_connected()) {
             self.leases.rescan();
         }
     }
@@ -326,7 +329,7 @@ impl Engine {
     /// This frontend's name.
     #[must_use]
     pub fn frontend(&self) -> &FrontendId {
-        self.leases.frontend()
+        self.leases.session().frontend()
     }
 
     /// The active network configuration, if one has been received.
@@ -338,7 +341,7 @@ impl Engine {
     /// An upper bound on cluster time, or `None` if this session has none yet (docs/design/safety.md#cluster-time).
     #[must_use]
     pub fn cluster_time_at_most(&self, now: LocalTime) -> Option<ClusterTime> {
-        self.leases.cluster_time_at_most(now)
+        self.leases.session().cluster_time_at_most(now)
     }
 
     /// Interfaces whose link is not in the network configuration. Empty until there is a configuration.
@@ -373,7 +376,7 @@ impl Engine {
 
     /// Takes the registration outcomes to log (RFC 9686), and the number omitted.
     pub fn take_registration_log(&mut self) -> (Vec<RegistrationLogEntry>, u64) {
-        self.leases.take_registration_log()
+        self.leases.registration_log().take()
     }
 
     /// A pool's utilisation, or `None` if this frontend does not serve it.
@@ -396,8 +399,7 @@ impl Engine {
     /// Runs one bounded step of the lease scans for the budget and for known relays. Returns true if work remains;
     /// otherwise one call per second is enough.
     pub fn scan(&mut self, now: LocalTime) -> bool {
-        self.reachability.update(now, self.leases.is_connected());
-        // Not `||`: both scans must advance.
-        self.leases.scan(now) | self.leases.scan_relays()
+        self.reachability.update(now, self.leases.session().is_connected());
+        self.leases.scan(now)
     }
 }

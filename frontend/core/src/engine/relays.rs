@@ -43,7 +43,9 @@ pub(super) fn check(
         Some(interface) if interface.relays || interface.link.is_none() => Ok(()),
         Some(_) => Err(RelayRefusal::ClientsOnly),
         // Without a list of interfaces the frontend serves only relays, on any interface.
-        None if interfaces.is_empty() || is_listed || leases.has_served_through(source) => Ok(()),
+        None if interfaces.is_empty() || is_listed || leases.known_relays().has_served_through(source) => {
+            Ok(())
+        }
         None => Err(RelayRefusal::UnlistedInterface),
     }
 }

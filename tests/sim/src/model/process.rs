@@ -1,6 +1,6 @@
 //! The rules of a frontend process: making promises, building batches and merging events.
 //!
-//! Mirrors the real engine (`engine/leases`: promise, batches, merge, outcome). A process sees only its own records
+//! Mirrors the real engine (`engine/leases`: clients, send, merge, outcome). A process sees only its own records
 //! and the events it has read.
 
 use super::config::{Config, Sabotage};

@@ -1,6 +1,6 @@
 //! A process's record of an address, including its dirty and in-flight updates.
 //!
-//! Mirrors the real engine (`engine/leases/session/outcome` and `merge`): an acknowledgement raises `acked_until`,
+//! Mirrors the real engine (`engine/leases/table/outcome` and `merge`): an acknowledgement raises `acked_until`,
 //! and a refusal reverts to the store's record.
 
 use super::state::{Dirty, Kind, Lease, LeaseState, Record, Refusal, Update};

@@ -16,7 +16,7 @@ mod tests;
 
 pub use reachability::{ReachabilityTracker, StoreReachability};
 
-use super::leases::{CrowdedLink, LeaseRate, LeaseTotals, Leases, PoolStatus};
+use super::leases::{CrowdedLink, LeaseRate, LeaseTotals, Leases, PoolStatus, crowded_links};
 use leasehold_proto::pool::Pool;
 use leasehold_proto::time::{Lifetime, LocalTime};
 use leasehold_proto::types::{FrontendId, IaKind, PoolId};
@@ -111,14 +111,20 @@ impl PoolBudget {
 
 impl SurvivalBudget {
     #[must_use]
-    pub fn new(now: LocalTime, reachability: &ReachabilityTracker, leases: &Leases) -> Self {
+    pub(crate) fn new(now: LocalTime, reachability: &ReachabilityTracker, leases: &Leases) -> Self {
         let status = leases.status(now);
         let find_pool = |id| leases.network().and_then(|network| network.pool(id));
         let pools = status.pools.iter().filter_map(|pool_status| {
-            Some(PoolBudget::new(now, leases, find_pool(pool_status.pool)?, pool_status, leases.may_assign()))
+            Some(PoolBudget::new(
+                now,
+                leases,
+                find_pool(pool_status.pool)?,
+                pool_status,
+                leases.session().may_assign(),
+            ))
         });
         Self {
-            frontend: leases.frontend().clone(),
+            frontend: leases.session().frontend().clone(),
             as_of: now,
             store: reachability.state(),
             store_problem: None,
@@ -128,7 +134,7 @@ impl SurvivalBudget {
             warnings: Vec::new(),
             unreported_leases: status.dirty_leases.saturating_add(status.updates_in_flight),
             pools: pools.collect(),
-            crowded: leases.crowded_links(),
+            crowded: crowded_links(leases.own_network(), leases.records()),
         }
     }
 

@@ -1,13 +1,13 @@
-//! Argument and result types of [`Leases`](super::Leases).
+//! Argument and result types of the lease operations.
 
 use crate::codec::Ia;
-use leasehold_proto::lease::{LeaseExtra, LeaseState};
+use leasehold_proto::lease::{LeaseExtra, LeaseState, RelayData};
 use leasehold_proto::lifetimes::LifetimeHint;
 use leasehold_proto::lifetimes::Timers;
 use leasehold_proto::reconfigure::{ReconfigureCommand, ReconfigureSecret};
 use leasehold_proto::session::Refused;
 use leasehold_proto::time::{ClusterTime, Lifetime};
-use leasehold_proto::types::{Duid, FrontendId, IaKind, Iaid, LinkId, PoolId, Prefix};
+use leasehold_proto::types::{BindingKey, Duid, FrontendId, IaKind, Iaid, LinkId, PoolId, Prefix};
 use std::sync::Arc;
 
 /// Identifies one IA of a client. Borrows the DUID so that lookups do not allocate.
@@ -18,7 +18,7 @@ pub struct IaRef<'a> {
     /// Addresses or prefixes: each kind has its own IAIDs.
     pub kind: IaKind,
     pub iaid: Iaid,
-    /// Cached result of [`Leases::client_hash`](super::Leases::client_hash).
+    /// Cached result of `Records::client_hash`.
     pub client_hash: Option<u64>,
     /// Overrides the link's limits for this client.
     pub limits: Option<&'a leasehold_proto::network::Limits>,
@@ -73,7 +73,7 @@ pub struct LeaseRequest<'a> {
     pub relay: Option<u128>,
     pub limit_correction: LimitCorrection,
     /// Wait for a pool that may soon be granted a range, instead of trying later pools
-    /// ([`Leases::awaited_ranges`](super::Leases::awaited_ranges)).
+    /// (`ReplyEffects::awaited_ranges`).
     pub may_wait: bool,
     /// All IAs of the message. Their leases count as in use even if they were never renewed (SEC-02).
     pub ias: &'a [Ia<'a>],
@@ -225,4 +225,48 @@ pub enum Notification {
     Reconfigure(Arc<ReconfigureCommand>),
     /// A range of this pool was granted. It can be used now, or once its leases are known.
     RangeGranted(PoolId),
+}
+
+impl<'a> IaRef<'a> {
+    /// The IA of a binding, borrowed.
+    #[must_use]
+    pub fn of(key: &'a BindingKey) -> Self {
+        Self {
+            link: key.link,
+            duid: key.duid.as_bytes(),
+            kind: key.kind,
+            iaid: key.iaid,
+            client_hash: None,
+            limits: None,
+        }
+    }
+}
+
+/// Why a host cannot be assigned one of its fixed leases.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum NoFixed {
+    /// Another client may hold it, or this client has declined it.
+    Withheld,
+    /// The reservation is for a port, and the client has to claim it first.
+    Unclaimed,
+    /// The reservation is for a port, and another client held it last. The store decides whether that lease has
+    /// ended.
+    OtherClient,
+    /// The client is entitled to it, but this session cannot promise anything now.
+    Unavailable,
+}
+
+/// An Active lease whose client can be sent a Reconfigure.
+#[derive(Debug, Clone, Copy)]
+pub struct Acceptor<'a> {
+    pub prefix: Prefix,
+    /// The pool generation of the lease; 0 for a fixed lease.
+    pub pool: PoolId,
+    pub binding: &'a BindingKey,
+    /// The relay path of the client's last message.
+    pub relay: RelayData<'a>,
+    /// The client's last contact about this lease.
+    pub contact: ClusterTime,
+    /// The store has not acknowledged the latest promise. With `commit_wait`, its Reply may still be pending.
+    pub is_unreported: bool,
 }

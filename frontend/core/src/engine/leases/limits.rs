@@ -1,7 +1,7 @@
 //! SEC-02: lease limits per client, port and link.
 //!
-//! Checks the counts kept by `records`, collects refused clients and nearly full links for the log, and drops excess
-//! free records. Without the link limit, a host that invents DUIDs could take any number of leases.
+//! Checks the counts kept by `records`, and describes refused clients and nearly full links for the log.
+//! Without the link limit, a host that invents DUIDs could take any number of leases.
 //!
 //! A client may have forgotten a lease that it never renewed: network boot programs use a new IAID at each start and
 //! release nothing. Such a lease counts against the client's limit only if the current message includes its IA, and
@@ -10,12 +10,13 @@
 //!
 //! A lease assigned while the store was unreachable may count as never renewed until its next renewal.
 
-use super::records::{ENDED_LIMIT_FACTOR, LeaseUse, Record};
-use super::{IaRef, LeaseRequest, Leases};
+use super::api::{IaRef, LeaseRequest};
+use super::own_network::OwnNetwork;
+use super::records::{ENDED_LIMIT_FACTOR, LeaseUse, Record, Records};
 use crate::codec::Ia;
-use leasehold_proto::lease::{Lease, LeaseState};
+use leasehold_proto::lease::LeaseState;
 use leasehold_proto::network::Limits;
-use leasehold_proto::types::{Duid, Iaid, LinkId, LogIndex, PoolId, Prefix};
+use leasehold_proto::types::{Duid, Iaid, LinkId, PoolId};
 
 /// A client's never-renewed leases may take up an eighth of a pool.
 const SHARE_OF_POOL: u64 = 8;
@@ -50,108 +51,91 @@ impl CrowdedLink {
     }
 }
 
-impl Leases {
-    /// Records a refusal for the log if the client's own limit may be the cause. Keeps one client per link.
-    #[cold]
-    pub fn record_refusal(&mut self, ia: IaRef<'_>) {
-        let max = self.network.limits_of(ia).leases_per_client;
-        let is_at_limit = self.records.counts_of_client(ia).is_some_and(|client| client.active() >= max);
-        if is_at_limit && let Ok(duid) = Duid::new(ia.duid) {
-            self.clients_at_limit.entry(ia.link).or_insert(ClientAtLimit { link: ia.link, duid, max });
+/// Links that have reached three quarters of their lease limit.
+pub(crate) fn crowded_links(network: &OwnNetwork, records: &Records) -> Vec<CrowdedLink> {
+    let links = network.network().into_iter().flat_map(|network| &network.links);
+    let crowded = links.filter(|link| link.limits.leases_per_link < u32::MAX).filter_map(|link| {
+        let (leases, max) = (records.counts_of_link(link.id).leases, link.limits.leases_per_link);
+        let is_crowded = u64::from(leases) * 4 >= u64::from(max) * 3;
+        is_crowded.then(|| CrowdedLink { link: link.name.clone(), leases, max })
+    });
+    crowded.collect()
+}
+
+/// Whether a new lease for this IA would exceed the limit of its link, its client, or its port.
+pub(super) fn new_lease_exceeds_limits(
+    network: &OwnNetwork,
+    records: &Records,
+    ia: IaRef<'_>,
+    wanted: &LeaseRequest<'_>,
+) -> bool {
+    let limits = network.limits_of(ia);
+    records.counts_of_link(ia.link).leases >= wanted.limit_correction.apply(limits.leases_per_link)
+        || exceeds(network, records, &limits, ia, wanted)
+}
+
+/// Whether a lease that the client claims would exceed the limit of the client or of its port. A full link does
+/// not matter, since a known client keeps its lease.
+pub(super) fn claim_exceeds_limits(
+    network: &OwnNetwork,
+    records: &Records,
+    ia: IaRef<'_>,
+    wanted: &LeaseRequest<'_>,
+) -> bool {
+    exceeds(network, records, &network.limits_of(ia), ia, wanted)
+}
+
+fn exceeds(
+    network: &OwnNetwork,
+    records: &Records,
+    limits: &Limits,
+    ia: IaRef<'_>,
+    wanted: &LeaseRequest<'_>,
+) -> bool {
+    let relay = wanted.extra.and_then(|extra| extra.relay());
+    exceeds_client_limit(network, records, ia, wanted, limits.leases_per_client)
+        || relay.is_some_and(|relay| records.is_port_full(ia.link, limits, relay, wanted.limit_correction))
+}
+
+fn exceeds_client_limit(
+    network: &OwnNetwork,
+    records: &Records,
+    ia: IaRef<'_>,
+    wanted: &LeaseRequest<'_>,
+    bound: u32,
+) -> bool {
+    let Some(client) = records.counts_of_client(ia) else {
+        return wanted.limit_correction.apply(bound) == 0;
+    };
+    let max = wanted.limit_correction.apply(bound);
+    if client.active() >= max {
+        let counted = client.renewed().saturating_add(count_unrenewed(records, ia, wanted.ias));
+        if counted >= max
+            || client.never_renewed(ia.kind)
+                >= wanted.limit_correction.apply(unrenewed_limit(network, ia, wanted.pools).max(bound))
+        {
+            return true;
         }
     }
+    let ended_max = max.saturating_mul(ENDED_LIMIT_FACTOR);
+    client.ended() >= ended_max && client.ended() >= unrenewed_limit(network, ia, wanted.pools)
+}
 
-    /// Takes the clients refused because of their limit since the last call.
-    pub fn take_clients_at_limit(&mut self) -> Vec<ClientAtLimit> {
-        std::mem::take(&mut self.clients_at_limit).into_values().collect()
-    }
+/// Counts the client's never-renewed leases in `ias`.
+fn count_unrenewed(records: &Records, client: IaRef<'_>, ias: &[Ia<'_>]) -> u32 {
+    let is_new =
+        |record: &&Record| record.state() == LeaseState::Active && record.usage() != LeaseUse::Renewed;
+    let of_ia = |ia: &Ia<'_>| {
+        let ia = IaRef { kind: ia.kind, iaid: Iaid(ia.iaid), ..client };
+        records.held(ia).filter(is_new).count()
+    };
+    u32::try_from(ias.iter().map(of_ia).sum::<usize>()).unwrap_or(u32::MAX)
+}
 
-    /// Links that have reached three quarters of their lease limit.
-    #[must_use]
-    pub fn crowded_links(&self) -> Vec<CrowdedLink> {
-        let links = self.network().into_iter().flat_map(|network| &network.links);
-        let crowded = links.filter(|link| link.limits.leases_per_link < u32::MAX).filter_map(|link| {
-            let (leases, max) = (self.records.counts_of_link(link.id).leases, link.limits.leases_per_link);
-            let is_crowded = u64::from(leases) * 4 >= u64::from(max) * 3;
-            is_crowded.then(|| CrowdedLink { link: link.name.clone(), leases, max })
-        });
-        crowded.collect()
-    }
-
-    /// Drops a newly freed record if its link's free records exceed the lease limit. The store does the same.
-    pub(super) fn trim_free_records(&mut self, lease: &Lease, as_of: LogIndex) {
-        let max = self.network.limits(lease.binding.link).leases_per_link;
-        if max < u32::MAX && self.records.counts_of_link(lease.binding.link).free > max {
-            self.forget_free(lease.prefix, as_of);
-        }
-    }
-
-    /// Drops a free record that the store has dropped, unless this session has reassigned the address.
-    pub(super) fn forget_free(&mut self, prefix: Prefix, as_of: LogIndex) {
-        let Some(at) = self.records.find(prefix) else { return };
-        let Some(record) = self.records.get(at).filter(|r| r.state() == LeaseState::Free) else { return };
-        // Keep the record during a load, because an older version of it may still arrive.
-        if record.is_synced() && self.is_loaded() && record.version() <= as_of {
-            self.drop_record(at);
-        }
-    }
-
-    /// Whether a new lease for this IA would exceed the limit of its link, its client, or its port.
-    pub(super) fn new_lease_exceeds_limits(&self, ia: IaRef<'_>, wanted: &LeaseRequest<'_>) -> bool {
-        let limits = self.network.limits_of(ia);
-        self.records.counts_of_link(ia.link).leases >= wanted.limit_correction.apply(limits.leases_per_link)
-            || self.exceeds(&limits, ia, wanted)
-    }
-
-    /// Whether a lease that the client claims would exceed the limit of the client or of its port. A full link does
-    /// not matter, since a known client keeps its lease.
-    pub(super) fn claim_exceeds_limits(&self, ia: IaRef<'_>, wanted: &LeaseRequest<'_>) -> bool {
-        self.exceeds(&self.network.limits_of(ia), ia, wanted)
-    }
-
-    fn exceeds(&self, limits: &Limits, ia: IaRef<'_>, wanted: &LeaseRequest<'_>) -> bool {
-        let relay = wanted.extra.and_then(|extra| extra.relay());
-        self.exceeds_client_limit(ia, wanted, limits.leases_per_client)
-            || relay.is_some_and(|relay| {
-                self.records.is_port_full(ia.link, limits, relay, wanted.limit_correction)
-            })
-    }
-
-    fn exceeds_client_limit(&self, ia: IaRef<'_>, wanted: &LeaseRequest<'_>, bound: u32) -> bool {
-        let Some(client) = self.records.counts_of_client(ia) else {
-            return wanted.limit_correction.apply(bound) == 0;
-        };
-        let max = wanted.limit_correction.apply(bound);
-        if client.active() >= max {
-            let counted = client.renewed().saturating_add(self.count_unrenewed(ia, wanted.ias));
-            if counted >= max
-                || client.never_renewed(ia.kind)
-                    >= wanted.limit_correction.apply(self.unrenewed_limit(ia, wanted.pools).max(bound))
-            {
-                return true;
-            }
-        }
-        let ended_max = max.saturating_mul(ENDED_LIMIT_FACTOR);
-        client.ended() >= ended_max && client.ended() >= self.unrenewed_limit(ia, wanted.pools)
-    }
-
-    /// Counts the client's never-renewed leases in `ias`.
-    fn count_unrenewed(&self, client: IaRef<'_>, ias: &[Ia<'_>]) -> u32 {
-        let is_new =
-            |record: &&Record| record.state() == LeaseState::Active && record.usage() != LeaseUse::Renewed;
-        let of_ia = |ia: &Ia<'_>| {
-            let ia = IaRef { kind: ia.kind, iaid: Iaid(ia.iaid), ..client };
-            self.records.held(ia).filter(is_new).count()
-        };
-        u32::try_from(ias.iter().map(of_ia).sum::<usize>()).unwrap_or(u32::MAX)
-    }
-
-    /// How many leases of these pools one client may have without renewing them.
-    fn unrenewed_limit(&self, ia: IaRef<'_>, pools: &[PoolId]) -> u32 {
-        let matching =
-            pools.iter().filter_map(|id| self.network.pool(*id)).filter(|pool| pool.kind == ia.kind);
-        let slots =
-            matching.fold(0u64, |sum, pool| sum.saturating_add(pool.geometry.last_slot()).saturating_add(1));
-        u32::try_from(slots / SHARE_OF_POOL).unwrap_or(UNRENEWED_MAX).min(UNRENEWED_MAX)
-    }
+/// How many leases of these pools one client may have without renewing them.
+fn unrenewed_limit(network: &OwnNetwork, ia: IaRef<'_>, pools: &[PoolId]) -> u32 {
+    let matching = pools.iter().filter_map(|id| network.pool(*id)).filter(|pool| pool.kind == ia.kind);
+    let slots =
+        matching.fold(0u64, |sum, pool| sum.saturating_add(pool.geometry.last_slot()).saturating_add(1));
+    u32::try_from(slots / SHARE_OF_POOL).unwrap_or(UNRENEWED_MAX).min(UNRENEWED_MAX)
 }

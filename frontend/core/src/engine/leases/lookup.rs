@@ -1,10 +1,12 @@
 //! Looks up unknown clients in the store while leases are loading. The number of lookups is bounded, and each client
 //! is looked up once.
 
-use super::Leases;
+use super::records::Records;
+use super::session::Session;
+use super::table::LeaseTable;
+use crate::engine::settings::Limits;
 use leasehold_proto::lease::Lease;
 use leasehold_proto::session::ToStore;
-use leasehold_proto::time::LocalTime;
 use leasehold_proto::types::{Duid, LinkId};
 use smallvec::SmallVec;
 use std::collections::{BTreeMap, VecDeque};
@@ -51,40 +53,51 @@ impl Lookups {
     pub(super) fn drain(&mut self, out: &mut Vec<ToStore>) {
         out.extend(self.to_send.drain(..).map(|(link, duid)| ToStore::Lookup { link, duid }));
     }
-}
 
-impl Leases {
     /// Returns whether to wait for a lookup of this client. The first call for a client queues the lookup.
     ///
     /// Returns false if the load is complete, the client is known, its lookup has completed, there is no connection,
-    /// or too many clients are waiting ([`Limits::held_messages_max`](crate::engine::Limits::held_messages_max)).
-    pub fn lookup_pending_or_request(&mut self, _now: LocalTime, link: LinkId, duid: &[u8]) -> bool {
-        if self.is_loaded() || !self.connection.is_welcomed() {
+    /// or too many clients are waiting (`Limits::held_messages_max`).
+    pub(super) fn lookup_pending_or_request(
+        &mut self,
+        session: &Session,
+        records: &Records,
+        limits: &Limits,
+        link: LinkId,
+        duid: &[u8],
+    ) -> bool {
+        if session.is_loaded() || !session.is_connected() {
             return false;
         }
-        match self.lookups.stage(link, duid) {
+        match self.stage(link, duid) {
             Some(Stage::Pending) => return true,
             Some(Stage::Answered) => return false,
             None => {}
         }
         // The first load arrives in address order, so a known client may have further leases that are not loaded yet.
-        if (self.load.knows_all() && self.knows_client(link, duid))
-            || self.lookups.count >= self.limits.held_messages_max
+        if (session.knows_all() && records.knows_client(link, duid)) || self.count >= limits.held_messages_max
         {
             return false;
         }
         let Ok(duid) = Duid::new(duid) else { return false };
-        self.lookups.enqueue(link, duid);
+        self.enqueue(link, duid);
         true
     }
 
-    pub(super) fn apply_lookup(&mut self, link: LinkId, duid: &Duid, leases: &[Arc<Lease>]) {
+    pub(super) fn apply_lookup(
+        &mut self,
+        session: &Session,
+        table: &mut LeaseTable,
+        link: LinkId,
+        duid: &Duid,
+        leases: &[Arc<Lease>],
+    ) {
         // Once the load is complete, the stream is more recent than this response.
-        if !self.is_loaded() {
+        if !session.is_loaded() {
             for lease in leases {
-                self.apply_lease(lease);
+                table.apply_lease(session, lease);
             }
-            self.lookups.mark_answered(link, duid);
+            self.mark_answered(link, duid);
         }
     }
 }

@@ -1,8 +1,8 @@
 //! One frontend's view of the network configuration: the pools of its relationships, indexed by id and address. The
 //! exchange also uses [`PoolIndex`], for all pools.
 
+use super::api::IaRef;
 use super::ranges::SpecialAddresses;
-use leasehold_proto::lifetimes::Timing;
 use leasehold_proto::network::{Limits, Network};
 use leasehold_proto::pool::Pool;
 use leasehold_proto::types::{FrontendId, LinkId, PoolId, Prefix, RelationshipId};
@@ -16,7 +16,7 @@ const EXTEND_DIVISOR: u32 = 20;
 const EXTEND_INTERVAL_MAX: Duration = Duration::from_secs(10);
 
 /// The configuration, with indexes into it.
-pub(super) struct OwnNetwork {
+pub(crate) struct OwnNetwork {
     network: Option<Arc<Network>>,
     /// This frontend's pools.
     own: PoolIndex,
@@ -56,10 +56,6 @@ impl OwnNetwork {
         self.network.as_ref()
     }
 
-    pub(super) fn timing(&self) -> Timing {
-        self.network.as_ref().map_or_else(Timing::default, |n| n.timing)
-    }
-
     /// Version in use; 0 = none.
     pub(super) fn version(&self) -> u64 {
         self.network.as_ref().map_or(0, |n| n.version)
@@ -76,7 +72,7 @@ impl OwnNetwork {
     }
 
     /// The pool of this frontend's relationships that leases exactly this address or prefix.
-    pub(super) fn pool_of(&self, prefix: Prefix) -> Option<&Pool> {
+    pub(crate) fn pool_of(&self, prefix: Prefix) -> Option<&Pool> {
         self.own.pool_of(self.network.as_ref()?, prefix)
     }
 
@@ -86,7 +82,7 @@ impl OwnNetwork {
     }
 
     /// The limits that apply to this IA's client.
-    pub(super) fn limits_of(&self, ia: super::IaRef<'_>) -> Limits {
+    pub(super) fn limits_of(&self, ia: IaRef<'_>) -> Limits {
         ia.limits.copied().unwrap_or_else(|| self.limits(ia.link))
     }
 
@@ -114,6 +110,21 @@ impl OwnNetwork {
             let on_link = prefixes.get(&pool.link).copied().unwrap_or_default();
             (pool, SpecialAddresses::of(pool, on_link))
         })
+    }
+
+    /// Whether this pool is configured and includes this prefix.
+    pub(crate) fn pool_contains(&self, pool: PoolId, prefix: Prefix) -> bool {
+        self.pool(pool).is_some_and(|pool| pool.range_of(prefix).is_some())
+    }
+
+    /// Each pool's relationship and last slot, for detecting configuration changes.
+    pub(super) fn pool_shapes(&self) -> BTreeMap<PoolId, (RelationshipId, u64)> {
+        self.pools().map(|p| (p.id, (p.relationship, p.geometry.last_slot()))).collect()
+    }
+
+    /// Whether this frontend is in any relationship. True while there is no configuration.
+    pub(crate) fn has_relationship(&self, me: &FrontendId) -> bool {
+        self.network().is_none_or(|network| network.relationships.iter().any(|r| r.has_partner(me)))
     }
 }
 

@@ -4,8 +4,8 @@
 //! `engine::relays` accepts these relays even if the node file does not list their interface. A packet alone cannot
 //! add a relay, because only clients behind an accepted relay get leases.
 
-use super::Leases;
-use super::records::Record;
+use super::records::{Record, Records};
+use super::session::Session;
 use std::collections::BTreeSet;
 
 /// At about 50 ns per record, one call delays packets by less than a millisecond.
@@ -15,7 +15,7 @@ const RELAYS_MAX: usize = 4096;
 
 /// The relays found so far, and the scan's progress.
 #[derive(Debug, Default)]
-pub(super) struct KnownRelays {
+pub(crate) struct KnownRelays {
     found: BTreeSet<u128>,
     /// Index of the next record to scan.
     at: u32,
@@ -32,39 +32,35 @@ impl KnownRelays {
             self.found.insert(address.to_bits());
         }
     }
-}
 
-impl Leases {
     /// Scans a bounded number of records for relays. Returns whether more remain.
-    pub fn scan_relays(&mut self) -> bool {
-        let end = self.records.end();
-        if !self.is_loaded() || self.known_relays.is_complete && self.known_relays.at >= end {
+    pub(super) fn scan(&mut self, session: &Session, records: &Records) -> bool {
+        let end = records.end();
+        if !session.is_loaded() || self.is_complete && self.at >= end {
             return false;
         }
-        let to = self.known_relays.at.saturating_add(RECORDS_PER_CALL).min(end);
-        for record in (self.known_relays.at..to).filter_map(|at| self.records.get(at)) {
-            self.known_relays.add(record);
+        let to = self.at.saturating_add(RECORDS_PER_CALL).min(end);
+        for record in (self.at..to).filter_map(|at| records.get(at)) {
+            self.add(record);
         }
-        self.known_relays.at = to;
-        self.known_relays.is_complete |= to == end;
+        self.at = to;
+        self.is_complete |= to == end;
         to < end
     }
 
     /// Restarts the scan because the records are being replaced. Keeps the relays already found.
-    pub(super) fn restart_relay_scan(&mut self) {
-        self.known_relays.at = 0;
+    pub(super) fn restart(&mut self) {
+        self.at = 0;
     }
 
     /// Whether the scan has found a lease assigned through this relay. Unknown relays are not accepted provisionally
     /// during the scan, because a lease assigned through one would make it accepted permanently.
-    #[must_use]
-    pub fn has_served_through(&self, relay: u128) -> bool {
-        self.known_relays.found.contains(&relay)
+    pub(crate) fn has_served_through(&self, relay: u128) -> bool {
+        self.found.contains(&relay)
     }
 
     /// Whether all records of a load have been scanned.
-    #[must_use]
-    pub fn knows_relays(&self) -> bool {
-        self.known_relays.is_complete
+    pub(crate) fn knows_relays(&self) -> bool {
+        self.is_complete
     }
 }

@@ -6,7 +6,9 @@
 //! Nothing is acknowledged while the store is unreachable (FO-409), so the first pass after a disconnection stays
 //! accurate for the whole outage, except for releases.
 
-use super::{Leases, records::Records};
+use super::ranges::Ranges;
+use super::records::Records;
+use super::session::Session;
 use leasehold_proto::lease::LeaseState;
 use leasehold_proto::time::{ClusterTime, LocalTime};
 use leasehold_proto::types::{Epoch, PoolId};
@@ -21,8 +23,6 @@ const PASS_INTERVAL: Duration = Duration::from_secs(60);
 /// Time between samples of the new lease counter.
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(60);
 const SAMPLES_MAX: usize = 10;
-/// How long other relationships' leases are kept after expiry. Ten minutes exceeds any clock drift and packet delay.
-const FOREIGN_RETENTION: Duration = Duration::from_secs(600);
 
 /// One pool's totals from the last complete pass.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -91,7 +91,7 @@ impl Samples {
 
 /// The current pass and the result of the last one.
 #[derive(Debug, Default)]
-pub(super) struct Scanner {
+pub(crate) struct Scanner {
     epoch: Epoch,
     next_pass: LocalTime,
     /// The next record to read; `None` between passes.
@@ -127,60 +127,47 @@ impl Scanner {
         self.totals = Some(std::mem::take(&mut self.partial));
         (from..to, now >= self.next_pass)
     }
-}
 
-impl Leases {
-    /// Advances the scan by a bounded number of records. Returns true if it should be called again soon; otherwise
-    /// once a second is enough.
-    pub fn scan(&mut self, now: LocalTime) -> bool {
-        if self.scanner.epoch != self.session.epoch() {
-            self.scanner = Scanner { epoch: self.session.epoch(), ..Scanner::default() };
+    /// Samples the lease rates and scans the next records. Returns their indexes and whether more work is due.
+    pub(super) fn advance(
+        &mut self,
+        session: &Session,
+        records: &Records,
+        ranges: &Ranges,
+        now: LocalTime,
+    ) -> (Range<u32>, bool) {
+        if self.epoch != session.epoch() {
+            *self = Self { epoch: session.epoch(), ..Self::default() };
         }
-        self.scanner.samples.retain(|id, _| self.ranges.pool(*id).is_some());
-        for (id, pool) in self.ranges.pools() {
-            self.scanner.samples.entry(id).or_default().record(now, pool.demand.created_total());
+        self.samples.retain(|id, _| ranges.pool(*id).is_some());
+        for (id, pool) in ranges.pools() {
+            self.samples.entry(id).or_default().record(now, pool.demand.created_total());
         }
-        let (read, more) = self.scanner.pass(now, &self.records);
-        self.drop_foreign_leases(now, read);
-        more
+        self.pass(now, records)
     }
 
-    /// Drops expired leases of other relationships. The store sends no events for a relationship that this frontend
-    /// has left.
-    fn drop_foreign_leases(&mut self, now: LocalTime, indexes: Range<u32>) {
-        let Some(cluster_now) = self.cluster_time_at_most(now).filter(|_| self.is_loaded()) else { return };
-        for at in indexes {
-            let is_obsolete = self.records.get(at).is_some_and(|record| {
-                record.is_synced()
-                    && self.network.pool(record.pool()).is_none()
-                    && record.known().valid_until + FOREIGN_RETENTION < cluster_now
-            });
-            if is_obsolete {
-                self.drop_record(at);
-            }
-        }
-    }
-
-    /// Makes [`Leases::scan`] start another pass as soon as the current one is complete.
-    pub fn rescan(&mut self) {
-        self.scanner.next_pass = LocalTime::ZERO;
+    pub(super) fn rescan(&mut self) {
+        self.next_pass = LocalTime::ZERO;
     }
 
     /// Returns `None` until the session's first pass is complete.
-    #[must_use]
-    pub fn lease_totals(&self, now: LocalTime, pool: PoolId) -> Option<LeaseTotals> {
-        let totals = self.scanner.totals.as_ref().filter(|_| self.scanner.epoch == self.session.epoch())?;
+    pub(super) fn lease_totals(
+        &self,
+        session: &Session,
+        now: LocalTime,
+        pool: PoolId,
+    ) -> Option<LeaseTotals> {
+        let totals = self.totals.as_ref().filter(|_| self.epoch == session.epoch())?;
         let sums = totals.get(&pool).copied().unwrap_or_default();
-        let cluster_now = self.cluster_time_at_most(now);
+        let cluster_now = session.cluster_time_at_most(now);
         let left = |at| sums.max_acked_until.saturating_since(at);
         Some(LeaseTotals { active: sums.active, acknowledged_left: cluster_now.map_or(Duration::ZERO, left) })
     }
 
     /// A pool's rate of new leases over at most the last ten minutes.
-    #[must_use]
-    pub fn lease_rate(&self, now: LocalTime, pool: PoolId) -> LeaseRate {
-        let created = self.ranges.pool(pool).map_or(0, |pool| pool.demand.created_total());
-        self.scanner.samples.get(&pool).map(|samples| samples.lease_rate(now, created)).unwrap_or_default()
+    pub(super) fn lease_rate(&self, ranges: &Ranges, now: LocalTime, pool: PoolId) -> LeaseRate {
+        let created = ranges.pool(pool).map_or(0, |pool| pool.demand.created_total());
+        self.samples.get(&pool).map(|samples| samples.lease_rate(now, created)).unwrap_or_default()
     }
 }
 

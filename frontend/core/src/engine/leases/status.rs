@@ -1,22 +1,13 @@
 //! Statistics for metrics and the status command.
 
-use super::Leases;
+use super::claims::Claims;
+use super::session::Session;
+use super::table::LeaseTable;
 use leasehold_proto::histogram::Histogram;
 use leasehold_proto::session::UpdateRefusal;
 use leasehold_proto::time::LocalTime;
 use leasehold_proto::types::{Epoch, LogIndex, PoolId};
-use std::collections::BTreeMap;
 use std::time::Duration;
-
-/// Counters since the process started.
-#[derive(Debug, Default)]
-pub(super) struct Counts {
-    pub(super) refused: BTreeMap<UpdateRefusal, u64>,
-    pub(super) conflicts: u64,
-    pub(super) adopted: u64,
-    pub(super) declines_over_limit: u64,
-    pub(super) acknowledgements: Histogram,
-}
 
 /// Current state, and counters since the process started.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -75,42 +66,44 @@ pub struct PoolStatus {
     pub autonomy_left: Duration,
 }
 
-impl Leases {
-    #[must_use]
-    pub fn status(&self, now: LocalTime) -> LeasesStatus {
-        let autonomy_left = |id: PoolId| match self.network.pool(id).and_then(|p| self.time.deadline(p)) {
-            None => Duration::ZERO,
-            Some(LocalTime::NEVER) => Duration::MAX,
-            Some(deadline) => deadline.saturating_since(now),
-        };
-        let pools = self.ranges.pools().map(|(id, ranges)| PoolStatus {
-            pool: id,
-            ranges_owned: ranges.count(),
-            slots_owned: ranges.slots(),
-            slots_free: ranges.free(),
-            is_exhausted: ranges.demand.is_exhausted(),
-            autonomy_left: autonomy_left(id),
-        });
-        LeasesStatus {
-            epoch: self.session.epoch(),
-            is_connected: self.is_connected(),
-            is_loaded: self.is_loaded(),
-            is_superseded: self.session.is_superseded(),
-            is_stopping: self.session.is_stopping(),
-            is_draining: self.session.is_draining(),
-            log_index: self.session.events_read(),
-            known_leases: self.records.len() as u64,
-            dirty_leases: self.dirty.len() as u64,
-            updates_in_flight: self.session.updates_in_flight() as u64,
-            updates_queued: self.dirty.end(),
-            updates_decided: self.session.decided_before(),
-            acknowledgements: self.counts.acknowledgements.clone(),
-            refused: self.counts.refused.iter().map(|(reason, n)| (*reason, *n)).collect(),
-            conflicts: self.counts.conflicts,
-            adopted: self.counts.adopted,
-            declines_over_limit: self.counts.declines_over_limit,
-            adoptions_in_flight: self.adoptions.outstanding(),
-            pools: pools.collect(),
-        }
+pub(super) fn status_of(
+    session: &Session,
+    table: &LeaseTable,
+    claims: &Claims,
+    now: LocalTime,
+) -> LeasesStatus {
+    let autonomy_left = |id: PoolId| match table.network().pool(id).and_then(|p| session.time().deadline(p)) {
+        None => Duration::ZERO,
+        Some(LocalTime::NEVER) => Duration::MAX,
+        Some(deadline) => deadline.saturating_since(now),
+    };
+    let pools = table.ranges().pools().map(|(id, ranges)| PoolStatus {
+        pool: id,
+        ranges_owned: ranges.count(),
+        slots_owned: ranges.slots(),
+        slots_free: ranges.free(),
+        is_exhausted: ranges.demand.is_exhausted(),
+        autonomy_left: autonomy_left(id),
+    });
+    LeasesStatus {
+        epoch: session.epoch(),
+        is_connected: session.is_connected(),
+        is_loaded: session.is_loaded(),
+        is_superseded: session.is_superseded(),
+        is_stopping: session.is_stopping(),
+        is_draining: session.is_draining(),
+        log_index: session.events_read(),
+        known_leases: table.records().len() as u64,
+        dirty_leases: table.dirty().len() as u64,
+        updates_in_flight: session.updates_in_flight() as u64,
+        updates_queued: table.dirty().end(),
+        updates_decided: session.decided_before(),
+        acknowledgements: session.round_trips().clone(),
+        refused: table.counts().refused.iter().map(|(reason, n)| (*reason, *n)).collect(),
+        conflicts: table.counts().conflicts,
+        adopted: table.counts().adopted,
+        declines_over_limit: table.counts().declines_over_limit,
+        adoptions_in_flight: claims.adoptions.outstanding(),
+        pools: pools.collect(),
     }
 }

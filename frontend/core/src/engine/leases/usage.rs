@@ -3,8 +3,10 @@
 //! Small pools are counted slot by slot; larger ones use the result of the last scan. The store may grant nothing
 //! even if a pool is not full, because its free addresses can be in closed ranges or the partner's.
 
-use super::Leases;
 use super::ranges::SpecialAddresses;
+use super::scan::Scanner;
+use super::session::Session;
+use super::table::LeaseTable;
 use leasehold_proto::time::LocalTime;
 use leasehold_proto::types::PoolId;
 use std::time::Duration;
@@ -33,27 +35,30 @@ impl PoolUsage {
     }
 }
 
-impl Leases {
-    /// Returns `None` if the pool is outside this frontend's relationships.
-    #[must_use]
-    pub fn pool_usage(&self, now: LocalTime, pool: PoolId) -> Option<PoolUsage> {
-        let retry_at = self.ranges.pool(pool)?.demand.not_before();
-        let retry_in = retry_at.map_or(Duration::ZERO, |at| at.saturating_since(now));
-        let pool = self.network.pool(pool)?;
-        let last = pool.geometry.last_slot();
-        if last >= EXACT_COUNT_MAX {
-            let taken = self.lease_totals(now, pool.id).map_or(0, |known| known.active);
-            return Some(PoolUsage { taken, ended: 0, size: last.saturating_add(1), retry_in });
-        }
-        let on_link = self.network()?.link(pool.link).map_or(&[][..], |link| &link.prefixes);
-        let special = SpecialAddresses::of(pool, on_link);
-        let slots = (0..=last).map(|slot| pool.geometry.prefix_at(slot));
-        let (mut taken, mut ended, mut size) = (0, 0, 0);
-        for prefix in slots.filter(|prefix| !special.contains(*prefix)) {
-            size += 1;
-            taken += u64::from(!self.records.is_free(prefix));
-            ended += u64::from(self.records.of(prefix).is_some_and(|record| record.state().awaits_freeing()));
-        }
-        Some(PoolUsage { taken, ended, size, retry_in })
+/// Returns `None` if the pool is outside this frontend's relationships.
+pub(super) fn usage_of(
+    session: &Session,
+    table: &LeaseTable,
+    scanner: &Scanner,
+    now: LocalTime,
+    pool: PoolId,
+) -> Option<PoolUsage> {
+    let retry_at = table.ranges().pool(pool)?.demand.not_before();
+    let retry_in = retry_at.map_or(Duration::ZERO, |at| at.saturating_since(now));
+    let pool = table.network().pool(pool)?;
+    let last = pool.geometry.last_slot();
+    if last >= EXACT_COUNT_MAX {
+        let taken = scanner.lease_totals(session, now, pool.id).map_or(0, |known| known.active);
+        return Some(PoolUsage { taken, ended: 0, size: last.saturating_add(1), retry_in });
     }
+    let on_link = table.network().network()?.link(pool.link).map_or(&[][..], |link| &link.prefixes);
+    let special = SpecialAddresses::of(pool, on_link);
+    let slots = (0..=last).map(|slot| pool.geometry.prefix_at(slot));
+    let (mut taken, mut ended, mut size) = (0, 0, 0);
+    for prefix in slots.filter(|prefix| !special.contains(*prefix)) {
+        size += 1;
+        taken += u64::from(!table.records().is_free(prefix));
+        ended += u64::from(table.records().of(prefix).is_some_and(|record| record.state().awaits_freeing()));
+    }
+    Some(PoolUsage { taken, ended, size, retry_in })
 }

@@ -18,7 +18,7 @@ pub(crate) fn find(
     link: &Link,
     sender: Sender<'_, '_>,
 ) -> Result<Option<Arc<Host>>, Discard> {
-    let hosts = leases.hosts().ok_or(Discard::NoConfiguration)?;
+    let hosts = leases.fixed().hosts().ok_or(Discard::NoConfiguration)?;
     let Sender { message, relay, packet } = sender;
     let Some(duid) = message.client_id.filter(|_| !hosts.is_empty()) else { return Ok(None) };
     let levels = relay.map(RelayChain::levels).unwrap_or_default();

@@ -38,7 +38,7 @@ impl Hints {
         mut listed: impl Iterator<Item = Prefix>,
     ) -> Self {
         let hinted = listed.find_map(|prefix| {
-            let pool = leases.pool_of(prefix)?.id;
+            let pool = leases.own_network().pool_of(prefix)?.id;
             cx.pools.contains(pool).then_some((prefix, pool))
         });
         // A foreign prefix still shows which length the site needs.
@@ -63,7 +63,7 @@ impl Hints {
         let pools = cx.pools.of_length(length);
         let hint = listed_prefixes(ia).find(|prefix| {
             prefix.len_bits() == length
-                && leases.pool_of(*prefix).is_some_and(|pool| pools.contains(&pool.id))
+                && leases.own_network().pool_of(*prefix).is_some_and(|pool| pools.contains(&pool.id))
         });
         Self { pools, hint, by_length: true }
     }
@@ -95,7 +95,7 @@ impl Hints {
 /// All records of an IA's binding.
 pub(crate) fn known_leases(leases: &Leases, ia: IaRef<'_>) -> SmallVec<[KnownLease; 2]> {
     let mut known = SmallVec::new();
-    leases.leases_of(ia, &mut known);
+    leases.records().leases_of(ia, &mut known);
     known
 }
 
@@ -148,7 +148,7 @@ pub(super) fn remaining_entry(
     prefix: Prefix,
 ) -> Option<LeaseEntry> {
     let remaining = leases.remaining(cx.now, ia, prefix)?;
-    Some(if leases.is_orphaned(prefix) { orphaned(remaining) } else { unextended(remaining) })
+    Some(if leases.table().is_orphaned(prefix) { orphaned(remaining) } else { unextended(remaining) })
 }
 
 /// Extends a held lease and lists it. If nothing more may be promised, lists its remaining lifetimes. Returns whether
@@ -170,7 +170,7 @@ pub(super) fn extend_held(
         && cx.message.ias.iter().flat_map(listed_prefixes).any(|listed| listed == prefix);
     let cached =
         may_be_cached.then(|| leases.cached(cx.now, ia, prefix, cx.lifetimes, extra.as_ref())).flatten();
-    let entry = match cached.or_else(|| leases.extend(cx.now, ia, prefix, cx.lifetimes, extra)) {
+    let entry = match cached.or_else(|| leases.extend(cx.now, ia, prefix, cx.lifetimes, extra, cx.effects)) {
         Some(terms) => Some(extended(terms)),
         None => remaining_entry(cx, leases, ia, prefix),
     };
@@ -201,7 +201,7 @@ pub(super) fn search_once(
 pub(super) fn adopt(cx: &Context<'_, '_>, leases: &mut Leases, ia: IaRef<'_>, adoptable: &[Prefix]) -> bool {
     let mut is_pending = false;
     for prefix in adoptable {
-        is_pending |= cx.try_claim(leases.has_ended(ia, *prefix))
+        is_pending |= cx.try_claim(leases.records().has_ended(ia, *prefix))
             && leases.adopt(cx.now, ia, *prefix, cx.lifetimes, cx.extra());
     }
     is_pending

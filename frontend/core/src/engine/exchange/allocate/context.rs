@@ -9,7 +9,7 @@ use crate::engine::exchange::config::link_pools::OpenPools;
 use crate::engine::exchange::config::topology::Topology;
 use crate::engine::exchange::message::listed_prefix;
 use crate::engine::exchange::reconfigure::Offer;
-use crate::engine::leases::{IaRef, KnownLease, Leases, NoLease};
+use crate::engine::leases::{IaRef, KnownLease, Leases, NoLease, ReplyEffects};
 use leasehold_proto::host::Host;
 use leasehold_proto::lease::LeaseExtra;
 use leasehold_proto::lifetimes::LifetimeHint;
@@ -64,6 +64,8 @@ pub(crate) struct Context<'a, 'm> {
     pub(crate) claims_left: Cell<Option<u8>>,
     /// Cached allocation failures for addresses and for prefixes, so that later IAs of the same kind skip the search.
     pub(crate) refusals: [Cell<Option<NoLease>>; 2],
+    /// Shared by the contexts of all relationships that are tried for the message.
+    pub(crate) effects: &'a ReplyEffects,
     /// Whether the message may wait for a range that the store may grant soon.
     pub(crate) may_wait: bool,
     /// The message was held, so the client may have sent newer ones.

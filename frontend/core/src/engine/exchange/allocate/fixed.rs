@@ -69,7 +69,9 @@ fn answer_host(
                 is_claimed = true;
             }
             // The store is connected but slow. A pool lease assigned now would soon have to be withdrawn.
-            Err(NoFixed::Unclaimed) if leases.is_connected() => discard = Some(Discard::UnrecordedLease),
+            Err(NoFixed::Unclaimed) if leases.session().is_connected() => {
+                discard = Some(Discard::UnrecordedLease)
+            }
             Err(NoFixed::Unavailable) => discard = Some(Discard::AutonomyEnded),
             // A frontend with newer data may have assigned this lease to the client.
             Err(_) if listed.contains(&prefix) && mode == AssignMode::Promise && !is_up_to_date(leases) => {
@@ -92,7 +94,8 @@ fn answer_host(
         {
             leases.release_unused(cx.now, ia_ref, &listed);
         }
-        let is_known = |prefix: &Prefix| is_up_to_date(leases) || leases.has_record_of(ia_ref, *prefix);
+        let is_known =
+            |prefix: &Prefix| is_up_to_date(leases) || leases.records().has_record_of(ia_ref, *prefix);
         let others = listed.into_iter().filter(|prefix| !host.fixed.contains(prefix));
         // A Rebind may list leases of another server, which must not be withdrawn (SV-344).
         let others = others.filter(|prefix| !rebinds || !is_foreign(cx, leases, *prefix));
@@ -104,14 +107,14 @@ fn answer_host(
 /// Whether the IA has just been assigned a pool lease. The message may then be a late copy of the one that obtained
 /// it, and does not show which leases the client uses.
 fn has_fresh_lease(cx: &Context<'_, '_>, leases: &Leases, ia: &Ia<'_>) -> bool {
-    let Some(now) = leases.cluster_time_at_most(cx.now) else { return true };
+    let Some(now) = leases.session().cluster_time_at_most(cx.now) else { return true };
     let known = known_leases(leases, cx.ia_ref(ia));
     known.iter().any(|lease| now.after_lifetime(lease.valid) < lease.valid_until + TRANSIT_MAX)
 }
 
 /// Whether this frontend would have seen a recent change to a reservation.
 pub(super) fn is_up_to_date(leases: &Leases) -> bool {
-    leases.is_replay_complete() && leases.knows_reservations()
+    leases.session().is_replay_complete() && leases.fixed().knows_reservations()
 }
 
 /// Selects the host's fixed leases for this IA. A lease stays in the IA that lists it. The others go to the IAs
@@ -149,7 +152,7 @@ pub(super) fn pools<'a>(
         let mut ias = plan.ias.iter().filter(|ia| ia.kind == prefix.kind()).peekable();
         match ias.peek() {
             Some(_) => ias.flat_map(|ia| &ia.entries).any(|entry| entry.extended && entry.prefix == **prefix),
-            None => leases.is_open_to(**prefix, duid),
+            None => leases.records().is_open_to(**prefix, duid),
         }
     };
     let fixed = cx.host.into_iter().flat_map(|host| &host.fixed).filter(is_held);

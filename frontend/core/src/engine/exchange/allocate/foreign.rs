@@ -9,8 +9,8 @@ use leasehold_proto::types::Prefix;
 pub(super) fn is_foreign(cx: &Context<'_, '_>, leases: &Leases, prefix: Prefix) -> bool {
     !cx.is_off_link(prefix)
         && cx.topology.pool_of(prefix).is_none()
-        && leases.binding_and_state(prefix).is_none()
-        && !leases.is_reserved(prefix)
+        && leases.records().binding_and_state(prefix).is_none()
+        && !leases.records().is_reserved(prefix)
 }
 
 /// Whether the client lists a foreign lease. NoBinding would make it abandon the server that assigned that lease.

@@ -57,7 +57,7 @@ pub(super) fn classify(
     prefix: Prefix,
 ) -> ListedLease {
     let record = known.iter().find(|record| record.prefix == prefix);
-    if leases.is_reserved(prefix) {
+    if leases.records().is_reserved(prefix) {
         return classify_reserved(cx, leases, ia, record, prefix);
     }
     if record.is_some_and(|record| !cx.answers_for_listed(record)) {
@@ -65,7 +65,7 @@ pub(super) fn classify(
     }
     // An off-link address is useless here, whatever its origin (SV-332). A disconnected frontend cannot be sure,
     // because the link may have gained a prefix.
-    if cx.is_off_link(prefix) && leases.is_replay_complete() {
+    if cx.is_off_link(prefix) && leases.session().is_replay_complete() {
         return ListedLease::NotTheirs;
     }
     // Treat a free lease as unrecorded. If its pool was removed, no frontend can have promised it.
@@ -80,10 +80,12 @@ pub(super) fn classify(
             ListedLease::Unknown(Discard::UnrecordedLease)
         };
     }
-    let Some(pool) = leases.pool_of(prefix) else {
+    let Some(pool) = leases.own_network().pool_of(prefix) else {
         return match cx.topology.pool_of(prefix) {
             // The lease belongs to another link, from which the client may have moved.
-            Some(pool) if pool.link != cx.link.id && leases.is_replay_complete() => ListedLease::NotTheirs,
+            Some(pool) if pool.link != cx.link.id && leases.session().is_replay_complete() => {
+                ListedLease::NotTheirs
+            }
             Some(_) => OTHER_SERVER,
             // A disconnected frontend may have missed a pool's growth or a new reservation.
             None if !is_up_to_date(leases) => ListedLease::Unknown(Discard::UnrecordedLease),
@@ -96,10 +98,10 @@ pub(super) fn classify(
     if pool.relationship != cx.relationship.id {
         return OTHER_SERVER;
     }
-    if !leases.is_loaded() {
+    if !leases.session().is_loaded() {
         return ListedLease::Unknown(Discard::UnrecordedLease);
     }
-    match leases.binding_and_state(prefix) {
+    match leases.records().binding_and_state(prefix) {
         Some((binding, LeaseState::Active)) if is_listed_by_owner(cx, binding, prefix) => {
             ListedLease::OtherIa
         }
@@ -144,25 +146,30 @@ fn is_listed_by_owner(cx: &Context<'_, '_>, binding: &BindingKey, prefix: Prefix
 
 /// Classifies a lease without a known owner, based on who could have promised it.
 fn classify_unrecorded(cx: &Context<'_, '_>, leases: &Leases, ia: IaRef<'_>, prefix: Prefix) -> ListedLease {
-    let is_autonomous = leases.pool_of(prefix).is_some_and(|pool| leases.is_autonomous(cx.now, pool.id));
+    let is_autonomous =
+        leases.own_network().pool_of(prefix).is_some_and(|pool| leases.is_autonomous(cx.now, pool.id));
     if is_off(Mechanism::AdoptionConditions) {
         return ListedLease::Adoptable;
     }
     match leases.owner_of(prefix) {
         // After the deadline, the range may have been granted to another session (R4).
         Owner::Me if is_autonomous => ListedLease::Unclaimed,
-        _ if is_autonomous && leases.is_denied(ia, prefix) => ListedLease::Unclaimed,
+        _ if is_autonomous && leases.claims().is_denied(ia, prefix) => ListedLease::Unclaimed,
         // A live partner reports its promises promptly, but may be assigning this address to another client right
         // now, so it must be queried.
-        Owner::Partner(partner) if leases.service_of(partner, cx.link.id, None).is_live => {
+        Owner::Partner(partner) if leases.session().service_of(partner, cx.link.id, None).is_live => {
             ListedLease::Inquirable
         }
-        Owner::Partner(_) | Owner::Closed if is_autonomous && leases.binding_and_state(prefix).is_none() => {
+        Owner::Partner(_) | Owner::Closed
+            if is_autonomous && leases.records().binding_and_state(prefix).is_none() =>
+        {
             ListedLease::Adoptable
         }
         // The client's lease has been freed. The range's owner may have reassigned it to any client, and cannot be
         // queried. Assign a second lease, or the client would get no response while the range is closed.
-        owner @ (Owner::Partner(_) | Owner::Closed) if is_autonomous && leases.has_record_of(ia, prefix) => {
+        owner @ (Owner::Partner(_) | Owner::Closed)
+            if is_autonomous && leases.records().has_record_of(ia, prefix) =>
+        {
             // A partner that is merely disconnected answers the first Renew, which would leave the client with two
             // leases.
             let is_first = cx.message.kind == MessageKind::Renew && cx.message.elapsed_ms() == 0;
@@ -196,8 +203,8 @@ pub(super) fn extend_recorded(
     }
     let record = known.iter().find(|record| record.prefix == prefix);
     let has_expired = |record: &KnownLease| {
-        leases.cluster_time_at_most(cx.now).is_some_and(|now| record.valid_until <= now)
-            && leases.is_orphaned(prefix)
+        leases.session().cluster_time_at_most(cx.now).is_some_and(|now| record.valid_until <= now)
+            && leases.table().is_orphaned(prefix)
     };
     match record.map(|record| record.state) {
         // Its pool was removed, and it has expired.

@@ -65,12 +65,12 @@ pub(super) fn pools_with_leases(cx: &Context<'_, '_>, leases: &Leases, plan: &Pl
         return pools;
     }
     let live = plan.ias.iter().flat_map(|ia| &ia.entries).filter(|entry| entry.valid > Lifetime::ZERO);
-    live.filter_map(|entry| leases.pool_of(entry.prefix)).for_each(|pool| add(pool.id));
+    live.filter_map(|entry| leases.own_network().pool_of(entry.prefix)).for_each(|pool| add(pool.id));
     fixed::pools(cx, leases, plan).for_each(&mut add);
     // For IAs in the response, only the leases listed there count.
     let is_answered =
         |binding: &BindingKey| plan.ias.iter().any(|ia| (ia.kind, ia.iaid) == (binding.kind, binding.iaid.0));
-    for (binding, lease) in leases.leases_of_client(cx.link.id, cx.duid, cx.client_hash) {
+    for (binding, lease) in leases.records().leases_of_client(cx.link.id, cx.duid, cx.client_hash) {
         if !is_answered(binding) && !cx.is_excluded_from(lease.pool) {
             add(lease.pool);
         }

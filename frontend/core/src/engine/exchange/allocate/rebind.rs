@@ -24,7 +24,7 @@ fn policy(cx: &Context<'_, '_>, leases: &Leases) -> RenewPolicy {
     if !cx.link.other_servers {
         return RenewPolicy { when_unknown: WhenUnknown::Create, not_found: NotFound::Skip };
     }
-    let knows_all = cx.sole_server && leases.is_loaded() && leases.is_replay_complete();
+    let knows_all = cx.sole_server && leases.session().is_loaded() && leases.session().is_replay_complete();
     let when_unknown = match cx.link.rapid_commit {
         true => WhenUnknown::Create,
         false if knows_all && !lists_foreign_lease(cx, leases) => WhenUnknown::NoBinding,

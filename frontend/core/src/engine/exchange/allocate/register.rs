@@ -24,9 +24,9 @@ pub(super) fn answer(cx: &Context<'_, '_>, leases: &mut Leases) -> Result<Plan, 
     let address = Prefix::address(registration.address);
     if !cx.link.prefixes.iter().any(|on_link| on_link.contains(address))
         && !cx.host.is_some_and(|host| host.fixed.iter().any(|fixed| fixed.contains(address)))
-        && !leases.is_in_prefix_of(cx.link.id, cx.duid, registration.address)
+        && !leases.table().is_in_prefix_of(cx.link.id, cx.duid, registration.address)
     {
-        leases.log_registration(RegistrationOutcome::OffLink, registration.address, cx.link.id);
+        leases.registration_log().push(RegistrationOutcome::OffLink, registration.address, cx.link.id);
         return Err(Discard::RegistrationOffLink);
     }
     let link = (cx.link.id, cx.limits.unwrap_or(&cx.link.limits));

@@ -194,14 +194,16 @@ fn move_between_classes(
         is_held(cx, lease) || is_listed && cx.answers_for_listed(lease) && !cx.is_off_link(lease.prefix)
     };
     let is_disallowed = |lease: &&KnownLease| {
-        cx.is_excluded_from(lease.pool) && is_in_use(lease) && leases.pool_contains(lease.pool, lease.prefix)
+        cx.is_excluded_from(lease.pool)
+            && is_in_use(lease)
+            && leases.own_network().pool_contains(lease.pool, lease.prefix)
     };
     let old = known.iter().find(is_disallowed)?.prefix;
     let disallowed: Prefixes = known.iter().filter(is_disallowed).map(|lease| lease.prefix).collect();
     let ia_ref = cx.ia_ref(ia);
     let mut answer = IaAnswer::new(ia);
     for prefix in held(cx, known).filter(|prefix| !disallowed.contains(prefix)) {
-        if !leases.is_orphaned(prefix) {
+        if !leases.table().is_orphaned(prefix) {
             extend_held(cx, leases, ia_ref, prefix, &mut answer);
         }
     }
@@ -209,7 +211,7 @@ fn move_between_classes(
         let hints = Hints::replacing(cx, ia, old);
         let extra = cx.extra();
         let wanted = hints.to_request(cx, extra.as_ref(), disallowed.len());
-        let terms = search_once(cx, ia, || leases.create(cx.now, ia_ref, &wanted)).ok()?;
+        let terms = search_once(cx, ia, || leases.create(cx.now, ia_ref, &wanted, cx.effects)).ok()?;
         answer.entries.push(extended(terms));
     } else if !cx.was_held
         && answer.entries.iter().any(|entry| entry.extended && listed.contains(&entry.prefix))
@@ -225,7 +227,8 @@ fn move_between_classes(
 
 /// PD-14: an orphaned lease in the response, if no lease is extended.
 fn find_orphaned(leases: &Leases, answer: &IaAnswer) -> Option<Prefix> {
-    let is_orphaned = |entry: &&LeaseEntry| entry.valid > Lifetime::ZERO && leases.is_orphaned(entry.prefix);
+    let is_orphaned =
+        |entry: &&LeaseEntry| entry.valid > Lifetime::ZERO && leases.table().is_orphaned(entry.prefix);
     if answer.has_extended() {
         None
     } else {
@@ -247,7 +250,7 @@ fn replace(
 ) {
     let mut orphans = 0;
     for prefix in held(cx, known) {
-        if leases.is_orphaned(prefix) {
+        if leases.table().is_orphaned(prefix) {
             orphans += 1;
         } else if !answer.entries.iter().any(|entry| entry.prefix == prefix) {
             extend_held(cx, leases, cx.ia_ref(ia), prefix, answer);
@@ -259,7 +262,7 @@ fn replace(
     let hints = Hints::replacing(cx, ia, old);
     let extra = cx.extra();
     let wanted = hints.to_request(cx, extra.as_ref(), orphans);
-    match search_once(cx, ia, || leases.create(cx.now, cx.ia_ref(ia), &wanted)) {
+    match search_once(cx, ia, || leases.create(cx.now, cx.ia_ref(ia), &wanted, cx.effects)) {
         Ok(terms) => answer.entries.push(extended(terms)),
         Err(NoLease::Unavailable) => answer.outcome = IaOutcome::Unavailable,
         // The client keeps the old lease until it expires.
@@ -280,7 +283,7 @@ fn inquire(
         if !cx.try_claim(false) {
             break;
         }
-        let pool = leases.pool_of(*prefix).map(|pool| pool.id);
+        let pool = leases.own_network().pool_of(*prefix).map(|pool| pool.id);
         let open = pool.filter(|pool| may_assign && cx.pools.contains(*pool));
         let extra = cx.extra();
         let wanted =
@@ -304,7 +307,7 @@ fn create_binding(
             let hints = Hints::among(cx, leases, ia, unclaimed.iter().copied());
             let extra = cx.extra();
             let wanted = hints.to_request(cx, extra.as_ref(), count_unusable(cx, known));
-            match search_once(cx, ia, || leases.create(cx.now, cx.ia_ref(ia), &wanted)) {
+            match search_once(cx, ia, || leases.create(cx.now, cx.ia_ref(ia), &wanted, cx.effects)) {
                 Ok(terms) => answer.entries.push(extended(terms)),
                 Err(refusal) => refuse(answer, refusal),
             }

@@ -48,10 +48,13 @@ fn assign(cx: &Context<'_, '_>, leases: &mut Leases, ia: &Ia<'_>) -> IaAnswer {
         let extra = cx.extra();
         let hints = Hints::with_length(alternative.length, cx, leases, ia);
         let wanted = hints.to_request(cx, extra.as_ref(), existing.kept.len());
-        let is_available =
-            || leases.offer(cx.now, ia_ref, &wanted).is_ok_and(|offered| alternative.is_met_by(&offered));
+        let is_available = || {
+            leases
+                .offer(cx.now, ia_ref, &wanted, cx.effects)
+                .is_ok_and(|offered| alternative.is_met_by(&offered))
+        };
         if (alternative.only.is_none() || is_available())
-            && let Ok(terms) = leases.create(cx.now, ia_ref, &wanted)
+            && let Ok(terms) = leases.create(cx.now, ia_ref, &wanted, cx.effects)
         {
             answer.entries.push(extended(terms));
             return answer;
@@ -69,7 +72,7 @@ fn assign(cx: &Context<'_, '_>, leases: &mut Leases, ia: &Ia<'_>) -> IaAnswer {
     if answer.entries.is_empty() {
         let (hints, extra) = (Hints::of(cx, leases, ia), cx.extra());
         let wanted = hints.to_request(cx, extra.as_ref(), existing.replaces);
-        let terms = search_once(cx, ia, || leases.create(cx.now, ia_ref, &wanted));
+        let terms = search_once(cx, ia, || leases.create(cx.now, ia_ref, &wanted, cx.effects));
         if terms.is_err() {
             for prefix in &existing.disallowed {
                 extend_held(cx, leases, ia_ref, *prefix, &mut answer);
@@ -108,7 +111,7 @@ impl IaLeases {
         let known = known_leases(leases, cx.ia_ref(ia));
         let mut existing = Self::default();
         for lease in known.iter().filter(|lease| is_held(cx, lease)) {
-            let list = match leases.pool_contains(lease.pool, lease.prefix) {
+            let list = match leases.own_network().pool_contains(lease.pool, lease.prefix) {
                 true if cx.pools.is_closed(lease.pool) => &mut existing.disallowed,
                 true => &mut existing.kept,
                 false => &mut existing.orphaned,
@@ -117,7 +120,8 @@ impl IaLeases {
         }
         existing.replaces = existing.orphaned.len() + existing.disallowed.len() + count_unusable(cx, &known);
         let mut ended = known.iter().filter(|k| k.state.is_revivable() && cx.pools.contains(k.pool));
-        existing.revivable = ended.find(|k| leases.pool_contains(k.pool, k.prefix)).map(|k| k.prefix);
+        existing.revivable =
+            ended.find(|k| leases.own_network().pool_contains(k.pool, k.prefix)).map(|k| k.prefix);
         match existing.revivable {
             _ if ia.kind == IaKind::Na => {}
             _ if !existing.kept.is_empty() => existing.follow_hints(cx, leases, ia, &known),
@@ -141,7 +145,8 @@ impl IaLeases {
             keep_length(&mut self.kept, kept.len_bits());
             return;
         }
-        let is_ours = |prefix: &Prefix| leases.pool_of(*prefix).is_some_and(|p| cx.pools.contains(p.id));
+        let is_ours =
+            |prefix: &Prefix| leases.own_network().pool_of(*prefix).is_some_and(|p| cx.pools.contains(p.id));
         let length = length_hint(ia);
         if let Some(hinted) = listed_prefixes(ia).find(is_ours) {
             if keep_length(&mut self.kept, hinted.len_bits()) {

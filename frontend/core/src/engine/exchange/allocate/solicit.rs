@@ -41,7 +41,7 @@ pub(super) fn answer(cx: &Context<'_, '_>, leases: &mut Leases) -> Result<Plan, 
                 offered: &offered,
                 ..*wanted
             };
-            let search = || leases.offer(cx.now, cx.ia_ref(ia), &wanted);
+            let search = || leases.offer(cx.now, cx.ia_ref(ia), &wanted, cx.effects);
             let terms = if scope == Scope::AllPools { search_once(cx, ia, search) } else { search() };
             is_new.set(is_new.get() || terms.is_ok());
             terms
@@ -58,9 +58,9 @@ pub(super) fn answer(cx: &Context<'_, '_>, leases: &mut Leases) -> Result<Plan, 
 /// Whether Rapid Commit is safe. While this frontend is disconnected, its partner answers the same clients, and each
 /// would get two leases. Given two Advertises, a client chooses one.
 fn may_rapid_commit(cx: &Context<'_, '_>, leases: &Leases) -> bool {
-    leases.is_connected()
+    leases.session().is_connected()
         || cx.relationship.answering == Answering::Any
-        || cx.relationship.partner_of(leases.frontend()).is_none()
+        || cx.relationship.partner_of(leases.session().frontend()).is_none()
 }
 
 /// Offers what a Request would assign, without recording it. `offer` searches for a new lease.

@@ -22,7 +22,7 @@ use crate::engine::exchange::reply::pending::ReplyMeta;
 use crate::engine::exchange::reply::{encode, legacy};
 use crate::engine::exchange::responder::hold_queue::WaitReason;
 use crate::engine::exchange::responder::selection::{Claim, other_servers};
-use crate::engine::leases::NoLease;
+use crate::engine::leases::{NoLease, ReplyEffects};
 use leasehold_proto::network::auto::configured_name;
 use smallvec::SmallVec;
 use std::cell::{Cell, OnceCell};
@@ -37,6 +37,7 @@ struct Inbound<'a, 'm> {
     profile: &'a ClientProfile,
     temporary: &'a [TemporaryIa<'m>],
     trigger: Trigger<'a>,
+    effects: &'a ReplyEffects,
 }
 
 impl Handler<'_> {
@@ -49,17 +50,18 @@ impl Handler<'_> {
         trigger: Trigger<'_>,
     ) -> Result<Disposition, Discard> {
         let Claim { at, key, cause, went_unanswered } = claimed;
-        let mut outcome = self.reply(at, sender, profile, cause, trigger);
+        let effects = ReplyEffects::default();
+        let mut outcome = self.reply(at, sender, profile, cause, trigger, &effects);
         let should_wait = match (outcome, sender.message.client_id) {
             // Already held for this reason. The caller puts it back with its original arrival time, so that the total
             // wait does not grow.
             (Err(Discard::AdoptionPending), _) if trigger == Trigger::RetryClaims => true,
             (Err(Discard::UnrecordedLease), _) if trigger == Trigger::RetryClaims => {
-                !self.leases.is_replay_complete()
+                !self.leases.session().is_replay_complete()
             }
             (Err(Discard::RangePending), _) if matches!(trigger, Trigger::RangeGranted { .. }) => true,
             (Err(Discard::AdoptionPending), Some(duid)) => {
-                let client = self.leases.client_hash(at.link_id(), duid);
+                let client = self.leases.records().client_hash(at.link_id(), duid);
                 let is_held = self.hold(key, WaitReason::Decision(client), sender.packet);
                 if is_held {
                     self.trace.update(|event| trace_event::claims(event, self.leases, at.link_id(), duid));
@@ -69,27 +71,38 @@ impl Handler<'_> {
             // The store may be back before the client retransmits.
             (Err(Discard::UnrecordedLease), Some(duid))
                 if matches!(trigger, Trigger::Arrived | Trigger::CaughtUp { .. })
-                    && !self.leases.is_replay_complete() =>
+                    && !self.leases.session().is_replay_complete() =>
             {
-                let client = self.leases.client_hash(at.link_id(), duid);
+                let client = self.leases.records().client_hash(at.link_id(), duid);
                 self.hold(key, WaitReason::Decision(client), sender.packet)
             }
             (Err(Discard::RangePending), _) => {
-                let pools = self.leases.awaited_ranges();
+                let pools = effects.awaited_ranges();
                 self.hold(key, WaitReason::Range { pools, is_decided: trigger.is_decided() }, sender.packet)
             }
             _ => false,
         };
         if should_wait {
-            return Ok(Disposition::MessageHeld);
+            return Ok(match outcome {
+                Err(Discard::RangePending) => Disposition::AwaitingRange(effects.awaited_ranges()),
+                _ => Disposition::MessageHeld,
+            });
         }
         // If the message cannot be held, answer it with what is known now.
+        let effects = ReplyEffects::default();
         match outcome {
             Err(Discard::AdoptionPending) => {
-                outcome = self.reply(at, sender, profile, cause, Trigger::Undecided);
+                outcome = self.reply(at, sender, profile, cause, Trigger::Undecided, &effects);
             }
             Err(Discard::RangePending) => {
-                outcome = self.reply(at, sender, profile, cause, Trigger::RangeTimeout { is_decided: true });
+                outcome = self.reply(
+                    at,
+                    sender,
+                    profile,
+                    cause,
+                    Trigger::RangeTimeout { is_decided: true },
+                    &effects,
+                );
             }
             _ => {}
         }
@@ -110,24 +123,24 @@ impl Handler<'_> {
         profile: &ClientProfile,
         cause: Option<Cause>,
         trigger: Trigger<'_>,
+        effects: &ReplyEffects,
     ) -> Result<Disposition, Discard> {
         let Sender { message, relay, packet } = sender;
         let obeys_rfc_8415 = at.topology.network().legacy;
         let temporary = if obeys_rfc_8415 { legacy::temporary_ias(message)? } else { SmallVec::new() };
-        let inbound = Inbound { sender, profile, temporary: &temporary, trigger };
+        let inbound = Inbound { sender, profile, temporary: &temporary, trigger, effects };
         let mut cx = self.context(at, inbound);
         let records_leases = message.kind == MessageKind::Request || message.rapid_commit;
         if records_leases && !encode::has_room(&cx, packet.bytes.len(), self.replies.begin()) {
             return Err(Discard::ReplyTooLong);
         }
-        self.leases.start_reply();
         let before = self.trace.event().is_some().then(|| trace_event::before(&cx, self.leases));
-        cx.defers_first_copy = !self.leases.is_replay_complete() && self.is_first_copy(&cx, cause);
+        cx.defers_first_copy = !self.leases.session().is_replay_complete() && self.is_first_copy(&cx, cause);
         let planned = plan_response(&cx, self.leases);
         if cx.defers_first_copy && matches!(planned, Err(Discard::UnrecordedLease)) {
             self.record_first_copy(&cx);
         }
-        if self.leases.awaited_ranges() != [None; 2] {
+        if cx.effects.awaited_ranges() != [None; 2] {
             return Err(Discard::RangePending);
         }
         let mut plan = match planned {
@@ -136,7 +149,7 @@ impl Handler<'_> {
             Err(Discard::NothingToSay) if message.ias.is_empty() && !temporary.is_empty() => Plan::reply(),
             Err(reason) => return Err(reason),
         };
-        let is_partial = plan.retry_soon || self.leases.has_skipped_pool();
+        let is_partial = plan.retry_soon || effects.has_skipped_pool();
         if is_partial && !plan.assigns_nothing() && self.should_defer_partial(at, sender, cx.client_hash) {
             return Err(Discard::RangesDry);
         }
@@ -182,7 +195,7 @@ impl Handler<'_> {
             self.trace.update(|event| trace_event::answer(event, &before, &plan, &cx, self.leases, written));
         }
         let to = encode::reply_to(packet, relay);
-        if let Some(wait) = self.leases.reply_commit_wait() {
+        if let Some(wait) = effects.commit_wait() {
             let mut meta = ReplyMeta::new(self.now, to, wait, &plan, cx.duid, cause);
             meta.traced = self.trace.mark();
             if self.exchange.pending.push(out, meta) {
@@ -236,7 +249,7 @@ impl Handler<'_> {
             let other = LinkAndServer { server, ..at };
             let cx = self.context(other, inbound);
             let planned = plan_response(&cx, self.leases);
-            if self.leases.awaited_ranges() != [None; 2] {
+            if cx.effects.awaited_ranges() != [None; 2] {
                 return Err(Discard::RangePending);
             }
             match planned {
@@ -263,7 +276,8 @@ impl Handler<'_> {
 
     #[inline]
     fn context<'a, 'm>(&self, at: LinkAndServer<'a>, inbound: Inbound<'a, 'm>) -> Context<'a, 'm> {
-        let Inbound { sender: Sender { message, relay, packet }, profile, temporary, trigger } = inbound;
+        let Inbound { sender: Sender { message, relay, packet }, profile, temporary, trigger, effects } =
+            inbound;
         let duid = message.client_id.unwrap_or_default();
         let link = at.topology.link(at.link);
         Context {
@@ -291,12 +305,13 @@ impl Handler<'_> {
                 message,
                 link,
                 at.relationship(),
-                self.leases.incarnation(),
-                || self.leases.cluster_time_at_most(self.now),
+                self.leases.session().epoch().incarnation(),
+                || self.leases.session().cluster_time_at_most(self.now),
             ),
             extra: OnceCell::new(),
             extra_with_key: OnceCell::new(),
             lists_own_lease: OnceCell::new(),
+            effects,
             may_wait: !matches!(trigger, Trigger::RangeTimeout { .. } | Trigger::Undecided),
             claims_left: Cell::new((!trigger.is_decided()).then_some(CLAIMS_PER_MESSAGE)),
             refusals: Default::default(),

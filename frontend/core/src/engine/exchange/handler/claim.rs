@@ -42,8 +42,9 @@ impl Handler<'_> {
         identity: &ClientIdentity<'_>,
         trigger: Trigger<'_>,
     ) -> Result<Option<Claim<'t>>, Discard> {
-        let server =
-            choose_server(topology, message, link, identity, |lease| self.leases.is_reserved(lease))?;
+        let server = choose_server(topology, message, link, identity, |lease| {
+            self.leases.records().is_reserved(lease)
+        })?;
         let at = LinkAndServer { topology, link, server };
         self.trace.update(|event| trace_event::server(event, at.relationship()));
         if trigger == Trigger::Arrived {
@@ -86,7 +87,7 @@ impl Handler<'_> {
                 let is_deferred = matches!(trigger, Trigger::StatusChanged { .. });
                 let relay = relay.map(|_| packet.source.to_bits());
                 let mut selection = self.selection_for(at, identity.bytes(), relay);
-                let interrupted_since = self.leases.interrupted_since(self.now, selection.partner);
+                let interrupted_since = self.leases.session().interrupted_since(self.now, selection.partner);
                 selection.offered = self.offered_by(at, selection.partner, message);
                 selection.offered_while_interrupted = self.is_offered_while_interrupted(
                     at,
@@ -157,15 +158,16 @@ impl Handler<'_> {
         relay: Option<u128>,
     ) -> Selection<'t> {
         let (relationship, link) = (at.relationship(), at.link_id());
-        let partner = relationship.partner_of(self.leases.frontend());
+        let partner = relationship.partner_of(self.leases.session().frontend());
         // In hot standby the primary owns all buckets, so skip the hash.
         let needs_bucket = relationship.buckets == BucketMode::LoadBalancing || self.trace.is_enabled();
         Selection {
             relationship,
             partner,
-            own_status: self.leases.own_service(link, relay),
-            partner_status: partner
-                .map_or(ServiceStatus::HEALTHY, |partner| self.leases.service_of(partner, link, relay)),
+            own_status: self.leases.session().own_service(link, relay),
+            partner_status: partner.map_or(ServiceStatus::HEALTHY, |partner| {
+                self.leases.session().service_of(partner, link, relay)
+            }),
             bucket: if needs_bucket { at.topology.bucket_key(at.server).bucket(client) } else { 0 },
             offered: None,
             offered_while_interrupted: false,
@@ -188,12 +190,13 @@ impl Handler<'_> {
         }
         if matches!(message.kind, MessageKind::Renew | MessageKind::Rebind)
             && self.exchange.new_partners.is_new(self.now, at.relationship().id)
-            && self.leases.is_connected()
+            && self.leases.session().is_connected()
             && self.hold_for_update(claimed, Cause::NewPartner, (message, packet))
         {
             return Ok(());
         }
-        let partner = at.relationship().partner_of(self.leases.frontend()).ok_or(Discard::NotOurs)?;
+        let partner =
+            at.relationship().partner_of(self.leases.session().frontend()).ok_or(Discard::NotOurs)?;
         let (partner, link) = (partner.clone(), at.link_id());
         let digest = self.release_digest(link, message);
         let is_held = self.hold(*key, WaitReason::Partner { partner, link, digest }, packet);
@@ -215,16 +218,16 @@ impl Handler<'_> {
             _ => true,
         };
         let (Some(duid), link) = (message.client_id, at.link_id()) else { return false };
-        if !needs_leases || self.leases.is_loaded() {
+        if !needs_leases || self.leases.session().is_loaded() {
             return false;
         }
-        if !self.leases.lookup_pending_or_request(self.now, link, duid) {
+        if !self.leases.lookup_pending_or_request(link, duid) {
             return false;
         }
         if matches!(self.exchange.hold_queue.find(*key), Some((_, WaitReason::Lookup(_)))) {
             return true;
         }
-        let client = self.leases.client_hash(link, duid);
+        let client = self.leases.records().client_hash(link, duid);
         self.hold(*key, WaitReason::Lookup(client), packet)
     }
 
@@ -255,7 +258,9 @@ impl Handler<'_> {
             let ia_ref =
                 IaRef { link, duid, kind: ia.kind, iaid: Iaid(ia.iaid), client_hash: None, limits: None };
             for prefix in listed_prefixes(ia) {
-                let Some((version, valid_until)) = self.leases.version_of(ia_ref, prefix) else { continue };
+                let Some((version, valid_until)) = self.leases.records().version_of(ia_ref, prefix) else {
+                    continue;
+                };
                 any = true;
                 hash.write(&prefix.bits().to_be_bytes());
                 hash.write(&[prefix.len_bits()]);

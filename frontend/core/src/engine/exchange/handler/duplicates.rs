@@ -37,21 +37,24 @@ impl Handler<'_> {
         {
             return None;
         }
-        if is_request && !self.leases.is_connected() {
+        if is_request && !self.leases.session().is_connected() {
             let mut listed = listed_by_ia(at.link_id(), message);
-            if listed
-                .any(|(ia, prefix)| self.leases.has_ended(ia, prefix) && !self.leases.is_reserved(prefix))
-            {
+            if listed.any(|(ia, prefix)| {
+                self.leases.records().has_ended(ia, prefix) && !self.leases.records().is_reserved(prefix)
+            }) {
                 return Some(OfferedBy::Partner);
             }
         }
         let requested =
             message.ias.iter().flat_map(|ia| ia.leases()).filter_map(|lease| listed_prefix(&lease));
         // Either partner may assign a fixed lease, so the owner of its range is irrelevant.
-        let requested = requested.filter(|prefix| !self.leases.is_reserved(*prefix));
+        let requested = requested.filter(|prefix| !self.leases.records().is_reserved(*prefix));
         // Ignore free leases: only one partner may know their previous client, and both must reach the same decision.
         let is_held = |prefix| {
-            self.leases.binding_and_state(prefix).is_some_and(|(_, state)| state != LeaseState::Free)
+            self.leases
+                .records()
+                .binding_and_state(prefix)
+                .is_some_and(|(_, state)| state != LeaseState::Free)
         };
         // A Solicit lists the client's previous leases. Either partner can offer those that it still holds.
         let requested = requested.filter(|prefix| is_request || !is_held(*prefix));
@@ -60,7 +63,9 @@ impl Handler<'_> {
             Owner::Partner(owner) if owner == partner => Some(OfferedBy::Partner),
             // A disconnected frontend misses grants to its partner. Either partner may offer a recorded lease.
             Owner::Nobody
-                if is_request && !self.leases.is_connected() && self.leases.pool_of(prefix).is_some() =>
+                if is_request
+                    && !self.leases.session().is_connected()
+                    && self.leases.own_network().pool_of(prefix).is_some() =>
             {
                 (!is_held(prefix)).then_some(OfferedBy::Partner)
             }
@@ -99,7 +104,8 @@ impl Handler<'_> {
             if is_new {
                 offers.record_solicit(relationship, client);
             }
-            return chose_partner && !ias_of(at.link_id(), message).any(|ia| self.leases.has_lease(ia));
+            return chose_partner
+                && !ias_of(at.link_id(), message).any(|ia| self.leases.records().has_lease(ia));
         }
         if offered == Some(OfferedBy::Partner) && offers.should_defer(self.now, since, relationship, client) {
             return !listed_by_ia(at.link_id(), message).any(|(ia, prefix)| self.may_offer_again(ia, prefix));
@@ -109,8 +115,8 @@ impl Handler<'_> {
 
     /// Whether this frontend can offer an IA its previous lease. Reviving an ended lease requires the store (R7).
     fn may_offer_again(&self, ia: IaRef<'_>, prefix: Prefix) -> bool {
-        self.leases.has_record_of(ia, prefix)
-            && (self.leases.is_connected() || !self.leases.has_ended(ia, prefix))
+        self.leases.records().has_record_of(ia, prefix)
+            && (self.leases.session().is_connected() || !self.leases.records().has_ended(ia, prefix))
     }
 
     /// Whether the partner might also answer a message that this frontend answers for `cause`.
@@ -135,7 +141,9 @@ impl Handler<'_> {
                     && message.kind == MessageKind::Request
                     && selection.offered == Some(OfferedBy::Partner)
             }
-            Cause::Bucket | Cause::RangeOwner => is_early && self.leases.was_recently_down(self.now),
+            Cause::Bucket | Cause::RangeOwner => {
+                is_early && self.leases.session().was_recently_down(self.now)
+            }
             _ => false,
         }
     }
@@ -151,8 +159,8 @@ impl Handler<'_> {
         let mut ias = ias_of(at.link_id(), message).zip(&message.ias);
         assigns
             && ias.any(|(ia, sent)| {
-                !self.leases.has_lease(ia)
-                    && !listed_prefixes(sent).any(|prefix| self.leases.has_fixed(ia, prefix))
+                !self.leases.records().has_lease(ia)
+                    && !listed_prefixes(sent).any(|prefix| self.leases.records().has_fixed(ia, prefix))
             })
     }
 
@@ -164,7 +172,7 @@ impl Handler<'_> {
         message: &ClientMessage<'_>,
         packet: &Packet<'_>,
     ) -> bool {
-        self.leases.is_catching_up(self.now)
+        self.leases.session().is_catching_up(self.now)
             && self.needs_to_catch_up(claimed, message)
             && self.hold(
                 claimed.key,
@@ -185,7 +193,7 @@ impl Handler<'_> {
         // An Advertise triggers an immediate Request, and the partner may not yet know that this frontend is back.
         has_one_responder
             && (message.kind == MessageKind::Solicit || self.may_get_two_leases(claimed.at, message))
-            || wants_leases && self.leases.cluster_time_at_most(self.now).is_none()
+            || wants_leases && self.leases.session().cluster_time_at_most(self.now).is_none()
     }
 
     /// Whether the message's bindings have changed after log index `read`. Release and Decline use a digest instead
@@ -197,7 +205,7 @@ impl Handler<'_> {
         read: LogIndex,
     ) -> bool {
         !matches!(message.kind, MessageKind::Release | MessageKind::Decline)
-            && self.leases.has_changed_since(ias_of(link, message), read)
+            && self.leases.records().has_changed_since(ias_of(link, message), read)
     }
 
     /// Holds a message that the partner may have answered, until its binding update has had time to arrive.
@@ -208,13 +216,13 @@ impl Handler<'_> {
         (message, packet): (&ClientMessage<'_>, &Packet<'_>),
     ) -> bool {
         let Claim { at, key, went_unanswered, .. } = *claimed;
-        let Some(partner) = at.relationship().partner_of(self.leases.frontend()).cloned() else {
+        let Some(partner) = at.relationship().partner_of(self.leases.session().frontend()).cloned() else {
             return false;
         };
         let link = at.link_id();
         // This frontend's own pending update would be mistaken for the partner's.
-        let has_pending = self.leases.has_pending_updates(ias_of(link, message));
-        let read = if has_pending { LogIndex(u64::MAX) } else { self.leases.events_read() };
+        let has_pending = self.leases.records().has_pending_updates(ias_of(link, message));
+        let read = if has_pending { LogIndex(u64::MAX) } else { self.leases.session().events_read() };
         self.hold(key, WaitReason::BindingUpdate { partner, link, read, cause, went_unanswered }, packet)
     }
 }

@@ -32,7 +32,9 @@ impl Handler<'_> {
         let timeout = match message.kind {
             MessageKind::Solicit => SOLICIT_DEFERRAL,
             // Without the store, the partner's status is unknown, and the client has a lease to lose.
-            MessageKind::Renew | MessageKind::Rebind if self.leases.is_connected() => RENEWAL_DEFERRAL,
+            MessageKind::Renew | MessageKind::Rebind if self.leases.session().is_connected() => {
+                RENEWAL_DEFERRAL
+            }
             _ => return false,
         };
         let selection = self.selection_for(
@@ -96,6 +98,7 @@ pub(super) fn may_change_server(cx: &Context<'_, '_>, leases: &Leases, plan: &Pl
     !cx.sole_server
         && plan.ias.iter().any(|ia| ia.refusal == Some(NoLease::Exhausted))
         && !leases
+            .records()
             .leases_of_client(cx.link.id, cx.duid, cx.client_hash)
             .any(|(_, lease)| cx.answers_for(&lease))
 }

@@ -49,7 +49,7 @@ enum SendOutcome {
 impl Handler<'_> {
     /// Queues a request from the store.
     pub(crate) fn enqueue_reconfigure(&mut self, request: Arc<ReconfigureCommand>) {
-        if !self.exchange.reconfigures.enqueue(request, self.leases.records_epoch()) {
+        if !self.exchange.reconfigures.enqueue(request, self.leases.session().epoch()) {
             self.counters.reconfigure_requests_dropped += 1;
         }
     }
@@ -61,7 +61,7 @@ impl Handler<'_> {
             return;
         }
         reconfigures.next_step = self.now + STEP_INTERVAL;
-        if !self.leases.sends_reconfigures() {
+        if !self.leases.session().sends_reconfigures() {
             return;
         }
         let Some(topology) = self.local.topology() else { return };
@@ -73,11 +73,11 @@ impl Handler<'_> {
     /// Continues scanning the records for the oldest request.
     fn advance_job(&mut self, topology: &Topology) {
         let Some(mut job) = self.exchange.reconfigures.jobs.pop_front() else { return };
-        let epoch = self.leases.records_epoch();
+        let epoch = self.leases.session().epoch();
         if job.epoch != epoch {
             (job.at, job.epoch) = (0, epoch);
         }
-        let end = self.leases.records_end();
+        let end = self.leases.table().records_end();
         let until = job.at.saturating_add(RECORDS_PER_STEP).min(end);
         let mut found = 0;
         while job.at < until && found < SENDS_PER_STEP && self.exchange.reconfigures.clients.has_room() {
@@ -104,7 +104,7 @@ impl Handler<'_> {
         request: &ReconfigureCommand,
         at: u32,
     ) -> Option<(u64, Target, bool)> {
-        let acceptor = self.leases.acceptor_at(at)?;
+        let acceptor = self.leases.table().acceptor_at(at)?;
         let binding = acceptor.binding;
         let is_covered = match &request.scope {
             ReconfigureScope::Client(duid) => binding.duid == *duid,
@@ -144,7 +144,7 @@ impl Handler<'_> {
         while let Some((_, key, target)) =
             self.exchange.reconfigures.deferred.pop_front_if(|(due, ..)| *due <= now)
         {
-            let is_responsible = self.leases.acceptor(target.prefix).is_some_and(|acceptor| {
+            let is_responsible = self.leases.table().acceptor(target.prefix).is_some_and(|acceptor| {
                 // A client that has since extended its lease has the current options, whichever message was
                 // requested.
                 acceptor.contact <= target.contact
@@ -176,7 +176,7 @@ impl Handler<'_> {
     }
 
     fn send_to(&mut self, topology: &Topology, target: &Target) -> SendOutcome {
-        let acceptor = self.leases.acceptor(target.prefix);
+        let acceptor = self.leases.table().acceptor(target.prefix);
         let acceptor = acceptor.filter(|acceptor| acceptor.binding.duid == target.duid);
         let Some(acceptor) = acceptor else { return SendOutcome::Cancelled };
         let Some(location) = location_of(topology, &acceptor) else { return SendOutcome::Cancelled };

@@ -33,7 +33,9 @@ impl<'e> Handler<'e> {
                         self.counters.record_answer(message_type, cause);
                         self.trace.answered(message_type, cause);
                     }
-                    Disposition::MessageHeld | Disposition::ReplyPending => self.trace.waiting(),
+                    Disposition::MessageHeld | Disposition::AwaitingRange(_) | Disposition::ReplyPending => {
+                        self.trace.waiting()
+                    }
                 }
                 Some(handled)
             }
@@ -59,7 +61,7 @@ impl<'e> Handler<'e> {
         validate_sender(message, relay.map_or(packet.source, RelayChain::client_address))?;
         let location = self.locate(sender, trigger)?;
         let identity = ClientIdentity::new(message, relay, packet, |client| {
-            self.leases.client_hash(location.link().id, client)
+            self.leases.records().client_hash(location.link().id, client)
         });
         let profile = self.admit(location, sender, &identity, trigger)?;
         match self.claim(location, sender, &identity, trigger)? {
@@ -138,7 +140,7 @@ impl<'e> Handler<'e> {
         let location = Location { topology, link };
         self.trace.update(|event| trace_event::link(event, location.link(), by));
         let identity = ClientIdentity::new(message, None, packet, |client| {
-            self.leases.client_hash(location.link().id, client)
+            self.leases.records().client_hash(location.link().id, client)
         });
         self.admit(location, sender, &identity, Trigger::Arrived)?;
         let mut out = Writer::new(self.replies.begin(), encode::PAYLOAD_LEN_MAX);

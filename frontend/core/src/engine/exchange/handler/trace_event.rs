@@ -28,7 +28,7 @@ const STRUCTURAL_OPTIONS: [u16; 6] =
 
 /// Starts the event for a message if its client is traced.
 pub(super) fn start(handler: &mut Handler<'_>, packet: &Packet<'_>, trigger: &'static str) {
-    let cluster_at_most = handler.leases.cluster_time_at_most(handler.now);
+    let cluster_at_most = handler.leases.session().cluster_time_at_most(handler.now);
     let interfaces = handler.local.interfaces();
     handler.trace.begin(TracedMessage { now: handler.now, packet, interfaces, cluster_at_most, trigger });
 }
@@ -138,7 +138,8 @@ pub(super) fn answer(
         }
     }
     for (prefix, state) in &before.0 {
-        let Some((_, now)) = leases.binding_and_state(*prefix).filter(|(_, now)| now != state) else {
+        let Some((_, now)) = leases.records().binding_and_state(*prefix).filter(|(_, now)| now != state)
+        else {
             continue;
         };
         let rule = match cx.message.kind {

@@ -1,7 +1,7 @@
 //! Why a message is handled, and with what outcome.
 
 use crate::engine::counters::Cause;
-use leasehold_proto::types::{FrontendId, LogIndex};
+use leasehold_proto::types::{FrontendId, LogIndex, PoolId};
 
 /// Why a message is being handled.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -62,6 +62,8 @@ pub(super) enum Disposition {
     Answered { message_type: u8, cause: Option<Cause>, refuses: bool },
     /// The message, or an earlier copy of it, is held.
     MessageHeld,
+    /// Like `MessageHeld`, until a range of this address pool or prefix pool is granted.
+    AwaitingRange([Option<PoolId>; 2]),
     /// The Reply is waiting for the store to commit its leases.
     ReplyPending,
 }

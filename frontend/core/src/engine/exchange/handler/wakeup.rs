@@ -24,26 +24,26 @@ impl Handler<'_> {
     /// The partner may already have answered some of them, which can leave a client with an unused lease (R9). Ruling
     /// that out would delay the takeover.
     pub(crate) fn on_status_change(&mut self, frontend: &FrontendId, link: Option<LinkId>) {
-        let partner = (frontend != self.leases.frontend()).then(|| frontend.clone());
+        let partner = (frontend != self.leases.session().frontend()).then(|| frontend.clone());
         self.wake(Wakeup::Deferred { partner, link });
     }
 
     /// Answers the messages held for this client's lookup.
     pub(crate) fn on_lookup(&mut self, link: LinkId, duid: &[u8]) {
-        let client = self.leases.client_hash(link, duid);
+        let client = self.leases.records().client_hash(link, duid);
         self.answer_waiting(&WaitReason::Lookup(client), Trigger::LookedUp);
     }
 
     /// Answers the messages held for this client's claims (R7).
     pub(crate) fn on_decision(&mut self, link: LinkId, duid: &[u8]) {
-        let client = self.leases.client_hash(link, duid);
+        let client = self.leases.records().client_hash(link, duid);
         self.answer_waiting(&WaitReason::Decision(client), Trigger::Decided);
     }
 
     /// Re-evaluates deferred messages, because a new configuration may change the responder.
     pub(crate) fn on_network_change(&mut self, before: Option<&Topology>) {
         if let (Some(before), Some(after)) = (before, self.local.topology()) {
-            self.exchange.new_partners.update(self.now, self.leases.frontend(), before, after);
+            self.exchange.new_partners.update(self.now, self.leases.session().frontend(), before, after);
         }
         self.wake(Wakeup::Deferred { partner: None, link: None });
     }
@@ -88,7 +88,7 @@ impl Handler<'_> {
         {
             let trigger = match message.waiting {
                 // Without a connection to the store, this frontend does not know what the partner did.
-                WaitReason::Partner { digest: Some(leases), .. } if self.leases.is_connected() => {
+                WaitReason::Partner { digest: Some(leases), .. } if self.leases.session().is_connected() => {
                     Trigger::Unhandled(leases)
                 }
                 WaitReason::Partner { .. } => {
@@ -134,8 +134,8 @@ impl Handler<'_> {
     /// Sends a pending reply unless it fails its own R4 check or the store refused its lease.
     fn send_pending(&mut self, reply: &PendingReply) {
         let meta = &reply.meta;
-        let is_committed = self.leases.is_committed(&meta.waits_for);
-        if !self.leases.may_release(self.now, meta.computed, &meta.waits_for) {
+        let is_committed = self.leases.session().is_committed(&meta.waits_for);
+        if !self.leases.session_mut().may_release(self.now, meta.computed, &meta.waits_for) {
             self.trace.record_outcome(self.now, meta.traced.as_deref(), Err(Discard::SentTooLate));
             return self.counters.record_discard(Discard::SentTooLate);
         }
@@ -199,10 +199,11 @@ impl Handler<'_> {
                         WaitReason::Lookup(_) => Trigger::LookedUp,
                         WaitReason::Decision(_) => Trigger::RetryClaims,
                     };
-                    self.leases.start_reply();
-                    self.resume(message, trigger);
+                    let outcome = self.resume(message, trigger);
                     answered += 1;
-                    if awaited.is_some() && self.leases.awaited_ranges().contains(&awaited) {
+                    if awaited.is_some()
+                        && matches!(outcome, Some(Disposition::AwaitingRange(pools)) if pools.contains(&awaited))
+                    {
                         misses += 1;
                         // The rest would keep waiting too. A few misses are normal, because some messages need a
                         // specific range.
@@ -219,25 +220,25 @@ impl Handler<'_> {
         }
     }
 
-    fn resume(&mut self, message: HeldMessage, trigger: Trigger<'_>) {
-        if self.reprocess(&message, trigger) {
+    fn resume(&mut self, message: HeldMessage, trigger: Trigger<'_>) -> Option<Disposition> {
+        let next_serial = self.exchange.hold_queue.serials().end;
+        let outcome = self.reprocess(&message, trigger);
+        let is_held = matches!(outcome, Some(Disposition::MessageHeld | Disposition::AwaitingRange(_)));
+        // A newly held copy replaces it, even under another key: the key depends on the link id.
+        if is_held && self.exchange.hold_queue.serials().end == next_serial {
             self.exchange.hold_queue.put_back(message);
         } else {
             self.exchange.hold_queue.recycle(message);
         }
+        outcome
     }
 
-    /// Answers a message if possible. Returns whether it should be put back unchanged.
-    fn reprocess(&mut self, message: &HeldMessage, trigger: Trigger<'_>) -> bool {
-        let next_serial = self.exchange.hold_queue.serials().end;
-        match self.process(&message.packet(), trigger) {
-            Some(Disposition::Answered { .. } | Disposition::ReplyPending) => {
-                self.counters.held_answered += 1
-            }
-            // A newly held copy replaces it, even under another key: the key depends on the link id.
-            Some(Disposition::MessageHeld) => return self.exchange.hold_queue.serials().end == next_serial,
-            None => {}
+    /// Answers a held message if possible.
+    fn reprocess(&mut self, message: &HeldMessage, trigger: Trigger<'_>) -> Option<Disposition> {
+        let outcome = self.process(&message.packet(), trigger);
+        if matches!(outcome, Some(Disposition::Answered { .. } | Disposition::ReplyPending)) {
+            self.counters.held_answered += 1;
         }
-        false
+        outcome
     }
 }

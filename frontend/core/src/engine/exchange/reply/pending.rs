@@ -67,8 +67,8 @@ impl ReplyMeta {
     pub(crate) fn is_valid(&self, leases: &Leases) -> bool {
         self.promised.iter().all(|prefix| {
             // The store never refuses a fixed lease.
-            leases.is_reserved(*prefix)
-                || leases.binding_and_state(*prefix).is_some_and(|(binding, state)| {
+            leases.records().is_reserved(*prefix)
+                || leases.records().binding_and_state(*prefix).is_some_and(|(binding, state)| {
                     state == LeaseState::Active && binding.duid.as_bytes() == self.client.as_slice()
                 })
         })
@@ -115,7 +115,7 @@ impl PendingReplies {
         from: usize,
     ) -> Option<(usize, PendingReply)> {
         let at = (from..self.ring.len()).find(|at| {
-            self.ring[*at].meta.due() <= now || leases.is_committed(&self.ring[*at].meta.waits_for)
+            self.ring[*at].meta.due() <= now || leases.session().is_committed(&self.ring[*at].meta.waits_for)
         })?;
         self.ring.remove(at).map(|reply| (at, reply))
     }
@@ -123,14 +123,14 @@ impl PendingReplies {
     /// Whether a wait has timed out or the commit position has changed.
     pub(crate) fn needs_scan(&self, now: LocalTime, leases: &Leases) -> bool {
         !self.ring.is_empty()
-            && (self.scanned != leases.committed() || self.next_due().is_some_and(|due| due <= now))
+            && (self.scanned != leases.session().committed() || self.next_due().is_some_and(|due| due <= now))
     }
 
     /// Records a complete or partial scan.
     pub(crate) fn scanned(&mut self, leases: &Leases, is_complete: bool) {
         self.more = !is_complete;
         if is_complete {
-            self.scanned = leases.committed();
+            self.scanned = leases.session().committed();
         }
     }
 

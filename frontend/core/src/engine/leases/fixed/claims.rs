@@ -2,9 +2,8 @@
 //!
 //! Partners cannot decide locally, because they might choose different clients.
 
-use crate::engine::leases::{IaRef, Leases, Notification};
-use leasehold_proto::host::Access;
-use leasehold_proto::lease::{LeaseUpdate, UpdateKind};
+use crate::engine::leases::api::Notification;
+use leasehold_proto::lease::LeaseUpdate;
 use leasehold_proto::time::LocalTime;
 use leasehold_proto::types::{Duid, LinkId, Prefix};
 use std::collections::BTreeMap;
@@ -16,12 +15,12 @@ const CLAIMS_MAX: usize = 4096;
 const CLAIM_TTL: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Default)]
-pub(super) struct Claims {
+pub(super) struct PortClaims {
     pending: BTreeMap<(Duid, Prefix), (LinkId, LocalTime)>,
     next_sweep: LocalTime,
 }
 
-impl Claims {
+impl PortClaims {
     /// Resolves a claim. Returns a notification if it was the client's last.
     pub(super) fn resolve(&mut self, duid: &Duid, prefix: Prefix) -> Option<Notification> {
         let key = (duid.clone(), prefix);
@@ -31,7 +30,7 @@ impl Claims {
         (!has_more).then_some(Notification::Decided { link, duid: key.0 })
     }
 
-    fn add(&mut self, now: LocalTime, claim: &LeaseUpdate) {
+    pub(super) fn add(&mut self, now: LocalTime, claim: &LeaseUpdate) {
         if now >= self.next_sweep {
             self.pending.retain(|_, (_, until)| now < *until);
             self.next_sweep = now + CLAIM_TTL;
@@ -39,34 +38,6 @@ impl Claims {
         if self.pending.len() < CLAIMS_MAX {
             self.pending
                 .insert((claim.binding.duid.clone(), claim.prefix), (claim.binding.link, now + CLAIM_TTL));
-        }
-    }
-}
-
-impl Leases {
-    /// Requests a port reservation for a client. Returns whether a decision will follow.
-    pub fn claim_fixed(&mut self, now: LocalTime, ia: IaRef<'_>, prefix: Prefix) -> bool {
-        let may_request = self.is_connected() && self.session.may_return_ranges();
-        let Some(claim) = self.fixed_update(now, UpdateKind::Adopt, ia, prefix).filter(|_| may_request)
-        else {
-            return false;
-        };
-        self.fixed.claims.add(now, &claim);
-        self.fixed.unreported.add(claim);
-        true
-    }
-
-    /// Resolves the claims among these answered updates, unless sessions must acknowledge the change first.
-    pub(in crate::engine::leases) fn resolve_fixed_claims(
-        &mut self,
-        updates: &[LeaseUpdate],
-        notifications: &mut Vec<Notification>,
-    ) {
-        for claim in updates.iter().filter(|update| update.kind == UpdateKind::Adopt) {
-            let access = self.records.reservations.get(claim.prefix).map(|reservation| &reservation.access);
-            if !matches!(access, Some(Access::Paused(_))) {
-                notifications.extend(self.fixed.claims.resolve(&claim.binding.duid, claim.prefix));
-            }
         }
     }
 }

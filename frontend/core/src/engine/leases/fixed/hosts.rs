@@ -12,7 +12,7 @@ use std::sync::Arc;
 type ByKey<V> = ShardedTable<(HostKey, V)>;
 
 #[derive(Debug, Default)]
-pub(in crate::engine) struct Hosts {
+pub(crate) struct Hosts {
     from_file: ByKey<Arc<Host>>,
     /// Each host with the load generation in which it was last received.
     from_store: ByKey<(Arc<Host>, u32)>,
@@ -23,16 +23,12 @@ pub(in crate::engine) struct Hosts {
 
 impl Hosts {
     #[inline]
-    pub(in crate::engine) fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.from_file.is_empty() && self.from_store.is_empty()
     }
 
     /// Finds the best matching host, trying each of `link_layers` in order as the link-layer address.
-    pub(in crate::engine) fn find<'f>(
-        &self,
-        mut fields: KeyFields<'f>,
-        link_layers: &[&'f [u8]],
-    ) -> Option<&Arc<Host>> {
+    pub(crate) fn find<'f>(&self, mut fields: KeyFields<'f>, link_layers: &[&'f [u8]]) -> Option<&Arc<Host>> {
         let mut key = SmallVec::<[u8; 256]>::new();
         self.shapes.iter().rev().find_map(|shape| {
             let link_layers = if KeyField::LinkLayer.is_in(*shape) { link_layers } else { &[&[] as &[u8]] };

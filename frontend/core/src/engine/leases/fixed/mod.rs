@@ -5,21 +5,16 @@ mod claims;
 mod hosts;
 mod unreported;
 
-pub use assignment::NoFixed;
-
-use super::records::Reservations;
-use super::{Leases, Notification};
+use super::api::Notification;
+use super::records::Records;
+use super::session::Session;
+use super::table::LeaseTable;
 use hosts::Hosts;
 use leasehold_proto::host::{Access, HostEvent};
-use leasehold_proto::lease::LeaseUpdate;
+use leasehold_proto::lease::{LeaseUpdate, UpdateKind};
 use leasehold_proto::network::Network;
 use leasehold_proto::time::LocalTime;
-use leasehold_proto::types::Prefix;
-use smallvec::SmallVec;
 use std::sync::Arc;
-
-/// One reservation marks at most this many slots as taken in the ranges. Further slots are checked when picked.
-const MARKED_MAX: usize = 1 << 16;
 
 /// How current this session's hosts and reservations are.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
@@ -34,13 +29,13 @@ enum Freshness {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Fixed {
+pub(crate) struct Fixed {
     hosts: Hosts,
     freshness: Freshness,
     /// Generation of the current load.
     load: u32,
     unreported: unreported::UpdateQueue,
-    claims: claims::Claims,
+    claims: claims::PortClaims,
 }
 
 impl Fixed {
@@ -71,75 +66,70 @@ impl Fixed {
     pub(super) fn next_updates(&mut self, room: usize) -> Vec<LeaseUpdate> {
         self.unreported.take(room)
     }
-}
 
-impl Leases {
     /// All hosts; `None` while a new session loads them.
     #[inline]
-    pub(in crate::engine) fn hosts(&self) -> Option<&Hosts> {
-        (self.fixed.freshness != Freshness::None).then_some(&self.fixed.hosts)
+    pub(crate) fn hosts(&self) -> Option<&Hosts> {
+        (self.freshness != Freshness::None).then_some(&self.hosts)
     }
 
     /// Whether the reservations are up to date. Pools may assign leases only if they are.
-    #[must_use]
-    pub fn knows_reservations(&self) -> bool {
-        self.fixed.freshness == Freshness::Current
+    pub(crate) fn knows_reservations(&self) -> bool {
+        self.freshness == Freshness::Current
     }
 
-    /// Whether any address of a lease is reserved.
-    #[must_use]
-    #[inline]
-    pub fn is_reserved(&self, prefix: Prefix) -> bool {
-        self.records.reservations.overlap(prefix)
-    }
-
-    pub(super) fn start_host_load(&mut self, is_new_session: bool) {
-        self.fixed.load = self.fixed.load.wrapping_add(1);
-        self.fixed.freshness = match self.fixed.freshness {
+    pub(super) fn start_host_load(&mut self, session: &Session, is_new_session: bool) {
+        self.load = self.load.wrapping_add(1);
+        self.freshness = match self.freshness {
             _ if is_new_session => Freshness::None,
-            Freshness::Current => Freshness::Outdated { extended_from: self.time.extended_from() },
+            Freshness::Current => Freshness::Outdated { extended_from: session.time().extended_from() },
             unfinished => unfinished,
         };
     }
 
-    pub(super) fn finish_host_load(&mut self) {
-        self.fixed.hosts.drop_unconfirmed(self.fixed.load);
-        for prefix in self.records.reservations.unconfirmed(self.fixed.load) {
-            self.change_reservations(prefix, |reservations| reservations.remove(prefix));
+    pub(super) fn finish_host_load(&mut self, table: &mut LeaseTable) {
+        self.hosts.drop_unconfirmed(self.load);
+        for prefix in table.records().reservations.unconfirmed(self.load) {
+            table.change_reservations(prefix, |reservations| reservations.remove(prefix));
         }
-        self.fixed.freshness = Freshness::Current;
+        self.freshness = Freshness::Current;
     }
 
     /// Applies an event from the stream or a load. Both arrive in log order, so the later one wins.
-    pub(super) fn apply_host_event(&mut self, event: &HostEvent, notifications: &mut Vec<Notification>) {
-        let load = self.fixed.load;
+    pub(super) fn apply_host_event(
+        &mut self,
+        table: &mut LeaseTable,
+        event: &HostEvent,
+        notifications: &mut Vec<Notification>,
+    ) {
+        let load = self.load;
         match event {
-            HostEvent::Host(host) => self.fixed.hosts.put(host, load),
-            HostEvent::HostRemoved(key) => self.fixed.hosts.remove(key),
+            HostEvent::Host(host) => self.hosts.put(host, load),
+            HostEvent::HostRemoved(key) => self.hosts.remove(key),
             HostEvent::Reservation(new) => {
-                self.change_reservations(new.prefix, |reservations| reservations.put(Arc::clone(new), load));
+                table.change_reservations(new.prefix, |reservations| reservations.put(Arc::clone(new), load));
                 if let Access::Only(duid) = &new.access {
-                    notifications.extend(self.fixed.claims.resolve(duid, new.prefix));
+                    notifications.extend(self.claims.resolve(duid, new.prefix));
                 }
             }
             HostEvent::ReservationEnded(prefix) => {
-                self.change_reservations(*prefix, |reservations| reservations.remove(*prefix))
+                table.change_reservations(*prefix, |reservations| reservations.remove(*prefix))
             }
         }
     }
 
-    /// Changes a prefix's reservation and updates the vacancy of the affected slots.
-    fn change_reservations(&mut self, prefix: Prefix, change: impl FnOnce(&mut Reservations)) {
-        let pools = self.network().into_iter().flat_map(|network| network.pools_at(prefix));
-        let slots = pools.flat_map(|pool| {
-            let slots = pool.geometry.slots_between(prefix.bits(), prefix.last_bits());
-            slots.into_iter().flat_map(|(first, last)| first..=last).map(|slot| pool.geometry.prefix_at(slot))
-        });
-        let before: SmallVec<[_; 1]> =
-            slots.take(MARKED_MAX).map(|slot| (slot, self.records.vacancy(slot))).collect();
-        change(&mut self.records.reservations);
-        for (slot, vacancy) in before {
-            self.sync_vacancy(slot, vacancy);
+    /// Resolves the claims among these answered updates, unless sessions must acknowledge the change first.
+    pub(super) fn resolve_claims(
+        &mut self,
+        records: &Records,
+        updates: &[LeaseUpdate],
+        notifications: &mut Vec<Notification>,
+    ) {
+        for claim in updates.iter().filter(|update| update.kind == UpdateKind::Adopt) {
+            let access = records.reservations.get(claim.prefix).map(|reservation| &reservation.access);
+            if !matches!(access, Some(Access::Paused(_))) {
+                notifications.extend(self.claims.resolve(&claim.binding.duid, claim.prefix));
+            }
         }
     }
 }

@@ -16,9 +16,9 @@ pub(super) use owned::{SlotCheck, SlotKind, Vacancy};
 pub(super) use pool::SearchStart;
 pub(super) use special_addresses::SpecialAddresses;
 
-use super::Owner;
+use super::api::Owner;
 use leasehold_proto::pool::Pool;
-use leasehold_proto::session::{RangeRecord, RangeRequest};
+use leasehold_proto::session::{RangeRecord, RangeRequest, SessionBatch};
 use leasehold_proto::time::{ClusterTime, LocalTime};
 use leasehold_proto::types::{Epoch, FrontendId, PoolId, Prefix, RangeId, UpdateSeq};
 use owned::OwnedRange;
@@ -331,7 +331,7 @@ impl Ranges {
     }
 
     /// Marks a range as being returned in `batch` and stops assigning from it.
-    fn start_return(&mut self, range: RangeId, batch: UpdateSeq) {
+    pub(super) fn start_return(&mut self, range: RangeId, batch: UpdateSeq) {
         if let Some(info) = self.infos.get_mut(&range) {
             info.returning = Some(batch);
         }
@@ -342,7 +342,7 @@ impl Ranges {
 
     /// Completes a return once the store has applied its batch. If no event for the range has arrived, the response
     /// was lost and a load follows.
-    pub(super) fn finish_return(&mut self, range: RangeId, batch: UpdateSeq) {
+    fn finish_return(&mut self, range: RangeId, batch: UpdateSeq) {
         if let Some(info) = self.infos.get_mut(&range)
             && info.returning == Some(batch)
         {
@@ -366,6 +366,22 @@ impl Ranges {
 
     pub(super) fn pools(&self) -> impl Iterator<Item = (PoolId, &PoolRanges)> {
         self.pools.iter().map(|(id, pool)| (*id, pool))
+    }
+
+    /// Completes the requests and returns of a batch that the store has applied.
+    pub(super) fn finish_batch(&mut self, now: LocalTime, batch: &SessionBatch) {
+        for request in &batch.requests {
+            if let Some(pool) = self.pool_mut(request.pool) {
+                match request {
+                    RangeRequest { index: Some(_), .. } => pool.demand.on_hinted_response(),
+                    RangeRequest { is_spare: true, .. } => pool.demand.reserve.on_response(now),
+                    _ => pool.demand.on_response(now),
+                }
+            }
+        }
+        for range in &batch.returned {
+            self.finish_return(*range, batch.sequence);
+        }
     }
 }
 

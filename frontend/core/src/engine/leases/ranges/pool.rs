@@ -7,7 +7,6 @@
 use super::demand::{Demand, Stock};
 use super::free::RangesWithRoom;
 use super::owned::{DENSE_BITS_MAX, OwnedRange, SlotCheck, SlotKind, Vacancy};
-use super::returns::ReturnRequest;
 use super::special_addresses::SpecialAddresses;
 use leasehold_proto::pool::{Geometry, Pool};
 use leasehold_proto::time::{ClusterTime, LocalTime};
@@ -27,6 +26,13 @@ pub(in crate::engine::leases) struct SearchStart {
     pub(in crate::engine::leases) relay: Option<u64>,
     /// The client found an address in use. Its neighbours may be in use too, so do not start at the lowest free one.
     pub(in crate::engine::leases) has_declined: bool,
+}
+
+/// The store's request to return ranges for the partner.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct ReturnRequest {
+    pub(super) ranges: u32,
+    pub(super) until: LocalTime,
 }
 
 /// The session's own ranges of one pool.

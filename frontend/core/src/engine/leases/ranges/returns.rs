@@ -6,8 +6,7 @@
 //! store's records.
 
 use super::Ranges;
-use super::pool::PoolRanges;
-use crate::engine::leases::Leases;
+use super::pool::{PoolRanges, ReturnRequest};
 use leasehold_proto::time::LocalTime;
 use leasehold_proto::types::{Epoch, PoolId, RangeId};
 use std::collections::BTreeSet;
@@ -19,15 +18,6 @@ const REQUEST_TTL: Duration = Duration::from_secs(30);
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// Maximum idle ranges returned per pool in one step.
 const IDLE_STEP: usize = 64;
-/// The check is skipped if more updates than this are queued, because scanning them would delay packets.
-const QUEUED_MAX: usize = 8192;
-
-/// The store's request to return ranges for the partner.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct ReturnRequest {
-    ranges: u32,
-    until: LocalTime,
-}
 
 /// A range without pending updates.
 struct Spare {
@@ -94,7 +84,11 @@ impl Ranges {
     }
 
     /// Chooses ranges for the partner, and idle ranges.
-    fn choose_returns(&mut self, now: LocalTime, busy: &BTreeSet<RangeId>) -> Vec<RangeId> {
+    pub(in crate::engine::leases) fn choose_returns(
+        &mut self,
+        now: LocalTime,
+        busy: &BTreeSet<RangeId>,
+    ) -> Vec<RangeId> {
         let mut chosen = Vec::new();
         for (id, pool) in self.pools_mut() {
             let request = pool.return_request.filter(|request| now < request.until);
@@ -125,13 +119,46 @@ impl Ranges {
 
     /// The session's ranges without pending updates. Updates cannot be attributed to a range whose pool is not
     /// configured or that lies past the end of its pool, so such a range qualifies only if nothing at all is pending.
-    fn synced_ranges(&self, me: Epoch, busy: &BTreeSet<RangeId>, all_synced: bool) -> Vec<RangeId> {
+    pub(in crate::engine::leases) fn synced_ranges(
+        &self,
+        me: Epoch,
+        busy: &BTreeSet<RangeId>,
+        all_synced: bool,
+    ) -> Vec<RangeId> {
         let mut all = self.owned_by(me);
         let is_configured = |range: &RangeId| {
             self.pool(range.pool).is_some_and(|p| p.geometry.slots_of(range.index).is_some())
         };
         all.retain(|range| !busy.contains(range) && (all_synced || is_configured(range)));
         all
+    }
+
+    /// Returns whether to look for ranges to return now, and if so schedules the next check.
+    pub(in crate::engine::leases) fn take_return_check(
+        &mut self,
+        now: LocalTime,
+        me: Epoch,
+        is_draining: bool,
+    ) -> bool {
+        self.refresh_supply();
+        let is_check_due = if is_draining {
+            now >= self.next_return_check && self.has_any(me)
+        } else {
+            self.is_check_due(now)
+        };
+        if !is_check_due {
+            return false;
+        }
+        self.next_return_check = now + CHECK_INTERVAL;
+        true
+    }
+
+    /// Makes returns and requests due immediately.
+    pub(in crate::engine::leases) fn on_draining_changed(&mut self) {
+        self.next_return_check = LocalTime::ZERO;
+        for (_, pool) in self.pools_mut() {
+            pool.demand.resume();
+        }
     }
 }
 
@@ -146,54 +173,4 @@ fn idle_ranges(spares: &[Spare], mut above: u64) -> Vec<u64> {
         }
     }
     indexes
-}
-
-impl Leases {
-    /// Chooses the ranges that the next batch returns, and stops assigning from them.
-    pub(in crate::engine::leases) fn ranges_to_return(&mut self, now: LocalTime) -> Vec<RangeId> {
-        if !self.is_loaded() || !self.session.may_return_ranges() {
-            return Vec::new();
-        }
-        self.ranges.refresh_supply();
-        let me = self.session.epoch();
-        let is_draining = self.session.is_draining();
-        let is_check_due = if is_draining {
-            now >= self.ranges.next_return_check && self.ranges.has_any(me)
-        } else {
-            self.ranges.is_check_due(now)
-        };
-        if !is_check_due {
-            return Vec::new();
-        }
-        self.ranges.next_return_check = now + CHECK_INTERVAL;
-        let Some(busy) = self.busy_ranges() else { return Vec::new() };
-        let chosen = if is_draining {
-            self.ranges.synced_ranges(me, &busy, self.unacknowledged() == 0)
-        } else {
-            self.ranges.choose_returns(now, &busy)
-        };
-        for range in &chosen {
-            self.ranges.start_return(*range, self.session.next_sequence());
-        }
-        chosen
-    }
-
-    /// Starts or stops draining. A draining frontend returns all ranges and assigns no new leases, but still renews.
-    /// Afterwards it requests ranges again.
-    pub(in crate::engine::leases) fn set_draining(&mut self, on: bool) {
-        if self.session.set_draining(on) {
-            self.ranges.next_return_check = LocalTime::ZERO;
-            for (_, pool) in self.ranges.pools_mut() {
-                pool.demand.resume();
-            }
-        }
-    }
-
-    /// Ranges with dirty or in-flight updates. `None` means that no range can be returned now: there are too many
-    /// updates to scan, or one lies past the end of a shrunk pool, possibly in a truncated range.
-    fn busy_ranges(&self) -> Option<BTreeSet<RangeId>> {
-        let pending = self.pending_leases(QUEUED_MAX)?;
-        let configured = pending.filter_map(|(pool, prefix)| Some((self.network.pool(pool)?, prefix)));
-        configured.map(|(pool, prefix)| pool.range_of(prefix)).collect()
-    }
 }

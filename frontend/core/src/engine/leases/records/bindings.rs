@@ -3,11 +3,12 @@
 //! Every record is in its binding's held list or free list. A binding belongs to a client on a link. A client's
 //! bindings are listed newest first, because a machine that uses a new IAID at each boot leaves old ones behind.
 
+use super::Records;
 use super::counts::{LeaseCounts, LeaseUse};
 use super::hash::HashKey;
+use super::record::{Binding, Client, Record};
 use super::slab::NONE;
-use super::{Record, Records};
-use crate::engine::leases::IaRef;
+use crate::engine::leases::api::IaRef;
 use leasehold_proto::lease::LeaseState;
 use leasehold_proto::types::{BindingKey, Duid, LinkId, Prefix};
 
@@ -18,23 +19,6 @@ use leasehold_proto::types::{BindingKey, Duid, LinkId, Prefix};
 const HELD_MAX: usize = 64;
 /// At most this many free leases of an IA are read.
 const FREE_MAX: usize = 16;
-
-pub(super) struct Binding {
-    pub(super) key: BindingKey,
-    pub(super) client: u32,
-    held: u32,
-    free: u32,
-    /// The previous binding in the client's list.
-    prev: u32,
-    next: u32,
-}
-
-/// A client on a link. It always has at least one binding, which stores its link and DUID.
-pub(super) struct Client {
-    /// The newest binding of this client.
-    first: u32,
-    pub(super) leases: LeaseCounts,
-}
 
 impl Records {
     pub(in crate::engine::leases) fn binding_of(&self, at: u32) -> Option<&BindingKey> {
@@ -86,7 +70,7 @@ impl Records {
     }
 
     /// Whether there is any record of a client on a link.
-    pub(in crate::engine::leases) fn has_client(&self, link: LinkId, duid: &[u8]) -> bool {
+    pub(crate) fn knows_client(&self, link: LinkId, duid: &[u8]) -> bool {
         self.find_client(link, duid, self.key.client(link, duid)).is_some()
     }
 
@@ -107,23 +91,23 @@ impl Records {
     }
 
     /// The IA's cached client hash, or a freshly computed one.
-    fn client_hash(&self, ia: IaRef<'_>) -> u64 {
+    fn hash_of(&self, ia: IaRef<'_>) -> u64 {
         ia.client_hash.unwrap_or_else(|| self.key.client(ia.link, ia.duid))
     }
 
     /// Where the search for an IA's new lease starts. `declines` is the number of addresses that its client found in
     /// use.
     pub(in crate::engine::leases) fn search_start(&self, ia: IaRef<'_>, declines: u32) -> u64 {
-        self.key.search_start(self.client_hash(ia), ia.kind, ia.iaid, declines)
+        self.key.search_start(self.hash_of(ia), ia.kind, ia.iaid, declines)
     }
 
     /// The client of an IA, if there is any record of it.
     pub(super) fn client_of(&self, ia: IaRef<'_>) -> Option<&Client> {
-        self.clients.get(self.find_client(ia.link, ia.duid, self.client_hash(ia))?)
+        self.clients.get(self.find_client(ia.link, ia.duid, self.hash_of(ia))?)
     }
 
     fn find_binding(&self, ia: IaRef<'_>) -> Option<u32> {
-        let hash = HashKey::binding(self.client_hash(ia), ia.kind, ia.iaid);
+        let hash = HashKey::binding(self.hash_of(ia), ia.kind, ia.iaid);
         self.by_binding.find(hash, |b| self.bindings.get(b).is_some_and(|b| matches_ia(&b.key, ia)))
     }
 
@@ -230,20 +214,10 @@ impl Records {
         }
         self.uncount(at);
     }
-}
 
-impl<'a> IaRef<'a> {
-    /// The IA of a binding, borrowed.
-    #[must_use]
-    pub fn of(key: &'a BindingKey) -> Self {
-        Self {
-            link: key.link,
-            duid: key.duid.as_bytes(),
-            kind: key.kind,
-            iaid: key.iaid,
-            client_hash: None,
-            limits: None,
-        }
+    /// The client's non-Free leases on its link; `None` if it has no record.
+    pub(in crate::engine::leases) fn counts_of_client(&self, ia: IaRef<'_>) -> Option<LeaseCounts> {
+        self.client_of(ia).map(|client| client.leases)
     }
 }
 

@@ -8,39 +8,38 @@
 
 mod bindings;
 mod changes;
+mod counting;
 mod counts;
 mod hash;
 mod index;
 mod ports;
+mod queries;
 mod record;
-mod registration;
 mod registry;
 mod reservations;
 mod slab;
 
-pub(super) use changes::NewAssignment;
 pub(super) use counts::{ENDED_LIMIT_FACTOR, LeaseUse};
 pub(super) use hash::HashKey;
 pub(in crate::engine) use ports::{path_to_port, write_path};
-pub(super) use record::Record;
+pub(super) use record::{NewAssignment, Record};
+pub(super) use registry::Registry;
 pub(super) use reservations::Reservations;
 pub(super) use slab::NONE;
 
 use super::ranges::Vacancy;
-use bindings::{Binding, Client};
 use counts::LinkCountTable;
 use index::Index;
-use leasehold_proto::lease::{LeaseExtra, LeaseState};
-use leasehold_proto::time::{ClusterTime, Lifetime};
-use leasehold_proto::types::{BindingKey, LogIndex, PoolId, Prefix};
+use leasehold_proto::lease::LeaseState;
+use leasehold_proto::types::Prefix;
 use ports::Ports;
-use registry::Registry;
+use record::{Binding, Client};
 use slab::Slab;
 
 /// How many records or bindings are freed in one step.
 const FREED_PER_STEP: usize = 8192;
 
-pub(super) struct Records {
+pub(crate) struct Records {
     key: HashKey,
     slab: Slab<Record>,
     bindings: Slab<Binding>,
@@ -163,107 +162,5 @@ impl Records {
             Some(record) if record.state == LeaseState::Free => Vacancy::Freed(record.since),
             Some(_) => Vacancy::Taken,
         }
-    }
-
-    /// Adds a record that is not dirty and has no store version.
-    fn insert(&mut self, prefix: Prefix, pool: PoolId, binding: &BindingKey, state: LeaseState) -> u32 {
-        let to = self.binding_for(binding);
-        let at = self.slab.insert(Record {
-            bits: prefix.bits(),
-            valid_until: ClusterTime::ZERO,
-            acked_until: ClusterTime::ZERO,
-            contact: ClusterTime::ZERO,
-            version: LogIndex(0),
-            created: LogIndex(0),
-            dirty_at: 0,
-            since: ClusterTime::ZERO,
-            extra: None,
-            binding: to,
-            prev: NONE,
-            next: NONE,
-            pool,
-            preferred: Lifetime::ZERO,
-            valid: Lifetime::ZERO,
-            load: 0,
-            len_bits: prefix.len_bits(),
-            state,
-            usage: LeaseUse::New,
-            store_state: LeaseState::Free,
-            in_flight: 0,
-            promises_in_flight: 0,
-        });
-        self.by_prefix.insert(self.key.prefix(prefix), at);
-        self.link(at);
-        at
-    }
-
-    pub(super) fn remove(&mut self, at: u32) {
-        let Some(record) = self.slab.get(at) else { return };
-        let (prefix, binding) = (record.prefix(), record.binding);
-        self.unlink(at);
-        self.by_prefix.remove(self.key.prefix(prefix), at);
-        self.slab.remove(at);
-        self.drop_binding_if_empty(binding);
-    }
-
-    /// Moves a record to a binding and sets its state. If the binding changes, promises to the previous one no longer
-    /// count.
-    fn set_binding(&mut self, at: u32, binding: &BindingKey, state: LeaseState) {
-        let Some(record) = self.slab.get(at) else { return };
-        let old = record.binding;
-        self.unlink(at);
-        let new = self.binding_for(binding);
-        if let Some(record) = self.slab.get_mut(at) {
-            if new == old {
-                record.usage = record.usage.after(state);
-            } else {
-                (record.usage, record.promises_in_flight) = (LeaseUse::New, 0);
-            }
-            record.binding = new;
-            record.state = state;
-        }
-        self.link(at);
-        self.drop_binding_if_empty(old);
-    }
-
-    pub(super) fn set_state(&mut self, at: u32, state: LeaseState) {
-        let Some(record) = self.slab.get(at) else { return };
-        let is_relinked = (record.state == LeaseState::Free) != (state == LeaseState::Free);
-        if is_relinked {
-            self.unlink(at);
-        } else {
-            self.uncount(at);
-        }
-        if let Some(record) = self.slab.get_mut(at) {
-            (record.state, record.usage) = (state, record.usage.after(state));
-        }
-        if is_relinked {
-            self.link(at);
-        } else {
-            self.count(at);
-        }
-    }
-
-    pub(super) fn set_usage(&mut self, at: u32, usage: LeaseUse) {
-        if self.slab.get(at).is_none_or(|record| record.usage == usage) {
-            return;
-        }
-        self.uncount(at);
-        if let Some(record) = self.slab.get_mut(at) {
-            record.usage = usage;
-        }
-        self.count(at);
-    }
-
-    /// Sets a record's extra fields, and updates the port counts if they changed.
-    pub(super) fn set_extra(&mut self, at: u32, extra: Option<LeaseExtra>) {
-        if self.slab.get(at).is_some_and(|record| record.extra == extra) {
-            return;
-        }
-        self.uncount_at_port(at);
-        if let Some(record) = self.slab.get_mut(at) {
-            record.extra = extra;
-        }
-        self.count_at_port(at);
     }
 }

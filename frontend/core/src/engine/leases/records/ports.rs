@@ -11,7 +11,7 @@
 use super::counts::LeaseCounts;
 use super::hash::HashKey;
 use crate::codec::{RelayChain, RelayLevel};
-use crate::engine::leases::LimitCorrection;
+use crate::engine::leases::api::LimitCorrection;
 use leasehold_proto::lease::RelayData;
 use leasehold_proto::network::Limits;
 use leasehold_proto::sharded_table::ShardedTable;

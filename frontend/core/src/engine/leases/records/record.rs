@@ -1,10 +1,10 @@
-//! A single lease record.
+//! A lease record, and the binding and client that it belongs to.
 //!
 //! Only the `records` module modifies its fields. The state, usage and extra fields affect the counts, so they must
 //! be changed through [`Records`](super::Records).
 
-use super::counts::LeaseUse;
-use crate::engine::leases::KnownLease;
+use super::counts::{LeaseCounts, LeaseUse};
+use crate::engine::leases::api::KnownLease;
 use leasehold_proto::lease::{LeaseExtra, LeaseState, LeaseUpdate, UpdateKind};
 use leasehold_proto::lifetimes::Promise;
 use leasehold_proto::time::{ClusterTime, Lifetime};
@@ -181,4 +181,29 @@ impl Record {
     pub(in crate::engine::leases) fn is_synced(&self) -> bool {
         self.dirty_at == 0 && self.in_flight == 0
     }
+}
+
+pub(super) struct Binding {
+    pub(super) key: BindingKey,
+    pub(super) client: u32,
+    pub(super) held: u32,
+    pub(super) free: u32,
+    /// The previous binding in the client's list.
+    pub(super) prev: u32,
+    pub(super) next: u32,
+}
+
+/// A client on a link. It always has at least one binding, which stores its link and DUID.
+pub(super) struct Client {
+    /// The newest binding of this client.
+    pub(super) first: u32,
+    pub(super) leases: LeaseCounts,
+}
+
+/// The promise and client details of a new lease.
+pub(in crate::engine::leases) struct NewAssignment<'h> {
+    pub(in crate::engine::leases) pool: PoolId,
+    pub(in crate::engine::leases) promise: &'h Promise,
+    pub(in crate::engine::leases) contact: ClusterTime,
+    pub(in crate::engine::leases) extra: Option<LeaseExtra>,
 }

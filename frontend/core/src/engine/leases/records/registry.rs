@@ -7,11 +7,11 @@ use leasehold_proto::types::{Duid, LinkId, LogIndex};
 use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Debug)]
-pub(super) struct Entry {
-    pub(super) link: LinkId,
-    pub(super) duid: Duid,
+pub(in crate::engine::leases) struct Entry {
+    pub(in crate::engine::leases) link: LinkId,
+    pub(in crate::engine::leases) duid: Duid,
     /// Zero if the registration has ended but that is not reported yet.
-    pub(super) valid_until: ClusterTime,
+    pub(in crate::engine::leases) valid_until: ClusterTime,
     /// The value of `Registry::last_seen` at the client's last contact.
     last_seen: u64,
     /// The version of the store's record, as last read.
@@ -43,28 +43,32 @@ impl Registry {
         self.by_address.get(&address).is_some_and(|entry| entry.valid_until > ClusterTime::ZERO)
     }
 
-    pub(super) fn get(&self, address: u128) -> Option<&Entry> {
+    pub(in crate::engine::leases) fn get(&self, address: u128) -> Option<&Entry> {
         self.by_address.get(&address)
     }
 
     /// Includes ended registrations that are not reported yet.
-    pub(super) fn len(&self) -> usize {
+    pub(in crate::engine::leases) fn len(&self) -> usize {
         self.by_address.len()
     }
 
     /// A client's addresses on a link, least recently seen first.
-    pub(super) fn of_client(&self, link: LinkId, duid: &Duid) -> impl Iterator<Item = u128> {
+    pub(in crate::engine::leases) fn of_client(
+        &self,
+        link: LinkId,
+        duid: &Duid,
+    ) -> impl Iterator<Item = u128> {
         let all = (link, duid.clone(), 0, 0)..=(link, duid.clone(), u64::MAX, u128::MAX);
         self.of_client.range(all).map(|(.., address)| *address)
     }
 
     /// The least recently seen address.
-    pub(super) fn oldest(&self) -> Option<u128> {
+    pub(in crate::engine::leases) fn oldest(&self) -> Option<u128> {
         self.by_age.first().map(|(_, address)| *address)
     }
 
     /// Ends a registration. Nothing is reported if the store never knew of it.
-    pub(super) fn end(&mut self, address: u128) {
+    pub(in crate::engine::leases) fn end(&mut self, address: u128) {
         let Some(entry) = self.by_address.get(&address) else { return };
         if entry.is_dirty && entry.version == LogIndex(0) {
             self.remove(address);
@@ -75,7 +79,7 @@ impl Registry {
     }
 
     /// The registered addresses in `first..=last`.
-    pub(super) fn between(&self, first: u128, last: u128) -> impl Iterator<Item = u128> {
+    pub(in crate::engine::leases) fn between(&self, first: u128, last: u128) -> impl Iterator<Item = u128> {
         let entries = self.by_address.range(first..=last);
         entries.filter(|(_, entry)| entry.valid_until > ClusterTime::ZERO).map(|(address, _)| *address)
     }
@@ -115,7 +119,7 @@ impl Registry {
     }
 
     /// Records what a client registered, and queues it for the store.
-    pub(super) fn put(&mut self, update: &RegistrationUpdate) {
+    pub(in crate::engine::leases) fn put(&mut self, update: &RegistrationUpdate) {
         self.last_seen += 1;
         let version = self.remove(update.address).map_or(LogIndex(0), |entry| entry.version);
         self.dirty.insert((self.last_seen, update.address));
@@ -135,7 +139,7 @@ impl Registry {
     }
 
     /// Applies the store's record of an address.
-    pub(super) fn apply(&mut self, registration: &Registration) {
+    pub(in crate::engine::leases) fn apply(&mut self, registration: &Registration) {
         if let Some(entry) = self.by_address.get_mut(&registration.address)
             && (entry.is_dirty || entry.version > registration.version)
         {
@@ -168,7 +172,7 @@ impl Registry {
     }
 
     /// The registrations that the load did not include.
-    pub(super) fn unconfirmed(&self) -> Vec<u128> {
+    pub(in crate::engine::leases) fn unconfirmed(&self) -> Vec<u128> {
         self.by_address.iter().filter(|(_, entry)| !entry.is_confirmed).map(|(address, _)| *address).collect()
     }
 
@@ -180,7 +184,7 @@ impl Registry {
         self.by_address.insert(address, entry);
     }
 
-    pub(super) fn remove(&mut self, address: u128) -> Option<Entry> {
+    pub(in crate::engine::leases) fn remove(&mut self, address: u128) -> Option<Entry> {
         let entry = self.by_address.remove(&address)?;
         self.by_age.remove(&(entry.last_seen, address));
         self.of_client.remove(&(entry.link, entry.duid.clone(), entry.last_seen, address));

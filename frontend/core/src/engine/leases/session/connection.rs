@@ -28,7 +28,7 @@ enum Phase {
 
 /// The current connection and the contents of its heartbeats.
 #[derive(Debug, Default)]
-pub(in crate::engine::leases) struct Connection {
+pub(super) struct Connection {
     phase: Phase,
     heartbeat_at: LocalTime,
     /// The `serving` flag of the last heartbeat.
@@ -39,7 +39,7 @@ pub(in crate::engine::leases) struct Connection {
 
 impl Connection {
     /// Whether the store has answered Hello, so that other messages can be sent.
-    pub(in crate::engine::leases) fn is_welcomed(&self) -> bool {
+    pub(super) fn is_welcomed(&self) -> bool {
         matches!(self.phase, Phase::Welcomed | Phase::Open)
     }
 

@@ -1,8 +1,5 @@
 //! Tracks how far the store's events have been applied and acknowledged (R2).
 
-use super::Session;
-use crate::engine::leases::Leases;
-use leasehold_proto::sabotage::{Mechanism, is_off};
 use leasehold_proto::time::LocalTime;
 use leasehold_proto::types::LogIndex;
 use std::time::Duration;
@@ -20,7 +17,7 @@ pub(super) struct EventCursor {
     /// The highest event that was acknowledged.
     pub(super) acknowledged: LogIndex,
     /// The last event whose acknowledgement the store waits for.
-    awaited: LogIndex,
+    pub(super) awaited: LogIndex,
     /// When the last batch without updates was built.
     pub(super) last_empty_batch: Option<LocalTime>,
 }
@@ -32,45 +29,5 @@ impl EventCursor {
             return None;
         }
         Some(self.last_empty_batch.map_or(LocalTime::ZERO, |at| at + ACK_INTERVAL))
-    }
-}
-
-impl Session {
-    /// All events up to this log index were applied.
-    pub(in crate::engine::leases) fn events_read(&self) -> LogIndex {
-        self.events.read
-    }
-}
-
-impl Leases {
-    /// Records that a stream entry was applied. `needs_ack` is whether the store waits for its acknowledgement.
-    pub(in crate::engine::leases) fn mark_entry_read(&mut self, index: LogIndex, needs_ack: bool) {
-        self.session.events.read = index;
-        // Nothing is acknowledged before all leases are loaded.
-        if self.is_loaded() {
-            self.dirty.mark(index);
-            if needs_ack {
-                self.session.events.awaited = index;
-            }
-        }
-    }
-
-    /// Records that all leases are loaded as of `index` or later. The load may include ended leases, which the store
-    /// frees only after this session's acknowledgement.
-    pub(in crate::engine::leases) fn mark_load_read(&mut self, index: LogIndex) {
-        let read = self.session.events.read.max(index);
-        (self.session.events.read, self.session.events.awaited) = (read, read);
-        self.dirty.mark(read);
-    }
-
-    /// Updates the highest event that the next batch may acknowledge.
-    pub(super) fn update_acknowledgeable(&mut self) {
-        let events = &mut self.session.events;
-        if is_off(Mechanism::AckOrdering) {
-            events.acknowledgeable = events.read;
-        }
-        if let Some(index) = self.dirty.acknowledgeable() {
-            events.acknowledgeable = events.acknowledgeable.max(index);
-        }
     }
 }

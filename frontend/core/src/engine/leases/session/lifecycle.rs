@@ -11,8 +11,9 @@
 //!
 //! R1 to R3 and autonomy (R4) apply in addition. A lapsed session, for example, has no autonomy left.
 
-use super::Session;
-use crate::engine::leases::{Leases, Notification};
+use super::{Lifecycle, Session, Stop, Successor};
+use crate::engine::leases::api::Notification;
+use crate::engine::leases::dirty::DirtyQueue;
 use leasehold_proto::time::LocalTime;
 use leasehold_proto::types::LogIndex;
 use std::time::Duration;
@@ -25,48 +26,6 @@ const REJECTION_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long a superseded process waits after its successor ends before reclaiming its name. Another successor may be
 /// about to start.
 const RECLAIM_DELAY: Duration = Duration::from_secs(10);
-
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(super) enum Lifecycle {
-    /// The frontend's current session.
-    #[default]
-    Current,
-    /// Past its deadline; the store no longer extends it.
-    Lapsed,
-    /// A newer session of this frontend was opened at log index `at` (R6).
-    Superseded { at: LogIndex, was_lapsed: bool, successor: Successor },
-}
-
-/// The state of the session that superseded this one.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Successor {
-    /// Not known to have ended.
-    Running,
-    /// First reported as ended at this time.
-    Ended(LocalTime),
-    /// Ended long enough ago for this process to reclaim the name.
-    Replaced,
-}
-
-/// Progress of a clean shutdown. It applies to the process, so it outlives the session.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(super) enum Stop {
-    #[default]
-    NotStarted,
-    /// Reporting the remaining updates.
-    Flushing,
-    /// The closing batch has been built. Nothing follows it.
-    Closing,
-    /// The store has applied the closing batch.
-    Closed,
-}
-
-impl Stop {
-    /// The state to carry over to a replacement session, which must be closed too.
-    pub(super) fn in_next_session(self) -> Self {
-        if self == Self::Closing { Self::Flushing } else { self }
-    }
-}
 
 impl Session {
     /// Whether a newer session of this frontend exists (R6).
@@ -91,7 +50,7 @@ impl Session {
     }
 
     /// Whether the session may assign new leases.
-    pub(in crate::engine::leases) fn may_assign(&self) -> bool {
+    pub(crate) fn may_assign(&self) -> bool {
         !self.is_superseded() && !self.is_stopping() && !self.is_draining
     }
 
@@ -139,7 +98,7 @@ impl Session {
 
     /// The creation index of a lease that this session assigned and the store accepted at `accepted`. The store uses
     /// the same formula, including for leases assigned before this session learned that it was superseded.
-    pub(super) fn creation_index(&self, accepted: LogIndex) -> LogIndex {
+    pub(in crate::engine::leases) fn creation_index(&self, accepted: LogIndex) -> LogIndex {
         self.superseded_at().map_or(accepted, |at| at.min(accepted))
     }
 
@@ -161,36 +120,26 @@ impl Session {
         }
     }
 
-    /// Resets the successor's state on a new connection; the store must report it again.
-    pub(super) fn on_connect(&mut self) {
+    /// Queues Hello on a new connection, and resets the successor's state, which the store must report again.
+    pub(in crate::engine::leases) fn on_connect(&mut self) {
+        self.connection.open();
         self.reopen_deadline = None;
         if let Lifecycle::Superseded { successor, .. } = &mut self.lifecycle {
             *successor = Successor::Running;
         }
     }
-}
-
-impl Leases {
-    /// Whether the session's state permits assigning new leases.
-    #[must_use]
-    pub fn may_assign(&self) -> bool {
-        self.session.may_assign()
-    }
 
     /// Whether the session may extend leases and send remaining lifetimes. A session that is being replaced may do so
     /// only while the store is unreachable, and within its autonomy.
     pub(in crate::engine::leases) fn may_extend(&self, now: LocalTime) -> bool {
-        let session = &self.session;
-        let is_reachable =
-            || self.connection.is_welcomed() || session.reopen_deadline.is_some_and(|until| now < until);
-        !(session.is_stopping() || session.is_being_replaced() && is_reachable())
+        let is_reachable = || self.is_connected() || self.reopen_deadline.is_some_and(|until| now < until);
+        !(self.is_stopping() || self.is_being_replaced() && is_reachable())
     }
 
-    /// Whether this frontend is in any relationship. True while there is no configuration.
-    #[must_use]
-    pub fn has_relationship(&self) -> bool {
-        self.network()
-            .is_none_or(|network| network.relationships.iter().any(|r| r.has_partner(self.frontend())))
+    /// Whether this process should send Reconfigures: all leases are loaded, and no newer session of this frontend is
+    /// sending them.
+    pub(crate) fn sends_reconfigures(&self) -> bool {
+        self.is_loaded() && self.may_reconfigure()
     }
 
     /// R6: stops assigning leases, and stops extending those created after log index `at`.
@@ -199,18 +148,18 @@ impl Leases {
         at: LogIndex,
         notifications: &mut Vec<Notification>,
     ) {
-        if !self.session.is_superseded() {
-            let was_lapsed = self.session.lifecycle == Lifecycle::Lapsed;
-            self.session.lifecycle = Lifecycle::Superseded { at, was_lapsed, successor: Successor::Running };
+        if !self.is_superseded() {
+            let was_lapsed = self.lifecycle == Lifecycle::Lapsed;
+            self.lifecycle = Lifecycle::Superseded { at, was_lapsed, successor: Successor::Running };
             notifications.push(Notification::Superseded);
         }
     }
 
     /// Applies the store's report of whether the successor session has ended.
     pub(in crate::engine::leases) fn update_successor(&mut self, now: LocalTime, has_ended: bool) {
-        let has_ended = has_ended && !self.session.is_stopping() && !self.session.is_draining;
-        let is_reopening = self.session.reopen_deadline.is_some();
-        let Lifecycle::Superseded { successor, .. } = &mut self.session.lifecycle else { return };
+        let has_ended = has_ended && !self.is_stopping() && !self.is_draining;
+        let is_reopening = self.reopen_deadline.is_some();
+        let Lifecycle::Superseded { successor, .. } = &mut self.lifecycle else { return };
         *successor = match *successor {
             Successor::Replaced if has_ended || is_reopening => Successor::Replaced,
             _ if !has_ended => Successor::Running,
@@ -225,47 +174,56 @@ impl Leases {
     pub(in crate::engine::leases) fn check_session_over(
         &mut self,
         now: LocalTime,
+        is_synced: bool,
         notifications: &mut Vec<Notification>,
     ) {
-        let is_over = match self.session.lifecycle {
+        let is_over = match self.lifecycle {
             Lifecycle::Current => false,
             Lifecycle::Lapsed => true,
             Lifecycle::Superseded { successor, .. } => successor == Successor::Replaced,
         };
-        if is_over && self.session.reopen_deadline.is_none() && self.is_fully_synced() {
-            self.session.reopen_deadline = Some(now + REOPEN_TIMEOUT);
+        if is_over && self.reopen_deadline.is_none() && is_synced {
+            self.reopen_deadline = Some(now + REOPEN_TIMEOUT);
             notifications.push(Notification::SessionOver);
         }
     }
 
-    /// Starts a clean shutdown: stops promising, reports all updates, then returns all ranges in a closing batch.
-    /// After that, the store does not wait for this session.
-    pub fn start_shutdown(&mut self, _now: LocalTime) {
-        if !self.session.is_stopping() {
-            self.session.stop = Stop::Flushing;
+    pub(in crate::engine::leases) fn start_shutdown(&mut self) {
+        if !self.is_stopping() {
+            self.stop = Stop::Flushing;
         }
-        self.adoptions.clear_queued();
     }
 
     /// Whether the store has acknowledged the closing batch, or there is no session to close.
-    #[must_use]
-    pub fn is_stopped(&self) -> bool {
-        let has_session = !self.session.epoch.is_none();
-        match self.session.stop {
+    pub(in crate::engine::leases) fn is_stopped(&self, dirty: &DirtyQueue) -> bool {
+        let has_session = !self.epoch.is_none();
+        match self.stop {
             Stop::NotStarted => false,
-            Stop::Flushing | Stop::Closing => !has_session && self.dirty.is_empty(),
+            Stop::Flushing | Stop::Closing => !has_session && dirty.is_empty(),
             Stop::Closed => true,
         }
+    }
+
+    /// Whether the next connection should open a new session.
+    pub(in crate::engine::leases) fn is_reopening(&self) -> bool {
+        self.reopen_deadline.is_some()
+    }
+
+    /// Records that the store has applied the closing batch.
+    pub(in crate::engine::leases) fn on_closed(&mut self) {
+        self.stop = Stop::Closed;
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use leasehold_proto::types::FrontendId;
 
     /// The columns of the module's table, except Extend.
     fn permissions(lifecycle: Lifecycle, is_draining: bool, stop: Stop) -> [bool; 4] {
-        let session = Session { lifecycle, is_draining, stop, ..Session::default() };
+        let session =
+            Session { lifecycle, is_draining, stop, ..Session::new(FrontendId::new("fe-a").unwrap()) };
         [
             session.may_assign(),
             session.is_in_service(),

@@ -1,7 +1,7 @@
 //! The session with the store: opening, resuming, and scheduling outgoing messages.
 //!
-//! A [`Session`] holds the sequence numbers and lifecycle of one epoch. It outlives any single [`Connection`] to a
-//! store node, and is replaced as a whole.
+//! A [`Session`] holds the connection, the partners' status, and the sequence numbers, lifecycle and time bounds of
+//! the current epoch. An epoch outlives any single [`Connection`] to a store node. This module changes no lease.
 //!
 //! If the store does not recognise the session, a new one is opened. Unreported updates are void, because the store
 //! has waited for any such promise to expire (R4). A superseded session (R6) extends known leases while its autonomy
@@ -12,33 +12,43 @@ mod batches;
 mod catch_up;
 mod connection;
 mod cursor;
-mod dirty;
-mod handover;
 mod lifecycle;
-mod outcome;
+mod partners;
+mod protocol;
+mod replies;
+mod schedule;
+mod time;
 
-pub(in crate::engine) use catch_up::CATCH_UP_TIMEOUT;
-pub(super) use connection::Connection;
-pub(super) use dirty::DirtyQueue;
-pub(super) use handover::HandoverState;
+pub use partners::ServiceStatus;
 
-use super::{Leases, Notification};
 use batches::Batches;
-use catch_up::CatchUp;
+use connection::Connection;
 use cursor::EventCursor;
-use leasehold_proto::pool::Pool;
-use leasehold_proto::session::{Heartbeat, Hello, InterfaceHealth, RefusalReason, Refused, ToStore, Welcome};
-use leasehold_proto::time::LocalTime;
-use leasehold_proto::types::{Epoch, UpdateSeq};
-use lifecycle::{Lifecycle, Stop};
-use std::sync::Arc;
+use leasehold_proto::histogram::Histogram;
+use leasehold_proto::lifetimes::Timing;
+use leasehold_proto::session::HostProof;
+use leasehold_proto::time::{ClusterTime, LocalTime};
+use leasehold_proto::types::{Epoch, FrontendId, LinkId, LogIndex, UpdateSeq};
+use partners::Partners;
+use std::time::Duration;
+use time::SessionTime;
 
-/// Kept slots checked per tick.
-const KEPT_PER_TICK: u32 = 8192;
+/// Long enough for a reconnect and a commit on slow disks, but shorter than any client's retransmission time.
+pub(in crate::engine) const CATCH_UP_TIMEOUT: Duration = Duration::from_millis(300);
 
-/// One session of this process.
-#[derive(Debug, Default)]
-pub(super) struct Session {
+/// This frontend's session with the store.
+pub(crate) struct Session {
+    frontend: FrontendId,
+    /// Proof of holding this machine's lock, sent with each Hello (R6).
+    host: Option<HostProof>,
+    connection: Connection,
+    partners: Partners,
+    /// The configured packet delay, send time and clock drift (R4).
+    timing: Timing,
+    /// Round-trip times of batches.
+    round_trips: Histogram,
+
+    // The remaining fields belong to one epoch.
     epoch: Epoch,
     lifecycle: Lifecycle,
     stop: Stop,
@@ -53,190 +63,176 @@ pub(super) struct Session {
     replay_barrier: Option<UpdateSeq>,
     events: EventCursor,
     batches: Batches,
+    time: SessionTime,
+    is_loaded: bool,
+    /// A load has completed, and no records have been dropped as stale since.
+    knows_all: bool,
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+enum Lifecycle {
+    /// The frontend's current session.
+    #[default]
+    Current,
+    /// Past its deadline; the store no longer extends it.
+    Lapsed,
+    /// A newer session of this frontend was opened at log index `at` (R6).
+    Superseded { at: LogIndex, was_lapsed: bool, successor: Successor },
+}
+
+/// The state of the session that superseded this one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Successor {
+    /// Not known to have ended.
+    Running,
+    /// First reported as ended at this time.
+    Ended(LocalTime),
+    /// Ended long enough ago for this process to reclaim the name.
+    Replaced,
+}
+
+/// Progress of a clean shutdown. It applies to the process, so it outlives the session.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+enum Stop {
+    #[default]
+    NotStarted,
+    /// Reporting the remaining updates.
+    Flushing,
+    /// The closing batch has been built. Nothing follows it.
+    Closing,
+    /// The store has applied the closing batch.
+    Closed,
+}
+
+impl Stop {
+    /// The state to carry over to a replacement session, which must be closed too.
+    fn in_next_session(self) -> Self {
+        if self == Self::Closing { Self::Flushing } else { self }
+    }
+}
+
+/// The batch whose response completes the catch-up, and the deadline for it.
+#[derive(Debug, Clone, Copy)]
+struct CatchUp {
+    batch: UpdateSeq,
+    until: LocalTime,
+    /// When the process stopped reading its partner's updates, if it stalled.
+    stalled_since: Option<LocalTime>,
+    /// The store has just marked this frontend live again, which the partner may not have seen yet.
+    was_down: bool,
 }
 
 impl Session {
+    pub(super) fn new(frontend: FrontendId) -> Self {
+        Self {
+            frontend,
+            host: None,
+            connection: Connection::default(),
+            partners: Partners::default(),
+            timing: Timing::default(),
+            round_trips: Histogram::default(),
+            epoch: Epoch::NONE,
+            lifecycle: Lifecycle::default(),
+            stop: Stop::default(),
+            is_draining: false,
+            reopen_deadline: None,
+            unassigned_since: None,
+            catching_up: None,
+            replay_barrier: None,
+            events: EventCursor::default(),
+            batches: Batches::default(),
+            time: SessionTime::default(),
+            is_loaded: false,
+            knows_all: false,
+        }
+    }
+
+    /// Starts over in a new epoch.
+    pub(super) fn replace(&mut self, epoch: Epoch) {
+        let new = Self::new(self.frontend.clone());
+        let old = std::mem::replace(self, new);
+        (self.host, self.connection, self.partners) = (old.host, old.connection, old.partners);
+        (self.timing, self.round_trips) = (old.timing, old.round_trips);
+        (self.epoch, self.stop) = (epoch, old.stop.in_next_session());
+    }
+
     /// `Epoch::NONE` until the store has opened the session.
-    pub(super) fn epoch(&self) -> Epoch {
+    pub(crate) fn epoch(&self) -> Epoch {
         self.epoch
     }
-}
 
-impl Leases {
-    /// Records a new connection to a store node and queues Hello.
-    pub fn connected(&mut self, _now: LocalTime) {
-        self.connection.open();
-        // Updates made after the session was found to have ended must be reported first.
-        if self.session.reopen_deadline.is_some() && self.is_fully_synced() {
-            self.replace_session(Epoch::NONE);
-        }
-        self.session.on_connect();
+    /// The number of the next batch.
+    pub(super) fn next_sequence(&self) -> UpdateSeq {
+        self.batches.next
     }
 
-    /// Records the loss of the connection. In-flight batches are kept for resending.
-    pub fn disconnected(&mut self, now: LocalTime) {
-        self.partners.set_connected(now, false);
-        self.connection.close();
-        self.lookups.clear();
-        self.inquiries.clear();
+    /// The store has decided all updates below this position in the queue.
+    pub(super) fn decided_before(&self) -> u64 {
+        self.batches.decided_before
     }
 
-    /// Appends the messages that are due to `out`: Hello, resent and new batches (bounded in number and size),
-    /// lookups and a heartbeat.
-    ///
-    /// Call this after every change and at [`Leases::next_deadline`]. `now` must be read before the messages are
-    /// passed to the connection.
-    pub fn drain(&mut self, now: LocalTime, out: &mut Vec<ToStore>) {
-        self.work();
-        self.release_kept(now, KEPT_PER_TICK);
-        if self.connection.take_hello() {
-            out.push(ToStore::Hello(Hello {
-                frontend: self.frontend.clone(),
-                resume_epoch: self.session.epoch,
-                resume_index: self.session.events.read,
-                loaded: self.is_loaded(),
-                supports_hosts: true,
-                host: self.host,
-            }));
-        }
-        if !self.connection.is_welcomed() {
-            return;
-        }
-        if self.connection.take_resend() {
-            out.extend(self.session.batches.in_flight().map(|batch| ToStore::Batch(Arc::clone(batch))));
-        }
-        self.lookups.drain(out);
-        // Inquiries must precede their batch.
-        self.inquiries.drain(now, out);
-        while let Some(batch) = self.next_batch(now) {
-            out.push(ToStore::Batch(batch));
-        }
-        let serving = self.is_serving(now);
-        if self.connection.take_heartbeat(now, serving) {
-            out.push(ToStore::Heartbeat(Heartbeat {
-                epoch: self.session.epoch,
-                network_version: self.network.version(),
-                dirty_leases: self.unacknowledged(),
-                interfaces: self.connection.interfaces.clone(),
-                relays_seen: self.connection.relays_seen.clone(),
-                serving,
-                // `Engine::drain` fills this in.
-                links: Vec::new(),
-            }));
-        }
+    /// Sets the proof sent to the store with each Hello (R6).
+    pub(crate) fn set_host_proof(&mut self, proof: Option<HostProof>) {
+        self.host = proof;
     }
 
-    /// Whether this frontend is loaded, in service, and autonomous for at least one pool. Every heartbeat carries
-    /// this flag. A change is reported immediately, because the partner answers until then.
-    fn is_serving(&self, now: LocalTime) -> bool {
-        let is_autonomous = |pool: &Pool| self.time.is_before_deadline(now, pool);
-        // After a clock step, autonomy returns within one commit. Failing over and back in that time would make both
-        // partners answer some clients.
-        let is_recovering = self.connection.reported_serving && self.is_catching_up(now);
-        self.is_loaded()
-            && self.session.is_in_service()
-            && (is_recovering || self.network.pools().any(is_autonomous))
+    pub(crate) fn frontend(&self) -> &FrontendId {
+        &self.frontend
     }
 
-    /// When [`Leases::drain`] must be called even if nothing happens. A time in the past means now. `None` if there is
-    /// neither a connection nor work to do.
-    #[must_use]
-    pub fn next_deadline(&self) -> Option<LocalTime> {
-        if self.has_work() || self.connection.is_hello_due() {
-            return Some(LocalTime::ZERO);
-        }
-        if !self.connection.is_welcomed() {
-            return None;
-        }
-        let heartbeat = self.connection.heartbeat_at();
-        Some(self.next_batch_at().map_or(heartbeat, |at| at.min(heartbeat)))
+    /// Whether the store has accepted the current connection.
+    pub(crate) fn is_connected(&self) -> bool {
+        self.connection.is_welcomed()
     }
 
-    /// Sets the interface health and recently seen relays for future heartbeats. A change in an interface's usability
-    /// is reported immediately (FO-206).
-    pub fn report_health(&mut self, interfaces: Vec<InterfaceHealth>, relays_seen: Vec<u128>) {
-        self.connection.set_health(interfaces, relays_seen);
+    /// Whether the load is complete. Stays true while disconnected, although the records become stale.
+    pub(crate) fn is_loaded(&self) -> bool {
+        self.is_loaded
     }
 
-    /// Handles a suspected pause (docs/design/safety.md#paused-machines). Nothing is promised, and no computed Reply
-    /// is sent, until the store has answered a batch built after this call.
-    pub fn clock_jumped(&mut self, now: LocalTime) {
-        self.catch_up(now);
-        self.time.reset();
-        self.fixed.clock_jumped();
-        self.session.batches.clock_jumped();
+    /// Whether all leases of every known client have records.
+    pub(super) fn knows_all(&self) -> bool {
+        self.knows_all
     }
 
-    pub(super) fn handle_welcome(
-        &mut self,
-        now: LocalTime,
-        welcome: &Welcome,
-        notifications: &mut Vec<Notification>,
-    ) {
-        if !self.connection.welcome(now) {
-            return;
-        }
-        self.partners.set_connected(now, true);
-        let after_crash = !welcome.supersedes.is_none() && welcome.supersedes != self.session.epoch;
-        let is_new_session = welcome.epoch != self.session.epoch;
-        if is_new_session {
-            self.replace_session(welcome.epoch);
-            self.start_handover(welcome.epoch);
-        }
-        self.session.replay_barrier = welcome.resumed.then(|| self.session.next_sequence());
-        if !welcome.resumed {
-            self.settle_lost_outcomes(now, welcome.applied_sequence, notifications);
-            self.load.start(self.records.len() > 0);
-            self.records.start_load();
-            self.ranges.start_load();
-            self.start_host_load(is_new_session);
-            if !welcome.hosts_follow {
-                self.finish_host_load();
-            }
-            self.session.events.read = welcome.index;
-        }
-        self.set_draining(welcome.draining);
-        if let Some(secret) = &welcome.reconfigure_secret {
-            let requests = welcome.reconfigure_commands;
-            notifications.push(Notification::ReconfigureSecret { secret: secret.clone(), requests });
-        }
-        if let Some(network) = &welcome.network {
-            self.apply_network(now, network, notifications);
-        }
-        notifications.push(Notification::Welcomed { after_crash });
+    /// Records that leases were dropped whose state is unknown until they are loaded again.
+    pub(super) fn mark_incomplete(&mut self) {
+        self.knows_all = false;
     }
 
-    pub(super) fn handle_refusal(&mut self, refused: &Refused, notifications: &mut Vec<Notification>) {
-        self.connection.refuse();
-        match refused.reason {
-            // The session was superseded after the last event that it read, and will receive no more.
-            RefusalReason::Superseded => self.mark_superseded(self.session.events.read, notifications),
-            RefusalReason::UnknownSession if !self.session.is_superseded() => {
-                self.save_for_handover();
-                self.replace_session(Epoch::NONE);
-            }
-            _ => {}
-        }
-        notifications.push(Notification::ConnectionRefused(refused.clone()));
+    /// The log index up to which the store's events have been applied.
+    pub(crate) fn events_read(&self) -> LogIndex {
+        self.events.read
     }
 
-    /// Starts session `epoch`, which is `Epoch::NONE` if the store has yet to open it. Drops the old session's leases
-    /// and ranges, since none of its promises is still valid.
-    fn replace_session(&mut self, epoch: Epoch) {
-        self.records.clear_leases();
-        // Newest first, so that the latest update for an address wins.
-        for update in self.session.batches.in_flight().rev().flat_map(|b| b.registrations.iter().rev()) {
-            self.records.registered.requeue(update);
+    /// The upper bound on cluster time; `None` until the store has supplied one in this session.
+    pub(crate) fn cluster_time_at_most(&self, now: LocalTime) -> Option<ClusterTime> {
+        self.time.now_at_most(now, &self.timing)
+    }
+
+    pub(super) fn time(&self) -> &SessionTime {
+        &self.time
+    }
+
+    pub(super) fn round_trips(&self) -> &Histogram {
+        &self.round_trips
+    }
+
+    /// A partner's reported status on a link. `relay` is the datagram's source address if it was relayed.
+    pub(crate) fn service_of(
+        &self,
+        frontend: &FrontendId,
+        link: LinkId,
+        relay: Option<u128>,
+    ) -> ServiceStatus {
+        self.partners.service(frontend, link, relay)
+    }
+
+    /// Like [`Session::service_of`], for this frontend.
+    pub(crate) fn own_service(&self, link: LinkId, relay: Option<u128>) -> ServiceStatus {
+        if !self.is_connected() {
+            return ServiceStatus::HEALTHY;
         }
-        self.dirty.clear();
-        self.fixed.reset();
-        self.ranges.reset(self.network.pools_with_special_addresses());
-        self.load.reset();
-        self.restart_relay_scan();
-        self.lookups.clear();
-        self.inquiries.clear();
-        self.adoptions.clear();
-        self.time.reset();
-        self.session = Session { epoch, stop: self.session.stop.in_next_session(), ..Session::default() };
+        self.partners.service(&self.frontend, link, relay)
     }
 }

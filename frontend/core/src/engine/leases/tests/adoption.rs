@@ -58,7 +58,7 @@ fn r7_refused_adoption_leaves_no_state() {
     fx.drain();
     fx.answer(&[(address(16), UpdateRefusal::NotAdopted)]);
     assert_eq!(fx.state(address(16)), None);
-    assert!(!fx.leases.knows_client(LINK, duid(1).as_bytes()));
+    assert!(!fx.leases.records().knows_client(LINK, duid(1).as_bytes()));
     let status = fx.leases.status(fx.now());
     assert_eq!(status.refused, [(UpdateRefusal::NotAdopted, 1)]);
     assert_eq!((status.adopted, status.adoptions_in_flight), (0, 0));
@@ -82,7 +82,7 @@ fn r7_adoption_does_not_overwrite_streamed_record() {
     let another = fx.record(address(16), 9, LeaseState::Active, ClusterTime::ZERO);
     fx.lease(&another);
     fx.answer(&[(address(16), UpdateRefusal::NotAdopted)]);
-    assert_eq!(fx.leases.binding_and_state(address(16)).unwrap().0, &binding(9, IaKind::Na));
+    assert_eq!(fx.leases.records().binding_and_state(address(16)).unwrap().0, &binding(9, IaKind::Na));
     assert_eq!(fx.extend(1, address(16)), None);
 }
 

@@ -88,7 +88,10 @@ fn run(fx: &mut Fixture, steps: &[Step], in_order: bool) {
                 let expected = [own, common, kept].into_iter().find(|of| !of.is_empty()).unwrap_or_default();
                 let is_new = !all().any(|p| is_own(&p));
                 let key = binding(client, IaKind::Na);
-                let offered = fx.leases.offer(fx.now(), IaRef::of(&key), &LeaseRequest::of(&[POOL])).ok();
+                let offered = fx
+                    .leases
+                    .offer(fx.now(), IaRef::of(&key), &LeaseRequest::of(&[POOL]), &ReplyEffects::default())
+                    .ok();
                 let assigned = fx.create(client).ok();
                 assert_eq!(offered, assigned, "SV-303");
                 match assigned {

@@ -18,6 +18,7 @@ fn r1_assigns_only_from_granted_ranges() {
         fx.now(),
         IaRef::of(&key),
         &LeaseRequest { hint: Some(address(16)), ..LeaseRequest::of(&[POOL]) },
+        &ReplyEffects::default(),
     );
     assert_eq!(outside, Err(NoLease::Unavailable));
 }
@@ -117,14 +118,18 @@ fn fo_411_sv_303_an_offer_shows_what_the_request_gets_and_records_nothing() {
     let mut fx = Fixture::ready();
     let key = binding(1, IaKind::Na);
     let before = fx.leases.status(fx.now());
-    let offer = fx.leases.offer(fx.now(), IaRef::of(&key), &LeaseRequest::of(&[POOL])).unwrap();
+    let offer = fx
+        .leases
+        .offer(fx.now(), IaRef::of(&key), &LeaseRequest::of(&[POOL]), &ReplyEffects::default())
+        .unwrap();
     assert_eq!(fx.leases.status(fx.now()), before);
-    assert!(!fx.leases.knows_client(LINK, key.duid.as_bytes()));
+    assert!(!fx.leases.records().knows_client(LINK, key.duid.as_bytes()));
     assert_eq!(
         fx.leases.create(
             fx.now(),
             IaRef::of(&key),
-            &LeaseRequest { hint: Some(offer.prefix), ..LeaseRequest::of(&[POOL]) }
+            &LeaseRequest { hint: Some(offer.prefix), ..LeaseRequest::of(&[POOL]) },
+            &ReplyEffects::default()
         ),
         Ok(offer)
     );
@@ -136,6 +141,7 @@ fn fo_411_sv_303_an_offer_shows_what_the_request_gets_and_records_nothing() {
             fx.now(),
             IaRef::of(&key),
             &LeaseRequest { hint: Some(offer.prefix), ..LeaseRequest::of(&[POOL]) },
+            &ReplyEffects::default(),
         )
         .unwrap();
     assert_eq!((again.prefix, again.valid), (offer.prefix, Lifetime::from_wire(2 * DAY_SECS)));
@@ -193,7 +199,12 @@ fn r2_new_assignment_starts_unacknowledged() {
     let key = binding(2, IaKind::Na);
     let assigned = fx
         .leases
-        .create(fx.now(), IaRef::of(&key), &LeaseRequest { hint: Some(prefix), ..LeaseRequest::of(&[POOL]) })
+        .create(
+            fx.now(),
+            IaRef::of(&key),
+            &LeaseRequest { hint: Some(prefix), ..LeaseRequest::of(&[POOL]) },
+            &ReplyEffects::default(),
+        )
         .unwrap();
     assert_eq!((assigned.prefix, assigned.valid), (prefix, Lifetime::from_wire(3600)));
     assert_eq!(fx.known(2, prefix).acked_until, ClusterTime::ZERO);
@@ -227,7 +238,7 @@ fn r9_unused_leases_are_released() {
     fx.lease(&other);
     let key = binding(1, IaKind::Na);
     let mut known = SmallVec::new();
-    fx.leases.leases_of(IaRef::of(&key), &mut known);
+    fx.leases.records().leases_of(IaRef::of(&key), &mut known);
     assert_eq!(known.len(), 2);
     fx.leases.release_unused(fx.now(), IaRef::of(&key), &[address(200)]);
     assert_eq!(
@@ -241,7 +252,7 @@ fn sec_02_a_client_holds_a_bounded_number_of_leases() {
     let mut fx = Fixture::ready();
     let assign = |fx: &mut Fixture, iaid| {
         let key = BindingKey { iaid: Iaid(iaid), ..binding(1, IaKind::Na) };
-        fx.leases.create(fx.now(), IaRef::of(&key), &LeaseRequest::of(&[POOL]))
+        fx.leases.create(fx.now(), IaRef::of(&key), &LeaseRequest::of(&[POOL]), &ReplyEffects::default())
     };
     for iaid in 0..8 {
         let prefix = assign(&mut fx, iaid).unwrap().prefix;
@@ -282,14 +293,14 @@ fn fo_101_other_relationships_pools_are_not_used() {
     let mut fx = Fixture::ready();
     let key = binding(1, IaKind::Na);
     assert_eq!(
-        fx.leases.create(fx.now(), IaRef::of(&key), &LeaseRequest::of(&[FOREIGN])),
+        fx.leases.create(fx.now(), IaRef::of(&key), &LeaseRequest::of(&[FOREIGN]), &ReplyEffects::default()),
         Err(NoLease::NoPool)
     );
     assert_eq!(
-        fx.leases.create(fx.now(), IaRef::of(&key), &LeaseRequest::of(&[PREFIXES])),
+        fx.leases.create(fx.now(), IaRef::of(&key), &LeaseRequest::of(&[PREFIXES]), &ReplyEffects::default()),
         Err(NoLease::NoPool)
     );
-    assert!(fx.leases.pool_of(Prefix::address(bits("2001:db8:0:2::1"))).is_none());
+    assert!(fx.leases.own_network().pool_of(Prefix::address(bits("2001:db8:0:2::1"))).is_none());
 }
 
 #[test]
@@ -320,12 +331,31 @@ fn extra_fields_are_sent_only_when_changed() {
             fx.now(),
             IaRef::of(&key),
             &LeaseRequest { extra: extra(1).as_ref(), ..LeaseRequest::of(&[POOL]) },
+            &ReplyEffects::default(),
         )
         .unwrap()
         .prefix;
     assert_eq!(fx.drain()[0].updates[0].extra, extra(1));
-    fx.leases.extend(fx.now(), IaRef::of(&key), prefix, LifetimeHint::default(), extra(1)).unwrap();
+    fx.leases
+        .extend(
+            fx.now(),
+            IaRef::of(&key),
+            prefix,
+            LifetimeHint::default(),
+            extra(1),
+            &ReplyEffects::default(),
+        )
+        .unwrap();
     assert_eq!(fx.drain()[0].updates[0].extra, None);
-    fx.leases.extend(fx.now(), IaRef::of(&key), prefix, LifetimeHint::default(), extra(2)).unwrap();
+    fx.leases
+        .extend(
+            fx.now(),
+            IaRef::of(&key),
+            prefix,
+            LifetimeHint::default(),
+            extra(2),
+            &ReplyEffects::default(),
+        )
+        .unwrap();
     assert_eq!(fx.drain()[0].updates[0].extra, extra(2));
 }

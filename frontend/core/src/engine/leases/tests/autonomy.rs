@@ -5,7 +5,10 @@ use super::*;
 /// Delegates a prefix to client 1, from a pool with one hour of autonomy.
 fn delegate(fx: &mut Fixture) -> Prefix {
     let key = binding(1, IaKind::Pd);
-    fx.leases.create(fx.now(), IaRef::of(&key), &LeaseRequest::of(&[PREFIXES])).unwrap().prefix
+    fx.leases
+        .create(fx.now(), IaRef::of(&key), &LeaseRequest::of(&[PREFIXES]), &ReplyEffects::default())
+        .unwrap()
+        .prefix
 }
 
 fn autonomy_left(fx: &Fixture) -> std::time::Duration {
@@ -50,12 +53,16 @@ fn r4_past_deadline_only_acknowledged_time_is_promised() {
     fx.disconnect();
     fx.ms += HOUR - 2000;
     let key = binding(2, IaKind::Pd);
-    assert!(fx.leases.create(fx.now(), IaRef::of(&key), &LeaseRequest::of(&[PREFIXES])).is_ok());
+    assert!(
+        fx.leases
+            .create(fx.now(), IaRef::of(&key), &LeaseRequest::of(&[PREFIXES]), &ReplyEffects::default())
+            .is_ok()
+    );
     let before = fx.extend(1, prefix).unwrap();
     fx.ms += 3000;
     let key = binding(3, IaKind::Pd);
     assert_eq!(
-        fx.leases.create(fx.now(), IaRef::of(&key), &LeaseRequest::of(&[PREFIXES])),
+        fx.leases.create(fx.now(), IaRef::of(&key), &LeaseRequest::of(&[PREFIXES]), &ReplyEffects::default()),
         Err(NoLease::Unavailable)
     );
     // Address pools have a day of autonomy.
@@ -76,7 +83,7 @@ impl Fixture {
     fn known_prefix(&self, client: u8) -> Prefix {
         let key = binding(client, IaKind::Pd);
         let mut out = smallvec::SmallVec::new();
-        self.leases.leases_of(IaRef::of(&key), &mut out);
+        self.leases.records().leases_of(IaRef::of(&key), &mut out);
         out[0].prefix
     }
 }
@@ -98,23 +105,23 @@ fn r4_nothing_is_promised_before_the_store_extended_the_session() {
 #[test]
 fn r4_replies_computed_too_long_ago_or_past_the_deadline_are_not_sent() {
     let mut fx = Fixture::ready();
-    assert!(fx.now() >= fx.leases.send_before());
+    assert!(fx.now() >= fx.leases.session().send_before());
     fx.leases.start_batch(fx.now());
     delegate(&mut fx);
-    assert!(fx.now() < fx.leases.send_before());
+    assert!(fx.now() < fx.leases.session().send_before());
     fx.ms += 1001;
-    assert!(fx.now() >= fx.leases.send_before());
+    assert!(fx.now() >= fx.leases.session().send_before());
 
     let mut fx = Fixture::ready();
     let left = u64::try_from(autonomy_left(&fx).as_millis()).unwrap();
     fx.ms += left - 100;
     fx.leases.start_batch(fx.now());
     delegate(&mut fx);
-    assert!(fx.now() < fx.leases.send_before());
+    assert!(fx.now() < fx.leases.session().send_before());
     fx.ms += 100;
-    assert!(fx.now() >= fx.leases.send_before());
+    assert!(fx.now() >= fx.leases.session().send_before());
     fx.leases.start_batch(fx.now());
-    assert!(fx.now() < fx.leases.send_before());
+    assert!(fx.now() < fx.leases.session().send_before());
 }
 
 #[test]
@@ -137,7 +144,7 @@ fn design_4_after_a_clock_jump_nothing_is_promised_until_the_store_answers_a_lat
     let before = fx.drain();
     assert_eq!(before.len(), 1);
     fx.leases.clock_jumped(fx.now());
-    assert!(fx.now() >= fx.leases.send_before());
+    assert!(fx.now() >= fx.leases.session().send_before());
     fx.answer(&[]);
     assert_eq!(fx.extend(1, prefix), None);
     assert_eq!(fx.create(2), Err(NoLease::Unavailable));

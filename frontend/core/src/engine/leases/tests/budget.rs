@@ -13,7 +13,7 @@ fn full_scan(fx: &mut Fixture) {
 
 fn budget(fx: &Fixture) -> SurvivalBudget {
     let mut reach = ReachabilityTracker::default();
-    reach.update(fx.now(), fx.leases.is_connected());
+    reach.update(fx.now(), fx.leases.session().is_connected());
     SurvivalBudget::new(fx.now(), &reach, &fx.leases)
 }
 
@@ -62,7 +62,11 @@ fn fo_904_autonomy_counts_down_per_pool() {
     // The budget reaches zero exactly when autonomy ends.
     fx.ms += u64::try_from(pool_budget(&fx, PREFIXES).autonomy_left.as_millis()).unwrap();
     let key = binding(9, IaKind::Pd);
-    assert!(fx.leases.create(fx.now(), IaRef::of(&key), &LeaseRequest::of(&[PREFIXES])).is_err());
+    assert!(
+        fx.leases
+            .create(fx.now(), IaRef::of(&key), &LeaseRequest::of(&[PREFIXES]), &ReplyEffects::default())
+            .is_err()
+    );
     let past = pool_budget(&fx, PREFIXES);
     assert_eq!((past.new_leases, past.autonomy_left), (0, Duration::ZERO));
     assert!(past.slots_free > 0 && pool_budget(&fx, POOL).new_leases > 0);
@@ -216,7 +220,7 @@ impl Fixture {
     fn known_address(&self, client: u8) -> Prefix {
         let key = binding(client, IaKind::Na);
         let mut out = smallvec::SmallVec::new();
-        self.leases.leases_of(IaRef::of(&key), &mut out);
+        self.leases.records().leases_of(IaRef::of(&key), &mut out);
         out[0].prefix
     }
 }

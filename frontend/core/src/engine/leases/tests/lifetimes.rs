@@ -29,8 +29,8 @@ fn class_lifetimes(preferred: u32, valid: u32) -> LifetimeHint {
 fn create(fx: &mut Fixture, client: u8, lifetimes: LifetimeHint) -> LeaseTerms {
     let key = binding(client, IaKind::Na);
     let wanted = LeaseRequest { lifetimes, ..LeaseRequest::of(&[POOL]) };
-    let offered = fx.leases.offer(fx.now(), IaRef::of(&key), &wanted).unwrap();
-    let terms = fx.leases.create(fx.now(), IaRef::of(&key), &wanted).unwrap();
+    let offered = fx.leases.offer(fx.now(), IaRef::of(&key), &wanted, &ReplyEffects::default()).unwrap();
+    let terms = fx.leases.create(fx.now(), IaRef::of(&key), &wanted, &ReplyEffects::default()).unwrap();
     assert_eq!(offered, terms, "SV-303");
     terms
 }
@@ -38,7 +38,10 @@ fn create(fx: &mut Fixture, client: u8, lifetimes: LifetimeHint) -> LeaseTerms {
 fn extend(fx: &mut Fixture, client: u8, prefix: Prefix, lifetimes: LifetimeHint) -> (u32, u32) {
     let key = binding(client, IaKind::Na);
     let offered = fx.leases.offer_extension(fx.now(), IaRef::of(&key), prefix, lifetimes).unwrap();
-    let terms = fx.leases.extend(fx.now(), IaRef::of(&key), prefix, lifetimes, None).unwrap();
+    let terms = fx
+        .leases
+        .extend(fx.now(), IaRef::of(&key), prefix, lifetimes, None, &ReplyEffects::default())
+        .unwrap();
     assert_eq!(offered, terms, "SV-303");
     (terms.preferred.to_wire(), terms.valid.to_wire())
 }

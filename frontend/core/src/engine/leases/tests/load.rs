@@ -14,7 +14,7 @@ fn r2_previously_owned_range_is_unusable_until_loaded() {
     fx.drain();
     fx.answer_all();
     fx.grant(POOL, 0, false);
-    assert!(!fx.leases.is_loaded());
+    assert!(!fx.leases.session().is_loaded());
     assert_eq!(fx.create(1), Err(NoLease::Unavailable));
     fx.grant(POOL, 1, true);
     let fresh = fx.create(1).unwrap().prefix;
@@ -23,7 +23,7 @@ fn r2_previously_owned_range_is_unusable_until_loaded() {
     let held: Vec<Lease> =
         (0..15).map(|n| fx.record(address(n), 50, LeaseState::Active, ClusterTime::ZERO)).collect();
     fx.load_done(&held, &[]);
-    assert!(fx.leases.is_loaded() && fx.notifications.contains(&Notification::Loaded));
+    assert!(fx.leases.session().is_loaded() && fx.notifications.contains(&Notification::Loaded));
     let free = fx.leases.status(fx.now()).pools[0].slots_free;
     assert_eq!(free, 1 + 15);
     let key = binding(2, IaKind::Na);
@@ -33,6 +33,7 @@ fn r2_previously_owned_range_is_unusable_until_loaded() {
             fx.now(),
             IaRef::of(&key),
             &LeaseRequest { hint: Some(address(15)), ..LeaseRequest::of(&[POOL]) },
+            &ReplyEffects::default(),
         )
         .unwrap();
     assert_eq!(last.prefix, address(15));
@@ -42,6 +43,7 @@ fn r2_previously_owned_range_is_unusable_until_loaded() {
             fx.now(),
             IaRef::of(&key),
             &LeaseRequest { hint: Some(address(3)), ..LeaseRequest::of(&[POOL]) },
+            &ReplyEffects::default(),
         )
         .unwrap();
     assert_ne!(hinted.prefix, address(3));
@@ -66,7 +68,7 @@ fn load_chunks_and_entries_interleave_and_the_higher_version_wins() {
     fx.load_done(&[ahead], &[]);
     let before = fx.record(address(201), 8, LeaseState::Active, ClusterTime::ZERO);
     fx.lease(&before);
-    assert_eq!(fx.leases.binding_and_state(address(201)).unwrap().0, &binding(9, IaKind::Na));
+    assert_eq!(fx.leases.records().binding_and_state(address(201)).unwrap().0, &binding(9, IaKind::Na));
 }
 
 #[test]
@@ -97,7 +99,7 @@ fn reload_drops_unconfirmed_records() {
     fx.disconnect();
     // The store applied the in-flight batch, but its response was lost.
     fx.welcome(ME, false, in_flight.sequence.0);
-    assert!(!fx.leases.is_loaded());
+    assert!(!fx.leases.session().is_loaded());
     let reported_record = fx.record(reported, 1, LeaseState::Active, fx.cluster());
     let sent_record = fx.record(sent, 3, LeaseState::Active, fx.cluster());
     fx.load_done(&[reported_record, sent_record.clone()], &[]);
@@ -126,7 +128,7 @@ fn partially_loaded_client_is_looked_up() {
     fx.apply(FromStore::Load(chunk));
     fx.disconnect();
     fx.welcome(ME, false, 0);
-    assert!(fx.leases.lookup_pending_or_request(fx.now(), LINK, duid(9).as_bytes()));
+    assert!(fx.leases.lookup_pending_or_request(LINK, duid(9).as_bytes()));
 }
 
 /// The addresses may have been reassigned while this frontend was not a partner.
@@ -145,10 +147,7 @@ fn r2_rejoined_relationships_leases_are_unknown_until_loaded() {
     fx.disconnect();
     fx.welcome_with(ME, false, 0, &network_with(|wire| wire.version = 3));
     assert_eq!(fx.state(address(200)), None);
-    assert!(
-        fx.leases.lookup_pending_or_request(fx.now(), LINK, duid(9).as_bytes()),
-        "its client is looked up"
-    );
+    assert!(fx.leases.lookup_pending_or_request(LINK, duid(9).as_bytes()), "its client is looked up");
     fx.load_done(&[held], &[]);
     assert_eq!(fx.state(address(200)), Some(LeaseState::Active));
 }
@@ -183,7 +182,7 @@ fn r4_an_unknown_session_is_fenced_and_another_opened() {
     refuse(&mut fx, RefusalReason::UnknownSession);
     assert_eq!(fx.extend(1, prefix), None);
     assert_eq!(fx.create(3), Err(NoLease::Unavailable));
-    assert!(!fx.leases.is_loaded());
+    assert!(!fx.leases.session().is_loaded());
     fx.disconnect();
     let epoch = Epoch(300);
     fx.welcome(epoch, false, 0);
@@ -247,7 +246,7 @@ fn unknown_client_is_looked_up_once_during_load() {
     fx.drain();
     fx.others.clear();
     let client = duid(9);
-    let look_up = |fx: &mut Fixture| fx.leases.lookup_pending_or_request(fx.now(), LINK, client.as_bytes());
+    let look_up = |fx: &mut Fixture| fx.leases.lookup_pending_or_request(LINK, client.as_bytes());
     assert!(look_up(&mut fx));
     assert!(look_up(&mut fx));
     fx.drain();
@@ -262,9 +261,9 @@ fn unknown_client_is_looked_up_once_during_load() {
     });
     assert!(fx.notifications.contains(&Notification::LookedUp { link: LINK, duid: client.clone() }));
     assert!(!look_up(&mut fx));
-    assert!(fx.leases.knows_client(LINK, client.as_bytes()));
+    assert!(fx.leases.records().knows_client(LINK, client.as_bytes()));
     fx.load_done(&[], &[]);
-    assert!(!fx.leases.lookup_pending_or_request(fx.now(), LINK, duid(8).as_bytes()));
+    assert!(!fx.leases.lookup_pending_or_request(LINK, duid(8).as_bytes()));
 }
 
 #[test]

@@ -94,7 +94,7 @@ fn r8_other_clients_committed_lease_wins() {
     let theirs = fx.record(prefix, 9, LeaseState::Active, ClusterTime::ZERO);
     fx.lease(&theirs);
     assert_eq!(fx.leases.status(fx.now()).conflicts, 1);
-    assert_eq!(fx.leases.binding_and_state(prefix).unwrap().0, &binding(9, IaKind::Na));
+    assert_eq!(fx.leases.records().binding_and_state(prefix).unwrap().0, &binding(9, IaKind::Na));
     assert_eq!(fx.extend(1, prefix), None);
     fx.drain();
     assert!(fx.batches.iter().all(|batch| batch.updates.is_empty()));
@@ -110,7 +110,7 @@ fn r1_a_refused_creation_is_forgotten_and_counted() {
     fx.answer(&[(prefix, UpdateRefusal::NotGranted)]);
     assert_eq!(fx.state(prefix), None);
     assert_eq!(fx.leases.status(fx.now()).refused, [(UpdateRefusal::NotGranted, 1)]);
-    assert!(!fx.leases.knows_client(LINK, duid(1).as_bytes()));
+    assert!(!fx.leases.records().knows_client(LINK, duid(1).as_bytes()));
 }
 
 #[test]
@@ -192,7 +192,7 @@ fn older_version_is_ignored() {
         Lease { version: LogIndex(3), ..fx.record(address(200), 8, LeaseState::Free, ClusterTime::ZERO) };
     fx.entry(vec![StoreEvent::Lease(Arc::new(stale))]);
     assert_eq!(
-        fx.leases.binding_and_state(address(200)).unwrap(),
+        fx.leases.records().binding_and_state(address(200)).unwrap(),
         (&binding(9, IaKind::Na), LeaseState::Active)
     );
 }
@@ -205,7 +205,16 @@ fn reported_extra_fields_survive_older_store_record() {
     let extra = |reconfigure| Some(LeaseExtra::new(None, reconfigure, None));
     let key = binding(9, IaKind::Na);
     fx.lease(&fx.record(address(200), 9, LeaseState::Active, ClusterTime::ZERO));
-    fx.leases.extend(fx.now(), IaRef::of(&key), address(200), LifetimeHint::default(), extra(true)).unwrap();
+    fx.leases
+        .extend(
+            fx.now(),
+            IaRef::of(&key),
+            address(200),
+            LifetimeHint::default(),
+            extra(true),
+            &ReplyEffects::default(),
+        )
+        .unwrap();
     assert_eq!(fx.drain()[0].updates[0].extra, extra(true));
     let mut before = fx.record(address(200), 9, LeaseState::Active, ClusterTime::ZERO);
     before.extra = extra(false);

@@ -17,8 +17,8 @@ mod special_addresses;
 mod stop;
 mod superseded;
 
-use super::{IaRef, LeaseRequest, LeaseTerms, Leases, NoLease, Notification};
-use crate::engine::Limits;
+use super::{IaRef, LeaseRequest, LeaseTerms, Leases, NoLease, Notification, ReplyEffects};
+use crate::engine::settings::Limits;
 use leasehold_proto::lease::{Lease, LeaseState};
 use leasehold_proto::lifetimes::LifetimeHint;
 use leasehold_proto::network::{Network, fill_defaults};
@@ -349,13 +349,20 @@ impl Fixture {
 
     pub(super) fn create(&mut self, client: u8) -> Result<LeaseTerms, NoLease> {
         let key = binding(client, IaKind::Na);
-        self.leases.create(self.now(), IaRef::of(&key), &LeaseRequest::of(&[POOL]))
+        self.leases.create(self.now(), IaRef::of(&key), &LeaseRequest::of(&[POOL]), &ReplyEffects::default())
     }
 
     pub(super) fn extend(&mut self, client: u8, prefix: Prefix) -> Option<LeaseTerms> {
         let kind = if prefix.is_address() { IaKind::Na } else { IaKind::Pd };
         let key = binding(client, kind);
-        self.leases.extend(self.now(), IaRef::of(&key), prefix, LifetimeHint::default(), None)
+        self.leases.extend(
+            self.now(),
+            IaRef::of(&key),
+            prefix,
+            LifetimeHint::default(),
+            None,
+            &ReplyEffects::default(),
+        )
     }
 
     pub(super) fn remaining(&self, client: u8, prefix: Prefix) -> Option<LeaseTerms> {
@@ -368,14 +375,14 @@ impl Fixture {
     }
 
     pub(super) fn state(&self, prefix: Prefix) -> Option<LeaseState> {
-        self.leases.binding_and_state(prefix).map(|(_, state)| state)
+        self.leases.records().binding_and_state(prefix).map(|(_, state)| state)
     }
 
     pub(super) fn known(&self, client: u8, prefix: Prefix) -> super::KnownLease {
         let kind = if prefix.is_address() { IaKind::Na } else { IaKind::Pd };
         let key = binding(client, kind);
         let mut out = smallvec::SmallVec::new();
-        self.leases.leases_of(IaRef::of(&key), &mut out);
+        self.leases.records().leases_of(IaRef::of(&key), &mut out);
         *out.iter().find(|k| k.prefix == prefix).unwrap()
     }
 }

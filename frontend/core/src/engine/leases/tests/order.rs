@@ -12,7 +12,9 @@ fn order_an_ack_never_overtakes_an_update() {
             duid: Duid::new(&n.to_be_bytes()).unwrap(),
             ..binding(1, IaKind::Na)
         };
-        fx.leases.create(fx.now(), IaRef::of(&key), &LeaseRequest::of(&[LARGE])).unwrap();
+        fx.leases
+            .create(fx.now(), IaRef::of(&key), &LeaseRequest::of(&[LARGE]), &ReplyEffects::default())
+            .unwrap();
     }
     let expired = fx.record(address(200), 9, LeaseState::Expired, ClusterTime::ZERO);
     fx.lease(&expired);

@@ -64,7 +64,12 @@ fn sv_213_reserved_interface_ids_are_never_assigned() {
     let zero = Prefix::address(bits("2001:db8:0:1::"));
     let assigned = fx
         .leases
-        .create(fx.now(), IaRef::of(&key), &LeaseRequest { hint: Some(zero), ..LeaseRequest::of(&[LARGE]) })
+        .create(
+            fx.now(),
+            IaRef::of(&key),
+            &LeaseRequest { hint: Some(zero), ..LeaseRequest::of(&[LARGE]) },
+            &ReplyEffects::default(),
+        )
         .unwrap();
     assert_ne!(assigned.prefix, zero);
     // They are also excluded from a range with a free map.
@@ -80,12 +85,20 @@ fn sv_213_reserved_interface_ids_are_never_assigned() {
     fx.grant(PoolId(9), 0, true);
     for client in 10..13 {
         let key = binding(client, IaKind::Na);
-        let assigned = fx.leases.create(fx.now(), IaRef::of(&key), &LeaseRequest::of(&[PoolId(9)])).unwrap();
+        let assigned = fx
+            .leases
+            .create(fx.now(), IaRef::of(&key), &LeaseRequest::of(&[PoolId(9)]), &ReplyEffects::default())
+            .unwrap();
         assert_ne!(assigned.prefix, Prefix::address(bits("2001:db8:0:2::")));
     }
     let key = binding(13, IaKind::Na);
     assert_eq!(
-        fx.leases.create(fx.now(), IaRef::of(&key), &LeaseRequest::of(&[PoolId(9)])),
+        fx.leases.create(
+            fx.now(),
+            IaRef::of(&key),
+            &LeaseRequest::of(&[PoolId(9)]),
+            &ReplyEffects::default()
+        ),
         Err(NoLease::Unavailable)
     );
 }
@@ -101,7 +114,10 @@ fn sv_214_address_choice_is_keyed_and_stable_per_client() {
         fx.answer_all();
         fx.grant(LARGE, 0, true);
         let binding = binding(client, IaKind::Na);
-        fx.leases.offer(fx.now(), IaRef::of(&binding), &LeaseRequest::of(&[LARGE])).unwrap().prefix
+        fx.leases
+            .offer(fx.now(), IaRef::of(&binding), &LeaseRequest::of(&[LARGE]), &ReplyEffects::default())
+            .unwrap()
+            .prefix
     };
     assert_eq!(offer_for(1, 1), offer_for(1, 1));
     assert_ne!(offer_for(1, 1), offer_for(2, 1));
@@ -248,12 +264,18 @@ fn sv_303_range_with_open_offer_is_not_returned() {
     }
     let (key, hint) = (binding(1, IaKind::Na), address(0xf5));
     let wanted = LeaseRequest { hint: Some(hint), ..LeaseRequest::of(&[POOL]) };
-    assert_eq!(fx.leases.offer(fx.now(), IaRef::of(&key), &wanted).unwrap().prefix, hint);
+    assert_eq!(
+        fx.leases.offer(fx.now(), IaRef::of(&key), &wanted, &ReplyEffects::default()).unwrap().prefix,
+        hint
+    );
     fx.ms += 1_000;
     let returned: Vec<_> = fx.drain().iter().flat_map(|batch| batch.returned.clone()).collect();
     assert!(!returned.is_empty(), "others are idle");
     fx.answer_all();
-    assert_eq!(fx.leases.create(fx.now(), IaRef::of(&key), &wanted).unwrap().prefix, hint);
+    assert_eq!(
+        fx.leases.create(fx.now(), IaRef::of(&key), &wanted, &ReplyEffects::default()).unwrap().prefix,
+        hint
+    );
 }
 
 #[test]

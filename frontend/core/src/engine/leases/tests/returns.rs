@@ -302,7 +302,12 @@ fn assign_then_shrink(fx: &mut Fixture, assigned: &str, last: &str) {
     let key = binding(1, IaKind::Na);
     let hint = Some(Prefix::address(bits(assigned)));
     let wanted = LeaseRequest { hint, ..LeaseRequest::of(&[POOL]) };
-    assert_eq!(fx.leases.create(fx.now(), IaRef::of(&key), &wanted).map(|g| Some(g.prefix)), Ok(hint));
+    assert_eq!(
+        fx.leases
+            .create(fx.now(), IaRef::of(&key), &wanted, &ReplyEffects::default())
+            .map(|g| Some(g.prefix)),
+        Ok(hint)
+    );
     fx.drain();
     let shrunk = network_with(|wire| {
         wire.version = 2;

@@ -79,7 +79,12 @@ fn sv_213_anycast_is_not_assigned_by_allocator_or_hint() {
         for client in 0..15 {
             let key = binding(client, IaKind::Na);
             let wanted = LeaseRequest { hint: Some(anycast), ..LeaseRequest::of(&[POOL]) };
-            assigned.push(fx.leases.create(fx.now(), IaRef::of(&key), &wanted).unwrap().prefix);
+            assigned.push(
+                fx.leases
+                    .create(fx.now(), IaRef::of(&key), &wanted, &ReplyEffects::default())
+                    .unwrap()
+                    .prefix,
+            );
         }
         assert!(!assigned.contains(&anycast), "{allocator:?}");
         // The range has sixteen addresses, and none is left.
@@ -94,8 +99,10 @@ fn sv_213_existing_anycast_lease_is_kept_until_it_ends() {
     let held = fx.record(anycast, 1, LeaseState::Active, fx.cluster());
     fx.lease(&held);
     let key = binding(1, IaKind::Na);
-    let extended =
-        fx.leases.extend(fx.now(), IaRef::of(&key), anycast, LifetimeHint::default(), None).expect("renewed");
+    let extended = fx
+        .leases
+        .extend(fx.now(), IaRef::of(&key), anycast, LifetimeHint::default(), None, &ReplyEffects::default())
+        .expect("renewed");
     assert_eq!(extended.prefix, anycast);
     fx.settle();
     let freed = fx.record(anycast, 1, LeaseState::Free, fx.cluster());

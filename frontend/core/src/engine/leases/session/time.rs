@@ -7,30 +7,22 @@
 //!   bound, nothing may be promised.
 //! - If the store extended the session, autonomy counts from t0. After the deadline, a lease can be promised only
 //!   until `acked_until`, without MCLT.
-//!
-//! In pools with `commit_wait` (FO-903), a [`CommitWait`] holds the queue position of a Reply's last update, to be
-//! compared with the position that the store has answered. Call [`Leases::may_release`] before sending such a Reply.
 
-use super::Leases;
+use crate::engine::leases::effects::ReplyEffects;
 use leasehold_proto::lifetimes::Timing;
 use leasehold_proto::pool::Pool;
 use leasehold_proto::sabotage::{Mechanism, is_off};
 use leasehold_proto::time::{ClusterTime, Lifetime, LocalTime};
-use leasehold_proto::types::{Epoch, PoolId};
 use std::time::Duration;
-
-/// Kept slots checked before each batch of packets. One batch cannot use more than this.
-const KEPT_PER_BATCH: u32 = 512;
 
 /// The session's time bounds, and the deadlines that the Replies being computed depend on.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct SessionTime {
+pub(in crate::engine::leases) struct SessionTime {
     /// The store timestamp and first-send time that give the tightest bound on cluster time.
     proof: Option<(ClusterTime, LocalTime)>,
     extended_from: Option<LocalTime>,
     batch_started: Option<LocalTime>,
     earliest_deadline_used: LocalTime,
-    reply_deadline_used: LocalTime,
 }
 
 impl Default for SessionTime {
@@ -40,7 +32,6 @@ impl Default for SessionTime {
             extended_from: None,
             batch_started: None,
             earliest_deadline_used: LocalTime::NEVER,
-            reply_deadline_used: LocalTime::NEVER,
         }
     }
 }
@@ -78,7 +69,7 @@ impl SessionTime {
     }
 
     /// The first-send time of the last batch that extended the session.
-    pub(super) fn extended_from(&self) -> Option<LocalTime> {
+    pub(in crate::engine::leases) fn extended_from(&self) -> Option<LocalTime> {
         self.extended_from
     }
 
@@ -88,7 +79,7 @@ impl SessionTime {
     }
 
     /// When autonomy ends for leases of a pool. `None` if the session was never extended.
-    pub(super) fn deadline(&self, pool: &Pool) -> Option<LocalTime> {
+    pub(in crate::engine::leases) fn deadline(&self, pool: &Pool) -> Option<LocalTime> {
         let from = self.extended_from?;
         let is_unlimited = pool.autonomy == Duration::MAX || is_off(Mechanism::AutonomyDeadline);
         Some(if is_unlimited { LocalTime::NEVER } else { from + pool.autonomy })
@@ -101,25 +92,16 @@ impl SessionTime {
 
     /// How far a lease may run past `acked_until` if it is promised now: the pool's MCLT before the deadline, zero
     /// after it.
-    pub(super) fn lead_time(&self, now: LocalTime, pool: &Pool) -> Lifetime {
+    pub(in crate::engine::leases) fn lead_time(&self, now: LocalTime, pool: &Pool) -> Lifetime {
         if self.is_before_deadline(now, pool) { pool.mclt } else { Lifetime::ZERO }
     }
 
     /// Records that a Reply in the current batch depends on this pool's autonomy.
-    pub(super) fn use_autonomy(&mut self, pool: &Pool) {
+    pub(super) fn use_autonomy(&mut self, pool: &Pool, effects: &ReplyEffects) {
         if let Some(deadline) = self.deadline(pool) {
             self.earliest_deadline_used = self.earliest_deadline_used.min(deadline);
-            self.reply_deadline_used = self.reply_deadline_used.min(deadline);
+            effects.add_deadline(deadline);
         }
-    }
-
-    pub(super) fn start_reply(&mut self) {
-        self.reply_deadline_used = LocalTime::NEVER;
-    }
-
-    /// The earliest deadline that the current Reply depends on.
-    pub(super) fn reply_deadline(&self) -> LocalTime {
-        self.reply_deadline_used
     }
 
     /// Adds an earlier Reply to the current batch if it may still be sent. The batch inherits its time limits.
@@ -150,96 +132,6 @@ impl SessionTime {
         let Some(started) = self.batch_started else { return LocalTime::ZERO };
         let margin = if is_off(Mechanism::SendDeadline) { Duration::MAX } else { send_margin(timing) };
         (started + margin + Duration::from_nanos(1)).min(self.earliest_deadline_used)
-    }
-}
-
-/// The updates and the time limits of one Reply.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct CommitWait {
-    /// The session that made the promises.
-    epoch: Epoch,
-    /// Position of the Reply's last update in the queue of updates.
-    position: u64,
-    /// How long the Reply may wait for the commit.
-    wait: Duration,
-    /// The earliest autonomy deadline among the promised leases.
-    deadline: LocalTime,
-}
-
-impl CommitWait {
-    /// How long the Reply may wait for the commit: the longest `commit_wait` among the pools of its leases.
-    #[must_use]
-    pub fn wait(&self) -> Duration {
-        self.wait
-    }
-}
-
-impl Leases {
-    /// The upper bound on cluster time; `None` until the store has supplied one in this session.
-    #[must_use]
-    pub fn cluster_time_at_most(&self, now: LocalTime) -> Option<ClusterTime> {
-        self.time.now_at_most(now, &self.timing())
-    }
-
-    /// Starts a batch of Replies, to be checked against [`Leases::send_before`].
-    pub fn start_batch(&mut self, now: LocalTime) {
-        self.time.start_batch(now);
-        self.release_kept(now, KEPT_PER_BATCH);
-    }
-
-    /// R4: the deadline for sending the Replies computed since [`Leases::start_batch`].
-    #[must_use]
-    pub fn send_before(&self) -> LocalTime {
-        self.time.send_before(&self.timing())
-    }
-
-    /// Starts a Reply, which covers the leases assigned or extended from now on.
-    pub fn start_reply(&mut self) {
-        self.commit_wait = None;
-        self.awaited.take();
-        self.skipped_pool.take();
-        self.time.start_reply();
-    }
-
-    /// The commit, if any, that the Reply started by [`Leases::start_reply`] must wait for.
-    #[must_use]
-    pub fn reply_commit_wait(&self) -> Option<CommitWait> {
-        Some(CommitWait { deadline: self.time.reply_deadline(), ..self.commit_wait? })
-    }
-
-    /// Whether the store has answered all of a Reply's updates. Also true once their session has ended, which voids
-    /// them.
-    #[must_use]
-    pub fn is_committed(&self, wait: &CommitWait) -> bool {
-        wait.epoch != self.session.epoch() || wait.position < self.session.decided_before()
-    }
-
-    /// The commit position. Pending replies need rechecking only when it changes.
-    #[must_use]
-    pub fn committed(&self) -> (Epoch, u64) {
-        (self.session.epoch(), self.session.decided_before())
-    }
-
-    /// R4's final check for a pending reply: it was computed by this session, at most `send` ago, and its deadline
-    /// has not passed. On success it joins the current batch of Replies, which inherits its time limits.
-    pub fn may_release(&mut self, now: LocalTime, computed: LocalTime, wait: &CommitWait) -> bool {
-        let timing = self.timing();
-        wait.epoch == self.session.epoch() && self.time.join(now, computed, wait.deadline, &timing)
-    }
-
-    /// Makes the current Reply wait for the commit of the queued update of record `at`.
-    pub(super) fn add_commit_wait(&mut self, pool: PoolId, at: u32) {
-        let wait_ms = self.network.pool(pool).map_or(0, |pool| pool.commit_wait_ms);
-        let position = self.records.get(at).map_or(0, |record| record.dirty_at());
-        self.dirty.await_up_to(position);
-        let wait = Duration::from_millis(u64::from(wait_ms));
-        let before = self.commit_wait.map_or((0, Duration::ZERO), |wait| (wait.position, wait.wait));
-        self.commit_wait = Some(CommitWait {
-            epoch: self.session.epoch(),
-            position: position.max(before.0),
-            wait: wait.max(before.1),
-            deadline: LocalTime::NEVER,
-        });
     }
 }
 

@@ -3,7 +3,6 @@
 //! Entries do not identify the client (SEC-08). The store can do so while the registration lasts, whereas others may
 //! retain a log for longer.
 
-use super::Leases;
 use leasehold_proto::types::LinkId;
 
 /// Capacity of the buffer, which is drained once a second. Stops a flooding host from filling the log.
@@ -29,14 +28,14 @@ pub struct RegistrationLogEntry {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct RegistrationLog {
+pub(crate) struct RegistrationLog {
     entries: Vec<RegistrationLogEntry>,
     dropped: u64,
 }
 
-impl Leases {
-    pub fn log_registration(&mut self, outcome: RegistrationOutcome, address: u128, link: LinkId) {
-        let RegistrationLog { entries, dropped } = &mut self.registration_log;
+impl RegistrationLog {
+    pub(crate) fn push(&mut self, outcome: RegistrationOutcome, address: u128, link: LinkId) {
+        let RegistrationLog { entries, dropped } = self;
         if entries.len() < ENTRIES_MAX {
             entries.push(RegistrationLogEntry { outcome, address, link });
         } else {
@@ -45,8 +44,8 @@ impl Leases {
     }
 
     /// Takes the buffered entries and the number dropped because the buffer was full.
-    pub fn take_registration_log(&mut self) -> (Vec<RegistrationLogEntry>, u64) {
-        let RegistrationLog { entries, dropped } = std::mem::take(&mut self.registration_log);
+    pub(crate) fn take(&mut self) -> (Vec<RegistrationLogEntry>, u64) {
+        let RegistrationLog { entries, dropped } = std::mem::take(self);
         (entries, dropped)
     }
 }

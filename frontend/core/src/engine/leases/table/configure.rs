@@ -1,23 +1,62 @@
+//! Applies a new network configuration.
+//!
 //! Moves leases from a removed or shrunk pool to its successor: the pool of this frontend that now contains their
 //! addresses. They are then extended as before (PD-14). The store makes the same decision independently, so no update
 //! is sent.
 
-use super::Leases;
-use super::records::Record;
+use super::LeaseTable;
+use crate::engine::leases::records::Record;
+use crate::engine::leases::session::Session;
+use leasehold_proto::network::Network;
 use leasehold_proto::types::{PoolId, RelationshipId};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
-impl Leases {
-    /// Each pool's relationship and last slot, for detecting configuration changes.
-    pub(super) fn pool_shapes(&self) -> BTreeMap<PoolId, (RelationshipId, u64)> {
-        self.network.pools().map(|p| (p.id, (p.relationship, p.geometry.last_slot()))).collect()
+impl LeaseTable {
+    pub(in crate::engine::leases) fn configure(&mut self, session: &mut Session, network: &Arc<Network>) {
+        let relationships_before = self.network.own_relationships();
+        let pools_before = self.network.pool_shapes();
+        self.network.set(Arc::clone(network), session.frontend());
+        self.records.count_ports(self.network.all_limits());
+        self.ranges.configure(
+            self.network.pools_with_special_addresses(),
+            session.epoch(),
+            session.is_loaded(),
+        );
+        if !session.is_loaded() {
+            self.drop_stale_joined_leases(session, &relationships_before);
+        }
+        if self.network.pool_shapes() != pools_before {
+            self.move_all_to_successors(&pools_before);
+        }
+    }
+
+    /// Drops stale records of newly joined relationships. Their addresses may have been reassigned while this
+    /// frontend was not a partner. The load or a client lookup fetches them again.
+    fn drop_stale_joined_leases(&mut self, session: &mut Session, before: &BTreeSet<RelationshipId>) {
+        let joined = self.network.pools().filter(|pool| !before.contains(&pool.relationship));
+        let joined: BTreeSet<PoolId> = joined.map(|pool| pool.id).collect();
+        if joined.is_empty() {
+            return;
+        }
+        let mut dropped_any = false;
+        for at in 0..self.records.end() {
+            let in_joined_pool = self.records.get(at).is_some_and(|record| joined.contains(&record.pool()));
+            if in_joined_pool && self.records.is_unconfirmed(at) {
+                self.drop_record(at);
+                dropped_any = true;
+            }
+        }
+        if dropped_any {
+            session.mark_incomplete();
+        }
     }
 
     /// Moves leases to their successor pools after a change from the pools in `before`.
     ///
     /// A record is trusted only if its pool is in `before`. Otherwise this frontend may have missed changes to the
     /// lease, and the store resends it if it still exists.
-    pub(super) fn move_all_to_successors(&mut self, before: &BTreeMap<PoolId, (RelationshipId, u64)>) {
+    fn move_all_to_successors(&mut self, before: &BTreeMap<PoolId, (RelationshipId, u64)>) {
         for at in 0..self.records.end() {
             let Some((pool, is_synced)) = self.records.get(at).map(|r| (r.pool(), r.is_synced())) else {
                 continue;
@@ -54,7 +93,7 @@ impl Leases {
     fn successor_of(&self, at: u32) -> Option<PoolId> {
         let record = self.records.get(at)?;
         let prefix = record.prefix();
-        if self.pool_contains(record.pool(), prefix) {
+        if self.network.pool_contains(record.pool(), prefix) {
             return None;
         }
         let binding = self.records.binding_of(at)?;

@@ -1,26 +1,40 @@
 //! Ends leases that clients release, decline or stop using (R9).
 
-use super::records::{LeaseUse, Record};
-use super::{IaRef, Leases};
+use super::LeaseTable;
+use crate::engine::leases::api::IaRef;
+use crate::engine::leases::records::{LeaseUse, Record};
+use crate::engine::leases::session::Session;
 use leasehold_proto::lease::{LeaseState, UpdateKind};
 use leasehold_proto::sabotage::{Mechanism, is_off};
 use leasehold_proto::time::{ClusterTime, LocalTime};
 use leasehold_proto::types::Prefix;
 use smallvec::SmallVec;
 
-impl Leases {
+impl LeaseTable {
     /// Returns false if the lease does not belong to this IA or the session is closed.
-    pub fn release(&mut self, now: LocalTime, ia: IaRef<'_>, prefix: Prefix) -> bool {
-        self.end(now, ia, prefix, UpdateKind::Release)
+    pub(in crate::engine::leases) fn release(
+        &mut self,
+        session: &Session,
+        now: LocalTime,
+        ia: IaRef<'_>,
+        prefix: Prefix,
+    ) -> bool {
+        self.end(session, now, ia, prefix, UpdateKind::Release)
     }
 
     /// Quarantines an address that the client found in use. If the client has reached its decline limit (SEC-02), the
     /// lease is released instead and is not assigned to this client again.
     ///
     /// Returns false if the lease does not belong to this IA or the session is closed.
-    pub fn decline(&mut self, now: LocalTime, ia: IaRef<'_>, prefix: Prefix) -> bool {
+    pub(in crate::engine::leases) fn decline(
+        &mut self,
+        session: &Session,
+        now: LocalTime,
+        ia: IaRef<'_>,
+        prefix: Prefix,
+    ) -> bool {
         let limit = self.network.limits_of(ia).declines_per_client;
-        let is_held = self.version_of(ia, prefix).is_some();
+        let is_held = self.records.version_of(ia, prefix).is_some();
         if is_held
             && let Some(pool) = self.network.pool_of(prefix)
             && let Some(ranges) = self.ranges.pool(pool.id)
@@ -29,17 +43,23 @@ impl Leases {
         }
         if is_held && self.records.counts_of_client(ia).is_some_and(|leases| leases.declined() >= limit) {
             self.counts.declines_over_limit += 1;
-            let has_ended = self.end(now, ia, prefix, UpdateKind::Release);
+            let has_ended = self.end(session, now, ia, prefix, UpdateKind::Release);
             if let Some(at) = self.records.find(prefix).filter(|_| has_ended) {
                 self.records.set_usage(at, LeaseUse::Refused);
             }
             return has_ended;
         }
-        self.end(now, ia, prefix, UpdateKind::Decline)
+        self.end(session, now, ia, prefix, UpdateKind::Decline)
     }
 
     /// R9: releases the IA's Active leases that a renewal omits, and marks the `used` ones as renewed (SEC-02).
-    pub fn release_unused(&mut self, now: LocalTime, ia: IaRef<'_>, used: &[Prefix]) {
+    pub(in crate::engine::leases) fn release_unused(
+        &mut self,
+        session: &Session,
+        now: LocalTime,
+        ia: IaRef<'_>,
+        used: &[Prefix],
+    ) {
         let active = self.records.held(ia).filter(|r| r.state() == LeaseState::Active);
         let is_settled = |r: &&Record| r.usage() == LeaseUse::Renewed && used.contains(&r.prefix());
         let mut unsettled = active.filter(|r| !is_settled(r)).map(Record::prefix);
@@ -49,7 +69,7 @@ impl Leases {
         for prefix in changing {
             if !used.contains(&prefix) {
                 if !is_off(Mechanism::UnusedReleased) {
-                    self.release(now, ia, prefix);
+                    self.release(session, now, ia, prefix);
                 }
             } else if let Some(at) = self.records.find(prefix) {
                 self.records.set_usage(at, LeaseUse::Renewed);
@@ -57,15 +77,22 @@ impl Leases {
         }
     }
 
-    fn end(&mut self, now: LocalTime, ia: IaRef<'_>, prefix: Prefix, kind: UpdateKind) -> bool {
+    fn end(
+        &mut self,
+        session: &Session,
+        now: LocalTime,
+        ia: IaRef<'_>,
+        prefix: Prefix,
+        kind: UpdateKind,
+    ) -> bool {
         let Some(at) = self.records.find(prefix).filter(|at| self.records.belongs(*at, ia)) else {
             return false;
         };
-        let contact = self.cluster_time_at_most(now);
+        let contact = session.cluster_time_at_most(now);
         let Some(record) = self.records.get_mut(at) else { return false };
         match record.state() {
             LeaseState::Free => return false,
-            _ if self.session.has_closed() => return false,
+            _ if session.has_closed() => return false,
             LeaseState::Active => {}
             // Already ended.
             _ => return true,
@@ -75,7 +102,7 @@ impl Leases {
         }
         let state = if kind == UpdateKind::Decline { LeaseState::Abandoned } else { LeaseState::Released };
         self.records.set_state(at, state);
-        self.mark_dirty(at, kind, ClusterTime::ZERO, false);
+        self.dirty.enqueue(&mut self.records, at, kind, ClusterTime::ZERO, false);
         true
     }
 }

@@ -4,8 +4,7 @@
 //! changes. A mark ties an event to a queue position. The event may be acknowledged once every lease that was dirty
 //! when it arrived has been put into a batch (R2).
 
-use crate::engine::leases::Leases;
-use crate::engine::leases::records::NONE;
+use super::records::{NONE, Records};
 use leasehold_proto::lease::{LeaseUpdate, UpdateKind};
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::types::LogIndex;
@@ -27,7 +26,7 @@ pub(super) struct QueuedUpdate {
     base_version: LogIndex,
 }
 
-pub(in crate::engine::leases) struct DirtyQueue {
+pub(super) struct DirtyQueue {
     /// Position of the first entry. Positions start at 1, so that 0 can mean "not queued".
     first: u64,
     queue: VecDeque<QueuedUpdate>,
@@ -45,7 +44,7 @@ impl Default for DirtyQueue {
 
 impl DirtyQueue {
     /// Number of queued updates, excluding withdrawn ones.
-    pub(in crate::engine::leases) fn len(&self) -> usize {
+    pub(super) fn len(&self) -> usize {
         self.live
     }
 
@@ -54,7 +53,7 @@ impl DirtyQueue {
     }
 
     /// Records that a Reply is waiting for the commit of the update at `position`.
-    pub(in crate::engine::leases) fn await_up_to(&mut self, position: u64) {
+    pub(super) fn await_up_to(&mut self, position: u64) {
         self.awaited = self.awaited.max(position);
     }
 
@@ -86,7 +85,7 @@ impl DirtyQueue {
     }
 
     /// Cancels a queued update.
-    fn withdraw(&mut self, position: u64) {
+    fn cancel(&mut self, position: u64) {
         if let Some(entry) = self.get_mut(position) {
             entry.record = NONE;
             self.live -= 1;
@@ -140,7 +139,7 @@ impl DirtyQueue {
     }
 
     /// The position of the next update.
-    pub(in crate::engine::leases) fn end(&self) -> u64 {
+    pub(super) fn end(&self) -> u64 {
         self.first + self.queue.len() as u64
     }
 
@@ -150,20 +149,19 @@ impl DirtyQueue {
             self.first += 1;
         }
     }
-}
 
-impl Leases {
     /// Queues an update for the store. A lease that is dirty already keeps its position.
-    pub(in crate::engine::leases) fn mark_dirty(
+    pub(super) fn enqueue(
         &mut self,
+        records: &mut Records,
         at: u32,
         kind: UpdateKind,
         ack_until: ClusterTime,
         with_extra: bool,
     ) {
-        let Some(record) = self.records.get_mut(at) else { return };
+        let Some(record) = records.get_mut(at) else { return };
         let base_version = if kind == UpdateKind::Promise { LogIndex(0) } else { record.version() };
-        match self.dirty.get_mut(record.dirty_at()) {
+        match self.get_mut(record.dirty_at()) {
             // The store must receive the lease before its end.
             Some(queued) if queued.kind == UpdateKind::Promise && kind != UpdateKind::Promise => {
                 queued.then = Some(kind);
@@ -179,45 +177,43 @@ impl Leases {
             None => {
                 let entry =
                     QueuedUpdate { record: at, kind, then: None, with_extra, ack_until, base_version };
-                record.set_dirty_at(self.dirty.push(entry));
+                record.set_dirty_at(self.push(entry));
             }
         }
     }
 
     /// Cancels a record's queued update.
-    pub(in crate::engine::leases) fn withdraw(&mut self, at: u32) {
-        if let Some(record) = self.records.get_mut(at) {
-            self.dirty.withdraw(record.dirty_at());
+    pub(super) fn withdraw(&mut self, records: &mut Records, at: u32) {
+        if let Some(record) = records.get_mut(at) {
+            self.cancel(record.dirty_at());
             record.set_dirty_at(0);
         }
     }
 
     /// Whether a promise of this session is dirty or in flight.
-    pub(in crate::engine::leases) fn has_pending_promise(&self, at: u32) -> bool {
-        self.records.get(at).is_some_and(|r| {
-            r.has_promise_in_flight()
-                || self.dirty.get(r.dirty_at()).is_some_and(|d| d.kind == UpdateKind::Promise)
+    pub(super) fn has_pending_promise(&self, records: &Records, at: u32) -> bool {
+        records.get(at).is_some_and(|r| {
+            r.has_promise_in_flight() || self.get(r.dirty_at()).is_some_and(|d| d.kind == UpdateKind::Promise)
         })
     }
 
     /// Whether a Release or Decline of this session is dirty or in flight.
-    pub(in crate::engine::leases) fn has_pending_end(&self, at: u32) -> bool {
-        self.records.get(at).is_some_and(|r| {
-            r.has_end_in_flight()
-                || self.dirty.get(r.dirty_at()).is_some_and(|d| d.kind != UpdateKind::Promise)
+    pub(super) fn has_pending_end(&self, records: &Records, at: u32) -> bool {
+        records.get(at).is_some_and(|r| {
+            r.has_end_in_flight() || self.get(r.dirty_at()).is_some_and(|d| d.kind != UpdateKind::Promise)
         })
     }
 
     /// Whether a change to the record's extra fields is queued.
-    pub(in crate::engine::leases) fn has_unreported_extra(&self, at: u32) -> bool {
-        let queued = self.records.get(at).and_then(|record| self.dirty.get(record.dirty_at()));
+    pub(super) fn has_unreported_extra(&self, records: &Records, at: u32) -> bool {
+        let queued = records.get(at).and_then(|record| self.get(record.dirty_at()));
         queued.is_some_and(|dirty| dirty.with_extra)
     }
 
     /// Converts a dequeued entry into an update for the next batch.
-    pub(super) fn update_of(&mut self, entry: QueuedUpdate) -> Option<LeaseUpdate> {
-        let binding = self.records.binding_of(entry.record)?.clone();
-        let record = self.records.get_mut(entry.record)?;
+    pub(super) fn update_of(&mut self, records: &mut Records, entry: QueuedUpdate) -> Option<LeaseUpdate> {
+        let binding = records.binding_of(entry.record)?.clone();
+        let record = records.get_mut(entry.record)?;
         record.set_dirty_at(match entry.then {
             Some(kind) => {
                 let after = QueuedUpdate {
@@ -227,7 +223,7 @@ impl Leases {
                     ack_until: ClusterTime::ZERO,
                     ..entry
                 };
-                self.dirty.push(after)
+                self.push(after)
             }
             None => 0,
         });

@@ -4,16 +4,16 @@
 //! any later acknowledgement (R2). If the store has the lease under another client, that client keeps it (R8).
 //! Versions older than the local one are ignored.
 
-use super::Leases;
-use super::ranges::Vacancy;
+use super::LeaseTable;
+use crate::engine::leases::session::Session;
 use leasehold_proto::lease::{Lease, LeaseState};
-use leasehold_proto::types::Prefix;
+use leasehold_proto::types::{LogIndex, Prefix};
 
-impl Leases {
-    pub(super) fn apply_lease(&mut self, lease: &Lease) {
+impl LeaseTable {
+    pub(in crate::engine::leases) fn apply_lease(&mut self, session: &Session, lease: &Lease) {
         let before = self.records.vacancy(lease.prefix);
         match self.records.find(lease.prefix) {
-            Some(at) => self.merge(at, lease),
+            Some(at) => self.merge(session, at, lease),
             None => self.records.add(lease),
         }
         // The store may not have moved this lease to its successor pool yet.
@@ -25,26 +25,27 @@ impl Leases {
 
     /// If the other client's lease arrives before ours is reported, the store never sees the conflict. It then
     /// appears in `leasehold_frontend_conflicts_total` but not in `admin conflicts`.
-    fn merge(&mut self, at: u32, lease: &Lease) {
+    fn merge(&mut self, session: &Session, at: u32, lease: &Lease) {
         let Some(known) = self.records.confirm(at).filter(|known| *known <= lease.version) else { return };
         let is_same_client = self.records.binding_of(at) == Some(&lease.binding);
-        if self.has_pending_promise(at) {
+        if self.dirty.has_pending_promise(&self.records, at) {
             if is_same_client || lease.state == LeaseState::Free {
-                let with_extra = !self.has_unreported_extra(at);
+                let with_extra = !self.dirty.has_unreported_extra(&self.records, at);
                 return self.records.merge_keeping_promise(at, lease, with_extra);
             }
             // R8: the lease committed first wins.
             self.counts.conflicts += 1;
-        } else if is_same_client && self.has_pending_end(at) && self.is_ended_locally(at) {
+        } else if is_same_client && self.dirty.has_pending_end(&self.records, at) && self.is_ended_locally(at)
+        {
             // This session's Release or Decline is pending, and it has seen no extension since.
             let is_newer = lease.version > known;
             let is_extended_by_other =
-                is_newer && lease.state == LeaseState::Active && lease.epoch != self.session.epoch();
+                is_newer && lease.state == LeaseState::Active && lease.epoch != session.epoch();
             if !is_extended_by_other && lease.state != LeaseState::Free {
                 return self.records.merge_keeping_end(at, lease);
             }
         }
-        self.withdraw(at);
+        self.dirty.withdraw(&mut self.records, at);
         self.records.replace(at, lease);
     }
 
@@ -54,21 +55,31 @@ impl Leases {
         self.records.get(at).is_some_and(|r| r.state() != LeaseState::Active)
     }
 
-    pub(super) fn drop_record(&mut self, at: u32) {
-        let Some(prefix) = self.records.get(at).map(super::records::Record::prefix) else { return };
-        let before = self.records.vacancy(prefix);
-        self.withdraw(at);
-        self.records.remove(at);
-        self.sync_vacancy(prefix, before);
+    /// Drops a newly freed record if its link's free records exceed the lease limit. The store does the same.
+    pub(in crate::engine::leases) fn trim_free_records(
+        &mut self,
+        session: &Session,
+        lease: &Lease,
+        as_of: LogIndex,
+    ) {
+        let max = self.network.limits(lease.binding.link).leases_per_link;
+        if max < u32::MAX && self.records.counts_of_link(lease.binding.link).free > max {
+            self.forget_free(session, lease.prefix, as_of);
+        }
     }
 
-    /// Updates the prefix's range if its vacancy differs from `before`.
-    pub(super) fn sync_vacancy(&mut self, prefix: Prefix, before: Vacancy) {
-        let vacancy = self.records.vacancy(prefix);
-        if vacancy != before
-            && let Some(pool) = self.network.pool_of(prefix)
-        {
-            self.ranges.set(pool.id, prefix, before, vacancy);
+    /// Drops a free record that the store has dropped, unless this session has reassigned the address.
+    pub(in crate::engine::leases) fn forget_free(
+        &mut self,
+        session: &Session,
+        prefix: Prefix,
+        as_of: LogIndex,
+    ) {
+        let Some(at) = self.records.find(prefix) else { return };
+        let Some(record) = self.records.get(at).filter(|r| r.state() == LeaseState::Free) else { return };
+        // Keep the record during a load, because an older version of it may still arrive.
+        if record.is_synced() && session.is_loaded() && record.version() <= as_of {
+            self.drop_record(at);
         }
     }
 }

@@ -4,8 +4,12 @@
 //! (PD-04). The search stops at an empty pool that may soon get a range, because operators list pools in order of
 //! preference. It changes no lease, and finds only those that this session may assign now (R1, R2, R4, R6).
 
+use super::api::{IaRef, LeaseRequest, NoLease, Owner};
+use super::effects::ReplyEffects;
+use super::limits::new_lease_exceeds_limits;
 use super::ranges::{SearchStart, SlotCheck, SlotKind, Vacancy};
-use super::{IaRef, LeaseRequest, Leases, NoLease, Owner};
+use super::session::Session;
+use super::table::LeaseTable;
 use leasehold_proto::lifetimes::Promise;
 use leasehold_proto::pool::Pool;
 use leasehold_proto::sabotage::{Mechanism, is_off};
@@ -28,7 +32,16 @@ struct Search<'a> {
     wanted: &'a LeaseRequest<'a>,
 }
 
-impl Leases {
+/// Searches the lease table on behalf of one message.
+pub(super) struct Allocator<'a> {
+    pub(super) session: &'a Session,
+    pub(super) table: &'a LeaseTable,
+    pub(super) effects: &'a ReplyEffects,
+    /// The reservations are up to date (R10).
+    pub(super) knows_reservations: bool,
+}
+
+impl Allocator<'_> {
     /// R1, R2, R4, R6: finds a new lease that this session may assign now.
     pub(super) fn new_lease(
         &self,
@@ -39,15 +52,15 @@ impl Leases {
         if !wanted.pools.iter().any(|id| self.matching_pool(ia, *id).is_some()) {
             return Err(NoLease::NoPool);
         }
-        if self.new_lease_exceeds_limits(ia, wanted) {
+        if new_lease_exceeds_limits(self.table.network(), self.table.records(), ia, wanted) {
             return Err(NoLease::TooMany);
         }
         let search = Search { now, ia, wanted };
-        if !self.session.may_assign() || !self.knows_reservations() || self.is_awaiting_range(search) {
+        if !self.session.may_assign() || !self.knows_reservations || self.is_awaiting_range(search) {
             return Err(NoLease::Unavailable);
         }
         let found = self.try_hint(search).or_else(|| {
-            let length = |id: &PoolId| self.network.pool(*id).map(|pool| pool.geometry.length_bits());
+            let length = |id: &PoolId| self.table.network().pool(*id).map(|pool| pool.geometry.length_bits());
             let same_group = |a: &PoolId, b: &PoolId| !wanted.by_length || length(a) == length(b);
             let mut groups = wanted.pools.chunk_by(same_group);
             groups.find_map(|pools| {
@@ -63,7 +76,7 @@ impl Leases {
 
     /// The pool with this id, if it matches the IA's kind and link.
     fn matching_pool(&self, ia: IaRef<'_>, id: PoolId) -> Option<&Pool> {
-        self.network.pool(id).filter(|pool| pool.kind == ia.kind && pool.link == ia.link)
+        self.table.network().pool(id).filter(|pool| pool.kind == ia.kind && pool.link == ia.link)
     }
 
     /// The pool with this id and what it can promise now, if anything. Pools are checked lazily because a link may
@@ -71,7 +84,7 @@ impl Leases {
     fn usable_pool(&self, Search { now, ia, wanted }: Search<'_>, id: PoolId) -> Option<(&Pool, Promise)> {
         let pool = self.matching_pool(ia, id)?;
         // A new lease has no acknowledged time, so it gets at most MCLT, and only before the autonomy deadline.
-        let promise = self.bounded_promise(now, pool, ClusterTime::ZERO, wanted.lifetimes)?;
+        let promise = self.session.bounded_promise(now, pool, ClusterTime::ZERO, wanted.lifetimes)?;
         Some((pool, promise))
     }
 
@@ -80,7 +93,7 @@ impl Leases {
         let is_usable = |id: &PoolId| self.usable_pool(search, *id).is_some();
         let is_exhausted = |id: &PoolId| {
             self.matching_pool(search.ia, *id).is_none_or(|pool| {
-                self.ranges.pool(pool.id).is_some_and(|ranges| ranges.demand.is_exhausted())
+                self.table.ranges().pool(pool.id).is_some_and(|ranges| ranges.demand.is_exhausted())
             })
         };
         let pools = search.wanted.pools;
@@ -98,45 +111,54 @@ impl Leases {
             self.request_range_of(search, hint);
             return None;
         };
-        let vacancy = self.records.vacancy(new.prefix);
-        let is_kept =
-            self.network.pool(new.pool).is_some_and(|pool| self.has_affinity(search.now, pool, vacancy));
-        let is_own = || self.records.find(new.prefix).is_some_and(|at| self.records.belongs(at, search.ia));
+        let vacancy = self.table.records().vacancy(new.prefix);
+        let is_kept = self
+            .table
+            .network()
+            .pool(new.pool)
+            .is_some_and(|pool| self.has_affinity(search.now, pool, vacancy));
+        let is_own = || {
+            self.table
+                .records()
+                .find(new.prefix)
+                .is_some_and(|at| self.table.records().belongs(at, search.ia))
+        };
         (!is_kept || is_own()).then_some(new)
     }
 
     /// Requests the unowned range that contains a free hinted address, so that clients of a replaced server keep
     /// their addresses.
     fn request_range_of(&self, search: Search<'_>, hint: Prefix) {
-        let pool = self.network.pool_of(hint).filter(|pool| search.wanted.pools.contains(&pool.id));
+        let pool = self.table.network().pool_of(hint).filter(|pool| search.wanted.pools.contains(&pool.id));
         let Some((pool, range)) = pool.and_then(|pool| Some((pool, pool.range_of(hint)?))) else { return };
         if search.wanted.may_wait
-            && self.records.is_free(hint)
-            && self.owner_of(hint) == Owner::Nobody
+            && self.table.records().is_free(hint)
+            && self.table.owner_of(self.session, hint) == Owner::Nobody
             && self.usable_pool(search, pool.id).is_some()
             && self.may_be_granted(search.now, pool.id)
             && self
-                .ranges
+                .table
+                .ranges()
                 .pool(pool.id)
                 .is_some_and(|ranges| ranges.demand.request_hinted(search.now, range.index))
         {
-            self.await_range(search, pool.id);
+            self.effects.await_range(search.ia.kind, pool.id);
         }
     }
 
     /// The IA's previous lease, if it is free.
     fn try_previous(&self, search: Search<'_>, pools: &[PoolId]) -> Option<NewLease> {
-        let mut previous = self.records.free(search.ia).map(|record| record.prefix());
+        let mut previous = self.table.records().free(search.ia).map(|record| record.prefix());
         previous.find_map(|prefix| self.try_prefix(search, pools, prefix))
     }
 
     /// A lease on exactly this prefix, if this session may assign it.
     fn try_prefix(&self, search: Search<'_>, pools: &[PoolId], prefix: Prefix) -> Option<NewLease> {
-        let pool = self.network.pool_of(prefix).filter(|pool| pools.contains(&pool.id))?;
+        let pool = self.table.network().pool_of(prefix).filter(|pool| pools.contains(&pool.id))?;
         let (pool, promise) = self.usable_pool(search, pool.id)?;
-        let ranges = self.ranges.pool(pool.id)?;
+        let ranges = self.table.ranges().pool(pool.id)?;
         let is_ours = ranges.may_create(prefix) || is_off(Mechanism::ExclusiveRanges);
-        let is_free = self.records.is_free(prefix) && !search.wanted.offered.contains(&prefix);
+        let is_free = self.table.records().is_free(prefix) && !search.wanted.offered.contains(&prefix);
         if !is_ours || !is_free {
             return None;
         }
@@ -147,12 +169,14 @@ impl Leases {
     /// Allocates a slot, preferring those without affinity. Records demand for more ranges if there is none.
     fn allocate(&self, search: Search<'_>, pools: &[PoolId]) -> Option<NewLease> {
         let Search { ia, wanted, .. } = search;
-        let relay =
-            wanted.relay.filter(|_| ia.kind == IaKind::Pd).map(|relay| self.records.key().relay(relay));
-        let leases = if ia.kind == IaKind::Na { self.records.counts_of_client(ia) } else { None };
+        let relay = wanted
+            .relay
+            .filter(|_| ia.kind == IaKind::Pd)
+            .map(|relay| self.table.records().key().relay(relay));
+        let leases = if ia.kind == IaKind::Na { self.table.records().counts_of_client(ia) } else { None };
         // Each declined address moves the start of the search.
         let declines = leases.map_or(0, |leases| leases.total_declined());
-        let client = self.records.search_start(ia, declines);
+        let client = self.table.records().search_start(ia, declines);
         let start = SearchStart { client, relay, has_declined: declines > 0 };
         let mut tried: SmallVec<[(&Pool, Promise); 8]> = SmallVec::new();
         for (pool, promise) in pools.iter().filter_map(|id| self.usable_pool(search, *id)) {
@@ -160,52 +184,40 @@ impl Leases {
                 return Some(new);
             }
             if wanted.may_wait && self.may_be_granted(search.now, pool.id) {
-                self.await_range(search, pool.id);
-                if let Some(ranges) = self.ranges.pool(pool.id) {
+                self.effects.await_range(search.ia.kind, pool.id);
+                if let Some(ranges) = self.table.ranges().pool(pool.id) {
                     ranges.demand.missed(search.now);
                     // Request more even if slots kept for other clients remain.
                     ranges.demand.starved();
                 }
                 return None;
             }
-            if !self.is_connected()
-                && self.ranges.pool(pool.id).is_some_and(|ranges| !ranges.demand.is_exhausted())
+            if !self.session.is_connected()
+                && self.table.ranges().pool(pool.id).is_some_and(|ranges| !ranges.demand.is_exhausted())
             {
-                self.skipped_pool.set(true);
+                self.effects.skip_pool();
             }
             tried.push((pool, promise));
         }
         let kept = tried.iter().find_map(|pool| self.pick(search, SlotKind::Kept, start, *pool));
         if kept.is_none() {
-            for ranges in tried.iter().filter_map(|(pool, _)| self.ranges.pool(pool.id)) {
+            for ranges in tried.iter().filter_map(|(pool, _)| self.table.ranges().pool(pool.id)) {
                 ranges.demand.missed(search.now);
             }
         }
         kept
     }
 
-    /// Whether a search since [`Leases::start_reply`] skipped a pool in which the partner may have a reserve.
-    #[must_use]
-    pub fn has_skipped_pool(&self) -> bool {
-        self.skipped_pool.get()
-    }
-
     /// Whether a range of this pool may be granted soon.
     fn may_be_granted(&self, now: LocalTime, pool: PoolId) -> bool {
-        self.is_connected()
+        self.session.is_connected()
             && self.session.is_in_service()
-            && self.ranges.pool(pool).is_some_and(|ranges| ranges.demand.may_be_granted(now))
-    }
-
-    fn await_range(&self, Search { ia, .. }: Search<'_>, pool: PoolId) {
-        let mut awaited = self.awaited.get();
-        awaited[usize::from(ia.kind == IaKind::Pd)] = Some(pool);
-        self.awaited.set(awaited);
+            && self.table.ranges().pool(pool).is_some_and(|ranges| ranges.demand.may_be_granted(now))
     }
 
     /// Whether the message is already waiting for a range, in which case it gets no other lease of this kind.
     fn is_awaiting_range(&self, Search { ia, wanted, .. }: Search<'_>) -> bool {
-        wanted.may_wait && self.awaited.get()[usize::from(ia.kind == IaKind::Pd)].is_some()
+        wanted.may_wait && self.effects.awaits_range(ia.kind)
     }
 
     fn pick(
@@ -215,14 +227,16 @@ impl Leases {
         start: SearchStart,
         (pool, promise): (&Pool, Promise),
     ) -> Option<NewLease> {
-        let vacancy = |prefix| match self.records.vacancy(prefix) {
-            _ if start.has_declined && self.records.is_refused_by(search.ia, prefix) => Vacancy::Taken,
+        let vacancy = |prefix| match self.table.records().vacancy(prefix) {
+            _ if start.has_declined && self.table.records().is_refused_by(search.ia, prefix) => {
+                Vacancy::Taken
+            }
             _ if search.wanted.offered.contains(&prefix) => Vacancy::Taken,
             vacancy => vacancy,
         };
         let check =
             SlotCheck { vacancy: &vacancy, is_kept: &|vacancy| self.has_affinity(search.now, pool, vacancy) };
-        let ranges = self.ranges.pool(pool.id)?;
+        let ranges = self.table.ranges().pool(pool.id)?;
         let prefix = ranges.pick(search.now, kind, start, &check);
         if prefix.is_none() && (kind == SlotKind::Kept || ranges.next_due().is_none()) {
             ranges.demand.starved();
@@ -233,16 +247,6 @@ impl Leases {
     /// Whether a free lease of a pool is still kept for its last client.
     fn has_affinity(&self, now: LocalTime, pool: &Pool, vacancy: Vacancy) -> bool {
         let until = vacancy.kept_until(pool.affinity);
-        until.is_some_and(|until| self.cluster_time_at_most(now).is_some_and(|now| now < until))
-    }
-
-    /// Releases kept slots whose affinity has expired. Cheap if none is due.
-    pub(super) fn release_kept(&mut self, now: LocalTime, budget: u32) {
-        if !self.ranges.keeps_any() {
-            return;
-        }
-        let Some(now) = self.cluster_time_at_most(now) else { return };
-        let records = &self.records;
-        self.ranges.release_kept(now, budget, &|prefix| records.vacancy(prefix));
+        until.is_some_and(|until| self.session.cluster_time_at_most(now).is_some_and(|now| now < until))
     }
 }

@@ -4,7 +4,7 @@
 //! (FO-910). A frontend without a report counts as serving. While disconnected from the store, this frontend assumes
 //! that it is serving.
 
-use super::{Leases, Notification};
+use crate::engine::leases::api::Notification;
 use leasehold_proto::session::Liveness;
 use leasehold_proto::time::LocalTime;
 use leasehold_proto::types::{FrontendId, LinkId};
@@ -75,7 +75,7 @@ impl Partners {
         self.disconnected_since = if is_connected { None } else { self.disconnected_since.or(Some(now)) };
     }
 
-    fn service(&self, frontend: &FrontendId, link: LinkId, relay: Option<u128>) -> ServiceStatus {
+    pub(super) fn service(&self, frontend: &FrontendId, link: LinkId, relay: Option<u128>) -> ServiceStatus {
         let Some(report) = self.reports.get(frontend) else { return ServiceStatus::HEALTHY };
         let sees = |relay: u128| match &report.relays_seen {
             Some(relays) => relays.binary_search(&relay).is_ok(),
@@ -87,36 +87,19 @@ impl Partners {
             sees_relay: relay.is_none_or(sees),
         }
     }
-}
 
-impl Leases {
-    /// A partner's reported status on a link. `relay` is the datagram's source address if it was relayed.
-    #[must_use]
-    pub fn service_of(&self, frontend: &FrontendId, link: LinkId, relay: Option<u128>) -> ServiceStatus {
-        self.partners.service(frontend, link, relay)
-    }
-
-    /// When communication with a partner was interrupted, because either side disconnected or terminated, or this
-    /// process stalled. `None` if it is not interrupted.
-    #[must_use]
     #[inline]
-    pub fn interrupted_since(&self, now: LocalTime, partner: Option<&FrontendId>) -> Option<LocalTime> {
-        let stalled = self.stalled_since(now);
-        if self.partners.down_since.is_empty() && self.partners.disconnected_since.or(stalled).is_none() {
+    pub(super) fn interrupted_since(
+        &self,
+        partner: Option<&FrontendId>,
+        stalled: Option<LocalTime>,
+    ) -> Option<LocalTime> {
+        if self.down_since.is_empty() && self.disconnected_since.or(stalled).is_none() {
             return None;
         }
         let partner = partner?;
-        let down = self.partners.down_since.get(partner).copied();
-        down.into_iter().chain(self.partners.disconnected_since).chain(stalled).min()
-    }
-
-    /// Like [`Leases::service_of`], for this frontend.
-    #[must_use]
-    pub fn own_service(&self, link: LinkId, relay: Option<u128>) -> ServiceStatus {
-        if !self.is_connected() {
-            return ServiceStatus::HEALTHY;
-        }
-        self.partners.service(&self.frontend, link, relay)
+        let down = self.down_since.get(partner).copied();
+        down.into_iter().chain(self.disconnected_since).chain(stalled).min()
     }
 }
 

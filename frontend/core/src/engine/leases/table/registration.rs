@@ -1,18 +1,19 @@
 //! Rules and limits for registering self-assigned addresses (RFC 9686).
 //!
-//! A registered address is never assigned ([`Records::is_free`](super::Records::is_free)). A registration is not a
+//! A registered address is never assigned (`Records::is_free`). A registration is not a
 //! promise, so the store's record wins unless this frontend has a newer, unreported one. Like leases, registrations
 //! are reported asynchronously in the session's batches. Those still unanswered when a session ends are resent by the
 //! next.
 
-use super::registry::Registry;
+use super::LeaseTable;
+use super::registration_log::RegistrationOutcome;
+use crate::engine::leases::api::NoRegistration;
 use crate::engine::leases::ranges::Vacancy;
-use crate::engine::leases::{Leases, NoRegistration, RegistrationOutcome};
-use leasehold_proto::lease::LeaseExtra;
-use leasehold_proto::lease::LeaseState;
+use crate::engine::leases::records::Registry;
+use leasehold_proto::lease::{LeaseExtra, LeaseState};
 use leasehold_proto::network::Limits;
 use leasehold_proto::registration::{Registration, RegistrationUpdate};
-use leasehold_proto::time::{ClusterTime, Lifetime, LocalTime};
+use leasehold_proto::time::{ClusterTime, Lifetime};
 use leasehold_proto::types::{BindingKey, Duid, IaKind, LinkId, Prefix, RangeId};
 
 /// A client's registration limit on a link, as a multiple of its lease limit. Besides a stable address, a host has a
@@ -22,31 +23,22 @@ const CLIENT_LIMIT_FACTOR: u32 = 4;
 /// each of 65,536 hosts, at about 200 bytes each, plus relay data in the store.
 const REGISTRATIONS_MAX: usize = 1 << 17;
 
-impl Leases {
-    /// Registers a self-assigned address for its valid lifetime. A zero lifetime ends the registration. The caller
-    /// must have checked that the address is on the link or in one of the client's prefixes.
-    ///
-    /// # Errors
-    /// See [`NoRegistration`].
-    pub fn register(
+impl LeaseTable {
+    /// Records, refreshes or ends a registration, unless the address is leased.
+    pub(in crate::engine::leases) fn register(
         &mut self,
-        now: LocalTime,
+        now: ClusterTime,
         (link, limits): (LinkId, &Limits),
         duid: &[u8],
         address: u128,
         valid: Lifetime,
         extra: Option<LeaseExtra>,
     ) -> Result<(), NoRegistration> {
-        // A clean shutdown waits until everything is reported, and new registrations must not delay it.
-        if !self.is_loaded() || self.session.is_stopping() {
-            return Err(NoRegistration::Unavailable);
-        }
-        let now = self.cluster_time_at_most(now).ok_or(NoRegistration::Unavailable)?;
         let is_other_client = |lease| !self.is_delegated_to(lease, link, duid);
         if self.leases_covering(address).any(is_other_client)
             || self.records.reservations.get(Prefix::address(address)).is_some()
         {
-            self.log_registration(RegistrationOutcome::Leased, address, link);
+            self.registration_log.push(RegistrationOutcome::Leased, address, link);
             return Err(NoRegistration::Leased);
         }
         let duid = Duid::new(duid).map_err(|_| NoRegistration::Unavailable)?;
@@ -64,8 +56,8 @@ impl Leases {
         }
         let is_other_client = known.is_some_and(|entry| entry.duid != duid && entry.valid_until > now);
         match (is_other_client, is_same_client) {
-            (true, _) => self.log_registration(RegistrationOutcome::TakenOver, address, link),
-            (false, false) => self.log_registration(RegistrationOutcome::Registered, address, link),
+            (true, _) => self.registration_log.push(RegistrationOutcome::TakenOver, address, link),
+            (false, false) => self.registration_log.push(RegistrationOutcome::Registered, address, link),
             // Refreshes are not logged.
             (false, true) => {}
         }
@@ -107,7 +99,7 @@ impl Leases {
     }
 
     /// Drops the registrations that the completed load did not include.
-    pub(in crate::engine::leases) fn drop_unconfirmed_registrations(&mut self) {
+    pub(super) fn drop_unconfirmed_registrations(&mut self) {
         for address in self.records.registered.unconfirmed() {
             self.change_registration(address, |registered| {
                 registered.remove(address);
@@ -116,7 +108,7 @@ impl Leases {
     }
 
     /// Marks registered addresses in a newly granted range as taken, although they were never leased.
-    pub(in crate::engine::leases) fn mark_registered_slots(&mut self, range: RangeId) {
+    pub(super) fn mark_registered_slots(&mut self, range: RangeId) {
         let Some(pool) = self.network.pool(range.pool).filter(|pool| pool.kind == IaKind::Na) else { return };
         let Some((first, last)) = pool.geometry.slots_of(range.index) else { return };
         let (first, last) = (pool.geometry.prefix_at(first).bits(), pool.geometry.prefix_at(last).bits());
@@ -126,8 +118,7 @@ impl Leases {
     }
 
     /// Whether an address lies in a prefix that is delegated to a client of a link.
-    #[must_use]
-    pub fn is_in_prefix_of(&self, link: LinkId, duid: &[u8], address: u128) -> bool {
+    pub(crate) fn is_in_prefix_of(&self, link: LinkId, duid: &[u8], address: u128) -> bool {
         self.leases_covering(address).any(|lease| self.is_delegated_to(lease, link, duid))
     }
 
@@ -154,5 +145,10 @@ impl Leases {
         let before = self.records.vacancy(prefix);
         change(&mut self.records.registered);
         self.sync_vacancy(prefix, before);
+    }
+
+    /// Takes up to `room` registration updates for a batch.
+    pub(in crate::engine::leases) fn next_registrations(&mut self, room: usize) -> Vec<RegistrationUpdate> {
+        self.records.registered.next_updates(room)
     }
 }

@@ -1,0 +1,190 @@
+//! R7: requests that the store adopt an unrecorded lease that a client is renewing.
+//!
+//! Adoptions are limited to one per address, [`OUTSTANDING_MAX`] in total, and by a token bucket shared by all
+//! clients. They travel in the session's batches but are not promises, because no Reply has been sent. They are
+//! therefore dropped when the session ends, and have no local record until the store accepts them.
+//! `Notification::Decided` signals the result.
+//!
+//! Nothing is requested while disconnected. `inquiry` handles ranges that are unowned or have a live owner.
+
+use crate::engine::leases::api::{IaRef, LeaseRequest, LimitCorrection, Owner};
+use crate::engine::leases::limits::claim_exceeds_limits;
+use crate::engine::leases::records::Records;
+use crate::engine::leases::session::Session;
+use crate::engine::leases::table::LeaseTable;
+use leasehold_proto::lease::{LeaseExtra, LeaseUpdate, UpdateKind};
+use leasehold_proto::lifetimes::LifetimeHint;
+use leasehold_proto::sabotage::{Mechanism, is_off};
+use leasehold_proto::time::{ClusterTime, LocalTime};
+use leasehold_proto::types::{BindingKey, LinkId, LogIndex, Prefix};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+/// At most this many adoptions are queued or in flight.
+const OUTSTANDING_MAX: usize = 256;
+/// Sustained rate and burst size. A crash loses the leases promised within one round trip to the store, which is a
+/// few hundred. More claims than that are an attack on the log.
+const PER_SECOND: u64 = 200;
+const BURST: u64 = 400;
+/// Tokens are counted in thousandths, so that each millisecond adds a whole number of them.
+const TOKEN: u64 = 1000;
+
+/// A lease that an IA claims, and the details to record if it is adopted.
+pub(in crate::engine::leases) struct ClaimedLease<'a> {
+    pub(in crate::engine::leases) ia: IaRef<'a>,
+    pub(in crate::engine::leases) prefix: Prefix,
+    pub(in crate::engine::leases) lifetimes: LifetimeHint,
+    pub(in crate::engine::leases) extra: Option<LeaseExtra>,
+}
+
+/// The adoptions that are queued or in flight.
+pub(in crate::engine::leases) struct Adoptions {
+    queue: VecDeque<LeaseUpdate>,
+    /// The claiming binding of each queued or in-flight adoption.
+    pub(super) outstanding: BTreeMap<Prefix, BindingKey>,
+    credit: u64,
+    credited_at: LocalTime,
+}
+
+impl Default for Adoptions {
+    fn default() -> Self {
+        Self {
+            queue: VecDeque::new(),
+            outstanding: BTreeMap::new(),
+            credit: BURST * TOKEN,
+            credited_at: LocalTime::ZERO,
+        }
+    }
+}
+
+impl Adoptions {
+    /// Whether an adoption is waiting for the next batch.
+    pub(in crate::engine::leases) fn is_queued(&self) -> bool {
+        !self.queue.is_empty()
+    }
+
+    /// How many adoptions are queued or in flight.
+    pub(in crate::engine::leases) fn outstanding(&self) -> u64 {
+        self.outstanding.len() as u64
+    }
+
+    /// The addresses and prefixes that this client claims, queued or in flight.
+    pub(super) fn claimed_by(&self, link: LinkId, duid: &[u8]) -> impl Iterator<Item = Prefix> {
+        let is_theirs = move |binding: &BindingKey| binding.link == link && binding.duid.as_bytes() == duid;
+        self.outstanding.iter().filter(move |(_, binding)| is_theirs(binding)).map(|(prefix, _)| *prefix)
+    }
+
+    pub(in crate::engine::leases) fn clear_queued(&mut self) {
+        for update in self.queue.drain(..) {
+            self.outstanding.remove(&update.prefix);
+        }
+    }
+
+    /// Drops all adoptions at the end of a session. The token bucket is not reset.
+    pub(in crate::engine::leases) fn clear(&mut self) {
+        self.queue.clear();
+        self.outstanding.clear();
+    }
+
+    pub(super) fn has_room(&mut self, now: LocalTime, inquiries: usize) -> bool {
+        let ms = u64::try_from(now.saturating_since(self.credited_at).as_millis()).unwrap_or(u64::MAX);
+        if ms > 0 {
+            self.credit = self.credit.saturating_add(ms.saturating_mul(PER_SECOND)).min(BURST * TOKEN);
+            self.credited_at = now;
+        }
+        self.credit >= TOKEN && self.outstanding.len() + inquiries < OUTSTANDING_MAX
+    }
+
+    pub(super) fn enqueue(&mut self, update: LeaseUpdate) {
+        self.outstanding.insert(update.prefix, update.binding.clone());
+        self.queue.push_back(update);
+    }
+
+    pub(super) fn spend_token(&mut self) {
+        self.credit = self.credit.saturating_sub(TOKEN);
+    }
+
+    pub(in crate::engine::leases) fn adoption(
+        &self,
+        session: &Session,
+        table: &LeaseTable,
+        now: LocalTime,
+        claim: ClaimedLease<'_>,
+    ) -> Option<LeaseUpdate> {
+        let ClaimedLease { ia, prefix, lifetimes, extra } = claim;
+        if !session.is_in_service() || !session.is_loaded() || !session.is_connected() {
+            return None;
+        }
+        let pool = table.network().pool_of(prefix).filter(|p| p.kind == ia.kind && p.link == ia.link)?;
+        let may_be_promised = matches!(table.owner_of(session, prefix), Owner::Closed | Owner::Partner(_))
+            && table.records().of(prefix).is_none();
+        let is_eligible =
+            may_be_promised || table.records().has_ended(ia, prefix) || is_off(Mechanism::AdoptionConditions);
+        if !is_eligible
+            || table.records().is_reserved(prefix)
+            || !session.is_autonomous(table.network(), now, pool.id)
+        {
+            return None;
+        }
+        // Outstanding adoptions have no record yet, but count against the limits.
+        let outstanding = self.claimed_by(ia.link, ia.duid).count();
+        let limit_correction = LimitCorrection {
+            unrecorded: u32::try_from(outstanding).unwrap_or(u32::MAX),
+            ..LimitCorrection::default()
+        };
+        let pools = [pool.id];
+        let wanted = LeaseRequest { extra: extra.as_ref(), limit_correction, ..LeaseRequest::of(&pools) };
+        if claim_exceeds_limits(table.network(), table.records(), ia, &wanted) {
+            return None;
+        }
+        let promise = session.bounded_promise(now, pool, ClusterTime::ZERO, lifetimes)?;
+        Some(LeaseUpdate {
+            kind: UpdateKind::Adopt,
+            prefix,
+            pool: pool.id,
+            binding: table.records().binding_key(ia)?,
+            valid_until: promise.valid_until,
+            preferred: promise.preferred,
+            valid: promise.valid,
+            ack_until: promise.ack_until,
+            client_last_contact: session.cluster_time_at_most(now)?,
+            base_version: LogIndex(0),
+            extra,
+        })
+    }
+
+    /// Takes up to `room` adoptions for a batch that already contains `batched`.
+    ///
+    /// A batch carries one update per lease, so an adoption waits until the end that it reverses has been sent. It is
+    /// dropped if the lease has meanwhile gone to another client.
+    pub(in crate::engine::leases) fn next_adoptions(
+        &mut self,
+        session: &Session,
+        records: &Records,
+        room: usize,
+        batched: &[LeaseUpdate],
+    ) -> Vec<LeaseUpdate> {
+        if !session.is_in_service() {
+            self.clear_queued();
+        }
+        if self.queue.is_empty() {
+            return Vec::new();
+        }
+        let batched: BTreeSet<Prefix> = batched.iter().map(|update| update.prefix).collect();
+        let mut updates = Vec::new();
+        for _ in 0..self.queue.len() {
+            let Some(update) = self.queue.pop_front() else { break };
+            let is_reassigned = records.of(update.prefix).is_some()
+                && !records.has_ended(IaRef::of(&update.binding), update.prefix);
+            let is_unreported = records.of(update.prefix).is_some_and(|record| record.dirty_at() != 0)
+                || batched.contains(&update.prefix);
+            if is_reassigned && !is_off(Mechanism::AdoptionConditions) {
+                self.outstanding.remove(&update.prefix);
+            } else if is_unreported || updates.len() == room {
+                self.queue.push_back(update);
+            } else {
+                updates.push(update);
+            }
+        }
+        updates
+    }
+}

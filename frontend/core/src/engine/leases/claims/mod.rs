@@ -1,0 +1,171 @@
+//! R7: clients' claims to leases that have no record here.
+//!
+//! A claim becomes an `adoption` or an `inquiry`, depending on who owns the range. Both share one rate limit, and a
+//! client is answered once all its claims are decided.
+
+mod adoption;
+mod inquiry;
+
+pub(super) use adoption::ClaimedLease;
+
+use super::api::{IaRef, LeaseRequest, Notification, Owner};
+use super::limits::claim_exceeds_limits;
+use super::session::Session;
+use super::table::LeaseTable;
+use adoption::Adoptions;
+use inquiry::{Inquiries, InquiryState, Stage};
+use leasehold_proto::lease::LeaseUpdate;
+use leasehold_proto::sabotage::{Mechanism, is_off};
+use leasehold_proto::session::{Inquiry, ToStore};
+use leasehold_proto::time::LocalTime;
+use leasehold_proto::types::{BindingKey, Epoch, LinkId, Prefix};
+
+#[derive(Default)]
+pub(crate) struct Claims {
+    pub(super) adoptions: Adoptions,
+    pub(super) inquiries: Inquiries,
+}
+
+impl Claims {
+    /// R7: requests adoption of a lease that this IA claims, in either of two cases:
+    ///
+    /// - The lease has no record, and its range is closed or owned by another session, which may have promised the
+    ///   lease without reporting it.
+    /// - This IA's lease has ended but is not free yet. Either it expired, and another session may have extended it
+    ///   before seeing the expiry, or the client released it and has come back.
+    ///
+    /// Returns whether a request for this IA is now outstanding. The result arrives as [`Notification::Decided`].
+    pub(super) fn adopt(
+        &mut self,
+        session: &Session,
+        table: &LeaseTable,
+        now: LocalTime,
+        claim: ClaimedLease<'_>,
+    ) -> bool {
+        let ClaimedLease { ia, prefix, .. } = claim;
+        if let Some(claimant) = self.adoptions.outstanding.get(&prefix) {
+            return IaRef::of(claimant) == ia;
+        }
+        let inquiries = self.inquiries.outstanding();
+        if !self.adoptions.has_room(now, inquiries) || is_off(Mechanism::Adoption) {
+            return false;
+        }
+        let Some(update) = self.adoptions.adoption(session, table, now, claim) else { return false };
+        self.adoptions.spend_token();
+        self.adoptions.enqueue(update);
+        // Any earlier inquiry went to a partner that is now down.
+        self.inquiries.cancel(prefix);
+        true
+    }
+
+    /// Sends an inquiry about a lease that this IA claims. If `wanted` is set and the client is within its limits,
+    /// the range's owner may assign the lease if it is free.
+    ///
+    /// Returns whether an inquiry for this IA is now outstanding. The result arrives as [`Notification::Decided`].
+    pub(super) fn inquire(
+        &mut self,
+        session: &Session,
+        table: &LeaseTable,
+        now: LocalTime,
+        ia: IaRef<'_>,
+        prefix: Prefix,
+        wanted: Option<&LeaseRequest<'_>>,
+    ) -> bool {
+        if let Some(state) = self.inquiries.by_prefix.get(&prefix) {
+            return IaRef::of(&state.binding) == ia && state.stage == Stage::Pending;
+        }
+        if !session.is_in_service() || !session.is_loaded() || !session.is_connected() || !self.try_claim(now)
+        {
+            return false;
+        }
+        let Some(pool) = table.network().pool_of(prefix).map(|pool| pool.id) else { return false };
+        let Some(binding) = table.records().binding_key(ia) else { return false };
+        let may_assign =
+            wanted.is_some_and(|wanted| !claim_exceeds_limits(table.network(), table.records(), ia, wanted));
+        let state = InquiryState { binding: binding.clone(), since: now, stage: Stage::Pending };
+        self.inquiries.by_prefix.insert(prefix, state);
+        let inquiry = Inquiry { binding, prefix, pool, may_assign, requester: Epoch::NONE };
+        self.inquiries.to_send.push(ToStore::Inquire(inquiry));
+        self.inquiries.wants_batch = true;
+        true
+    }
+
+    /// Human-readable descriptions of a client's outstanding adoptions and inquiries.
+    pub(super) fn describe_claims(
+        &self,
+        session: &Session,
+        table: &LeaseTable,
+        link: LinkId,
+        duid: &[u8],
+    ) -> Vec<String> {
+        let adopted = self.adoptions.claimed_by(link, duid);
+        let adopted = adopted.map(|prefix| format!("requesting adoption of {prefix} from the store"));
+        let inquiries = self.inquiries.by_prefix.iter();
+        let inquiries =
+            inquiries.filter(|(_, state)| state.stage == Stage::Pending && state.belongs_to(link, duid));
+        let inquiries = inquiries.map(|(prefix, _)| match table.owner_of(session, *prefix) {
+            Owner::Partner(partner) => {
+                format!("checking whether {partner}, which owns the range, assigned {prefix}")
+            }
+            _ => format!("checking with the store whether any frontend could have assigned {prefix}"),
+        });
+        adopted.chain(inquiries).collect()
+    }
+
+    /// Consumes a token if the limits allow another claim.
+    fn try_claim(&mut self, now: LocalTime) -> bool {
+        let inquiries = self.inquiries.outstanding();
+        let allowed = self.adoptions.has_room(now, inquiries) && !is_off(Mechanism::Adoption);
+        if allowed {
+            self.adoptions.spend_token();
+        }
+        allowed
+    }
+
+    /// Whether the range's owner or the store has denied promising this unrecorded lease to the IA.
+    pub(crate) fn is_denied(&self, ia: IaRef<'_>, prefix: Prefix) -> bool {
+        let state = self.inquiries.by_prefix.get(&prefix);
+        state.is_some_and(|state| state.stage != Stage::Pending && IaRef::of(&state.binding) == ia)
+    }
+
+    /// Completes an adoption that the store has decided.
+    pub(super) fn settle_adoption(&mut self, update: &LeaseUpdate, notifications: &mut Vec<Notification>) {
+        self.adoptions.outstanding.remove(&update.prefix);
+        self.notify_if_decided(&update.binding, notifications);
+    }
+
+    pub(super) fn apply_denial(
+        &mut self,
+        now: LocalTime,
+        inquiry: &Inquiry,
+        notifications: &mut Vec<Notification>,
+    ) {
+        let state = self.inquiries.by_prefix.get_mut(&inquiry.prefix);
+        let is_pending =
+            |state: &&mut InquiryState| state.binding == inquiry.binding && state.stage == Stage::Pending;
+        let Some(state) = state.filter(is_pending) else { return };
+        (state.stage, state.since) = (Stage::Denied, now);
+        self.notify_if_decided(&inquiry.binding, notifications);
+    }
+
+    /// Resolves any inquiry about a lease that now has a record.
+    pub(super) fn resolve_inquiry(&mut self, prefix: Prefix, notifications: &mut Vec<Notification>) {
+        if let Some(state) = self.inquiries.by_prefix.remove(&prefix) {
+            self.notify_if_decided(&state.binding, notifications);
+        }
+    }
+
+    /// Emits [`Notification::Decided`] unless the client has another outstanding inquiry or adoption.
+    fn notify_if_decided(&mut self, binding: &BindingKey, notifications: &mut Vec<Notification>) {
+        let (link, duid) = (binding.link, &binding.duid);
+        let is_adopting = self.adoptions.claimed_by(link, duid.as_bytes()).next().is_some();
+        let states = self.inquiries.by_prefix.values_mut();
+        let mut theirs: Vec<&mut InquiryState> =
+            states.filter(|state| state.belongs_to(link, duid.as_bytes())).collect();
+        if is_adopting || theirs.iter().any(|state| state.stage == Stage::Pending) {
+            return;
+        }
+        theirs.iter_mut().for_each(|state| state.stage = Stage::Decided);
+        notifications.push(Notification::Decided { link, duid: duid.clone() });
+    }
+}

@@ -1,0 +1,428 @@
+//! Operations for clients' messages. Assigns and extends leases under R1, R3, R4 and R5. Every change is recorded and
+//! queued for the store before the caller can reply to the client.
+
+use super::Leases;
+use crate::engine::leases::allocator::{Allocator, NewLease};
+use crate::engine::leases::api::{IaRef, LeaseRequest, LeaseTerms, NoFixed, NoLease, NoRegistration, Owner};
+use crate::engine::leases::claims::ClaimedLease;
+use crate::engine::leases::effects::ReplyEffects;
+use crate::engine::leases::records::{NewAssignment, Record};
+use leasehold_proto::host::Host;
+use leasehold_proto::lease::{LeaseExtra, LeaseState, UpdateKind};
+use leasehold_proto::lifetimes::{LifetimeHint, Promise, Timers};
+use leasehold_proto::network::Limits;
+use leasehold_proto::sabotage::{Mechanism, is_off};
+use leasehold_proto::session::Inquiry;
+use leasehold_proto::time::{Lifetime, LocalTime};
+use leasehold_proto::types::{LinkId, PoolId, Prefix};
+use leasehold_proto::v1::NameState;
+use std::time::Duration;
+
+/// Kept slots checked before each batch of packets. One batch cannot use more than this.
+const KEPT_PER_BATCH: u32 = 512;
+
+impl Leases {
+    /// Starts a batch of Replies, to be checked against `Session::send_before`.
+    pub(crate) fn start_batch(&mut self, now: LocalTime) {
+        self.session.start_batch(now);
+        self.table.release_kept(&self.session, now, KEPT_PER_BATCH);
+    }
+
+    /// What [`Leases::create`] would assign, without recording it (SV-303). The lifetimes also obey R3 (FO-411). If
+    /// the hint is an Active lease of the IA in one of the pools, offers what [`Leases::extend`] would return.
+    ///
+    /// # Errors
+    /// See `Leases::create`.
+    pub(crate) fn offer(
+        &self,
+        now: LocalTime,
+        ia: IaRef<'_>,
+        wanted: &LeaseRequest<'_>,
+        effects: &ReplyEffects,
+    ) -> Result<LeaseTerms, NoLease> {
+        let extension = |prefix| self.extension(now, ia, prefix, wanted.lifetimes);
+        let held = wanted.hint.and_then(|prefix| Some((prefix, extension(prefix)?)));
+        if let Some((prefix, (_, pool, promise))) = held
+            && wanted.pools.contains(&pool)
+        {
+            return Ok(lease_terms(prefix, &promise));
+        }
+        self.allocator(effects).new_lease(now, ia, wanted).map(|new| lease_terms(new.prefix, &new.promise))
+    }
+
+    /// Assigns a new lease to an IA (R1), trying in order:
+    ///
+    /// 1. the hint, if it is free and in an owned range of one of the pools;
+    /// 2. the IA's previous lease, if it is free;
+    /// 3. the pool's allocator.
+    ///
+    /// Pools are tried in order. A slot kept for another client is used only if no other is available locally.
+    ///
+    /// # Errors
+    /// Only [`NoLease::Exhausted`] and [`NoLease::TooMany`] may be reported to the client.
+    pub(crate) fn create(
+        &mut self,
+        now: LocalTime,
+        ia: IaRef<'_>,
+        wanted: &LeaseRequest<'_>,
+        effects: &ReplyEffects,
+    ) -> Result<LeaseTerms, NoLease> {
+        let NewLease { pool, prefix, promise } = self.allocator(effects).new_lease(now, ia, wanted)?;
+        let binding = self.table.records().binding_key(ia).ok_or(NoLease::Unavailable)?;
+        let contact = self.session.cluster_time_at_most(now).ok_or(NoLease::Unavailable)?;
+        let new = NewAssignment { pool, promise: &promise, contact, extra: wanted.extra.cloned() };
+        let at = self.table.assign(now, prefix, &binding, new);
+        if let Some(config) = self.table.network().pool(pool) {
+            self.session.use_autonomy(config, effects);
+            if config.commit_wait_ms > 0 {
+                self.add_commit_wait(pool, at, effects);
+            }
+        }
+        Ok(lease_terms(prefix, &promise))
+    }
+
+    fn allocator<'a>(&'a self, effects: &'a ReplyEffects) -> Allocator<'a> {
+        let knows_reservations = self.fixed.knows_reservations();
+        Allocator { session: &self.session, table: &self.table, effects, knows_reservations }
+    }
+
+    /// What [`Leases::extend`] would return, without recording it.
+    pub(crate) fn offer_extension(
+        &self,
+        now: LocalTime,
+        ia: IaRef<'_>,
+        prefix: Prefix,
+        lifetimes: LifetimeHint,
+    ) -> Option<LeaseTerms> {
+        self.extension(now, ia, prefix, lifetimes).map(|(_, _, promise)| lease_terms(prefix, &promise))
+    }
+
+    /// Extends an Active lease, regardless of who owns its range (R3, R4, R5). `extra`, if set, replaces the stored
+    /// value.
+    ///
+    /// Returns `None` if the lease is not an Active lease of this IA, its pool is not this frontend's, it was created
+    /// after this session was superseded (R2), or no time can be promised now.
+    pub(crate) fn extend(
+        &mut self,
+        now: LocalTime,
+        ia: IaRef<'_>,
+        prefix: Prefix,
+        lifetimes: LifetimeHint,
+        extra: Option<LeaseExtra>,
+        effects: &ReplyEffects,
+    ) -> Option<LeaseTerms> {
+        let (at, pool, promise) = self.extension(now, ia, prefix, lifetimes)?;
+        let contact = self.session.cluster_time_at_most(now)?;
+        let pool_id = pool;
+        let pool = self.table.network().pool(pool)?;
+        let needs_commit = pool.commit_wait_ms > 0;
+        if self.session.time().lead_time(now, pool) > Lifetime::ZERO {
+            self.session.use_autonomy(pool, effects);
+        }
+        self.table.extend(at, &promise, contact, extra)?;
+        if needs_commit {
+            self.add_commit_wait(pool_id, at, effects);
+        }
+        Some(lease_terms(prefix, &promise))
+    }
+
+    /// The remaining lifetimes of a lease that was extended within its pool's `cache_threshold`. Promises nothing
+    /// new, so records nothing. `None` means that the lease should be extended.
+    pub(crate) fn cached(
+        &self,
+        now: LocalTime,
+        ia: IaRef<'_>,
+        prefix: Prefix,
+        lifetimes: LifetimeHint,
+        extra: Option<&LeaseExtra>,
+    ) -> Option<LeaseTerms> {
+        let (at, pool, promise) = self.extension(now, ia, prefix, lifetimes)?;
+        let is_same = |record: &&Record| record.is_synced() && (extra.is_none() || record.extra() == extra);
+        // A promise is acknowledged beyond its expiry. An imported lease has had no promise yet, so its renewal must
+        // be reported.
+        let known = self.table.records().get(at).filter(is_same)?.known();
+        let until = Some(known.valid_until).filter(|until| *until < known.acked_until)?;
+        let valid =
+            Lifetime::from_duration_floor(until.saturating_since(self.session.cluster_time_at_most(now)?));
+        let full = promise.valid.finite_secs()?;
+        let age = full.checked_sub(valid.finite_secs()?)?;
+        let is_recent = u64::from(age) * 1000
+            < u64::from(full) * u64::from(self.table.network().pool(pool)?.cache_permille);
+        // T1 is a fraction of the remaining lifetime, so the client would renew ever faster as that approaches 0.
+        let wanted = promise.preferred.finite_secs()?;
+        let preferred = wanted.checked_sub(age).filter(|secs| is_recent && *secs > wanted / 4)?;
+        Some(LeaseTerms { prefix, preferred: Lifetime::from_wire(preferred), valid, timers: promise.timers })
+    }
+
+    /// The remaining lifetimes of an Active lease that is not being extended (SV-210).
+    ///
+    /// Returns `None` if the lease is not this IA's, no time remains, or cluster time is unknown. Also returns `None`
+    /// if another session has taken over or soon will: that session can extend the lease, whereas a client sent the
+    /// remaining time would not ask again before it runs out.
+    pub(crate) fn remaining(&self, now: LocalTime, ia: IaRef<'_>, prefix: Prefix) -> Option<LeaseTerms> {
+        if !self.session.may_extend(now) {
+            return None;
+        }
+        let at = self.table.records().find(prefix).filter(|at| self.table.records().belongs(*at, ia))?;
+        let record = self
+            .table
+            .records()
+            .get(at)
+            .filter(|r| r.state() == LeaseState::Active && self.blocks_reuse(r))?;
+        let now_at_most = self.session.cluster_time_at_most(now)?;
+        let known = record.known();
+        let left = Lifetime::from_duration_floor(known.valid_until.saturating_since(now_at_most));
+        if left == Lifetime::ZERO {
+            return None;
+        }
+        let preferred = match (known.preferred.finite_secs(), known.valid.finite_secs(), left.finite_secs()) {
+            (Some(preferred), Some(valid), Some(left)) => {
+                Lifetime::from_wire(preferred.saturating_sub(valid.saturating_sub(left)))
+            }
+            _ => known.preferred,
+        };
+        Some(LeaseTerms { prefix, preferred: preferred.min(left), valid: left, timers: Timers::default() })
+    }
+
+    /// R3, R4 and R5: what may be promised when a known lease is extended.
+    fn extension(
+        &self,
+        now: LocalTime,
+        ia: IaRef<'_>,
+        prefix: Prefix,
+        lifetimes: LifetimeHint,
+    ) -> Option<(u32, PoolId, Promise)> {
+        if !self.session.may_extend(now) || self.table.records().is_reserved(prefix) {
+            return None;
+        }
+        let at = self.table.records().find(prefix).filter(|at| self.table.records().belongs(*at, ia))?;
+        let record = self
+            .table
+            .records()
+            .get(at)
+            .filter(|r| r.state() == LeaseState::Active && self.blocks_reuse(r))?;
+        // A lease that the store has ended is extended only if it expired and a pending promise of this session will
+        // revive it. The store applies that promise first, making the record Active, and its next end is acknowledged
+        // only after the new promise (R2). A lease ended by the client or the partner is not extended.
+        let is_revived = record.store_state() == LeaseState::Expired
+            && self.table.dirty().has_pending_promise(self.table.records(), at);
+        if record.store_state().awaits_freeing() && !is_revived {
+            return None;
+        }
+        // Leases beyond the end of a shrunk pool are left to expire, like those of a removed pool.
+        let pool = self.table.network().pool(record.pool()).filter(|p| p.range_of(prefix).is_some())?;
+        let is_ours = || self.table.ranges().pool(pool.id).is_some_and(|r| r.may_create(prefix));
+        if is_off(Mechanism::PartnerRenewal) && !is_ours() {
+            return None;
+        }
+        let promise = self.session.bounded_promise(now, pool, record.acked_until(), lifetimes)?;
+        Some((at, pool.id, promise))
+    }
+
+    /// R2, R6: whether the address cannot be reassigned until this session has seen its lease end. False for leases
+    /// created after this session was superseded.
+    pub(crate) fn blocks_reuse_of(&self, prefix: Prefix) -> bool {
+        self.table.records().of(prefix).is_some_and(|record| self.blocks_reuse(record))
+    }
+
+    /// R2: whether the store waits for this session before reassigning the lease.
+    fn blocks_reuse(&self, record: &Record) -> bool {
+        self.session.blocks_reuse(record.created()) || is_off(Mechanism::CreatedLater)
+    }
+
+    /// Makes the Reply wait for the commit of the queued update of record `at`.
+    fn add_commit_wait(&mut self, pool: PoolId, at: u32, effects: &ReplyEffects) {
+        let wait_ms = self.table.network().pool(pool).map_or(0, |pool| pool.commit_wait_ms);
+        let position = self.table.records().get(at).map_or(0, |record| record.dirty_at());
+        self.table.dirty_mut().await_up_to(position);
+        let wait = Duration::from_millis(u64::from(wait_ms));
+        effects.await_commit(self.session.epoch(), position, wait);
+    }
+
+    /// Changes the DNS name of a lease that was just promised.
+    pub(crate) fn rename(&mut self, prefix: Prefix, name: &NameState) {
+        let renamed = |extra: Option<&LeaseExtra>| Some(LeaseExtra::with_name(extra, name));
+        if let Some(promise) = self.fixed.unreported_promise(prefix) {
+            promise.extra = renamed(promise.extra.as_ref());
+        } else if let Some(at) = self.table.records().find(prefix) {
+            self.table.replace_extra(at, renamed(self.table.records().get(at).and_then(Record::extra)));
+        }
+    }
+
+    pub(crate) fn extra_of(&self, prefix: Prefix) -> Option<&LeaseExtra> {
+        self.fixed
+            .last_extra(self.table.records(), prefix)
+            .map(|(_, extra)| extra)
+            .or_else(|| self.table.records().of(prefix)?.extra())
+    }
+
+    /// Whether the result of [`Leases::extra_of`] belongs to this client rather than a previous one.
+    pub(crate) fn is_extra_of(&self, ia: IaRef<'_>, prefix: Prefix) -> bool {
+        match self.fixed.last_extra(self.table.records(), prefix) {
+            Some((binding, _)) => binding.duid.as_bytes() == ia.duid,
+            None => self.table.records().has_record_of(ia, prefix),
+        }
+    }
+
+    /// See `LeaseTable::release`.
+    pub(crate) fn release(&mut self, now: LocalTime, ia: IaRef<'_>, prefix: Prefix) -> bool {
+        self.table.release(&self.session, now, ia, prefix)
+    }
+
+    /// See `LeaseTable::decline`.
+    pub(crate) fn decline(&mut self, now: LocalTime, ia: IaRef<'_>, prefix: Prefix) -> bool {
+        self.table.decline(&self.session, now, ia, prefix)
+    }
+
+    /// See `LeaseTable::release_unused`.
+    pub(crate) fn release_unused(&mut self, now: LocalTime, ia: IaRef<'_>, used: &[Prefix]) {
+        self.table.release_unused(&self.session, now, ia, used)
+    }
+
+    /// What the client would be promised after [`Leases::adopt`]. Sends no request.
+    pub(crate) fn offer_adoption(
+        &self,
+        now: LocalTime,
+        ia: IaRef<'_>,
+        prefix: Prefix,
+        lifetimes: LifetimeHint,
+        extra: Option<LeaseExtra>,
+    ) -> Option<LeaseTerms> {
+        let update = self.claims.adoptions.adoption(
+            &self.session,
+            &self.table,
+            now,
+            ClaimedLease { ia, prefix, lifetimes, extra },
+        )?;
+        let pool = self.table.network().pool(update.pool)?;
+        let timers = pool.timers.for_lifetime(update.valid, pool.desired(lifetimes).1);
+        Some(LeaseTerms { prefix, preferred: update.preferred, valid: update.valid, timers })
+    }
+
+    /// See `Claims::adopt`.
+    pub(crate) fn adopt(
+        &mut self,
+        now: LocalTime,
+        ia: IaRef<'_>,
+        prefix: Prefix,
+        lifetimes: LifetimeHint,
+        extra: Option<LeaseExtra>,
+    ) -> bool {
+        self.claims.adopt(&self.session, &self.table, now, ClaimedLease { ia, prefix, lifetimes, extra })
+    }
+
+    /// See `Claims::inquire`.
+    pub(crate) fn inquire(
+        &mut self,
+        now: LocalTime,
+        ia: IaRef<'_>,
+        prefix: Prefix,
+        wanted: Option<&LeaseRequest<'_>>,
+    ) -> bool {
+        self.claims.inquire(&self.session, &self.table, now, ia, prefix, wanted)
+    }
+
+    /// Answers a partner's inquiry about a lease in one of this session's ranges.
+    pub(super) fn answer_inquiry(&mut self, now: LocalTime, inquiry: Inquiry) {
+        let Inquiry { ref binding, prefix, pool, may_assign, .. } = inquiry;
+        let ia = IaRef::of(binding);
+        // An authoritative answer requires a complete load, ownership of the range, and autonomy.
+        if !self.session.is_loaded() || self.owner_of(prefix) != Owner::Me || !self.is_autonomous(now, pool) {
+            return;
+        }
+        let is_free = self.table.records().of(prefix).is_none_or(|record| record.state() == LeaseState::Free);
+        let is_theirs = self.table.records().has_record_of(ia, prefix);
+        if !is_free && is_theirs {
+            // The partner gets the record through its event stream.
+            return;
+        }
+        if is_free && may_assign && self.session.may_extend(now) {
+            let pools = [pool];
+            let wanted = LeaseRequest { hint: Some(prefix), ..LeaseRequest::of(&pools) };
+            // The partner sends the Reply.
+            let effects = ReplyEffects::default();
+            let is_assignable =
+                self.offer(now, ia, &wanted, &effects).is_ok_and(|terms| terms.prefix == prefix);
+            if is_assignable && self.create(now, ia, &wanted, &effects).is_ok() {
+                return;
+            }
+        }
+        self.claims.inquiries.deny(inquiry);
+    }
+
+    /// See `Claims::describe_claims`.
+    pub(crate) fn describe_claims(&self, link: LinkId, duid: &[u8]) -> Vec<String> {
+        self.claims.describe_claims(&self.session, &self.table, link, duid)
+    }
+
+    /// See `Fixed::offer_fixed`.
+    pub(crate) fn offer_fixed(
+        &self,
+        now: LocalTime,
+        ia: IaRef<'_>,
+        host: &Host,
+        prefix: Prefix,
+        lifetimes: LifetimeHint,
+    ) -> Result<LeaseTerms, NoFixed> {
+        self.fixed.offer_fixed(&self.session, &self.table, now, ia, (host, prefix), lifetimes)
+    }
+
+    /// See `Fixed::promise_fixed`.
+    pub(crate) fn promise_fixed(
+        &mut self,
+        now: LocalTime,
+        ia: IaRef<'_>,
+        terms: LeaseTerms,
+        extra: Option<LeaseExtra>,
+    ) -> Option<LeaseTerms> {
+        self.fixed.promise_fixed(&self.session, self.table.records(), now, ia, terms, extra)
+    }
+
+    /// See `Fixed::end_fixed`.
+    pub(crate) fn end_fixed(
+        &mut self,
+        now: LocalTime,
+        kind: Option<UpdateKind>,
+        ia: IaRef<'_>,
+        host: Option<&Host>,
+        prefix: Prefix,
+    ) -> bool {
+        self.fixed.end_fixed(&self.session, self.table.records(), now, kind, ia, (host, prefix))
+    }
+
+    /// See `Fixed::claim_fixed`.
+    pub(crate) fn claim_fixed(&mut self, now: LocalTime, ia: IaRef<'_>, prefix: Prefix) -> bool {
+        self.fixed.claim_fixed(&self.session, self.table.records(), now, ia, prefix)
+    }
+
+    /// Registers a self-assigned address for its valid lifetime. A zero lifetime ends the registration. The caller
+    /// must have checked that the address is on the link or in one of the client's prefixes.
+    ///
+    /// # Errors
+    /// See [`NoRegistration`].
+    pub(crate) fn register(
+        &mut self,
+        now: LocalTime,
+        link: (LinkId, &Limits),
+        duid: &[u8],
+        address: u128,
+        valid: Lifetime,
+        extra: Option<LeaseExtra>,
+    ) -> Result<(), NoRegistration> {
+        // A clean shutdown waits until everything is reported, and new registrations must not delay it.
+        if !self.session.is_loaded() || self.session.is_stopping() {
+            return Err(NoRegistration::Unavailable);
+        }
+        let now = self.session.cluster_time_at_most(now).ok_or(NoRegistration::Unavailable)?;
+        self.table.register(now, link, duid, address, valid, extra)
+    }
+
+    /// See `Lookups::lookup_pending_or_request`.
+    pub(crate) fn lookup_pending_or_request(&mut self, link: LinkId, duid: &[u8]) -> bool {
+        self.lookups.lookup_pending_or_request(&self.session, self.table.records(), &self.limits, link, duid)
+    }
+}
+
+fn lease_terms(prefix: Prefix, promise: &Promise) -> LeaseTerms {
+    LeaseTerms { prefix, preferred: promise.preferred, valid: promise.valid, timers: promise.timers }
+}

@@ -1,0 +1,169 @@
+//! [`Leases`] owns the parts of the lease state, and lends each operation the parts that it needs.
+//!
+//! Its fields are visible only here, in `clients` (operations for clients' messages), in `receive` (messages from the
+//! store) and in `send` (messages to it).
+
+mod clients;
+mod receive;
+mod send;
+
+use super::api::{IaRef, Owner};
+use super::claims::Claims;
+use super::fixed::Fixed;
+use super::handover::PendingHandover;
+use super::limits::ClientAtLimit;
+use super::lookup::Lookups;
+use super::own_network::OwnNetwork;
+use super::records::{HashKey, Records};
+use super::relays::KnownRelays;
+use super::scan::{LeaseRate, LeaseTotals, Scanner};
+use super::session::Session;
+use super::status::{LeasesStatus, status_of};
+use super::table::{LeaseTable, RegistrationLog};
+use super::usage::{PoolUsage, usage_of};
+use crate::engine::settings::Limits;
+use leasehold_proto::network::Network;
+use leasehold_proto::time::LocalTime;
+use leasehold_proto::types::{Duid, FrontendId, LinkId, PoolId, Prefix};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// The leases, ranges and promises of one frontend.
+pub(crate) struct Leases {
+    limits: Limits,
+    session: Session,
+    table: LeaseTable,
+    fixed: Fixed,
+    claims: Claims,
+    lookups: Lookups,
+    handover: PendingHandover,
+    scanner: Scanner,
+    known_relays: KnownRelays,
+    clients_at_limit: BTreeMap<LinkId, ClientAtLimit>,
+}
+
+impl Leases {
+    /// `hash_key` keys the hashes for address selection (SV-214) and for the tables.
+    pub(crate) fn new(frontend: FrontendId, hash_key: [u8; 16], limits: Limits) -> Self {
+        Self {
+            limits,
+            session: Session::new(frontend),
+            table: LeaseTable::new(HashKey::new(hash_key)),
+            fixed: Fixed::default(),
+            claims: Claims::default(),
+            lookups: Lookups::default(),
+            handover: PendingHandover::default(),
+            scanner: Scanner::default(),
+            known_relays: KnownRelays::default(),
+            clients_at_limit: BTreeMap::new(),
+        }
+    }
+
+    pub(crate) fn session(&self) -> &Session {
+        &self.session
+    }
+
+    pub(crate) fn session_mut(&mut self) -> &mut Session {
+        &mut self.session
+    }
+
+    pub(crate) fn table(&self) -> &LeaseTable {
+        &self.table
+    }
+
+    pub(crate) fn records(&self) -> &Records {
+        self.table.records()
+    }
+
+    pub(crate) fn fixed(&self) -> &Fixed {
+        &self.fixed
+    }
+
+    pub(crate) fn claims(&self) -> &Claims {
+        &self.claims
+    }
+
+    pub(crate) fn known_relays(&self) -> &KnownRelays {
+        &self.known_relays
+    }
+
+    pub(crate) fn own_network(&self) -> &OwnNetwork {
+        self.table.network()
+    }
+
+    pub(crate) fn registration_log(&mut self) -> &mut RegistrationLog {
+        &mut self.table.registration_log
+    }
+
+    /// The configuration in use; `None` before the store has sent one.
+    pub(crate) fn network(&self) -> Option<&Arc<Network>> {
+        self.table.network().network()
+    }
+
+    /// See `LeaseTable::owner_of`.
+    pub(crate) fn owner_of(&self, prefix: Prefix) -> Owner<'_> {
+        self.table.owner_of(&self.session, prefix)
+    }
+
+    /// See `Session::is_autonomous`.
+    pub(crate) fn is_autonomous(&self, now: LocalTime, pool: PoolId) -> bool {
+        self.session.is_autonomous(self.table.network(), now, pool)
+    }
+
+    /// Whether every update has been sent and answered.
+    fn is_fully_synced(&self) -> bool {
+        self.session.in_flight().next().is_none()
+            && self.table.dirty().is_empty()
+            && !self.fixed.has_unreported()
+    }
+
+    pub(crate) fn status(&self, now: LocalTime) -> LeasesStatus {
+        status_of(&self.session, &self.table, &self.claims, now)
+    }
+
+    /// Returns `None` if the pool is outside this frontend's relationships.
+    pub(crate) fn pool_usage(&self, now: LocalTime, pool: PoolId) -> Option<PoolUsage> {
+        usage_of(&self.session, &self.table, &self.scanner, now, pool)
+    }
+
+    /// Advances the scans for lease totals and known relays by a bounded number of records. Returns true if it should
+    /// be called again soon; otherwise once a second is enough.
+    pub(crate) fn scan(&mut self, now: LocalTime) -> bool {
+        let (read, more) =
+            self.scanner.advance(&self.session, self.table.records(), self.table.ranges(), now);
+        self.table.drop_foreign_leases(&self.session, now, read);
+        // Not `||`: both scans must advance.
+        more | self.known_relays.scan(&self.session, self.table.records())
+    }
+
+    /// Makes [`Leases::scan`] start another pass as soon as the current one is complete.
+    pub(crate) fn rescan(&mut self) {
+        self.scanner.rescan();
+    }
+
+    /// See `Scanner::lease_totals`.
+    pub(crate) fn lease_totals(&self, now: LocalTime, pool: PoolId) -> Option<LeaseTotals> {
+        self.scanner.lease_totals(&self.session, now, pool)
+    }
+
+    /// See `Scanner::lease_rate`.
+    pub(crate) fn lease_rate(&self, now: LocalTime, pool: PoolId) -> LeaseRate {
+        self.scanner.lease_rate(self.table.ranges(), now, pool)
+    }
+
+    /// Records a refusal for the log if the client's own limit may be the cause. Keeps one client per link.
+    #[cold]
+    pub(crate) fn record_refusal(&mut self, ia: IaRef<'_>) {
+        let max = self.table.network().limits_of(ia).leases_per_client;
+        let is_at_limit =
+            self.table.records().counts_of_client(ia).is_some_and(|client| client.active() >= max);
+        if is_at_limit && let Ok(duid) = Duid::new(ia.duid) {
+            self.clients_at_limit.entry(ia.link).or_insert(ClientAtLimit { link: ia.link, duid, max });
+        }
+    }
+
+    /// Takes the clients refused because of their limit since the last call.
+    pub(crate) fn take_clients_at_limit(&mut self) -> Vec<ClientAtLimit> {
+        std::mem::take(&mut self.clients_at_limit).into_values().collect()
+    }
+}

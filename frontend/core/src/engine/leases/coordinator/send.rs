@@ -1,0 +1,163 @@
+//! Collects the messages for the store, and builds batches from everything that is unreported.
+
+use super::Leases;
+use leasehold_proto::session::{Heartbeat, SessionBatch, ToStore};
+use leasehold_proto::time::LocalTime;
+use leasehold_proto::types::RangeId;
+use std::sync::Arc;
+
+/// Kept slots checked per tick.
+const KEPT_PER_TICK: u32 = 8192;
+
+impl Leases {
+    /// Appends the messages that are due to `out`: Hello, resent and new batches (bounded in number and size),
+    /// lookups and a heartbeat.
+    ///
+    /// Call this after every change and at [`Leases::next_deadline`]. `now` must be read before the messages are
+    /// passed to the connection.
+    pub(crate) fn drain(&mut self, now: LocalTime, out: &mut Vec<ToStore>) {
+        self.table.work();
+        self.table.release_kept(&self.session, now, KEPT_PER_TICK);
+        self.session.send_handshake(out);
+        if !self.session.is_connected() {
+            return;
+        }
+        self.lookups.drain(out);
+        // Inquiries must precede their batch.
+        self.claims.inquiries.drain(now, out);
+        while let Some(batch) = self.next_batch(now) {
+            out.push(ToStore::Batch(batch));
+        }
+        if let Some(heartbeat) = self.session.take_heartbeat(self.table.network(), now) {
+            out.push(ToStore::Heartbeat(Heartbeat { dirty_leases: self.unacknowledged(), ..heartbeat }));
+        }
+    }
+
+    /// When [`Leases::drain`] must be called even if nothing happens. A time in the past means now. `None` if there is
+    /// neither a connection nor work to do.
+    pub(crate) fn next_deadline(&self) -> Option<LocalTime> {
+        if self.table.has_work() {
+            return Some(LocalTime::ZERO);
+        }
+        self.session.next_message_at(
+            self.table.network(),
+            self.table.ranges(),
+            self.table.dirty(),
+            &self.limits,
+        )
+    }
+
+    /// Starts a clean shutdown: stops promising, reports all updates, then returns all ranges in a closing batch.
+    /// After that, the store does not wait for this session.
+    pub(crate) fn start_shutdown(&mut self, _now: LocalTime) {
+        self.session.start_shutdown();
+        self.claims.adoptions.clear_queued();
+    }
+
+    /// See `Session::is_stopped`.
+    pub(crate) fn is_stopped(&self) -> bool {
+        self.session.is_stopped(self.table.dirty())
+    }
+
+    /// The next batch, if one is due and the limit on batches in flight allows it.
+    fn next_batch(&mut self, now: LocalTime) -> Option<Arc<SessionBatch>> {
+        if self.session.is_window_full() || self.session.has_closed() {
+            return None;
+        }
+        if self.session.is_stopping() {
+            if !self.table.dirty().is_empty()
+                || self.table.records().registered.is_dirty()
+                || self.fixed.has_unreported()
+            {
+                return Some(self.make_batch(now, Vec::new(), false));
+            }
+            // Ranges are returned only after the store has acknowledged everything in them.
+            return self.is_fully_synced().then(|| {
+                let all = self.table.ranges().owned_by(self.session.epoch());
+                self.make_batch(now, all, true)
+            });
+        }
+        self.session.update_acknowledgeable(self.table.dirty_mut());
+        let returned = self.ranges_to_return(now);
+        let wants_ranges = self.session.is_in_service() && self.table.ranges_mut().wants_ranges(now);
+        let is_due = self.session.flush_at(self.table.dirty(), &self.limits).is_some_and(|at| at <= now)
+            || !returned.is_empty()
+            || self.claims.adoptions.is_queued()
+            || self.claims.inquiries.wants_batch()
+            || self.table.records().registered.is_dirty()
+            || self.fixed.has_unreported()
+            || self.handover.has_more()
+            || wants_ranges
+            || self.session.needs_batch(self.table.network(), now);
+        if !is_due {
+            return None;
+        }
+        if self.table.dirty().is_empty() {
+            self.session.record_empty_batch(now);
+        }
+        Some(self.make_batch(now, returned, false))
+    }
+
+    fn make_batch(&mut self, now: LocalTime, returned: Vec<RangeId>, closing: bool) -> Arc<SessionBatch> {
+        let sequence = self.session.next_sequence();
+        let room = self.limits.updates_per_batch_max;
+        let mut updates = self.table.next_updates(room);
+        let sent_before = self.table.dirty().sent_before();
+        let adoptions = self.claims.adoptions.next_adoptions(
+            &self.session,
+            self.table.records(),
+            room.saturating_sub(updates.len()),
+            &updates,
+        );
+        updates.extend(adoptions);
+        self.session.update_acknowledgeable(self.table.dirty_mut());
+        let is_in_service = self.session.is_in_service();
+        let requests =
+            if is_in_service { self.table.ranges_mut().requests(now, sequence) } else { Vec::new() };
+        let fixed = self.fixed.next_updates(room);
+        // While updates of fixed leases are still queued, the batch acknowledges no new events either.
+        let acked_index = self.session.acked_index(self.fixed.has_unreported());
+        let batch = Arc::new(SessionBatch {
+            epoch: self.session.epoch(),
+            sequence,
+            updates,
+            requests,
+            returned,
+            acked_index,
+            fixed,
+            closing,
+            registrations: self.table.next_registrations(room),
+            handover: self.handover.next_chunk(room),
+        });
+        self.claims.inquiries.on_batch_built();
+        self.session.record_sent(now, Arc::clone(&batch), sent_before);
+        batch
+    }
+
+    /// Chooses the ranges that the next batch returns, and stops assigning from them.
+    fn ranges_to_return(&mut self, now: LocalTime) -> Vec<RangeId> {
+        if !self.session.is_loaded() || !self.session.may_return_ranges() {
+            return Vec::new();
+        }
+        let me = self.session.epoch();
+        let is_draining = self.session.is_draining();
+        if !self.table.ranges_mut().take_return_check(now, me, is_draining) {
+            return Vec::new();
+        }
+        let Some(busy) = self.table.busy_ranges(&self.session) else { return Vec::new() };
+        let chosen = if is_draining {
+            self.table.ranges().synced_ranges(me, &busy, self.unacknowledged() == 0)
+        } else {
+            self.table.ranges_mut().choose_returns(now, &busy)
+        };
+        for range in &chosen {
+            self.table.ranges_mut().start_return(*range, self.session.next_sequence());
+        }
+        chosen
+    }
+
+    /// Number of queued or in-flight updates.
+    fn unacknowledged(&self) -> u64 {
+        (self.table.dirty().len() + self.fixed.unreported() + self.session.updates_in_flight()) as u64
+    }
+}

@@ -1,0 +1,84 @@
+//! What the lease operations for one message mean for its response.
+//!
+//! In pools with `commit_wait` (FO-903), a [`CommitWait`] holds the queue position of a Reply's last update, to be
+//! compared with the position that the store has answered. Call `Session::may_release` before sending such a Reply.
+
+use leasehold_proto::time::LocalTime;
+use leasehold_proto::types::{Epoch, IaKind, PoolId};
+use std::cell::Cell;
+use std::time::Duration;
+
+/// The updates and the time limits of one Reply.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct CommitWait {
+    /// The session that made the promises.
+    pub(super) epoch: Epoch,
+    /// Position of the Reply's last update in the queue of updates.
+    pub(super) position: u64,
+    /// How long the Reply may wait for the commit.
+    wait: Duration,
+    /// The earliest autonomy deadline among the promised leases.
+    pub(super) deadline: LocalTime,
+}
+
+impl CommitWait {
+    /// How long the Reply may wait for the commit: the longest `commit_wait` among the pools of its leases.
+    #[must_use]
+    pub fn wait(&self) -> Duration {
+        self.wait
+    }
+}
+
+/// Collected while one response is planned. The caller creates it and passes it to each offer, assignment and
+/// extension.
+#[derive(Debug, Default)]
+pub(crate) struct ReplyEffects {
+    commit_wait: Cell<Option<CommitWait>>,
+    /// The earliest autonomy deadline that the Reply depends on.
+    deadline: Cell<Option<LocalTime>>,
+    awaited: Cell<[Option<PoolId>; 2]>,
+    skipped_pool: Cell<bool>,
+}
+
+impl ReplyEffects {
+    /// The commit, if any, that the Reply must wait for.
+    pub(crate) fn commit_wait(&self) -> Option<CommitWait> {
+        let deadline = self.deadline.get().unwrap_or(LocalTime::NEVER);
+        Some(CommitWait { deadline, ..self.commit_wait.get()? })
+    }
+
+    /// The address pool and prefix pool from which the message awaits a range.
+    pub(crate) fn awaited_ranges(&self) -> [Option<PoolId>; 2] {
+        self.awaited.get()
+    }
+
+    /// Whether a pool had no free slot locally while the store was unreachable. The partner may have a reserve in it.
+    pub(crate) fn has_skipped_pool(&self) -> bool {
+        self.skipped_pool.get()
+    }
+
+    pub(super) fn skip_pool(&self) {
+        self.skipped_pool.set(true);
+    }
+
+    pub(super) fn await_range(&self, kind: IaKind, pool: PoolId) {
+        let mut awaited = self.awaited.get();
+        awaited[usize::from(kind == IaKind::Pd)] = Some(pool);
+        self.awaited.set(awaited);
+    }
+
+    pub(super) fn awaits_range(&self, kind: IaKind) -> bool {
+        self.awaited.get()[usize::from(kind == IaKind::Pd)].is_some()
+    }
+
+    pub(super) fn add_deadline(&self, deadline: LocalTime) {
+        self.deadline.set(Some(self.deadline.get().map_or(deadline, |known| known.min(deadline))));
+    }
+
+    /// Makes the Reply wait up to `wait` for the commit of the update at `position`.
+    pub(super) fn await_commit(&self, epoch: Epoch, position: u64, wait: Duration) {
+        let before = self.commit_wait.get().map_or((0, Duration::ZERO), |wait| (wait.position, wait.wait));
+        let (position, wait) = (position.max(before.0), wait.max(before.1));
+        self.commit_wait.set(Some(CommitWait { epoch, position, wait, deadline: LocalTime::NEVER }));
+    }
+}

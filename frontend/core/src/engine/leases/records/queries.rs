@@ -1,0 +1,123 @@
+//! Questions about clients and their leases that the records alone can answer.
+
+use super::Records;
+use crate::engine::leases::api::{IaRef, KnownLease};
+use leasehold_proto::host::Access;
+use leasehold_proto::lease::LeaseState;
+use leasehold_proto::time::ClusterTime;
+use leasehold_proto::types::{BindingKey, Duid, LinkId, LogIndex, Prefix};
+use smallvec::SmallVec;
+
+impl Records {
+    /// A keyed hash of a client on a link, for [`IaRef`]s and held messages. Stable for the life of the process.
+    pub(crate) fn client_hash(&self, link: LinkId, duid: &[u8]) -> u64 {
+        self.key().client(link, duid)
+    }
+
+    /// Builds an IA's binding key, sharing the DUID's allocation if the client is known.
+    pub(in crate::engine::leases) fn binding_key(&self, ia: IaRef<'_>) -> Option<BindingKey> {
+        let duid = self.shared_duid(ia).or_else(|| Duid::new(ia.duid).ok())?;
+        Some(BindingKey { link: ia.link, duid, kind: ia.kind, iaid: ia.iaid })
+    }
+
+    /// Replaces the contents of `out` with the IA's leases, sorted by prefix: at most 64 held and 16 free ones. A
+    /// free lease was last held by this IA and may be reassigned at any time.
+    pub(crate) fn leases_of(&self, ia: IaRef<'_>, out: &mut SmallVec<[KnownLease; 2]>) {
+        out.clear();
+        let (held, free) = self.held_and_free(ia);
+        out.extend(
+            held.chain(free).map(|record| KnownLease {
+                is_reserved: self.is_reserved(record.prefix()),
+                ..record.known()
+            }),
+        );
+        out.sort_unstable_by_key(|known| known.prefix);
+    }
+
+    /// A client's Active leases on a link, with their bindings. Reads at most 64, newest IA first. `client_hash`
+    /// comes from [`Records::client_hash`].
+    pub(crate) fn leases_of_client(
+        &self,
+        link: LinkId,
+        duid: &[u8],
+        client_hash: u64,
+    ) -> impl Iterator<Item = (&BindingKey, KnownLease)> {
+        let held = self.held_by_client(link, duid, client_hash);
+        held.filter(|(_, record)| record.state() == LeaseState::Active)
+            .map(|(key, record)| (key, record.known()))
+    }
+
+    /// The current or most recent binding of an address or prefix, and the state of its lease.
+    pub(crate) fn binding_and_state(&self, prefix: Prefix) -> Option<(&BindingKey, LeaseState)> {
+        let at = self.find(prefix)?;
+        let record = self.get(at)?;
+        let state = match record.state() {
+            // The store has already ended the lease, and this session's pending Decline does not stop it from being
+            // freed. Once the earlier end is acknowledged, another client may get the address.
+            LeaseState::Abandoned if record.store_state().awaits_freeing() => record.store_state(),
+            state => state,
+        };
+        Some((self.binding_of(at)?, state))
+    }
+
+    /// Whether a lease of one of these IAs has changed after log index `read`.
+    pub(crate) fn has_changed_since<'a>(
+        &self,
+        mut ias: impl Iterator<Item = IaRef<'a>>,
+        read: LogIndex,
+    ) -> bool {
+        ias.any(|ia| self.held(ia).any(|record| record.version() > read))
+    }
+
+    /// Whether any lease of these IAs has a queued or in-flight update.
+    pub(crate) fn has_pending_updates<'a>(&self, mut ias: impl Iterator<Item = IaRef<'a>>) -> bool {
+        ias.any(|ia| self.held(ia).any(|record| !record.is_synced()))
+    }
+
+    /// Whether the IA is the current or most recent owner of this address or prefix.
+    pub(crate) fn has_record_of(&self, ia: IaRef<'_>, prefix: Prefix) -> bool {
+        self.find(prefix).is_some_and(|at| self.belongs(at, ia))
+    }
+
+    /// Whether an IA has an Active lease.
+    pub(crate) fn has_lease(&self, ia: IaRef<'_>) -> bool {
+        self.held(ia).any(|record| record.state() == LeaseState::Active)
+    }
+
+    /// Whether a lease of this IA has ended, and the store has not freed it.
+    pub(crate) fn has_ended(&self, ia: IaRef<'_>, prefix: Prefix) -> bool {
+        let at = self.find(prefix).filter(|at| self.belongs(*at, ia));
+        at.and_then(|at| self.get(at)).is_some_and(|r| r.state().is_revivable())
+    }
+
+    /// The store's version of a lease and its local expiry time. Equal results mean that this frontend saw no change
+    /// in between. `None` unless it is an Active lease of this IA.
+    pub(crate) fn version_of(&self, ia: IaRef<'_>, prefix: Prefix) -> Option<(LogIndex, ClusterTime)> {
+        let at = self.find(prefix).filter(|at| self.belongs(*at, ia))?;
+        let record = self.get(at).filter(|r| r.state() == LeaseState::Active)?;
+        Some((record.version(), record.known().valid_until))
+    }
+
+    /// Whether any address of a lease is reserved.
+    #[inline]
+    pub(crate) fn is_reserved(&self, prefix: Prefix) -> bool {
+        self.reservations.overlap(prefix)
+    }
+
+    /// Whether this DUID may use the reservation. The caller must have matched the client to its host.
+    pub(crate) fn is_open_to(&self, prefix: Prefix, duid: &[u8]) -> bool {
+        self.reservations.get(prefix).is_some_and(|reservation| match &reservation.access {
+            Access::Open => true,
+            Access::Only(only) => only.as_bytes() == duid,
+            Access::Paused(_) | Access::Nobody => false,
+        })
+    }
+
+    /// Whether this client has a recorded fixed lease that it may keep.
+    pub(crate) fn has_fixed(&self, ia: IaRef<'_>, prefix: Prefix) -> bool {
+        let lease = self.reservations.get(prefix).and_then(|reservation| reservation.lease.as_ref());
+        lease.is_some_and(|lease| {
+            lease.state == LeaseState::Active && lease.binding.duid.as_bytes() == ia.duid
+        }) && self.is_open_to(prefix, ia.duid)
+    }
+}
