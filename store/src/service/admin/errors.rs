@@ -184,6 +184,7 @@ pub(super) fn message(message: ReconfigureMessage) -> &'static str {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use leasehold_store_raft::NodeAddress;
     use std::time::Duration;
 
     fn metrics(role: NodeRole, seen_ago: &[Option<u64>]) -> NodeMetrics {

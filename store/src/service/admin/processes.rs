@@ -74,6 +74,7 @@ fn mixed_releases(nodes: &Processes, frontends: &Processes) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use leasehold_proto::v1::ProcessInfo;
 
     #[test]
     fn mixed_release_warning_names_what_to_upgrade_next() {
