@@ -25,28 +25,6 @@ const PREFACE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Lower bound on the age used to compute a receive rate, because a new connection has had little time to send.
 const RATE_WINDOW_MIN: Duration = Duration::from_secs(5);
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct ConnectionLimits {
-    pub handshake_timeout: Duration,
-    /// Maximum concurrent handshakes. Exceeding it evicts the oldest.
-    pub half_open: usize,
-    /// Maximum established connections. Exceeding it closes one from the identity that has the most.
-    pub connections: usize,
-    /// Maximum established connections per identity. Exceeding it closes one of them.
-    pub connections_per_identity: usize,
-}
-
-impl Default for ConnectionLimits {
-    fn default() -> Self {
-        Self {
-            handshake_timeout: Duration::from_secs(5),
-            half_open: 256,
-            connections: 4096,
-            connections_per_identity: 256,
-        }
-    }
-}
-
 /// A peer's certificate chain, leaf first. Empty for plaintext.
 pub(super) type Chain = Arc<[CertificateDer<'static>]>;
 
