@@ -141,7 +141,7 @@ pub(super) fn inherited<'k, T>(
 /// Finds the `Dhcp6` object in a configuration file or a `config-get` response.
 pub(super) fn server_of(root: &Node) -> Result<&Node, String> {
     let top = if let Json::List(responses) = &root.value { responses.first().unwrap_or(root) } else { root };
-    let server = top.get("settings").unwrap_or(top).get("Dhcp6");
+    let server = top.get("arguments").unwrap_or(top).get("Dhcp6");
     server.ok_or_else(|| {
         format!(
             "{}: missing \"Dhcp6\"; specify the configuration file for kea-dhcp6, not kea-dhcp4",
