@@ -1,4 +1,4 @@
-// Bundles the page into built/, which the program includes. With --check it fails if built/ is not what the sources give.
+// Bundles the page into built/, which the binary embeds. With --check, fails if built/ is out of date.
 import { existsSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { basename } from "node:path";
 import { build } from "esbuild";
@@ -16,17 +16,17 @@ const { outputFiles, metafile } = await build({
   write: false,
 });
 
-const folders = Object.keys(metafile.inputs).map((path) => path.match(/^.*node_modules\/(@[^/]+\/)?[^/]+/)?.[0]);
-const licenses = [...new Set(folders.filter(Boolean))].sort().map((folder) => {
-  const { name, version, license } = JSON.parse(readFileSync(`${folder}/package.json`, "utf8"));
+const dirs = Object.keys(metafile.inputs).map((path) => path.match(/^.*node_modules\/(@[^/]+\/)?[^/]+/)?.[0]);
+const licenses = [...new Set(dirs.filter(Boolean))].sort().map((dir) => {
+  const { name, version, license } = JSON.parse(readFileSync(`${dir}/package.json`, "utf8"));
   if (license !== "MIT") throw new Error(`${name} is licensed under ${license}; check that it can be bundled`);
-  const file = readdirSync(folder).find((file) => /^license/i.test(file));
-  return `${name} ${version}\n\n${readFileSync(`${folder}/${file}`, "utf8").trim()}\n`;
+  const file = readdirSync(dir).find((file) => /^license/i.test(file));
+  return `${name} ${version}\n\n${readFileSync(`${dir}/${file}`, "utf8").trim()}\n`;
 });
 
 const files = outputFiles.map(({ path, text }) => [`built/${basename(path)}`, text]);
 for (const [path, text] of [...files, ["built/licenses.txt", licenses.join("\n-----\n\n")]]) {
-  // A file that stays as it is does not make cargo compile again.
+  // Skip unchanged files, so that cargo does not rebuild.
   if (existsSync(path) && readFileSync(path, "utf8") === text) continue;
   if (process.argv.includes("--check")) throw new Error(`${path} is out of date: run \`make console\`, and commit it`);
   writeFileSync(path, text);

@@ -3,16 +3,16 @@ import { tryAgain } from "./api";
 import { Client } from "./clients/Client";
 import { Search, SearchBox } from "./clients/Search";
 import { type Cluster, ClusterContext, usePolledCluster } from "./cluster";
+import { ActionProvider } from "./components/Action";
+import { Problem } from "./components/Problem";
+import { Theme } from "./components/Theme";
 import { Events } from "./Events";
+import { duration } from "./format";
 import { DraftProvider } from "./network/draft";
 import { Network } from "./network/Network";
 import { Overview } from "./overview/Overview";
-import { Acts } from "./parts/Act";
-import { Problem } from "./parts/Problem";
-import { Theme } from "./parts/Theme";
 import { Pools } from "./pools/Pools";
 import { href, useRoute } from "./route";
-import { span } from "./words";
 
 const TITLES = new Map([
   ["", "Overview"],
@@ -33,12 +33,12 @@ export function App() {
   }, [section, name]);
   useEffect(() => {
     // Move the focus as a page load would, for screen readers and keyboard users.
-    const begin = () => {
+    const resetFocus = () => {
       main.current?.focus({ preventScroll: true });
       scrollTo(0, 0);
     };
-    addEventListener("hashchange", begin);
-    return () => removeEventListener("hashchange", begin);
+    addEventListener("hashchange", resetFocus);
+    return () => removeEventListener("hashchange", resetFocus);
   }, []);
   return (
     <>
@@ -56,7 +56,7 @@ export function App() {
             </a>
           ))}
         </nav>
-        <SearchBox searched={page === "clients" ? subject : ""} />
+        <SearchBox query={page === "clients" ? subject : ""} />
         {cluster?.user && <p className="quiet">{`${cluster.user.name} (${cluster.user.role})`}</p>}
         <Theme />
       </header>
@@ -71,11 +71,11 @@ export function App() {
         )}
         {cluster ? (
           <ClusterContext value={cluster}>
-            <Acts>
+            <ActionProvider>
               <DraftProvider>
                 <Page page={page} subject={subject} />
               </DraftProvider>
-            </Acts>
+            </ActionProvider>
           </ClusterContext>
         ) : (
           <h1>{error ? "Not connected" : "Connecting…"}</h1>
@@ -97,7 +97,7 @@ function StoreProblem({ cluster }: { cluster: Cluster }) {
         <strong>The store leader is unreachable.</strong> Frontend status is unavailable. Running frontends continue to
         serve clients from their reserves.
       </p>
-      <p>{`Last updated ${span(cluster.age_ms)} ago from ${cluster.status.node}.`}</p>
+      <p>{`Last updated ${duration(cluster.age_ms)} ago from ${cluster.status.node}.`}</p>
       <pre>{cluster.problem}</pre>
     </div>
   );

@@ -1,12 +1,12 @@
 import { useState } from "react";
 import { type ClusterEvent, useCluster } from "./cluster";
-import { moment } from "./words";
+import { dateTime } from "./format";
 
 export function Events() {
   const { events } = useCluster();
   const [filter, setFilter] = useState("");
   const [onlyAlarms, setOnlyAlarms] = useState(false);
-  const fits = ({ subject, label, reason, alarm }: ClusterEvent) =>
+  const matches = ({ subject, label, reason, alarm }: ClusterEvent) =>
     (alarm || !onlyAlarms) && `${subject} ${label} ${reason}`.toLowerCase().includes(filter.trim().toLowerCase());
   return (
     <>
@@ -21,7 +21,7 @@ export function Events() {
         </label>
       </div>
       <div className="card">
-        <EventList events={events.filter(fits)} />
+        <EventList events={events.filter(matches)} />
       </div>
       <p className="quiet">
         This page covers the latest 200 events. Run <code>leasehold admin events</code> to list all stored events.
@@ -37,7 +37,7 @@ export function EventList({ events }: { events: ClusterEvent[] }) {
       <ol className="events">
         {events.map((event) => (
           <li key={event.number}>
-            <time className="quiet">{moment(event.time)}</time>
+            <time className="quiet">{dateTime(event.time)}</time>
             <span>
               {event.alarm && <span className="tag bad">alarm</span>} <strong>{event.subject}</strong> {event.label}
               {event.reason && <span className="quiet">: {event.reason}</span>}

@@ -2,7 +2,7 @@
 import { useCallback, useEffect, useState } from "react";
 
 /** Moves the access key from the URL, where it could leak, to local storage, where other tabs can use it. */
-export function takeKey(): boolean {
+export function storeKey(): boolean {
   const key = location.hash.match(/^#key=(\w+)/)?.[1];
   if (!key) return false;
   localStorage.setItem("key", key);
@@ -13,15 +13,17 @@ export function takeKey(): boolean {
 /** Read once, so that this tab cannot switch to another cluster if a new console reuses the port. */
 let key: string | null | undefined;
 /** After a connection failure, another process may own the port and must not receive the key. */
-let isLost = false;
+let isDisconnected = false;
 
 export function tryAgain() {
-  isLost = false;
+  isDisconnected = false;
 }
 
 export async function post(name: string, request: object, signal?: AbortSignal): Promise<Response> {
-  const lost = new Error("cannot reach `leasehold console`. If it has exited, restart it and open the new link.");
-  if (isLost) throw lost;
+  const unreachable = new Error(
+    "cannot reach `leasehold console`. If it has exited, restart it and open the new link.",
+  );
+  if (isDisconnected) throw unreachable;
   key ??= localStorage.getItem("key");
   const response = await fetch(`api/${name}`, {
     method: "POST",
@@ -29,8 +31,8 @@ export async function post(name: string, request: object, signal?: AbortSignal):
     body: request instanceof Blob ? request : JSON.stringify(request),
     signal,
   }).catch(() => {
-    isLost ||= !signal?.aborted;
-    throw lost;
+    isDisconnected ||= !signal?.aborted;
+    throw unreachable;
   });
   if (!response.ok) throw new Error((await response.json()).error);
   return response;
@@ -42,35 +44,35 @@ export async function call<T>(name: string, request: object = {}, signal?: Abort
 
 export const messageOf = (error: unknown) => (error instanceof Error ? error.message : String(error));
 
-export interface Asked<T> {
-  answer?: T;
+export interface CallState<T> {
+  data?: T;
   error?: string;
-  again: () => void;
+  refetch: () => void;
 }
 
-/** Makes a request and repeats it every `pauseMs`. On error, keeps the last response to the same request. */
-export function useCall<T>(name: string, request: object, pauseMs?: number): Asked<T> {
-  const asked = JSON.stringify(request);
-  const [got, setGot] = useState<{ asked: string; answer?: T; error?: string }>();
+/** Makes a request and repeats it every `intervalMs`. On error, keeps the last response to the same request. */
+export function useCall<T>(name: string, request: object, intervalMs?: number): CallState<T> {
+  const body = JSON.stringify(request);
+  const [result, setResult] = useState<{ body: string; data?: T; error?: string }>();
   const [round, setRound] = useState(0);
-  const again = useCallback(() => setRound((round) => round + 1), []);
-  // biome-ignore lint/correctness/useExhaustiveDependencies: a new round is the reason to ask again
+  const refetch = useCallback(() => setRound((round) => round + 1), []);
+  // biome-ignore lint/correctness/useExhaustiveDependencies: `round` triggers a refetch
   useEffect(() => {
     const abort = new AbortController();
     let timer: number | undefined;
-    const done = (outcome: { answer?: T; error?: string }) => {
+    const done = (outcome: { data?: T; error?: string }) => {
       if (abort.signal.aborted) return;
-      setGot((old) => ({ asked, answer: old?.asked === asked ? old.answer : undefined, ...outcome }));
-      if (pauseMs) timer = window.setTimeout(again, pauseMs);
+      setResult((old) => ({ body, data: old?.body === body ? old.data : undefined, ...outcome }));
+      if (intervalMs) timer = window.setTimeout(refetch, intervalMs);
     };
-    call<T>(name, JSON.parse(asked), abort.signal).then(
-      (answer) => done({ answer }),
+    call<T>(name, JSON.parse(body), abort.signal).then(
+      (data) => done({ data }),
       (error) => done({ error: messageOf(error) }),
     );
     return () => {
       abort.abort();
       clearTimeout(timer);
     };
-  }, [name, asked, pauseMs, round, again]);
-  return { ...(got?.asked === asked ? got : {}), again };
+  }, [name, body, intervalMs, round, refetch]);
+  return { ...(result?.body === body ? result : {}), refetch };
 }

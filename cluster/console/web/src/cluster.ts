@@ -1,4 +1,4 @@
-// What the process knows of the cluster, fetched each second.
+// Cluster state, polled from the console process every second.
 import { createContext, useContext, useEffect, useState } from "react";
 import { call, messageOf } from "./api";
 
@@ -27,7 +27,7 @@ export interface StoreNode {
   reachable: boolean;
 }
 
-/** Counts of addresses or prefixes are text, since a pool may have 2^64. */
+/** Address and prefix counts are strings, because they can reach 2^64. */
 export interface Pool {
   pool: string;
   id: number;
@@ -67,10 +67,10 @@ export type Division = "hot-standby" | "load-balancing" | "any";
 
 export interface Cluster {
   source: string;
-  /** Null in plain text, where everybody may do everything. */
+  /** Null without TLS, where there is no access control. */
   user: { name: string; role: string } | null;
   certificate_warning: string | null;
-  /** Why the last look failed. What the leader alone knows is then not known. */
+  /** Why the last poll failed. If set, state that only the leader has is unavailable. */
   problem: string | null;
   age_ms: number;
   status: {
@@ -90,33 +90,33 @@ export interface Cluster {
   points: Point[];
 }
 
-const PAUSE_MS = 1000;
-/** A process that is suspended must not leave the page looking live. */
-const PATIENCE_MS = 8000;
+const POLL_INTERVAL_MS = 1000;
+/** Keeps the page from looking live while the console process is suspended. */
+const TIMEOUT_MS = 8000;
 const POINTS_MAX = 3600;
-/** A look takes less than this while the store answers. */
-const OLD_MS = 4000;
+/** The data is newer than this while the store is responsive. */
+const STALE_MS = 4000;
 
 export function usePolledCluster() {
   const [state, setState] = useState<{ cluster?: Cluster; error?: string }>({});
   useEffect(() => {
     let points: Point[] = [];
     let timer: number;
-    const look = async () => {
+    const poll = async () => {
       try {
         const since = { point: points.at(-1)?.number ?? 0 };
-        const cluster = await call<Cluster>("overview", since, AbortSignal.timeout(PATIENCE_MS));
+        const cluster = await call<Cluster>("overview", since, AbortSignal.timeout(TIMEOUT_MS));
         points = [...points, ...cluster.points].slice(-POINTS_MAX);
-        if (cluster.age_ms > OLD_MS) cluster.problem ??= "the store is responding slowly";
+        if (cluster.age_ms > STALE_MS) cluster.problem ??= "the store is responding slowly";
         setState({ cluster: { ...cluster, points } });
       } catch (failure) {
         const error = messageOf(failure);
         points = [];
         setState(({ cluster }) => ({ cluster: cluster && { ...cluster, problem: error }, error }));
       }
-      timer = window.setTimeout(look, PAUSE_MS);
+      timer = window.setTimeout(poll, POLL_INTERVAL_MS);
     };
-    look();
+    poll();
     return () => clearTimeout(timer);
   }, []);
   return state;
@@ -126,8 +126,8 @@ export const ClusterContext = createContext<Cluster | undefined>(undefined);
 
 export const useCluster = () => useContext(ClusterContext) as Cluster;
 
-/** Which buttons are worth showing. The store decides what is done. */
-export function useRights() {
+/** Decides which buttons to show. The store enforces the permissions. */
+export function usePermissions() {
   const role = useCluster().user?.role ?? "admin";
   return { mayOperate: role !== "viewer", mayApply: role === "admin" };
 }

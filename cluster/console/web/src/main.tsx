@@ -4,9 +4,9 @@ import "./styles/cluster.css";
 import "./styles/editor.css";
 import { createRoot } from "react-dom/client";
 import { App } from "./App";
-import { takeKey } from "./api";
+import { storeKey } from "./api";
 
-takeKey();
-// The link of a new run on the same port differs only after the `#`, so the browser would not load it.
-addEventListener("hashchange", () => takeKey() && location.reload());
+storeKey();
+// After a restart on the same port, the new link differs only in its fragment, so the browser would not reload.
+addEventListener("hashchange", () => storeKey() && location.reload());
 createRoot(document.getElementById("page") as HTMLElement).render(<App />);

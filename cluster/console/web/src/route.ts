@@ -1,4 +1,4 @@
-// The place in the console stands after the `#`, so that Back, reload and bookmarks work.
+// The route is kept in the URL fragment, so that Back, reload and bookmarks work.
 import { useSyncExternalStore } from "react";
 
 export const href = (page: string, subject?: string) => `#/${page}${subject ? `/${encodeURIComponent(subject)}` : ""}`;

@@ -18,7 +18,7 @@ async function status(link: string, name: string, headers: OutgoingHttpHeaders, 
   return response.resume().statusCode;
 }
 
-test("it listens on loopback only, and answers only its own page with the key", async ({ link }) => {
+test("the console listens only on loopback and requires its own origin and the key", async ({ link }) => {
   const { port } = new URL(link);
   const listening = ["tcp", "tcp6"].flatMap((table) => readFileSync(`/proc/net/${table}`, "utf8").split("\n"));
   const own = new RegExp(`(\\w+):0*${Number(port).toString(16)} \\S+ 0A `, "i");
@@ -43,7 +43,7 @@ test("it listens on loopback only, and answers only its own page with the key", 
   for (const socket of idle) socket.destroy();
 });
 
-test("another page in the same browser can neither act, nor read, nor frame it", async ({ page, link, site }) => {
+test("another origin cannot send actions to, read or frame the console", async ({ page, link, site }) => {
   expect(page.url()).not.toContain("key");
   const server = createServer((_, response) => response.setHeader("content-type", "text/html").end("<p>Other"));
   await once(server.listen(0, "127.0.0.1"), "listening");
@@ -51,7 +51,7 @@ test("another page in the same browser can neither act, nor read, nor frame it",
   await other.goto(`http://127.0.0.1:${(server.address() as AddressInfo).port}/`);
   server.close();
   const before = await site.admin("audit");
-  // It even knows the key.
+  // Assume that the other page knows the key.
   const given = { origin: new URL(link).origin, headers: keyOf(link), body: DRAIN };
   const outcomes = await other.evaluate(async ({ origin, headers, body }) => {
     const frame = document.body.appendChild(Object.assign(document.createElement("iframe"), { src: origin }));
@@ -68,7 +68,7 @@ test("another page in the same browser can neither act, nor read, nor frame it",
   expect(await site.admin("audit")).toEqual(before);
 });
 
-test("the certificate's role decides what can be done", async ({ page, site }) => {
+test("the certificate's role determines the available actions", async ({ page, site }) => {
   const link = await site.console("viewer", ["-c", "viewer.toml", "--no-browser"]);
   await page.goto(link);
   await expect(page.getByText("viewer (viewer)")).toBeVisible();
@@ -87,11 +87,13 @@ test("the certificate's role decides what can be done", async ({ page, site }) =
   await site.kill("operator");
 });
 
-test("the browser gets the link by a private file, and the key ends with the command", async ({ page, site }) => {
-  const told = join(site.folder, "told");
-  const link = await site.console("opening", ["-c", "admin.toml"], { BROWSER: `sh -c 'printf %s "$0" >${told}'` });
-  await expect.poll(() => existsSync(told) && readFileSync(told, "utf8")).toMatch(/\.html$/);
-  const file = readFileSync(told, "utf8");
+test("the link is passed in a private file, and the key expires when the console exits", async ({ page, site }) => {
+  const argumentFile = join(site.dir, "told");
+  const link = await site.console("opening", ["-c", "admin.toml"], {
+    BROWSER: `sh -c 'printf %s "$0" >${argumentFile}'`,
+  });
+  await expect.poll(() => existsSync(argumentFile) && readFileSync(argumentFile, "utf8")).toMatch(/\.html$/);
+  const file = readFileSync(argumentFile, "utf8");
   expect(statSync(file).mode & 0o777).toBe(0o600);
   await page.goto(`file://${file}`);
   await expect(stateOf(page, "fe-a")).toHaveText("up");
@@ -108,7 +110,7 @@ test("the browser gets the link by a private file, and the key ends with the com
   await site.kill("opening");
 });
 
-test("the keyboard alone reaches pages, dialogs and the editor, and leaves them", async ({ page }) => {
+test("pages, dialogs and the editor are navigable by keyboard", async ({ page }) => {
   const reach = async (role: "button" | "link" | "textbox", name: string) => {
     const target = page.getByRole(role, { name, exact: true });
     await expect(async () => {

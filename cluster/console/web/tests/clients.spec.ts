@@ -1,16 +1,16 @@
 import { expect } from "@playwright/test";
-import { act, expectUsable, search, test } from "./fixtures";
+import { expectUsable, runAction, search, test } from "./fixtures";
 import { bind, duidOf, solicit, subscriber } from "./subscriber";
 
 const colons = (hex: string) => hex.replace(/(..)(?=.)/g, "$1:");
 
 test("a client can be found by any of its identifiers", async ({ page, site }) => {
-  const [who, neighbour] = [subscriber(17), subscriber(170)];
-  const [[address, prefix]] = await Promise.all([bind(site, who), bind(site, neighbour)]);
+  const [client, neighbour] = [subscriber(17), subscriber(170)];
+  const [[address, prefix]] = await Promise.all([bind(site, client), bind(site, neighbour)]);
   for (const [text, by] of [
     [address.toUpperCase(), "address"],
     [prefix.replace("::/56", "::7"), "address"],
-    [`duid=[${colons(duidOf(who))}]`, "DUID"],
+    [`duid=[${colons(duidOf(client))}]`, "DUID"],
     ["0200.5e10.0011", "hardware address"],
     ["10:00:11", "hardware address (partial)"],
     ["fe80::1:11%eth0", "link-local address"],
@@ -20,7 +20,7 @@ test("a client can be found by any of its identifiers", async ({ page, site }) =
     ["contract-17", "Subscriber-Id"],
   ] as const) {
     await search(page, text);
-    await expect(page.getByRole("row").nth(1), text).toContainText(`${colons(duidOf(who))}${by}2001:db8:`);
+    await expect(page.getByRole("row").nth(1), text).toContainText(`${colons(duidOf(client))}${by}2001:db8:`);
   }
   await expect(page.getByRole("row").nth(2)).toContainText(`${colons(duidOf(neighbour))}Subscriber-Id (partial)`);
   await site.admin("hosts", "add", "till-4", "--duid", "00030001020000000004", "--address", "2001:db8:1::4");
@@ -33,23 +33,23 @@ test("a client can be found by any of its identifiers", async ({ page, site }) =
   await expectUsable(page);
 });
 
-test("a client's page has its leases, its history and a live trace, and acts on a lease", async ({ page, site }) => {
-  const who = subscriber(42);
-  const [address, prefix] = await bind(site, who);
-  await search(page, who.name);
-  await page.getByRole("link", { name: colons(duidOf(who)) }).click();
+test("the client page shows leases, history and a live trace, and offers lease actions", async ({ page, site }) => {
+  const client = subscriber(42);
+  const [address, prefix] = await bind(site, client);
+  await search(page, client.name);
+  await page.getByRole("link", { name: colons(duidOf(client)) }).click();
   const lease = page.getByRole("region", { name: `Lease ${address}` });
   await expect(lease).toContainText("Hardware address02:00:5e:10:00:2a");
   await expect(page.getByRole("region", { name: "assignments" })).toContainText(prefix);
   await page.getByRole("button", { name: "Start trace" }).click();
   const trace = page.getByRole("log");
   for (const frontend of ["fe-a", "fe-b"]) await expect(trace).toContainText(`${frontend} is tracing`);
-  await solicit(site, who);
+  await solicit(site, client);
   await expect(trace).toContainText("answered with a Reply");
   await expect(trace).toContainText(address);
   await expectUsable(page);
 
-  await act(page, "Force renewal", colons(duidOf(who)));
+  await runAction(page, "Force renewal", colons(duidOf(client)));
   expect(await site.admin("audit", "--filter", "call~Reconfigure")).toHaveLength(1);
   await page.getByRole("button", { name: `Quarantine: ${address}` }).click();
   await page.getByLabel("Duration").fill("a while");
@@ -58,28 +58,33 @@ test("a client's page has its leases, its history and a live trace, and acts on 
   await page.getByLabel("Duration").fill("ever");
   await page.keyboard.press("Enter");
   await expect(lease).toContainText("Quarantineindefinite");
-  await act(page, "End quarantine", address);
+  await runAction(page, "End quarantine", address);
   await expect(lease).not.toContainText("Quarantineindefinite");
-  await act(page, "End lease", prefix);
+  await runAction(page, "End lease", prefix);
   expect((await site.admin("lease", prefix)).state).not.toBe("ACTIVE");
 });
 
 test("a client that gets no lease can be traced", async ({ page, site }) => {
-  const who = subscriber(99);
-  await search(page, colons(who.mac));
+  const client = subscriber(99);
+  await search(page, colons(client.mac));
   await page.getByRole("button", { name: "Start trace" }).click();
   await expect(page.getByRole("log")).toContainText("fe-a is tracing");
-  await solicit(site, who, "20010db8009900000000000000000001");
+  await solicit(site, client, "20010db8009900000000000000000001");
   await expect(page.getByRole("log")).toContainText("link-address 2001:db8:99::1");
 });
 
-test("text of clients and operators stays text", async ({ page, site }) => {
+test("text from clients and operators is escaped", async ({ page, site }) => {
   const markup = `<img src=x onerror="document.title='taken'">`;
-  const who = { ...subscriber(66), interfaceId: markup, remoteId: "</td><script>1</script>", subscriberId: "a\u202eb" };
-  await bind(site, who);
+  const client = {
+    ...subscriber(66),
+    interfaceId: markup,
+    remoteId: "</td><script>1</script>",
+    subscriberId: "a\u202eb",
+  };
+  await bind(site, client);
   await search(page, markup);
-  await page.getByRole("link", { name: colons(duidOf(who)) }).click();
-  for (const text of [markup, who.remoteId, "0x61e280ae62"]) {
+  await page.getByRole("link", { name: colons(duidOf(client)) }).click();
+  for (const text of [markup, client.remoteId, "0x61e280ae62"]) {
     await expect(page.getByRole("region", { name: "assignments" })).toContainText(text);
   }
   await expect(page.locator("main img, main script")).toHaveCount(0);

@@ -1,5 +1,5 @@
 import { expect } from "@playwright/test";
-import { act, box, expectUsable, go, picture, stateOf, test } from "./fixtures";
+import { box, expectUsable, go, runAction, screenshot, stateOf, test } from "./fixtures";
 import { STORES } from "./site";
 
 test("a nearly full pool is flagged and expands to show its ranges", async ({ page, site }) => {
@@ -31,28 +31,28 @@ test("the overview shows each frontend's role and charts traffic and latency", a
   );
   await expect(page.locator("path.answers")).toHaveCount(3);
   await expect(box(page, "fe-a")).toContainText(/\d\d replies\/s, p99 ≤/);
-  const curve = page.getByRole("img", { name: /^Replies\/s. fe-a: max \d\d/ });
+  const chart = page.getByRole("img", { name: /^Replies\/s. fe-a: max \d\d/ });
   await expect(page.getByRole("img", { name: /p50: max \d.*p99: max \d/ })).toBeVisible();
   const hasLine = (canvas: HTMLCanvasElement) => {
     const { data } = canvas.getContext("2d")?.getImageData(0, 0, canvas.width, canvas.height) ?? { data: [] };
     return Array.from(data).some((red, at) => at % 4 === 0 && red === 0x1d && data[at + 2] === 0xc2);
   };
-  await expect.poll(() => curve.locator("canvas").evaluate(hasLine)).toBe(true);
+  await expect.poll(() => chart.locator("canvas").evaluate(hasLine)).toBe(true);
   await expectUsable(page);
-  // For the docs the curves get time to grow.
+  // Let the charts fill up for the screenshot.
   if (process.env.PICTURES) await page.waitForTimeout(40_000);
-  await picture(page, "overview");
+  await screenshot(page, "overview");
 });
 
-test("a click drains a frontend or moves the leadership, and the audit has it", async ({ page, site }) => {
+test("draining and leadership transfer work from the overview, and drains are audited", async ({ page, site }) => {
   await page.getByRole("button", { name: "Drain: fe-a" }).click();
   await expect(page.getByRole("dialog")).toContainText("Cluster: site-a");
   await expectUsable(page);
   await page.getByRole("button", { name: "Cancel" }).click();
   expect(await site.admin("audit", "--filter", "call~DrainFrontend", "--filter", "role=admin")).toEqual([]);
-  await act(page, "Drain", "fe-a");
+  await runAction(page, "Drain", "fe-a");
   await expect(box(page, "homes")).toContainText("fe-a drainedfe-b serving all clients");
-  await act(page, "Undrain", "fe-a");
+  await runAction(page, "Undrain", "fe-a");
   await expect(box(page, "homes")).toContainText("NORMALfe-a serving all clients");
   const drained = { role: "admin", subject: expect.stringContaining("fe-a") };
   expect(await site.admin("audit", "--filter", "call~DrainFrontend", "--filter", "role=admin")).toMatchObject([
@@ -61,12 +61,12 @@ test("a click drains a frontend or moves the leadership, and the audit has it", 
   ]);
   const { leader } = await site.admin("status");
   const next = STORES.find((node) => node !== leader) as string;
-  await act(page, "Make leader", next);
+  await runAction(page, "Make leader", next);
   expect((await site.admin("status")).leader).toBe(next);
   await expect(box(page, leader)).toContainText("follower");
 });
 
-test("a failover shows without a reload: a frontend and the store's leader are killed", async ({ page, site }) => {
+test("failover appears without a reload when a frontend and the store leader are killed", async ({ page, site }) => {
   await expect(box(page, "homes")).toContainText("NORMAL");
   const { leader } = await site.admin("status");
   await Promise.all([site.kill("fe-a"), site.kill(leader)]);
@@ -77,7 +77,7 @@ test("a failover shows without a reload: a frontend and the store's leader are k
   await expectUsable(page);
   await go(page, "Events");
   await page.getByLabel("Filter").fill("homes");
-  await site.mend();
+  await site.ensureHealthy();
   await expect(page.getByRole("log").getByRole("listitem").first()).toContainText("homes NORMAL");
   await page.getByLabel("Alarms only").check();
   await expect(page.getByRole("log")).not.toContainText("NORMAL");
@@ -92,7 +92,7 @@ test("states are shown as unknown until quorum is restored", async ({ page, site
   await expect(box(page, "fe-a")).toContainText("unknown");
   await expect(box(page, other)).toContainText("unreachable");
   await expectUsable(page);
-  await site.mend();
+  await site.ensureHealthy();
   await expect(page.getByRole("alert")).toBeHidden();
   await expect(stateOf(page, "fe-a")).toHaveText("up");
 });

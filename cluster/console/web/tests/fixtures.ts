@@ -5,17 +5,17 @@ import { Site } from "./site";
 
 export const test = base.extend<object, { site: Site; link: string }>({
   site: [
-    // biome-ignore lint/correctness/noEmptyPattern: Playwright reads from the pattern what a fixture needs
+    // biome-ignore lint/correctness/noEmptyPattern: Playwright infers a fixture's dependencies from the pattern
     async ({}, use) => {
       const site = new Site();
       try {
-        await site.begin();
-        await site.mend();
+        await site.setUp();
+        await site.ensureHealthy();
         const renewing = ["--clients", "300", "--ia", "both", "--renew-interval", "3s", "--rate", "100/s"];
         site.start("load", [...site.load("2001:db8:1::1"), ...renewing, "--seed", "1", "--duration", "30m"]);
         await use(site);
       } finally {
-        await site.end();
+        await site.tearDown();
       }
     },
     { scope: "worker", timeout: 150_000 },
@@ -24,15 +24,15 @@ export const test = base.extend<object, { site: Site; link: string }>({
     ({ site }, use) => site.console("console", ["-c", "admin.toml", "--no-browser"]).then(use),
     { scope: "worker" },
   ],
-  // Every test begins at the admin's overview, and fails if the page throws or breaks its own policy.
+  // Every test starts on the overview as admin, and fails on a page error or a Content Security Policy violation.
   page: async ({ page, link }, use) => {
-    const faults: string[] = [];
-    page.on("pageerror", (error) => faults.push(error.message));
-    page.on("console", (message) => /Content Security|Trusted/.test(message.text()) && faults.push(message.text()));
+    const errors: string[] = [];
+    page.on("pageerror", (error) => errors.push(error.message));
+    page.on("console", (message) => /Content Security|Trusted/.test(message.text()) && errors.push(message.text()));
     await page.goto(link);
     await expect(page.getByRole("heading", { name: "Overview" })).toBeVisible();
     await use(page);
-    expect(faults).toEqual([]);
+    expect(errors).toEqual([]);
   },
 });
 
@@ -51,7 +51,7 @@ export async function search(page: Page, text: string) {
 }
 
 /** Clicks an action button and confirms the dialog. */
-export async function act(page: Page, verb: string, subject: string) {
+export async function runAction(page: Page, verb: string, subject: string) {
   await page.getByRole("button", { name: `${verb}: ${subject}` }).click();
   await page.getByRole("dialog").getByRole("button", { name: verb }).click();
   await expect(page.getByText(`${verb}: ${subject}. Done.`)).toBeVisible();
@@ -74,7 +74,7 @@ export async function expectUsable(page: Page) {
 }
 
 /** Saves a screenshot for the manual if PICTURES is set to a directory. */
-export async function picture(page: Page, name: string) {
+export async function screenshot(page: Page, name: string) {
   if (process.env.PICTURES)
     await page.screenshot({ path: join(process.env.PICTURES, `console-${name}.png`), fullPage: true });
 }

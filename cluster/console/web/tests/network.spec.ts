@@ -21,7 +21,7 @@ test.beforeEach(async ({ page }) => {
   await expect(editor(page)).toContainText("2001:db8::53");
 });
 
-test.afterEach(({ site }) => site.mend());
+test.afterEach(({ site }) => site.ensureHealthy());
 
 test("errors are shown inline, and the corrected file can be reviewed and applied", async ({ page, site }) => {
   await type(page, NETWORK.replace("::53", "::54").replace("rapid_commit", "rapid_comit"));
@@ -96,15 +96,15 @@ test("an edit does not overwrite a concurrent change", async ({ page, site }) =>
   await expect(page.getByRole("region", { name: "Changes" })).toContainText(/::55 added.*::56 removed/);
 });
 
-test("a file opens as Windows saves it, and is saved with its comments", async ({ page }) => {
+test("a UTF-16 file with CRLF can be opened, and is saved with its comments", async ({ page }) => {
   const text = `# Büro\n${NETWORK}`;
   await open(page, Buffer.from(`\ufeff${text.replaceAll("\n", "\r\n")}`, "utf16le"));
   await expect(editor(page)).toContainText("# Büro");
   const [download] = await Promise.all([page.waitForEvent("download"), press(page, "Save to file")]);
   expect(readFileSync(await download.path(), "utf8")).toBe(text);
-  page.once("dialog", (question) => question.dismiss());
+  page.once("dialog", (dialog) => dialog.dismiss());
   await press(page, "Load active version");
-  page.once("dialog", (question) => question.accept());
+  page.once("dialog", (dialog) => dialog.accept());
   await open(page, Buffer.from(NETWORK.replace("guests", "gäste"), "latin1"));
   await expect(page.getByRole("alert")).toContainText("site.toml: line 11: invalid UTF-8");
   await expect(editor(page)).toContainText("# Büro");

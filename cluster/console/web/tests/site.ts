@@ -9,11 +9,11 @@ import { createInterface } from "node:readline";
 import { promisify } from "node:util";
 import { expect } from "@playwright/test";
 
-export const PROGRAM = process.env.LEASEHOLD ?? "leasehold";
+export const BINARY = process.env.LEASEHOLD ?? "leasehold";
 export const STORES = ["store-1", "store-2", "store-3"];
 export const FRONTENDS = ["fe-a", "fe-b"];
 
-/** Below the ports that the kernel hands out, so that none is taken while its node is down. */
+/** Below the ephemeral range, so that no port is taken while its node is down. */
 const DNS_PORT = 10_000 + (process.pid % 1500) * 11;
 
 export const NETWORK = `[options]
@@ -79,29 +79,29 @@ function startDns(): Server {
 }
 
 export class Site {
-  readonly folder = mkdtempSync(join(tmpdir(), "leasehold-console-"));
+  readonly dir = mkdtempSync(join(tmpdir(), "leasehold-console-"));
   private readonly running = new Map<string, ChildProcess>();
   private dns?: Server;
 
-  /** Sites of different numbers, 0 or 1, can run side by side. */
+  /** `number` is 0 or 1. Sites with different numbers can run concurrently. */
   constructor(private readonly number = 0) {}
 
   port = (node: string) => DNS_PORT + 1 + this.number * 5 + [...STORES, ...FRONTENDS].indexOf(node);
 
-  async run(...line: string[]): Promise<string> {
-    return (await promisify(execFile)(PROGRAM, line, { cwd: this.folder })).stdout;
+  async run(...args: string[]): Promise<string> {
+    return (await promisify(execFile)(BINARY, args, { cwd: this.dir })).stdout;
   }
 
-  async admin(...line: string[]) {
-    return JSON.parse(await this.run("admin", "-c", "admin.toml", "--output", "json", ...line));
+  async admin(...args: string[]) {
+    return JSON.parse(await this.run("admin", "-c", "admin.toml", "--output", "json", ...args));
   }
 
   write(name: string, content: string | Buffer): string {
-    writeFileSync(join(this.folder, name), content);
-    return join(this.folder, name);
+    writeFileSync(join(this.dir, name), content);
+    return join(this.dir, name);
   }
 
-  async begin() {
+  async setUp() {
     await this.run("certs", "init", "--dir", "certs", "--cluster", "site-a");
     const address = (node: string) => `"[::1]:${this.port(node)}"`;
     const store = `store = [${STORES.map(address)}]`;
@@ -131,7 +131,7 @@ export class Site {
   }
 
   /** Starts any stopped nodes, applies NETWORK and waits until the cluster is healthy. */
-  async mend() {
+  async ensureHealthy() {
     this.startNodes();
     this.dns ??= startDns();
     const file = this.write("network.toml", NETWORK);
@@ -143,24 +143,24 @@ export class Site {
     }).toPass({ timeout: 60_000, intervals: [200] });
   }
 
-  start(name: string, line: string[], env = {}): ChildProcess {
-    const log = openSync(join(this.folder, `${name}.log`), "a");
-    const stdout = line[0] === "console" ? "pipe" : log;
-    const options = { cwd: this.folder, env: { ...process.env, ...env } };
-    const child = spawn(PROGRAM, line, { ...options, stdio: ["ignore", stdout, log] });
+  start(name: string, args: string[], env = {}): ChildProcess {
+    const log = openSync(join(this.dir, `${name}.log`), "a");
+    const stdout = args[0] === "console" ? "pipe" : log;
+    const options = { cwd: this.dir, env: { ...process.env, ...env } };
+    const child = spawn(BINARY, args, { ...options, stdio: ["ignore", stdout, log] });
     this.running.set(name, child);
     child.on("exit", () => this.running.delete(name));
     return child;
   }
 
   /** Starts a console, and returns its link. */
-  async console(name: string, line: string[], env = {}): Promise<string> {
-    const { stdout } = this.start(name, ["console", ...line], env);
+  async console(name: string, args: string[], env = {}): Promise<string> {
+    const { stdout } = this.start(name, ["console", ...args], env);
     for await (const link of createInterface(stdout as NodeJS.ReadableStream)) return link;
     throw new Error(`the console ${name} printed no link`);
   }
 
-  /** The beginning of a command line for generated clients on a link. */
+  /** Base arguments for `leasehold load` on a link. */
   load(linkAddress: string): string[] {
     const servers = FRONTENDS.flatMap((name) => ["--server", `[::1]:${this.port(name)}`]);
     return ["load", "--relay", "--link-address", linkAddress, ...servers];
@@ -172,9 +172,9 @@ export class Site {
     return child?.kill(signal) && (await once(child, "exit"))[0];
   }
 
-  async end() {
+  async tearDown() {
     await Promise.all([...this.running.keys()].map((name) => this.kill(name)));
     this.dns?.close();
-    rmSync(this.folder, { recursive: true });
+    rmSync(this.dir, { recursive: true });
   }
 }

@@ -1,32 +1,32 @@
 import { useCall } from "../api";
-import { ActButton } from "../parts/Act";
-import { Problem, Said } from "../parts/Problem";
-import { Table } from "../parts/Table";
-import { colons, moment, sentence, span } from "../words";
-import { type Holder, type Lease, LeaseCard, portOf } from "./Lease";
+import { ActionButton } from "../components/Action";
+import { Message, Problem } from "../components/Problem";
+import { Table } from "../components/Table";
+import { capitalize, colons, dateTime, duration } from "../format";
+import { type ClientPath, type Lease, LeaseCard, portOf } from "./Lease";
 import { Trace } from "./Trace";
 
 interface History {
   problem?: string;
-  holdings: { from: string; until: string | null; end: string; holder: Holder }[];
+  holdings: { from: string; until: string | null; end: string; holder: ClientPath }[];
   more?: boolean;
   begins?: string | null;
   gaps?: [string, string][];
 }
 
-interface Known {
+interface ClientDetails {
   leases: Lease[];
   registrations: { address: string; link: string; valid_for_ms: number }[];
   history: History;
 }
 
-/** The store goes through all its leases for this. */
-const PAUSE_MS = 10_000;
-/** A longer span stands for "never". */
+/** Each request makes the store scan all its leases. */
+const POLL_INTERVAL_MS = 10_000;
+/** Longer lifetimes are shown as unlimited. */
 const CENTURY_MS = 3e12;
 
 export function Client({ duid }: { duid: string }) {
-  const { answer, error, again } = useCall<Known>("client", { duid }, PAUSE_MS);
+  const { data, error, refetch } = useCall<ClientDetails>("client", { duid }, POLL_INTERVAL_MS);
   const shown = /^[0-9a-f]+$/.test(duid) ? colons(duid) : duid;
   return (
     <>
@@ -34,8 +34,8 @@ export function Client({ duid }: { duid: string }) {
         <h1>
           Client <code>{shown}</code>
         </h1>
-        {answer?.leases.some(({ record }) => record.reconfigure && record.state === "ACTIVE") && (
-          <ActButton
+        {data?.leases.some(({ record }) => record.reconfigure && record.state === "ACTIVE") && (
+          <ActionButton
             verb="Force renewal"
             subject={shown}
             effect="Sends the client a Reconfigure message so that it renews immediately."
@@ -44,31 +44,31 @@ export function Client({ duid }: { duid: string }) {
         )}
       </div>
       <Problem>{error}</Problem>
-      {answer && (
+      {data && (
         <>
           <h2>Leases</h2>
-          {answer.leases.length === 0 && <p className="quiet">No leases found for this client.</p>}
+          {data.leases.length === 0 && <p className="quiet">No leases found for this client.</p>}
           <div className="halves">
-            {answer.leases.map((lease) => (
-              <LeaseCard key={lease.record.lease} lease={lease} onChange={again} />
+            {data.leases.map((lease) => (
+              <LeaseCard key={lease.record.lease} lease={lease} onChange={refetch} />
             ))}
           </div>
-          {answer.registrations.length > 0 && (
+          {data.registrations.length > 0 && (
             <section className="card" aria-labelledby="registered">
               <h2 id="registered">Self-assigned addresses</h2>
               <Table
                 what="registrations"
                 head={["Address", "Link", "Valid for"]}
-                rows={answer.registrations.map(({ address, link, valid_for_ms }) => [
+                rows={data.registrations.map(({ address, link, valid_for_ms }) => [
                   address,
                   link,
-                  valid_for_ms > CENTURY_MS ? "unlimited" : span(valid_for_ms),
+                  valid_for_ms > CENTURY_MS ? "unlimited" : duration(valid_for_ms),
                 ])}
               />
             </section>
           )}
-          <HistoryCard history={answer.history} />
-          <Trace whom={{ by: "duid", value: duid }} onMessage={again} />
+          <HistoryCard history={data.history} />
+          <Trace target={{ by: "duid", value: duid }} onMessage={refetch} />
         </>
       )}
     </>
@@ -78,8 +78,8 @@ export function Client({ duid }: { duid: string }) {
 function HistoryCard({ history: { problem, holdings, more, begins, gaps = [] } }: { history: History }) {
   const row = ({ from, until, end, holder }: History["holdings"][number]) => [
     <code key="lease">{holder.lease}</code>,
-    moment(from),
-    moment(until) || "no expiry",
+    dateTime(from),
+    dateTime(until) || "no expiry",
     end,
     holder.link,
     Object.entries(portOf(holder))
@@ -97,10 +97,12 @@ function HistoryCard({ history: { problem, holdings, more, begins, gaps = [] } }
         />
       )}
       <p className="quiet">
-        {problem && <Said>{sentence(problem)}</Said>}
-        {begins && `The lease history starts at ${moment(begins)}.`}
-        {gaps.map(([from, until]) => ` Records may be missing from ${moment(from)} to ${moment(until)}.`)}
-        {more && <Said>{" The newest records are omitted; use `leasehold admin history --from` to list them."}</Said>}
+        {problem && <Message>{capitalize(problem)}</Message>}
+        {begins && `The lease history starts at ${dateTime(begins)}.`}
+        {gaps.map(([from, until]) => ` Records may be missing from ${dateTime(from)} to ${dateTime(until)}.`)}
+        {more && (
+          <Message>{" The newest records are omitted; use `leasehold admin history --from` to list them."}</Message>
+        )}
       </p>
     </section>
   );

@@ -1,10 +1,10 @@
-import { ActButton } from "../parts/Act";
-import { Facts } from "../parts/Table";
-import { writtenName } from "../pools/fill";
+import { ActionButton } from "../components/Action";
+import { Facts } from "../components/Table";
+import { colons, duration } from "../format";
+import { configuredName } from "../pools/usage";
 import { href } from "../route";
-import { colons, span } from "../words";
 
-export interface Holder {
+export interface ClientPath {
   lease: string;
   link: string;
   relay: string | null;
@@ -16,7 +16,7 @@ export interface Holder {
 }
 
 export interface Lease {
-  path: Holder;
+  path: ClientPath;
   record: {
     lease: string;
     duid: string;
@@ -38,16 +38,20 @@ export interface Lease {
   };
 }
 
-export const portOf = (holder: Holder) => ({
+export const portOf = (holder: ClientPath) => ({
   "Interface-Id": holder.interface_id,
   "Remote-Id": holder.remote_id,
   "Subscriber-Id": holder.subscriber_id,
 });
 
 export function LeaseCard({ lease: { record, path }, onChange }: { lease: Lease; onChange: () => void }) {
-  const { lease, state, valid_for_ms: left, in_quarantine, quarantine_for_ms: barred } = record;
+  const { lease, state, valid_for_ms: validMs, in_quarantine, quarantine_for_ms: quarantineMs } = record;
   const [address] = lease.split("/");
-  const act = (act: string) => ({ subject: lease, request: { act, address, duid: record.duid }, onDone: onChange });
+  const actionProps = (act: string) => ({
+    subject: lease,
+    request: { act, address, duid: record.duid },
+    onDone: onChange,
+  });
   return (
     <section className="card" aria-label={`Lease ${lease}`}>
       <div className="row">
@@ -62,12 +66,16 @@ export function LeaseCard({ lease: { record, path }, onChange }: { lease: Lease;
         facts={{
           Valid:
             state === "ACTIVE" &&
-            (left === null ? "indefinitely" : left > 0 ? `for ${span(left)}` : `until ${span(left)} ago`),
-          Quarantine: in_quarantine && (barred === null ? "indefinite" : `ends in ${span(barred)}`),
-          "Last seen": `${span(record.cluster_time_ms - record.client_last_contact_ms)} ago`,
+            (validMs === null
+              ? "indefinitely"
+              : validMs > 0
+                ? `for ${duration(validMs)}`
+                : `until ${duration(validMs)} ago`),
+          Quarantine: in_quarantine && (quarantineMs === null ? "indefinite" : `ends in ${duration(quarantineMs)}`),
+          "Last seen": `${duration(record.cluster_time_ms - record.client_last_contact_ms)} ago`,
           "Updated by": record.frontend ?? "store",
           Link: record.link,
-          Pool: record.pool && <a href={href("pools", writtenName(record.pool))}>{record.pool}</a>,
+          Pool: record.pool && <a href={href("pools", configuredName(record.pool))}>{record.pool}</a>,
           "Host reservation": record.host,
           "DNS name": record.fqdn,
           IA: `IA_${record.ia.toUpperCase()} ${record.iaid}`,
@@ -80,28 +88,28 @@ export function LeaseCard({ lease: { record, path }, onChange }: { lease: Lease;
       {!record.fixed && (
         <div className="row">
           {state === "ACTIVE" && (
-            <ActButton
+            <ActionButton
               verb="End lease"
               effect="The client will get a different lease when it next renews. The address or prefix is not reassigned until its valid lifetime has ended."
-              {...act("end")}
+              {...actionProps("end")}
             />
           )}
           {in_quarantine ? (
-            <ActButton
+            <ActionButton
               verb="End quarantine"
               effect="The address or prefix becomes available once all earlier leases on it have expired."
-              {...act("unquarantine")}
+              {...actionProps("unquarantine")}
             />
           ) : (
-            <ActButton
+            <ActionButton
               verb="Quarantine"
               effect="Ends the lease and prevents the address or prefix from being assigned for the duration below."
-              {...act("quarantine")}
+              {...actionProps("quarantine")}
             >
               <label>
                 Duration (such as 7d, or “ever” for no limit) <input name="span" placeholder="Pool default" />
               </label>
-            </ActButton>
+            </ActionButton>
           )}
         </div>
       )}

@@ -1,17 +1,17 @@
 import { type SubmitEvent, useEffect, useRef } from "react";
 import { useCall } from "../api";
-import { Problem } from "../parts/Problem";
-import { Table } from "../parts/Table";
+import { Problem } from "../components/Problem";
+import { Table } from "../components/Table";
+import { colons, plural } from "../format";
 import { href } from "../route";
-import { colons, counted } from "../words";
-import { Trace, type Whom } from "./Trace";
+import { Trace, type TraceTarget } from "./Trace";
 
-interface Findings {
+interface SearchResults {
   clients: { duid: string; by: string; is_whole: boolean; lease: string; state: string; link: string; name?: string }[];
   hosts: { name: string; reserved: string[]; settings: string[] }[];
   more: boolean;
   problem?: string;
-  trace: Whom | null;
+  trace: TraceTarget | null;
 }
 
 /** Labels for the values of `by` that are unclear on their own. */
@@ -23,13 +23,13 @@ const MATCH_LABELS = new Map([
 ]);
 
 /** Dispatched by the search box to repeat the current search. */
-const AGAIN = "search-again";
+const REPEAT_SEARCH = "search-again";
 
-export function SearchBox({ searched }: { searched: string }) {
+export function SearchBox({ query }: { query: string }) {
   const input = useRef<HTMLInputElement>(null);
   useEffect(() => {
-    if (input.current && searched) input.current.value = searched;
-  }, [searched]);
+    if (input.current && query) input.current.value = query;
+  }, [query]);
   useEffect(() => {
     const focus = (event: KeyboardEvent) => {
       if (event.key !== "/" || (event.target as Element).closest("input, select, [contenteditable], dialog")) return;
@@ -43,7 +43,7 @@ export function SearchBox({ searched }: { searched: string }) {
   const search = (event: SubmitEvent) => {
     event.preventDefault();
     const text = input.current?.value.trim();
-    if (text === searched) dispatchEvent(new Event(AGAIN));
+    if (text === query) dispatchEvent(new Event(REPEAT_SEARCH));
     location.hash = href("clients", text);
   };
   return (
@@ -81,20 +81,20 @@ export function Search({ text }: { text: string }) {
 }
 
 function Results({ text }: { text: string }) {
-  const { answer, error, again } = useCall<Findings>("search", { text });
+  const { data, error, refetch } = useCall<SearchResults>("search", { text });
   useEffect(() => {
-    addEventListener(AGAIN, again);
-    return () => removeEventListener(AGAIN, again);
-  }, [again]);
-  const { clients = [], hosts = [], more, trace } = answer ?? {};
-  const outcome = `${counted(clients.length, "client")} and ${counted(hosts.length, "host reservation")} found for`;
+    addEventListener(REPEAT_SEARCH, refetch);
+    return () => removeEventListener(REPEAT_SEARCH, refetch);
+  }, [refetch]);
+  const { clients = [], hosts = [], more, trace } = data ?? {};
+  const outcome = `${plural(clients.length, "client")} and ${plural(hosts.length, "host reservation")} found for`;
   return (
     <>
-      <Problem>{error ?? answer?.problem}</Problem>
+      <Problem>{error ?? data?.problem}</Problem>
       <p role="status">
-        {answer ? outcome : error ? "Search failed for" : "Searching for"} <bdi className="typed">{text}</bdi>.
+        {data ? outcome : error ? "Search failed for" : "Searching for"} <bdi className="typed">{text}</bdi>.
         {more && " Some results are not shown; narrow the search."}
-        {answer &&
+        {data &&
           !trace &&
           clients.length === 0 &&
           " Client names are searchable only on links with DNS updates enabled."}
@@ -132,7 +132,7 @@ function Results({ text }: { text: string }) {
             Clients that have never had a lease do not appear in search results. Start a trace to see incoming messages
             that match your search.
           </p>
-          <Trace whom={trace} />
+          <Trace target={trace} />
         </>
       )}
     </>

@@ -1,8 +1,8 @@
 import { useEffect, useEffectEvent, useState } from "react";
 import { messageOf, post } from "../api";
-import { Problem } from "../parts/Problem";
+import { Problem } from "../components/Problem";
 
-export interface Whom {
+export interface TraceTarget {
   by: "duid" | "link_layer" | "peer";
   value: string;
 }
@@ -14,9 +14,9 @@ interface Block {
 }
 
 const BLOCKS_MAX = 200;
-/** The page follows a message after this time, so that a client that talks much does not keep the store busy. */
-const SETTLED_MS = 4000;
-const BY = {
+/** Delay between a traced message and the page refresh, so that a chatty client does not overload the store. */
+const REFRESH_DELAY_MS = 4000;
+const TARGET_LABELS = {
   duid: "DUID",
   link_layer: "hardware address (from a relay option or the DUID)",
   peer: "source address",
@@ -25,18 +25,18 @@ const BY = {
 async function* linesOf(response: Response) {
   const reader = (response.body as ReadableStream).pipeThrough(new TextDecoderStream()).getReader();
   let rest = "";
-  for (let piece = await reader.read(); !piece.done; piece = await reader.read()) {
-    const lines = (rest + piece.value).split("\n");
+  for (let chunk = await reader.read(); !chunk.done; chunk = await reader.read()) {
+    const lines = (rest + chunk.value).split("\n");
     rest = lines.pop() ?? "";
     yield* lines.map((line) => JSON.parse(line));
   }
 }
 
-export function Trace({ whom: { by, value }, onMessage }: { whom: Whom; onMessage?: () => void }) {
+export function Trace({ target: { by, value }, onMessage }: { target: TraceTarget; onMessage?: () => void }) {
   const [isOn, setOn] = useState(false);
   const [blocks, setBlocks] = useState<Block[]>([]);
   const [error, setError] = useState<string>();
-  const tell = useEffectEvent(() => onMessage?.());
+  const notify = useEffectEvent(() => onMessage?.());
   useEffect(() => {
     if (!isOn) return;
     const abort = new AbortController();
@@ -48,8 +48,8 @@ export function Trace({ whom: { by, value }, onMessage }: { whom: Whom; onMessag
         if (!line.is_message || timer) continue;
         timer = window.setTimeout(() => {
           timer = undefined;
-          tell();
-        }, SETTLED_MS);
+          notify();
+        }, REFRESH_DELAY_MS);
       }
       throw new Error("the one-hour limit was reached");
     };
@@ -69,7 +69,7 @@ export function Trace({ whom: { by, value }, onMessage }: { whom: Whom; onMessag
           {isOn ? "Stop trace" : "Start trace"}
         </button>
       </div>
-      <p className="quiet">{`Shows how the frontends handle each message with this ${BY[by]}, newest first. Times are in UTC.`}</p>
+      <p className="quiet">{`Shows how the frontends handle each message with this ${TARGET_LABELS[by]}, newest first. Times are in UTC.`}</p>
       <Problem>{error}</Problem>
       <div role="log" aria-label="Messages" className="trace">
         {blocks.map(({ number, is_message, text }) => (

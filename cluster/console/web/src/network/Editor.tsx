@@ -1,4 +1,4 @@
-// The text of the network file, with the program's own errors and warnings at their lines.
+// Editor for the network file, with inline errors and warnings from the server.
 import { defaultKeymap, history, historyKeymap, isolateHistory } from "@codemirror/commands";
 import { HighlightStyle, StreamLanguage, syntaxHighlighting } from "@codemirror/language";
 import { toml } from "@codemirror/legacy-modes/mode/toml";
@@ -9,12 +9,12 @@ import { Decoration, EditorView, highlightSpecialChars, keymap, lineNumbers } fr
 import { tags } from "@lezer/highlight";
 import { useEffect, useEffectEvent, useRef, useState } from "react";
 import { call, messageOf } from "../api";
-import { Problem, Said } from "../parts/Problem";
-import { counted } from "../words";
+import { Message, Problem } from "../components/Problem";
+import { plural } from "../format";
 import type { Draft } from "./draft";
 
 interface Finding {
-  /** From 1; 0 for the whole file. */
+  /** 1-based; 0 means the whole file. */
   line: number;
   field: string;
   message: string;
@@ -23,25 +23,25 @@ interface Finding {
 
 const CHECK_AFTER_MS = 400;
 
-const wordsOf = ({ field, message }: Finding) => (field ? `${field}: ${message}` : message);
+const describe = ({ field, message }: Finding) => (field ? `${field}: ${message}` : message);
 const lineOf = (doc: Text, { line }: Finding) => doc.line(Math.min(Math.max(line, 1), doc.lines));
 
-/** The styles show these words below their lines. An element there would make the browser join lines as people type. */
-function inPlace(doc: Text, findings: Finding[]) {
+/** CSS renders the messages below their lines. A DOM element there would make the browser join lines during typing. */
+function inlineMessages(doc: Text, findings: Finding[]) {
   const lines = [...new Set(findings.map((finding) => lineOf(doc, finding).from))].map((from) => {
     const here = findings.filter((finding) => lineOf(doc, finding).from === from);
     const tone = here.every((finding) => finding.is_warning) ? "warn" : "bad";
-    return Decoration.line({ class: tone, attributes: { "data-message": here.map(wordsOf).join("\n") } }).range(from);
+    return Decoration.line({ class: tone, attributes: { "data-message": here.map(describe).join("\n") } }).range(from);
   });
   return Decoration.set(lines, true);
 }
 
-const found = StateEffect.define<Finding[]>();
+const setFindings = StateEffect.define<Finding[]>();
 const messages = StateField.define({
   create: () => Decoration.none,
   update(old, { effects, changes, newDoc }) {
-    const findings = effects.find((effect) => effect.is(found))?.value as Finding[] | undefined;
-    return findings ? inPlace(newDoc, findings) : old.map(changes);
+    const findings = effects.find((effect) => effect.is(setFindings))?.value as Finding[] | undefined;
+    return findings ? inlineMessages(newDoc, findings) : old.map(changes);
   },
   provide: (field) => EditorView.decorations.from(field),
 });
@@ -49,9 +49,9 @@ const messages = StateField.define({
 function mark(view: EditorView, findings: Finding[]) {
   const underline = (finding: Finding): Diagnostic => {
     const { from, to } = lineOf(view.state.doc, finding);
-    return { from, to, severity: finding.is_warning ? "warning" : "error", message: wordsOf(finding) };
+    return { from, to, severity: finding.is_warning ? "warning" : "error", message: describe(finding) };
   };
-  view.dispatch(setDiagnostics(view.state, findings.map(underline)), { effects: found.of(findings) });
+  view.dispatch(setDiagnostics(view.state, findings.map(underline)), { effects: setFindings.of(findings) });
 }
 
 // Tab is not bound, so that it leaves the editor.
@@ -75,20 +75,20 @@ const extensions = [
 ];
 
 export function Editor({ draft: { text, loaded }, onChange }: { draft: Draft; onChange: (text: string) => void }) {
-  const holder = useRef<HTMLDivElement>(null);
+  const container = useRef<HTMLDivElement>(null);
   const [view, setView] = useState<EditorView>();
   const [checked, setChecked] = useState<{ problems?: Finding[]; more?: number; error?: string }>({});
   const changed = useEffectEvent(onChange);
   const latestText = useEffectEvent(() => text);
   useEffect(() => {
     const listener = EditorView.updateListener.of(({ docChanged, state }) => docChanged && changed(`${state.doc}`));
-    const parent = holder.current as HTMLElement;
-    const made = new EditorView({ parent, doc: latestText(), extensions: [extensions, listener] });
-    setView(made);
-    return () => made.destroy();
+    const parent = container.current as HTMLElement;
+    const editor = new EditorView({ parent, doc: latestText(), extensions: [extensions, listener] });
+    setView(editor);
+    return () => editor.destroy();
   }, []);
-  // While somebody types, `text` is a moment behind the editor, and must not be written back.
-  // biome-ignore lint/correctness/useExhaustiveDependencies: a load is the reason to replace the text
+  // `text` lags behind the editor during typing, so it must not be written back.
+  // biome-ignore lint/correctness/useExhaustiveDependencies: `loaded` triggers the replacement
   useEffect(() => {
     if (!view || `${view.state.doc}` === latestText()) return;
     const changes = { from: 0, to: view.state.doc.length, insert: latestText() };
@@ -120,19 +120,19 @@ export function Editor({ draft: { text, loaded }, onChange }: { draft: Draft; on
   const errors = problems.filter((finding) => !finding.is_warning).length;
   return (
     <>
-      <div ref={holder} className="editor" />
+      <div ref={container} className="editor" />
       <Problem>{error}</Problem>
       <p role="status">
-        {checked.problems && `${counted(errors, "error")}, ${counted(problems.length - errors, "warning")}`}
+        {checked.problems && `${plural(errors, "error")}, ${plural(problems.length - errors, "warning")}`}
         {more ? ` (${more} more not shown)` : ""}
       </p>
       <ul className="findings" aria-label="Errors and warnings">
         {problems.map((finding) => (
-          <li key={`${finding.line} ${wordsOf(finding)}`}>
+          <li key={`${finding.line} ${describe(finding)}`}>
             <button type="button" className="small" onClick={() => goTo(finding)}>
               {`${finding.is_warning ? "Warning" : "Error"} ${finding.line ? `on line ${finding.line}` : "in file"}`}
             </button>{" "}
-            <Said>{wordsOf(finding)}</Said>
+            <Message>{describe(finding)}</Message>
           </li>
         ))}
       </ul>

@@ -1,9 +1,9 @@
 import { type ChangeEvent, useEffect, useEffectEvent, useRef, useState } from "react";
 import { call, messageOf, useCall } from "../api";
 import { useCluster } from "../cluster";
-import { Problem, Said } from "../parts/Problem";
-import { Table } from "../parts/Table";
-import { moment } from "../words";
+import { Message, Problem } from "../components/Problem";
+import { Table } from "../components/Table";
+import { dateTime } from "../format";
 import { isEdited, useDraft } from "./draft";
 import { Editor } from "./Editor";
 import { Review } from "./Review";
@@ -46,31 +46,31 @@ export function Network() {
   const { status, problem } = useCluster();
   const [draft, setDraft] = useDraft();
   const [error, setError] = useState<string>();
-  const [said, setSaid] = useState("");
+  const [notice, setNotice] = useState("");
   const file = useRef<HTMLInputElement>(null);
   // The arguments only serve to trigger a refetch when they change.
-  const versions = useCall<Version[]>("versions", [status.network_version, !problem]).answer ?? [];
+  const versions = useCall<Version[]>("versions", [status.network_version, !problem]).data ?? [];
   // `auto` also increments the active version, but its changes do not conflict with an edit.
   const newer = versions.find(({ version }) => draft && version > draft.base);
 
   const attempt = (work: () => Promise<void>) => {
     setError(undefined);
-    setSaid("");
+    setNotice("");
     work().catch((failure) => setError(messageOf(failure)));
   };
   const mayReplace = () => !isEdited(draft) || confirm("Discard your unapplied changes?");
   const setText = (text: string) => setDraft((draft) => draft && { ...draft, text, loaded: {} });
-  const typed = (text: string) => setDraft((draft) => draft && { ...draft, text });
+  const onEdit = (text: string) => setDraft((draft) => draft && { ...draft, text });
   const load = (keepsEdit: boolean) =>
     attempt(async () => {
       const { version, text } = await fetchVersion(0);
       setDraft((old) => (keepsEdit && isEdited(old) ? old : { text, loaded: {}, unedited: text, base: version }));
     });
-  const follow = useEffectEvent(() => load(true));
+  const refresh = useEffectEvent(() => load(true));
   const isBehind = !draft || (newer !== undefined && !isEdited(draft));
-  // biome-ignore lint/correctness/useExhaustiveDependencies: a store that is back is a reason to try again
+  // biome-ignore lint/correctness/useExhaustiveDependencies: retries when the store becomes reachable
   useEffect(() => {
-    if (isBehind) follow();
+    if (isBehind) refresh();
   }, [isBehind, !problem]);
   const open = ({ target }: ChangeEvent<HTMLInputElement>) => {
     const chosen = target.files?.[0];
@@ -84,16 +84,16 @@ export function Network() {
       setText(text.replaceAll("\r\n", "\n"));
     });
   };
-  const recall = (version: number) =>
+  const loadVersion = (version: number) =>
     attempt(async () => {
       setText((await fetchVersion(version)).text);
-      setSaid(`Loaded version ${version} into the editor. Review and apply it to make it active.`);
+      setNotice(`Loaded version ${version} into the editor. Review and apply it to make it active.`);
     });
   const row = ({ version, at, by, note }: Version) => [
-    <button key="load" type="button" className="small" onClick={() => mayReplace() && recall(version)}>
+    <button key="load" type="button" className="small" onClick={() => mayReplace() && loadVersion(version)}>
       {`Load ${version}`}
     </button>,
-    moment(at),
+    dateTime(at),
     by,
     note,
   ];
@@ -119,9 +119,9 @@ export function Network() {
       </div>
       <Problem>{error}</Problem>
       <div role="status">
-        {said && !newer && (
+        {notice && !newer && (
           <p className="note good">
-            <Said>{said}</Said>
+            <Message>{notice}</Message>
           </p>
         )}
       </div>
@@ -141,14 +141,14 @@ export function Network() {
               {isEdited(draft) && " (modified)"}. Stored versions omit comments and include default values. To keep your
               comments and layout, open your own network file.
             </p>
-            <Editor draft={draft} onChange={typed} />
+            <Editor draft={draft} onChange={onEdit} />
           </section>
           <div>
             <Review
               draft={draft}
-              onApplied={(text, version, said) => {
+              onApplied={(text, version, notice) => {
                 setDraft((draft) => draft && { ...draft, unedited: text, base: version });
-                setSaid(said);
+                setNotice(notice);
               }}
             />
             <section className="card" aria-labelledby="versions">

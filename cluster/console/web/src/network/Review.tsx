@@ -1,10 +1,10 @@
 // Previews the effects of an edit. Only reviewed text can be applied.
 import { type SubmitEvent, useRef, useState } from "react";
 import { call, messageOf } from "../api";
-import { useCluster, useRights } from "../cluster";
-import { Problem, Said } from "../parts/Problem";
-import { useFirst } from "../parts/Table";
-import { sentence } from "../words";
+import { useCluster, usePermissions } from "../cluster";
+import { Message, Problem } from "../components/Problem";
+import { useShowMore } from "../components/Table";
+import { capitalize } from "../format";
 import type { Draft } from "./draft";
 
 interface Plan {
@@ -18,11 +18,11 @@ interface Plan {
 
 interface Props {
   draft: Draft;
-  onApplied: (text: string, version: number, said: string) => void;
+  onApplied: (text: string, version: number, notice: string) => void;
 }
 
 export function Review({ draft: { text, base }, onApplied }: Props) {
-  const { mayApply } = useRights();
+  const { mayApply } = usePermissions();
   const { cluster } = useCluster().status;
   const button = useRef<HTMLButtonElement>(null);
   const [last, setLast] = useState<{ text: string; base: number; plan?: Plan; error?: string }>();
@@ -43,16 +43,16 @@ export function Review({ draft: { text, base }, onApplied }: Props) {
   const apply = (event: SubmitEvent<HTMLFormElement>) => {
     event.preventDefault();
     const note = new FormData(event.currentTarget).get("note");
-    // The form goes away, and the keyboard's place must not go with it.
+    // The form is about to be removed, so move the focus out of it.
     button.current?.focus();
     run(async () => {
-      const { version, said } = await call<{ version: number; said: string }>("apply", {
+      const { version, said: notice } = await call<{ version: number; said: string }>("apply", {
         text,
         base,
         note,
         agreed: plan?.is_felt,
       });
-      onApplied(text, version, said);
+      onApplied(text, version, notice);
       return undefined;
     });
   };
@@ -96,12 +96,12 @@ function Outcome({ plan: { differences, effects, warnings, is_felt }, isFirst }:
       <ul aria-label={label} className={`note ${tone}`}>
         {[...new Set(lines)].map((line) => (
           <li key={line}>
-            <Said>{sentence(line)}</Said>
+            <Message>{capitalize(line)}</Message>
           </li>
         ))}
       </ul>
     );
-  const [shown, more] = useFirst(differences ?? [], "differences", 50);
+  const [shown, more] = useShowMore(differences ?? [], "differences", 50);
   return (
     <>
       {isFirst && !differences && <p>This will be the first network configuration.</p>}

@@ -1,9 +1,9 @@
-// The text that is being edited. It outlasts a visit to the other pages.
+// The network file being edited. It persists across page navigation.
 import { createContext, type Dispatch, type ReactNode, type SetStateAction, use, useEffect, useState } from "react";
 
 export interface Draft {
   text: string;
-  /** Another object each time that the text comes from elsewhere than the keyboard. */
+  /** Changes identity whenever the text is loaded rather than typed. */
   loaded: object;
   /** The active version that the draft is based on, or 0 if there was none. */
   base: number;
@@ -19,12 +19,12 @@ export const isEdited = (draft?: Draft) => draft?.text !== draft?.unedited;
 
 export function DraftProvider({ children }: { children: ReactNode }) {
   const state = useState<Draft>();
-  const isAtRisk = isEdited(state[0]);
+  const isDirty = isEdited(state[0]);
   useEffect(() => {
-    if (!isAtRisk) return;
-    const ask = (event: Event) => event.preventDefault();
-    addEventListener("beforeunload", ask);
-    return () => removeEventListener("beforeunload", ask);
-  }, [isAtRisk]);
+    if (!isDirty) return;
+    const confirmUnload = (event: Event) => event.preventDefault();
+    addEventListener("beforeunload", confirmUnload);
+    return () => removeEventListener("beforeunload", confirmUnload);
+  }, [isDirty]);
   return <Context value={state}>{children}</Context>;
 }

@@ -7,15 +7,15 @@ export interface Line {
   kind: "heard" | "answers" | "stands-by" | "broken";
 }
 
-/** Draws lines between the boxes beside it, wherever the browser has laid these out. */
+/** Draws lines between sibling boxes at their rendered positions. */
 export function Lines({ lines }: { lines: Line[] }) {
   const svg = useRef<SVGSVGElement>(null);
   const [paths, setPaths] = useState<{ id: string; kind: string; d: string }[]>([]);
   useLayoutEffect(() => {
-    const picture = svg.current?.parentElement as HTMLElement;
+    const container = svg.current?.parentElement as HTMLElement;
     const draw = () => {
-      const { left, top } = picture.getBoundingClientRect();
-      const all = [...picture.querySelectorAll<HTMLElement>("[data-box]")];
+      const { left, top } = container.getBoundingClientRect();
+      const all = [...container.querySelectorAll<HTMLElement>("[data-box]")];
       const boxes = new Map(all.map((box) => [box.dataset.box, box.getBoundingClientRect()]));
       const path = ({ from, to, kind }: Line) => {
         const [a, b] = [boxes.get(from), boxes.get(to)];
@@ -27,9 +27,9 @@ export function Lines({ lines }: { lines: Line[] }) {
       };
       setPaths(lines.flatMap(path));
     };
-    // It reports once at its start, too.
+    // The observer also fires once initially.
     const observer = new ResizeObserver(draw);
-    observer.observe(picture);
+    observer.observe(container);
     return () => observer.disconnect();
   }, [lines]);
   return (

@@ -1,13 +1,13 @@
 import { useCluster } from "../cluster";
+import { Message } from "../components/Problem";
+import { Facts } from "../components/Table";
 import { EventList } from "../Events";
-import { Said } from "../parts/Problem";
-import { Facts } from "../parts/Table";
-import { fullestFirst, wholePools } from "../pools/fill";
+import { capitalize, count } from "../format";
 import { PoolRow } from "../pools/Pools";
+import { fullestFirst, mergePools } from "../pools/usage";
 import { href } from "../route";
-import { count, sentence } from "../words";
-import { Curves } from "./Curves";
-import { Picture } from "./Picture";
+import { Charts } from "./Charts";
+import { Topology } from "./Topology";
 
 const POOLS_SHOWN = 6;
 const EVENTS_SHOWN = 8;
@@ -18,7 +18,7 @@ export function Overview() {
   const warnings = [...new Set([...(problem ? [] : status.warnings), ...own])];
   const rates = frontends.flatMap(({ answers }) => answers ?? []);
   const of = (good: unknown[], all: unknown[]) => (problem ? "?" : `${good.length} of ${all.length}`);
-  const [heard, reached] = [frontends.filter(({ is_heard }) => is_heard), nodes.filter((node) => node.reachable)];
+  const [frontendsUp, nodesUp] = [frontends.filter(({ is_heard }) => is_heard), nodes.filter((node) => node.reachable)];
   return (
     <>
       <h1>Overview</h1>
@@ -32,7 +32,7 @@ export function Overview() {
         <ul className="note warn" aria-label="Warnings">
           {warnings.map((warning) => (
             <li key={warning}>
-              <Said>{sentence(warning)}</Said>
+              <Message>{capitalize(warning)}</Message>
             </li>
           ))}
         </ul>
@@ -42,17 +42,17 @@ export function Overview() {
           facts={{
             "Active leases": count((status.leases.ACTIVE ?? 0) + status.fixed_leases),
             "Replies/s": problem || rates.length === 0 ? "?" : count(rates.reduce((a, b) => a + b)),
-            "Frontends up": of(heard, frontends),
-            "Store nodes up": of(reached, nodes),
+            "Frontends up": of(frontendsUp, frontends),
+            "Store nodes up": of(nodesUp, nodes),
           }}
         />
       </div>
-      <Picture />
-      <Curves />
+      <Topology />
+      <Charts />
       <div className="halves">
         <section className="card" aria-labelledby="fullest">
           <h2 id="fullest">Fullest pools</h2>
-          {fullestFirst(wholePools(pools))
+          {fullestFirst(mergePools(pools))
             .slice(0, POOLS_SHOWN)
             .map((pool) => (
               <a key={pool.id} className="pool" href={href("pools", pool.pool)}>

@@ -1,16 +1,16 @@
-// Who answers the clients of a relationship, as far as the store's leader can tell.
+// Which frontend serves each relationship's clients, according to the store leader.
 import type { Cluster, Frontend, Relationship } from "../cluster";
-import { stateLabel } from "../words";
+import { stateLabel } from "../format";
 
 export interface Duty {
   frontend: string;
   line: "answers" | "stands-by" | "broken";
-  words: string;
+  label: string;
 }
 
 const serves = (frontend?: Frontend) => frontend?.info.live && !frontend.info.draining;
 
-/** The relationships of a frontend in which no other one serves. */
+/** The frontend's relationships that have no other serving frontend. */
 export function servedAloneBy(name: string, { frontends, status }: Cluster): string[] {
   const others = frontends.filter((other) => other.info.name !== name && serves(other)).map(({ info }) => info.name);
   return status.relationships
@@ -30,21 +30,22 @@ export function dutiesOf(pair: Relationship, links: string[], { frontends, divis
     links.filter((link) => partner?.info.links_down.some((entry) => entry.startsWith(`${link}: `))),
   );
   return names.map((frontend, at) => {
-    const duty = (line: Duty["line"], words: string) => ({ frontend, line, words });
+    const duty = (line: Duty["line"], label: string) => ({ frontend, line, label });
     const [own, other, ownDown = [], otherDown = []] = [partners[at], partners[1 - at], down[at], down[1 - at]];
     if (problem) return duty("stands-by", "status unknown");
     if (own?.info.draining) return duty("stands-by", "drained");
     if (!serves(own)) return duty("broken", stateLabel(own?.state ?? "never seen"));
     if (links.length > 0 && ownDown.length === links.length) return duty("broken", "all links down");
-    const but = ownDown.length > 0 ? `, except on ${ownDown.join(", ")}` : "";
+    const exceptions = ownDown.length > 0 ? `, except on ${ownDown.join(", ")}` : "";
     const takenOver = otherDown.filter((link) => !ownDown.includes(link));
     const alone = takenOver.length > 0 ? `, and all clients on ${takenOver.join(", ")}` : "";
     if (!serves(other) || (links.length > 0 && takenOver.length === links.length)) {
-      return duty("answers", `serving all clients${but}`);
+      return duty("answers", `serving all clients${exceptions}`);
     }
-    if (divisions[pair.name] === "any") return duty("answers", `serving any client that reaches it${but}`);
-    if (divisions[pair.name] === "load-balancing") return duty("answers", `serving half of the clients${but}${alone}`);
-    if (at === 0) return duty("answers", `serving all clients${but}`);
+    if (divisions[pair.name] === "any") return duty("answers", `serving any client that reaches it${exceptions}`);
+    if (divisions[pair.name] === "load-balancing")
+      return duty("answers", `serving half of the clients${exceptions}${alone}`);
+    if (at === 0) return duty("answers", `serving all clients${exceptions}`);
     return alone ? duty("answers", `serving clients on ${takenOver.join(", ")}`) : duty("stands-by", "on standby");
   });
 }

@@ -1,17 +1,17 @@
 import { useState } from "react";
 import { useCluster } from "../cluster";
-import { Facts, useFirst } from "../parts/Table";
-import { count, span } from "../words";
-import { fill, fullestFirst, inUse, NEARLY_FULL, type WholePool, wholePools } from "./fill";
+import { Facts, useShowMore } from "../components/Table";
+import { count, duration } from "../format";
 import { Ranges } from "./Ranges";
+import { fullestFirst, inUse, type MergedPool, mergePools, NEARLY_FULL, usage } from "./usage";
 
 export function Pools({ opened }: { opened: string }) {
-  const pools = wholePools(useCluster().pools);
+  const pools = mergePools(useCluster().pools);
   const [filter, setFilter] = useState(opened);
-  const [isByFill, setByFill] = useState(false);
+  const [sortByUsage, setSortByUsage] = useState(false);
   const wanted = filter.trim().toLowerCase();
-  const fitting = pools.filter((pool) => `${pool.pool} ${pool.link ?? ""}`.toLowerCase().includes(wanted));
-  const [shown, more] = useFirst(isByFill ? fullestFirst(fitting) : fitting, "pools", 50);
+  const matching = pools.filter((pool) => `${pool.pool} ${pool.link ?? ""}`.toLowerCase().includes(wanted));
+  const [shown, more] = useShowMore(sortByUsage ? fullestFirst(matching) : matching, "pools", 50);
   return (
     <>
       <h1>Pools</h1>
@@ -20,8 +20,8 @@ export function Pools({ opened }: { opened: string }) {
           Pool or link <input type="search" value={filter} onChange={(event) => setFilter(event.target.value)} />
         </label>
         <label>
-          <input type="checkbox" checked={isByFill} onChange={(event) => setByFill(event.target.checked)} /> Sort by
-          usage
+          <input type="checkbox" checked={sortByUsage} onChange={(event) => setSortByUsage(event.target.checked)} />{" "}
+          Sort by usage
         </label>
         <ul className="legend" aria-label="Legend">
           <li>
@@ -37,15 +37,15 @@ export function Pools({ opened }: { opened: string }) {
       </div>
       {shown.length === 0 && <p className="quiet">No pools found.</p>}
       {shown.map((pool) => (
-        <PoolCard key={pool.id} pool={pool} isFirstOpen={pool.pool === opened} />
+        <PoolCard key={pool.id} pool={pool} defaultOpen={pool.pool === opened} />
       ))}
       {more}
     </>
   );
 }
 
-export function PoolRow({ pool }: { pool: WholePool }) {
-  const [share, used, active] = [fill(pool), inUse(pool), pool.leases.ACTIVE ?? 0];
+export function PoolRow({ pool }: { pool: MergedPool }) {
+  const [share, used, active] = [usage(pool), inUse(pool), pool.leases.ACTIVE ?? 0];
   const width = (leases: number) => ({
     width: `${(100 * leases) / (Number(pool.slots) || used || 1)}%`,
     minWidth: leases && 2,
@@ -56,7 +56,7 @@ export function PoolRow({ pool }: { pool: WholePool }) {
     "no new clients": pool.renew_only,
     "on hold after restore": pool.waits_after_restore,
     "nearly full in one relationship":
-      share < NEARLY_FULL && !pool.retired && pool.parts.some((part) => fill(part) >= NEARLY_FULL),
+      share < NEARLY_FULL && !pool.retired && pool.parts.some((part) => usage(part) >= NEARLY_FULL),
     "closed ranges": pool.closed !== "0",
   };
   const isNearlyFull = share >= NEARLY_FULL && !pool.retired;
@@ -66,8 +66,8 @@ export function PoolRow({ pool }: { pool: WholePool }) {
         <span>
           <strong>{pool.pool}</strong> {isNearlyFull && <span className="tag bad">{share < 1 && "nearly "}full</span>}
           {Object.entries(tags).map(
-            ([name, holds]) =>
-              holds && (
+            ([name, applies]) =>
+              applies && (
                 <span key={name} className="tag warn">
                   {name}
                 </span>
@@ -89,10 +89,10 @@ export function PoolRow({ pool }: { pool: WholePool }) {
   );
 }
 
-function PoolCard({ pool, isFirstOpen }: { pool: WholePool; isFirstOpen: boolean }) {
-  const [isOpen, setOpen] = useState(isFirstOpen);
+function PoolCard({ pool, defaultOpen }: { pool: MergedPool; defaultOpen: boolean }) {
+  const [isOpen, setOpen] = useState(defaultOpen);
   const opens = pool.closed_for_ms?.[1];
-  const until = typeof opens === "number" ? `all available in ${span(opens)}` : "operator action required";
+  const until = typeof opens === "number" ? `all available in ${duration(opens)}` : "operator action required";
   const shares = pool.shares.map(({ frontend, free }) => `${frontend} ${count(free)}`);
   const leases = Object.entries(pool.leases).map(([state, leases]) => `${count(leases)} ${state.toLowerCase()}`);
   return (

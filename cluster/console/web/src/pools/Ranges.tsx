@@ -1,7 +1,7 @@
 import { useCall } from "../api";
-import { Problem } from "../parts/Problem";
-import { Table } from "../parts/Table";
-import { count } from "../words";
+import { Problem } from "../components/Problem";
+import { Table } from "../components/Table";
+import { count } from "../format";
 
 interface Range {
   slice: number;
@@ -14,11 +14,11 @@ interface Range {
   slots: string;
 }
 
-/** The store counts the leases of each range for this, so it is asked less often than for the pools. */
-const PAUSE_MS = 5000;
+/** Each request makes the store count the leases in every range, so ranges are polled less often than pools. */
+const POLL_INTERVAL_MS = 5000;
 
 export function Ranges({ pool }: { pool: string }) {
-  const { answer: ranges, error } = useCall<Range[]>("ranges", { pool }, PAUSE_MS);
+  const { data: ranges, error } = useCall<Range[]>("ranges", { pool }, POLL_INTERVAL_MS);
   const row = ({ first, last, length_bits, state, frontend, leases, slots }: Range) => [
     <code key="range">{`${first === last ? first : `${first} – ${last}`}${length_bits < 128 ? ` (/${length_bits} prefixes)` : ""}`}</code>,
     <span key="state" className={`tag ${state === "closed" ? "warn" : state === "granted" ? "good" : ""}`}>

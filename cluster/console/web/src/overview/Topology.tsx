@@ -1,19 +1,19 @@
-// The cluster in three columns. The boxes say in words all that the lines between them show.
+// Three-column cluster diagram. Everything that the lines show also appears as text in the boxes.
 import type { ReactNode } from "react";
 import { type Frontend, type StoreNode, useCluster } from "../cluster";
-import { ActButton } from "../parts/Act";
-import { useFirst } from "../parts/Table";
-import { count, counted, span, stateLabel, wait } from "../words";
+import { ActionButton } from "../components/Action";
+import { useShowMore } from "../components/Table";
+import { count, duration, latency, plural, stateLabel } from "../format";
 import { dutiesOf, servedAloneBy } from "./duties";
 import { type Line, Lines } from "./Lines";
 
 const LINKS_SHOWN = 5;
 
-export function Picture() {
+export function Topology() {
   const cluster = useCluster();
   const { status, nodes, frontends, pools, problem } = cluster;
   const alarmsFirst = status.relationships.toSorted((a, b) => +(a.state === "NORMAL") - +(b.state === "NORMAL"));
-  const [shown, more] = useFirst(alarmsFirst, "relationships", 8);
+  const [shown, more] = useShowMore(alarmsFirst, "relationships", 8);
   const pairs = shown.map((pair) => {
     const links = [...new Set(pools.flatMap((pool) => (pool.relationship === pair.name && pool.link) || []))];
     return { ...pair, links, duties: dutiesOf(pair, links, cluster) };
@@ -52,15 +52,15 @@ export function Picture() {
               problem ? "" : state === "NORMAL" ? "good" : duties.some((d) => d.line === "answers") ? "warn" : "bad"
             }
           >
-            {duties.map(({ frontend, words }) => (
+            {duties.map(({ frontend, label }) => (
               <p key={frontend}>
-                <strong>{frontend}</strong> {words}
+                <strong>{frontend}</strong> {label}
               </p>
             ))}
             {links.length > 0 && (
               <p className="quiet">
                 Links: {links.slice(0, LINKS_SHOWN).join(", ")}
-                {links.length > LINKS_SHOWN && ` and ${counted(links.length - LINKS_SHOWN, "other link")}`}
+                {links.length > LINKS_SHOWN && ` and ${plural(links.length - LINKS_SHOWN, "other link")}`}
               </p>
             )}
             {state === "RECOVER" && !problem && <p className="quiet">{reason}</p>}
@@ -86,17 +86,17 @@ interface BoxProps {
   name: string;
   state: string;
   tone: string;
-  act?: ReactNode;
+  action?: ReactNode;
   children: ReactNode;
 }
 
-function Box({ kind, name, state, tone, act, children }: BoxProps) {
+function Box({ kind, name, state, tone, action, children }: BoxProps) {
   return (
     <li className={`box ${tone}`} data-box={`${kind} ${name}`}>
       <div className="row">
         <h3>{name}</h3>
         <span className={`tag ${tone}`}>{state}</span>
-        {act}
+        {action}
       </div>
       {children}
     </li>
@@ -106,8 +106,8 @@ function Box({ kind, name, state, tone, act, children }: BoxProps) {
 function NodeBox({ node: { name, address, role, reachable } }: { node: StoreNode }) {
   const { problem, status } = useCluster();
   const isKnown = !problem || !reachable;
-  const act = !problem && reachable && role === "follower" && (
-    <ActButton
+  const action = !problem && reachable && role === "follower" && (
+    <ActionButton
       verb="Make leader"
       subject={name}
       effect="Transfers leadership to this node. Clients are not affected."
@@ -117,7 +117,7 @@ function NodeBox({ node: { name, address, role, reachable } }: { node: StoreNode
   const state = !reachable ? "unreachable" : isKnown ? role : name === status.node ? "last to respond" : "unknown";
   const tone = !reachable ? "bad" : isKnown ? (role === "leader" ? "lead" : "good") : "";
   return (
-    <Box kind="node" name={name} state={state} tone={tone} act={act}>
+    <Box kind="node" name={name} state={state} tone={tone} action={action}>
       <p className="quiet">{address}</p>
     </Box>
   );
@@ -141,19 +141,21 @@ function FrontendBox({ frontend: { info, state, is_heard, answers, wait_us, rese
     ? "The frontend will be granted ranges and resume serving clients."
     : `The frontend will return its ranges, and its partners will serve its clients until you undrain it.${risk}`;
   const request = { act: "drain", frontend: info.name, on: !info.draining };
-  const act = <ActButton verb={info.draining ? "Undrain" : "Drain"} subject={info.name} {...{ effect, request }} />;
+  const action = (
+    <ActionButton verb={info.draining ? "Undrain" : "Drain"} subject={info.name} {...{ effect, request }} />
+  );
   const tone = state === "live" ? "good" : is_heard || state === "stopped" ? "warn" : "bad";
   return (
-    <Box kind="frontend" name={info.name} state={stateLabel(state)} tone={tone} act={act}>
+    <Box kind="frontend" name={info.name} state={stateLabel(state)} tone={tone} action={action}>
       {answers !== null && (
         <p>
-          {count(answers)} replies/s{wait_us !== null && `, p99 ${wait(wait_us)}`}
+          {count(answers)} replies/s{wait_us !== null && `, p99 ${latency(wait_us)}`}
         </p>
       )}
       {reserve && (
         <p className="quiet">
           Reserve: {count(reserve.leases)} in {reserve.pool}
-          {reserve.lasts_ms !== null && `, enough for ${span(reserve.lasts_ms)}`}
+          {reserve.lasts_ms !== null && `, enough for ${duration(reserve.lasts_ms)}`}
         </p>
       )}
       {state === "not heard" && <p className="quiet">No heartbeat. It may still be serving clients.</p>}

@@ -1,28 +1,28 @@
 import { useEffect, useRef, useState } from "react";
 import uPlot from "uplot";
 import { useCluster } from "../cluster";
-import { count, micros, WAIT_MAX_US } from "../words";
+import { count, LATENCY_MAX_US, micros } from "../format";
 
-/** So many colours the styles have, as --series-0 and so on. */
+/** The number of `--series-N` colours in the stylesheet. */
 const COLOURS = 6;
 const MINUTES = [1, 5, 15, 60];
 
 type Values = (number | null)[];
 
-export function Curves() {
+export function Charts() {
   const { points: all, frontends } = useCluster();
   const [minutes, setMinutes] = useState(1);
   const until = (all.at(-1)?.unix_ms ?? Date.now()) / 1000;
   const range: [number, number] = [until - minutes * 60, until];
   const points = all.filter((point) => point.unix_ms / 1000 >= range[0]);
   const times = points.map((point) => point.unix_ms / 1000);
-  const answers = frontends.map(({ info: { name } }): [string, Values] => [
+  const replyRates = frontends.map(({ info: { name } }): [string, Values] => [
     name,
     points.map((point) => (Object.hasOwn(point.answers, name) ? (point.answers[name] ?? null) : null)),
   ]);
-  const waits = ["p50", "p99"].map((name, at): [string, Values] => [
+  const latencies = ["p50", "p99"].map((name, at): [string, Values] => [
     name,
-    points.map(({ waits_us }) => (waits_us[at] ? Math.min(waits_us[at], WAIT_MAX_US) : null)),
+    points.map(({ waits_us }) => (waits_us[at] ? Math.min(waits_us[at], LATENCY_MAX_US) : null)),
   ]);
   return (
     <section className="card" aria-labelledby="curves">
@@ -35,8 +35,8 @@ export function Curves() {
         </select>
       </div>
       <div className="halves">
-        <Chart title="Replies/s" {...{ times, range }} series={answers} words={count} />
-        <Chart title="Response time (slowest frontend)" {...{ times, range }} series={waits} words={micros} />
+        <Chart title="Replies/s" {...{ times, range }} series={replyRates} format={count} />
+        <Chart title="Response time (slowest frontend)" {...{ times, range }} series={latencies} format={micros} />
       </div>
     </section>
   );
@@ -47,19 +47,19 @@ interface ChartProps {
   times: number[];
   range: [number, number];
   series: [string, Values][];
-  words: (value: number) => string;
+  format: (value: number) => string;
 }
 
 const HEIGHT = 150;
 const clock = (seconds: number) => new Date(seconds * 1000).toLocaleTimeString("sv");
 
-function Chart({ title, times, range, series, words }: ChartProps) {
-  const holder = useRef<HTMLDivElement>(null);
+function Chart({ title, times, range, series, format }: ChartProps) {
+  const container = useRef<HTMLDivElement>(null);
   const plot = useRef<uPlot>(null);
-  const [pointed, setPointed] = useState<number | null>(null);
-  const curves = series.length;
+  const [hovered, setHovered] = useState<number | null>(null);
+  const seriesCount = series.length;
   useEffect(() => {
-    const element = holder.current as HTMLElement;
+    const element = container.current as HTMLElement;
     // A canvas cannot use CSS variables. Resolve them on every redraw so that the colours follow the theme.
     const colour = (name: string) => () => {
       element.style.color = `var(--${name})`;
@@ -72,49 +72,49 @@ function Chart({ title, times, range, series, words }: ChartProps) {
       height: HEIGHT,
       legend: { show: false },
       cursor: { y: false, drag: { x: false }, points: { show: false } },
-      hooks: { setCursor: [({ cursor }) => setPointed(cursor.idx ?? null)] },
+      hooks: { setCursor: [({ cursor }) => setHovered(cursor.idx ?? null)] },
       scales: { y: { range: (_plot, _min, max) => [0, Math.max(max * 1.1, 5)] } },
       axes: [
         { ...axis, size: 30, space: 90, values: (_, ticks) => ticks.map(clock) },
-        { ...axis, size: 66, values: (_, ticks) => ticks.map(words) },
+        { ...axis, size: 66, values: (_, ticks) => ticks.map(format) },
       ],
       series: [
         {},
-        ...Array.from({ length: curves }, (_, at) => ({
+        ...Array.from({ length: seriesCount }, (_, at) => ({
           stroke: colour(`series-${at % COLOURS}`),
           width: 2,
           points: { show: false },
         })),
       ],
     };
-    const made = new uPlot(options, undefined, element);
-    plot.current = made;
-    const observer = new ResizeObserver(() => made.setSize({ width: element.clientWidth, height: HEIGHT }));
+    const chart = new uPlot(options, undefined, element);
+    plot.current = chart;
+    const observer = new ResizeObserver(() => chart.setSize({ width: element.clientWidth, height: HEIGHT }));
     observer.observe(element);
     return () => {
       observer.disconnect();
-      made.destroy();
+      chart.destroy();
     };
-  }, [curves, words]);
+  }, [seriesCount, format]);
   useEffect(() => {
     plot.current?.setData([times, ...series.map(([, values]) => values)], false);
     plot.current?.setScale("x", { min: range[0], max: range[1] });
   }, [times, series, range]);
-  const told = (value?: number | null) => (value === null || value === undefined ? "–" : words(value));
+  const label = (value?: number | null) => (value === null || value === undefined ? "–" : format(value));
   const highest = (values: Values) => (values.some((v) => v !== null) ? Math.max(...values.map(Number)) : null);
-  const summary = series.map(([name, values]) => `${name}: max ${told(highest(values))}`).join("; ");
-  const at = pointed ?? times.length - 1;
+  const summary = series.map(([name, values]) => `${name}: max ${label(highest(values))}`).join("; ");
+  const at = hovered ?? times.length - 1;
   return (
     <figure className="chart">
       <figcaption>{title}</figcaption>
-      <div ref={holder} role="img" aria-label={`${title}. ${summary}`} />
+      <div ref={container} role="img" aria-label={`${title}. ${summary}`} />
       <ul className="legend">
         {series.map(([name, values], index) => (
           <li key={name}>
-            <i style={{ background: `var(--series-${index % COLOURS})` }} /> {name}: {told(values[at])}
+            <i style={{ background: `var(--series-${index % COLOURS})` }} /> {name}: {label(values[at])}
           </li>
         ))}
-        {pointed !== null && <li className="quiet">at {clock(times[at] ?? 0)}</li>}
+        {hovered !== null && <li className="quiet">at {clock(times[at] ?? 0)}</li>}
       </ul>
     </figure>
   );

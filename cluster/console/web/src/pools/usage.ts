@@ -1,10 +1,10 @@
-// How full pools are.
+// Pool usage.
 import type { Pool } from "../cluster";
 
-/** From this fill on the store calls a pool nearly full. */
+/** The store's threshold for a nearly full pool. */
 export const NEARLY_FULL = 0.95;
 
-/** All that no new client can get. */
+/** The number of addresses or prefixes unavailable to new clients. */
 export function inUse({ leases, set_aside }: Pool): number {
   return Object.entries(leases).reduce(
     (sum, [state, count]) => sum + (state.startsWith("FREE") ? 0 : count),
@@ -12,23 +12,23 @@ export function inUse({ leases, set_aside }: Pool): number {
   );
 }
 
-export const fill = (pool: Pool) => Math.min(1, inUse(pool) / Number(pool.slots) || 0);
+export const usage = (pool: Pool) => Math.min(1, inUse(pool) / Number(pool.slots) || 0);
 
-export const fullestFirst = (pools: WholePool[]) =>
-  pools.toSorted((a, b) => +a.retired - +b.retired || fill(b) - fill(a));
+export const fullestFirst = (pools: MergedPool[]) =>
+  pools.toSorted((a, b) => +a.retired - +b.retired || usage(b) - usage(a));
 
-export interface WholePool extends Pool {
+export interface MergedPool extends Pool {
   parts: Pool[];
 }
 
-/** The name in the network file. Under `auto` the store cuts a pool into the parts `NAME#0` and so on. */
-export const writtenName = (name: string) => name.split("#")[0] as string;
+/** The name in the network file. With `auto`, the store splits a pool into parts named `NAME#0` and so on. */
+export const configuredName = (name: string) => name.split("#")[0] as string;
 
-/** Pools as the network file has them: the sums of their parts. */
-export function wholePools(pools: Pool[]): WholePool[] {
+/** Sums the parts of each pool in the network file. */
+export function mergePools(pools: Pool[]): MergedPool[] {
   const groups = new Map<string, Pool[]>();
   for (const pool of pools) {
-    const key = `${writtenName(pool.pool)} ${pool.retired}`;
+    const key = `${configuredName(pool.pool)} ${pool.retired}`;
     groups.set(key, [...(groups.get(key) ?? []), pool]);
   }
   return [...groups.values()].map((parts) => {
@@ -40,7 +40,7 @@ export function wholePools(pools: Pool[]): WholePool[] {
     return {
       ...first,
       parts,
-      pool: writtenName(first.pool),
+      pool: configuredName(first.pool),
       relationship: parts.map((part) => part.relationship).join(", "),
       shrinking: parts.some((part) => part.shrinking),
       waits_after_restore: parts.some((part) => part.waits_after_restore),

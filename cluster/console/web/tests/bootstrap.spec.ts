@@ -5,7 +5,7 @@ import { Site } from "./site";
 test("a new site gets its first network from the editor, and a pool under auto has one bar", async ({ page }) => {
   const site = new Site(1);
   try {
-    await site.begin();
+    await site.setUp();
     await page.goto(await site.console("console", ["-c", "admin.toml", "--no-browser"]));
     await expect(box(page, "fe-a")).toContainText("waiting for configuration");
     await expect(box(page, "fe-b")).toContainText("waiting for configuration");
@@ -22,6 +22,6 @@ test("a new site gets its first network from the editor, and a pool under auto h
     await page.getByRole("button", { name: "Drain: fe-b" }).click();
     await expect(page.getByRole("dialog")).toContainText("No partner is available for auto-0");
   } finally {
-    await site.end();
+    await site.tearDown();
   }
 });

@@ -2,7 +2,7 @@
 
 const grouped = new Intl.NumberFormat("en");
 
-/** A pool may have 2^64 addresses, and nobody reads twenty digits. */
+/** Abbreviates very large counts, since a pool may have 2^64 addresses. */
 export function count(value: number | string): string {
   const number = Number(value);
   if (number < 1e12) return grouped.format(number);
@@ -10,7 +10,7 @@ export function count(value: number | string): string {
   return Math.abs(bits - Math.round(bits)) < 1e-6 ? `2^${Math.round(bits)}` : number.toExponential(1);
 }
 
-export const counted = (number: number, what: string) => `${count(number)} ${what}${number === 1 ? "" : "s"}`;
+export const plural = (number: number, what: string) => `${count(number)} ${what}${number === 1 ? "" : "s"}`;
 
 const UNITS = [
   ["d", 86_400],
@@ -19,8 +19,8 @@ const UNITS = [
   ["s", 1],
 ] as const;
 
-/** The two largest units. */
-export function span(ms: number): string {
+/** Formats a duration using its two largest units. */
+export function duration(ms: number): string {
   const seconds = Math.round(Math.abs(ms) / 1000);
   const at = UNITS.findIndex(([, length]) => seconds >= length);
   const [unit, length] = UNITS[at] ?? ["s", 1];
@@ -29,20 +29,20 @@ export function span(ms: number): string {
   return `${Math.floor(seconds / length)} ${unit}${rest ? ` ${rest} ${next[0]}` : ""}`;
 }
 
-/** Frontends count waits in steps, and this is the end of the last one. */
-export const WAIT_MAX_US = 5_000_000;
+/** Upper bound of the last bucket in the frontends' latency histogram. */
+export const LATENCY_MAX_US = 5_000_000;
 
 export function micros(us: number): string {
   return us < 1000 ? `${us} µs` : us < 1e6 ? `${us / 1000} ms` : `${us / 1e6} s`;
 }
 
-export const wait = (us: number) => (us > WAIT_MAX_US ? `> ${micros(WAIT_MAX_US)}` : `≤ ${micros(us)}`);
+export const latency = (us: number) => (us > LATENCY_MAX_US ? `> ${micros(LATENCY_MAX_US)}` : `≤ ${micros(us)}`);
 
-// Swedish has the order of ISO 8601, with a space for the T.
+// The Swedish locale gives ISO 8601 with a space instead of the T.
 const local = new Intl.DateTimeFormat("sv", { dateStyle: "short", timeStyle: "medium" });
 
 /** In the browser's time zone. */
-export const moment = (iso: string | null) => (iso ? local.format(new Date(iso)) : "");
+export const dateTime = (iso: string | null) => (iso ? local.format(new Date(iso)) : "");
 
 export const colons = (hex: string) => hex.replace(/(..)(?=.)/g, "$1:");
 
@@ -59,4 +59,4 @@ const STATE_LABELS = new Map([
 /** The label for a frontend's `state`, whose JSON values are stable. */
 export const stateLabel = (state: string) => STATE_LABELS.get(state) ?? state;
 
-export const sentence = (text: string) => text.charAt(0).toUpperCase() + text.slice(1);
+export const capitalize = (text: string) => text.charAt(0).toUpperCase() + text.slice(1);

@@ -1,7 +1,7 @@
-import { sentence } from "../words";
+import { capitalize } from "../format";
 
-/** The words of an error, with what stands between backticks as code. */
-export function Said({ children }: { children: string }) {
+/** Renders a message, with backticked text as code. */
+export function Message({ children }: { children: string }) {
   // biome-ignore lint/suspicious/noArrayIndexKey: the parts never change their order
   return children.split("`").map((part, at) => (at % 2 ? <code key={at}>{part}</code> : part));
 }
@@ -10,7 +10,7 @@ export function Problem({ children }: { children?: string }) {
   if (!children) return null;
   return (
     <p className="note bad" role="alert">
-      <Said>{sentence(children)}</Said>
+      <Message>{capitalize(children)}</Message>
     </p>
   );
 }

@@ -1,8 +1,8 @@
 import { type ReactNode, useState } from "react";
-import { count } from "../words";
+import { count } from "../format";
 
 /** The first items of a list that may be long, and a button for more. */
-export function useFirst<T>(items: T[], what: string, step: number): [T[], ReactNode] {
+export function useShowMore<T>(items: T[], what: string, step: number): [T[], ReactNode] {
   const [shown, setShown] = useState(step);
   const more = items.length > shown && (
     <button type="button" onClick={() => setShown(shown * 2)}>
@@ -12,9 +12,9 @@ export function useFirst<T>(items: T[], what: string, step: number): [T[], React
   return [items.slice(0, shown), more];
 }
 
-/** A table that scrolls by itself where the screen is narrow. */
+/** A table that scrolls horizontally on narrow screens. */
 export function Table({ what, head, rows }: { what: string; head: string[]; rows: ReactNode[][] }) {
-  const [shown, more] = useFirst(rows, what, 25);
+  const [shown, more] = useShowMore(rows, what, 25);
   return (
     <>
       {/* biome-ignore lint/a11y/noNoninteractiveTabindex: the keyboard must be able to scroll it */}
@@ -44,7 +44,7 @@ export function Table({ what, head, rows }: { what: string; head: string[]; rows
   );
 }
 
-/** Named values. Those that are empty are left out. */
+/** A list of labelled values. Empty values are omitted. */
 export function Facts({ facts }: { facts: Record<string, ReactNode> }) {
   const known = Object.entries(facts).filter(([, value]) => value || value === 0);
   return (
