@@ -3,7 +3,7 @@ use std::error::Error;
 use std::fs;
 use std::path::PathBuf;
 
-/// High-volume message fields that are generated as raw bytes. The wire format is unchanged. See `convert/direct`.
+/// High-volume message fields that are generated as raw bytes. The wire format is unchanged. See `lease/direct`.
 const KEPT_ENCODED: [(&str, &str); 3] =
     [("StoreEvent", "lease"), ("SessionBatch", "updates"), ("LoadChunk", "leases")];
 /// Descriptor type number of `bytes`.

@@ -1,6 +1,6 @@
 //! Tables of the network file's single-value keys: notation, Protobuf field and default.
 //!
-//! The tables drive file parsing and formatting (in `cluster`), [`super::fill_defaults`] and
+//! The tables drive file parsing and formatting (in `cluster/config`), [`super::fill_defaults`] and
 //! [`super::check_complete`]. A test compares their defaults with `docs/reference/network-file.md`. Keys are parsed
 //! in table order. Keys that set several fields, or contain names or lists, are handled separately.
 

@@ -8,7 +8,7 @@ pub(super) const LEASES_PER_CLIENT: u32 = 8;
 /// malicious.
 pub(super) const DECLINES_PER_CLIENT: u32 = 8;
 /// Default maximum leases per link: more than any site needs, but prevents memory exhaustion by rotating DUIDs. Store
-/// nodes use it to discard free records (`machine/leases/table`), so changing it requires a new log format.
+/// nodes use it to discard free records (`machine/rules/leases/writer`), so changing it requires a new log format.
 pub(super) const LEASES_PER_LINK: u32 = 1 << 21;
 /// Default maximum messages per client in 20 s. Twice the client-side limit of RFC 9915 §14.1, because two relays on
 /// a link each forward a copy.

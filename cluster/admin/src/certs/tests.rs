@@ -1,4 +1,4 @@
-//! Tests of `leasehold certs` and of loading its output. Handshakes are tested in `proto`.
+//! Tests of `leasehold certs` and of loading its output. Handshakes are tested in `proto/grpc`.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;

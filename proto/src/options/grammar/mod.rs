@@ -1,4 +1,4 @@
-//! The type grammar: what the data of an option looks like, for the catalogue and for options that operators define.
+//! The grammar of option data types, for built-in and operator-defined options.
 //!
 //! A type is rejected if its data could not be decoded: a field without a fixed or stated length must be the last one
 //! in its record. `docs/reference/options.md` explains the grammar; in short:

@@ -1,4 +1,4 @@
-//! Single-pass parser for option types. Nesting is limited to [`super::DEPTH_MAX`].
+//! Single-pass parser for option types. Nesting is limited to [`DEPTH_MAX`].
 
 use super::{Count, Field, SubOption, Type};
 

@@ -234,7 +234,7 @@ fn make_private(root: &Path) -> io::Result<()> {
     }
     let path = root.display();
     if mode & STICKY != 0 {
-        // All users share this folder, like /tmp. Its rights stay as they are, since others need them.
+        // Leave the permissions unchanged, because other users need them.
         // Log reference: The data directory is shared by all users, like `/tmp`. Set `data` to a dedicated
         // directory.
         tracing::warn!(

@@ -1,6 +1,6 @@
 //! Applies a session's update to the store's record: R1, R2, R3, R5, R7, and R4's rejection of late updates.
 //!
-//! Mirrors the real machine (`machine/leases`).
+//! Mirrors the real machine (`machine/rules/leases`).
 
 use super::config::Sabotage;
 use super::milestone::Milestone;

@@ -272,7 +272,7 @@ fn both_partners_can_be_marked_down_on_one_link() {
                 FromStore::Liveness(l) if l.frontend == name(of) => Some(l.links_down.len()),
                 _ => None,
             });
-            // The frontends then exclude neither partner; see their `decision_table` test.
+            // The frontends then exclude neither partner; see their `fo_910_decision_table` test.
             assert_eq!(last, Some(1));
         }
     }

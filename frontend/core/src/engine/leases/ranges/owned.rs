@@ -312,7 +312,7 @@ impl OwnedRange {
     }
 
     /// Finds a free slot of one kind, searching from `start`: a hash, or 0 for the lowest slot. Ranges without a map
-    /// use `is_kept` to identify kept slots.
+    /// use `check.is_kept` to identify kept slots.
     pub(super) fn pick(
         &self,
         geometry: &Geometry,

@@ -1,7 +1,7 @@
 //! Incrementally releases what retired and truncated pools still hold.
 //!
-//! A free record is always dropped before another pool may grant its address. Each apply makes at most [`STEP_MAX`]
-//! changes here.
+//! A free record is always dropped before another pool may grant its address. Each apply makes at most
+//! [`STEP_MAX`](crate::machine::STEP_MAX) changes here.
 
 use super::successors::{ActivePools, active_pools, migrate_lease, successor_of};
 use crate::machine::outcome::Applied;
