@@ -171,7 +171,15 @@ impl Leases {
             .filter(|r| r.state() == LeaseState::Active && self.blocks_reuse(r))?;
         let now_at_most = self.session.cluster_time_at_most(now)?;
         let known = record.known();
-        let left = Lifetime::from_duration_floor(known.valid_until.saturating_since(now_at_most));
+        let mut left = known.valid_until.saturating_since(now_at_most);
+        // R4: an imported lease can outlast this session's full expiry, after which the store frees it if it has ended.
+        if let Some(pool) = self.own_network().pool(known.pool) {
+            let mclt = pool.mclt.as_duration();
+            let by_deadline = self.session.time().deadline(pool).map(|at| (at + mclt).saturating_since(now));
+            let by_ack = (known.acked_until + mclt).saturating_since(now_at_most);
+            left = left.min(by_ack.max(by_deadline.unwrap_or_default()));
+        }
+        let left = Lifetime::from_duration_floor(left);
         if left == Lifetime::ZERO {
             return None;
         }

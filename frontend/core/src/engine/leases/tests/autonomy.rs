@@ -285,3 +285,17 @@ fn sv_210_stopping_session_does_not_answer_renewals() {
     fx.leases.start_shutdown(fx.now());
     assert_eq!(fx.remaining(1, prefix), None, "T1 and T2 would equal the remaining lifetime");
 }
+
+#[test]
+fn r4_imported_lease_is_not_confirmed_beyond_full_expiry() {
+    let mut fx = Fixture::ready();
+    let mut imported = fx.record(address(200), 1, LeaseState::Active, fx.cluster());
+    imported.valid_until = fx.cluster().after_lifetime(Lifetime::from_wire(365 * 86_400));
+    fx.lease(&imported);
+    fx.disconnect();
+    let autonomy = fx.leases.own_network().pool(POOL).unwrap().autonomy;
+    fx.ms += u64::try_from(autonomy.as_millis()).unwrap();
+    assert!(fx.remaining(1, address(200)).unwrap().valid.to_wire() <= 3600, "at most the MCLT");
+    fx.ms += HOUR;
+    assert_eq!(fx.remaining(1, address(200)), None, "the store may have freed it");
+}
