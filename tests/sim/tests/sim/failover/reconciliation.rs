@@ -37,7 +37,7 @@ fn fo_807_r9_next_renewal_resolves_two_addresses_for_one_binding() {
     assert_ne!(at_a, at_b);
     pair.heal("fe-a");
     pair.heal("fe-b");
-    pair.advance(secs(5));
+    pair.advance(secs(20));
     assert_eq!((pair.state(at_a), pair.state(at_b)), (Some(LeaseState::Active), Some(LeaseState::Active)));
     let kinds: Vec<_> = pair.machine.conflicts().map(|(_, c)| c.kind.clone()).collect();
     assert!(matches!(kinds[..], [ConflictKind::TwoAddresses { .. }]), "{kinds:?}");

@@ -224,6 +224,7 @@ fn sv_157_former_class_member_is_moved_at_renewal() {
         assert!(again.na().lifetimes_of(&new[0]).is_some_and(|(_, valid)| valid > 0));
         assert!(!is_released(&mut fx, &address));
         fx.commit();
+        fx.wait(60_000);
         // This Reply arrives. Leases that the client no longer lists are released (R9).
         let later = fx.send(renewal("known", &[&new[0]], &[&new[1]])).expect("a Reply");
         assert_eq!(

@@ -198,6 +198,7 @@ fn r9_old_lease_is_released_once_client_stops_listing_it() {
     let first = fx.send(renew(&[&address], &[&delegated])).expect("a Reply");
     let new = successor(&first.na().leases, &address).to_string();
     fx.commit();
+    fx.wait(60_000);
     fx.send(Msg::renew().na(1, &[&new])).expect("a Reply");
     fx.drain();
     let released = fx.to_store.iter().any(|message| match message {

@@ -181,11 +181,27 @@ fn sv_334_exhaustion_status_is_inside_ia() {
 }
 
 #[test]
+fn r9_delayed_renew_does_not_release_a_newer_lease() {
+    let (mut fx, newer) = (Fixture::new(), "2001:db8:1::1810");
+    let older = fx.send(Msg::request().na(1, &[])).expect("a Reply").na().one().to_string();
+    fx.commit();
+    fx.wait(60_000);
+    // The partner answers a Renew with another address, while this frontend's copy is still in the network.
+    fx.lease(newer, DUID, 1, LeaseState::Active);
+    fx.wait(4000);
+    fx.send(Msg::renew().na(1, &[&older])).expect("a Reply");
+    fx.commit();
+    let reply = fx.send(Msg::request().na(1, &[])).expect("a Reply");
+    assert!(reply.na().lifetimes_of(newer).is_some(), "the client still uses it");
+}
+
+#[test]
 fn r9_leases_of_the_binding_that_the_client_does_not_use_are_released() {
     let mut fx = Fixture::new();
     let leased = fx.send(Msg::request().na(1, &[])).expect("a Reply").na().one().to_string();
     fx.commit();
     fx.lease("2001:db8:1::1810", DUID, 1, LeaseState::Active);
+    fx.wait(60_000);
     let reply = fx.send(Msg::renew().na(1, &["2001:db8:1::1810"])).expect("a Reply");
     assert_eq!(reply.na().one(), prefix("2001:db8:1::1810"));
     fx.commit();

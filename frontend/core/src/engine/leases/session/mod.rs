@@ -210,6 +210,10 @@ impl Session {
         self.time.now_at_most(now, &self.timing)
     }
 
+    pub(super) fn timing(&self) -> Timing {
+        self.timing
+    }
+
     pub(super) fn time(&self) -> &SessionTime {
         &self.time
     }

@@ -9,6 +9,7 @@ use leasehold_proto::sabotage::{Mechanism, is_off};
 use leasehold_proto::time::{ClusterTime, LocalTime};
 use leasehold_proto::types::Prefix;
 use smallvec::SmallVec;
+use std::time::Duration;
 
 impl LeaseTable {
     /// Returns false if the lease does not belong to this IA or the session is closed.
@@ -66,9 +67,17 @@ impl LeaseTable {
         // Fast path for nearly every renewal.
         let Some(first) = unsettled.next() else { return };
         let changing: SmallVec<[Prefix; 2]> = std::iter::once(first).chain(unsettled).collect();
+        // The renewal says nothing about a lease whose Reply may have reached the client after the renewal was sent.
+        let timing = session.timing();
+        let round_trip =
+            Duration::from_millis(u64::from(timing.send_ms) + 2 * u64::from(timing.packet_delay_ms));
+        let is_old =
+            |contact| session.cluster_time_at_most(now).is_some_and(|now| now > contact + round_trip);
         for prefix in changing {
             if !used.contains(&prefix) {
-                if !is_off(Mechanism::UnusedReleased) {
+                if self.records.of(prefix).is_some_and(|r| is_old(r.contact()))
+                    && !is_off(Mechanism::UnusedReleased)
+                {
                     self.release(session, now, ia, prefix);
                 }
             } else if let Some(at) = self.records.find(prefix) {

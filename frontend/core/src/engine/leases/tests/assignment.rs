@@ -240,6 +240,7 @@ fn r9_unused_leases_are_released() {
     let mut known = SmallVec::new();
     fx.leases.records().leases_of(IaRef::of(&key), &mut known);
     assert_eq!(known.len(), 2);
+    fx.ms += 60_000;
     fx.leases.release_unused(fx.now(), IaRef::of(&key), &[address(200)]);
     assert_eq!(
         (fx.state(mine), fx.state(address(200))),
