@@ -17,9 +17,9 @@ pub enum Cause {
     Any,
     /// The relationship has no partner.
     Standalone,
-    /// The partner is down or has been replaced.
+    /// The partner is down.
     PartnerDown,
-    /// The partner has just joined the relationship and sent no binding update.
+    /// The partner was replaced while the message was held.
     NewPartner,
     /// The store reports that the partner is not serving this link (RFC 7031 §4.7).
     PartnerLinkDown,
@@ -29,7 +29,7 @@ pub enum Cause {
     Elapsed,
     /// The client retransmitted a deferred message.
     Retransmitted,
-    /// The partner did not act on a deferred Release or Decline.
+    /// The partner did not act on a deferred Renew, Rebind, Release or Decline.
     Unhandled,
 }
 

@@ -122,10 +122,9 @@ impl Engine {
                 Notification::CaughtUp => self.handler(now, replies).on_caught_up(),
                 Notification::Network => {
                     if let Some(network) = self.leases.network() {
-                        let before =
-                            self.local.set_network(network.clone(), self.leases.session().frontend());
+                        self.local.set_network(network.clone(), self.leases.session().frontend());
                         self.ignored_relays.reset();
-                        self.handler(now, replies).on_network_change(before.as_ref());
+                        self.handler(now, replies).on_network_change();
                     }
                 }
                 // Only changes that give this frontend more to answer: it came up, or another frontend went down.

@@ -58,7 +58,8 @@ valid_lifetime = "1h"
 }
 
 fn auto_network(link_ids: &[u16], frontends: &[&str]) -> String {
-    format!("{}\n[auto]\nfrontends = {frontends:?}\n", links(link_ids))
+    // The clients renew every second. A frontend covers for its partner only if that exceeds the packet delay.
+    format!("{}\n[timing]\nflight = \"250ms\"\n[auto]\nfrontends = {frontends:?}\n", links(link_ids))
 }
 
 fn apply(cluster: &mut LocalCluster, text: &str) {

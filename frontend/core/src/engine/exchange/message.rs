@@ -1,8 +1,9 @@
 //! A decoded message with its origin, and the leases that it lists. Every step reads these.
 
 use crate::codec::{ClientMessage, Ia, IaKind, IaLease, RelayChain};
+use crate::engine::leases::IaRef;
 use crate::engine::packet::Packet;
-use leasehold_proto::types::Prefix;
+use leasehold_proto::types::{Iaid, LinkId, Prefix};
 use smallvec::SmallVec;
 
 /// A message with its relay chain and packet.
@@ -45,4 +46,26 @@ pub(super) fn distinct_prefixes(ia: &Ia<'_>) -> Prefixes {
 pub(super) fn length_hint(ia: &Ia<'_>) -> Option<u8> {
     let bare = ia.leases().find(|lease| ia.kind == IaKind::Pd && lease.bits == 0 && lease.len_bits > 0);
     bare.map(|lease| lease.len_bits)
+}
+
+pub(super) fn ias_of<'m>(link: LinkId, message: &'m ClientMessage<'_>) -> impl Iterator<Item = IaRef<'m>> {
+    let duid = message.client_id.unwrap_or_default();
+    message.ias.iter().map(move |ia| IaRef {
+        link,
+        duid,
+        kind: ia.kind,
+        iaid: Iaid(ia.iaid),
+        client_hash: None,
+        limits: None,
+    })
+}
+
+/// The leases listed in a message, each with its IA.
+pub(super) fn listed_by_ia<'m>(
+    link: LinkId,
+    message: &'m ClientMessage<'_>,
+) -> impl Iterator<Item = (IaRef<'m>, Prefix)> {
+    ias_of(link, message)
+        .zip(&message.ias)
+        .flat_map(|(ia_ref, ia)| listed_prefixes(ia).map(move |prefix| (ia_ref, prefix)))
 }

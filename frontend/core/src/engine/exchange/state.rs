@@ -4,11 +4,9 @@ use super::admit::access::RateLimiter;
 use super::locate::LinkTraffic;
 use super::reconfigure::Reconfigures;
 use super::reply::pending::PendingReplies;
-use super::responder::deferred::DeferredClients;
+use super::responder::attempt::Unanswered;
 use super::responder::hold_queue::{HoldQueue, Wakeup};
-use super::responder::new_partners::NewPartners;
 use super::responder::offers::PartnerOffers;
-use super::responder::recent::RecentMap;
 use leasehold_proto::reconfigure::ReconfigureSecret;
 use leasehold_proto::session::LinkReport;
 use leasehold_proto::time::LocalTime;
@@ -28,10 +26,7 @@ pub(crate) struct Exchange {
     pub(super) link_traffic: LinkTraffic,
     /// Clients that may have an offer from a partner with which communication is interrupted.
     pub(super) partner_offers: PartnerOffers,
-    pub(super) deferred_clients: DeferredClients,
-    /// When each first transmission was deferred to a possibly better informed partner, by message key.
-    pub(super) first_copies: RecentMap<LocalTime>,
-    pub(super) new_partners: NewPartners,
+    pub(super) unanswered: Unanswered,
     pub(super) rates: RateLimiter,
     pub(super) reconfigures: Reconfigures,
 }
@@ -45,9 +40,7 @@ impl Exchange {
             message_hash: SipHasher13::new_with_key(hash_key),
             link_traffic: LinkTraffic::default(),
             partner_offers: PartnerOffers::default(),
-            deferred_clients: DeferredClients::default(),
-            first_copies: RecentMap::default(),
-            new_partners: NewPartners::default(),
+            unanswered: Unanswered::default(),
             rates: RateLimiter::default(),
             reconfigures: Reconfigures::default(),
         }

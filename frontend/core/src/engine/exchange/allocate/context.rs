@@ -70,8 +70,9 @@ pub(crate) struct Context<'a, 'm> {
     pub(crate) may_wait: bool,
     /// The message was held, so the client may have sent newer ones.
     pub(crate) was_held: bool,
-    /// Stay silent rather than answer from stale data: the partner may know more, and the client will retransmit.
-    pub(crate) defers_first_copy: bool,
+    pub(crate) is_retransmission: bool,
+    /// This frontend is disconnected from the store, or has not yet read the events that it missed.
+    pub(crate) may_be_stale: bool,
 }
 
 impl<'a> Context<'a, '_> {
@@ -197,5 +198,6 @@ pub(crate) struct Name {
 /// Fails for a first transmission while this frontend is disconnected: the partner may know more, and its Reply must
 /// not lose the race. The retransmission is answered.
 pub(super) fn defer_first_copy(cx: &Context<'_, '_>) -> Result<(), Discard> {
-    if cx.defers_first_copy { Err(Discard::UnrecordedLease) } else { Ok(()) }
+    let defers = cx.may_be_stale && !cx.is_retransmission && cx.relationship.secondary.is_some();
+    if defers { Err(Discard::UnrecordedLease) } else { Ok(()) }
 }

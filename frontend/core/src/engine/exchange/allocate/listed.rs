@@ -172,7 +172,7 @@ fn classify_unrecorded(cx: &Context<'_, '_>, leases: &Leases, ia: IaRef<'_>, pre
         {
             // A partner that is merely disconnected answers the first Renew, which would leave the client with two
             // leases.
-            let is_first = cx.message.kind == MessageKind::Renew && cx.message.elapsed_ms() == 0;
+            let is_first = cx.message.kind == MessageKind::Renew && !cx.is_retransmission;
             if is_first && owner != Owner::Closed {
                 ListedLease::Unknown(Discard::NotOurs)
             } else {

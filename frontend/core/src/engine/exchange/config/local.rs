@@ -23,11 +23,9 @@ impl LocalNetwork {
         self.pair_interfaces();
     }
 
-    /// Replaces the configuration and returns the previous one.
-    pub(crate) fn set_network(&mut self, network: Arc<Network>, frontend: &FrontendId) -> Option<Topology> {
-        let before = self.topology.replace(Topology::new(network, frontend));
+    pub(crate) fn set_network(&mut self, network: Arc<Network>, frontend: &FrontendId) {
+        self.topology = Some(Topology::new(network, frontend));
         self.pair_interfaces();
-        before
     }
 
     /// Maps interfaces to configured links, skipping those whose link is unknown.

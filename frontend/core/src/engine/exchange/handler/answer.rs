@@ -3,12 +3,10 @@
 //! The message is held instead if an adoption or inquiry must finish first (R7). A Reply that must wait for a commit
 //! is queued as pending.
 
-use super::partial::{may_change_server, served_ias};
 use super::trigger::{Disposition, Trigger};
 use super::{Handler, trace_event};
 use crate::codec::wire::opt;
 use crate::codec::{Discard, MessageKind, TemporaryIa};
-use crate::engine::counters::Cause;
 use crate::engine::exchange::admit::classes::{
     Classes, ClientProfile, Environment, classify, lifetimes_of, name_by_rule, preference_of,
 };
@@ -20,9 +18,11 @@ use crate::engine::exchange::config::topology::LinkAndServer;
 use crate::engine::exchange::message::Sender;
 use crate::engine::exchange::reply::pending::ReplyMeta;
 use crate::engine::exchange::reply::{encode, legacy};
+use crate::engine::exchange::responder::attempt::Attempt;
 use crate::engine::exchange::responder::hold_queue::WaitReason;
-use crate::engine::exchange::responder::selection::{Claim, other_servers};
-use crate::engine::leases::{NoLease, ReplyEffects};
+use crate::engine::exchange::responder::rule::{Deferral, Hold, Rule};
+use crate::engine::exchange::responder::selection::{Claim, Selection, other_servers};
+use crate::engine::leases::{Leases, NoLease, ReplyEffects};
 use leasehold_proto::network::auto::configured_name;
 use smallvec::SmallVec;
 use std::cell::{Cell, OnceCell};
@@ -37,6 +37,7 @@ struct Inbound<'a, 'm> {
     profile: &'a ClientProfile,
     temporary: &'a [TemporaryIa<'m>],
     trigger: Trigger<'a>,
+    attempt: Attempt,
     effects: &'a ReplyEffects,
 }
 
@@ -49,9 +50,9 @@ impl Handler<'_> {
         profile: &ClientProfile,
         trigger: Trigger<'_>,
     ) -> Result<Disposition, Discard> {
-        let Claim { at, key, cause, went_unanswered } = claimed;
+        let Claim { at, key, went_unanswered, .. } = claimed;
         let effects = ReplyEffects::default();
-        let mut outcome = self.reply(at, sender, profile, cause, trigger, &effects);
+        let mut outcome = self.reply(claimed, sender, profile, trigger, &effects);
         let should_wait = match (outcome, sender.message.client_id) {
             // Already held for this reason. The caller puts it back with its original arrival time, so that the total
             // wait does not grow.
@@ -70,8 +71,11 @@ impl Handler<'_> {
             }
             // The store may be back before the client retransmits.
             (Err(Discard::UnrecordedLease), Some(duid))
-                if matches!(trigger, Trigger::Arrived | Trigger::CaughtUp { .. })
-                    && !self.leases.session().is_replay_complete() =>
+                if matches!(
+                    trigger,
+                    Trigger::Arrived
+                        | Trigger::Deferred { deferral: Deferral { hold: Hold::CatchUp, .. }, .. }
+                ) && !self.leases.session().is_replay_complete() =>
             {
                 let client = self.leases.records().client_hash(at.link_id(), duid);
                 self.hold(key, WaitReason::Decision(client), sender.packet)
@@ -92,14 +96,13 @@ impl Handler<'_> {
         let effects = ReplyEffects::default();
         match outcome {
             Err(Discard::AdoptionPending) => {
-                outcome = self.reply(at, sender, profile, cause, Trigger::Undecided, &effects);
+                outcome = self.reply(claimed, sender, profile, Trigger::Undecided, &effects);
             }
             Err(Discard::RangePending) => {
                 outcome = self.reply(
-                    at,
+                    claimed,
                     sender,
                     profile,
-                    cause,
                     Trigger::RangeTimeout { is_decided: true },
                     &effects,
                 );
@@ -118,29 +121,24 @@ impl Handler<'_> {
     /// Plans and encodes the reply, and queues it if it must wait for a commit.
     fn reply(
         &mut self,
-        at: LinkAndServer<'_>,
+        Claim { at, cause, attempt, .. }: Claim<'_>,
         sender: Sender<'_, '_>,
         profile: &ClientProfile,
-        cause: Option<Cause>,
         trigger: Trigger<'_>,
         effects: &ReplyEffects,
     ) -> Result<Disposition, Discard> {
         let Sender { message, relay, packet } = sender;
         let obeys_rfc_8415 = at.topology.network().legacy;
         let temporary = if obeys_rfc_8415 { legacy::temporary_ias(message)? } else { SmallVec::new() };
-        let inbound = Inbound { sender, profile, temporary: &temporary, trigger, effects };
+        let inbound = Inbound { sender, profile, temporary: &temporary, trigger, attempt, effects };
         let mut cx = self.context(at, inbound);
         let records_leases = message.kind == MessageKind::Request || message.rapid_commit;
         if records_leases && !encode::has_room(&cx, packet.bytes.len(), self.replies.begin()) {
             return Err(Discard::ReplyTooLong);
         }
         let before = self.trace.event().is_some().then(|| trace_event::before(&cx, self.leases));
-        cx.defers_first_copy = !self.leases.session().is_replay_complete() && self.is_first_copy(&cx, cause);
         let planned = plan_response(&cx, self.leases);
-        if cx.defers_first_copy && matches!(planned, Err(Discard::UnrecordedLease)) {
-            self.record_first_copy(&cx);
-        }
-        if cx.effects.awaited_ranges() != [None; 2] {
+        if effects.awaited_ranges() != [None; 2] {
             return Err(Discard::RangePending);
         }
         let mut plan = match planned {
@@ -150,8 +148,12 @@ impl Handler<'_> {
             Err(reason) => return Err(reason),
         };
         let is_partial = plan.retry_soon || effects.has_skipped_pool();
-        if is_partial && !plan.assigns_nothing() && self.should_defer_partial(at, sender, cx.client_hash) {
-            return Err(Discard::RangesDry);
+        if is_partial && !plan.assigns_nothing() {
+            let selection = Selection::new(self.leases, at, cx.duid, relay.map(|_| packet.source.to_bits()));
+            let selection = &Selection { attempt, ..selection };
+            if (Rule { now: self.now, leases: self.leases, at, message, selection }).withholds_partial() {
+                return Err(Discard::RangesDry);
+            }
         }
         // Plan and context are large. They are replaced only for the rare client that another relationship serves.
         if message.kind == MessageKind::Solicit
@@ -160,9 +162,7 @@ impl Handler<'_> {
             if let Some((others_plan, others_cx)) = self.try_other_servers(at, inbound, served_ias(&plan))? {
                 plan = others_plan;
                 cx = others_cx;
-            } else if may_be_served_elsewhere(at, inbound)
-                && (plan.assigns_nothing() || self.may_still_wait(at, cx.client_hash, message))
-            {
+            } else if !cx.is_retransmission && may_be_served_elsewhere(at, inbound) {
                 return Err(Discard::NotOurs);
             }
         }
@@ -276,8 +276,14 @@ impl Handler<'_> {
 
     #[inline]
     fn context<'a, 'm>(&self, at: LinkAndServer<'a>, inbound: Inbound<'a, 'm>) -> Context<'a, 'm> {
-        let Inbound { sender: Sender { message, relay, packet }, profile, temporary, trigger, effects } =
-            inbound;
+        let Inbound {
+            sender: Sender { message, relay, packet },
+            profile,
+            temporary,
+            trigger,
+            attempt,
+            effects,
+        } = inbound;
         let duid = message.client_id.unwrap_or_default();
         let link = at.topology.link(at.link);
         Context {
@@ -316,13 +322,14 @@ impl Handler<'_> {
             claims_left: Cell::new((!trigger.is_decided()).then_some(CLAIMS_PER_MESSAGE)),
             refusals: Default::default(),
             was_held: trigger != Trigger::Arrived,
-            defers_first_copy: false,
+            is_retransmission: attempt.is_retransmission(at.relationship()),
+            may_be_stale: !self.leases.session().is_replay_complete(),
         }
     }
 }
 
-/// Whether a relationship without this frontend has pools for the client and has not had a chance to answer yet (see
-/// `responder`). A client that is refused now may give up before then.
+/// Whether a relationship without this frontend has pools for the client. It answers a retransmission, but a client
+/// that is refused now may not send one.
 #[cold]
 fn may_be_served_elsewhere(at: LinkAndServer<'_>, inbound: Inbound<'_, '_>) -> bool {
     let Inbound { sender: Sender { message, .. }, profile, .. } = inbound;
@@ -334,6 +341,23 @@ fn may_be_served_elsewhere(at: LinkAndServer<'_>, inbound: Inbound<'_, '_>) -> b
         let open = pools.open_to(&profile.classes, || message.oro.contains(opt::PD_EXCLUDE));
         message.ias.iter().any(|ia| !open.in_order(ia.kind, None, None).is_empty())
     };
-    message.elapsed_ms() <= at.relationship().takeover_after_ms
-        && servers.filter(|server| !topology.is_own(*server)).any(has_pools)
+    servers.filter(|server| !topology.is_own(*server)).any(has_pools)
+}
+
+/// How many IAs get a lease.
+fn served_ias(plan: &Plan) -> usize {
+    plan.ias.iter().filter(|ia| ia.has_live()).count()
+}
+
+/// Whether a pool of this server is used up for one IA, and the client would lose no lease by going to another server.
+///
+/// Limitation: a router whose shard has no addresses left gets only a prefix if it already has a lease from this
+/// server, uses Rapid Commit, or no server has both.
+fn may_change_server(cx: &Context<'_, '_>, leases: &Leases, plan: &Plan) -> bool {
+    !cx.sole_server
+        && plan.ias.iter().any(|ia| ia.refusal == Some(NoLease::Exhausted))
+        && !leases
+            .records()
+            .leases_of_client(cx.link.id, cx.duid, cx.client_hash)
+            .any(|(_, lease)| cx.answers_for(&lease))
 }

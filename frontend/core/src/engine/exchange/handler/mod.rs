@@ -3,10 +3,8 @@
 //! Start with `steps`. `wakeup` resumes held messages and pending replies, and `reconfigure` sends Reconfigures.
 
 mod answer;
-mod claim;
-mod duplicates;
-mod partial;
 mod reconfigure;
+mod select;
 mod steps;
 mod trace_event;
 mod trigger;

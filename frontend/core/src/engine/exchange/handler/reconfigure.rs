@@ -12,7 +12,7 @@ use crate::engine::exchange::reconfigure::clients::Target;
 use crate::engine::exchange::reconfigure::key_of_client;
 use crate::engine::exchange::reconfigure::rkap::write_reconfigure;
 use crate::engine::exchange::reply::encode::PAYLOAD_LEN_MAX;
-use crate::engine::exchange::responder::selection::{first_server, is_preferred};
+use crate::engine::exchange::responder::selection::{Selection, first_server, is_preferred};
 use crate::engine::leases::Acceptor;
 use crate::engine::packet::ReplyTo;
 use leasehold_proto::lease::RelayData;
@@ -131,7 +131,7 @@ impl Handler<'_> {
 
     fn should_contact(&self, location: LinkAndServer<'_>, acceptor: &Acceptor<'_>) -> bool {
         let relay = acceptor.relay.relay_source.map(|(address, _)| address.to_bits());
-        is_preferred(&self.selection_for(location, acceptor.binding.duid.as_bytes(), relay))
+        is_preferred(&Selection::new(self.leases, location, acceptor.binding.duid.as_bytes(), relay))
     }
 
     /// Contacts deferred clients for which this frontend has since become the preferred responder.

@@ -1,4 +1,4 @@
-//! Turns a datagram into at most one reply. `try_process` lists the steps: the first two are here, `claim` chooses
+//! Turns a datagram into at most one reply. `try_process` lists the steps: the first two are here, `select` chooses
 //! the responder, and `answer` allocates and replies.
 
 use super::trigger::{Disposition, Trigger};
@@ -10,6 +10,7 @@ use crate::engine::exchange::admit::{access, host};
 use crate::engine::exchange::locate::{self, Location};
 use crate::engine::exchange::message::Sender;
 use crate::engine::exchange::reply::{encode, legacy};
+use crate::engine::exchange::responder::attempt::message_key;
 use crate::engine::exchange::responder::selection::ClientIdentity;
 use crate::engine::packet::Packet;
 use crate::engine::relays;
@@ -64,10 +65,17 @@ impl<'e> Handler<'e> {
             self.leases.records().client_hash(location.link().id, client)
         });
         let profile = self.admit(location, sender, &identity, trigger)?;
-        match self.claim(location, sender, &identity, trigger)? {
-            Some(claimed) => self.answer(claimed, sender, &profile, trigger),
-            None => Ok(Disposition::MessageHeld),
+        let outcome = match self.select(location, sender, &identity, trigger) {
+            Ok(Some(claim)) => self.answer(claim, sender, &profile, trigger),
+            Ok(None) => Ok(Disposition::MessageHeld),
+            Err(reason) => Err(reason),
+        };
+        if trigger == Trigger::Arrived
+            && !matches!(outcome, Ok(Disposition::Answered { .. }) | Err(Discard::OtherServer))
+        {
+            self.exchange.unanswered.record(message_key(identity.hash, message), self.now);
         }
+        outcome
     }
 
     /// Finds the link from which a message came. A relayed message must come from an accepted relay.

@@ -13,6 +13,7 @@ use crate::engine::exchange::allocate::context::Context;
 use crate::engine::exchange::allocate::plan::{IaAnswer, LeaseEntry, Plan, Status};
 use crate::engine::exchange::locate::LinkSource;
 use crate::engine::exchange::responder::hold_queue::WaitReason;
+use crate::engine::exchange::responder::rule::{Deferral, Hold};
 use crate::engine::leases::{Leases, NoLease, Owner};
 use crate::engine::packet::Packet;
 use crate::engine::trace::{ARRIVED, TracedMessage, add_note};
@@ -37,14 +38,16 @@ pub(super) fn start(handler: &mut Handler<'_>, packet: &Packet<'_>, trigger: &'s
 pub(super) const fn trigger_code(trigger: &Trigger<'_>) -> &'static str {
     match trigger {
         Trigger::Arrived => ARRIVED,
-        Trigger::StatusChanged { .. } => "judged-anew",
-        Trigger::Unhandled(_) => "partner-had-its-time",
-        Trigger::CaughtUp { .. } => "caught-up",
+        Trigger::Deferred { deferral, expired } => match deferral.hold {
+            Hold::Standby if *expired => "partner-had-two-seconds",
+            Hold::Contested if *expired => "partner-gave-no-sign",
+            Hold::CatchUp => "caught-up",
+            _ => "judged-anew",
+        },
         Trigger::LookedUp => "looked-up",
         Trigger::RetryClaims => "asked-anew",
         Trigger::Decided => "decided",
         Trigger::Undecided => "undecided-in-time",
-        Trigger::UpdateWaitEnded { .. } => "partner-gave-no-sign",
         Trigger::RangeGranted { .. } => "range-came",
         Trigger::RangeTimeout { .. } => "no-range-in-time",
     }
@@ -77,17 +80,17 @@ pub(super) fn server(event: &mut TraceEvent, relationship: &Relationship) {
 /// Records why a message waits. Shown only if it ends up held.
 pub(super) fn wait_reason(event: &mut TraceEvent, waiting: &WaitReason) {
     let (reason, text) = match waiting {
-        WaitReason::Partner { partner, .. } => {
+        WaitReason::Partner(Deferral { hold: Hold::Standby, partner: Some(partner), .. }) => {
             ("partner", format!("waiting up to two seconds for partner {partner} to respond"))
         }
         WaitReason::Lookup(_) => {
             ("look-up", "leases are still loading; looking up this client in the store".to_owned())
         }
         WaitReason::Decision(_) => ("decision", "the client claims an unknown lease".to_owned()),
-        WaitReason::BindingUpdate { partner, .. } => {
+        WaitReason::Partner(Deferral { hold: Hold::Contested, partner: Some(partner), .. }) => {
             ("sign", format!("retransmission; waiting for a binding update in case {partner} has responded"))
         }
-        WaitReason::CatchUp { .. } => {
+        WaitReason::Partner(_) => {
             ("catch-up", "this frontend has reconnected and is catching up on missed updates".to_owned())
         }
         WaitReason::Range { .. } => {

@@ -1,24 +1,18 @@
 //! Why a message is handled, and with what outcome.
 
 use crate::engine::counters::Cause;
-use leasehold_proto::types::{FrontendId, LogIndex, PoolId};
+use crate::engine::exchange::responder::rule::Deferral;
+use leasehold_proto::types::PoolId;
 
 /// Why a message is being handled.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Trigger<'t> {
     Arrived,
-    /// It was deferred, and the status of a partner has changed. It is evaluated as if it had just arrived.
-    StatusChanged {
-        deferred_to: &'t FrontendId,
-        awaits_update: bool,
+    /// The responder rule held it. Either the hold has expired, or the rule's inputs have changed.
+    Deferred {
+        deferral: &'t Deferral,
+        expired: bool,
     },
-    /// Catching up with the partner has finished or timed out. It is evaluated as if it had just arrived.
-    CaughtUp {
-        retransmitted: bool,
-    },
-    /// A Release or Decline has been deferred for two seconds. If its leases still have this digest, the partner did
-    /// not act on it, and this frontend answers.
-    Unhandled(u64),
     /// The client lookup has finished or timed out, so this frontend answers now.
     LookedUp,
     /// Its claims (R7) must be repeated, because their recipient may be down.
@@ -27,14 +21,7 @@ pub(super) enum Trigger<'t> {
     Decided,
     /// Like `Decided`, but the claims timed out.
     Undecided,
-    /// The wait for a binding update from the partner has ended. The fields are those of
-    /// [`WaitReason::BindingUpdate`](crate::engine::exchange::responder::hold_queue::WaitReason).
-    UpdateWaitEnded {
-        read: LogIndex,
-        cause: Cause,
-        went_unanswered: bool,
-    },
-    /// An awaited range was granted. For `is_decided`, see [`WaitReason::Range`](crate::engine::exchange::responder::hold_queue::WaitReason).
+    /// An awaited range was granted.
     RangeGranted {
         is_decided: bool,
     },

@@ -1,16 +1,12 @@
 //! Resumes held messages and pending replies on notifications and timeouts.
 //!
-//! - A deferred message is re-evaluated when a partner's status changes, and silently dropped after two seconds. A
-//!   Release or Decline is answered at that point if the partner did not act on it.
-//! - A retransmission waits for a binding update from the partner, and is answered if none arrives.
-//! - A message held during a catch-up is re-evaluated afterwards.
+//! - A message held by the responder rule is evaluated again when a partner's status changes or the hold ends.
 //! - A message waiting for a range, a lookup or a claim (R7) is answered on completion or timeout.
 //! - A pending reply is sent on commit or timeout.
 
+use super::Handler;
 use super::trigger::{Disposition, Trigger};
-use super::{Handler, trace_event};
 use crate::codec::Discard;
-use crate::engine::exchange::config::topology::Topology;
 use crate::engine::exchange::reply::pending::PendingReply;
 use crate::engine::exchange::responder::hold_queue::{HeldMessage, WAKEUPS_PER_TICK, WaitReason, Wakeup};
 use leasehold_proto::types::{FrontendId, LinkId, PoolId};
@@ -41,10 +37,7 @@ impl Handler<'_> {
     }
 
     /// Re-evaluates deferred messages, because a new configuration may change the responder.
-    pub(crate) fn on_network_change(&mut self, before: Option<&Topology>) {
-        if let (Some(before), Some(after)) = (before, self.local.topology()) {
-            self.exchange.new_partners.update(self.now, self.leases.session().frontend(), before, after);
-        }
+    pub(crate) fn on_network_change(&mut self) {
         self.wake(Wakeup::Deferred { partner: None, link: None });
     }
 
@@ -87,25 +80,9 @@ impl Handler<'_> {
             && let Some(message) = self.exchange.hold_queue.take_due(self.now)
         {
             let trigger = match message.waiting {
-                // Without a connection to the store, this frontend does not know what the partner did.
-                WaitReason::Partner { digest: Some(leases), .. } if self.leases.session().is_connected() => {
-                    Trigger::Unhandled(leases)
-                }
-                WaitReason::Partner { .. } => {
-                    if self.trace.is_enabled() {
-                        trace_event::start(self, &message.packet(), "partner-had-two-seconds");
-                        self.trace.discarded(Discard::NotOurs);
-                    }
-                    self.counters.record_discard(Discard::NotOurs);
-                    self.exchange.hold_queue.recycle(message);
-                    continue;
-                }
-                WaitReason::CatchUp { retransmitted } => Trigger::CaughtUp { retransmitted },
+                WaitReason::Partner(ref deferral) => Trigger::Deferred { deferral, expired: true },
                 WaitReason::Lookup(_) => Trigger::LookedUp,
                 WaitReason::Decision(_) => Trigger::Undecided,
-                WaitReason::BindingUpdate { read, cause, went_unanswered, .. } => {
-                    Trigger::UpdateWaitEnded { read, cause, went_unanswered }
-                }
                 WaitReason::Range { is_decided, .. } => Trigger::RangeTimeout { is_decided },
             };
             self.reprocess(&message, trigger);
@@ -186,15 +163,9 @@ impl Handler<'_> {
                 {
                     let waiting = message.waiting.clone();
                     let trigger = match &waiting {
-                        WaitReason::Partner { partner, .. } | WaitReason::BindingUpdate { partner, .. } => {
-                            let awaits_update = matches!(waiting, WaitReason::BindingUpdate { .. });
-                            Trigger::StatusChanged { deferred_to: partner, awaits_update }
-                        }
+                        WaitReason::Partner(deferral) => Trigger::Deferred { deferral, expired: false },
                         WaitReason::Range { is_decided, .. } => {
                             Trigger::RangeGranted { is_decided: *is_decided }
-                        }
-                        WaitReason::CatchUp { retransmitted } => {
-                            Trigger::CaughtUp { retransmitted: *retransmitted }
                         }
                         WaitReason::Lookup(_) => Trigger::LookedUp,
                         WaitReason::Decision(_) => Trigger::RetryClaims,

@@ -4,22 +4,17 @@
 //! range. A full ring evicts its oldest message. Messages are limited to [`MESSAGE_LEN_MAX`] bytes, and slots keep
 //! their buffers, so nothing is allocated in steady state.
 
-use crate::engine::counters::Cause;
-use crate::engine::leases::CATCH_UP_TIMEOUT;
+use super::rule::{Deferral, Hold};
 use crate::engine::packet::Packet;
 use hashbrown::HashMap;
 use leasehold_proto::time::LocalTime;
-use leasehold_proto::types::{FrontendId, LinkId, LogIndex, PoolId};
+use leasehold_proto::types::{FrontendId, LinkId, PoolId};
 use std::collections::BTreeSet;
 use std::net::Ipv6Addr;
 use std::time::Duration;
 
-/// A partner is marked down about one second after its last heartbeat, and a client first retransmits a Solicit or
-/// Request after one second (RFC 9915 §7.6).
-pub(super) const HOLD_TIMEOUT: Duration = Duration::from_secs(2);
-/// How long a retransmission waits for a binding update from the partner. The store forwards a lease within
-/// milliseconds, or tens of milliseconds on slow disks.
-const UPDATE_TIMEOUT: Duration = Duration::from_millis(200);
+/// The longest that any message is held.
+pub(super) const HOLD_TIMEOUT: Duration = Hold::Standby.duration();
 /// How long a message waits for a range. The store may first have to reclaim it from the partner, and the client
 /// retransmits after 0.9 s at the earliest.
 const RANGE_TIMEOUT: Duration = Duration::from_millis(300);
@@ -29,32 +24,8 @@ pub(super) const MESSAGE_LEN_MAX: usize = 2048;
 /// Why a message is held.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum WaitReason {
-    /// Deferred to the partner, unless that turns out not to be serving.
-    Partner {
-        partner: FrontendId,
-        link: LinkId,
-        /// For a Release or Decline, a digest of the leases that it would end. While the digest is unchanged, the
-        /// partner has not acted.
-        digest: Option<u64>,
-    },
-    /// Waiting for a change to the client's leases, which shows that the partner has answered. Without one, this
-    /// frontend answers.
-    BindingUpdate {
-        /// The preferred responder.
-        partner: FrontendId,
-        link: LinkId,
-        /// The stream position when the wait started; the maximum index if no update can count as the partner's.
-        read: LogIndex,
-        /// Why this frontend would answer.
-        cause: Cause,
-        /// The client retransmitted, so the partner may not be serving the link.
-        went_unanswered: bool,
-    },
-    /// Waiting for this frontend to catch up with its partner.
-    CatchUp {
-        /// The client retransmitted while the message was deferred.
-        retransmitted: bool,
-    },
+    /// Held by the responder rule.
+    Partner(Deferral),
     /// Waiting for a range of one of these pools.
     Range {
         /// An address pool and a prefix pool.
@@ -71,10 +42,9 @@ pub(crate) enum WaitReason {
 impl WaitReason {
     const fn timeout(&self) -> Duration {
         match self {
-            Self::BindingUpdate { .. } => UPDATE_TIMEOUT,
-            Self::CatchUp { .. } => CATCH_UP_TIMEOUT,
+            Self::Partner(deferral) => deferral.hold.duration(),
             Self::Range { .. } => RANGE_TIMEOUT,
-            Self::Partner { .. } | Self::Lookup(_) | Self::Decision(_) => HOLD_TIMEOUT,
+            Self::Lookup(_) | Self::Decision(_) => HOLD_TIMEOUT,
         }
     }
 }
@@ -106,16 +76,13 @@ impl Wakeup {
     /// Whether this wakeup applies to a message held for the given reason.
     pub(crate) fn matches(&self, waiting: &WaitReason) -> bool {
         match (self, waiting) {
-            (
-                Self::Deferred { partner: only_partner, link: only_link },
-                WaitReason::Partner { partner, link, .. } | WaitReason::BindingUpdate { partner, link, .. },
-            ) => {
-                only_partner.as_ref().is_none_or(|only_partner| only_partner == partner)
-                    && only_link.is_none_or(|only_link| only_link == *link)
+            (Self::Deferred { partner, link }, WaitReason::Partner(deferral)) => {
+                (partner.is_none() || *partner == deferral.partner)
+                    && link.is_none_or(|link| link == deferral.link)
             }
+            (Self::CaughtUp, WaitReason::Partner(deferral)) => deferral.hold == Hold::CatchUp,
             // The partner that received the inquiry may be down, in which case an adoption is requested instead.
             (Self::Deferred { .. } | Self::Decisions, WaitReason::Decision(_))
-            | (Self::CaughtUp, WaitReason::CatchUp { .. })
             | (Self::Lookups, WaitReason::Lookup(_) | WaitReason::Range { .. }) => true,
             (Self::Ranges(pool), WaitReason::Range { pools, .. }) => pools.contains(&Some(*pool)),
             _ => false,

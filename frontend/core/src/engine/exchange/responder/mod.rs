@@ -1,9 +1,11 @@
-//! Step 3: decides who answers. `selection` chooses the logical server and the partner, and `hold_queue` keeps the
-//! messages that must wait. The other modules track recent events that affect the choice.
+//! Step 3: decides who answers. Start with `rule`.
+//!
+//! `selection` finds the logical server and its preferred responder, using what `offers` knows about the Advertise.
+//! `attempt` recognises retransmissions, and `hold_queue` keeps the messages that must wait.
 
-pub(super) mod deferred;
+pub(super) mod attempt;
 pub(super) mod hold_queue;
-pub(super) mod new_partners;
 pub(super) mod offers;
-pub(super) mod recent;
+mod recent;
+pub(super) mod rule;
 pub(super) mod selection;

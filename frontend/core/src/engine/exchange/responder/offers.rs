@@ -1,4 +1,4 @@
-//! Tracks clients that solicited while communication with the partner was interrupted.
+//! Works out which partner made the offer that a client requests. Normally the owner of the range shows it.
 //!
 //! While either partner is disconnected from the store, only client messages show that both are serving. If a client
 //! solicits during that time and then requests an address from the partner's ranges, the partner made the offer and
@@ -12,8 +12,15 @@
 //! immediately.
 
 use super::recent::RecentMap;
+use super::selection::{OfferedBy, Selection};
+use crate::codec::{ClientMessage, MessageKind};
+use crate::engine::exchange::config::topology::LinkAndServer;
+use crate::engine::exchange::message::{ias_of, listed_by_ia, listed_prefix};
+use crate::engine::leases::{IaRef, Leases, Owner};
+use leasehold_proto::lease::LeaseState;
+use leasehold_proto::network::Answering;
 use leasehold_proto::time::LocalTime;
-use leasehold_proto::types::RelationshipId;
+use leasehold_proto::types::{FrontendId, Prefix, RelationshipId};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -39,25 +46,58 @@ struct Clients {
 }
 
 impl PartnerOffers {
+    /// Whether the partner offered the requested address during an interruption, when the store cannot confirm that
+    /// it is running.
+    pub(crate) fn is_offered_while_interrupted(
+        &mut self,
+        now: LocalTime,
+        leases: &Leases,
+        at: LinkAndServer<'_>,
+        (message, client, is_new): (&ClientMessage<'_>, u64, bool),
+        selection: &Selection<'_>,
+    ) -> bool {
+        let (relationship, offered) = (at.relationship().id, selection.offered);
+        let Some(since) = leases.session().interrupted_since(now, selection.partner) else {
+            self.clear(now, relationship);
+            // The partner has answered the deferred message, although its update may not have arrived yet.
+            return !is_new
+                && offered == Some(OfferedBy::Partner)
+                && self.chose_partner(relationship, client);
+        };
+        if message.kind == MessageKind::Solicit {
+            let chose_partner = self.chose_partner(relationship, client);
+            // A Solicit held since before the interruption may have got its offer before the partner failed.
+            if is_new {
+                self.record_solicit(relationship, client);
+            }
+            return chose_partner && !ias_of(at.link_id(), message).any(|ia| leases.records().has_lease(ia));
+        }
+        if offered == Some(OfferedBy::Partner) && self.should_defer(now, since, relationship, client) {
+            return !listed_by_ia(at.link_id(), message)
+                .any(|(ia, prefix)| may_offer_again(leases, ia, prefix));
+        }
+        false
+    }
+
     /// Drops a relationship's clients once communication is restored, unless a Request may still be held.
-    pub(crate) fn clear(&mut self, now: LocalTime, relationship: RelationshipId) {
+    fn clear(&mut self, now: LocalTime, relationship: RelationshipId) {
         if self.0.get(&relationship).is_some_and(|clients| now >= clients.held_until) {
             self.0.remove(&relationship);
         }
     }
 
     /// Whether a client has requested one of the partner's addresses since it last solicited.
-    pub(crate) fn chose_partner(&self, relationship: RelationshipId, client: u64) -> bool {
+    fn chose_partner(&self, relationship: RelationshipId, client: u64) -> bool {
         self.0.get(&relationship).and_then(|all| all.requested.get(client)).is_some_and(Option::is_some)
     }
 
     /// Records a Solicit received during an interruption.
-    pub(crate) fn record_solicit(&mut self, relationship: RelationshipId, client: u64) {
+    fn record_solicit(&mut self, relationship: RelationshipId, client: u64) {
         self.0.entry(relationship).or_default().requested.insert(client, None);
     }
 
     /// Whether to defer a Request for one of the partner's addresses. `since` is the start of the interruption.
-    pub(crate) fn should_defer(
+    fn should_defer(
         &mut self,
         now: LocalTime,
         since: LocalTime,
@@ -75,6 +115,71 @@ impl PartnerOffers {
         }
         is_offered_since
     }
+}
+
+/// The partner that owns the ranges of the leases listed in a Request or Solicit. If both own some, leases that
+/// are already assigned are ignored, because either partner may extend them. `None` if that is still
+/// inconclusive.
+///
+/// Limitation: with load balancing, if a client requests an address whose assignment to another client is not
+/// committed yet, each partner may defer to the other until the client retransmits.
+pub(crate) fn offered_by(
+    leases: &Leases,
+    at: LinkAndServer<'_>,
+    partner: Option<&FrontendId>,
+    message: &ClientMessage<'_>,
+) -> Option<OfferedBy> {
+    let partner = partner?;
+    let is_request = message.kind == MessageKind::Request;
+    if !(is_request || message.kind == MessageKind::Solicit) || at.relationship().answering == Answering::Any
+    {
+        return None;
+    }
+    if is_request && !leases.session().is_connected() {
+        let mut listed = listed_by_ia(at.link_id(), message);
+        if listed.any(|(ia, prefix)| {
+            leases.records().has_ended(ia, prefix) && !leases.records().is_reserved(prefix)
+        }) {
+            return Some(OfferedBy::Partner);
+        }
+    }
+    let requested = message.ias.iter().flat_map(|ia| ia.leases()).filter_map(|lease| listed_prefix(&lease));
+    // Either partner may assign a fixed lease, so the owner of its range is irrelevant.
+    let requested = requested.filter(|prefix| !leases.records().is_reserved(*prefix));
+    // Ignore free leases: only one partner may know their previous client, and both must reach the same decision.
+    let is_held = |prefix| {
+        leases.records().binding_and_state(prefix).is_some_and(|(_, state)| state != LeaseState::Free)
+    };
+    // A Solicit lists the client's previous leases. Either partner can offer those that it still holds.
+    let requested = requested.filter(|prefix| is_request || !is_held(*prefix));
+    let owner_of = |prefix| match leases.owner_of(prefix) {
+        Owner::Me => Some(OfferedBy::Me),
+        Owner::Partner(owner) if owner == partner => Some(OfferedBy::Partner),
+        // A disconnected frontend misses grants to its partner. Either partner may offer a recorded lease.
+        Owner::Nobody
+            if is_request
+                && !leases.session().is_connected()
+                && leases.own_network().pool_of(prefix).is_some() =>
+        {
+            (!is_held(prefix)).then_some(OfferedBy::Partner)
+        }
+        _ => None,
+    };
+    let mut owners = requested.clone().filter_map(owner_of);
+    let first = owners.next()?;
+    if owners.all(|owner| owner == first) {
+        return Some(first);
+    }
+    let new = requested.filter(|prefix| !is_held(*prefix));
+    let mut owners = new.filter_map(owner_of);
+    let first = owners.next()?;
+    owners.all(|owner| owner == first).then_some(first)
+}
+
+/// Whether this frontend can offer an IA its previous lease. Reviving an ended lease requires the store (R7).
+fn may_offer_again(leases: &Leases, ia: IaRef<'_>, prefix: Prefix) -> bool {
+    leases.records().has_record_of(ia, prefix)
+        && (leases.session().is_connected() || !leases.records().has_ended(ia, prefix))
 }
 
 #[cfg(test)]

@@ -20,9 +20,15 @@ impl<V> RecentMap<V> {
         self.newer.get_mut(&key).or_else(|| self.older.get_mut(&key))
     }
 
+    pub(super) fn remove(&mut self, key: u64) {
+        self.newer.remove(&key);
+        self.older.remove(&key);
+    }
+
     pub(crate) fn insert(&mut self, key: u64, value: V) {
         if self.newer.len() >= GENERATION_LEN {
-            self.older = std::mem::take(&mut self.newer);
+            std::mem::swap(&mut self.older, &mut self.newer);
+            self.newer.clear();
         }
         self.newer.insert(key, value);
     }

@@ -5,18 +5,18 @@
 //! of its leases. Otherwise clients are spread over the link's relationships, and the others join in once the client
 //! has waited.
 //!
-//! [`decide`] is a pure function, and the only place that chooses between answering and deferring. Both partners must
-//! compute the same buckets, so hashes are keyed by the relationship's server DUID or a constant.
+//! Both partners must compute the same buckets, so hashes are keyed by the server DUID or a constant.
 //!
-//! Invariant (FO-910): suppose that both partners have the same status reports and receive the same early message. If
-//! at least one is live, exactly one decides [`Decision::Answer`].
+//! Invariant (FO-910): suppose that both partners have the same status reports and receive a first transmission. If
+//! both are live, exactly one decides [`Decision::Answer`].
 
+use super::attempt::Attempt;
 use crate::codec::{ClientMessage, Discard, MessageKind, RelayChain};
 use crate::engine::counters::Cause;
 use crate::engine::exchange::config::position::{LinkAt, RelationshipAt};
 use crate::engine::exchange::config::topology::{LinkAndServer, Topology};
 use crate::engine::exchange::message::listed_prefixes;
-use crate::engine::leases::ServiceStatus;
+use crate::engine::leases::{Leases, ServiceStatus};
 use crate::engine::packet::Packet;
 use leasehold_proto::network::{Answering, BucketMode, Relationship};
 use leasehold_proto::pool::Pool;
@@ -64,6 +64,7 @@ pub(crate) fn choose_server(
     message: &ClientMessage<'_>,
     link: LinkAt,
     identity: &ClientIdentity<'_>,
+    attempt: Attempt,
     is_reserved: impl Fn(Prefix) -> bool,
 ) -> Result<RelationshipAt, Discard> {
     if let Some(server_duid) = message.server_id {
@@ -85,7 +86,8 @@ pub(crate) fn choose_server(
     for rank in 0..count {
         let Some(at) = topology.relationship_on(link, (first + rank) % count) else { continue };
         if topology.is_own(at) {
-            let waited = message.elapsed_ms() > topology.relationship(at).takeover_after_ms;
+            // Relationships share no binding updates, so joining on a merely delayed copy would cause second leases.
+            let waited = attempt.is_late(topology.relationship(at));
             return if rank == 0 || waited { Ok(at) } else { Err(Discard::NotOurs) };
         }
     }
@@ -155,10 +157,29 @@ pub(crate) struct Selection<'a> {
     pub(crate) offered: Option<OfferedBy>,
     /// The partner made the offer during an interruption, so it is serving regardless of the store's view.
     pub(crate) offered_while_interrupted: bool,
-    /// The client's Elapsed Time, in milliseconds.
-    pub(crate) elapsed_ms: u32,
-    /// An earlier transmission of this message was deferred.
-    pub(crate) retransmitted: bool,
+    pub(crate) attempt: Attempt,
+}
+
+impl<'a> Selection<'a> {
+    /// The inputs to responder selection that do not depend on the message. `relay` is the datagram's source address
+    /// if it was relayed.
+    pub(crate) fn new(leases: &Leases, at: LinkAndServer<'a>, client: &[u8], relay: Option<u128>) -> Self {
+        let (relationship, link) = (at.relationship(), at.link_id());
+        let partner = relationship.partner_of(leases.session().frontend());
+        // In hot standby the primary owns all buckets, so skip the hash.
+        let needs_bucket = relationship.buckets == BucketMode::LoadBalancing;
+        Self {
+            relationship,
+            partner,
+            own_status: leases.session().own_service(link, relay),
+            partner_status: partner
+                .map_or(ServiceStatus::HEALTHY, |partner| leases.session().service_of(partner, link, relay)),
+            bucket: if needs_bucket { at.topology.bucket_key(at.server).bucket(client) } else { 0 },
+            offered: None,
+            offered_while_interrupted: false,
+            attempt: Attempt::default(),
+        }
+    }
 }
 
 /// Decides whether this frontend answers. Checks the cases without a choice, then the preferred responder, then the
@@ -178,9 +199,9 @@ pub(crate) fn decide(selection: &Selection<'_>) -> Decision {
     }
     if let Some(cause) = preference(selection) {
         Decision::Answer(cause)
-    } else if selection.elapsed_ms > selection.relationship.takeover_after_ms {
+    } else if selection.attempt.is_late(selection.relationship) {
         Decision::Answer(Cause::Elapsed)
-    } else if selection.retransmitted {
+    } else if selection.attempt.was_seen_before() {
         Decision::Answer(Cause::Retransmitted)
     } else {
         Decision::Defer
@@ -237,10 +258,12 @@ fn bucket_owner(relationship: &Relationship, bucket: u8) -> &FrontendId {
 }
 
 /// A message that this frontend answers now.
+#[derive(Clone, Copy)]
 pub(crate) struct Claim<'t> {
     pub(crate) at: LinkAndServer<'t>,
     /// Identifies copies of the same message.
     pub(crate) key: u64,
+    pub(crate) attempt: Attempt,
     /// Why this frontend answers; `None` if that was decided before the message was held.
     pub(crate) cause: Option<Cause>,
     /// The partner should already have answered.

@@ -8,11 +8,13 @@ use crate::codec::Discard;
 use crate::codec::wire::{msg, status};
 use crate::engine::Cause;
 use crate::engine::exchange::config::buckets::BucketKey;
+use crate::engine::exchange::responder::attempt::Attempt;
 use crate::engine::exchange::responder::selection::{Decision, OfferedBy, Selection, decide};
 use crate::engine::leases::ServiceStatus;
 use leasehold_proto::lease::{LeaseState, UpdateKind};
 use leasehold_proto::session::{InterfaceHealth, LinkReport, StoreEvent, ToStore};
 use leasehold_proto::types::LinkId;
+use std::time::Duration;
 
 const WAN: LinkId = LinkId(2);
 const RELAY: &str = "2001:db8:ff::1";
@@ -46,7 +48,7 @@ fn fo_910_decision_table() {
         for status_b in services() {
             // There is no offer, or it is from `a`, or from `b`. The bucket belongs to `a`, the primary.
             for offered in [None, Some(true), Some(false)] {
-                let decide_for = |me_is_a: bool, elapsed_ms, retransmitted| {
+                let decide_for = |me_is_a: bool, elapsed_ms, retransmitted: bool| {
                     let (partner, own_status, partner_status) =
                         if me_is_a { (&b, status_a, status_b) } else { (&a, status_b, status_a) };
                     let by_me = |by_a: bool| if by_a == me_is_a { OfferedBy::Me } else { OfferedBy::Partner };
@@ -59,8 +61,10 @@ fn fo_910_decision_table() {
                         bucket,
                         offered,
                         offered_while_interrupted: false,
-                        elapsed_ms,
-                        retransmitted,
+                        attempt: Attempt {
+                            elapsed_ms,
+                            observed: Duration::from_secs(u64::from(retransmitted)),
+                        },
                     };
                     decide(&turn)
                 };

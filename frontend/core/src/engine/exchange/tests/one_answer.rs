@@ -242,6 +242,7 @@ fn fo_913_a_renewal_is_answered_although_the_new_partner_does_not_know_of_it_yet
     for partner_updated in [false, true] {
         let mut fx = Fixture::with("fe-b", network());
         fx.lease(OFFERED, DUID, 1, LeaseState::Active);
+        fx.wait(60_000);
         let mut wire = network();
         wire.relationships[0].primary = "fe-c".into();
         fx.event(StoreEvent::Network(validated(wire)));
@@ -249,16 +250,44 @@ fn fo_913_a_renewal_is_answered_although_the_new_partner_does_not_know_of_it_yet
         if partner_updated {
             fx.lease(OFFERED, DUID, 1, LeaseState::Active);
         }
-        let renewed = fx.wait(200);
+        let renewed = fx.wait(2000);
         assert_eq!(renewed.len(), usize::from(!partner_updated), "an up-to-date partner answers");
-        // Each Renew waits for its own binding update.
+    }
+}
+
+#[test]
+fn fo_910_renewal_is_answered_after_the_hold_only_if_the_binding_is_unchanged() {
+    let update = |fx: &mut Fixture| {
+        fx.lease(OFFERED, DUID, 1, LeaseState::Active);
+    };
+    for (elapsed_ms, hold_ms) in [(0, 2000), (10_000, 200)] {
+        for partner_answers in [false, true] {
+            let mut fx = Fixture::with("fe-b", network());
+            update(&mut fx);
+            fx.wait(60_000);
+            assert!(fx.send(Msg::renew().elapsed_ms(elapsed_ms).na(1, &[OFFERED])).is_none());
+            assert!(fx.wait(hold_ms - 1).is_empty());
+            if partner_answers {
+                update(&mut fx);
+            }
+            assert_eq!(fx.wait(1).len(), usize::from(!partner_answers), "{elapsed_ms}");
+        }
+    }
+}
+
+#[test]
+fn fo_910_held_renewal_is_dropped_if_no_binding_update_can_be_expected() {
+    for case in ["update came first", "cache_threshold", "disconnected"] {
+        let mut wire = network();
+        wire.pools[0].cache_permille = (case == "cache_threshold").then_some(250);
+        let mut fx = Fixture::with("fe-b", wire);
+        fx.lease(OFFERED, DUID, 1, LeaseState::Active);
+        fx.wait(if case == "update came first" { 10 } else { 60_000 });
         assert!(fx.send(Msg::renew().na(1, &[OFFERED])).is_none());
-        fx.commit();
-        assert_eq!(fx.wait(200).len(), 1, "this frontend's own updates do not count");
-        // After two seconds, the partner has either applied the configuration or been marked down.
-        fx.wait(2000);
-        assert!(fx.send(Msg::renew().na(1, &[OFFERED])).is_none());
-        assert!(fx.wait(2000).is_empty());
+        if case == "disconnected" {
+            fx.engine.disconnected(fx.now);
+        }
+        assert!(fx.wait(2000).is_empty(), "{case}");
     }
 }
 
@@ -331,4 +360,14 @@ fn r7_address_from_down_partner_is_replaced_only_if_it_does_not_answer() {
         assert_ne!(reply.na().one(), prefix(OFFERED));
         assert_eq!(reply.na().lifetimes_of(OFFERED), None, "it may still be the client's");
     }
+}
+
+#[test]
+fn renew_whose_elapsed_time_stays_zero_is_answered_when_retransmitted() {
+    let mut fx = Fixture::with("fe-b", network());
+    fx.lease(OFFERED, DUID, 1, LeaseState::Free);
+    fx.liveness("fe-a", false);
+    let renew = || Msg::renew().xid([4, 5, 6]).na(1, &[OFFERED]);
+    assert!(fx.send(renew()).is_none() && fx.wait(10_000).is_empty());
+    assert!(fx.send(renew()).is_some());
 }

@@ -60,18 +60,13 @@ impl Records {
         Some((self.binding_of(at)?, state))
     }
 
-    /// Whether a lease of one of these IAs has changed after log index `read`.
+    /// Whether a lease of one of these IAs has changed after log index `read`, in the store or locally.
     pub(crate) fn has_changed_since<'a>(
         &self,
         mut ias: impl Iterator<Item = IaRef<'a>>,
         read: LogIndex,
     ) -> bool {
-        ias.any(|ia| self.held(ia).any(|record| record.version() > read))
-    }
-
-    /// Whether any lease of these IAs has a queued or in-flight update.
-    pub(crate) fn has_pending_updates<'a>(&self, mut ias: impl Iterator<Item = IaRef<'a>>) -> bool {
-        ias.any(|ia| self.held(ia).any(|record| !record.is_synced()))
+        ias.any(|ia| self.held(ia).any(|record| record.version() > read || !record.is_synced()))
     }
 
     /// Whether the IA is the current or most recent owner of this address or prefix.
@@ -90,12 +85,11 @@ impl Records {
         at.and_then(|at| self.get(at)).is_some_and(|r| r.state().is_revivable())
     }
 
-    /// The store's version of a lease and its local expiry time. Equal results mean that this frontend saw no change
-    /// in between. `None` unless it is an Active lease of this IA.
-    pub(crate) fn version_of(&self, ia: IaRef<'_>, prefix: Prefix) -> Option<(LogIndex, ClusterTime)> {
+    /// When the client was last seen. `None` unless it is an Active lease of this IA.
+    pub(crate) fn last_contact(&self, ia: IaRef<'_>, prefix: Prefix) -> Option<ClusterTime> {
         let at = self.find(prefix).filter(|at| self.belongs(*at, ia))?;
         let record = self.get(at).filter(|r| r.state() == LeaseState::Active)?;
-        Some((record.version(), record.known().valid_until))
+        Some(record.contact())
     }
 
     /// Whether any address of a lease is reserved.

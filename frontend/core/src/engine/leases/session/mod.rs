@@ -210,7 +210,7 @@ impl Session {
         self.time.now_at_most(now, &self.timing)
     }
 
-    pub(super) fn timing(&self) -> Timing {
+    pub(crate) fn timing(&self) -> Timing {
         self.timing
     }
 

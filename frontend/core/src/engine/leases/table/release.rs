@@ -35,7 +35,7 @@ impl LeaseTable {
         prefix: Prefix,
     ) -> bool {
         let limit = self.network.limits_of(ia).declines_per_client;
-        let is_held = self.records.version_of(ia, prefix).is_some();
+        let is_held = self.records.last_contact(ia, prefix).is_some();
         if is_held
             && let Some(pool) = self.network.pool_of(prefix)
             && let Some(ranges) = self.ranges.pool(pool.id)

@@ -1,0 +1,136 @@
+//! The responder step: chooses the logical server, applies the responder rule and holds messages that must wait.
+
+use super::trigger::Trigger;
+use super::{Handler, trace_event};
+use crate::codec::{ClientMessage, Discard, MessageKind};
+use crate::engine::exchange::config::topology::LinkAndServer;
+use crate::engine::exchange::locate::Location;
+use crate::engine::exchange::message::Sender;
+use crate::engine::exchange::responder::attempt::message_key;
+use crate::engine::exchange::responder::hold_queue::{HoldOutcome, WaitReason};
+use crate::engine::exchange::responder::offers::offered_by;
+use crate::engine::exchange::responder::rule::{Deferral, Hold, Rule, Verdict};
+use crate::engine::exchange::responder::selection::{Claim, ClientIdentity, Selection, choose_server};
+use crate::engine::packet::Packet;
+
+impl Handler<'_> {
+    /// Decides whether to answer a message now. Returns `None` if it is held instead.
+    pub(super) fn select<'t>(
+        &mut self,
+        Location { topology, link }: Location<'t>,
+        Sender { message, relay, packet }: Sender<'_, '_>,
+        identity: &ClientIdentity<'_>,
+        trigger: Trigger<'_>,
+    ) -> Result<Option<Claim<'t>>, Discard> {
+        let (now, is_new) = (self.now, trigger == Trigger::Arrived);
+        let key = message_key(identity.hash, message);
+        let attempt = self.exchange.unanswered.attempt(key, message, is_new.then_some(now));
+        let is_reserved = |lease| self.leases.records().is_reserved(lease);
+        let server = choose_server(topology, message, link, identity, attempt, is_reserved)?;
+        let at = LinkAndServer { topology, link, server };
+        self.trace.update(|event| trace_event::server(event, at.relationship()));
+        let mut claim = Claim { at, key, attempt, cause: None, went_unanswered: false };
+        let (held, expired) = match trigger {
+            Trigger::Arrived => {
+                let (hash, relationship) = (self.exchange.message_hash, at.relationship().id);
+                let was_awaited =
+                    self.exchange.reconfigures.on_message(hash, relationship, at.link_id(), message);
+                self.counters.reconfigures_answered += u64::from(was_awaited);
+                (None, false)
+            }
+            Trigger::Deferred { deferral, expired } => (Some(deferral), expired),
+            // The message has passed the rule, and then waited for the store.
+            _ => return Ok(Some(claim)),
+        };
+
+        let leases = &*self.leases;
+        let mut selection =
+            Selection::new(leases, at, identity.bytes(), relay.map(|_| packet.source.to_bits()));
+        selection.attempt = attempt;
+        selection.offered = offered_by(leases, at, selection.partner, message);
+        selection.offered_while_interrupted = self.exchange.partner_offers.is_offered_while_interrupted(
+            now,
+            leases,
+            at,
+            (message, identity.hash, is_new),
+            &selection,
+        );
+        let rule = Rule { now, leases, at, message, selection: &selection };
+        let (hold, cause) = match rule.evaluate(held, expired) {
+            Verdict::Answer(cause) => (None, Some(cause)),
+            Verdict::Delay(hold, cause) => (Some(hold), Some(cause)),
+            Verdict::Defer => (Some(Hold::Standby), None),
+            Verdict::Drop => {
+                self.exchange.unanswered.forget(key);
+                return Err(Discard::NotOurs);
+            }
+        };
+        claim.went_unanswered = cause.is_some_and(|cause| rule.partner_missed(cause));
+
+        if let Some(hold) = hold {
+            if hold == Hold::Standby {
+                let bucket = || topology.bucket_key(server).bucket(identity.bytes());
+                self.trace.note(|| format!("bucket {}: the partner is preferred and is up", bucket()));
+            }
+            // Neither a further copy nor a status change prolongs a hold.
+            let is_running = match self.exchange.hold_queue.find(key) {
+                Some((_, WaitReason::Partner(earlier))) if earlier.hold == hold => true,
+                Some(_) => hold == Hold::Standby,
+                None => held.is_some_and(|held| held.hold == hold),
+            };
+            let partner = selection.partner.cloned();
+            let deferral =
+                Deferral { hold, partner, link: at.link_id(), read: leases.session().events_read() };
+            if is_running || self.hold(key, WaitReason::Partner(deferral), packet) {
+                return Ok(None);
+            }
+        }
+        claim.cause = Some(cause.ok_or(Discard::NotOurs)?);
+        if self.hold_for_lookup(&claim, message, packet) {
+            return Ok(None);
+        }
+        // This answer also covers any earlier copy.
+        self.exchange.hold_queue.remove(key);
+        Ok(Some(claim))
+    }
+
+    /// Looks up an unknown client in the store while leases are loading. Returns whether the message is held for the
+    /// result.
+    fn hold_for_lookup(
+        &mut self,
+        Claim { at, key, .. }: &Claim<'_>,
+        message: &ClientMessage<'_>,
+        packet: &Packet<'_>,
+    ) -> bool {
+        let needs_leases = match message.kind {
+            MessageKind::Confirm | MessageKind::AddrRegInform => false,
+            // The options in its answer depend on the client's leases.
+            MessageKind::InformationRequest => at.topology.options.has_pool_options(),
+            _ => true,
+        };
+        let (Some(duid), link) = (message.client_id, at.link_id()) else { return false };
+        if !needs_leases || self.leases.session().is_loaded() {
+            return false;
+        }
+        if !self.leases.lookup_pending_or_request(link, duid) {
+            return false;
+        }
+        if matches!(self.exchange.hold_queue.find(*key), Some((_, WaitReason::Lookup(_)))) {
+            return true;
+        }
+        let client = self.leases.records().client_hash(link, duid);
+        self.hold(*key, WaitReason::Lookup(client), packet)
+    }
+
+    /// Holds a message. Returns whether there was room.
+    pub(super) fn hold(&mut self, key: u64, waiting: WaitReason, packet: &Packet<'_>) -> bool {
+        self.trace.update(|event| trace_event::wait_reason(event, &waiting));
+        match self.exchange.hold_queue.hold(self.now, key, waiting, packet) {
+            HoldOutcome::Refused => return false,
+            HoldOutcome::EvictedOldest => self.counters.held_dropped += 1,
+            HoldOutcome::Stored => {}
+        }
+        self.counters.held += 1;
+        true
+    }
+}

@@ -1,0 +1,76 @@
+//! Recognises retransmissions. Elapsed Time alone is not enough, because some clients always send 0.
+
+use super::recent::RecentMap;
+use crate::codec::ClientMessage;
+use leasehold_proto::network::Relationship;
+use leasehold_proto::time::LocalTime;
+use std::time::Duration;
+
+/// A copy that arrives within this time merely took another path. The first retransmission comes after at least
+/// 0.9 s (RFC 9915 §15).
+const DUPLICATE_WINDOW: Duration = Duration::from_millis(250);
+
+/// How long a client has been trying to get an answer to one message.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Attempt {
+    /// According to the client.
+    pub(crate) elapsed_ms: u32,
+    /// The time between the first copy that went unanswered here and the latest copy.
+    pub(crate) observed: Duration,
+}
+
+impl Attempt {
+    pub(crate) fn is_retransmission(self, relationship: &Relationship) -> bool {
+        self.was_seen_before() || self.is_late(relationship)
+    }
+
+    pub(super) fn was_seen_before(self) -> bool {
+        self.observed >= DUPLICATE_WINDOW
+    }
+
+    pub(super) fn is_late(self, relationship: &Relationship) -> bool {
+        self.elapsed_ms > relationship.takeover_after_ms
+    }
+
+    pub(super) fn waited(self) -> Duration {
+        self.observed.max(Duration::from_millis(self.elapsed_ms.into()))
+    }
+}
+
+/// The first and latest arrival of recent messages that were not answered immediately, by [`message_key`].
+#[derive(Debug, Default)]
+pub(crate) struct Unanswered(RecentMap<(LocalTime, LocalTime)>);
+
+impl Unanswered {
+    /// `arrived` is `None` for a message that is resumed after a hold.
+    pub(crate) fn attempt(
+        &mut self,
+        key: u64,
+        message: &ClientMessage<'_>,
+        arrived: Option<LocalTime>,
+    ) -> Attempt {
+        let observed = self.0.get_mut(key).map_or(Duration::ZERO, |(first, latest)| {
+            *latest = arrived.unwrap_or(*latest);
+            latest.saturating_since(*first)
+        });
+        Attempt { elapsed_ms: message.elapsed_ms(), observed }
+    }
+
+    /// Forgets a message that the partner has presumably answered, so that a stray copy gets no second answer.
+    pub(crate) fn forget(&mut self, key: u64) {
+        self.0.remove(key);
+    }
+
+    pub(crate) fn record(&mut self, key: u64, now: LocalTime) {
+        if self.0.get(key).is_none() {
+            self.0.insert(key, (now, now));
+        }
+    }
+}
+
+/// Identifies a message by client, type and transaction ID. `client` is a keyed hash, so an attacker cannot make
+/// different clients' messages collide.
+pub(crate) fn message_key(client: u64, message: &ClientMessage<'_>) -> u64 {
+    let [x0, x1, x2] = message.transaction_id.0;
+    client ^ u64::from(u32::from_be_bytes([message.kind.to_wire(), x0, x1, x2]))
+}

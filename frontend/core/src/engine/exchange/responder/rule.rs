@@ -1,0 +1,230 @@
+//! The responder rule (docs/design/failover.md#which-partner-answers, FO-910):
+//!
+//! **The preferred responder answers immediately. Any other frontend holds the message, and answers only if the
+//! binding is unchanged when the hold ends.**
+//!
+//! A held message is evaluated again whenever a partner's status changes. A wrong decision can delay a client or give
+//! it a second lease (R9), but cannot assign an address twice.
+
+use super::selection::{Decision, OfferedBy, Selection, decide, is_preferred};
+use crate::codec::{ClientMessage, MessageKind};
+use crate::engine::counters::Cause;
+use crate::engine::exchange::config::topology::LinkAndServer;
+use crate::engine::exchange::message::{ias_of, listed_by_ia, listed_prefixes};
+use crate::engine::leases::{CATCH_UP_TIMEOUT, Leases, ServiceStatus};
+use leasehold_proto::network::Answering;
+use leasehold_proto::time::LocalTime;
+use leasehold_proto::types::{FrontendId, LinkId, LogIndex};
+use std::time::Duration;
+
+/// Elapsed Time saturates at this value.
+const ELAPSED_MS_MAX: u32 = 655_350;
+
+/// Why the rule holds a message.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Hold {
+    /// The partner is preferred.
+    Standby,
+    /// This frontend should answer, but the partner may be answering too.
+    Contested,
+    /// This frontend has been away and has not read the latest binding updates. Ends early once it has.
+    CatchUp,
+}
+
+impl Hold {
+    pub(super) const fn duration(self) -> Duration {
+        match self {
+            // Long enough to notice that the partner (1 s) or the store (1.5 s) has gone silent.
+            Self::Standby => Duration::from_secs(2),
+            // The store forwards an update within tens of milliseconds, even on slow disks.
+            Self::Contested => Duration::from_millis(200),
+            Self::CatchUp => CATCH_UP_TIMEOUT,
+        }
+    }
+}
+
+/// The circumstances in which a hold started.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Deferral {
+    pub(crate) hold: Hold,
+    pub(crate) partner: Option<FrontendId>,
+    pub(crate) link: LinkId,
+    /// How far the store's events had been read.
+    pub(crate) read: LogIndex,
+}
+
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Verdict {
+    Answer(Cause),
+    /// Leave the message to the partner, under [`Hold::Standby`].
+    Defer,
+    /// Hold the message. If there is no room, answer it for this cause.
+    Delay(Hold, Cause),
+    Drop,
+}
+
+/// The rule's inputs for one message.
+pub(crate) struct Rule<'a, 'm> {
+    pub(crate) now: LocalTime,
+    pub(crate) leases: &'a Leases,
+    pub(crate) at: LinkAndServer<'a>,
+    pub(crate) message: &'a ClientMessage<'m>,
+    pub(crate) selection: &'a Selection<'a>,
+}
+
+impl Rule<'_, '_> {
+    /// Evaluates a message that has just arrived, or one that is `held`. `expired` is set if that hold has ended.
+    pub(crate) fn evaluate(&self, held: Option<&Deferral>, expired: bool) -> Verdict {
+        let hold = held.map(|held| held.hold);
+        let ended = hold.filter(|_| expired);
+        match held.filter(|_| expired) {
+            // A client that needs a new lease would have retransmitted by now.
+            Some(held) if held.hold == Hold::Standby => {
+                let answers =
+                    !self.may_get_two_leases() && self.receives_updates() && self.is_unchanged(Some(held));
+                return if answers { Verdict::Answer(Cause::Unhandled) } else { Verdict::Drop };
+            }
+            Some(held) if held.hold == Hold::Contested && !self.is_unchanged(Some(held)) => {
+                return Verdict::Drop;
+            }
+            _ => {}
+        }
+        let cause = match decide(self.selection) {
+            Decision::Answer(cause) => cause,
+            // The previous partner may have dropped the message, and its replacement was not yet a partner.
+            _ if held.is_some_and(|held| held.partner.as_ref() != self.selection.partner) => {
+                Cause::NewPartner
+            }
+            Decision::Defer => return Verdict::Defer,
+        };
+        // If the binding has changed already, the partner's answer was lost, and a second one is harmless.
+        let is_contested = match hold {
+            Some(Hold::Contested) => !expired,
+            _ if matches!(cause, Cause::Elapsed | Cause::Retransmitted) => self.is_unchanged(held),
+            _ => self.partner_may_answer(cause) && self.may_get_two_leases(),
+        };
+        if is_contested && self.receives_updates() {
+            Verdict::Delay(Hold::Contested, cause)
+        } else if self.leases.session().is_catching_up(self.now)
+            && ended != Some(Hold::CatchUp)
+            && self.must_catch_up(cause)
+        {
+            Verdict::Delay(Hold::CatchUp, cause)
+        } else {
+            Verdict::Answer(cause)
+        }
+    }
+
+    /// Whether answering for `cause` suggests that the partner is not serving the link (RFC 7031 §4.7).
+    pub(crate) fn partner_missed(&self, cause: Cause) -> bool {
+        let attempt = self.selection.attempt;
+        match cause {
+            // Elapsed Time is weak evidence: some clients always send the maximum, and a client that addresses no
+            // server may have started before it was on this link.
+            Cause::Elapsed | Cause::Retransmitted => {
+                let trusts_elapsed = self.message.server_id.is_some() && attempt.elapsed_ms < ELAPSED_MS_MAX;
+                (attempt.was_seen_before() || trusts_elapsed) && self.selection.partner_status.sees_relay
+            }
+            // A slow store makes every renewal look unhandled.
+            Cause::Unhandled => matches!(self.message.kind, MessageKind::Release | MessageKind::Decline),
+            _ => false,
+        }
+    }
+
+    /// Whether to withhold a partial response, because the partner may still have a reserve. The preferred responder
+    /// stays silent until the second retransmission, which lets the partner answer the first.
+    pub(crate) fn withholds_partial(&self) -> bool {
+        let second_retransmission = match self.message.kind {
+            MessageKind::Solicit => Duration::from_millis(2500),
+            // Without the store, the partner's status is unknown, and the client has a lease to lose.
+            MessageKind::Renew | MessageKind::Rebind if self.leases.session().is_connected() => {
+                Duration::from_secs(20)
+            }
+            _ => return false,
+        };
+        let selection = self.selection;
+        selection.partner.is_some()
+            && selection.partner_status == ServiceStatus::HEALTHY
+            && selection.relationship.answering != Answering::Any
+            && is_preferred(selection)
+            && selection.attempt.waited() < second_retransmission
+    }
+
+    /// Whether the partner's binding updates reach this frontend. If not, an unchanged binding proves nothing.
+    fn receives_updates(&self) -> bool {
+        self.leases.session().interrupted_since(self.now, self.selection.partner).is_none()
+    }
+
+    /// Whether an answer from the partner would change the binding, and no such change has arrived.
+    fn is_unchanged(&self, held: Option<&Deferral>) -> bool {
+        let is_renewal = match self.message.kind {
+            _ if self.may_get_two_leases() => return true,
+            MessageKind::Release | MessageKind::Decline => false,
+            // A renewal within `cache_threshold` changes nothing.
+            MessageKind::Renew | MessageKind::Rebind if !self.at.topology.has_caches => true,
+            _ => return false,
+        };
+        let (session, records, link) = (self.leases.session(), self.leases.records(), self.at.link_id());
+        // The partner may have renewed the lease for an earlier or faster copy.
+        let age = Duration::from_millis(session.timing().packet_delay_ms.into())
+            + self.selection.attempt.waited()
+            + held.map_or(Duration::ZERO, |held| held.hold.duration());
+        let predates_exchange =
+            |contact| session.cluster_time_at_most(self.now).is_some_and(|now| contact + age < now);
+        session.is_replay_complete()
+            && !held.is_some_and(|held| records.has_changed_since(ias_of(link, self.message), held.read))
+            && listed_by_ia(link, self.message)
+                .filter_map(|(ia, prefix)| records.last_contact(ia, prefix))
+                .max()
+                .is_some_and(|contact| !is_renewal || predates_exchange(contact))
+    }
+
+    /// Whether the partner might also answer a message for which this frontend is preferred.
+    ///
+    /// Limitation: partners receive a change of link or liveness status milliseconds apart. Both may answer a new
+    /// client in that window, and R9 releases the second lease.
+    fn partner_may_answer(&self, cause: Cause) -> bool {
+        let Selection { attempt, relationship, offered, .. } = self.selection;
+        match cause {
+            // The partner holds this one. If both did, both would answer.
+            _ if attempt.is_retransmission(relationship) => false,
+            // The partner may not yet know that it is no longer preferred.
+            Cause::PartnerLinkDown | Cause::RelayUnseen => {
+                self.message.kind == MessageKind::Request && *offered == Some(OfferedBy::Partner)
+            }
+            Cause::Bucket | Cause::RangeOwner => self.leases.session().was_recently_down(self.now),
+            _ => false,
+        }
+    }
+
+    /// Whether an IA could get two leases if both partners answered: it has no recorded lease, and the response would
+    /// assign one.
+    fn may_get_two_leases(&self) -> bool {
+        let (at, message) = (self.at, self.message);
+        let assigns = match message.kind {
+            MessageKind::Solicit => message.rapid_commit && at.topology.link(at.link).rapid_commit,
+            MessageKind::Request | MessageKind::Renew | MessageKind::Rebind => true,
+            _ => false,
+        };
+        let mut ias = ias_of(at.link_id(), message).zip(&message.ias);
+        assigns
+            && ias.any(|(ia, sent)| {
+                !self.leases.records().has_lease(ia)
+                    && !listed_prefixes(sent).any(|prefix| self.leases.records().has_fixed(ia, prefix))
+            })
+    }
+
+    /// Whether a message must wait for the catch-up: the partner may have assigned the client a lease, or nothing can
+    /// be promised until the store responds.
+    #[cold]
+    fn must_catch_up(&self, cause: Cause) -> bool {
+        let has_one_responder = !matches!(cause, Cause::Standalone | Cause::Any);
+        let wants_leases = matches!(
+            self.message.kind,
+            MessageKind::Solicit | MessageKind::Request | MessageKind::Renew | MessageKind::Rebind
+        );
+        // An Advertise triggers an immediate Request, and the partner may not yet know that this frontend is back.
+        has_one_responder && (self.message.kind == MessageKind::Solicit || self.may_get_two_leases())
+            || wants_leases && self.leases.session().cluster_time_at_most(self.now).is_none()
+    }
+}
