@@ -54,7 +54,7 @@ impl Geometry {
     /// is pools of more than 2^24 prefixes, which use 2^16 slots per range. Address pools of more than 2^23 slots use
     /// 2^16 too. Very large ones use 2^32, which makes addresses within a range hard to guess.
     #[must_use]
-    pub fn default_range_bits(kind: IaKind, last_slot: u64) -> u32 {
+    pub(crate) fn default_range_bits(kind: IaKind, last_slot: u64) -> u32 {
         let size_bits = 64 - last_slot.leading_zeros();
         match kind {
             IaKind::Pd => size_bits.saturating_sub(8).min(16),

@@ -27,6 +27,12 @@ impl Counter {
 /// A spinner with a message, cleared on drop.
 pub struct Spinner(ProgressBar);
 
+impl Default for Spinner {
+    fn default() -> Self {
+        Self::new()
+    }
+}
+
 impl Spinner {
     pub fn new() -> Self {
         Self(hidden("{spinner} {msg}, {elapsed}", ""))

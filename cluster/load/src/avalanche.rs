@@ -28,7 +28,7 @@ pub struct Avalanche {
 
 /// A group of clients, defined by the first message they send.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Cohort {
+pub(crate) enum Cohort {
     Renew,
     Rebind,
     Solicit,
@@ -50,7 +50,7 @@ impl Cohort {
 impl Avalanche {
     /// Returns a client's cohort. Cohorts are spread evenly over the client numbers.
     #[must_use]
-    pub fn cohort(&self, client: ClientNumber) -> Cohort {
+    pub(crate) fn cohort(&self, client: ClientNumber) -> Cohort {
         // 37 and 100 are coprime, so this permutes each block of 100 clients and separates neighbours.
         let rank = (client % 100) * 37 % 100;
         if rank >= self.returning_percent {

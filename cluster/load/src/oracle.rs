@@ -82,8 +82,8 @@ impl Oracle {
     }
 
     /// The number of unexpired promises.
-    #[must_use]
-    pub fn active_count(&self, now: LocalTime) -> usize {
+    #[cfg(test)]
+    pub(crate) fn active_count(&self, now: LocalTime) -> usize {
         self.held.values().filter(|assignment| assignment.until > now).count()
     }
 

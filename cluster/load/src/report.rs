@@ -160,7 +160,7 @@ impl Report {
     }
 
     /// Adds the CPU time that processes used between two readings.
-    pub fn add_cpu(&mut self, before: &[CpuTime], after: &[CpuTime]) {
+    pub(crate) fn add_cpu(&mut self, before: &[CpuTime], after: &[CpuTime]) {
         for (before, after) in before.iter().zip(after) {
             let used = after.used.saturating_sub(before.used).as_secs_f64();
             self.cpu.push(CpuReport {

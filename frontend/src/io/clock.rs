@@ -58,7 +58,7 @@ impl ClockPair {
 
     /// The absolute drift between the two clocks since `earlier`.
     #[must_use]
-    pub fn drift_since(&self, earlier: &Self) -> Duration {
+    pub(crate) fn drift_since(&self, earlier: &Self) -> Duration {
         let local = self.local.saturating_since(earlier.local);
         match self.wall.checked_sub(earlier.wall) {
             Some(wall) => wall.abs_diff(local),

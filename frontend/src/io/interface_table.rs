@@ -26,7 +26,7 @@ pub struct InterfaceConfig {
 impl InterfaceConfig {
     /// Whether multicast to this group is accepted from this interface.
     #[must_use]
-    pub fn accepts_group(&self, group: &Ipv6Addr) -> bool {
+    pub(crate) fn accepts_group(&self, group: &Ipv6Addr) -> bool {
         ((self.clients || self.site) && *group == ALL_RELAYS_AND_SERVERS)
             || (self.site && *group == ALL_SERVERS)
     }

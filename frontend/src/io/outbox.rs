@@ -136,7 +136,7 @@ impl Outbox {
     }
 
     /// Replies refused since the last call.
-    pub fn take_refused(&mut self) -> u64 {
+    pub(crate) fn take_refused(&mut self) -> u64 {
         std::mem::take(&mut self.refused)
     }
 }

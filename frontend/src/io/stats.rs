@@ -95,7 +95,7 @@ pub struct SendFailures {
 impl PacketStats {
     /// Replies that the kernel refused, by reason: their sum is `replies_failed`.
     #[must_use]
-    pub fn send_failures(&self) -> Vec<SendFailures> {
+    pub(crate) fn send_failures(&self) -> Vec<SendFailures> {
         let failures = self.failures.lock().unwrap_or_else(PoisonError::into_inner);
         let each = failures.iter().map(|((errno, explicit_source), count)| SendFailures {
             errno: Errno::from_raw(*errno),

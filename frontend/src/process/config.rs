@@ -1,13 +1,13 @@
 //! Settings for a frontend process, validated at startup.
 
-use std::net::{Ipv6Addr, SocketAddrV6};
+use std::net::SocketAddrV6;
 use std::path::PathBuf;
 
 use leasehold_proto::types::FrontendId;
 use leasehold_proto_grpc::tls::Security;
 use serde::Serialize;
 
-use crate::io::socket::{RECEIVE_BUFFER_LEN, SERVER_PORT};
+use crate::io::socket::RECEIVE_BUFFER_LEN;
 use crate::leasequery::LeasequeryConfig;
 
 /// A frontend's configuration.
@@ -19,7 +19,7 @@ pub struct FrontendConfig {
     pub cluster: String,
     /// The addresses of store nodes; at least one.
     pub stores: Vec<String>,
-    /// The address to bind, normally [`FrontendConfig::LISTEN`]. A specific address receives no multicast, so it
+    /// The address to bind, normally `[::]:547`. A specific address receives no multicast, so it
     /// suits only relay-only service and tests. Port 0 picks a free port.
     pub listen: SocketAddrV6,
     /// The interfaces to serve; empty if only relays are served, by unicast.
@@ -36,11 +36,6 @@ pub struct FrontendConfig {
     pub overload: Overload,
     /// `None` disables leasequery.
     pub leasequery: Option<LeasequeryConfig>,
-}
-
-impl FrontendConfig {
-    /// All addresses, port 547 (RFC 9915 §7.2).
-    pub const LISTEN: SocketAddrV6 = SocketAddrV6::new(Ipv6Addr::UNSPECIFIED, SERVER_PORT, 0, 0);
 }
 
 /// Which file is locked while the process runs.

@@ -105,7 +105,7 @@ impl HostLock {
 
     /// Like [`HostLock::acquire`], for a directory that other users can write to. Refuses symlinks and other users'
     /// files.
-    pub fn acquire_in_shared_dir(path: &Path) -> Result<Self, HostLockError> {
+    pub(crate) fn acquire_in_shared_dir(path: &Path) -> Result<Self, HostLockError> {
         Self::lock_file(path, libc::O_NOFOLLOW, |metadata| {
             metadata.is_file() && metadata.uid() == geteuid().as_raw()
         })

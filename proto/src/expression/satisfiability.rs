@@ -22,7 +22,7 @@ impl Expression {
     /// Explains why no message can match, if that is provable. `earlier` has the expression of each preceding class
     /// whose membership depends on nothing else.
     #[must_use]
-    pub fn unsatisfiable_reason(&self, earlier: &[Option<&Self>]) -> Option<String> {
+    pub(crate) fn unsatisfiable_reason(&self, earlier: &[Option<&Self>]) -> Option<String> {
         find_contradiction((&self.test, true, self), earlier)
     }
 }

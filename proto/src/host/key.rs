@@ -57,7 +57,7 @@ impl HostKey {
     }
 
     /// Maximum field length in bytes.
-    pub const FIELD_LEN_MAX: usize = 255;
+    pub(crate) const FIELD_LEN_MAX: usize = 255;
 
     pub(super) fn new(fields: &KeyFields<'_>) -> Self {
         let mut bytes = Vec::new();

@@ -50,7 +50,7 @@ impl Names {
 
     /// The TTL bounds. A default is adjusted if it conflicts with a configured bound.
     #[must_use]
-    pub fn ttl_bounds_secs(&self) -> (u32, u32) {
+    pub(crate) fn ttl_bounds_secs(&self) -> (u32, u32) {
         match (self.config.ttl_min_secs, self.config.ttl_max_secs) {
             (0, 0) => TTL_SECS,
             (0, max) => (TTL_SECS.0.min(max), max),

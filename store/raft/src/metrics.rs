@@ -97,7 +97,7 @@ impl NodeMetrics {
     /// Leader only: the number of reachable voters, including this node, and the total number of voters. A new
     /// incarnation that is still catching up does not stand in for the voter with its name.
     #[must_use]
-    pub fn reachable_voters(&self) -> (usize, usize) {
+    pub(crate) fn reachable_voters(&self) -> (usize, usize) {
         let voters = self.members.iter().filter(|member| member.voter);
         let reachable = voters.clone().filter(|voter| voter.raft_id == self.raft_id || voter.is_reachable());
         (reachable.count(), voters.count())

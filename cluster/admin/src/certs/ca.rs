@@ -101,7 +101,7 @@ impl CertificateAuthority {
     }
 
     #[must_use]
-    pub fn key_file(&self) -> PathBuf {
+    pub(crate) fn key_file(&self) -> PathBuf {
         self.dir.join(KEY_FILE)
     }
 

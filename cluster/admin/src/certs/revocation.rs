@@ -48,7 +48,7 @@ impl CertificateAuthority {
     /// Revokes all unexpired saved certificates of an identity. Returns the identity and the paths of the copies.
     ///
     /// Fails with [`CertsError::NotIssued`] if there are none, or like [`Self::revoke`].
-    pub fn revoke_all(&self, role: Role, name: &str) -> Result<(Identity, Vec<PathBuf>), CertsError> {
+    pub(crate) fn revoke_all(&self, role: Role, name: &str) -> Result<(Identity, Vec<PathBuf>), CertsError> {
         let identity = Identity::new(self.cluster(), role, name)?;
         let _guard = lock(&self.dir)?;
         let mut certs = valid_certs(&self.dir, |copy| *copy == identity)?;

@@ -131,7 +131,7 @@ impl StoreAccess {
     }
 
     /// Connects to all configured addresses concurrently and records the unreachable ones.
-    pub async fn probe_all(&self) {
+    pub(crate) async fn probe_all(&self) {
         let mut attempts = JoinSet::new();
         for address in &self.addresses {
             let (address, connector) = (address.clone(), connector(&self.security, self.expected_server()));

@@ -103,7 +103,7 @@ impl LocalCluster {
     }
 
     /// Leaves the processes running when this value is dropped.
-    pub fn keep_running(&mut self) {
+    pub(crate) fn keep_running(&mut self) {
         self.keep_running = true;
     }
 

@@ -80,7 +80,7 @@ impl LocalCluster {
     /// # Errors
     ///
     /// See [`LocalCluster::query`].
-    pub fn leases_matching(
+    pub(crate) fn leases_matching(
         &mut self,
         request: &v1::ListLeasesRequest,
     ) -> Result<Vec<v1::LeaseInfo>, LocalError> {

@@ -12,13 +12,13 @@ pub const ITEMS_MAX: usize = 256;
 
 impl<'a> ClientMessage<'a> {
     /// Whether any User Class item satisfies `predicate`.
-    pub fn has_user_class(&self, predicate: impl FnMut(&[u8]) -> bool) -> bool {
+    pub(crate) fn has_user_class(&self, predicate: impl FnMut(&[u8]) -> bool) -> bool {
         let mut budget = ITEMS_MAX;
         self.options.first(opt::USER_CLASS).is_some_and(|data| has_item(data, &mut budget, predicate))
     }
 
     /// Whether any Vendor Class item satisfies `predicate(enterprise_number, item)`.
-    pub fn has_vendor_class(&self, mut predicate: impl FnMut(&[u8; 4], &[u8]) -> bool) -> bool {
+    pub(crate) fn has_vendor_class(&self, mut predicate: impl FnMut(&[u8; 4], &[u8]) -> bool) -> bool {
         let mut budget = ITEMS_MAX;
         let mut classes =
             self.options.all(opt::VENDOR_CLASS).filter_map(|data| data.split_first_chunk::<4>());

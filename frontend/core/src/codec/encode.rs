@@ -176,7 +176,7 @@ impl<'b> Writer<'b> {
     /// Opens an IA Prefix, clearing its host bits (PD-02). Write its options, then call [`Writer::end_option`].
     ///
     /// Fails if `len_bits` exceeds 128.
-    pub fn begin_ia_prefix(
+    pub(crate) fn begin_ia_prefix(
         &mut self,
         prefix: u128,
         len_bits: u8,

@@ -202,7 +202,7 @@ impl<'a> RelayChain<'a> {
     }
 
     /// The number of duplicate singleton options ignored across all levels (SV-109).
-    pub const fn repeated_options(&self) -> u16 {
+    pub(crate) const fn repeated_options(&self) -> u16 {
         self.repeated_options
     }
 

@@ -74,8 +74,8 @@ impl IncomingStats {
     }
 
     /// The last refusal: the peer's address and the reason.
-    #[must_use]
-    pub fn last_refusal(&self) -> Option<String> {
+    #[cfg(test)]
+    pub(crate) fn last_refusal(&self) -> Option<String> {
         lock(&self.last_refusal).clone()
     }
 

@@ -87,7 +87,7 @@ impl MutualTls {
     }
 
     #[must_use]
-    pub fn has_revocation_list(&self) -> bool {
+    pub(crate) fn has_revocation_list(&self) -> bool {
         self.files.crl.is_some()
     }
 

@@ -77,7 +77,7 @@ impl DataDir {
     }
 
     #[must_use]
-    pub fn synced_mark(&self) -> PathBuf {
+    pub(crate) fn synced_mark(&self) -> PathBuf {
         self.root.join("tide")
     }
 
@@ -88,13 +88,13 @@ impl DataDir {
 
     /// Returns an unused path for a state directory.
     #[must_use]
-    pub fn new_state(&self) -> PathBuf {
+    pub(crate) fn new_state(&self) -> PathBuf {
         self.root.join(format!("state-{}", self.next.fetch_add(1, Ordering::Relaxed)))
     }
 
     /// Returns an unused path for a snapshot directory.
     #[must_use]
-    pub fn new_snapshot(&self) -> PathBuf {
+    pub(crate) fn new_snapshot(&self) -> PathBuf {
         self.root.join(format!("snapshot-{}", self.next.fetch_add(1, Ordering::Relaxed)))
     }
 
@@ -112,7 +112,7 @@ impl DataDir {
 
     /// Returns all files to the directory's owner. RocksDB creates files even when reading, and the node could not
     /// open those created by root.
-    pub fn restore_ownership(&self) {
+    pub(crate) fn restore_ownership(&self) {
         let owned = fs::metadata(&self.root).and_then(|root| {
             let (user, group) = (root.uid(), root.gid());
             if Uid::effective().is_root() && user != 0 {
@@ -136,7 +136,7 @@ impl DataDir {
     }
 
     /// Records why the databases must not be used, even though they are readable.
-    pub fn condemn(&self, why: &str) -> Result<(), DiskError> {
+    pub(crate) fn condemn(&self, why: &str) -> Result<(), DiskError> {
         let path = self.root.join(CONDEMNED);
         let fail = |error: io::Error| DiskError::system("marking the data directory", &path, &error);
         let mut file = File::create(&path).map_err(fail)?;
@@ -146,7 +146,7 @@ impl DataDir {
 
     /// The reason passed to [`Self::condemn`], if any.
     #[must_use]
-    pub fn condemned(&self) -> Option<String> {
+    pub(crate) fn condemned(&self) -> Option<String> {
         fs::read_to_string(self.root.join(CONDEMNED)).ok()
     }
 

@@ -50,7 +50,7 @@ impl LogBatch {
     }
 
     /// Removes the entries up to and including `upto`, and replaces the purge mark.
-    pub fn purge(&mut self, upto: u64, mark: Vec<u8>) {
+    pub(crate) fn purge(&mut self, upto: u64, mark: Vec<u8>) {
         self.changes.push(Change::Purge { upto, mark });
     }
 

@@ -24,7 +24,7 @@ impl History {
     }
 
     /// Writes the oldest queued lines. Returns false if there are none or the write fails. Blocks.
-    pub fn write_lines(&self) -> bool {
+    pub(crate) fn write_lines(&self) -> bool {
         let (Some(lines), Ok(db)) = (&self.lines, self.db()) else { return false };
         let mut cursor = locked(&self.lines_cursor);
         let mut write = || -> Result<bool, Box<dyn std::error::Error>> {

@@ -123,7 +123,7 @@ impl History {
     }
 
     /// Stores changes fetched from another node, whose history fully covers the periods in `complete`. Blocks.
-    pub fn backfill(&self, changes: Vec<v1::Change>, complete: &[TimeSpan]) -> Result<(), String> {
+    pub(crate) fn backfill(&self, changes: Vec<v1::Change>, complete: &[TimeSpan]) -> Result<(), String> {
         let _guard = locked(&self.write_lock);
         let mut summary = locked(&self.summary).clone();
         let db = self.db().map_err(|error| error.to_string())?;
@@ -142,7 +142,7 @@ impl History {
     }
 
     /// Merges the outages reported by another node. They are saved with the next write. Blocks.
-    pub fn merge_outages(&self, outages: &[TimeSpan]) {
+    pub(crate) fn merge_outages(&self, outages: &[TimeSpan]) {
         let _guard = locked(&self.write_lock);
         let merged = &mut locked(&self.summary).mark.outages;
         outages.iter().for_each(|outage| spans::add(merged, *outage));

@@ -56,7 +56,7 @@ impl History {
 
     /// Returns the gaps between the start of the retention period and the last record.
     #[must_use]
-    pub fn gaps_to_backfill(&self, now_unix_ms: u64) -> Vec<TimeSpan> {
+    pub(crate) fn gaps_to_backfill(&self, now_unix_ms: u64) -> Vec<TimeSpan> {
         let last = locked(&self.summary).mark.at_unix_ms;
         self.missing(Some(span(self.retained_from(now_unix_ms), last)), last, false)
     }

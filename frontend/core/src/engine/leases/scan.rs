@@ -46,7 +46,7 @@ pub struct LeaseRate {
 impl LeaseRate {
     /// How long `free` slots last at this rate; `None` if the rate is zero.
     #[must_use]
-    pub fn time_to_exhaust(&self, free: u64) -> Option<Duration> {
+    pub(crate) fn time_to_exhaust(&self, free: u64) -> Option<Duration> {
         if self.leases == 0 {
             return None;
         }

@@ -134,7 +134,7 @@ impl<E: Copy> OverloadQueue<E> {
 
     /// The number of queued datagrams in `class`.
     #[must_use]
-    pub fn class_len(&self, class: Class) -> u32 {
+    pub(crate) fn class_len(&self, class: Class) -> u32 {
         self.classes[class.index()].len()
     }
 

@@ -32,7 +32,7 @@ impl Class {
     /// after 10 s), which replaces the queued copy (RFC 9915 §7.6, §15). If a message is older, either another server
     /// has answered it, or its retransmissions were lost and more will follow.
     #[must_use]
-    pub const fn wait_max(self) -> Duration {
+    pub(crate) const fn wait_max(self) -> Duration {
         match self {
             Self::Extending => Duration::from_secs(10),
             Self::Requesting | Self::Soliciting => Duration::from_secs(4),

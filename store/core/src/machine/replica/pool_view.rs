@@ -113,7 +113,7 @@ impl Machine {
     }
 
     /// The utilisation of each pool that accepts new clients.
-    pub fn pool_fills(&self) -> impl Iterator<Item = PoolFill<'_>> {
+    pub(crate) fn pool_fills(&self) -> impl Iterator<Item = PoolFill<'_>> {
         self.pools.values().filter(|state| state.retired.is_none() && !state.pool.renew_only).map(|state| {
             let leases = self.leases.of_pool(state.pool.id);
             let used = (leases.all() - leases.in_state(LeaseState::Free)).into();
@@ -129,7 +129,7 @@ impl Machine {
     /// Unleased slots that cannot be assigned because they are reserved, registered or a link's anycast address.
     /// Requires a full scan, so it returns nothing for large pools.
     #[must_use]
-    pub fn slots_set_aside(&self, id: PoolId) -> BTreeSet<u64> {
+    pub(crate) fn slots_set_aside(&self, id: PoolId) -> BTreeSet<u64> {
         let Some(state) = self.pools.get(&id).filter(|state| state.offered_last_slot < SCAN_SLOTS_MAX) else {
             return BTreeSet::new();
         };

@@ -81,7 +81,7 @@ pub struct RangeView {
 impl Machine {
     /// Whether there are records of leases in a relationship.
     #[must_use]
-    pub fn has_leases_of(&self, relationship: RelationshipId) -> bool {
+    pub(crate) fn has_leases_of(&self, relationship: RelationshipId) -> bool {
         let pools = self.pools.values().filter(|state| state.pool.relationship == relationship);
         pools.map(|state| self.leases.of_pool(state.pool.id)).any(|leases| leases.all() > 0)
     }
@@ -164,7 +164,7 @@ impl Machine {
 
     /// Whether an event is for a session.
     #[must_use]
-    pub fn concerns(&self, audience: Audience, epoch: Epoch, frontend: &FrontendId) -> bool {
+    pub(crate) fn concerns(&self, audience: Audience, epoch: Epoch, frontend: &FrontendId) -> bool {
         match audience {
             Audience::Session(e) => e == epoch,
             Audience::Everyone => true,
@@ -175,7 +175,7 @@ impl Machine {
 
     /// Whether an event for one session is meant for a session of this frontend.
     #[must_use]
-    pub fn concerns_frontend(&self, audience: Audience, frontend: &FrontendId) -> bool {
+    pub(crate) fn concerns_frontend(&self, audience: Audience, frontend: &FrontendId) -> bool {
         match audience {
             Audience::Session(epoch) => self.sessions.get(&epoch).is_some_and(|s| s.frontend == *frontend),
             _ => false,
@@ -212,7 +212,7 @@ impl Machine {
 
     /// Whether a frontend is, or recently was, a partner in the pool's relationship.
     #[must_use]
-    pub fn pool_concerns(&self, pool: PoolId, frontend: &FrontendId) -> bool {
+    pub(crate) fn pool_concerns(&self, pool: PoolId, frontend: &FrontendId) -> bool {
         self.pools.get(&pool).is_some_and(|p| self.sessions.is_member(p.pool.relationship, frontend))
     }
 
@@ -231,7 +231,7 @@ impl Machine {
     }
 
     /// Owned ranges after `after`, in order. Read them in chunks to avoid holding the lock for long.
-    pub fn owned_ranges_above(&self, after: Option<RangeId>) -> impl Iterator<Item = RangeRecord> {
+    pub(crate) fn owned_ranges_above(&self, after: Option<RangeId>) -> impl Iterator<Item = RangeRecord> {
         self.ranges.owned_above(after).filter_map(|range| {
             let state = self.ranges.get(&range)?;
             let used = state.used;
@@ -320,13 +320,13 @@ impl Machine {
     }
 
     /// Store-managed hosts starting at a row number, for a load.
-    pub fn hosts_from(&self, number: u64) -> impl Iterator<Item = (&u64, &Arc<Host>)> {
+    pub(crate) fn hosts_from(&self, number: u64) -> impl Iterator<Item = (&u64, &Arc<Host>)> {
         self.hosts.range(number..)
     }
 
     /// Whether sessions have hosts or reservations to load.
     #[must_use]
-    pub fn has_hosts(&self) -> bool {
+    pub(crate) fn has_hosts(&self) -> bool {
         !self.hosts.is_empty() || !self.reservations.is_empty()
     }
 
@@ -345,7 +345,7 @@ impl Machine {
 
     /// Who may have assigned an unrecorded lease, as of the last applied entry.
     #[must_use]
-    pub fn promiser_of(&self, inquiry: &Inquiry) -> Promiser {
+    pub(crate) fn promiser_of(&self, inquiry: &Inquiry) -> Promiser {
         adoption::promiser_of(
             &self.cluster,
             &self.pools,
@@ -480,7 +480,7 @@ impl Machine {
 
     /// Whether a frontend is, or recently was, a partner in a relationship with a pool on `link`.
     #[must_use]
-    pub fn link_concerns(&self, link: LinkId, frontend: &FrontendId) -> bool {
+    pub(crate) fn link_concerns(&self, link: LinkId, frontend: &FrontendId) -> bool {
         membership::link_concerns(&self.sessions, &self.pools, link, frontend)
     }
 
@@ -507,7 +507,7 @@ impl Machine {
     /// Whether a session must receive no more events, although its process may still be running. Also true for
     /// deleted sessions.
     #[must_use]
-    pub fn is_evicted(&self, epoch: Epoch) -> bool {
+    pub(crate) fn is_evicted(&self, epoch: Epoch) -> bool {
         let session = self.sessions.get(&epoch);
         session.is_none_or(|s| {
             s.superseded_by.is_some() && s.knows_until.is_some() && s.proven_terminated.is_none()

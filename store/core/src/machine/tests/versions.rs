@@ -69,7 +69,7 @@ fn rebalance_steps_are_not_kept_and_cause_no_version_conflict() {
     assert!(current > 2, "the store took a step");
     assert_eq!(kept(&fx), [1, 2]);
     for (expected, is_accepted) in [(1, false), (2, true), (current, true), (current + 1, false)] {
-        let refusal = NetworkRefusal::Version { expected, current: current };
+        let refusal = NetworkRefusal::Version { expected, current };
         assert_eq!(fx.machine.check_expected(expected), if is_accepted { Ok(()) } else { Err(refusal) });
     }
     let applied = fx.apply(vec![with_note(auto, 2, "")]);

@@ -23,7 +23,7 @@ pub struct ServiceStatus {
 
 impl ServiceStatus {
     /// No known problem.
-    pub const HEALTHY: Self = Self { is_live: true, is_link_up: true, sees_relay: true };
+    pub(crate) const HEALTHY: Self = Self { is_live: true, is_link_up: true, sees_relay: true };
 }
 
 #[derive(Debug, Default)]
