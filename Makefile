@@ -4,10 +4,10 @@ export CARGO_TARGET_DIR ?= $(CURDIR)/target
 unexport ROCKSDB_STATIC ROCKSDB_COMPILE $(if $(ROCKSDB_LIB_DIR),,ROCKSDB_LIB_DIR)
 DEBUG := $(CARGO_TARGET_DIR)/debug/leasehold
 RELEASE := $(CARGO_TARGET_DIR)/release/leasehold
-# Tests that measure run optimised. What follows this selects them by name.
+# Runs measurement tests in release mode. Append test name filters.
 MEASURE := cargo test --release --locked -p leasehold -p leasehold-tests --test integration -- \
 	--include-ignored --nocapture --test-threads 1
-CONSOLE := cluster/console
+CONSOLE := cluster/console/web
 NODE_MODULES := $(CONSOLE)/node_modules/.package-lock.json
 SETUP := scripts/build/setup.sh
 
@@ -40,6 +40,7 @@ lint: $(NODE_MODULES) book ## rustfmt, clippy, licences, the console's linter, l
 	@$(SETUP)
 	@scripts/build/rocksdb.sh debug >/dev/null
 	scripts/lint/source.sh
+	scripts/lint/dependencies.sh
 	scripts/test/requirements.sh check
 	tests/manual/links.sh
 	scripts/alerts/check.sh
@@ -66,7 +67,7 @@ book: ## the manual as a searchable site, in target/book
 	scripts/build/tool.sh mdbook 0.5.2 0.5.2 build docs --dest-dir "$(abspath $(CARGO_TARGET_DIR))/book"
 
 reference: test-binaries ## regenerate the command-line, gRPC, metrics and log references
-	LEASEHOLD_WRITE_DOCS=1 cargo test --locked --lib --test integration -- reference:: documented
+	LEASEHOLD_WRITE_DOCS=1 cargo test --locked --lib --test integration -- reference::
 
 ##@ Web console
 
@@ -115,7 +116,7 @@ test-first-release: test-binaries ## upgrade a running cluster from the first re
 
 ##@ Measurements for docs/design/performance.md (root)
 
-# The binary that runs the others computes nothing, so it is not optimised.
+# The benchmark driver only starts other programs, so it is not optimised.
 bench: build ## compare with Kea and ISC dhcpd (BENCH_ARGS=--help)
 	@$(SETUP) bench
 	cargo build --release --locked --bins --features bench --config profile.release.package.leasehold-tests.opt-level=0
@@ -128,16 +129,16 @@ bench-parts: build ## one message, one update, an avalanche, latency without the
 
 moving: build ## migrate from Kea and dhcpd, and back (MOVED_LEASES=100000)
 	@$(SETUP) moving
-	LEASEHOLD_MOVED_LEASES=$(MOVED_LEASES) $(MEASURE) moving:: with_postgresql
+	LEASEHOLD_MOVED_LEASES=$(MOVED_LEASES) $(MEASURE) migration:: with_postgresql
 	@# Kea is too slow with MariaDB to assign so many leases.
 	$(MEASURE) with_mysql
 
 neighbours: system-packages build ## DNS updates, leasequery and routes
-	$(MEASURE) neighbours::
+	$(MEASURE) integrations::
 
 administering: system-packages build ## membership changes under load, paging, watches, doctor
-	LEASEHOLD_GROWING_RATE=2000 LEASEHOLD_PAGED_LEASES=1000000 LEASEHOLD_LEADERS_KILLED=10 \
-		$(MEASURE) api:: growing:: doctor:: --skip on_demand
+	LEASEHOLD_MEMBERSHIP_RATE=2000 LEASEHOLD_PAGED_LEASES=1000000 LEASEHOLD_LEADERS_KILLED=10 \
+		$(MEASURE) api:: membership:: doctor:: --skip on_demand
 
 # Steps that the targets above share.
 

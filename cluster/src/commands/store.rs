@@ -4,17 +4,17 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use clap::Args;
-use leasehold_store::raft::OnDamage;
-use leasehold_store::service::{RestoreFrom, StartError, StopReason, StoreProcess};
+use leasehold_common::exit::{ExitKind, Failure};
+use leasehold_store::{RestoreFrom, StartError, StopReason, StoreProcess};
+use leasehold_store_raft::OnDamage;
 
-use super::{logging, signals};
+use super::signals;
 use crate::config::StoreFile;
-use crate::exit::{ExitKind, Failure};
-use crate::monitoring;
+use crate::{logging, monitoring};
 
 /// Arguments of `leasehold store`.
 #[derive(Args, Debug)]
-pub struct StoreCommand {
+pub(crate) struct StoreCommand {
     /// Node file (validate it with `leasehold config check FILE`).
     #[arg(short = 'c', long, value_name = "FILE")]
     config: PathBuf,
@@ -49,13 +49,10 @@ pub struct StoreCommand {
     same_network: bool,
 }
 
-/// Runs until SIGTERM or SIGINT.
-///
-/// # Errors
-/// Configuration errors with file, line and field; why it cannot start; why it had to stop.
-pub fn run(command: &StoreCommand) -> Result<(), Failure> {
+/// Runs until SIGTERM, SIGINT or a fatal error.
+pub(crate) fn run(command: &StoreCommand) -> Result<(), Failure> {
     let file = StoreFile::load(&command.config).map_err(|e| Failure::new(ExitKind::Configuration, e))?;
-    logging::begin(file.log);
+    logging::init(file.log);
     let mut process = file.process;
     if command.rejoin {
         process.on_damage = OnDamage::Rejoin;
@@ -68,32 +65,33 @@ pub fn run(command: &StoreCommand) -> Result<(), Failure> {
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .build()
-        .map_err(|error| Failure::new(ExitKind::Other, format!("cannot start the runtime: {error}")))?;
+        .map_err(|error| Failure::other(format!("cannot start the runtime: {error}")))?;
     runtime.block_on(async {
-        let running = Arc::new(StoreProcess::start(process).await.map_err(|e| Failure::new(kind_of(&e), e))?);
-        // Only now: the start has waited for an earlier process of this node to end.
+        let running =
+            Arc::new(StoreProcess::start(process).await.map_err(|e| Failure::new(exit_kind(&e), e))?);
+        // Bind only after startup, which waits for this node's previous process to exit.
         let reason = match monitoring::listen(file.metrics.map(|metrics| metrics.listen)) {
             Ok(metrics) => tokio::select! {
-                () = signals::serve_until_asked_to_stop(Arc::clone(&running) as _, metrics) => StopReason::Asked,
+                () = signals::serve_until_signal(Arc::clone(&running) as _, metrics) => StopReason::Requested,
                 reason = running.wait() => reason,
             },
             Err(failure) => StopReason::Failed(failure.message),
         };
         running.shutdown().await;
         match reason {
-            StopReason::Asked => Ok(()),
+            StopReason::Requested => Ok(()),
             StopReason::Failed(message) => {
                 // Log reference: The store node has stopped because of the failure in the message. See
                 // `store_stops`.
                 tracing::error!(event = "stopped_by_failure", "stopped: {message}");
-                Err(Failure::new(ExitKind::Other, message))
+                Err(Failure::other(message))
             }
         }
     })
 }
 
-/// Whether the configuration is to blame: it is for names and certificates, not for ports and disks.
-fn kind_of(error: &StartError) -> ExitKind {
+/// Wrong names and certificates are configuration errors; port and disk failures are not.
+fn exit_kind(error: &StartError) -> ExitKind {
     match error {
         StartError::Tls(_) | StartError::Name(_) | StartError::WrongCertificate { .. } => {
             ExitKind::Configuration

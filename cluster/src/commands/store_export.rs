@@ -4,16 +4,16 @@
 use std::path::PathBuf;
 
 use clap::Args;
-use leasehold_store::rocks::DiskLimits;
-use leasehold_store::service::export;
+use leasehold_common::exit::{ExitKind, Failure};
+use leasehold_common::output;
+use leasehold_store::export;
+use leasehold_store_raft::rocks::DiskLimits;
 
 use crate::config::StoreFile;
-use crate::exit::{ExitKind, Failure};
-use crate::output;
 
 /// Arguments of `leasehold store-export`.
 #[derive(Args, Debug)]
-pub struct StoreExportCommand {
+pub(crate) struct StoreExportCommand {
     /// Node file of the stopped store node.
     #[arg(short = 'c', long, value_name = "FILE")]
     config: PathBuf,
@@ -22,14 +22,11 @@ pub struct StoreExportCommand {
     out: PathBuf,
 }
 
-/// Writes the export and says what is in it.
-///
-/// # Errors
-/// Configuration errors; why the data cannot be read or the file not be written.
-pub fn run(command: &StoreExportCommand) -> Result<(), Failure> {
+/// Writes the export and prints a summary.
+pub(crate) fn run(command: &StoreExportCommand) -> Result<(), Failure> {
     let file = StoreFile::load(&command.config).map_err(|e| Failure::new(ExitKind::Configuration, e))?;
     let report = export::export(&file.process.data_dir, &DiskLimits::default(), &command.out)
-        .map_err(|e| Failure::new(ExitKind::Other, e))?;
+        .map_err(Failure::other)?;
     output::print(format_args!(
         "{}: cluster {}, incarnation {}, as of log index {}, network version {}, {} lease records",
         command.out.display(),
@@ -39,7 +36,7 @@ pub fn run(command: &StoreExportCommand) -> Result<(), Failure> {
         report.network_version,
         report.leases
     ))?;
-    if let Some(reason) = report.left_out {
+    if let Some(reason) = report.log_error {
         output::print(format_args!("The end of the log could not be read: {reason}"))?;
     }
     output::print("If you export several nodes, restore from the export with the highest log index.")

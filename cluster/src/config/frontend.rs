@@ -1,35 +1,28 @@
-//! The configuration of a frontend.
-//!
-//! Reads and checks the file, and writes it with all defaults. It only names the link of an interface; links are
-//! defined in the network file. Source: RFC 9915 §7.2 (port 547).
+//! The frontend node file. Interfaces refer by name to links defined in the network file.
 
 use std::net::{Ipv6Addr, SocketAddrV6};
 use std::path::{Path, PathBuf};
 
+use leasehold_config::address::peer_address;
+use leasehold_config::parser::{Located, Problems, Source, Table, parse};
+use leasehold_config::security::{name, read_security, security_text};
+use leasehold_config::{ConfigErrors, SOCKET_PATH_MAX};
 use leasehold_frontend::leasequery::LeasequeryConfig;
 use leasehold_frontend::process::{FrontendInterface, Overload};
-use leasehold_proto::tls::{SecurityConfig, TlsFiles};
-use leasehold_proto::words::FrontendId;
+use leasehold_proto::types::FrontendId;
+use leasehold_proto_grpc::tls::{SecurityConfig, TlsFiles};
 use serde::Serialize;
 
-use super::common::{
-    LogConfig, MetricsConfig, name, peer_address, read_log, read_metrics, read_security, security_text,
-};
-use super::document::{Located, Table};
-use super::error::{ConfigErrors, Problems, Source};
 use super::leasequery::{self, LeasequeryText};
-use super::syntax::parse;
+use super::monitoring::{LogConfig, MetricsConfig, read_log, read_metrics};
 
-/// The port of servers and relays. Other ports are for tests only, since clients and relays know just this one.
+/// RFC 9915 §7.2. Other ports are only useful for tests, since clients and relays always use this one.
 const SERVER_PORT: u16 = 547;
 
 /// Longest name of a network interface, in bytes: `IFNAMSIZ` without the final zero.
 const INTERFACE_NAME_MAX: usize = 15;
 
-/// Longest path of a Unix socket, in bytes: `sun_path` without the final zero.
-pub(crate) const SOCKET_PATH_MAX: usize = 107;
-
-/// Bounds of the receive buffer: room for a batch of ordinary datagrams, and what the kernel can count.
+/// The receive buffer must hold a batch of ordinary datagrams and fit the kernel's counter.
 const RECEIVE_BUFFER_LEN_MIN: u64 = 64 << 10;
 const RECEIVE_BUFFER_LEN_MAX: u64 = 1 << 30;
 
@@ -38,40 +31,35 @@ const SEND_THREADS_MAX: u64 = 16;
 
 /// The content of a frontend's file.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct FrontendFile {
+pub(crate) struct FrontendFile {
     /// The frontend's name, as in its certificate and in the network's relationships.
-    pub name: FrontendId,
+    pub(crate) name: FrontendId,
     /// The cluster's name, as in all certificates.
-    pub cluster: String,
+    pub(crate) cluster: String,
     /// Addresses of store nodes, at least one.
-    pub store: Vec<String>,
-    /// The address on which DHCPv6 is served: `[::]:547`, or one that hears only what is sent to it.
-    pub listen: SocketAddrV6,
-    /// The socket on which `leasehold frontend-status` asks. Without it there is none.
-    pub status_socket: Option<PathBuf>,
-    /// The file that is locked while the frontend runs, so that a restarted one can prove that its predecessor is gone.
-    /// Without it, the frontend uses a file of its own in `/run/lock`, or in another place that outlasts the process.
-    pub lock_file: Option<PathBuf>,
-    /// The interfaces on which clients are heard. None if only relays are served, by unicast.
-    pub interfaces: Vec<FrontendInterface>,
+    pub(crate) store: Vec<String>,
+    /// The DHCPv6 listen address: `[::]:547`, or a specific address for unicast only.
+    pub(crate) listen: SocketAddrV6,
+    /// The socket for `leasehold frontend-status`. Disabled if `None`.
+    pub(crate) status_socket: Option<PathBuf>,
+    /// Locked while the frontend runs, so that a restarted frontend can prove that its predecessor has terminated.
+    /// Defaults to a file in `/run/lock` or another location that outlives the process.
+    pub(crate) lock_file: Option<PathBuf>,
+    /// The interfaces to serve. Empty if the frontend only receives unicast from relays.
+    pub(crate) interfaces: Vec<FrontendInterface>,
     /// What happens when more messages arrive than can be answered.
-    pub overload: Overload,
+    pub(crate) overload: Overload,
     /// Whether leasequeries are answered.
-    pub leasequery: Option<LeasequeryConfig>,
-    /// How connections to the store are protected.
-    pub security: SecurityConfig,
-    /// Logging.
-    pub log: LogConfig,
+    pub(crate) leasequery: Option<LeasequeryConfig>,
+    pub(crate) security: SecurityConfig,
+    pub(crate) log: LogConfig,
     /// Whether metrics are served.
-    pub metrics: Option<MetricsConfig>,
+    pub(crate) metrics: Option<MetricsConfig>,
 }
 
 impl FrontendFile {
-    /// Reads and checks a file. Relative paths in it are relative to its folder.
-    ///
-    /// # Errors
-    /// Everything wrong in it.
-    pub fn load(path: &Path) -> Result<Self, ConfigErrors> {
+    /// Loads and validates a file. Relative paths are resolved against its directory.
+    pub(crate) fn load(path: &Path) -> Result<Self, ConfigErrors> {
         Self::from_source(&Source::read(path)?)
     }
 
@@ -82,11 +70,8 @@ impl FrontendFile {
         problems.finish(config)
     }
 
-    /// The file with all defaults written out.
-    ///
-    /// # Errors
-    /// When a path in it is not UTF-8.
-    pub fn to_toml(&self) -> Result<String, toml::ser::Error> {
+    /// Serializes the file with all defaults. Fails if a path is not UTF-8.
+    pub(crate) fn to_toml(&self) -> Result<String, toml::ser::Error> {
         let (insecure_loopback, tls) = security_text(&self.security);
         toml::to_string(&FrontendText {
             insecure_loopback,
@@ -101,7 +86,7 @@ impl FrontendFile {
             },
             interface: &self.interfaces,
             overload: self.overload,
-            leasequery: self.leasequery.as_ref().map(LeasequeryText::of),
+            leasequery: self.leasequery.as_ref().map(LeasequeryText::new),
             log: self.log,
             metrics: self.metrics,
             tls,
@@ -114,7 +99,7 @@ fn read<'d>(mut root: Table<'d>, problems: &'d Problems<'d>) -> Option<FrontendF
         root.missing("frontend", "add a [frontend] table with name, cluster and store");
         return None;
     };
-    let own = frontend.required("name", "specify the frontend name used in its certificate", |text| {
+    let own_name = frontend.required("name", "specify the frontend name used in its certificate", |text| {
         FrontendId::new(text).map_err(|error| error.to_string())
     });
     let cluster = frontend.required(
@@ -122,7 +107,7 @@ fn read<'d>(mut root: Table<'d>, problems: &'d Problems<'d>) -> Option<FrontendF
         "specify the cluster name used in the certificates",
         name("cluster name"),
     );
-    let (has_store, store_at) = (frontend.has("store"), frontend.place("store"));
+    let (has_store, store_at) = (frontend.has("store"), frontend.offset("store"));
     let store = frontend.list("store", peer_address);
     if !has_store {
         frontend.missing(
@@ -142,7 +127,7 @@ fn read<'d>(mut root: Table<'d>, problems: &'d Problems<'d>) -> Option<FrontendF
         text => Ok(problems.source.resolve(text)),
     });
     let status_socket = frontend.parsed("status_socket", |text| socket_path(problems.source, text));
-    frontend.done();
+    frontend.finish();
 
     let interfaces = read_interfaces(&mut root);
     if let Some(address) = address.as_ref().filter(|a| !a.value.is_unspecified() && !interfaces.is_empty()) {
@@ -165,10 +150,10 @@ fn read<'d>(mut root: Table<'d>, problems: &'d Problems<'d>) -> Option<FrontendF
     let leasequery = leasequery::read(&mut root, problems.source);
     let log = read_log(&mut root);
     let metrics = read_metrics(&mut root);
-    root.done();
+    root.finish();
     let port = port.and_then(|port| u16::try_from(port.value).ok()).unwrap_or(SERVER_PORT);
     Some(FrontendFile {
-        name: own?.value,
+        name: own_name?.value,
         cluster: cluster?.value,
         store: store.into_iter().map(|address| address.value).collect(),
         listen: SocketAddrV6::new(address.map_or(Ipv6Addr::UNSPECIFIED, |a| a.value), port, 0, 0),
@@ -210,7 +195,7 @@ fn read_overload(root: &mut Table<'_>) -> Overload {
     }
     let threads = table.number("send_threads", 0, SEND_THREADS_MAX);
     config.send_threads = threads.and_then(|threads| u8::try_from(threads.value).ok());
-    table.done();
+    table.finish();
     config
 }
 
@@ -218,10 +203,10 @@ fn read_interfaces(root: &mut Table<'_>) -> Vec<FrontendInterface> {
     let mut out: Vec<FrontendInterface> = Vec::new();
     for mut table in root.tables("interface") {
         let interface = table.required("name", "specify the interface name shown by `ip link`", |text| {
-            let fits = (1..=INTERFACE_NAME_MAX).contains(&text.len())
+            let is_valid = (1..=INTERFACE_NAME_MAX).contains(&text.len())
                 && !text.contains(|c: char| c == '/' || c.is_whitespace() || c.is_control());
             let message = "is not a valid interface name: expected 1 to 15 bytes, without `/` or whitespace";
-            if fits { Ok(text.to_owned()) } else { Err(format!("`{text}` {message}")) }
+            if is_valid { Ok(text.to_owned()) } else { Err(format!("`{text}` {message}")) }
         });
         let has_link = table.has("link");
         let link = table.parsed("link", |text| {
@@ -236,7 +221,7 @@ fn read_interfaces(root: &mut Table<'_>) -> Vec<FrontendInterface> {
             let message = format!("`{}` is listed twice; merge the two entries", interface.value);
             table.problem(interface.at, "name", message);
         }
-        table.done();
+        table.finish();
         if let Some(interface) = interface {
             out.push(FrontendInterface { name: interface.value, link: link.map(|link| link.value), relays });
         }

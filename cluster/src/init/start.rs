@@ -1,32 +1,31 @@
-//! `leasehold init --start`: starts a site on this machine, and gives it its network.
+//! `leasehold init --start`: starts a single-machine site and applies its network file.
 //!
-//! A store node does not apply the first network by itself. After the loss of its data it would do so again, and give
-//! addresses that are in use to other clients.
+//! A store node deliberately does not apply the initial network itself: after losing its data it would do so again,
+//! and addresses still in use would be reassigned.
 
 use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
+use leasehold_admin::client::StoreAccess;
+use leasehold_common::exit::{ExitKind, Failure};
+use leasehold_common::{output, runtime};
+use leasehold_config::AdminProfile;
 use leasehold_proto::v1;
 
-use crate::admin::connect::StoreAccess;
-use crate::config::AdminProfile;
-use crate::exit::{ExitKind, Failure};
-use crate::output;
-
 const UNITS: [&str; 2] = ["leasehold-store", "leasehold-frontend"];
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 const POLL: Duration = Duration::from_millis(100);
 
-/// Checks that systemd runs, and has the package's units.
-pub(super) fn need_systemd() -> Result<(), Failure> {
-    let has_units =
-        || Command::new("systemctl").arg("cat").args(UNITS).output().is_ok_and(|said| said.status.success());
+/// Checks that systemd is running and that the package's units are installed.
+pub(super) fn require_systemd() -> Result<(), Failure> {
+    let has_units = || {
+        Command::new("systemctl").arg("cat").args(UNITS).output().is_ok_and(|output| output.status.success())
+    };
     if sd_notify::booted().unwrap_or(false) && has_units() {
         return Ok(());
     }
-    Err(Failure::new(
-        ExitKind::Usage,
+    Err(Failure::usage(
         "--start requires systemd and the unit files from the package; omit it and start the nodes manually",
     ))
 }
@@ -41,7 +40,7 @@ pub(super) fn start(dir: &Path) -> Result<(), Failure> {
     let failed = |what: &str| {
         let logs = format!("check `journalctl -u {} -u {}`", UNITS[0], UNITS[1]);
         let then = format!("After fixing the problem, run `{apply}`");
-        Failure::new(ExitKind::Other, format!("the files were written, but {what}; {logs}. {then}"))
+        Failure::other(format!("the files were written, but {what}; {logs}. {then}"))
     };
     let run = |command: &mut Command, what| {
         if command.status().is_ok_and(|s| s.success()) { Ok(()) } else { Err(failed(what)) }
@@ -56,13 +55,13 @@ pub(super) fn start(dir: &Path) -> Result<(), Failure> {
         profile.store,
         profile.security.open().map_err(|e| Failure::new(ExitKind::Configuration, e))?,
     );
-    let runtime = crate::cli::runtime()?;
-    let wait_for = |what, is_there: fn(&v1::StatusAnswer) -> bool| {
-        let began = Instant::now();
-        while began.elapsed() < PATIENCE {
-            let asking =
+    let runtime = runtime()?;
+    let wait_for = |what, is_ready: fn(&v1::StatusAnswer) -> bool| {
+        let started = Instant::now();
+        while started.elapsed() < TIMEOUT {
+            let request =
                 access.call(async |mut store| store.status(v1::StatusRequest { stale: false }).await);
-            if let Some(status) = runtime.block_on(asking).ok().filter(is_there) {
+            if let Some(status) = runtime.block_on(request).ok().filter(is_ready) {
                 return Ok(status);
             }
             std::thread::sleep(POLL);
@@ -70,13 +69,10 @@ pub(super) fn start(dir: &Path) -> Result<(), Failure> {
         Err(failed(what))
     };
     if wait_for("the store node is not responding", |status| status.incarnation > 0)?.network_version > 0 {
-        return Err(Failure::new(
-            ExitKind::Other,
-            format!(
-                "the services are running, but the store still contains an earlier site's data and network \
+        return Err(Failure::other(format!(
+            "the services are running, but the store still contains an earlier site's data and network \
                  configuration; to replace that configuration, run `{apply}`"
-            ),
-        ));
+        )));
     }
     let program = std::env::current_exe().unwrap_or_else(|_| "leasehold".into());
     run(

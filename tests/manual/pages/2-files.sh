@@ -1,15 +1,15 @@
 # The pages about files, and the ones that need no site.
 
 page README.md router
-# The repository may lie in a folder that the machines do not see.
-take 'make help'
-bash -c "$command" >"$WORK/said" 2>&1 || fail "$command"
+# The repository may be in a directory that the machines cannot see.
+select_command 'make help'
+bash -c "$command" >"$WORK/last.log" 2>&1 || fail "$command"
 
 page docs/reference/node-files.md dhcp1
 run 'config check' 'keep = "90d"'
 for number in 1 2 3; do
     block toml $number >"$WORK/example.toml"
-    leasehold config check "$WORK/example.toml" >"$WORK/said" 2>&1 || fail "example $number of $current_page has errors"
+    leasehold config check "$WORK/example.toml" >"$WORK/last.log" 2>&1 || fail "example $number of $current_page has errors"
 done
 
 page docs/reference/network-file.md desk
@@ -20,12 +20,12 @@ run 'network show' lan-addresses
 run 'config schema'
 
 page docs/guides/migration.md desk
-cp cluster/src/import/kea-dhcp6.conf "$WORK/desk/home"
+cp cluster/migrate/src/import/kea-dhcp6.conf "$WORK/desk/home"
 echo 00:03:00:01:52:54:00:00:00:07 >"$WORK/desk/home/kea-dhcp6-serverid"
 run 'import kea' 'not converted'
 run 'config check' 00:03:00:01:52:54:00:00:00:07
 
-cp cluster/src/import/dhcpd6.conf "$WORK/desk/home"
+cp cluster/migrate/src/import/dhcpd6.conf "$WORK/desk/home"
 echo 'server-duid 00:03:00:01:52:54:00:00:00:08;' >"$WORK/desk/home/dhcpd6.leases"
 run 'import dhcpd' 'not converted'
 run 'config check' 00:03:00:01:52:54:00:00:00:08

@@ -5,13 +5,13 @@ use std::fmt;
 
 macro_rules! counts {
     ($($(#[$doc:meta])* $name:ident),* $(,)?) => {
-        /// Counters of the events that make a run valuable.
+        /// Coverage counters for a run.
         #[derive(Debug, Clone, Default, PartialEq, Eq)]
         pub struct Counts {
             $($(#[$doc])* pub $name: u64,)*
             /// Updates that the store refused, by reason.
             pub refused: BTreeMap<String, u64>,
-            /// Messages that frontends left without an answer, by reason.
+            /// Messages that frontends discarded, by reason.
             pub discards: BTreeMap<String, u64>,
         }
 
@@ -44,19 +44,18 @@ macro_rules! counts {
 }
 
 counts! {
-    /// Leases that a client got anew.
+    /// New leases obtained by clients.
     leases,
     /// Leases that a client extended.
     renewals,
-    /// Extensions by another frontend than the one that had answered before.
-    renewals_by_the_partner,
+    /// Extensions by a different frontend from the previous responder.
+    renewals_by_partner,
     /// Leases that another client had held before.
     addresses_reused,
-    /// Leases that clients lost because nobody answered before they expired.
-    lost_by_silence,
-    /// Clients that do not have all of their leases in the end. This happens if leases are scarce, or if one partner
-    /// owns all ranges.
-    without_a_lease_in_the_end,
+    /// Leases that expired because no frontend responded.
+    expired_unanswered,
+    /// Clients missing a lease at the end, because leases are scarce or one partner owns all ranges.
+    unserved_at_end,
     /// Releases sent.
     releases,
     /// Declines sent.
@@ -65,12 +64,27 @@ counts! {
     client_reboots,
     /// Clients that came back with an old lease.
     client_returns,
+    /// Transmissions that two frontends of one server answered, the second with an Advertise. Not counted with
+    /// `answering = "any"`, or if a fault blocks all responses of one of the two.
+    double_advertises,
+    /// The same, with a Reply.
+    double_replies,
+    /// Client retransmissions, except those of address registrations.
+    retransmissions,
+    /// Renew and Rebind exchanges that ended with an accepted Reply.
+    renewal_exchanges,
+    /// Their total duration from the first transmission.
+    renewal_exchanges_ms,
+    /// Other exchanges that ended with an accepted response, except address registrations.
+    other_exchanges,
+    /// Their total duration from the first transmission.
+    other_exchanges_ms,
     /// Datagrams between clients and frontends.
     datagrams,
     /// Datagrams that were lost.
     datagrams_lost,
     /// Replies that were dropped by R4's check before sending.
-    replies_kept_back,
+    late_replies_dropped,
     /// Log entries committed.
     entries,
     /// Log entries lost before they were committed.
@@ -83,66 +97,66 @@ counts! {
     freed,
     /// Released or expired leases made active again.
     reactivated,
-    /// Leases freed while faults lasted.
-    freed_under_fault,
+    /// Leases freed during the fault phase.
+    freed_during_faults,
     /// Leases adopted (R7).
     adopted,
-    /// Ranges granted to another frontend than their last owner.
-    handoffs,
-    /// Times that a frontend was asked to give ranges back.
-    ranges_asked_back,
-    /// Ranges that running frontends gave back.
-    ranges_given_back,
+    /// Ranges granted to a frontend other than their last owner.
+    range_handoffs,
+    /// Requests to return ranges.
+    range_return_requests,
+    /// Ranges returned by running frontends.
+    ranges_returned,
     /// Conflicts R8: one address, two clients.
     conflicts_two_clients,
     /// Conflicts R9: one binding, two addresses.
     conflicts_two_addresses,
     /// Addresses that two clients had because an operator overrode the rules.
-    owners_two_by_override,
-    /// Sessions proved gone by their successors (R6).
-    proofs,
+    duplicates_after_override,
+    /// Sessions proved terminated by their successors (R6).
+    termination_proofs,
     /// Frontends declared down.
     declared_down,
-    /// Processes that were declared down although they lived.
-    declared_though_alive,
-    /// Declarations taken back.
-    withdrawn,
+    /// Processes declared down while still running.
+    declared_down_while_running,
+    /// Declarations withdrawn.
+    declarations_withdrawn,
     /// Declarations and withdrawals that the store refused.
     declarations_refused,
-    /// Frontends drained, or told to serve again.
+    /// Frontends drained or undrained.
     drains,
     /// Leases that operators ended.
     leases_ended,
-    /// Quarantines that operators ordered.
+    /// Quarantines imposed by operators.
     quarantines,
-    /// Those that lasted until their end.
-    quarantines_served,
-    /// Quarantines that operators lifted, also those after a Decline.
+    /// Operator quarantines that ran their full length.
+    quarantines_completed,
+    /// Quarantines lifted by operators, including those after a Decline.
     quarantines_lifted,
-    /// Such orders that the store refused.
-    lease_orders_refused,
-    /// Leases that a client was told to stop using because of such an order.
-    withdrawn_by_order,
-    /// Addresses that went to another client after such an order.
-    reused_after_an_order,
+    /// End, quarantine and lift requests that the store refused.
+    lease_commands_refused,
+    /// Leases withdrawn from a client because of such a request.
+    withdrawn_by_command,
+    /// Addresses reassigned after such a request.
+    reused_after_command,
     /// Restored clusters whose frontends ended the wait early.
-    waits_ended_early,
-    /// Steps that the store took by itself under `[auto]`.
+    restore_waits_ended_early,
+    /// Automatic `[auto]` steps.
     auto_steps,
-    /// Configurations taken.
+    /// Configurations applied.
     configurations,
     /// Clients rolled back to an old state.
     rollbacks,
-    /// Releases that arrived again, late.
+    /// Delayed duplicate Releases.
     late_releases,
-    /// Ranges opened again after their owner was dead for certain.
+    /// Ranges reopened after their owner had fully expired.
     ranges_reopened,
     /// Ranges closed.
     ranges_closed,
-    /// Ranges whose owner got another one for new clients.
+    /// Ranges whose owner was granted a replacement for new clients.
     ranges_replaced,
     /// Free leases whose records were dropped.
-    leases_forgotten,
+    free_leases_deleted,
     /// Sessions opened.
     sessions,
     /// Sessions superseded.
@@ -158,13 +172,13 @@ counts! {
     /// Frontends whose machine was paused together with its clock.
     frontend_clock_jumps,
     /// Second processes of a frontend started.
-    frontend_twins,
-    /// Frontends cut off from the store, in one or both directions.
-    frontend_store_cuts,
-    /// Frontends cut off from clients, in one or both directions.
-    frontend_client_cuts,
+    duplicate_frontends,
+    /// Partitions between a frontend and the store, in one or both directions.
+    frontend_store_partitions,
+    /// Partitions between a frontend and clients, in one or both directions.
+    frontend_client_partitions,
     /// Times that messages between a frontend and the store took up to minutes.
-    frontend_store_slow,
+    frontend_store_delays,
     /// Client-facing links of a frontend that went down.
     links_down,
     /// Connections broken.
@@ -173,11 +187,11 @@ counts! {
     store_crashes,
     /// Store nodes that lost their disks.
     store_disks_lost,
-    /// Clusters founded anew, because their majority was lost for good.
-    clusters_founded_anew,
-    /// Times that a node took another's snapshot in the place of entries.
+    /// Clusters restored after a permanent loss of quorum.
+    clusters_restored,
+    /// Snapshots installed instead of log entries.
     snapshots_installed,
-    /// Store nodes cut off from their peers.
+    /// Store nodes partitioned from their peers.
     store_partitions,
     /// Leaders elected.
     elections,
@@ -185,31 +199,31 @@ counts! {
     replicas_compared,
     /// Times that a node was rebuilt from its disk.
     rebuilt_from_disk,
-    /// Orders to reconfigure clients.
-    reconfigure_orders,
-    /// Orders that were refused because their link or pool was gone.
-    reconfigure_orders_refused,
-    /// Reconfigures sent; a repeated one counts again.
+    /// Reconfigure requests.
+    reconfigure_requests,
+    /// Reconfigure requests refused because their link or pool had been removed.
+    reconfigure_requests_refused,
+    /// Reconfigures sent, including retransmissions.
     reconfigures_sent,
     /// Reconfigures that clients verified and obeyed.
     reconfigures_verified,
-    /// Clients that sent the message that a Reconfigure asked for, and were answered.
+    /// Exchanges completed in response to a Reconfigure.
     reconfigures_answered,
-    /// Of these, clients that sent an Information-request.
-    informed_when_asked,
-    /// Reconfigures that a client ignored, because it had seen them before or had seen a newer order.
+    /// The Information-request exchanges among them.
+    reconfigure_information_requests,
+    /// Reconfigures ignored because the client had already seen them or a newer request.
     reconfigures_repeated,
     /// Reconfigures to clients that were away or in the middle of an exchange.
-    reconfigures_at_a_bad_moment,
+    reconfigures_while_busy,
     /// Reconfigures to clients that never got the Reply with their key, or forgot the key.
     reconfigures_without_key,
-    /// Reconfigure keys that clients took.
-    keys_taken,
-    /// Replies with keys that clients ignored, because the frontend that gave the key before had a clock that was
-    /// ahead.
-    keys_passed_over,
-    /// Replies with keys that clients ignored, because their frontend had not read an order that the client knew.
-    keys_before_an_order,
+    /// Reconfigure keys that clients accepted.
+    keys_accepted,
+    /// Replies with keys that clients ignored, because the previous key came from a frontend whose clock was ahead.
+    keys_ignored_clock_skew,
+    /// Replies with keys that clients ignored, because the frontend had not read a Reconfigure request that the
+    /// client had seen.
+    keys_ignored_unread_request,
     /// Registrations made, extended or ended in the store.
     registrations,
     /// Registrations that the store refused.
@@ -226,48 +240,48 @@ counts! {
     registrations_taken_over,
     /// Hosts that were added to the store, or changed there.
     hosts_stored,
-    /// Network files with other hosts.
+    /// Network files with changed hosts.
     host_files,
-    /// Network files that clashed with a host of the store.
+    /// Network files that conflicted with a host in the store.
     host_files_refused,
     /// Reservations made.
     reservations,
-    /// Of these, those in no pool.
+    /// Reservations outside all pools.
     reserved_outside_pools,
-    /// Those in a pool that delegates prefixes of another length.
-    reserved_in_another_length,
-    /// Those of a lease that the host had.
-    reserved_for_the_holder,
-    /// Those of a lease that another client had.
-    reserved_against_the_holder,
-    /// Reservations that got a host again before they had ended.
-    reservations_passed_on,
+    /// Reservations in a pool with a different delegated length.
+    reserved_with_other_length,
+    /// Reservations of a lease that the host already held.
+    reserved_while_held_by_host,
+    /// Reservations of a lease that another client held.
+    reserved_while_held_by_other,
+    /// Reservations that were reassigned to a host before they had ended.
+    reservations_reassigned,
     /// Reservations that ended.
     reservations_ended,
-    /// Reservations in clusters that were founded anew.
+    /// Reservations in restored clusters.
     reservations_restored,
-    /// Reservations that still have an obstacle in the end.
-    reservations_waiting_in_the_end,
-    /// Reservations of ports that got their first client.
+    /// Reservations still blocked at the end.
+    reservations_blocked_at_end,
+    /// Port reservations claimed by their first client.
     ports_claimed,
-    /// Those that went to another client.
+    /// Port reservations handed over to another client.
     ports_handed_over,
-    /// Those that their client claimed back.
-    ports_claimed_back,
+    /// Port reservations reclaimed by their client.
+    ports_reclaimed,
     /// Fixed leases in Replies.
     fixed_promises,
-    /// Fixed leases that their hosts have in the end.
-    fixed_held_in_the_end,
-    /// Fixed leases that a frontend withdrew because it had not read of them yet.
+    /// Fixed leases held by their hosts at the end.
+    fixed_held_at_end,
+    /// Fixed leases that a frontend withdrew because it had not received them yet.
     fixed_withdrawn_unread,
-    /// Reconfigures to a host from a server of which it has no key.
-    fixed_asked_by_another_server,
+    /// Reconfigures to a host that has no key for the sending server.
+    reconfigures_from_other_server,
     /// Leases that were withdrawn because they are reserved, or for a fixed lease.
     withdrawn_for_reservations,
-    /// Leases of another server that went into pools.
+    /// Leases imported into pools.
     imported,
-    /// Those that became fixed leases.
+    /// Leases imported as fixed leases.
     imported_fixed,
-    /// Those that the store refused.
+    /// Imported leases that the store refused.
     imports_refused,
 }

@@ -1,0 +1,91 @@
+//! `--only`: merges one relationship's changes from a file into the active configuration.
+//!
+//! All frontends share one configuration, so the result is an ordinary version. Settings shared between relationships
+//! are unchanged.
+
+use std::collections::BTreeMap;
+
+use leasehold_proto::options::enterprise_of;
+use leasehold_proto::types::did_you_mean;
+use leasehold_proto::v1;
+
+/// Returns `old` with these parts of `new`: the relationship, its pools, the links on which only it has pools, and
+/// added option definitions. Changed global options are written into those links. Neither network has store ids.
+pub(super) fn merge(name: &str, old: &v1::Network, new: &v1::Network) -> Result<v1::Network, String> {
+    if old.relationships.iter().chain(&new.relationships).all(|r| r.name != name) {
+        let suggestion = did_you_mean(name, new.relationships.iter().map(|r| r.name.as_str()));
+        return Err(format!("there is no [[relationship]] `{name}`{suggestion}"));
+    }
+    let (before, after) = (pools_of_others(old, name), pools_of_others(new, name));
+    if let Some(pool) = before.keys().chain(after.keys()).find(|pool| before.get(*pool) != after.get(*pool)) {
+        return Err(format!(
+            "pool `{pool}` of another relationship would be added, removed, moved or renumbered; apply \
+             that change without --only"
+        ));
+    }
+    let is_own = |pool: &String| !before.contains_key(pool);
+    let is_own_link = |link: &String| {
+        let mut pools = old.pools.iter().chain(&new.pools).filter(|pool| pool.link == *link).peekable();
+        pools.peek().is_some() && pools.all(|pool| is_own(&pool.name))
+    };
+    let mut merged = old.clone();
+    replace_selected(&mut merged.relationships, &new.relationships, |r| &r.name, |other| other == name);
+    replace_selected(&mut merged.pools, &new.pools, |pool| &pool.name, is_own);
+    replace_selected(&mut merged.links, &new.links, |link| &link.name, is_own_link);
+    replace_selected(
+        &mut merged.definitions,
+        &new.definitions,
+        |d| &d.name,
+        |name| old.definitions.iter().all(|d| d.name != *name),
+    );
+    for link in merged.links.iter_mut().filter(|link| is_own_link(&link.name)) {
+        let (before, mut options) = (by_code(old.options.as_ref()), by_code(new.options.as_ref()));
+        options.retain(|code, instances| before.get(code) != Some(instances));
+        options.extend(by_code(link.options.as_ref()));
+        if !options.is_empty() {
+            link.options.get_or_insert_default().options = options.into_values().flatten().collect();
+        }
+    }
+    Ok(merged)
+}
+
+/// Maps the name of each pool of another relationship to its owner, link and address range.
+fn pools_of_others<'n>(
+    network: &'n v1::Network,
+    name: &str,
+) -> BTreeMap<&'n String, impl PartialEq + use<'n>> {
+    let owners: BTreeMap<_, _> = network
+        .relationships
+        .iter()
+        .flat_map(|r| r.pools.iter().map(|pool| (pool, r.name.as_str())))
+        .collect();
+    let others = network.pools.iter().filter(|pool| owners.get(&pool.name) != Some(&name));
+    others
+        .map(|p| (&p.name, (owners.get(&p.name).copied(), &p.link, &p.first, &p.last, p.length_bits)))
+        .collect()
+}
+
+/// Replaces the selected entries of `items` with the selected entries of `new`, keeping their positions.
+fn replace_selected<T: Clone>(
+    items: &mut Vec<T>,
+    new: &[T],
+    name: fn(&T) -> &String,
+    is_selected: impl Fn(&String) -> bool,
+) {
+    let mut selected = new.iter().filter(|item| is_selected(name(item))).cloned();
+    *items = items
+        .drain(..)
+        .filter_map(|item| if is_selected(name(&item)) { selected.next() } else { Some(item) })
+        .collect();
+    items.extend(selected);
+}
+
+/// Groups options by code and enterprise. A more specific scope replaces a group as a whole.
+fn by_code(options: Option<&v1::DhcpOptions>) -> BTreeMap<(u32, Option<u32>), Vec<v1::DhcpOption>> {
+    let mut groups = BTreeMap::<_, Vec<_>>::new();
+    for option in options.iter().flat_map(|all| &all.options) {
+        let enterprise = u16::try_from(option.code).ok().and_then(|code| enterprise_of(code, &option.data));
+        groups.entry((option.code, enterprise)).or_default().push(option.clone());
+    }
+    groups
+}

@@ -1,0 +1,72 @@
+import { useCluster } from "../cluster";
+import { Message } from "../components/Problem";
+import { Facts } from "../components/Table";
+import { EventList } from "../Events";
+import { capitalize, count } from "../format";
+import { PoolRow } from "../pools/Pools";
+import { fullestFirst, mergePools } from "../pools/usage";
+import { href } from "../route";
+import { Charts } from "./Charts";
+import { Topology } from "./Topology";
+
+const POOLS_SHOWN = 6;
+const EVENTS_SHOWN = 8;
+
+export function Overview() {
+  const { status, problem, certificate_warning, frontends, nodes, pools, events } = useCluster();
+  const own = certificate_warning ? [`your certificate: ${certificate_warning}`] : [];
+  const warnings = [...new Set([...(problem ? [] : status.warnings), ...own])];
+  const rates = frontends.flatMap(({ answers }) => answers ?? []);
+  const of = (good: unknown[], all: unknown[]) => (problem ? "?" : `${good.length} of ${all.length}`);
+  const [frontendsUp, nodesUp] = [frontends.filter(({ is_heard }) => is_heard), nodes.filter((node) => node.reachable)];
+  return (
+    <>
+      <h1>Overview</h1>
+      {status.network_version === 0 && (
+        <p className="note warn">
+          Clients cannot be served until a network configuration is applied.{" "}
+          <a href={href("network")}>Configure the network.</a>
+        </p>
+      )}
+      {warnings.length > 0 && (
+        <ul className="note warn" aria-label="Warnings">
+          {warnings.map((warning) => (
+            <li key={warning}>
+              <Message>{capitalize(warning)}</Message>
+            </li>
+          ))}
+        </ul>
+      )}
+      <div className="figures">
+        <Facts
+          facts={{
+            "Active leases": count((status.leases.ACTIVE ?? 0) + status.fixed_leases),
+            "Replies/s": problem || rates.length === 0 ? "?" : count(rates.reduce((a, b) => a + b)),
+            "Frontends up": of(frontendsUp, frontends),
+            "Store nodes up": of(nodesUp, nodes),
+          }}
+        />
+      </div>
+      <Topology />
+      <Charts />
+      <div className="halves">
+        <section className="card" aria-labelledby="fullest">
+          <h2 id="fullest">Fullest pools</h2>
+          {fullestFirst(mergePools(pools))
+            .slice(0, POOLS_SHOWN)
+            .map((pool) => (
+              <a key={pool.id} className="pool" href={href("pools", pool.pool)}>
+                <PoolRow pool={pool} />
+              </a>
+            ))}
+          <a href={href("pools")}>All pools</a>
+        </section>
+        <section className="card" aria-labelledby="latest">
+          <h2 id="latest">Recent events</h2>
+          <EventList events={events.slice(0, EVENTS_SHOWN)} />
+          <a href={href("events")}>More events</a>
+        </section>
+      </div>
+    </>
+  );
+}

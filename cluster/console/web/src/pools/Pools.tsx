@@ -1,0 +1,123 @@
+import { useState } from "react";
+import { useCluster } from "../cluster";
+import { Facts, useShowMore } from "../components/Table";
+import { count, duration } from "../format";
+import { Ranges } from "./Ranges";
+import { fullestFirst, inUse, type MergedPool, mergePools, NEARLY_FULL, usage } from "./usage";
+
+export function Pools({ opened }: { opened: string }) {
+  const pools = mergePools(useCluster().pools);
+  const [filter, setFilter] = useState(opened);
+  const [sortByUsage, setSortByUsage] = useState(false);
+  const wanted = filter.trim().toLowerCase();
+  const matching = pools.filter((pool) => `${pool.pool} ${pool.link ?? ""}`.toLowerCase().includes(wanted));
+  const [shown, more] = useShowMore(sortByUsage ? fullestFirst(matching) : matching, "pools", 50);
+  return (
+    <>
+      <h1>Pools</h1>
+      <div className="row">
+        <label>
+          Pool or link <input type="search" value={filter} onChange={(event) => setFilter(event.target.value)} />
+        </label>
+        <label>
+          <input type="checkbox" checked={sortByUsage} onChange={(event) => setSortByUsage(event.target.checked)} />{" "}
+          Sort by usage
+        </label>
+        <ul className="legend" aria-label="Legend">
+          <li>
+            <i className="active" /> active
+          </li>
+          <li>
+            <i className="ended" /> ended, not yet reusable
+          </li>
+          <li>
+            <i className="aside" /> reserved or registered
+          </li>
+        </ul>
+      </div>
+      {shown.length === 0 && <p className="quiet">No pools found.</p>}
+      {shown.map((pool) => (
+        <PoolCard key={pool.id} pool={pool} defaultOpen={pool.pool === opened} />
+      ))}
+      {more}
+    </>
+  );
+}
+
+export function PoolRow({ pool }: { pool: MergedPool }) {
+  const [share, used, active] = [usage(pool), inUse(pool), pool.leases.ACTIVE ?? 0];
+  const width = (leases: number) => ({
+    width: `${(100 * leases) / (Number(pool.slots) || used || 1)}%`,
+    minWidth: leases && 2,
+  });
+  const tags = {
+    retired: pool.retired,
+    shrinking: pool.shrinking,
+    "no new clients": pool.renew_only,
+    "on hold after restore": pool.waits_after_restore,
+    "nearly full in one relationship":
+      share < NEARLY_FULL && !pool.retired && pool.parts.some((part) => usage(part) >= NEARLY_FULL),
+    "closed ranges": pool.closed !== "0",
+  };
+  const isNearlyFull = share >= NEARLY_FULL && !pool.retired;
+  return (
+    <>
+      <span className="row spread">
+        <span>
+          <strong>{pool.pool}</strong> {isNearlyFull && <span className="tag bad">{share < 1 && "nearly "}full</span>}
+          {Object.entries(tags).map(
+            ([name, applies]) =>
+              applies && (
+                <span key={name} className="tag warn">
+                  {name}
+                </span>
+              ),
+          )}
+        </span>
+        <span className="quiet">
+          {pool.retired
+            ? `${count(used)} still in use`
+            : `${Math.floor(share * 100)}%, ${count(used)} of ${count(pool.slots)}`}
+        </span>
+      </span>
+      <span className={`bar ${isNearlyFull ? "full" : ""}`}>
+        <i className="active" style={width(active)} />
+        <i className="ended" style={width(used - active - pool.set_aside)} />
+        <i className="aside" style={width(pool.set_aside)} />
+      </span>
+    </>
+  );
+}
+
+function PoolCard({ pool, defaultOpen }: { pool: MergedPool; defaultOpen: boolean }) {
+  const [isOpen, setOpen] = useState(defaultOpen);
+  const opens = pool.closed_for_ms?.[1];
+  const until = typeof opens === "number" ? `all available in ${duration(opens)}` : "operator action required";
+  const shares = pool.shares.map(({ frontend, free }) => `${frontend} ${count(free)}`);
+  const leases = Object.entries(pool.leases).map(([state, leases]) => `${count(leases)} ${state.toLowerCase()}`);
+  return (
+    <details className="card" open={isOpen} onToggle={(event) => setOpen(event.currentTarget.open)}>
+      <summary>
+        <span className="pool">
+          <PoolRow pool={pool} />
+        </span>
+      </summary>
+      {isOpen && (
+        <>
+          <Facts
+            facts={{
+              Link: pool.link,
+              Relationship: pool.relationship,
+              "Lease records": leases.join(", "),
+              "Granted to frontends": count(pool.granted),
+              "Free in granted ranges": shares.join(", "),
+              "Not granted": count(pool.free),
+              "In closed ranges": pool.closed !== "0" && `${count(pool.closed)}; ${until}`,
+            }}
+          />
+          <Ranges pool={pool.pool} />
+        </>
+      )}
+    </details>
+  );
+}

@@ -1,0 +1,41 @@
+import { useCall } from "../api";
+import { Problem } from "../components/Problem";
+import { Table } from "../components/Table";
+import { count } from "../format";
+
+interface Range {
+  slice: number;
+  first: string;
+  last: string;
+  length_bits: number;
+  state: string;
+  frontend: string | null;
+  leases: number;
+  slots: string;
+}
+
+/** Each request makes the store count the leases in every range, so ranges are polled less often than pools. */
+const POLL_INTERVAL_MS = 5000;
+
+export function Ranges({ pool }: { pool: string }) {
+  const { data: ranges, error } = useCall<Range[]>("ranges", { pool }, POLL_INTERVAL_MS);
+  const row = ({ first, last, length_bits, state, frontend, leases, slots }: Range) => [
+    <code key="range">{`${first === last ? first : `${first} – ${last}`}${length_bits < 128 ? ` (/${length_bits} prefixes)` : ""}`}</code>,
+    <span key="state" className={`tag ${state === "closed" ? "warn" : state === "granted" ? "good" : ""}`}>
+      {state}
+    </span>,
+    frontend,
+    `${count(leases)} of ${count(slots)}`,
+    <span key="bar" className="bar">
+      <i className="active" style={{ width: `${(100 * leases) / Number(slots)}%` }} />
+    </span>,
+  ];
+  const head = ["Range", "State", "Owner", "Lease records", "Usage"];
+  return (
+    <>
+      <Problem>{error}</Problem>
+      {ranges?.length === 0 && <p className="quiet">No ranges have been granted yet.</p>}
+      {ranges?.[0] && <Table what={`ranges in ${pool}`} head={head} rows={ranges.map(row)} />}
+    </>
+  );
+}

@@ -1,0 +1,80 @@
+import { join } from "node:path";
+import { test as base, expect, type Page } from "@playwright/test";
+import axe from "axe-core";
+import { Site } from "./site";
+
+export const test = base.extend<object, { site: Site; link: string }>({
+  site: [
+    // biome-ignore lint/correctness/noEmptyPattern: Playwright infers a fixture's dependencies from the pattern
+    async ({}, use) => {
+      const site = new Site();
+      try {
+        await site.setUp();
+        await site.ensureHealthy();
+        const renewing = ["--clients", "300", "--ia", "both", "--renew-interval", "3s", "--rate", "100/s"];
+        site.start("load", [...site.load("2001:db8:1::1"), ...renewing, "--seed", "1", "--duration", "30m"]);
+        await use(site);
+      } finally {
+        await site.tearDown();
+      }
+    },
+    { scope: "worker", timeout: 150_000 },
+  ],
+  link: [
+    ({ site }, use) => site.console("console", ["-c", "admin.toml", "--no-browser"]).then(use),
+    { scope: "worker" },
+  ],
+  // Every test starts on the overview as admin, and fails on a page error or a Content Security Policy violation.
+  page: async ({ page, link }, use) => {
+    const errors: string[] = [];
+    page.on("pageerror", (error) => errors.push(error.message));
+    page.on("console", (message) => /Content Security|Trusted/.test(message.text()) && errors.push(message.text()));
+    await page.goto(link);
+    await expect(page.getByRole("heading", { name: "Overview" })).toBeVisible();
+    await use(page);
+    expect(errors).toEqual([]);
+  },
+});
+
+export const go = (page: Page, name: string) => page.getByRole("link", { name, exact: true }).click();
+
+/** A store node, frontend or relationship in the topology diagram. */
+export const box = (page: Page, name: string) =>
+  page.getByRole("listitem").filter({ has: page.getByRole("heading", { name, exact: true }) });
+
+export const stateOf = (page: Page, name: string) => box(page, name).locator(".tag");
+
+export async function search(page: Page, text: string) {
+  await page.getByRole("searchbox", { name: "Find a client" }).fill(text);
+  await page.keyboard.press("Enter");
+  await expect(page.getByText(`found for ${text}.`)).toBeVisible();
+}
+
+/** Clicks an action button and confirms the dialog. */
+export async function runAction(page: Page, verb: string, subject: string) {
+  await page.getByRole("button", { name: `${verb}: ${subject}` }).click();
+  await page.getByRole("dialog").getByRole("button", { name: verb }).click();
+  await expect(page.getByText(`${verb}: ${subject}. Done.`)).toBeVisible();
+  await page.getByRole("button", { name: "Dismiss" }).click();
+}
+
+/** Checks the page against WCAG in both themes, and checks that it fits a phone screen. */
+export async function expectUsable(page: Page) {
+  await page.evaluate(`void (window.axe || (() => { ${axe.source} })())`);
+  for (const [colorScheme, width] of [
+    ["dark", 320],
+    ["light", 1280],
+  ] as const) {
+    await page.emulateMedia({ colorScheme });
+    await page.setViewportSize({ width, height: 900 });
+    await expect.poll(() => page.evaluate(() => document.documentElement.scrollWidth)).toBeLessThanOrEqual(width);
+    const { violations } = await page.evaluate<axe.AxeResults>(`axe.run({ resultTypes: ["violations"] })`);
+    expect(violations.map(({ id, nodes }) => `${colorScheme} ${id}: ${nodes.map(({ html }) => html)}`)).toEqual([]);
+  }
+}
+
+/** Saves a screenshot for the manual if PICTURES is set to a directory. */
+export async function screenshot(page: Page, name: string) {
+  if (process.env.PICTURES)
+    await page.screenshot({ path: join(process.env.PICTURES, `console-${name}.png`), fullPage: true });
+}

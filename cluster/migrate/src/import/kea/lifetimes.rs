@@ -1,0 +1,121 @@
+//! Computes the effective lifetimes and timers of a Kea subnet.
+
+use super::node::{Node, Scopes, inherited};
+use crate::import::draft::{self, Table, lifetime};
+
+const DEFAULT_VALID_SECS: u32 = 7200;
+
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub(super) struct Lifetimes {
+    preferred_secs: u32,
+    valid_secs: u32,
+    /// T1 and T2 as fractions of the preferred lifetime.
+    timer_fractions: [f64; 2],
+}
+
+impl Lifetimes {
+    pub(super) fn from_scopes(scopes: &Scopes<'_>) -> Self {
+        let secs = |key| inherited(scopes, key, Node::number).filter(|(secs, _)| *secs > 0);
+        let valid_secs = secs("valid-lifetime").map_or(DEFAULT_VALID_SECS, |(secs, _)| secs);
+        let preferred_secs = match secs("preferred-lifetime") {
+            Some((secs, _)) if secs <= valid_secs => secs,
+            configured => {
+                let description = "where it exceeds the valid lifetime, 5/8 of the valid lifetime is used instead, as in \
+                     Kea";
+                configured
+                    .into_iter()
+                    .for_each(|(_, scope)| scope.mark_key_changed("preferred-lifetime", description));
+                u32::try_from(u64::from(valid_secs) * 5 / 8).unwrap_or(valid_secs).max(1)
+            }
+        };
+        let timers_disabled =
+            inherited(scopes, "calculate-tee-times", Node::flag).filter(|(is_calculated, _)| !is_calculated);
+        let preferred = f64::from(preferred_secs);
+        let fraction = |timer: &str, percent: &str, default: f64, max: f64| {
+            let clamp = |fraction: f64| ((fraction * 1000.0).round() / 1000.0).clamp(0.001, max);
+            let percent = inherited(scopes, percent, Node::float).map_or(default, |(fraction, _)| fraction);
+            let Some((secs, scope)) = inherited(scopes, timer, Node::number) else {
+                let description = "T1 and T2 are always sent";
+                timers_disabled
+                    .into_iter()
+                    .for_each(|(_, scope)| scope.mark_key_changed("calculate-tee-times", description));
+                return clamp(percent);
+            };
+            let fraction = if secs == 0 { clamp(default) } else { clamp(f64::from(secs) / preferred) };
+            if (fraction * preferred - f64::from(secs)).abs() >= 0.5 {
+                scope.mark_key_changed(
+                    timer,
+                    format!(
+                        "converted to {fraction} of the preferred lifetime (about {:.0} s)",
+                        fraction * preferred
+                    ),
+                );
+            }
+            fraction
+        };
+        let t2 = fraction("rebind-timer", "t2-percent", 0.8, 1.0);
+        Self {
+            preferred_secs,
+            valid_secs,
+            timer_fractions: [fraction("renew-timer", "t1-percent", 0.5, t2), t2],
+        }
+    }
+
+    /// The fraction of the valid lifetime during which a renewal does not extend the lease, if configured.
+    pub(super) fn cache_threshold(self, scopes: &Scopes<'_>) -> Option<f64> {
+        let fraction = inherited(scopes, "cache-threshold", Node::float);
+        let age = inherited(scopes, "cache-max-age", Node::number);
+        let age = age.map(|(secs, scope)| (f64::from(secs) / f64::from(self.valid_secs), scope));
+        let configured = [("cache-threshold", fraction), ("cache-max-age", age)].into_iter().filter_map(
+            |(key, configured)| {
+                let (fraction, scope) = configured.filter(|(fraction, _)| *fraction > 0.0)?;
+                scope.mark_key_changed(
+                    key,
+                    "converted to the pools' `cache_threshold`, which applies only to Renew and Rebind",
+                );
+                Some((fraction.min(1.0) * 1000.0).floor() / 1000.0)
+            },
+        );
+        configured.reduce(f64::min)
+    }
+
+    /// Without these, a host outside the pools would use the lifetimes of its link's first pool of that kind, or of
+    /// the link.
+    pub(super) fn write_for_host(self, table: &mut Table) {
+        table.set("preferred_lifetime", lifetime(self.preferred_secs));
+        table.set("valid_lifetime", lifetime(self.valid_secs));
+    }
+
+    /// Writes the lifetimes under the given keys, and T1 and T2, with their comments from `scope`.
+    pub(super) fn write(self, [preferred, valid]: [&'static str; 2], scope: &Node, table: &mut Table) {
+        table.set_with_comments(
+            preferred,
+            lifetime(self.preferred_secs),
+            scope.comments_of("preferred-lifetime"),
+        );
+        table.set_with_comments(valid, lifetime(self.valid_secs), scope.comments_of("valid-lifetime"));
+        table.set_with_comments("t1", self.timer_fractions[0], scope.comments_of("renew-timer"));
+        table.set_with_comments("t2", self.timer_fractions[1], scope.comments_of("rebind-timer"));
+    }
+}
+
+/// Widens the global bounds to cover the class lifetimes, which Kea does not bound. `others` are the global and
+/// subnet lifetimes.
+pub(super) fn write_bounds(server: &Node, others: &[Lifetimes], table: &mut Table) {
+    let class_lifetimes = |key| -> Vec<u32> {
+        server
+            .list("client-classes")
+            .iter()
+            .filter_map(|class| class.number(key))
+            .filter(|secs| *secs > 0)
+            .collect()
+    };
+    let (mut preferred, mut valid) =
+        (class_lifetimes("preferred-lifetime"), class_lifetimes("valid-lifetime"));
+    if preferred.is_empty() && valid.is_empty() {
+        return;
+    }
+    preferred.extend(others.iter().map(|other| other.preferred_secs));
+    valid.extend(others.iter().map(|other| other.valid_secs));
+    draft::write_bounds(&preferred, &valid, table);
+}

@@ -1,0 +1,236 @@
+//! The FIFO queue of unreported updates, which also determines how far events may be acknowledged.
+//!
+//! An already dirty lease keeps its position, so memory use in a long outage grows with the number of leases, not
+//! changes. A mark ties an event to a queue position. The event may be acknowledged once every lease that was dirty
+//! when it arrived has been put into a batch (R2).
+
+use super::records::{NONE, Records};
+use leasehold_proto::lease::{LeaseUpdate, UpdateKind};
+use leasehold_proto::time::ClusterTime;
+use leasehold_proto::types::LogIndex;
+use std::collections::VecDeque;
+
+/// A queued update. Its lifetimes are read from the record when the batch is built.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct QueuedUpdate {
+    /// Index of the record; `NONE` if the update was withdrawn.
+    record: u32,
+    kind: UpdateKind,
+    /// A Release or Decline to send after this unreported promise.
+    then: Option<UpdateKind>,
+    /// The extra fields have changed and must be included.
+    with_extra: bool,
+    /// The expiry time for the store to acknowledge.
+    ack_until: ClusterTime,
+    /// The version of the record on which a Release or Decline is based.
+    base_version: LogIndex,
+}
+
+pub(super) struct DirtyQueue {
+    /// Position of the first entry. Positions start at 1, so that 0 can mean "not queued".
+    first: u64,
+    queue: VecDeque<QueuedUpdate>,
+    live: usize,
+    /// The highest position that a pending reply depends on.
+    awaited: u64,
+    marks: VecDeque<(u64, LogIndex)>,
+}
+
+impl Default for DirtyQueue {
+    fn default() -> Self {
+        Self { first: 1, queue: VecDeque::new(), live: 0, awaited: 0, marks: VecDeque::new() }
+    }
+}
+
+impl DirtyQueue {
+    /// Number of queued updates, excluding withdrawn ones.
+    pub(super) fn len(&self) -> usize {
+        self.live
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.live == 0
+    }
+
+    /// Records that a Reply is waiting for the commit of the update at `position`.
+    pub(super) fn await_up_to(&mut self, position: u64) {
+        self.awaited = self.awaited.max(position);
+    }
+
+    /// Whether a Reply is waiting for an update that is still queued.
+    pub(super) fn is_awaited(&self) -> bool {
+        self.awaited >= self.first
+    }
+
+    /// The records with a queued update.
+    pub(super) fn records(&self) -> impl Iterator<Item = u32> {
+        self.queue.iter().map(|d| d.record).filter(|record| *record != NONE)
+    }
+
+    fn get_mut(&mut self, position: u64) -> Option<&mut QueuedUpdate> {
+        let at = usize::try_from(position.checked_sub(self.first)?).ok()?;
+        self.queue.get_mut(at).filter(|d| d.record != NONE)
+    }
+
+    fn get(&self, position: u64) -> Option<&QueuedUpdate> {
+        let at = usize::try_from(position.checked_sub(self.first)?).ok()?;
+        self.queue.get(at).filter(|d| d.record != NONE)
+    }
+
+    /// Appends an entry; returns its position.
+    fn push(&mut self, entry: QueuedUpdate) -> u64 {
+        self.queue.push_back(entry);
+        self.live += 1;
+        self.end() - 1
+    }
+
+    /// Cancels a queued update.
+    fn cancel(&mut self, position: u64) {
+        if let Some(entry) = self.get_mut(position) {
+            entry.record = NONE;
+            self.live -= 1;
+        }
+    }
+
+    /// Takes the next update; skips withdrawn ones.
+    pub(super) fn pop(&mut self) -> Option<QueuedUpdate> {
+        while let Some(entry) = self.queue.pop_front() {
+            self.first += 1;
+            if entry.record != NONE {
+                self.live -= 1;
+                return Some(entry);
+            }
+        }
+        None
+    }
+
+    /// Records that all events up to `index` were applied. They may be acknowledged after the currently queued
+    /// updates.
+    pub(super) fn mark(&mut self, index: LogIndex) {
+        let end = self.end();
+        match self.marks.back_mut() {
+            // Nothing became dirty since the last mark, so the later event replaces the earlier one.
+            Some((position, known)) if *position == end => *known = index,
+            _ => self.marks.push_back((end, index)),
+        }
+    }
+
+    /// The highest event that a batch with the updates popped so far may acknowledge. `None` if unchanged since the
+    /// last call.
+    pub(super) fn acknowledgeable(&mut self) -> Option<LogIndex> {
+        self.skip_withdrawn();
+        let mut passed = None;
+        while let Some((_, index)) = self.marks.front().filter(|(position, _)| *position <= self.first) {
+            passed = Some(*index);
+            self.marks.pop_front();
+        }
+        passed
+    }
+
+    /// All updates below this position were put into batches or withdrawn.
+    pub(super) fn sent_before(&self) -> u64 {
+        self.first
+    }
+
+    /// Drops all updates at the end of a session. Positions are not reused, so an old one never refers to a new
+    /// entry.
+    pub(super) fn clear(&mut self) {
+        *self = Self { first: self.end(), ..Self::default() };
+    }
+
+    /// The position of the next update.
+    pub(super) fn end(&self) -> u64 {
+        self.first + self.queue.len() as u64
+    }
+
+    fn skip_withdrawn(&mut self) {
+        while self.queue.front().is_some_and(|d| d.record == NONE) {
+            self.queue.pop_front();
+            self.first += 1;
+        }
+    }
+
+    /// Queues an update for the store. A lease that is dirty already keeps its position.
+    pub(super) fn enqueue(
+        &mut self,
+        records: &mut Records,
+        at: u32,
+        kind: UpdateKind,
+        ack_until: ClusterTime,
+        with_extra: bool,
+    ) {
+        let Some(record) = records.get_mut(at) else { return };
+        let base_version = if kind == UpdateKind::Promise { LogIndex(0) } else { record.version() };
+        match self.get_mut(record.dirty_at()) {
+            // The store must receive the lease before its end.
+            Some(queued) if queued.kind == UpdateKind::Promise && kind != UpdateKind::Promise => {
+                queued.then = Some(kind);
+                queued.base_version = base_version;
+            }
+            Some(queued) => {
+                queued.kind = kind;
+                queued.then = None;
+                queued.with_extra |= with_extra;
+                queued.ack_until = queued.ack_until.max(ack_until);
+                queued.base_version = base_version;
+            }
+            None => {
+                let entry =
+                    QueuedUpdate { record: at, kind, then: None, with_extra, ack_until, base_version };
+                record.set_dirty_at(self.push(entry));
+            }
+        }
+    }
+
+    /// Cancels a record's queued update.
+    pub(super) fn withdraw(&mut self, records: &mut Records, at: u32) {
+        if let Some(record) = records.get_mut(at) {
+            self.cancel(record.dirty_at());
+            record.set_dirty_at(0);
+        }
+    }
+
+    /// Whether a promise of this session is dirty or in flight.
+    pub(super) fn has_pending_promise(&self, records: &Records, at: u32) -> bool {
+        records.get(at).is_some_and(|r| {
+            r.has_promise_in_flight() || self.get(r.dirty_at()).is_some_and(|d| d.kind == UpdateKind::Promise)
+        })
+    }
+
+    /// Whether a Release or Decline of this session is dirty or in flight.
+    pub(super) fn has_pending_end(&self, records: &Records, at: u32) -> bool {
+        records.get(at).is_some_and(|r| {
+            r.has_end_in_flight() || self.get(r.dirty_at()).is_some_and(|d| d.kind != UpdateKind::Promise)
+        })
+    }
+
+    /// Whether a change to the record's extra fields is queued.
+    pub(super) fn has_unreported_extra(&self, records: &Records, at: u32) -> bool {
+        let queued = records.get(at).and_then(|record| self.get(record.dirty_at()));
+        queued.is_some_and(|dirty| dirty.with_extra)
+    }
+
+    /// Converts a dequeued entry into an update for the next batch.
+    pub(super) fn update_of(&mut self, records: &mut Records, entry: QueuedUpdate) -> Option<LeaseUpdate> {
+        let binding = records.binding_of(entry.record)?.clone();
+        let record = records.get_mut(entry.record)?;
+        record.set_dirty_at(match entry.then {
+            Some(kind) => {
+                let after = QueuedUpdate {
+                    kind,
+                    then: None,
+                    with_extra: false,
+                    ack_until: ClusterTime::ZERO,
+                    ..entry
+                };
+                self.push(after)
+            }
+            None => 0,
+        });
+        Some(LeaseUpdate {
+            ack_until: entry.ack_until,
+            base_version: entry.base_version,
+            ..record.start_update(entry.kind, binding, entry.with_extra)
+        })
+    }
+}

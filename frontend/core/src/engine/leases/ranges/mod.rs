@@ -1,0 +1,397 @@
+//! Range ownership, and the slots that this session may assign (R1).
+//!
+//! Tracks the owner of every range ever granted. This session's ranges are grouped by pool, so that a slot is found
+//! in constant time. Grants start and end only through the store's stream.
+
+mod demand;
+mod free;
+mod hinted;
+mod owned;
+mod pool;
+mod reserve;
+mod returns;
+mod special_addresses;
+
+pub(super) use owned::{SlotCheck, SlotKind, Vacancy};
+pub(super) use pool::SearchStart;
+pub(super) use special_addresses::SpecialAddresses;
+
+use super::api::Owner;
+use leasehold_proto::pool::Pool;
+use leasehold_proto::session::{RangeRecord, RangeRequest, SessionBatch};
+use leasehold_proto::time::{ClusterTime, LocalTime};
+use leasehold_proto::types::{Epoch, FrontendId, PoolId, Prefix, RangeId, UpdateSeq};
+use owned::OwnedRange;
+use pool::PoolRanges;
+use reserve::Supply;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Slots of previously owned ranges scanned per call.
+const SCAN_BUDGET: u64 = 8192;
+
+/// The last known ownership of a range.
+struct RangeInfo {
+    owner: Epoch,
+    frontend: Option<FrontendId>,
+    closed: bool,
+    fresh: bool,
+    replaced: bool,
+    /// The batch that returns the range. While set, no new leases are assigned from it.
+    returning: Option<UpdateSeq>,
+    /// The entry predates the current load, which has not confirmed it yet.
+    unconfirmed: bool,
+}
+
+#[derive(Default)]
+pub(super) struct Ranges {
+    infos: BTreeMap<RangeId, RangeInfo>,
+    pools: BTreeMap<PoolId, PoolRanges>,
+    scanning: bool,
+    /// Something has changed since demand was last checked.
+    changed: bool,
+    /// The earliest time to check for ranges to return.
+    next_return_check: LocalTime,
+    /// When the next kept slot's affinity expires.
+    kept_until: Option<ClusterTime>,
+    /// Pools whose [`Supply`] needs recomputing.
+    outdated: BTreeSet<PoolId>,
+}
+
+impl Ranges {
+    pub(super) fn pool(&self, id: PoolId) -> Option<&PoolRanges> {
+        self.pools.get(&id)
+    }
+
+    pub(super) fn pool_mut(&mut self, id: PoolId) -> Option<&mut PoolRanges> {
+        self.pools.get_mut(&id)
+    }
+
+    /// The owner of a range, as seen by session `me` of `frontend`.
+    pub(super) fn owner_of(&self, range: RangeId, me: Epoch, frontend: &FrontendId) -> Owner<'_> {
+        let Some(info) = self.infos.get(&range) else { return Owner::Nobody };
+        if info.is_owned_by(me) {
+            return Owner::Me;
+        }
+        match &info.frontend {
+            // A range being returned may get a new owner before this session sees the event.
+            _ if info.is_returning() => Owner::Nobody,
+            // Closed, possibly by an earlier session of this frontend. No new leases are assigned from it.
+            _ if info.closed => Owner::Closed,
+            Some(owner) if owner == frontend && !info.owner.is_none() => Owner::Closed,
+            Some(owner) if !info.owner.is_none() => Owner::Partner(owner),
+            _ => Owner::Nobody,
+        }
+    }
+
+    /// Applies a new configuration of this frontend's pools.
+    pub(super) fn configure<'a>(
+        &mut self,
+        pools: impl Iterator<Item = (&'a Pool, SpecialAddresses)>,
+        me: Epoch,
+        loaded: bool,
+    ) {
+        let mut old = std::mem::take(&mut self.pools);
+        for (pool, special) in pools {
+            let known = old.remove(&pool.id);
+            // A pool keeps its ranges if it is resized, changed or re-added, but they are rescanned for free and kept
+            // slots.
+            let is_unchanged = known.as_ref().is_some_and(|p| p.matches_config(pool, &special));
+            let mut ranges = match known {
+                Some(mut ranges) if is_unchanged => {
+                    ranges.demand.reconfigure(pool);
+                    ranges
+                }
+                Some(ranges) => ranges.reconfigured(pool, special),
+                None => PoolRanges::new(pool, special),
+            };
+            let first = RangeId { pool: pool.id, index: 0 };
+            let last = RangeId { pool: pool.id, index: u64::MAX };
+            for (id, info) in self.infos.range(first..=last) {
+                if info.is_owned_by(me) {
+                    ranges.add(id.index, info.fresh && is_unchanged, loaded);
+                    ranges.suspend(id.index, info.unconfirmed);
+                    if info.replaced {
+                        ranges.mark_replaced(id.index);
+                    }
+                }
+            }
+            self.pools.insert(pool.id, ranges);
+        }
+        if loaded {
+            self.outdated.extend(self.pools.keys());
+        }
+        self.scanning = true;
+        self.changed = true;
+    }
+
+    /// Applies the store's record of a range. Returns whether the range is new to this session.
+    pub(super) fn apply(&mut self, now: LocalTime, record: &RangeRecord, me: Epoch, loaded: bool) -> bool {
+        let before = self.infos.get(&record.range);
+        // A pending return stays pending. A load may show the state from before the store applied it, and so may a
+        // withdrawn declaration (R4).
+        let returning = before.filter(|b| b.owner == record.owner).and_then(|b| b.returning);
+        let is_own_return = before.is_some_and(RangeInfo::is_returning);
+        let info = RangeInfo {
+            owner: record.owner,
+            frontend: record.frontend.clone(),
+            closed: record.closed,
+            fresh: record.fresh,
+            replaced: record.replaced,
+            returning,
+            unconfirmed: false,
+        };
+        let mine = info.is_owned_by(me);
+        self.infos.insert(record.range, info);
+        self.changed = true;
+        if loaded {
+            self.outdated.insert(record.range.pool);
+        }
+        let Some(pool) = self.pools.get_mut(&record.range.pool) else { return false };
+        if !mine {
+            pool.remove(record.range.index);
+            if record.owner.is_none() && !is_own_return {
+                pool.demand.resume();
+            }
+            return false;
+        }
+        let new = pool.add(record.range.index, record.fresh, loaded);
+        pool.suspend(record.range.index, false);
+        if record.replaced {
+            pool.mark_replaced(record.range.index);
+        }
+        if new {
+            pool.demand.on_grant(now);
+            self.scanning = true;
+        }
+        new
+    }
+
+    /// Suspends each range until the load confirms it (R1), because ownership may have changed since the stream
+    /// broke.
+    pub(super) fn start_load(&mut self) {
+        self.infos.values_mut().for_each(|info| info.unconfirmed = true);
+        for pool in self.pools.values_mut() {
+            pool.change_all(|range| range.suspend(true));
+            pool.demand.reserve.supply = Supply::default();
+        }
+    }
+
+    /// Treats ranges missing from the completed load as unowned, unless they are being returned.
+    fn drop_unconfirmed(&mut self) {
+        let stale = |(range, info): (&RangeId, &RangeInfo)| {
+            (info.unconfirmed && !info.is_returning()).then_some(*range)
+        };
+        let stale: Vec<RangeId> = self.infos.iter().filter_map(stale).collect();
+        for range in stale {
+            self.infos.remove(&range);
+            if let Some(pool) = self.pools.get_mut(&range.pool) {
+                pool.remove(range.index);
+            }
+        }
+    }
+
+    /// Completes the load, which allows previously owned ranges to be scanned.
+    pub(super) fn finish_load(&mut self) {
+        self.drop_unconfirmed();
+        self.pools.values_mut().for_each(|pool| pool.change_all(OwnedRange::finish_load));
+        self.scanning = true;
+        self.outdated.extend(self.pools.keys());
+    }
+
+    /// Recomputes the [`Supply`] of each pool whose ranges have changed.
+    fn refresh_supply(&mut self) {
+        for id in std::mem::take(&mut self.outdated) {
+            let Some(pool) = self.pools.get_mut(&id) else { continue };
+            let (first, last) = (RangeId { pool: id, index: 0 }, RangeId { pool: id, index: u64::MAX });
+            let owned = self.infos.range(first..=last).filter(|(_, info)| !info.owner.is_none());
+            let (mut ranges, mut is_any_closed) = (0, false);
+            for (_, info) in owned {
+                ranges += 1;
+                is_any_closed |= info.closed;
+            }
+            let left = pool.geometry.last_range_index().saturating_add(1).saturating_sub(ranges);
+            let ungranted = left.saturating_mul(1 << pool.geometry.range_bits());
+            pool.demand.reserve.supply = Supply { ungranted, is_any_closed };
+        }
+    }
+
+    /// Scans a bounded number of slots in previously owned ranges. Returns whether more remain.
+    pub(super) fn scan(&mut self, vacancy: &dyn Fn(Prefix) -> Vacancy) -> bool {
+        if self.scanning {
+            let left = self.pools.values_mut().fold(SCAN_BUDGET, |budget, pool| pool.scan(budget, vacancy));
+            self.refresh_kept_until();
+            self.scanning = left == 0;
+            self.changed = true;
+        }
+        self.scanning
+    }
+
+    pub(super) fn is_scanning(&self) -> bool {
+        self.scanning
+    }
+
+    /// Records a change in a prefix's vacancy.
+    pub(super) fn set(&mut self, pool: PoolId, prefix: Prefix, before: Vacancy, now: Vacancy) {
+        let Some(ranges) = self.pools.get_mut(&pool) else { return };
+        if let Some(due) = ranges.set(prefix, (before, now)) {
+            self.kept_until = Some(self.kept_until.map_or(due, |known| known.min(due)));
+        }
+        self.changed = true;
+    }
+
+    fn refresh_kept_until(&mut self) {
+        self.kept_until = self.pools.values().filter_map(PoolRanges::next_due).min();
+    }
+
+    /// Releases up to `budget` kept slots whose affinity has expired. Cheap if none is due.
+    pub(super) fn release_kept(
+        &mut self,
+        now: ClusterTime,
+        budget: u32,
+        vacancy: &dyn Fn(Prefix) -> Vacancy,
+    ) {
+        if self.kept_until.is_none_or(|at| now < at) {
+            return;
+        }
+        self.pools.values_mut().fold(budget, |budget, pool| pool.release_kept(now, budget, vacancy));
+        self.refresh_kept_until();
+        self.changed = true;
+    }
+
+    /// Whether any slot is kept.
+    pub(super) fn keeps_any(&self) -> bool {
+        self.kept_until.is_some()
+    }
+
+    /// Builds the range requests for a batch.
+    pub(super) fn requests(&mut self, now: LocalTime, batch: UpdateSeq) -> Vec<RangeRequest> {
+        self.changed = false;
+        self.refresh_supply();
+        let mut requests = Vec::new();
+        for (id, pool) in &mut self.pools {
+            let id = *id;
+            let hinted = pool.demand.hinted.get_mut().take_due(now);
+            requests.extend(
+                hinted
+                    .into_iter()
+                    .map(|range_index| RangeRequest { index: Some(range_index), ..RangeRequest::new(id, 1) }),
+            );
+            let stock = pool.stock();
+            if let Some(ranges) = pool.demand.due(now, stock) {
+                pool.demand.on_request(batch);
+                requests.push(RangeRequest::new(id, ranges));
+            } else if let Some(ranges) = pool.demand.due_for_reserve(now, stock) {
+                pool.demand.reserve.on_request();
+                requests.push(RangeRequest { is_spare: true, ..RangeRequest::new(id, ranges) });
+            }
+        }
+        requests
+    }
+
+    /// Whether any pool needs ranges now. Checks the pools only after a change or when a retry is due.
+    pub(super) fn wants_ranges(&mut self, now: LocalTime) -> bool {
+        if !self.changed && self.next_retry().is_none_or(|at| now < at) {
+            return false;
+        }
+        self.refresh_supply();
+        let wants_ranges = self.pools.values().any(|pool| pool.wants_ranges(now));
+        self.changed = wants_ranges;
+        wants_ranges
+    }
+
+    /// The earliest retry time among pools that need ranges.
+    pub(super) fn next_retry(&self) -> Option<LocalTime> {
+        let low = |p: &&PoolRanges| p.demand.not_before().is_some_and(|at| p.wants_ranges(at));
+        self.pools.values().filter(low).filter_map(|p| p.demand.not_before()).min()
+    }
+
+    /// This session's ranges.
+    pub(super) fn owned_by(&self, me: Epoch) -> Vec<RangeId> {
+        self.infos.iter().filter(|(_, info)| info.is_owned_by(me)).map(|(id, _)| *id).collect()
+    }
+
+    /// The ranges that other sessions own, and those that are closed.
+    pub(super) fn owned_by_others(&self, me: Epoch) -> Vec<RangeRecord> {
+        let owned =
+            self.infos.iter().filter(|(_, info)| info.closed || ![me, Epoch::NONE].contains(&info.owner));
+        let record = |(range, info): (&RangeId, &RangeInfo)| RangeRecord {
+            range: *range,
+            owner: info.owner,
+            frontend: info.frontend.clone(),
+            closed: info.closed,
+            fresh: false,
+            replaced: false,
+        };
+        owned.map(record).collect()
+    }
+
+    /// Whether this session has any range.
+    fn has_any(&self, me: Epoch) -> bool {
+        self.infos.values().any(|info| info.is_owned_by(me))
+    }
+
+    /// Marks a range as being returned in `batch` and stops assigning from it.
+    pub(super) fn start_return(&mut self, range: RangeId, batch: UpdateSeq) {
+        if let Some(info) = self.infos.get_mut(&range) {
+            info.returning = Some(batch);
+        }
+        if let Some(pool) = self.pools.get_mut(&range.pool) {
+            pool.remove(range.index);
+        }
+    }
+
+    /// Completes a return once the store has applied its batch. If no event for the range has arrived, the response
+    /// was lost and a load follows.
+    fn finish_return(&mut self, range: RangeId, batch: UpdateSeq) {
+        if let Some(info) = self.infos.get_mut(&range)
+            && info.returning == Some(batch)
+        {
+            info.returning = None;
+            // A closed range cannot be returned. It keeps its owner until that session has fully expired (R6).
+            if !info.closed {
+                (info.owner, info.frontend) = (Epoch::NONE, None);
+            }
+        }
+    }
+
+    /// Drops all ranges at the end of a session.
+    pub(super) fn reset<'a>(&mut self, pools: impl Iterator<Item = (&'a Pool, SpecialAddresses)>) {
+        *self = Self::default();
+        self.configure(pools, Epoch::NONE, false);
+    }
+
+    fn pools_mut(&mut self) -> impl Iterator<Item = (PoolId, &mut PoolRanges)> {
+        self.pools.iter_mut().map(|(id, pool)| (*id, pool))
+    }
+
+    pub(super) fn pools(&self) -> impl Iterator<Item = (PoolId, &PoolRanges)> {
+        self.pools.iter().map(|(id, pool)| (*id, pool))
+    }
+
+    /// Completes the requests and returns of a batch that the store has applied.
+    pub(super) fn finish_batch(&mut self, now: LocalTime, batch: &SessionBatch) {
+        for request in &batch.requests {
+            if let Some(pool) = self.pool_mut(request.pool) {
+                match request {
+                    RangeRequest { index: Some(_), .. } => pool.demand.on_hinted_response(),
+                    RangeRequest { is_spare: true, .. } => pool.demand.reserve.on_response(now),
+                    _ => pool.demand.on_response(now),
+                }
+            }
+        }
+        for range in &batch.returned {
+            self.finish_return(*range, batch.sequence);
+        }
+    }
+}
+
+impl RangeInfo {
+    fn is_owned_by(&self, session: Epoch) -> bool {
+        !session.is_none() && self.owner == session && !self.closed && !self.is_returning()
+    }
+
+    /// The range was given back, and the store has not answered yet.
+    fn is_returning(&self) -> bool {
+        self.returning.is_some()
+    }
+}

@@ -1,0 +1,355 @@
+//! Updates records on assignment, and from the store's lease records and update outcomes.
+//!
+//! Callers decide which version wins, because they know what this session has promised in the meantime.
+
+use super::Records;
+use super::counts::LeaseUse;
+use super::record::{NewAssignment, Record};
+use super::slab::NONE;
+use leasehold_proto::lease::{Lease, LeaseExtra, LeaseState, LeaseUpdate, UpdateKind};
+use leasehold_proto::sabotage::{Mechanism, is_off};
+use leasehold_proto::time::{ClusterTime, Lifetime};
+use leasehold_proto::types::{BindingKey, LogIndex, PoolId, Prefix};
+
+impl Records {
+    /// Starts a new assignment and returns the record's index. `known` is the prefix's existing record, if any.
+    pub(in crate::engine::leases) fn start_assignment(
+        &mut self,
+        known: Option<u32>,
+        prefix: Prefix,
+        binding: &BindingKey,
+        new: NewAssignment<'_>,
+    ) -> u32 {
+        let at = match known {
+            Some(at) => {
+                self.set_binding(at, binding, LeaseState::Active);
+                at
+            }
+            None => self.insert(prefix, new.pool, binding, LeaseState::Active),
+        };
+        self.set_usage(at, LeaseUse::New);
+        self.set_extra(at, new.extra);
+        let load = self.load;
+        if let Some(record) = self.slab.get_mut(at) {
+            record.pool = new.pool;
+            // Acknowledgements of the previous assignment do not carry over.
+            if !is_off(Mechanism::AckPerAssignment) {
+                record.acked_until = ClusterTime::ZERO;
+            }
+            record.created = LogIndex(0);
+            record.promises_in_flight = 0;
+            record.valid_until = new.promise.valid_until;
+            record.preferred = new.promise.preferred;
+            record.valid = new.promise.valid;
+            record.contact = new.contact;
+            record.load = load;
+        }
+        at
+    }
+
+    /// Moves a lease to the pool that now contains its address.
+    pub(in crate::engine::leases) fn set_pool(&mut self, at: u32, pool: PoolId) {
+        if let Some(record) = self.slab.get_mut(at) {
+            record.pool = pool;
+        }
+    }
+
+    /// Starts a load, which will confirm every lease and registration in the store.
+    pub(in crate::engine::leases) fn start_load(&mut self) {
+        self.load = self.load.wrapping_add(1);
+        self.registered.start_load();
+    }
+
+    /// Marks a record as confirmed by the store. Returns its locally known version.
+    pub(in crate::engine::leases) fn confirm(&mut self, at: u32) -> Option<LogIndex> {
+        let load = self.load;
+        let record = self.slab.get_mut(at)?;
+        record.load = load;
+        Some(record.version)
+    }
+
+    /// Whether the load has not confirmed this record and it has no pending update.
+    pub(in crate::engine::leases) fn is_unconfirmed(&self, at: u32) -> bool {
+        self.slab.get(at).is_some_and(|record| record.load != self.load && record.is_synced())
+    }
+
+    /// Inserts a lease from the store that has no local record.
+    pub(in crate::engine::leases) fn add(&mut self, lease: &Lease) {
+        let at = self.insert(lease.prefix, lease.pool, &lease.binding, lease.state);
+        self.copy(at, lease);
+    }
+
+    /// Overwrites a record with the store's lease, discarding this session's promises.
+    pub(in crate::engine::leases) fn replace(&mut self, at: u32, lease: &Lease) {
+        self.set_binding(at, &lease.binding, lease.state);
+        self.copy(at, lease);
+    }
+
+    fn copy(&mut self, at: u32, lease: &Lease) {
+        let load = self.load;
+        let Some(record) = self.slab.get_mut(at) else { return };
+        record.pool = lease.pool;
+        record.valid_until = lease.valid_until;
+        record.acked_until = lease.acked_until;
+        record.contact = lease.client_last_contact;
+        record.preferred = lease.preferred;
+        record.valid = lease.valid;
+        record.version = lease.version;
+        record.created = lease.created;
+        record.store_state = lease.state;
+        record.since = lease.state_since;
+        record.load = load;
+        if lease.is_renewed() {
+            self.set_usage(at, LeaseUse::Renewed);
+        }
+        self.set_extra(at, lease.extra.clone());
+    }
+
+    /// Merges the store's lease into a record with an unacknowledged promise. The store's lease must be free or
+    /// belong to the same client. Its extra fields are copied only if `with_extra` is set.
+    pub(in crate::engine::leases) fn merge_keeping_promise(
+        &mut self,
+        at: u32,
+        lease: &Lease,
+        with_extra: bool,
+    ) {
+        let Some(record) = self.slab.get_mut(at) else { return };
+        record.pool = lease.pool;
+        record.version = lease.version;
+        record.store_state = lease.state;
+        record.acked_until = lease.acked_until;
+        match lease.state {
+            // The promise started a new assignment, so earlier acknowledgements do not carry over.
+            LeaseState::Free => {
+                record.acked_until = ClusterTime::ZERO;
+                record.since = lease.state_since;
+            }
+            state => {
+                record.created = lease.created;
+                record.valid_until = record.valid_until.max(lease.valid_until);
+                record.contact = record.contact.max(lease.client_last_contact);
+                if with_extra {
+                    self.set_extra(at, lease.extra.clone());
+                }
+                if matches!(state, LeaseState::Abandoned | LeaseState::PendingFree | LeaseState::Reset) {
+                    self.set_state(at, state);
+                }
+            }
+        }
+    }
+
+    /// Merges the store's lease into a record with an unacknowledged Release or Decline.
+    pub(in crate::engine::leases) fn merge_keeping_end(&mut self, at: u32, lease: &Lease) {
+        if let Some(record) = self.slab.get_mut(at) {
+            record.pool = lease.pool;
+            record.version = lease.version;
+            record.created = lease.created;
+            record.store_state = lease.state;
+            record.acked_until = lease.acked_until;
+            record.valid_until = record.valid_until.max(lease.valid_until);
+        }
+    }
+
+    /// Marks an update as no longer in flight, whether its response arrived or was lost. Returns whether the lease
+    /// still belongs to `client`.
+    pub(in crate::engine::leases) fn finish_update(
+        &mut self,
+        at: u32,
+        kind: UpdateKind,
+        client: &BindingKey,
+    ) -> bool {
+        let is_same_client = self.binding_of(at) == Some(client);
+        let Some(record) = self.slab.get_mut(at) else { return false };
+        record.in_flight = record.in_flight.saturating_sub(1);
+        if is_same_client && kind == UpdateKind::Promise {
+            record.promises_in_flight = record.promises_in_flight.saturating_sub(1);
+        }
+        is_same_client
+    }
+
+    /// Applies an update that the store accepted at `index`. `created` is the assignment's creation index, used if
+    /// this is its first update. `with_extra` is whether the update's extra fields are still current.
+    ///
+    /// Returns false if the load was ahead of the stream, in which case the record already includes this update and
+    /// possibly later ones.
+    pub(in crate::engine::leases) fn apply_accepted(
+        &mut self,
+        at: u32,
+        update: &LeaseUpdate,
+        index: LogIndex,
+        created: LogIndex,
+        with_extra: bool,
+    ) -> bool {
+        if self.confirm(at).is_some_and(|known| known > index) {
+            return false;
+        }
+        if with_extra && update.extra.is_some() {
+            self.set_extra(at, update.extra.clone());
+        }
+        let Some(record) = self.slab.get_mut(at) else { return true };
+        record.version = index;
+        match update.kind {
+            UpdateKind::Promise | UpdateKind::Adopt => {
+                record.store_state = LeaseState::Active;
+                if record.created == LogIndex(0) {
+                    record.created = created;
+                }
+                if record.state != LeaseState::Free {
+                    record.acked_until = record.acked_until.max(update.ack_until);
+                }
+            }
+            UpdateKind::Release => record.store_state = LeaseState::Released,
+            UpdateKind::Decline => record.store_state = LeaseState::Abandoned,
+        }
+        true
+    }
+
+    /// Reverts to the store's state, unless an update of this session is still undecided.
+    pub(in crate::engine::leases) fn revert_state(&mut self, at: u32) {
+        let Some(record) = self.slab.get(at) else { return };
+        let (state, is_decided) =
+            (record.store_state, record.dirty_at == 0 && record.promises_in_flight == 0);
+        if is_decided {
+            self.set_state(at, state);
+        }
+    }
+
+    /// Applies an adoption (R7). The record normally arrives earlier in the stream, and is created here if missing.
+    /// Returns whether it changed.
+    pub(in crate::engine::leases) fn apply_adoption(
+        &mut self,
+        update: &LeaseUpdate,
+        index: LogIndex,
+    ) -> bool {
+        let known = self.find(update.prefix);
+        if known.is_some_and(|at| self.binding_of(at) != Some(&update.binding)) {
+            return false;
+        }
+        let is_new = known.is_none();
+        let at = known
+            .unwrap_or_else(|| self.insert(update.prefix, update.pool, &update.binding, LeaseState::Active));
+        if self.slab.get(at).is_none_or(|record| record.version > index) {
+            return false;
+        }
+        if self.slab.get(at).is_some_and(|record| record.state.is_revivable()) {
+            self.set_state(at, LeaseState::Active);
+        }
+        if is_new {
+            self.set_extra(at, update.extra.clone());
+        }
+        self.confirm(at);
+        let Some(record) = self.slab.get_mut(at) else { return false };
+        if is_new {
+            record.preferred = update.preferred;
+            record.contact = update.client_last_contact;
+        }
+        record.version = index;
+        record.store_state = LeaseState::Active;
+        record.valid = record.valid.max(update.valid);
+        record.valid_until = record.valid_until.max(update.valid_until);
+        record.acked_until = record.acked_until.max(update.ack_until);
+        true
+    }
+
+    /// Adds a record that is not dirty and has no store version.
+    fn insert(&mut self, prefix: Prefix, pool: PoolId, binding: &BindingKey, state: LeaseState) -> u32 {
+        let to = self.binding_for(binding);
+        let at = self.slab.insert(Record {
+            bits: prefix.bits(),
+            valid_until: ClusterTime::ZERO,
+            acked_until: ClusterTime::ZERO,
+            contact: ClusterTime::ZERO,
+            version: LogIndex(0),
+            created: LogIndex(0),
+            dirty_at: 0,
+            since: ClusterTime::ZERO,
+            extra: None,
+            binding: to,
+            prev: NONE,
+            next: NONE,
+            pool,
+            preferred: Lifetime::ZERO,
+            valid: Lifetime::ZERO,
+            load: 0,
+            len_bits: prefix.len_bits(),
+            state,
+            usage: LeaseUse::New,
+            store_state: LeaseState::Free,
+            in_flight: 0,
+            promises_in_flight: 0,
+        });
+        self.by_prefix.insert(self.key.prefix(prefix), at);
+        self.link(at);
+        at
+    }
+
+    pub(in crate::engine::leases) fn remove(&mut self, at: u32) {
+        let Some(record) = self.slab.get(at) else { return };
+        let (prefix, binding) = (record.prefix(), record.binding);
+        self.unlink(at);
+        self.by_prefix.remove(self.key.prefix(prefix), at);
+        self.slab.remove(at);
+        self.drop_binding_if_empty(binding);
+    }
+
+    /// Moves a record to a binding and sets its state. If the binding changes, promises to the previous one no longer
+    /// count.
+    fn set_binding(&mut self, at: u32, binding: &BindingKey, state: LeaseState) {
+        let Some(record) = self.slab.get(at) else { return };
+        let old = record.binding;
+        self.unlink(at);
+        let new = self.binding_for(binding);
+        if let Some(record) = self.slab.get_mut(at) {
+            if new == old {
+                record.usage = record.usage.after(state);
+            } else {
+                (record.usage, record.promises_in_flight) = (LeaseUse::New, 0);
+            }
+            record.binding = new;
+            record.state = state;
+        }
+        self.link(at);
+        self.drop_binding_if_empty(old);
+    }
+
+    pub(in crate::engine::leases) fn set_state(&mut self, at: u32, state: LeaseState) {
+        let Some(record) = self.slab.get(at) else { return };
+        let is_relinked = (record.state == LeaseState::Free) != (state == LeaseState::Free);
+        if is_relinked {
+            self.unlink(at);
+        } else {
+            self.uncount(at);
+        }
+        if let Some(record) = self.slab.get_mut(at) {
+            (record.state, record.usage) = (state, record.usage.after(state));
+        }
+        if is_relinked {
+            self.link(at);
+        } else {
+            self.count(at);
+        }
+    }
+
+    pub(in crate::engine::leases) fn set_usage(&mut self, at: u32, usage: LeaseUse) {
+        if self.slab.get(at).is_none_or(|record| record.usage == usage) {
+            return;
+        }
+        self.uncount(at);
+        if let Some(record) = self.slab.get_mut(at) {
+            record.usage = usage;
+        }
+        self.count(at);
+    }
+
+    /// Sets a record's extra fields, and updates the port counts if they changed.
+    pub(in crate::engine::leases) fn set_extra(&mut self, at: u32, extra: Option<LeaseExtra>) {
+        if self.slab.get(at).is_some_and(|record| record.extra == extra) {
+            return;
+        }
+        self.uncount_at_port(at);
+        if let Some(record) = self.slab.get_mut(at) {
+            record.extra = extra;
+        }
+        self.count_at_port(at);
+    }
+}

@@ -1,0 +1,166 @@
+//! Lease records, indexed by prefix, binding and client, and address registrations.
+//!
+//! All changes to records go through this module, which also maintains the lease counts per client, port and link.
+//! Every record belongs to its current or most recent binding. Lookups do not allocate. The only rule enforced here
+//! is R2: an address is free if it has no record, or one that the store reported as Free.
+//!
+//! A record takes 112 bytes, or about 250 with its binding, client and index entries.
+
+mod bindings;
+mod changes;
+mod counting;
+mod counts;
+mod hash;
+mod index;
+mod ports;
+mod queries;
+mod record;
+mod registry;
+mod reservations;
+mod slab;
+
+pub(super) use counts::{ENDED_LIMIT_FACTOR, LeaseUse};
+pub(super) use hash::HashKey;
+pub(in crate::engine) use ports::{path_to_port, write_path};
+pub(super) use record::{NewAssignment, Record};
+pub(super) use registry::Registry;
+pub(super) use reservations::Reservations;
+pub(super) use slab::NONE;
+
+use super::ranges::Vacancy;
+use counts::LinkCountTable;
+use index::Index;
+use leasehold_proto::lease::LeaseState;
+use leasehold_proto::types::Prefix;
+use ports::Ports;
+use record::{Binding, Client};
+use slab::Slab;
+
+/// How many records or bindings are freed in one step.
+const FREED_PER_STEP: usize = 8192;
+
+pub(crate) struct Records {
+    key: HashKey,
+    slab: Slab<Record>,
+    bindings: Slab<Binding>,
+    clients: Slab<Client>,
+    by_prefix: Index,
+    by_binding: Index,
+    by_client: Index,
+    ports: Ports,
+    link_counts: LinkCountTable,
+    /// Generation of the current load; wraps around. 0 before the first.
+    load: u16,
+    /// Self-assigned addresses that clients have registered.
+    pub(super) registered: Registry,
+    pub(super) reservations: Reservations,
+    /// Records of ended sessions, which are deallocated incrementally.
+    to_free: Vec<Records>,
+}
+
+impl Records {
+    pub(super) fn new(key: HashKey) -> Self {
+        Self {
+            key,
+            slab: Slab::new(),
+            bindings: Slab::new(),
+            clients: Slab::new(),
+            by_prefix: Index::default(),
+            by_binding: Index::default(),
+            by_client: Index::default(),
+            ports: Ports::new(key),
+            link_counts: LinkCountTable::default(),
+            load: 0,
+            registered: Registry::default(),
+            reservations: Reservations::default(),
+            to_free: Vec::new(),
+        }
+    }
+
+    /// Drops all leases at the end of a session. Registrations and reservations outlive sessions.
+    pub(super) fn clear_leases(&mut self) {
+        let empty = Self::new(self.key);
+        let mut old = std::mem::replace(self, empty);
+        self.ports.set_kinds(old.ports.kinds(), 0);
+        self.registered = std::mem::take(&mut old.registered);
+        self.reservations = std::mem::take(&mut old.reservations);
+        self.to_free = std::mem::take(&mut old.to_free);
+        if old.len() > 0 {
+            self.to_free.push(old);
+        }
+    }
+
+    /// Frees some of the memory of former sessions.
+    pub(super) fn free_more(&mut self) {
+        if self.to_free.last_mut().is_some_and(|old| old.free_some(FREED_PER_STEP)) {
+            self.to_free.pop();
+        }
+    }
+
+    /// Whether memory of former sessions is left to free.
+    pub(super) fn is_freeing(&self) -> bool {
+        !self.to_free.is_empty()
+    }
+
+    /// Frees up to `count` records. Returns whether nothing is left.
+    fn free_some(&mut self, count: usize) -> bool {
+        self.by_prefix = Index::default();
+        self.by_binding = Index::default();
+        self.by_client = Index::default();
+        self.ports = Ports::new(self.key);
+        self.link_counts = LinkCountTable::default();
+        let records = self.slab.free_some(count);
+        let bindings = self.bindings.free_some(count);
+        self.clients.free_some(count) && records && bindings
+    }
+
+    pub(super) fn key(&self) -> HashKey {
+        self.key
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.slab.len()
+    }
+
+    /// Exclusive upper bound of the record indexes, for incremental scans.
+    pub(super) fn end(&self) -> u32 {
+        self.slab.end()
+    }
+
+    pub(super) fn find(&self, prefix: Prefix) -> Option<u32> {
+        let slab = &self.slab;
+        let same = |at: u32| {
+            slab.get(at).is_some_and(|r| r.bits == prefix.bits() && r.len_bits == prefix.len_bits())
+        };
+        self.by_prefix.find(self.key.prefix(prefix), same)
+    }
+
+    pub(super) fn get(&self, at: u32) -> Option<&Record> {
+        self.slab.get(at)
+    }
+
+    pub(super) fn get_mut(&mut self, at: u32) -> Option<&mut Record> {
+        self.slab.get_mut(at)
+    }
+
+    /// The record of a prefix.
+    pub(super) fn of(&self, prefix: Prefix) -> Option<&Record> {
+        self.slab.get(self.find(prefix)?)
+    }
+
+    /// R2: whether the records allow assigning this prefix to a new client. Registered and reserved addresses are
+    /// never free.
+    pub(super) fn is_free(&self, prefix: Prefix) -> bool {
+        self.vacancy(prefix).is_free()
+    }
+
+    pub(super) fn vacancy(&self, prefix: Prefix) -> Vacancy {
+        match self.of(prefix) {
+            _ if prefix.is_address() && self.registered.contains(prefix.bits()) => Vacancy::Taken,
+            _ if self.reservations.overlap(prefix) => Vacancy::Taken,
+            None => Vacancy::Vacant,
+            Some(record) if record.state == LeaseState::Free => Vacancy::Freed(record.since),
+            Some(_) => Vacancy::Taken,
+        }
+    }
+}

@@ -1,0 +1,103 @@
+//! Applies a new network configuration.
+//!
+//! Moves leases from a removed or shrunk pool to its successor: the pool of this frontend that now contains their
+//! addresses. They are then extended as before (PD-14). The store makes the same decision independently, so no update
+//! is sent.
+
+use super::LeaseTable;
+use crate::engine::leases::records::Record;
+use crate::engine::leases::session::Session;
+use leasehold_proto::network::Network;
+use leasehold_proto::types::{PoolId, RelationshipId};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+impl LeaseTable {
+    pub(in crate::engine::leases) fn configure(&mut self, session: &mut Session, network: &Arc<Network>) {
+        let relationships_before = self.network.own_relationships();
+        let pools_before = self.network.pool_shapes();
+        self.network.set(Arc::clone(network), session.frontend());
+        self.records.count_ports(self.network.all_limits());
+        self.ranges.configure(
+            self.network.pools_with_special_addresses(),
+            session.epoch(),
+            session.is_loaded(),
+        );
+        if !session.is_loaded() {
+            self.drop_stale_joined_leases(session, &relationships_before);
+        }
+        if self.network.pool_shapes() != pools_before {
+            self.move_all_to_successors(&pools_before);
+        }
+    }
+
+    /// Drops stale records of newly joined relationships. Their addresses may have been reassigned while this
+    /// frontend was not a partner. The load or a client lookup fetches them again.
+    fn drop_stale_joined_leases(&mut self, session: &mut Session, before: &BTreeSet<RelationshipId>) {
+        let joined = self.network.pools().filter(|pool| !before.contains(&pool.relationship));
+        let joined: BTreeSet<PoolId> = joined.map(|pool| pool.id).collect();
+        if joined.is_empty() {
+            return;
+        }
+        let mut dropped_any = false;
+        for at in 0..self.records.end() {
+            let in_joined_pool = self.records.get(at).is_some_and(|record| joined.contains(&record.pool()));
+            if in_joined_pool && self.records.is_unconfirmed(at) {
+                self.drop_record(at);
+                dropped_any = true;
+            }
+        }
+        if dropped_any {
+            session.mark_incomplete();
+        }
+    }
+
+    /// Moves leases to their successor pools after a change from the pools in `before`.
+    ///
+    /// A record is trusted only if its pool is in `before`. Otherwise this frontend may have missed changes to the
+    /// lease, and the store resends it if it still exists.
+    fn move_all_to_successors(&mut self, before: &BTreeMap<PoolId, (RelationshipId, u64)>) {
+        for at in 0..self.records.end() {
+            let Some((pool, is_synced)) = self.records.get(at).map(|r| (r.pool(), r.is_synced())) else {
+                continue;
+            };
+            let Some(successor) = self.successor_of(at) else { continue };
+            match before.get(&pool) {
+                Some((server, _)) => {
+                    self.records.set_pool(at, successor);
+                    if self.network.pool(successor).is_some_and(|pool| pool.relationship != *server) {
+                        self.drop_reconfigure_key(at);
+                    }
+                }
+                None if is_synced => self.drop_record(at),
+                None => {}
+            }
+        }
+    }
+
+    /// Drops the Reconfigure key: the lease has moved to another logical server, for which its client has no key.
+    fn drop_reconfigure_key(&mut self, at: u32) {
+        let extra = self.records.get(at).and_then(Record::extra).filter(|extra| extra.reconfigure());
+        if let Some(extra) = extra.map(|extra| extra.without_key()) {
+            self.records.set_extra(at, Some(extra));
+        }
+    }
+
+    /// Moves a lease just received from the store to its successor pool, if any.
+    pub(super) fn move_to_successor(&mut self, at: u32) {
+        if let Some(successor) = self.successor_of(at) {
+            self.records.set_pool(at, successor);
+        }
+    }
+
+    fn successor_of(&self, at: u32) -> Option<PoolId> {
+        let record = self.records.get(at)?;
+        let prefix = record.prefix();
+        if self.network.pool_contains(record.pool(), prefix) {
+            return None;
+        }
+        let binding = self.records.binding_of(at)?;
+        let successor = self.network.pool_of(prefix)?;
+        ((successor.kind, successor.link) == (binding.kind, binding.link)).then_some(successor.id)
+    }
+}

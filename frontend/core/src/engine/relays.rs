@@ -1,0 +1,122 @@
+//! Relay access control, and log reports about ignored relays (SEC-04, SEC-05, SV-155).
+//!
+//! Relays are accepted by interface and source address. A relay used by a recorded lease also stays accepted on an
+//! unlisted interface. Reporting costs nothing for accepted relays. The list of ignored relays is bounded, and each
+//! causes at most one extra decode.
+
+use super::leases::Leases;
+use super::packet::{Interface, Packet};
+use crate::codec::wire::msg;
+use crate::codec::{RelayChain, RelayHeader, decode};
+use leasehold_proto::network::Network;
+use leasehold_proto::types::Prefix;
+use std::collections::BTreeSet;
+use std::net::Ipv6Addr;
+
+/// Maximum relays reported per configuration, because source addresses can be spoofed.
+const REPORTED_MAX: usize = 64;
+
+/// Why a relayed message is not accepted.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum RelayRefusal {
+    /// The relay is not in the network file's list of relays.
+    UnlistedRelay,
+    /// The interface is for clients only. A relayed message there could be forged by a client.
+    ClientsOnly,
+    /// The interface is not in the node file's list of interfaces.
+    UnlistedInterface,
+}
+
+/// Checks whether a Relay-forward is accepted from this source and interface.
+pub(super) fn check(
+    network: &Network,
+    interfaces: &[Interface],
+    leases: &Leases,
+    packet: &Packet<'_>,
+) -> Result<(), RelayRefusal> {
+    let source = packet.source.to_bits();
+    let is_listed = network.relays.iter().any(|relays| relays.contains(Prefix::address(source)));
+    if !is_listed && !network.relays.is_empty() {
+        return Err(RelayRefusal::UnlistedRelay);
+    }
+    match interfaces.iter().find(|i| i.index == packet.interface_index) {
+        Some(interface) if interface.relays || interface.link.is_none() => Ok(()),
+        Some(_) => Err(RelayRefusal::ClientsOnly),
+        // Without a list of interfaces the frontend serves only relays, on any interface.
+        None if interfaces.is_empty() || is_listed || leases.known_relays().has_served_through(source) => {
+            Ok(())
+        }
+        None => Err(RelayRefusal::UnlistedInterface),
+    }
+}
+
+/// Why a relay gets no answer.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum IgnoreReason {
+    Refused(RelayRefusal),
+    /// No configured link matches the relay's data.
+    NoLink {
+        /// The innermost link-address that is not `::`.
+        link_address: Ipv6Addr,
+    },
+}
+
+/// A relay that gets no answer.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct IgnoredRelay {
+    /// The receiving interface.
+    pub interface_index: u32,
+    pub relay: Ipv6Addr,
+    pub reason: IgnoreReason,
+}
+
+/// Tracks ignored relays, so that each is reported once per configuration.
+#[derive(Debug, Default)]
+pub(super) struct IgnoredRelays {
+    /// (interface, relay, outermost link-address) of the relays seen so far. The key is available without decoding
+    /// the datagram.
+    known: BTreeSet<(u32, u128, u128)>,
+    unreported: Vec<IgnoredRelay>,
+}
+
+impl IgnoredRelays {
+    /// Records a datagram discarded because of its relay or link. `verdict` is the result of [`check`].
+    #[cold]
+    pub(super) fn record(&mut self, packet: &Packet<'_>, verdict: Result<(), RelayRefusal>) {
+        let is_relayed = packet.bytes.first() == Some(&msg::RELAY_FORWARD);
+        let Some(header) = RelayHeader::read(packet.bytes).filter(|_| is_relayed) else { return };
+        // If the relay is not accepted, its link-address does not matter.
+        let link_bits = if verdict.is_ok() { header.link_address.to_bits() } else { 0 };
+        let key = (packet.interface_index, packet.source.to_bits(), link_bits);
+        if self.known.len() >= REPORTED_MAX || !self.known.insert(key) {
+            return;
+        }
+        let reason = match verdict {
+            Err(refusal) => IgnoreReason::Refused(refusal),
+            Ok(()) => IgnoreReason::NoLink { link_address: innermost_link_address(packet.bytes) },
+        };
+        self.unreported.push(IgnoredRelay {
+            interface_index: packet.interface_index,
+            relay: packet.source,
+            reason,
+        });
+    }
+
+    /// Resets deduplication after a configuration change, so that relays that are still ignored are reported again.
+    pub(super) fn reset(&mut self) {
+        self.known.clear();
+    }
+
+    pub(super) fn take(&mut self) -> Vec<IgnoredRelay> {
+        std::mem::take(&mut self.unreported)
+    }
+}
+
+/// The innermost link-address that is not `::`; `::` if there is none.
+fn innermost_link_address(bytes: &[u8]) -> Ipv6Addr {
+    let decoded = decode(bytes).ok();
+    let chain = decoded.as_ref().and_then(|decoded| decoded.relay.as_ref());
+    let levels = chain.map(RelayChain::levels).unwrap_or_default();
+    let mut addresses = levels.iter().rev().map(|level| level.header.link_address);
+    addresses.find(|address| !address.is_unspecified()).unwrap_or(Ipv6Addr::UNSPECIFIED)
+}

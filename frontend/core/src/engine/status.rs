@@ -1,0 +1,82 @@
+//! Engine status for operators: a snapshot, and warnings about interfaces.
+//!
+//! One warning covers an interface whose link is not in the network configuration. That indicates a typo and leaves
+//! its clients unserved (FO-113), so the warning suggests a similar name. The other covers interfaces on which
+//! clients can pose as a relay (SEC-05).
+
+use super::leases::LeasesStatus;
+use super::packet::Interface;
+use leasehold_proto::network::Network;
+use leasehold_proto::types::{Prefix, nearest};
+
+/// A snapshot of the engine for status output and metrics.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct EngineStatus {
+    /// Leases, ranges and the session.
+    pub leases: LeasesStatus,
+    /// Messages held for a possible takeover or a pending lookup.
+    pub held_messages: usize,
+    /// Replies waiting for the store to commit their leases (FO-903).
+    pub pending_replies: usize,
+}
+
+/// An interface whose link is not in the network configuration.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct UnservedInterface {
+    pub interface: String,
+    /// The link name in the node file.
+    pub link: String,
+    /// The most similar configured link name.
+    pub suggestion: Option<String>,
+}
+
+impl UnservedInterface {
+    /// Describes the problem and its fix.
+    #[must_use]
+    pub fn warning(&self) -> String {
+        let Self { interface, link, suggestion } = self;
+        let remedy = match suggestion {
+            Some(suggestion) => format!("did you mean `{suggestion}`?"),
+            None => "use the same name in both files".to_owned(),
+        };
+        format!(
+            "clients on interface {interface} are not being served: the node file sets `link` to `{link}`, \
+             but the network file has no such [[link]]; {remedy}"
+        )
+    }
+}
+
+/// Interfaces whose link is not in `network`, in node file order.
+pub(super) fn unserved(network: &Network, interfaces: &[Interface]) -> Vec<UnservedInterface> {
+    let names = || network.links.iter().map(|link| link.name.as_str());
+    let check = |interface: &Interface| {
+        let link = interface.link.clone().filter(|link| names().all(|name| name != link))?;
+        let suggestion = nearest(&link, names()).map(str::to_owned);
+        Some(UnservedInterface { interface: interface.name.clone(), link, suggestion })
+    };
+    interfaces.iter().filter_map(check).collect()
+}
+
+/// Interfaces on which clients can pose as a relay, and so obtain and release leases on any link. They accept both
+/// clients and relays, and the network file's relay list is empty or covers client addresses.
+pub(super) fn open_to_clients(network: &Network, interfaces: &[Interface]) -> Vec<String> {
+    let open = |interface: &&Interface| {
+        let link = interface.link.as_deref().and_then(|name| network.links.iter().find(|l| l.name == name));
+        let covers_clients = |relays: &Prefix| {
+            relays.ip().is_unicast_link_local()
+                || link.is_some_and(|link| link.prefixes.iter().any(|prefix| prefix.overlaps(*relays)))
+        };
+        interface.relays
+            && interface.link.is_some()
+            && (network.relays.is_empty() || network.relays.iter().any(covers_clients))
+    };
+    interfaces.iter().filter(open).map(|interface| interface.name.clone()).collect()
+}
+
+pub(super) fn relay_spoofing_warning(interface: &str) -> String {
+    format!(
+        "any host on interface {interface} can pose as a relay and obtain or release leases on any link, \
+         because the [[interface]] sets both `link` and `relays = true`. Use a separate interface for \
+         relays, or list them under [server] relays in the network file"
+    )
+}

@@ -1,0 +1,194 @@
+//! Client for the store's `Leases` service. Fails over between nodes and resumes interrupted watches.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+
+use tokio::time::timeout;
+use tonic::transport::Channel;
+use tonic::{Code, Status, Streaming};
+
+use crate::services::leases_client::LeasesClient;
+use crate::tls::{ExpectedServer, Security, TlsError, connector, endpoint};
+use leasehold_proto::v1::watch_leases_request::From;
+use leasehold_proto::v1::{LeasePiece, LeaseSelection, QueryLeasesRequest, WatchLeasesRequest};
+
+/// How often a node sends a watch chunk, even if nothing has changed.
+pub const CHUNK_INTERVAL: Duration = Duration::from_millis(500);
+/// How long to wait for a node before trying the next one.
+const NODE_TIMEOUT: Duration = Duration::from_millis(1500);
+/// Timeout for each query chunk. Allows for the node building its index on the first query.
+const CHUNK_TIMEOUT: Duration = Duration::from_secs(20);
+/// Flow control windows, in bytes. The connection window never fills, so a slow reader cannot block other streams.
+const STREAM_WINDOW: u32 = 1 << 19;
+const CONNECTION_WINDOW: u32 = 1 << 30;
+/// Maximum chunk size in bytes. Must fit one log entry's changes, including relay data.
+pub const CHUNK_LEN_MAX: usize = 64 << 20;
+
+/// A `Leases` client for a set of store nodes.
+#[derive(Debug, Clone)]
+pub struct Feed {
+    nodes: Arc<[(String, LeasesClient<Channel>)]>,
+    /// Index of the node that last responded.
+    last: Arc<AtomicUsize>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum FeedError {
+    /// The network has no such link or address.
+    #[error("{0}")]
+    NotConfigured(String),
+    /// No reachable node retains changes that old.
+    #[error("the store no longer has the changes since that position")]
+    TooOld,
+    /// Lists each node's error. A retry may succeed.
+    #[error("no store node is available: {0}")]
+    Unavailable(String),
+}
+
+impl Feed {
+    /// Creates a client that connects lazily. Must be called within a tokio runtime.
+    ///
+    /// # Errors
+    /// Fails if an address is invalid.
+    pub fn new(addresses: &[String], security: &Security) -> Result<Self, TlsError> {
+        let cluster = security.identity().map(|own| own.cluster().to_owned()).unwrap_or_default();
+        let node = |address: &String| {
+            let channel = endpoint(address)?
+                .initial_stream_window_size(STREAM_WINDOW)
+                .initial_connection_window_size(CONNECTION_WINDOW)
+                .connect_with_connector_lazy(connector(security, ExpectedServer::any_store(cluster.clone())));
+            Ok((address.clone(), LeasesClient::new(channel).max_decoding_message_size(CHUNK_LEN_MAX)))
+        };
+        Ok(Self { nodes: addresses.iter().map(node).collect::<Result<_, TlsError>>()?, last: Arc::default() })
+    }
+
+    /// Returns the selected leases at a single revision. Falls back to a node without a leader only if no other
+    /// responds.
+    pub async fn query(&self, selection: &LeaseSelection) -> Result<Chunks, FeedError> {
+        let call = |stale| {
+            self.first_chunk(CHUNK_TIMEOUT, move |mut node| {
+                let request = QueryLeasesRequest { selection: Some(selection.clone()), stale };
+                async move { node.query(request).await }
+            })
+        };
+        let (first, rest) = match call(false).await {
+            Err(FeedError::Unavailable(_)) => call(true).await?,
+            answer => answer?,
+        };
+        Ok(Chunks { first: Some(first), rest })
+    }
+
+    /// Watches the selected leases for changes, starting now if `from` is `None`.
+    #[must_use]
+    pub fn watch(&self, selection: &LeaseSelection, from: Option<From>) -> Watch {
+        Watch {
+            feed: self.clone(),
+            request: WatchLeasesRequest { selection: Some(selection.clone()), from },
+            stream: None,
+        }
+    }
+
+    /// Tries each node once, starting with the one that last responded.
+    async fn first_chunk<F: Future<Output = Result<tonic::Response<Streaming<LeasePiece>>, Status>>>(
+        &self,
+        chunk_timeout: Duration,
+        call: impl Fn(LeasesClient<Channel>) -> F,
+    ) -> Result<(LeasePiece, Streaming<LeasePiece>), FeedError> {
+        let (mut errors, mut is_too_old) = (Vec::new(), false);
+        let first = self.last.load(Ordering::Relaxed);
+        for at in (first..first + self.nodes.len()).map(|at| at % self.nodes.len()) {
+            let (address, node) = &self.nodes[at];
+            let opened = async {
+                let mut stream =
+                    timeout(NODE_TIMEOUT, call(node.clone())).await.map_err(|_| timed_out())??.into_inner();
+                let chunk = timeout(chunk_timeout, stream.message()).await.map_err(|_| timed_out())??;
+                Ok::<_, Status>((chunk.ok_or_else(timed_out)?, stream))
+            };
+            match opened.await {
+                Ok(opened) => {
+                    self.last.store(at, Ordering::Relaxed);
+                    return Ok(opened);
+                }
+                Err(status) if status.code() == Code::NotFound => {
+                    return Err(FeedError::NotConfigured(status.message().to_owned()));
+                }
+                Err(status) if status.code() == Code::Unimplemented => {
+                    errors.push(format!("{address}: the node runs an older release; upgrade it"));
+                }
+                Err(status) => {
+                    is_too_old |= status.code() == Code::OutOfRange;
+                    errors.push(format!("{address}: {}", status.message()));
+                }
+            }
+        }
+        Err(if is_too_old { FeedError::TooOld } else { FeedError::Unavailable(errors.join("; ")) })
+    }
+}
+
+fn timed_out() -> Status {
+    Status::deadline_exceeded("timed out waiting for a response")
+}
+
+/// A streamed query response.
+#[derive(Debug)]
+pub struct Chunks {
+    first: Option<LeasePiece>,
+    rest: Streaming<LeasePiece>,
+}
+
+impl Chunks {
+    /// Returns the next chunk, or `None` at the end.
+    ///
+    /// # Errors
+    /// Fails if the stream is interrupted, which leaves the response incomplete.
+    pub async fn next(&mut self) -> Result<Option<LeasePiece>, FeedError> {
+        if self.first.is_some() {
+            return Ok(self.first.take());
+        }
+        let chunk = timeout(CHUNK_TIMEOUT, self.rest.message()).await.unwrap_or_else(|_| Err(timed_out()));
+        chunk.map_err(|status| FeedError::Unavailable(status.message().to_owned()))
+    }
+}
+
+/// Delivers each change exactly once, in log order.
+#[derive(Debug)]
+pub struct Watch {
+    feed: Feed,
+    request: WatchLeasesRequest,
+    stream: Option<Streaming<LeasePiece>>,
+}
+
+impl Watch {
+    /// Returns the next chunk, which may be empty.
+    ///
+    /// # Errors
+    /// Fails if no node can resume the watch. Retrying after [`FeedError::Unavailable`] loses no changes.
+    pub async fn next(&mut self) -> Result<LeasePiece, FeedError> {
+        let mut chunk = None;
+        if let Some(stream) = &mut self.stream {
+            chunk = timeout(NODE_TIMEOUT, stream.message()).await.ok().and_then(Result::ok).flatten();
+            if chunk.is_none() {
+                self.stream = None;
+                self.feed.last.fetch_add(1, Ordering::Relaxed);
+            }
+        }
+        let chunk = match chunk {
+            Some(chunk) => chunk,
+            None => {
+                let call = |mut node: LeasesClient<Channel>| {
+                    let request = self.request.clone();
+                    async move { node.watch(request).await }
+                };
+                let (chunk, stream) = self.feed.first_chunk(NODE_TIMEOUT, call).await?;
+                self.stream = Some(stream);
+                chunk
+            }
+        };
+        // Keep the requested start time until the log reaches it.
+        if !matches!(self.request.from, Some(From::SinceUnixMs(since)) if chunk.unix_ms < since) {
+            self.request.from = chunk.revision.map(From::After);
+        }
+        Ok(chunk)
+    }
+}

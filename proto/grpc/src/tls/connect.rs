@@ -1,0 +1,190 @@
+//! The client side: tonic channels to a server identified by its certificate.
+//!
+//! A connection is established only once the server has accepted the client's certificate. In TLS 1.3 the client's
+//! handshake finishes before that, so the connector also waits for the server's initial HTTP/2 SETTINGS frame (RFC
+//! 9113 §3.4). The connect timeout includes this wait.
+
+use std::future::Future;
+use std::io;
+use std::net::SocketAddr;
+use std::pin::Pin;
+use std::sync::{Arc, Weak};
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use hyper_util::rt::TokioIo;
+use rustls::pki_types::ServerName;
+use tokio::io::AsyncBufReadExt;
+use tokio::net::{TcpStream, lookup_host};
+use tokio_rustls::TlsConnector;
+use tokio_rustls::client::TlsStream;
+use tonic::transport::{Channel, Endpoint, Uri};
+use tower::Service;
+
+use super::error::{ConnectError, TlsError};
+use super::established::Chain;
+use super::material::Material;
+use super::security::{Security, is_loopback};
+use super::stream::{KEEPALIVE_INTERVAL, KEEPALIVE_TIMEOUT, PeerStream, StreamHandle};
+use super::verify::ExpectedServer;
+use super::watch::{MutualTls, RECHECK_INTERVAL};
+
+/// Total timeout for name resolution, connecting and the handshake.
+pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Creates a channel to `address` (`HOST:PORT` or `[IPV6]:PORT`) that connects lazily and reconnects automatically.
+/// If it cannot connect, calls fail with `Unavailable` and the [`ConnectError`] message.
+///
+/// # Errors
+/// [`TlsError::Address`] if the address is invalid.
+pub fn channel(address: &str, security: &Security, expected: ExpectedServer) -> Result<Channel, TlsError> {
+    Ok(endpoint(address)?.connect_with_connector_lazy(connector(security, expected)))
+}
+
+/// The endpoint behind [`channel`], with keepalive enabled. Use it to connect eagerly or set a call timeout.
+///
+/// # Errors
+/// [`TlsError::Address`] if the address is invalid.
+pub fn endpoint(address: &str) -> Result<Endpoint, TlsError> {
+    let invalid = || TlsError::Address { address: address.to_owned() };
+    // Use the http scheme, or tonic would try to do TLS itself.
+    let uri: Uri = format!("http://{address}").parse().map_err(|_| invalid())?;
+    if uri.port_u16().is_none() || uri.host().is_none_or(str::is_empty) || uri.path() != "/" {
+        return Err(invalid());
+    }
+    Ok(Endpoint::from(uri)
+        .http2_keep_alive_interval(KEEPALIVE_INTERVAL)
+        .keep_alive_timeout(KEEPALIVE_TIMEOUT)
+        .keep_alive_while_idle(true))
+}
+
+/// A connector for tonic's `connect_with_connector` and `connect_with_connector_lazy`. Plaintext mode ignores
+/// `expected`, because servers are not authenticated.
+#[must_use]
+pub fn connector(security: &Security, expected: ExpectedServer) -> Connector {
+    Connector { security: security.clone(), expected: Arc::new(expected), timeout: CONNECT_TIMEOUT }
+}
+
+/// Connects to one server, using the current certificate files each time.
+#[derive(Clone, Debug)]
+pub struct Connector {
+    security: Security,
+    expected: Arc<ExpectedServer>,
+    timeout: Duration,
+}
+
+impl Connector {
+    /// Overrides [`CONNECT_TIMEOUT`].
+    #[must_use]
+    pub fn with_timeout(mut self, timeout: Duration) -> Self {
+        self.timeout = timeout;
+        self
+    }
+
+    async fn connect(self, uri: Uri) -> Result<TokioIo<PeerStream>, ConnectError> {
+        let address = uri.authority().map_or_else(String::new, ToString::to_string);
+        let attempt = async {
+            let (stream, peer) = self.open_tcp(&address).await?;
+            match &self.security {
+                Security::InsecureLoopback => Ok(PeerStream::plain(stream)),
+                Security::Mutual(tls) => {
+                    let material = tls.current();
+                    let config = material.client_config(&self.expected)?;
+                    let stream = handshake(TlsConnector::from(Arc::new(config)), stream, peer).await?;
+                    let chain = Chain::from(stream.get_ref().1.peer_certificates().unwrap_or_default());
+                    let wire = PeerStream::tls(stream);
+                    let handle = Arc::downgrade(&wire.handle());
+                    tokio::spawn(recheck_loop(Arc::clone(tls), material, chain, handle, peer));
+                    Ok(wire)
+                }
+            }
+        };
+        match tokio::time::timeout(self.timeout, attempt).await {
+            Ok(outcome) => outcome.map(TokioIo::new),
+            Err(_) => Err(ConnectError::Timeout { address, timeout_ms: self.timeout.as_millis() }),
+        }
+    }
+
+    /// Tries each resolved address in turn, and returns the last error if all fail.
+    async fn open_tcp(&self, address: &str) -> Result<(TcpStream, SocketAddr), ConnectError> {
+        let unresolved = |detail: String| ConnectError::Resolve { address: address.to_owned(), detail };
+        let found = lookup_host(address).await.map_err(|error| unresolved(error.to_string()))?;
+        let mut failure = unresolved("no addresses found".to_owned());
+        for peer in found {
+            if let Err(refused) = may_dial(&self.security, peer) {
+                failure = refused;
+                continue;
+            }
+            match TcpStream::connect(peer).await.and_then(|stream| stream.set_nodelay(true).map(|()| stream))
+            {
+                Ok(stream) => return Ok((stream, peer)),
+                Err(source) => failure = ConnectError::Tcp { address: peer, source },
+            }
+        }
+        Err(failure)
+    }
+}
+
+/// Restricts plaintext connections to loopback addresses.
+pub(super) fn may_dial(security: &Security, peer: SocketAddr) -> Result<(), ConnectError> {
+    match security {
+        Security::InsecureLoopback if !is_loopback(peer) => Err(ConnectError::NotLoopback { address: peer }),
+        _ => Ok(()),
+    }
+}
+
+/// Closes the connection if the server's certificate stops being trusted. Runs until the connection is dropped.
+async fn recheck_loop(
+    tls: Arc<MutualTls>,
+    mut verified_with: Arc<Material>,
+    chain: Chain,
+    handle: Weak<StreamHandle>,
+    peer: SocketAddr,
+) {
+    loop {
+        tokio::time::sleep(RECHECK_INTERVAL).await;
+        let Some(handle) = handle.upgrade() else { return };
+        let current = tls.current();
+        if Arc::ptr_eq(&current, &verified_with) {
+            continue;
+        }
+        if let Some(reason) = current.distrust_reason(&chain) {
+            // Log reference: This process closed its connection to a store node whose certificate is no longer
+            // trusted. This is expected after a revocation. Otherwise, check this process's `ca` and `crl` files.
+            tracing::warn!(event = "server_distrusted", %peer, reason, "closing the connection to a server that is no longer trusted");
+            handle.close();
+            return;
+        }
+        verified_with = current;
+    }
+}
+
+pub(super) async fn handshake(
+    connector: TlsConnector,
+    stream: TcpStream,
+    peer: SocketAddr,
+) -> Result<TlsStream<TcpStream>, ConnectError> {
+    let failed = |error: &io::Error| ConnectError::handshake(peer, error);
+    // The name is a placeholder: verification ignores it (see `verify`), and IP addresses are never sent in SNI.
+    let mut stream =
+        connector.connect(ServerName::IpAddress(peer.ip().into()), stream).await.map_err(|e| failed(&e))?;
+    match stream.fill_buf().await {
+        Ok([]) => Err(failed(&io::ErrorKind::UnexpectedEof.into())),
+        Ok(_) => Ok(stream),
+        Err(error) => Err(failed(&error)),
+    }
+}
+
+impl Service<Uri> for Connector {
+    type Response = TokioIo<PeerStream>;
+    type Error = ConnectError;
+    type Future = Pin<Box<dyn Future<Output = Result<Self::Response, ConnectError>> + Send>>;
+
+    fn poll_ready(&mut self, _cx: &mut Context<'_>) -> Poll<Result<(), ConnectError>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn call(&mut self, uri: Uri) -> Self::Future {
+        Box::pin(self.clone().connect(uri))
+    }
+}

@@ -1,0 +1,33 @@
+//! Mutual TLS for tonic servers ([`listen()`]) and clients ([`channel`]). Handlers perform authorisation with
+//! `identity::require_role`.
+//!
+//! Both peers must present certificates for the same cluster, which are verified using only local files (RFC 7031
+//! §8). Changed files are reloaded. Revocation closes a peer's connections within seconds, but expiry closes none.
+//! Plaintext is opt-in and restricted to loopback. Uses ring, with TLS 1.3 or 1.2 (RFC 8156 §10).
+
+mod connect;
+mod error;
+mod established;
+mod half_open;
+mod listen;
+mod material;
+mod pem;
+mod revocation;
+mod security;
+mod stream;
+mod verify;
+mod watch;
+
+#[cfg(test)]
+mod tests;
+
+pub use connect::{CONNECT_TIMEOUT, Connector, channel, connector, endpoint};
+pub use error::{ConnectError, TlsError};
+pub use established::ConnectionLimits;
+pub use listen::{Connection, Incoming, IncomingStats, listen, server};
+pub use material::{Material, TlsFiles};
+pub use pem::{explain_pem, pem_text};
+pub use security::{Security, SecurityConfig};
+pub use stream::{KEEPALIVE_INTERVAL, KEEPALIVE_TIMEOUT, PeerStream};
+pub use verify::{CertificateInfo, ExpectedServer, certificate_info};
+pub use watch::MutualTls;

@@ -1,0 +1,121 @@
+//! A verifier that checks each certificate against every revocation list.
+//!
+//! rustls consults only the first list with a matching issuer name. It could therefore miss a newer list from the
+//! same CA, or use the wrong list when a recreated CA has the same name.
+//!
+//! A certificate is refused if any list from its CA revokes it, or if no list covers it. An outdated list still
+//! applies, because the CA may be unreachable (RFC 7031 §8). A file with lists only from unknown CAs is rejected,
+//! since it would lock out every peer.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use rustls::crypto::CryptoProvider;
+use rustls::pki_types::{CertificateDer, CertificateRevocationListDer, UnixTime};
+use rustls::server::WebPkiClientVerifier;
+use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
+use rustls::{CertificateError, DistinguishedName, Error, RootCertStore};
+
+use x509_parser::prelude::{CertificateRevocationList, FromDer, X509Certificate};
+
+use super::error::{CA, CRL, TlsError, content_error};
+use super::pem::read_pem_items;
+use super::verify::signatures_by;
+
+/// A verifier and the CAs that it covers.
+type VerifierAndCas<'k> = (Arc<dyn ClientCertVerifier>, Vec<&'k CertificateDer<'k>>);
+
+/// Builds a verifier for chain, dates, key usage and, if `crl` is set, revocation. `known` contains the CAs that may
+/// have issued the lists.
+pub(super) fn verifier<'k>(
+    ca: &Path,
+    crl: Option<&Path>,
+    known: &[&'k CertificateDer<'k>],
+    roots: &Arc<RootCertStore>,
+    provider: &Arc<CryptoProvider>,
+) -> Result<VerifierAndCas<'k>, TlsError> {
+    let builder = || WebPkiClientVerifier::builder_with_provider(Arc::clone(roots), Arc::clone(provider));
+    let Some(path) = crl else {
+        return Ok((builder().build().map_err(|e| content_error(CA, ca, &e))?, known.to_vec()));
+    };
+    let lists: Vec<CertificateRevocationListDer<'_>> = read_pem_items(CRL, path, "X509 CRL")?;
+    let mut covered = known.to_vec();
+    covered.retain(|ca_cert| lists.iter().any(|list| is_signed_by(list, ca_cert, provider)));
+    if covered.is_empty() {
+        let detail = format!(
+            "it was issued by a CA that is not in {}; copy crl.pem from this cluster's CA directory",
+            ca.display()
+        );
+        return Err(TlsError::Content { what: CRL, path: path.to_owned(), detail });
+    }
+    let verifiers = lists.into_iter().map(|list| {
+        let built = builder().with_crls([list]).only_check_end_entity_revocation().build();
+        built.map_err(|e| content_error(CRL, path, &e))
+    });
+    let mut verifiers = verifiers.collect::<Result<Vec<_>, _>>()?.into_iter();
+    let first = verifiers.next().ok_or_else(|| content_error(CRL, path, &"the file contains no X509 CRL"))?;
+    let others: Vec<_> = verifiers.collect();
+    if others.is_empty() {
+        return Ok((first, covered));
+    }
+    Ok((Arc::new(MultiCrlVerifier { first, others }), covered))
+}
+
+/// Whether `ca` signed the list. Matching names are not enough, because CAs can share a name.
+fn is_signed_by(list: &[u8], ca: &CertificateDer<'_>, provider: &CryptoProvider) -> bool {
+    let (Ok((_, list)), Ok((_, ca))) =
+        (CertificateRevocationList::from_der(list), X509Certificate::from_der(ca))
+    else {
+        return false;
+    };
+    let key = &ca.public_key().subject_public_key.data;
+    let signature = &list.signature_value.data;
+    list.issuer().as_raw() == ca.subject().as_raw()
+        && (provider.signature_verification_algorithms.all.iter())
+            .any(|algorithm| algorithm.verify_signature(key, list.tbs_cert_list.as_ref(), signature).is_ok())
+}
+
+/// One verifier for each list.
+#[derive(Debug)]
+struct MultiCrlVerifier {
+    first: Arc<dyn ClientCertVerifier>,
+    others: Vec<Arc<dyn ClientCertVerifier>>,
+}
+
+/// Whether the error only means that the list is from a different CA, possibly with the same name.
+fn is_unrelated_crl(error: &Error) -> bool {
+    matches!(
+        error,
+        Error::InvalidCertificate(CertificateError::UnknownRevocationStatus)
+            | Error::InvalidCertRevocationList(_)
+    )
+}
+
+impl ClientCertVerifier for MultiCrlVerifier {
+    fn root_hint_subjects(&self) -> &[DistinguishedName] {
+        self.first.root_hint_subjects()
+    }
+
+    fn verify_client_cert(
+        &self,
+        end_entity: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+        now: UnixTime,
+    ) -> Result<ClientCertVerified, Error> {
+        let mut verified = Err(Error::InvalidCertificate(CertificateError::UnknownRevocationStatus));
+        for list in std::iter::once(&self.first).chain(&self.others) {
+            match list.verify_client_cert(end_entity, intermediates, now) {
+                Ok(good) => verified = Ok(good),
+                // If two trusted CAs share a name, rustls also reports this for the other CA's list.
+                Err(error @ Error::InvalidCertificate(CertificateError::BadSignature)) => {
+                    verified = verified.or(Err(error))
+                }
+                Err(error) if is_unrelated_crl(&error) => {}
+                Err(error) => return Err(error),
+            }
+        }
+        verified
+    }
+
+    signatures_by!(first);
+}

@@ -1,0 +1,141 @@
+//! A plaintext or TLS stream that another task can close, or measure, through a [`StreamHandle`].
+//!
+//! One task must poll both reads and writes, as HTTP/2 does, because only one waker is stored.
+
+use std::io;
+use std::pin::Pin;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::task::{Context, Poll, Waker};
+use std::time::Duration;
+
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::net::TcpStream;
+use tokio_rustls::TlsStream;
+
+/// Idle time before an HTTP/2 ping is sent, even if no calls are in flight.
+pub const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(2);
+
+/// How long to wait for a ping response before closing the connection.
+pub const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Closes a connection from another task.
+#[derive(Debug, Default)]
+pub(super) struct StreamHandle {
+    closed: AtomicBool,
+    /// Bytes read from the peer.
+    received: AtomicU64,
+    waker: Mutex<Option<Waker>>,
+}
+
+impl StreamHandle {
+    /// Wakes the connection's task and makes its next read or write fail.
+    pub(super) fn close(&self) {
+        self.closed.store(true, Ordering::SeqCst);
+        if let Some(waker) = self.waker().take() {
+            waker.wake();
+        }
+    }
+
+    /// Total bytes received.
+    pub(super) fn received(&self) -> u64 {
+        self.received.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn add_received(&self, bytes: usize) {
+        self.received.fetch_add(u64::try_from(bytes).unwrap_or(u64::MAX), Ordering::Relaxed);
+    }
+
+    fn waker(&self) -> std::sync::MutexGuard<'_, Option<Waker>> {
+        self.waker.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Registers the task's waker, and fails if the connection has been closed.
+    fn check(&self, cx: &Context<'_>) -> io::Result<()> {
+        let mut waker = self.waker();
+        if !waker.as_ref().is_some_and(|known| known.will_wake(cx.waker())) {
+            *waker = Some(cx.waker().clone());
+        }
+        drop(waker);
+        if self.closed.load(Ordering::SeqCst) {
+            return Err(io::Error::new(
+                io::ErrorKind::ConnectionAborted,
+                "the connection was closed locally",
+            ));
+        }
+        Ok(())
+    }
+}
+
+#[derive(Debug)]
+enum Io {
+    Plain(TcpStream),
+    Tls(Box<TlsStream<TcpStream>>),
+}
+
+/// One connection, made by a [`Connector`](super::Connector) or accepted by [`listen`](super::listen()).
+#[derive(Debug)]
+pub struct PeerStream {
+    io: Io,
+    handle: Arc<StreamHandle>,
+}
+
+impl PeerStream {
+    /// Plain text to or from a loopback address.
+    pub(super) fn plain(stream: TcpStream) -> Self {
+        Self { io: Io::Plain(stream), handle: Arc::default() }
+    }
+
+    pub(super) fn tls(stream: impl Into<TlsStream<TcpStream>>) -> Self {
+        Self { io: Io::Tls(Box::new(stream.into())), handle: Arc::default() }
+    }
+
+    pub(super) fn handle(&self) -> Arc<StreamHandle> {
+        Arc::clone(&self.handle)
+    }
+}
+
+impl AsyncRead for PeerStream {
+    fn poll_read(
+        self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        let stream = self.get_mut();
+        stream.handle.check(cx)?;
+        let before = buffer.filled().len();
+        let read = match &mut stream.io {
+            Io::Plain(io) => Pin::new(io).poll_read(cx, buffer),
+            Io::Tls(io) => Pin::new(io).poll_read(cx, buffer),
+        };
+        stream.handle.add_received(buffer.filled().len().saturating_sub(before));
+        read
+    }
+}
+
+impl AsyncWrite for PeerStream {
+    fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+        let stream = self.get_mut();
+        stream.handle.check(cx)?;
+        match &mut stream.io {
+            Io::Plain(io) => Pin::new(io).poll_write(cx, bytes),
+            Io::Tls(io) => Pin::new(io).poll_write(cx, bytes),
+        }
+    }
+
+    fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        let stream = self.get_mut();
+        stream.handle.check(cx)?;
+        match &mut stream.io {
+            Io::Plain(io) => Pin::new(io).poll_flush(cx),
+            Io::Tls(io) => Pin::new(io).poll_flush(cx),
+        }
+    }
+
+    fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        match &mut self.get_mut().io {
+            Io::Plain(io) => Pin::new(io).poll_shutdown(cx),
+            Io::Tls(io) => Pin::new(io).poll_shutdown(cx),
+        }
+    }
+}

@@ -1,0 +1,186 @@
+//! Peer certificate verifiers for clients and servers.
+//!
+//! They add an identity check to the rustls checks of chain, dates, key usage and revocation, and never accept what
+//! rustls rejects. Servers are matched by identity, not host name. Verification uses only local roots and revocation
+//! lists (RFC 7031 §8).
+
+use std::sync::Arc;
+
+use rustls::client::danger::{ServerCertVerified, ServerCertVerifier};
+use rustls::client::verify_server_cert_signed_by_trust_anchor;
+use rustls::crypto::CryptoProvider;
+use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use rustls::server::ParsedCertificate;
+use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
+use rustls::{CertificateError, DistinguishedName, Error, OtherError, RootCertStore};
+use x509_parser::extensions::GeneralName;
+use x509_parser::prelude::{FromDer, X509Certificate};
+
+use crate::identity::{Identity, IdentityError, Role, identity_from_uris};
+
+/// The identity that a client requires of its server.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ExpectedServer {
+    pub cluster: String,
+    pub role: Role,
+    /// `None` accepts any node with the role.
+    pub name: Option<String>,
+}
+
+impl ExpectedServer {
+    /// Any store node of a cluster.
+    #[must_use]
+    pub fn any_store(cluster: impl Into<String>) -> Self {
+        Self { cluster: cluster.into(), role: Role::Store, name: None }
+    }
+
+    /// One store node of a cluster.
+    #[must_use]
+    pub fn store(cluster: impl Into<String>, name: impl Into<String>) -> Self {
+        Self { cluster: cluster.into(), role: Role::Store, name: Some(name.into()) }
+    }
+
+    fn check(&self, found: &Identity) -> Result<(), IdentityError> {
+        let name_matches = self.name.as_ref().is_none_or(|name| name == found.name());
+        if found.cluster() == self.cluster && found.role() == self.role && name_matches {
+            return Ok(());
+        }
+        let name = self.name.as_deref().unwrap_or("*");
+        Err(IdentityError::UnexpectedServer {
+            wanted: format!("leasehold://{}/{}/{name}", self.cluster, self.role),
+            found: found.to_string(),
+        })
+    }
+}
+
+/// Fields parsed from a certificate. Untrusted until the chain is verified.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct CertificateInfo {
+    pub identity: Identity,
+    /// Colon-separated hex bytes.
+    pub serial: String,
+    /// First second of validity, Unix time.
+    pub not_before_unix_secs: i64,
+    /// Last second of validity, Unix time.
+    pub not_after_unix_secs: i64,
+}
+
+/// Reads the identity and the validity out of a certificate.
+///
+/// # Errors
+/// [`IdentityError`] if the certificate cannot be parsed, or has no identity or several.
+pub fn certificate_info(der: &CertificateDer<'_>) -> Result<CertificateInfo, IdentityError> {
+    let unreadable = |detail: String| IdentityError::Unreadable { detail };
+    let (_, certificate) = X509Certificate::from_der(der).map_err(|e| unreadable(e.to_string()))?;
+    let names = certificate.subject_alternative_name().map_err(|e| unreadable(e.to_string()))?;
+    let uris =
+        names.iter().flat_map(|extension| &extension.value.general_names).filter_map(|name| match name {
+            GeneralName::URI(uri) => Some(*uri),
+            _ => None,
+        });
+    Ok(CertificateInfo {
+        identity: identity_from_uris(uris)?,
+        serial: certificate.raw_serial_as_string(),
+        not_before_unix_secs: certificate.validity().not_before.timestamp(),
+        not_after_unix_secs: certificate.validity().not_after.timestamp(),
+    })
+}
+
+/// Delegates a verifier's signature checks to the rustls verifier in the given field.
+macro_rules! signatures_by {
+    ($verifier:ident) => {
+        fn verify_tls12_signature(
+            &self,
+            message: &[u8],
+            cert: &CertificateDer<'_>,
+            dss: &rustls::DigitallySignedStruct,
+        ) -> Result<rustls::client::danger::HandshakeSignatureValid, Error> {
+            self.$verifier.verify_tls12_signature(message, cert, dss)
+        }
+
+        fn verify_tls13_signature(
+            &self,
+            message: &[u8],
+            cert: &CertificateDer<'_>,
+            dss: &rustls::DigitallySignedStruct,
+        ) -> Result<rustls::client::danger::HandshakeSignatureValid, Error> {
+            self.$verifier.verify_tls13_signature(message, cert, dss)
+        }
+
+        fn supported_verify_schemes(&self) -> Vec<rustls::SignatureScheme> {
+            self.$verifier.supported_verify_schemes()
+        }
+    };
+}
+pub(super) use signatures_by;
+
+fn refused(error: IdentityError) -> Error {
+    Error::InvalidCertificate(CertificateError::Other(OtherError(Arc::new(error))))
+}
+
+/// Verifies a client with rustls, then checks that it belongs to this cluster.
+#[derive(Debug)]
+pub(super) struct ClientIdentityVerifier {
+    pub(super) chain: Arc<dyn ClientCertVerifier>,
+    pub(super) cluster: String,
+}
+
+impl ClientCertVerifier for ClientIdentityVerifier {
+    fn root_hint_subjects(&self) -> &[DistinguishedName] {
+        self.chain.root_hint_subjects()
+    }
+
+    fn verify_client_cert(
+        &self,
+        end_entity: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+        now: UnixTime,
+    ) -> Result<ClientCertVerified, Error> {
+        let verified = self.chain.verify_client_cert(end_entity, intermediates, now)?;
+        let peer = certificate_info(end_entity).map_err(refused)?.identity;
+        if peer.cluster() != self.cluster {
+            return Err(refused(IdentityError::WrongCluster {
+                ours: self.cluster.clone(),
+                theirs: peer.cluster().to_owned(),
+                peer: peer.to_string(),
+            }));
+        }
+        Ok(verified)
+    }
+
+    signatures_by!(chain);
+}
+
+/// Verifies a server by identity.
+///
+/// The rustls server verifier requires a DNS name, so this checks the chain directly and uses the client verifier,
+/// which has the lists, for revocation. Server certificates must therefore allow both server and client
+/// authentication, as those from `leasehold certs issue` for stores and frontends do.
+#[derive(Debug)]
+pub(super) struct ServerIdentityVerifier {
+    pub(super) roots: Arc<RootCertStore>,
+    pub(super) chain: Arc<dyn ClientCertVerifier>,
+    pub(super) provider: Arc<CryptoProvider>,
+    pub(super) expected: ExpectedServer,
+}
+
+impl ServerCertVerifier for ServerIdentityVerifier {
+    fn verify_server_cert(
+        &self,
+        end_entity: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+        _server_name: &ServerName<'_>,
+        _ocsp_response: &[u8],
+        now: UnixTime,
+    ) -> Result<ServerCertVerified, Error> {
+        let parsed = ParsedCertificate::try_from(end_entity)?;
+        let algorithms = self.provider.signature_verification_algorithms.all;
+        verify_server_cert_signed_by_trust_anchor(&parsed, &self.roots, intermediates, now, algorithms)?;
+        self.chain.verify_client_cert(end_entity, intermediates, now)?;
+        let peer = certificate_info(end_entity).map_err(refused)?.identity;
+        self.expected.check(&peer).map_err(refused)?;
+        Ok(ServerCertVerified::assertion())
+    }
+
+    signatures_by!(chain);
+}

@@ -1,0 +1,196 @@
+//! Reloads certificates when their files change, and warns before this node's certificate expires.
+//!
+//! Files are checked before each handshake and every second while a connection is open, at the cost of one stat each.
+//! If a reload fails, the previous certificates stay in use and the error is logged once per change. Read errors are
+//! retried. The identity cannot change while the process runs.
+
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+
+use super::error::TlsError;
+use super::material::{Material, TlsFiles};
+
+/// How often the files are checked while connections are open, which bounds the delay before a revocation takes
+/// effect.
+pub(super) const RECHECK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Identifies one version of a file: device, inode, length, change and modification time.
+type Stamp = Option<(u64, u64, u64, i64, i64, i64, i64)>;
+
+/// A node's certificates, reloaded when their files change.
+#[derive(Debug)]
+pub struct MutualTls {
+    files: TlsFiles,
+    state: Mutex<State>,
+}
+
+#[derive(Debug)]
+struct State {
+    seen: [Stamp; 4],
+    material: Arc<Material>,
+    /// After a read error, when to retry even if the files have not changed.
+    retry_at: Option<Instant>,
+    /// When the last expiry warning was logged, and how many of [`WARN_THRESHOLDS_SECS`] had been crossed.
+    last_warning: Option<(Instant, usize)>,
+}
+
+/// How long before expiry the warnings start, capped at a third of the validity period.
+const WARN_BEFORE_SECS: i64 = 30 * 86_400;
+
+/// Crossing one of these remaining lifetimes triggers an immediate warning.
+const WARN_THRESHOLDS_SECS: [i64; 3] = [7 * 86_400, 86_400, 0];
+
+/// Interval between other expiry warnings.
+const WARN_INTERVAL: Duration = Duration::from_secs(86_400);
+
+/// Retry delay after a read error, so that a brief shortage of descriptors cannot hide a revocation.
+const RETRY_DELAY: Duration = Duration::from_secs(10);
+
+impl MutualTls {
+    pub fn open(files: TlsFiles) -> Result<Self, TlsError> {
+        let seen = stamps(&files);
+        let material = Arc::new(Material::load(&files)?);
+        Ok(Self { files, state: Mutex::new(State { seen, material, retry_at: None, last_warning: None }) })
+    }
+
+    /// Reloads the files if needed, logs the result, and returns the last usable certificates.
+    #[must_use]
+    pub fn current(&self) -> Arc<Material> {
+        match self.reload() {
+            Ok(true) => {
+                tracing::info!(event = "certificates_read", cert = %self.files.cert.display(), "certificates reloaded")
+            }
+            Ok(false) => {}
+            Err(error) => {
+                // Log reference: The changed certificate files cannot be loaded, so the previous ones, including the
+                // revocation list, remain in use. This is harmless if `certificates_read` follows, as happens when
+                // the key and certificate are replaced one at a time. Otherwise, fix the files before the next
+                // restart.
+                tracing::warn!(event = "certificates_unusable", %error, "cannot load the changed certificates; continuing with the previous ones")
+            }
+        }
+        let mut state = self.lock();
+        let now = unix_now();
+        let left = state.material.not_after_unix_secs().saturating_sub(now);
+        let crossed = WARN_THRESHOLDS_SECS.iter().filter(|threshold| left <= **threshold).count();
+        if state.last_warning.is_none_or(|(at, previous)| at.elapsed() >= WARN_INTERVAL || crossed > previous)
+            && let Some(warning) = expiry_warning(&state.material, now)
+        {
+            // Log reference: This process's certificate expires within 30 days or has expired. Renew it as described
+            // in docs/guides/certificates.md.
+            tracing::warn!(event = "certificate_expires", cert = %self.files.cert.display(), "{warning}");
+            state.last_warning = Some((Instant::now(), crossed));
+        }
+        Arc::clone(&state.material)
+    }
+
+    #[must_use]
+    pub(crate) fn has_revocation_list(&self) -> bool {
+        self.files.crl.is_some()
+    }
+
+    /// Reloads the files if they have changed, and returns whether it did.
+    ///
+    /// # Errors
+    /// Fails once per change if the new files are unusable.
+    pub fn reload(&self) -> Result<bool, TlsError> {
+        let mut state = self.lock();
+        // Stat before reading, so that a concurrent change triggers another reload.
+        let now = stamps(&self.files);
+        let has_changed = state.seen != now;
+        if !has_changed && state.retry_at.is_none_or(|at| Instant::now() < at) {
+            return Ok(false);
+        }
+        state.seen = now;
+        state.retry_at = None;
+        let fresh = match Material::load(&self.files) {
+            Err(error @ TlsError::Read { .. }) => {
+                state.retry_at = Some(Instant::now() + RETRY_DELAY);
+                return if has_changed { Err(error) } else { Ok(false) };
+            }
+            loaded => loaded?,
+        };
+        if fresh.identity() != state.material.identity() {
+            return Err(TlsError::IdentityChanged {
+                path: self.files.cert.clone(),
+                wanted: state.material.identity().to_string(),
+                found: fresh.identity().to_string(),
+            });
+        }
+        state.material = Arc::new(fresh);
+        Ok(true)
+    }
+
+    fn lock(&self) -> std::sync::MutexGuard<'_, State> {
+        // Poisoning is harmless, because the last good certificates remain intact.
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+pub(super) fn unix_now() -> i64 {
+    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    i64::try_from(now.as_secs()).unwrap_or(i64::MAX)
+}
+
+/// A warning if this node's certificate has expired or will soon.
+pub(super) fn expiry_warning(material: &Material, now_unix_secs: i64) -> Option<String> {
+    let (from, until) = (material.not_before_unix_secs(), material.not_after_unix_secs());
+    let left = until.saturating_sub(now_unix_secs);
+    if left > WARN_BEFORE_SECS.min(until.saturating_sub(from) / 3) {
+        return None;
+    }
+    let remedy = "renew it with `leasehold certs renew` (no restart is needed)";
+    Some(match left {
+        ..=0 => {
+            format!(
+                "the certificate has expired: existing connections stay open, but new ones are refused; {remedy}"
+            )
+        }
+        1..=172_800 => format!("the certificate expires in {} hours: {remedy}", left / 3600),
+        _ => format!("the certificate expires in {} days: {remedy}", left / 86_400),
+    })
+}
+
+fn stamps(files: &TlsFiles) -> [Stamp; 4] {
+    [Some(&files.ca), Some(&files.cert), Some(&files.key), files.crl.as_ref()]
+        .map(|path| path.and_then(|path| stamp(path)))
+}
+
+fn stamp(path: &Path) -> Stamp {
+    let data = std::fs::metadata(path).ok()?;
+    Some((
+        data.dev(),
+        data.ino(),
+        data.len(),
+        data.mtime(),
+        data.mtime_nsec(),
+        data.ctime(),
+        data.ctime_nsec(),
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::identity::Role;
+    use crate::tls::tests::ca::TestCa;
+
+    #[test]
+    fn read_errors_are_retried() {
+        let mut ca = TestCa::new();
+        let files = ca.issue("berlin", Role::Store, "s").files;
+        let tls = MutualTls::open(files.clone()).unwrap();
+        let until = tls.current().not_after_unix_secs();
+        ca.issue_until("berlin", Role::Store, "s", until + 1);
+        // Simulate a change that was detected but could not be read.
+        let mut state = tls.lock();
+        (state.seen, state.retry_at) = (stamps(&files), Some(Instant::now() + RETRY_DELAY));
+        drop(state);
+        assert!(!tls.reload().unwrap());
+        tls.lock().retry_at = Some(Instant::now());
+        assert!(tls.reload().unwrap());
+        assert_eq!(tls.current().not_after_unix_secs(), until + 1);
+    }
+}

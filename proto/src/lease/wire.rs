@@ -1,0 +1,144 @@
+//! Conversions of leases and updates to and from the generated Protobuf types.
+
+use super::extra::{LeaseExtra, RelayData};
+use super::record::{Lease, LeaseState, LeaseUpdate, UpdateKind};
+use crate::convert::{ConvertError, address, convert_enum, prefix, required};
+use crate::time::{ClusterTime, Lifetime};
+use crate::types::{BindingKey, Epoch, LogIndex, PoolId};
+use crate::v1;
+use std::net::Ipv6Addr;
+
+convert_enum!(LeaseState: Active, Expired, Released, PendingFree, Free, FreeBackup, Abandoned, Reset);
+convert_enum!(UpdateKind: Promise, Release, Decline, Adopt);
+
+pub(crate) fn extra_from_wire(
+    relay: Option<&v1::RelayData>,
+    reconfigure: bool,
+    name: Option<&v1::NameState>,
+) -> Result<Option<LeaseExtra>, ConvertError> {
+    if relay.is_none() && !reconfigure && name.is_none() {
+        return Ok(None);
+    }
+    let relay = relay
+        .map(|r| {
+            Ok::<_, ConvertError>(RelayData {
+                peer_address: address(&r.peer_address, "peer_address")?.into(),
+                relay_chain: &r.relay_chain,
+                relay_source: relay_source(r)?,
+            })
+        })
+        .transpose()?;
+    Ok(Some(LeaseExtra::new(relay, reconfigure, name)))
+}
+
+fn relay_source(raw: &v1::RelayData) -> Result<Option<(Ipv6Addr, u16)>, ConvertError> {
+    if raw.source_address.is_empty() {
+        return Ok(None);
+    }
+    let port = u16::try_from(raw.source_port)
+        .map_err(|_| ConvertError::Unknown("source_port", i64::from(raw.source_port)))?;
+    Ok(Some((address(&raw.source_address, "source_address")?.into(), port)))
+}
+
+pub(crate) fn extra_to_wire(
+    extra: Option<&LeaseExtra>,
+) -> (Option<v1::RelayData>, bool, Option<v1::NameState>) {
+    let Some(extra) = extra else { return (None, false, None) };
+    let relay = extra.relay().map(|r| v1::RelayData {
+        peer_address: r.peer_address.octets().to_vec(),
+        relay_chain: r.relay_chain.to_vec(),
+        source_address: r.relay_source.map(|(address, _)| address.octets().to_vec()).unwrap_or_default(),
+        source_port: r.relay_source.map_or(0, |(_, port)| u32::from(port)),
+    });
+    (relay, extra.reconfigure(), extra.name())
+}
+
+impl From<&Lease> for v1::Lease {
+    fn from(lease: &Lease) -> Self {
+        let (relay, reconfigure, name) = extra_to_wire(lease.extra.as_ref());
+        Self {
+            prefix: Some(lease.prefix.into()),
+            pool: lease.pool.0,
+            binding: Some((&lease.binding).into()),
+            state: v1::LeaseState::from(lease.state).into(),
+            state_since_ms: lease.state_since.as_millis(),
+            valid_until_ms: lease.valid_until.as_millis(),
+            preferred_lifetime_secs: lease.preferred.to_wire(),
+            valid_lifetime_secs: lease.valid.to_wire(),
+            acked_until_ms: lease.acked_until.as_millis(),
+            client_last_contact_ms: lease.client_last_contact.as_millis(),
+            epoch: lease.epoch.0,
+            version: lease.version.0,
+            others_version: lease.others_version.0,
+            born: lease.created.0,
+            relay,
+            reconfigure,
+            name,
+        }
+    }
+}
+
+impl TryFrom<&v1::Lease> for Lease {
+    type Error = ConvertError;
+
+    fn try_from(raw: &v1::Lease) -> Result<Self, ConvertError> {
+        Ok(Self {
+            prefix: prefix(required(raw.prefix.as_ref(), "lease.prefix")?)?,
+            pool: PoolId(raw.pool),
+            binding: BindingKey::try_from(required(raw.binding.as_ref(), "lease.binding")?)?,
+            state: raw.state.try_into()?,
+            state_since: ClusterTime::from_millis(raw.state_since_ms),
+            valid_until: ClusterTime::from_millis(raw.valid_until_ms),
+            preferred: Lifetime::from_wire(raw.preferred_lifetime_secs),
+            valid: Lifetime::from_wire(raw.valid_lifetime_secs),
+            acked_until: ClusterTime::from_millis(raw.acked_until_ms),
+            client_last_contact: ClusterTime::from_millis(raw.client_last_contact_ms),
+            epoch: Epoch(raw.epoch),
+            version: LogIndex(raw.version),
+            others_version: LogIndex(raw.others_version),
+            created: LogIndex(raw.born),
+            extra: extra_from_wire(raw.relay.as_ref(), raw.reconfigure, raw.name.as_ref())?,
+        })
+    }
+}
+
+impl From<&LeaseUpdate> for v1::LeaseUpdate {
+    fn from(update: &LeaseUpdate) -> Self {
+        let (relay, reconfigure, name) = extra_to_wire(update.extra.as_ref());
+        Self {
+            kind: v1::UpdateKind::from(update.kind).into(),
+            prefix: Some(update.prefix.into()),
+            pool: update.pool.0,
+            binding: Some((&update.binding).into()),
+            valid_until_ms: update.valid_until.as_millis(),
+            preferred_lifetime_secs: update.preferred.to_wire(),
+            valid_lifetime_secs: update.valid.to_wire(),
+            ack_until_ms: update.ack_until.as_millis(),
+            client_last_contact_ms: update.client_last_contact.as_millis(),
+            base_version: update.base_version.0,
+            relay,
+            reconfigure,
+            name,
+        }
+    }
+}
+
+impl TryFrom<&v1::LeaseUpdate> for LeaseUpdate {
+    type Error = ConvertError;
+
+    fn try_from(raw: &v1::LeaseUpdate) -> Result<Self, ConvertError> {
+        Ok(Self {
+            kind: raw.kind.try_into()?,
+            prefix: prefix(required(raw.prefix.as_ref(), "update.prefix")?)?,
+            pool: PoolId(raw.pool),
+            binding: BindingKey::try_from(required(raw.binding.as_ref(), "update.binding")?)?,
+            valid_until: ClusterTime::from_millis(raw.valid_until_ms),
+            preferred: Lifetime::from_wire(raw.preferred_lifetime_secs),
+            valid: Lifetime::from_wire(raw.valid_lifetime_secs),
+            ack_until: ClusterTime::from_millis(raw.ack_until_ms),
+            client_last_contact: ClusterTime::from_millis(raw.client_last_contact_ms),
+            base_version: LogIndex(raw.base_version),
+            extra: extra_from_wire(raw.relay.as_ref(), raw.reconfigure, raw.name.as_ref())?,
+        })
+    }
+}

@@ -1,0 +1,271 @@
+//! A single-machine site from `leasehold init`, moved to free ports, with helpers for adding nodes.
+
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::io::Read;
+use std::net::SocketAddrV6;
+use std::path::PathBuf;
+use std::process::{Command, Output, Stdio};
+use std::time::{Duration, Instant};
+
+use leasehold_tests::cluster::{KillOnDrop, binary};
+use leasehold_tests::released;
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
+use serde_json::Value;
+
+use crate::site::{TIMEOUT, check_contains};
+
+pub(super) struct Site {
+    running: BTreeMap<String, KillOnDrop>,
+    addresses: BTreeMap<String, String>,
+    /// The relay-facing addresses of `fe-a` and `fe-b`.
+    pub(super) servers: Vec<SocketAddrV6>,
+    dir: tempfile::TempDir,
+}
+
+fn free_address() -> String {
+    leasehold_load::local::free_address().unwrap().to_string()
+}
+
+/// Polls `check` until it returns `Ok`.
+pub(super) fn until(what: &str, mut check: impl FnMut() -> Result<(), String>) {
+    let started = Instant::now();
+    while let Err(last) = check() {
+        assert!(started.elapsed() < TIMEOUT, "timed out waiting for {what}: {last}");
+        std::thread::sleep(Duration::from_millis(150));
+    }
+}
+
+impl Site {
+    /// Starts `store-1` and `fe-a`. Their files and the admin profile list only `store-1`.
+    pub(super) fn single() -> Self {
+        let mut site = Self {
+            running: BTreeMap::new(),
+            addresses: BTreeMap::from([("store-1".to_owned(), free_address())]),
+            servers: (0..2).map(|_| leasehold_load::local::free_address().unwrap()).collect(),
+            dir: tempfile::tempdir().unwrap(),
+        };
+        site.run(&["init", "--dir", ".", "--prefix", "2001:db8:1::/64"]);
+        let listen = format!(
+            "[frontend]\nlock_file = \"fe-a.lock\"\nlisten_address = \"::1\"\nlisten_port = {}\n",
+            site.servers[0].port()
+        );
+        for (from, to) in [("store", "store-1"), ("frontend", "fe-a"), ("admin", "admin")] {
+            let text = fs::read_to_string(site.path(&format!("{from}.toml"))).unwrap();
+            let text = text.replace("[::1]:7547", &site.address("store-1")).replace("[frontend]\n", &listen);
+            let text = text.replace("[::1]:9547", &free_address()).replace("[::1]:9548", &free_address());
+            site.write(to, &text);
+        }
+        site.start("store-1", &[]);
+        site.start("fe-a", &[]);
+        let network = site.path("network.toml");
+        until("the network", || site.try_admin(&["network", "apply", network.to_str().unwrap()]).map(drop));
+        site.wait_serving("fe-a");
+        site
+    }
+
+    /// As [`Self::single`], grown by `store-2` and `store-3`.
+    pub(super) fn three_nodes() -> Self {
+        let mut site = Self::single();
+        site.add("store-2");
+        site.add("store-3");
+        site
+    }
+
+    pub(super) fn path(&self, name: &str) -> PathBuf {
+        self.dir.path().join(name)
+    }
+
+    pub(super) fn address(&self, name: &str) -> String {
+        self.addresses[name].clone()
+    }
+
+    fn run(&self, args: &[&str]) {
+        let output = Command::new(binary()).args(args).current_dir(self.dir.path()).output().unwrap();
+        assert!(output.status.success(), "{output:?}");
+    }
+
+    fn write(&self, name: &str, text: &str) {
+        fs::write(self.path(&format!("{name}.toml")), text).unwrap();
+    }
+
+    /// The table `[tls]` of a node. Its certificate is issued if there is none.
+    fn tls(&self, role: &str, name: &str) -> String {
+        let stem = format!("authority/{role}-{name}");
+        if !self.path(&format!("{stem}.pem")).exists() {
+            self.run(&["certs", "issue", "--dir", "authority", "--role", role, "--name", name]);
+        }
+        format!("[tls]\nca = \"authority/ca.pem\"\ncert = \"{stem}.pem\"\nkey = \"{stem}.key\"\n")
+    }
+
+    /// Writes a node file that lists the node itself and `others`. Returns the node's new address.
+    pub(super) fn write_store(&mut self, name: &str, others: &[&str]) -> String {
+        let address = free_address();
+        self.addresses.insert(name.to_owned(), address.clone());
+        let mut text = format!(
+            "[store]\nname = \"{name}\"\ncluster = \"site\"\ndata = \"{name}.data\"\nlisten = \"{address}\"\n"
+        );
+        for node in others.iter().chain([&name]) {
+            text += &format!("[[store.node]]\nname = \"{node}\"\naddress = \"{}\"\n", self.address(node));
+        }
+        self.write(name, &(text + &self.tls("store", name)));
+        address
+    }
+
+    pub(super) fn write_second_frontend(&self) {
+        let (port, store) = (self.servers[1].port(), self.address("store-1"));
+        let text = format!(
+            "[frontend]\nname = \"fe-b\"\ncluster = \"site\"\nlock_file = \"fe-b.lock\"\nlisten_address = \"::1\"\nlisten_port = {port}\nstore = [\"{store}\"]\n"
+        );
+        self.write("fe-b", &(text + &self.tls("frontend", "fe-b")));
+    }
+
+    /// Writes an admin profile that lists these store nodes.
+    pub(super) fn write_profile(&self, stores: &[&str]) {
+        let stores: Vec<String> = stores.iter().map(|name| self.address(name)).collect();
+        self.write("admin", &format!("[admin]\nstore = {stores:?}\n{}", self.tls("admin", "anna")));
+    }
+
+    /// Starts a process with a new log.
+    pub(super) fn start(&mut self, name: &str, options: &[&str]) {
+        let log = File::create(self.path(&format!("{name}.log"))).unwrap();
+        let mut command = Command::new(binary());
+        command.args([if name.starts_with("fe-") { "frontend" } else { "store" }, "-c"]);
+        command.arg(self.path(&format!("{name}.toml"))).args(options);
+        let child =
+            command.stdin(Stdio::null()).stdout(log.try_clone().unwrap()).stderr(log).spawn().unwrap();
+        self.running.insert(name.to_owned(), KillOnDrop(child));
+    }
+
+    /// Starts a new store node and waits until it logs the `nodes add` hint. Returns its address.
+    pub(super) fn start_new(&mut self, name: &str, others: &[&str]) -> String {
+        let address = self.write_store(name, others);
+        self.start(name, &[]);
+        self.wait_logged(name, &format!("to add it, run `leasehold admin nodes add {name} {address}`"));
+        address
+    }
+
+    pub(super) fn add(&mut self, name: &str) {
+        let address = self.start_new(name, &["store-1"]);
+        assert_eq!(self.admin_json(&["nodes", "add", name, &address])["done"], "votes");
+    }
+
+    pub(super) fn kill(&mut self, name: &str) {
+        self.running.remove(name).unwrap();
+    }
+
+    /// Stops a store node as systemd does, starts it, and waits until it has caught up.
+    pub(super) fn restart(&mut self, name: &str) {
+        kill(Pid::from_raw(self.running[name].0.id().try_into().unwrap()), Signal::SIGTERM).unwrap();
+        assert_eq!(self.wait_exit(name), Some(0));
+        self.start(name, &[]);
+        self.wait_logged(name, "the store node is up");
+        self.wait_caught_up(name);
+    }
+
+    pub(super) fn wait_caught_up(&self, name: &str) {
+        let mut goal = None;
+        until(&format!("{name} to catch up"), || {
+            let nodes = self.try_admin(&["nodes"])?;
+            let all = || nodes.as_array().unwrap().iter();
+            let leader = all().find(|node| node["role"] == "leader").ok_or("no leader")?;
+            let goal = *goal.get_or_insert(leader["matched_index"].as_u64());
+            let own = all().find(|node| node["name"] == name).unwrap();
+            let is_caught_up = own["reachable"] == true && own["matched_index"].as_u64() >= goal;
+            if is_caught_up { Ok(()) } else { Err(nodes.to_string()) }
+        });
+    }
+
+    /// Waits until a process has ended, and returns its exit code.
+    pub(super) fn wait_exit(&mut self, name: &str) -> Option<i32> {
+        let mut process = self.running.remove(name).unwrap();
+        until(&format!("the end of {name}"), || {
+            process.0.try_wait().unwrap().map(drop).ok_or_else(|| self.log(name))
+        });
+        process.0.wait().unwrap().code()
+    }
+
+    pub(super) fn log(&self, name: &str) -> String {
+        fs::read_to_string(self.path(&format!("{name}.log"))).unwrap()
+    }
+
+    pub(super) fn wait_logged(&self, name: &str, expected: &str) {
+        until(&format!("{name} to log \"{expected}\""), || check_contains(self.log(name), expected));
+    }
+
+    pub(super) fn wait_serving(&self, name: &str) {
+        until(&format!("service by {name}"), || {
+            let all = self.try_admin(&["frontends"])?;
+            let serves = |f: &Value| f["name"] == name && f["live"] == true && f["ranges_granted"] != 0;
+            if all.as_array().unwrap().iter().any(serves) { Ok(()) } else { Err(all.to_string()) }
+        });
+    }
+
+    fn admin(&self, args: &[&str]) -> Output {
+        released::admin(&binary(), &self.path("admin.toml"), args)
+    }
+
+    fn try_admin(&self, args: &[&str]) -> Result<Value, String> {
+        let Output { status, stdout, stderr } = self.admin(args);
+        if status.success() {
+            Ok(serde_json::from_slice(&stdout).unwrap())
+        } else {
+            Err(String::from_utf8_lossy(&stderr).into())
+        }
+    }
+
+    /// Runs a command once. It must succeed.
+    pub(super) fn admin_json(&self, args: &[&str]) -> Value {
+        released::json(&args.join(" "), &self.admin(args))
+    }
+
+    /// Runs a list command, retrying during elections.
+    pub(super) fn list(&self, args: &[&str]) -> Vec<Value> {
+        let mut response = Value::Null;
+        until(&args.join(" "), || self.try_admin(args).map(|read| response = read));
+        response.as_array().unwrap().clone()
+    }
+
+    /// Runs a command that must fail with this exit code and message.
+    pub(super) fn expect_refusal(&self, args: &[&str], code: i32, why: &str) {
+        let output = self.admin(args);
+        let stderr = String::from_utf8_lossy(&output.stderr);
+        assert!(
+            output.status.code() == Some(code) && stderr.contains(why),
+            "{args:?}: {}: {stderr}",
+            output.status
+        );
+    }
+
+    /// Checks the names of the members. A learner's is followed by `?`.
+    pub(super) fn expect_members(&self, expected: &[&str]) {
+        let name = |node: &Value| {
+            assert!(node["raft_id"].as_u64().unwrap() < 1 << 53, "{node}");
+            format!("{}{}", node["name"].as_str().unwrap(), if node["role"] == "learner" { "?" } else { "" })
+        };
+        assert_eq!(self.list(&["nodes"]).iter().map(name).collect::<Vec<_>>(), expected);
+    }
+
+    pub(super) fn expect_event(&self, subject: &str, what: &str) {
+        let events = self.list(&["events"]);
+        let matches =
+            |event: &Value| event["subject"] == subject && event["what"].as_str().unwrap().starts_with(what);
+        assert!(events.iter().any(matches), "{subject} {what}: {events:?}");
+    }
+
+    /// Runs a command on a terminal, declines its prompt and returns its stderr.
+    pub(super) fn decline(&self, args: &[&str]) -> String {
+        let terminal = nix::pty::openpty(None, None).unwrap();
+        nix::unistd::write(&terminal.master, b"n\n").unwrap();
+        let mut command = Command::new(binary());
+        command.args(["admin", "-c"]).arg(self.path("admin.toml")).args(args);
+        command.stdin(terminal.slave.try_clone().unwrap()).stderr(terminal.slave);
+        assert_eq!(command.status().unwrap().code(), Some(1));
+        // Once the slave side is closed, reading returns the buffered output and then an error.
+        drop(command);
+        let mut shown = Vec::new();
+        let _ = File::from(terminal.master).read_to_end(&mut shown);
+        String::from_utf8_lossy(&shown).into()
+    }
+}
