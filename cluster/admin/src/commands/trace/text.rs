@@ -73,7 +73,7 @@ fn header(event: &Event) -> String {
     out
 }
 
-/// The human-readable form of the JSON field `trigger`, whose values are stable.
+/// The human-readable form of the JSON field `occasion`, whose values are stable.
 fn trigger_label(trigger: &str) -> &str {
     match trigger {
         "judged-anew" => "re-evaluated",

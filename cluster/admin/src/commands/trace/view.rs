@@ -54,6 +54,7 @@ pub struct Event {
     pub(super) follows: Option<u64>,
     pub(super) wall_ms: u64,
     pub(super) cluster_ms_at_most: Option<u64>,
+    #[serde(rename = "occasion")]
     pub(super) trigger: String,
     pub(super) interface: Option<String>,
     pub(super) source: Option<Ipv6Addr>,
@@ -229,4 +230,15 @@ fn non_empty(text: &str) -> Option<String> {
 
 fn non_empty_hex(bytes: &[u8]) -> Option<String> {
     (!bytes.is_empty()).then(|| hex(bytes))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn trigger_keeps_its_released_json_name() {
+        let event = v1::TraceEvent { occasion: "arrived".into(), ..Default::default() };
+        assert_eq!(serde_json::to_value(Event::from_proto(&event)).unwrap()["occasion"], "arrived");
+    }
 }
