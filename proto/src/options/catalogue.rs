@@ -221,8 +221,8 @@ fn row_of(rows: &'static [Reserved], code: u16) -> Option<&'static Reserved> {
     rows.iter().find(|row| (row.first..=row.last).contains(&code))
 }
 
-/// Whether a custom option may use this name. For compatibility, this includes names added to the catalogue after
-/// custom options were introduced.
+/// Whether a custom option may use this name. List here every option added to the catalogue since the first
+/// release, because a stored network may define it.
 #[must_use]
 pub fn may_be_defined(name: &str) -> bool {
     by_name(name).is_none_or(|entry| entry.code == SOFTWIRE_BORDER_RELAYS)

@@ -43,6 +43,7 @@ pub(crate) fn percent() -> u32 {
     CLOCK.load().percent
 }
 
+/// Sets how many real milliseconds 100 ms of Raft time take from now on.
 pub(crate) fn set_percent(percent: u32) {
     CLOCK.rcu(|clock| Clock {
         since: std::time::Instant::now(),

@@ -34,8 +34,8 @@ pub(crate) struct Session {
     pub(crate) proven_terminated: Option<ClusterTime>,
     /// When an operator declared the frontend down (R4).
     pub(crate) declared_down: Option<ClusterTime>,
-    /// The highest `acked_until` that the session can have seen. Set once it is proven terminated, removed or
-    /// evicted.
+    /// The highest `acked_until` that the session can have seen. Set once it can learn nothing more: its process
+    /// is proven terminated, an operator removed its frontend, or it was evicted.
     pub(crate) knows_until: Option<ClusterTime>,
     /// When its last batch was applied after it was superseded, or zero if none was.
     pub(crate) last_batch_at: ClusterTime,
@@ -64,7 +64,8 @@ impl Session {
         }
     }
 
-    /// Whether the session was superseded or has ended. It will never be extended again.
+    /// Whether the session was superseded or has ended. It will never be extended again, but its process may still
+    /// be running and extending leases (compare `proven_terminated`).
     pub(crate) fn is_terminated(&self) -> bool {
         self.superseded_by.is_some() || self.ended
     }

@@ -15,7 +15,7 @@ pub(crate) fn fixed_lease_expiry(cluster: &Cluster, lease: &Lease) -> ClusterTim
 }
 
 /// When a session's promises within `bounds` have run out. Extensions after `stopped_at` do not count, because
-/// the session receives the stop first.
+/// the session learns that it must stop assigning the reservation before it learns of such an extension.
 pub(crate) fn fixed_expiry(
     cluster: &Cluster,
     session: &Session,

@@ -73,7 +73,7 @@ pub(super) fn create(
 
 /// The log index from which sessions may know of an assignment that this session reports now. If the session was
 /// superseded or its frontend left the relationship, it created the assignment before learning that, so the index
-/// is backdated.
+/// is backdated. No other session has seen the assignment yet, but this one knows it and must be waited for (R2).
 fn creation_index(writer: &LeaseWriter<'_>, epoch: Epoch, home: LeasePool) -> LogIndex {
     let Some(session) = writer.sessions.get(&epoch) else { return writer.cluster.applied };
     let superseded = session.superseded_by.map(|_| session.superseded_index);

@@ -1,7 +1,8 @@
 //! Decides how many ranges a session is granted (R1), and handles exhaustion. `selection` picks the ranges.
 //!
 //! If no range is available, the store asks the partner to return what it can spare, and reports the pool as
-//! exhausted only after [`RETURN_TIMEOUT`]. A client therefore gets NoAddrsAvail only when the whole pool is used up.
+//! exhausted after [`RETURN_TIMEOUT`], or immediately if no partner with ranges can be asked. Neither partner
+//! therefore keeps spare ranges while the other sends NoAddrsAvail.
 //!
 //! A partner that returned nothing is not asked again for [`RETURN_BACKOFF`]. Returned ranges go to the session that
 //! needed them, and nothing is decided twice in one apply, so ranges cannot bounce between the partners.

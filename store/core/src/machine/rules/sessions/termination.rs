@@ -46,7 +46,8 @@ pub(crate) fn declare_down(
     Outcome::Declared(remaining)
 }
 
-/// Permanently removes a frontend. Its sessions are declared down and learn of no further leases.
+/// Removes a frontend that the operator does not expect back. Its sessions are declared down and learn of no
+/// further leases. Withdrawing the declaration undoes this for the newest session.
 pub(crate) fn remove_frontend(
     writer: &mut SessionWriter<'_>,
     frontend: &FrontendId,
