@@ -172,6 +172,7 @@ impl Leases {
         let now_at_most = self.session.cluster_time_at_most(now)?;
         let known = record.known();
         let mut left = known.valid_until.saturating_since(now_at_most);
+        let uncapped = Lifetime::from_duration_floor(left);
         // R4: an imported lease can outlast this session's full expiry, after which the store frees it if it has ended.
         if let Some(pool) = self.own_network().pool(known.pool) {
             let mclt = pool.mclt.as_duration();
@@ -183,12 +184,13 @@ impl Leases {
         if left == Lifetime::ZERO {
             return None;
         }
-        let preferred = match (known.preferred.finite_secs(), known.valid.finite_secs(), left.finite_secs()) {
-            (Some(preferred), Some(valid), Some(left)) => {
-                Lifetime::from_wire(preferred.saturating_sub(valid.saturating_sub(left)))
-            }
-            _ => known.preferred,
-        };
+        let preferred =
+            match (known.preferred.finite_secs(), known.valid.finite_secs(), uncapped.finite_secs()) {
+                (Some(preferred), Some(valid), Some(left)) => {
+                    Lifetime::from_wire(preferred.saturating_sub(valid.saturating_sub(left)))
+                }
+                _ => known.preferred,
+            };
         Some(LeaseTerms { prefix, preferred: preferred.min(left), valid: left, timers: Timers::default() })
     }
 

@@ -290,12 +290,16 @@ fn sv_210_stopping_session_does_not_answer_renewals() {
 fn r4_imported_lease_is_not_confirmed_beyond_full_expiry() {
     let mut fx = Fixture::ready();
     let mut imported = fx.record(address(200), 1, LeaseState::Active, fx.cluster());
-    imported.valid_until = fx.cluster().after_lifetime(Lifetime::from_wire(365 * 86_400));
+    (imported.preferred, imported.valid) =
+        (Lifetime::from_wire(180 * 86_400), Lifetime::from_wire(365 * 86_400));
+    imported.valid_until = fx.cluster().after_lifetime(imported.valid);
     fx.lease(&imported);
     fx.disconnect();
     let autonomy = fx.leases.own_network().pool(POOL).unwrap().autonomy;
     fx.ms += u64::try_from(autonomy.as_millis()).unwrap();
-    assert!(fx.remaining(1, address(200)).unwrap().valid.to_wire() <= 3600, "at most the MCLT");
+    let left = fx.remaining(1, address(200)).unwrap();
+    assert!(left.valid.to_wire() <= 3600, "at most the MCLT");
+    assert_eq!(left.preferred, left.valid, "not deprecated");
     fx.ms += HOUR;
     assert_eq!(fx.remaining(1, address(200)), None, "the store may have freed it");
 }
