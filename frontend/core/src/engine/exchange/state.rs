@@ -7,6 +7,7 @@ use super::reply::pending::PendingReplies;
 use super::responder::attempt::Unanswered;
 use super::responder::hold_queue::{HoldQueue, Wakeup};
 use super::responder::offers::PartnerOffers;
+use super::responder::partial::DeferredClients;
 use leasehold_proto::reconfigure::ReconfigureSecret;
 use leasehold_proto::session::LinkReport;
 use leasehold_proto::time::LocalTime;
@@ -27,6 +28,7 @@ pub(crate) struct Exchange {
     /// Clients that may have an offer from a partner with which communication is interrupted.
     pub(super) partner_offers: PartnerOffers,
     pub(super) unanswered: Unanswered,
+    pub(super) deferred_clients: DeferredClients,
     pub(super) rates: RateLimiter,
     pub(super) reconfigures: Reconfigures,
 }
@@ -41,6 +43,7 @@ impl Exchange {
             link_traffic: LinkTraffic::default(),
             partner_offers: PartnerOffers::default(),
             unanswered: Unanswered::default(),
+            deferred_clients: DeferredClients::default(),
             rates: RateLimiter::default(),
             reconfigures: Reconfigures::default(),
         }

@@ -20,7 +20,7 @@ use crate::engine::exchange::reply::pending::ReplyMeta;
 use crate::engine::exchange::reply::{encode, legacy};
 use crate::engine::exchange::responder::attempt::Attempt;
 use crate::engine::exchange::responder::hold_queue::WaitReason;
-use crate::engine::exchange::responder::rule::{Deferral, Hold, Rule};
+use crate::engine::exchange::responder::rule::{Deferral, Hold};
 use crate::engine::exchange::responder::selection::{Claim, Selection, other_servers};
 use crate::engine::leases::{Leases, NoLease, ReplyEffects};
 use leasehold_proto::network::auto::configured_name;
@@ -151,7 +151,13 @@ impl Handler<'_> {
         if is_partial && !plan.assigns_nothing() {
             let selection = Selection::new(self.leases, at, cx.duid, relay.map(|_| packet.source.to_bits()));
             let selection = &Selection { attempt, ..selection };
-            if (Rule { now: self.now, leases: self.leases, at, message, selection }).withholds_partial() {
+            if self.exchange.deferred_clients.withholds(
+                self.now,
+                self.leases,
+                selection,
+                cx.client_hash,
+                message,
+            ) {
                 return Err(Discard::RangesDry);
             }
         }

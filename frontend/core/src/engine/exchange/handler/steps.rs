@@ -70,10 +70,14 @@ impl<'e> Handler<'e> {
             Ok(None) => Ok(Disposition::MessageHeld),
             Err(reason) => Err(reason),
         };
-        if trigger == Trigger::Arrived
-            && !matches!(outcome, Ok(Disposition::Answered { .. }) | Err(Discard::OtherServer))
-        {
-            self.exchange.unanswered.record(message_key(identity.hash, message), self.now);
+        let key = message_key(identity.hash, message);
+        match outcome {
+            Ok(Disposition::Answered { .. } | Disposition::ReplyPending) => {
+                self.exchange.unanswered.forget(key)
+            }
+            Err(Discard::OtherServer) => {}
+            _ if trigger == Trigger::Arrived => self.exchange.unanswered.record(key, self.now),
+            _ => {}
         }
         outcome
     }

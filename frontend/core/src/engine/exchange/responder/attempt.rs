@@ -56,7 +56,7 @@ impl Unanswered {
         Attempt { elapsed_ms: message.elapsed_ms(), observed }
     }
 
-    /// Forgets a message that the partner has presumably answered, so that a stray copy gets no second answer.
+    /// Forgets a message that either partner has answered, so that a stray copy gets no second answer.
     pub(crate) fn forget(&mut self, key: u64) {
         self.0.remove(key);
     }

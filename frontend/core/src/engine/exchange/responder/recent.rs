@@ -21,8 +21,12 @@ impl<V> RecentMap<V> {
     }
 
     pub(super) fn remove(&mut self, key: u64) {
-        self.newer.remove(&key);
-        self.older.remove(&key);
+        for map in [&mut self.newer, &mut self.older] {
+            // Skips hashing on a frontend that answers everything.
+            if !map.is_empty() {
+                map.remove(&key);
+            }
+        }
     }
 
     pub(crate) fn insert(&mut self, key: u64, value: V) {

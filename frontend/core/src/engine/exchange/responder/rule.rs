@@ -6,13 +6,12 @@
 //! A held message is evaluated again whenever a partner's status changes. A wrong decision can delay a client or give
 //! it a second lease (R9), but cannot assign an address twice.
 
-use super::selection::{Decision, OfferedBy, Selection, decide, is_preferred};
+use super::selection::{Decision, OfferedBy, Selection, decide};
 use crate::codec::{ClientMessage, MessageKind};
 use crate::engine::counters::Cause;
 use crate::engine::exchange::config::topology::LinkAndServer;
 use crate::engine::exchange::message::{ias_of, listed_by_ia, listed_prefixes};
-use crate::engine::leases::{CATCH_UP_TIMEOUT, Leases, ServiceStatus};
-use leasehold_proto::network::Answering;
+use crate::engine::leases::{CATCH_UP_TIMEOUT, Leases};
 use leasehold_proto::time::LocalTime;
 use leasehold_proto::types::{FrontendId, LinkId, LogIndex};
 use std::time::Duration;
@@ -100,6 +99,8 @@ impl Rule<'_, '_> {
         // If the binding has changed already, the partner's answer was lost, and a second one is harmless.
         let is_contested = match hold {
             Some(Hold::Contested) => !expired,
+            // A held Release does not end fixed leases.
+            _ if self.message.kind == MessageKind::Release => false,
             _ if matches!(cause, Cause::Elapsed | Cause::Retransmitted) => self.is_unchanged(held),
             _ => self.partner_may_answer(cause) && self.may_get_two_leases(),
         };
@@ -129,25 +130,6 @@ impl Rule<'_, '_> {
             Cause::Unhandled => matches!(self.message.kind, MessageKind::Release | MessageKind::Decline),
             _ => false,
         }
-    }
-
-    /// Whether to withhold a partial response, because the partner may still have a reserve. The preferred responder
-    /// stays silent until the second retransmission, which lets the partner answer the first.
-    pub(crate) fn withholds_partial(&self) -> bool {
-        let second_retransmission = match self.message.kind {
-            MessageKind::Solicit => Duration::from_millis(2500),
-            // Without the store, the partner's status is unknown, and the client has a lease to lose.
-            MessageKind::Renew | MessageKind::Rebind if self.leases.session().is_connected() => {
-                Duration::from_secs(20)
-            }
-            _ => return false,
-        };
-        let selection = self.selection;
-        selection.partner.is_some()
-            && selection.partner_status == ServiceStatus::HEALTHY
-            && selection.relationship.answering != Answering::Any
-            && is_preferred(selection)
-            && selection.attempt.waited() < second_retransmission
     }
 
     /// Whether the partner's binding updates reach this frontend. If not, an unchanged binding proves nothing.

@@ -91,3 +91,13 @@ fn fo_904_router_is_deferred_again_after_each_restart() {
         fx.wait(5000);
     }
 }
+
+#[test]
+fn partial_offer_reaches_a_client_that_changes_its_transaction_id() {
+    let mut fx = with_ranges("fe-a", network(), &[ADDRESSES]);
+    fx.engine.disconnected(fx.now);
+    let solicit = |xid| Msg::solicit().xid([xid; 3]).na(1, &[]).pd(2, &[]);
+    assert!(fx.send(solicit(1)).is_none());
+    fx.wait(3000);
+    assert!(fx.send(solicit(2)).is_some());
+}
