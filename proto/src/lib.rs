@@ -14,6 +14,7 @@ mod compatibility;
 pub mod convert;
 pub mod event;
 pub mod expression;
+pub mod frontend_level;
 pub mod histogram;
 pub mod host;
 pub mod lease;

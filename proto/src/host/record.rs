@@ -2,6 +2,7 @@
 
 use super::key::{HostKey, KeyFields};
 use crate::convert::{self, ConvertError};
+use crate::frontend_level::FrontendLevel;
 use crate::lifetimes::LifetimeHint;
 use crate::options::{Options, stored_options};
 use crate::time::Lifetime;
@@ -41,6 +42,12 @@ static NO_SETTINGS: HostSettings = HostSettings {
 };
 
 impl Host {
+    /// The oldest frontends that read this host correctly when the store sends it.
+    #[must_use]
+    pub fn frontend_level(&self) -> FrontendLevel {
+        FrontendLevel::SECOND
+    }
+
     #[must_use]
     pub fn settings(&self) -> &HostSettings {
         self.settings.as_deref().unwrap_or(&NO_SETTINGS)

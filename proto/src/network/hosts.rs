@@ -2,6 +2,7 @@
 
 use super::defaults;
 use super::model::{Link, Network};
+use crate::frontend_level::FrontendLevel;
 use crate::host::{FixedBounds, Host, HostKey};
 use crate::lifetimes::LifetimeHint;
 use crate::lifetimes::Timers;
@@ -37,10 +38,23 @@ impl Network {
         self.hosts.get(*self.indexes.host_keys.get(key)?)
     }
 
-    /// Whether frontends of the first release would misinterpret this network. They support only hosts with a DUID
-    /// and options, and only classes with field tests and no preference or limits.
+    /// The oldest frontends that read this network correctly.
     #[must_use]
-    pub fn needs_host_support(&self) -> bool {
+    pub fn frontend_level(&self) -> FrontendLevel {
+        if self.needs_third_release() {
+            FrontendLevel::THIRD
+        } else if self.needs_second_release() {
+            FrontendLevel::SECOND
+        } else {
+            FrontendLevel::FIRST
+        }
+    }
+
+    fn needs_third_release(&self) -> bool {
+        self.hosts.iter().any(|host| host.frontend_level() >= FrontendLevel::THIRD)
+    }
+
+    fn needs_second_release(&self) -> bool {
         let plain = |host: &v1::Host| {
             let v1::Host { name, duid, options, .. } = host.clone();
             v1::Host { name, duid, options, ..Default::default() }

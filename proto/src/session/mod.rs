@@ -5,6 +5,7 @@
 
 mod wire;
 
+use crate::frontend_level::FrontendLevel;
 use crate::host::HostEvent;
 use crate::lease::{Lease, LeaseUpdate};
 use crate::network::Network;
@@ -70,8 +71,7 @@ pub struct Hello {
     pub resume_index: LogIndex,
     /// Whether a load was completed in this session.
     pub loaded: bool,
-    /// Whether the frontend implements R10 (reservations). The first release does not.
-    pub supports_hosts: bool,
+    pub level: FrontendLevel,
     /// Identifies the frontend's machine, if possible (R6).
     pub host: Option<HostProof>,
 }

@@ -1,6 +1,7 @@
 //! Conversions of the session's messages, in both directions.
 
 use crate::convert::{ConvertError, address, convert_enum, prefix, required};
+use crate::frontend_level::FrontendLevel;
 use crate::lease::direct::{decode_each, encode_each};
 use crate::lease::{Lease, LeaseUpdate};
 use crate::network::Network;
@@ -86,7 +87,8 @@ impl From<&ToStore> for v1::FrontendMessage {
                 resume_epoch: h.resume_epoch.0,
                 resume_index: h.resume_index.0,
                 loaded: h.loaded,
-                knows_hosts: h.supports_hosts,
+                knows_hosts: h.level >= FrontendLevel::SECOND,
+                level: h.level.0,
                 host: h.host.as_ref().map(Into::into),
             }),
             ToStore::Batch(b) => frontend_message::Body::Batch(b.as_ref().into()),
@@ -184,7 +186,7 @@ impl TryFrom<&v1::FrontendMessage> for ToStore {
                     resume_epoch: Epoch(h.resume_epoch),
                     resume_index: LogIndex(h.resume_index),
                     loaded: h.loaded,
-                    supports_hosts: h.knows_hosts,
+                    level: FrontendLevel(h.level.max(h.knows_hosts.into())),
                     host: h.host.as_ref().map(HostProof::try_from).transpose()?,
                 })
             }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use leasehold_proto::v1::AuditRecord;
-use leasehold_store_core::machine::{Command, FORMAT_VERSION};
+use leasehold_store_core::machine::{Command, FORMAT_SECOND};
 
 /// Maximum number of records waiting to be proposed. They accumulate only during an upgrade.
 const PENDING_MAX: usize = 10_000;
@@ -34,7 +34,7 @@ impl AuditQueue {
     /// Drains the pending records into a command. They stay queued while the log uses an older format without audit
     /// support.
     pub(crate) fn take(&mut self, format: u32) -> Option<Command> {
-        if format != FORMAT_VERSION {
+        if format < FORMAT_SECOND {
             return None;
         }
         let mut records: Vec<_> = self.ended.drain(..).collect();

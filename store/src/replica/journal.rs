@@ -5,7 +5,7 @@
 
 use leasehold_proto::event::event_label;
 use leasehold_proto::v1;
-use leasehold_store_core::machine::{Command, EVENTS_MAX, FORMAT_VERSION};
+use leasehold_store_core::machine::{Command, EVENTS_MAX, FORMAT_SECOND};
 use leasehold_store_core::manager::JournalEvent;
 
 use super::Replica;
@@ -44,7 +44,7 @@ impl Replica {
 
     /// Drains the pending events into a command. They stay queued while the log uses an older format without events.
     pub(crate) fn events_to_propose(&mut self, format: u32) -> Option<Command> {
-        let is_due = format == FORMAT_VERSION && !self.pending_events.is_empty();
+        let is_due = format >= FORMAT_SECOND && !self.pending_events.is_empty();
         is_due.then(|| {
             self.last_event_proposed =
                 self.last_event_proposed.max(self.machine.last_event()) + self.pending_events.len() as u64;
@@ -54,15 +54,14 @@ impl Replica {
 
     /// Whether recorded events are about to reach the journal.
     pub(crate) fn has_events_in_flight(&self) -> bool {
-        self.machine.format() == FORMAT_VERSION
+        self.machine.format() >= FORMAT_SECOND
             && (!self.pending_events.is_empty() || self.machine.last_event() < self.last_event_proposed)
     }
 
     /// Lists the events numbered above `after`, oldest first. During an upgrade, this includes pending events.
     pub(crate) fn events(&self, after: u64) -> v1::ListEventsAnswer {
         let pending = (self.machine.last_event() + 1..).zip(&self.pending_events);
-        let pending =
-            pending.filter(|(number, _)| self.machine.format() != FORMAT_VERSION && *number > after);
+        let pending = pending.filter(|(number, _)| self.machine.format() < FORMAT_SECOND && *number > after);
         let events = self.machine.events_after(after).chain(pending).map(event_info);
         v1::ListEventsAnswer { events: events.collect(), cluster_time_ms: self.time().as_millis() }
     }

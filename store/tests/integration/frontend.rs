@@ -2,6 +2,7 @@
 //! unacknowledged batches and follows the leader.
 
 use super::cluster::{Cluster, TIMEOUT};
+use leasehold_proto::frontend_level::FrontendLevel;
 use leasehold_proto::host::{HostEvent, Reservation};
 use leasehold_proto::lease::{Lease, LeaseUpdate, UpdateKind};
 use leasehold_proto::network::Network;
@@ -73,7 +74,7 @@ pub(crate) struct Frontend {
     pub(crate) leases: BTreeMap<Prefix, Arc<Lease>>,
     pub(crate) registered: BTreeMap<u128, Arc<Registration>>,
     pub(crate) reserved: BTreeMap<Prefix, Arc<Reservation>>,
-    pub(crate) knows_hosts: bool,
+    pub(crate) level: FrontendLevel,
     pub(crate) outcomes: Vec<BatchOutcome>,
     pub(crate) live: BTreeMap<String, bool>,
     pub(crate) draining: bool,
@@ -108,7 +109,7 @@ impl Frontend {
             connects: 0,
             is_unlisted: false,
             reserved: BTreeMap::new(),
-            knows_hosts: true,
+            level: FrontendLevel::CURRENT,
             connection: None,
         }
     }
@@ -120,7 +121,7 @@ impl Frontend {
             resume_index: self.index,
             loaded: self.loaded,
             host: None,
-            supports_hosts: self.knows_hosts,
+            level: self.level,
         })
     }
 

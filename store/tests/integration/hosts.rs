@@ -2,6 +2,7 @@
 
 use super::cluster::{Cluster, network};
 use super::frontend::Frontend;
+use leasehold_proto::frontend_level::FrontendLevel;
 use leasehold_proto::lease::LeaseUpdate;
 use leasehold_proto::types::{PoolId, Prefix};
 use leasehold_proto::v1;
@@ -16,7 +17,7 @@ async fn hosts_are_refused_with_an_older_frontend_or_an_oversized_request() {
     let cluster = Cluster::start(None).await;
     cluster.apply_network(network()).await;
     let mut old = Frontend::new("fe-a");
-    old.knows_hosts = false;
+    old.level = FrontendLevel::FIRST;
     old.ready(&cluster).await;
     let mut admin = cluster.admin_at(&cluster.leader().await);
     let one = host("h", &[0, 3, 1], old.address(1));

@@ -5,6 +5,7 @@ pub(crate) mod fake_store;
 mod reconnect;
 mod windows;
 
+use leasehold_proto::frontend_level::FrontendLevel;
 use std::time::Duration;
 
 use leasehold_proto::session::{FromStore, Hello, ToStore, Welcome};
@@ -86,7 +87,7 @@ fn hello() -> ToStore {
         resume_index: LogIndex(0),
         loaded: false,
         host: None,
-        supports_hosts: true,
+        level: FrontendLevel::CURRENT,
     })
 }
 

@@ -4,11 +4,14 @@
 /// its own version.
 ///
 /// Version 3 adds per-pool T1 and T2, links shared with other servers, per-link lease limits, requests for a specific
-/// range, and the `FORMAT_*` changes below.
-pub const FORMAT_VERSION: u32 = 3;
+/// range, and most `FORMAT_*` changes below. Version 4 adds fields to networks and hosts that older nodes would drop.
+pub const FORMAT_VERSION: u32 = 4;
 
 /// The format of the first release, and the oldest supported one.
 pub const FORMAT_FIRST: u32 = 2;
+
+/// The format of the second release. It adds events, audit records, membership changes and most admin commands.
+pub const FORMAT_SECOND: u32 = 3;
 
 /// Since this format, a removed frontend's sessions are not extended, and cannot change anything after acknowledging
 /// the removal.

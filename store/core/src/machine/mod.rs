@@ -25,7 +25,7 @@ pub use command::{
     Bootstrap, Command, CommandBatch, CommandError, OldRows, QuarantineAction, QuarantineRequest,
     RestoreOptions,
 };
-pub use format::{FORMAT_FIRST, FORMAT_VERSION, FormatError, STEP_MAX};
+pub use format::{FORMAT_FIRST, FORMAT_SECOND, FORMAT_VERSION, FormatError, STEP_MAX};
 pub use outcome::{
     Applied, Audience, Change, ChangedRecord, DeclareRefusal, Event, HeldChange, NetworkRefusal, Outcome,
     ReconfigureRefusal,

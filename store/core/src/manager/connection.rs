@@ -1,6 +1,7 @@
 //! Per-connection state of the session manager.
 
 use super::traces::TraceId;
+use leasehold_proto::frontend_level::FrontendLevel;
 use leasehold_proto::session::{Heartbeat, Inquiry, Liveness};
 use leasehold_proto::time::LocalTime;
 use leasehold_proto::types::{Epoch, FrontendId, LogIndex, Prefix, RangeId, UpdateSeq};
@@ -33,8 +34,7 @@ pub(super) enum Proposal {
 #[derive(Debug)]
 pub(super) struct Connection {
     pub(super) frontend: FrontendId,
-    /// Whether the frontend implements R10 (reservations).
-    pub(super) supports_hosts: bool,
+    pub(super) level: FrontendLevel,
     /// None until the session is opened.
     pub(super) stream: Option<Stream>,
     /// Number of proposals still awaiting an outcome.

@@ -100,10 +100,10 @@ impl SessionManager {
         let is_new_network = events.iter().any(|e| matches!(e.event, StoreEvent::Network(_)));
         let connected: Vec<(Epoch, ConnectionId)> = self.by_epoch.iter().map(|(e, id)| (*e, *id)).collect();
         for (epoch, id) in connected {
-            let Some(Connection { frontend, supports_hosts, .. }) = self.connections.get(&id) else {
+            let Some(Connection { frontend, level, .. }) = self.connections.get(&id) else {
                 continue;
             };
-            if !supports_hosts && hosts::needs_hosts(&events) {
+            if hosts::would_misread(*level, &events) {
                 self.refuse_outdated(id);
             } else if is_new_network && !machine.admits(frontend, epoch) {
                 let frontend = frontend.clone();

@@ -2,7 +2,7 @@
 
 use super::connection::{Connection, ConnectionId, Load, Progress, Proposal, Stream, Token};
 use super::eviction::has_ended;
-use super::hosts::needs_hosts;
+use super::hosts::would_misread;
 use super::state::{ManagerOutput, SessionManager};
 use crate::machine::{Command, Machine, SessionView};
 use leasehold_proto::session::{FromStore, Hello, RefusalReason, StoreEvent, StreamEntry, ToStore, Welcome};
@@ -24,7 +24,7 @@ impl SessionManager {
         let inquiries = VecDeque::new();
         let connection = Connection {
             frontend: frontend.clone(),
-            supports_hosts: hello.supports_hosts,
+            level: hello.level,
             stream: None,
             in_flight: 0,
             waiting_since: now,
@@ -82,8 +82,7 @@ impl SessionManager {
     /// since.
     fn can_resume(&self, hello: &Hello) -> bool {
         hello.loaded
-            && (hello.supports_hosts
-                || !self.history.above(hello.resume_index).any(|entry| needs_hosts(&entry.events)))
+            && !self.history.above(hello.resume_index).any(|entry| would_misread(hello.level, &entry.events))
             && self.history.reaches_back_to(hello.resume_index)
             && self.joined.get(&hello.frontend).is_none_or(|since| *since <= hello.resume_index)
     }

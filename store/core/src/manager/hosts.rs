@@ -6,6 +6,7 @@
 use super::connection::{ConnectionId, Load};
 use super::state::SessionManager;
 use crate::machine::{Event, Machine};
+use leasehold_proto::frontend_level::FrontendLevel;
 use leasehold_proto::host::HostEvent;
 use leasehold_proto::session::{LoadChunk, RefusalReason, StoreEvent};
 use leasehold_proto::types::{FrontendId, Prefix};
@@ -39,29 +40,31 @@ pub(super) fn fill_reservations(
     if chunk.hosts_done { Load::Ranges { after: None } } else { Load::Reservations { after } }
 }
 
-/// Whether a frontend of the first release would misread one of these events.
-pub(super) fn needs_hosts(events: &[Event]) -> bool {
-    events.iter().any(|event| match &event.event {
-        StoreEvent::Host(_) => true,
-        StoreEvent::Network(network) => network.needs_host_support(),
-        _ => false,
-    })
+/// Whether a frontend of this level would misread one of the events.
+pub(super) fn would_misread(level: FrontendLevel, events: &[Event]) -> bool {
+    let needed = |event: &Event| match &event.event {
+        StoreEvent::Host(HostEvent::Host(host)) => host.frontend_level(),
+        StoreEvent::Host(_) => FrontendLevel::SECOND,
+        StoreEvent::Network(network) => network.frontend_level(),
+        _ => FrontendLevel::FIRST,
+    };
+    level < FrontendLevel::CURRENT && events.iter().any(|event| level < needed(event))
 }
 
 impl SessionManager {
-    /// Connected frontends without host support. They are refused as soon as a host exists.
-    pub fn frontends_without_hosts(&self) -> impl Iterator<Item = &FrontendId> {
+    /// Connected frontends that would be refused if the configuration needed this level.
+    pub fn frontends_below(&self, level: FrontendLevel) -> impl Iterator<Item = &FrontendId> {
         self.connections
             .values()
-            .filter(|connection| !connection.supports_hosts)
+            .filter(move |connection| connection.level < level)
             .map(|connection| &connection.frontend)
     }
 
-    /// Refuses the connection if the cluster needs host support and the frontend has none. Returns whether it did.
+    /// Refuses the connection if the frontend would misread the configuration. Returns whether it did.
     pub(super) fn refuse_if_outdated(&mut self, id: ConnectionId, machine: &Machine) -> bool {
-        let is_older = self.connections.get(&id).is_some_and(|connection| !connection.supports_hosts);
-        let refuses = is_older
-            && (machine.has_hosts() || machine.network().is_some_and(|network| network.needs_host_support()));
+        let refuses = self.connections.get(&id).is_some_and(|connection| {
+            connection.level < FrontendLevel::CURRENT && connection.level < machine.frontend_level()
+        });
         if refuses {
             self.refuse_outdated(id);
         }
@@ -69,8 +72,8 @@ impl SessionManager {
     }
 
     pub(super) fn refuse_outdated(&mut self, id: ConnectionId) {
-        let detail = "the cluster has host reservations that this frontend's release does not support: upgrade the \
-             frontend";
+        let detail = "the cluster uses host reservations or settings that this frontend's release does not support: \
+             upgrade the frontend";
         self.refuse(id, RefusalReason::Forbidden, detail);
     }
 }

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use leasehold_proto::lease::LeaseState;
 use leasehold_proto::types::{Epoch, FrontendId, Prefix};
 use leasehold_proto::v1;
-use leasehold_store_core::machine::{Command, ConflictKind, Outcome};
+use leasehold_store_core::machine::{Command, ConflictKind, FORMAT_SECOND, Outcome};
 use tonic::Status;
 
 use super::{AdminService, errors, view};
@@ -64,7 +64,7 @@ impl AdminService {
     ) -> Result<v1::RemoveFrontendAnswer, Status> {
         let frontend = parse_frontend(&request.frontend)?;
         let newest = self.checked_newest_epoch(&frontend, true).await?;
-        self.require_upgraded()?;
+        self.require_format(FORMAT_SECOND)?;
         match self.propose(Command::RemoveFrontend { frontend: frontend.clone(), newest }).await? {
             Outcome::Declared(epochs) => {
                 let mut replica = lock(&self.replica);
@@ -85,7 +85,7 @@ impl AdminService {
         let address = leasehold_proto::convert::address(&request.address, "address")
             .map_err(|error| Status::invalid_argument(error.to_string()))?;
         self.require_leader(errors::no_quorum).await?;
-        self.require_upgraded()?;
+        self.require_format(FORMAT_SECOND)?;
         let covering = to_free(&lock(&self.replica), address, request.prefix_length)?;
         let not_leased = || {
             let address = std::net::Ipv6Addr::from_bits(address);

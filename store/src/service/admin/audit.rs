@@ -5,7 +5,7 @@ use std::net::Ipv6Addr;
 use leasehold_proto::types::Duid;
 use leasehold_proto::v1;
 use leasehold_proto::v1::reconfigure_request::Whom;
-use leasehold_store_core::machine::{Command, FORMAT_VERSION};
+use leasehold_store_core::machine::{Command, FORMAT_SECOND};
 use tonic::Status;
 
 use super::{AdminService, errors};
@@ -18,7 +18,7 @@ impl AdminService {
     pub(super) async fn audit(&self, request: v1::ListAuditRequest) -> Result<v1::ListAuditAnswer, Status> {
         if !request.stale {
             self.require_leader(errors::no_quorum_to_read).await?;
-            if lock(&self.replica).machine.format() == FORMAT_VERSION {
+            if lock(&self.replica).machine.format() >= FORMAT_SECOND {
                 // An empty command flushes the pending records, which precede it in the log.
                 self.propose(Command::RecordCalls(Vec::new())).await?;
             }

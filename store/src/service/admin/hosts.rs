@@ -2,6 +2,7 @@
 //!
 //! Limits request size and checks that all processes support hosts. The machine validates each host.
 
+use leasehold_proto::frontend_level::FrontendLevel;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -35,14 +36,20 @@ pub(super) fn prefix(raw: &v1::Prefix) -> Result<Prefix, Status> {
     convert::prefix(raw).map_err(|error| Status::invalid_argument(error.to_string()))
 }
 
-/// Refuses a change that would lock out connected frontends without host support.
-pub(super) fn require_host_support(replica: &Replica) -> Result<(), Status> {
-    let older: BTreeSet<&str> = replica.manager.frontends_without_hosts().map(FrontendId::as_str).collect();
+/// Refuses a change that would lock out connected frontends. `needed` is called only if there are older ones.
+pub(super) fn require_frontend_level(
+    replica: &Replica,
+    needed: impl FnOnce() -> FrontendLevel,
+) -> Result<(), Status> {
+    if replica.manager.frontends_below(FrontendLevel::CURRENT).next().is_none() {
+        return Ok(());
+    }
+    let older: BTreeSet<&str> = replica.manager.frontends_below(needed()).map(FrontendId::as_str).collect();
     if older.is_empty() {
         return Ok(());
     }
     Err(Status::failed_precondition(format!(
-        "older frontends do not support these host reservations or classes: upgrade {} first",
+        "older frontends do not support these host reservations or settings: upgrade {} first",
         errors::name_list(&Vec::from_iter(older))
     )))
 }
@@ -115,7 +122,11 @@ impl AdminService {
                     older.join(", ")
                 )));
             }
-            require_host_support(&replica)?;
+            require_frontend_level(&replica, || {
+                let Command::PutHosts { hosts, .. } = &command else { return FrontendLevel::SECOND };
+                let valid = hosts.iter().filter_map(|host| Host::try_from(host).ok());
+                valid.map(|host| host.frontend_level()).fold(FrontendLevel::SECOND, Ord::max)
+            })?;
             names.iter().map(|name| replica.machine.host_named(name).cloned()).collect()
         };
         let results = match self.propose(command).await? {

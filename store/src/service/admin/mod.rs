@@ -130,10 +130,11 @@ impl AdminService {
         if machine.format() == FORMAT_VERSION { Vec::new() } else { self.node.older_members() }
     }
 
-    /// Fails unless all store nodes run this release.
-    fn require_upgraded(&self) -> Result<(), Status> {
-        let older = self.older_members(&lock(&self.replica).machine);
-        if older.is_empty() {
+    /// Fails unless the next entry will have at least this format.
+    fn require_format(&self, format: u32) -> Result<(), Status> {
+        let machine = &lock(&self.replica).machine;
+        let older = self.older_members(machine);
+        if machine.format() >= format || older.is_empty() {
             Ok(())
         } else {
             Err(Status::failed_precondition(errors::older_members(&older)))

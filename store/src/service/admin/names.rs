@@ -4,7 +4,7 @@ use std::ops::Bound;
 
 use leasehold_proto::convert;
 use leasehold_proto::v1::{self, UpdateState};
-use leasehold_store_core::machine::{Command, NAMES_PER_BATCH, Outcome};
+use leasehold_store_core::machine::{Command, FORMAT_SECOND, NAMES_PER_BATCH, Outcome};
 use tonic::Status;
 
 use super::{AdminService, errors};
@@ -60,7 +60,7 @@ impl AdminService {
             )));
         }
         self.require_leader(errors::no_quorum).await?;
-        self.require_upgraded()?;
+        self.require_format(FORMAT_SECOND)?;
         let (what, is_last) = (
             if request.forget { "removals given up" } else { "updates repeated" },
             request.addresses.len() < NAMES_PER_BATCH,

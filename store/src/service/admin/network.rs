@@ -2,6 +2,7 @@
 //!
 //! A configuration is validated before it is proposed. The machine rechecks whatever may have changed meanwhile.
 
+use leasehold_proto::frontend_level::FrontendLevel;
 use leasehold_proto::network::{Network, complete};
 use leasehold_proto::v1;
 use leasehold_proto_grpc::identity::Caller;
@@ -94,11 +95,9 @@ impl AdminService {
         let mut network = request.network.clone().unwrap_or_default();
         complete(&mut network, machine.written_network().as_ref());
         machine.check_network(&network).map_err(refusal)?;
-        if let Err(refusal) = super::hosts::require_host_support(&replica)
-            && Network::from_wire(&network).ok().is_none_or(|network| network.needs_host_support())
-        {
-            return Err(refusal);
-        }
+        super::hosts::require_frontend_level(&replica, || {
+            Network::from_wire(&network).map_or(FrontendLevel::CURRENT, |network| network.frontend_level())
+        })?;
         let changes = machine.consequences(&network);
         let links = network.links.iter().map(|link| link.name.as_str()).collect();
         let warnings = warnings::unknown_links(&replica, &links);

@@ -12,7 +12,7 @@ use leasehold_proto_grpc::identity::{Role, check_name};
 use leasehold_proto_grpc::services::members_server::Members;
 use leasehold_proto_grpc::tls;
 use leasehold_proto_grpc::unavailable::Unavailable;
-use leasehold_store_core::machine::{Command, FORMAT_VERSION};
+use leasehold_store_core::machine::{Command, FORMAT_SECOND};
 use leasehold_store_raft::{Change, ChangeError, NodeAddress, RaftNode};
 use tonic::{Request, Response, Status};
 
@@ -142,7 +142,7 @@ impl MembersService {
     /// Waits until pending events and audit records are committed. Skipped during an upgrade, since the command would
     /// stop older nodes.
     async fn flush_records(&self) -> Result<(), Status> {
-        if lock(&self.admin.replica).machine.format() == FORMAT_VERSION {
+        if lock(&self.admin.replica).machine.format() >= FORMAT_SECOND {
             self.admin.propose(Command::RecordEvents(Vec::new())).await?;
         }
         Ok(())
@@ -150,7 +150,7 @@ impl MembersService {
 
     /// An older node knows only the members in its node file, and would readmit a removed one.
     fn require_upgraded(&self, change: &Change) -> Result<(), Status> {
-        if matches!(change, Change::Lead(_)) || lock(&self.admin.replica).machine.format() == FORMAT_VERSION {
+        if matches!(change, Change::Lead(_)) || lock(&self.admin.replica).machine.format() >= FORMAT_SECOND {
             return Ok(());
         }
         let mut older = self.admin.node.older_members();

@@ -13,6 +13,7 @@ use crate::machine::rules::names::{self, NameJob};
 use crate::machine::rules::network::{consequences, rebalance, versions};
 use crate::machine::rules::{held, membership};
 use crate::machine::tables::{Conflict, Counters, NameCounts, RangeUse};
+use leasehold_proto::frontend_level::FrontendLevel;
 use leasehold_proto::host::{Host, HostKey, Reservation};
 use leasehold_proto::lease::{Lease, LeaseState};
 use leasehold_proto::network::Network;
@@ -328,6 +329,14 @@ impl Machine {
     #[must_use]
     pub(crate) fn has_hosts(&self) -> bool {
         !self.hosts.is_empty() || !self.reservations.is_empty()
+    }
+
+    /// The oldest frontends that read the network and the hosts correctly. Scans all hosts.
+    #[must_use]
+    pub(crate) fn frontend_level(&self) -> FrontendLevel {
+        let least = if self.has_hosts() { FrontendLevel::SECOND } else { FrontendLevel::FIRST };
+        let hosts = self.hosts.values().map(|host| host.frontend_level());
+        hosts.chain(self.network().map(|network| network.frontend_level())).fold(least, Ord::max)
     }
 
     /// The number of the latest event; 0 if there is none.

@@ -2,6 +2,7 @@
 
 use super::world::{World, id, name};
 use crate::machine::Command;
+use leasehold_proto::frontend_level::FrontendLevel;
 use leasehold_proto::host::HostEvent;
 use leasehold_proto::session::{FromStore, Hello, RefusalReason, StoreEvent, ToStore};
 use leasehold_proto::types::{Epoch, LogIndex};
@@ -25,7 +26,8 @@ fn remove(w: &mut World, n: u8) {
 fn legacy_hello(w: &mut World, connection: u64, resume: Option<(Epoch, LogIndex)>) {
     let (resume_epoch, resume_index) = resume.unwrap_or_default();
     let (frontend, loaded) = (name("fe-a"), resume.is_some());
-    let hello = Hello { frontend, resume_epoch, resume_index, loaded, host: None, supports_hosts: false };
+    let hello =
+        Hello { frontend, resume_epoch, resume_index, loaded, host: None, level: FrontendLevel::FIRST };
     w.send(id(connection), ToStore::Hello(hello));
 }
 
@@ -93,7 +95,7 @@ fn r10_older_frontend_is_refused_while_hosts_exist_then_reloads() {
     w.tick_until_idle();
     let position = Some((w.welcome(id(1)).epoch, w.machine.applied()));
     w.take(id(1));
-    assert_eq!(w.hub.frontends_without_hosts().collect::<Vec<_>>(), [&name("fe-a")]);
+    assert_eq!(w.hub.frontends_below(FrontendLevel::SECOND).collect::<Vec<_>>(), [&name("fe-a")]);
     put(&mut w, [1]);
     legacy_hello(&mut w, 2, position);
     legacy_hello(&mut w, 3, None);

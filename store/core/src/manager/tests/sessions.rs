@@ -1,6 +1,7 @@
 //! Opening, resuming, superseding and refusing sessions.
 
 use super::world::{World, acked_batches, entries, events, id, name, network, with_standalone};
+use leasehold_proto::frontend_level::FrontendLevel;
 use leasehold_proto::session::{FromStore, Hello, RefusalReason, StoreEvent, ToStore};
 use leasehold_proto::types::{Epoch, LogIndex};
 use std::time::Duration;
@@ -254,7 +255,7 @@ fn a_session_that_never_loaded_cannot_resume_its_stream() {
         resume_index: LogIndex(3),
         loaded: false,
         host: None,
-        supports_hosts: true,
+        level: FrontendLevel::CURRENT,
     };
     w.send(id(2), ToStore::Hello(hello));
     let welcome = w.welcome(id(2));

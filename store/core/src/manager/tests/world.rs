@@ -2,6 +2,7 @@
 
 use crate::machine::{Bootstrap, Command, CommandBatch, Machine};
 use crate::manager::{ConnectionId, LeaderClock, ManagerOutput, ManagerSettings, SessionManager, Token};
+use leasehold_proto::frontend_level::FrontendLevel;
 use leasehold_proto::lease::{LeaseUpdate, UpdateKind};
 use leasehold_proto::session::{
     FromStore, Heartbeat, Hello, RangeRequest, SessionBatch, StoreEvent, StreamEntry, ToStore, Welcome,
@@ -197,7 +198,7 @@ impl World {
                 resume_index,
                 loaded: resume.is_some(),
                 host: None,
-                supports_hosts: true,
+                level: FrontendLevel::CURRENT,
             }),
         );
     }

@@ -6,6 +6,7 @@ use crate::engine::leases::dirty::DirtyQueue;
 use crate::engine::leases::own_network::OwnNetwork;
 use crate::engine::leases::ranges::Ranges;
 use crate::engine::settings::Limits;
+use leasehold_proto::frontend_level::FrontendLevel;
 use leasehold_proto::network::Network;
 use leasehold_proto::pool::Pool;
 use leasehold_proto::sabotage::{Mechanism, is_off};
@@ -25,7 +26,7 @@ impl Session {
                 resume_epoch: self.epoch,
                 resume_index: self.events.read,
                 loaded: self.is_loaded(),
-                supports_hosts: true,
+                level: FrontendLevel::CURRENT,
                 host: self.host,
             }));
         }
