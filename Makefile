@@ -127,16 +127,16 @@ bench-parts: build ## one message, one update, an avalanche, latency without the
 	"$(RELEASE)" bench avalanche --runs 3
 	$(MEASURE) latency::
 
-moving: build ## migrate from Kea and dhcpd, and back (MOVED_LEASES=100000)
-	@$(SETUP) moving
+bench-migration: build ## migrate from Kea and dhcpd, and back (MOVED_LEASES=100000)
+	@$(SETUP) migration
 	LEASEHOLD_MOVED_LEASES=$(MOVED_LEASES) $(MEASURE) migration:: with_postgresql
 	@# Kea is too slow with MariaDB to assign so many leases.
 	$(MEASURE) with_mysql
 
-neighbours: system-packages build ## DNS updates, leasequery and routes
+bench-integrations: system-packages build ## DNS updates, leasequery and routes
 	$(MEASURE) integrations::
 
-administering: system-packages build ## membership changes under load, paging, watches, doctor
+bench-admin: system-packages build ## membership changes under load, paging, watches, doctor
 	LEASEHOLD_MEMBERSHIP_RATE=2000 LEASEHOLD_PAGED_LEASES=1000000 LEASEHOLD_LEADERS_KILLED=10 \
 		$(MEASURE) api:: membership:: doctor:: --skip on_demand
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Installs the system packages for building and for the given task. Without root or sudo, prints the command to run.
-# Usage: scripts/build/setup.sh [missing] [test-system | console | browser | alerts | bench | moving | deb | package-test]; `missing` only lists them.
+# Usage: scripts/build/setup.sh [missing] [test-system | console | browser | alerts | bench | migration | deb | package-test]; `missing` only lists them.
 set -euo pipefail
 list_only=false
 if [ "${1:-}" = missing ]; then list_only=true; shift; fi
@@ -56,7 +56,7 @@ if [ "${1:-}" = bench ]; then
     need nftables "command -v nft"
     need postgresql "compgen -G '/usr/lib/postgresql/*/bin/postgres'"
 fi
-if [ "${1:-}" = moving ]; then
+if [ "${1:-}" = migration ]; then
     need iproute2 "command -v ip"
     need postgresql "compgen -G '/usr/lib/postgresql/*/bin/postgres'"
     need mariadb-server-core "test -x /usr/sbin/mariadbd"

@@ -30,4 +30,3 @@ pub use config::{StartError, StoreConfig};
 pub use dns::KeysError;
 pub use metrics::{ClusterMetrics, NodeHealth, PartnerMetrics, StoreMetrics};
 pub use node::{StopReason, StoreHandle, StoreProcess};
-pub use service::redirect::LEADER_METADATA;

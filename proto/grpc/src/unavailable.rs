@@ -3,6 +3,9 @@
 use tonic::Status;
 use tonic::metadata::AsciiMetadataValue;
 
+/// The metadata key that carries the leader's address in a redirect.
+pub const LEADER_METADATA: &str = "leasehold-leader";
+
 const METADATA_KEY: &str = "leasehold-reason";
 
 // Releases up to 0.2.0 neither send nor read the code, and rely on these phrases. The store's messages must keep them, or

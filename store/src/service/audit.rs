@@ -8,10 +8,10 @@ use std::sync::Arc;
 
 use leasehold_proto::v1::{AuditRecord, ChangeHostsAnswer};
 use leasehold_proto_grpc::identity::{Caller, PeerInfo, Role, require_role};
+use leasehold_proto_grpc::unavailable::LEADER_METADATA;
 use tonic::codegen::http;
 use tonic::{Code, Request, Response, Status};
 
-use super::redirect::LEADER_METADATA;
 use crate::clock;
 use crate::replica::{Replica, SharedReplica, lock};
 

@@ -1,11 +1,9 @@
 //! Redirects a caller to the leader.
 
+use leasehold_proto_grpc::unavailable::LEADER_METADATA;
 use leasehold_store_raft::NodeAddress;
 use tonic::Status;
 use tonic::metadata::AsciiMetadataValue;
-
-/// The metadata key that carries the leader's address in a redirect.
-pub const LEADER_METADATA: &str = "leasehold-leader";
 
 /// A redirect, with the leader's address in the metadata.
 pub(super) fn not_leader(leader: &NodeAddress) -> Status {

@@ -14,6 +14,7 @@ use leasehold_common::progress;
 use leasehold_proto_grpc::feed::Feed;
 use leasehold_proto_grpc::services::admin_client::AdminClient;
 use leasehold_proto_grpc::tls::{ExpectedServer, Security, TlsError, channel, connector, endpoint};
+use leasehold_proto_grpc::unavailable::LEADER_METADATA;
 use tokio::task::JoinSet;
 use tonic::transport::Channel;
 use tonic::{Code, Response, Status};
@@ -29,9 +30,6 @@ const REDIRECTS_MAX: usize = 4;
 /// How long a command keeps retrying during an election.
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(8);
 const ELECTION_PAUSE: Duration = Duration::from_millis(200);
-
-/// The gRPC metadata key for the leader's address.
-pub const LEADER_METADATA: &str = "leasehold-leader";
 
 /// Why a request to the store failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

@@ -8,7 +8,7 @@ mod pages;
 mod retry;
 mod watcher;
 
-pub use access::{AdminError, CALL_TIMEOUT, LEADER_METADATA, StoreAccess};
+pub use access::{AdminError, CALL_TIMEOUT, StoreAccess};
 pub use arguments::{ProfileSource, StoreArguments};
 pub(crate) use contexts::CONTEXT_ENV;
 pub use contexts::Contexts;

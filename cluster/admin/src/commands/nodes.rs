@@ -12,11 +12,12 @@ use leasehold_common::table::{dash_if_empty, table, text, yes_no};
 use leasehold_config::address::peer_address;
 use leasehold_proto::v1;
 use leasehold_proto_grpc::services::members_client::MembersClient;
+use leasehold_proto_grpc::unavailable::LEADER_METADATA;
 use serde::Serialize;
 use tonic::transport::Channel;
 use tonic::{Response, Status};
 
-use crate::client::{AdminError, LEADER_METADATA, Poller, StoreAccess, retry_during_election};
+use crate::client::{AdminError, Poller, StoreAccess, retry_during_election};
 use crate::confirm;
 use crate::options::GlobalOptions;
 use crate::selectors::hint_if;

@@ -7,12 +7,11 @@ use std::sync::{Arc, Mutex};
 use leasehold_proto::v1;
 use leasehold_proto::v1::reconfigure_request::Whom;
 use leasehold_proto_grpc::services::admin_server::{Admin, AdminServer};
+use leasehold_proto_grpc::unavailable::LEADER_METADATA;
 use tokio::net::TcpListener;
 use tokio_stream::wrappers::TcpListenerStream;
 use tokio_stream::{Iter, Stream};
 use tonic::{Request, Response, Status};
-
-use crate::client::LEADER_METADATA;
 
 /// Accepts writes, or redirects them to `leader`.
 #[derive(Default)]

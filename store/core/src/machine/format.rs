@@ -24,14 +24,14 @@ pub(crate) const FORMAT_TIMES_BOUNDED: u32 = 3;
 pub(crate) const FORMAT_FREE_BOUNDED: u32 = 3;
 
 /// Since this format, links and relationships keep their identity when removed and added again.
-pub(crate) const FORMAT_NAMES_KEPT: u32 = 3;
+pub(crate) const FORMAT_STABLE_IDS: u32 = 3;
 
 /// Since this format, generated server DUIDs are 10 bytes long instead of 18.
 pub(crate) const FORMAT_SHORT_DUIDS: u32 = 3;
 
 /// Since this format, a registration lasts as long as the client registered it for, and its address may lie in the
 /// client's own delegated prefix.
-pub(crate) const FORMAT_AS_REGISTERED: u32 = 3;
+pub(crate) const FORMAT_REGISTRATION_LIFETIMES: u32 = 3;
 
 /// Since this format, a session may request a specific range, or ranges only as a reserve. Its partner is asked to
 /// return as many ranges as the session needs.
@@ -46,7 +46,7 @@ pub(crate) const FORMAT_VERSIONS_KEPT: u32 = 3;
 
 /// Since this format, lowered timing margins take effect after a wait, and a session that is proven terminated or
 /// evicted does not block a lease for an `acked_until` acknowledged later.
-pub(crate) const FORMAT_WAITS_END: u32 = 3;
+pub(crate) const FORMAT_BOUNDED_WAITS: u32 = 3;
 
 /// Since this format, an address returns to quarantine if a promise for it is reported after the quarantine ended.
 pub(crate) const FORMAT_QUARANTINE_RESUMES: u32 = 3;

@@ -4,7 +4,7 @@
 
 use super::Machine;
 use crate::machine::command::{Command, CommandBatch};
-use crate::machine::format::{FORMAT_LEASES_FOLLOW, FORMAT_WAITS_END};
+use crate::machine::format::{FORMAT_BOUNDED_WAITS, FORMAT_LEASES_FOLLOW};
 use crate::machine::outcome::{Applied, Audience, Change, Outcome};
 use crate::machine::rules::hosts::{edit, fixed_leases};
 use crate::machine::rules::import::{self, Import, import_result};
@@ -147,7 +147,7 @@ impl Machine {
         }
         if let Some(session) = self.sessions.get_mut(epoch) {
             session.applied_sequence = applied.max(batch.sequence);
-            if session.superseded_by.is_some() && self.cluster.format >= FORMAT_WAITS_END {
+            if session.superseded_by.is_some() && self.cluster.format >= FORMAT_BOUNDED_WAITS {
                 session.last_batch_at = self.cluster.time;
             }
         }

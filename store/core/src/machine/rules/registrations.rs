@@ -14,7 +14,7 @@
 
 use super::changes::{record_registration, record_registration_end};
 use super::membership::link_concerns;
-use crate::machine::format::FORMAT_AS_REGISTERED;
+use crate::machine::format::FORMAT_REGISTRATION_LIFETIMES;
 use crate::machine::outcome::{Applied, Audience};
 use crate::machine::tables::{
     Activity, Cluster, LeaseTable, PoolTable, RegistrationTable, SessionTable, Timer, Timers,
@@ -76,7 +76,7 @@ impl Registrar<'_> {
             self.cluster.network.as_ref().and_then(|n| n.link(update.link)).filter(|l| l.register_addresses);
         link.is_some_and(|link| match self.leases.covering(update.address) {
             Some(lease) if lease.state != LeaseState::Free => {
-                self.cluster.format >= FORMAT_AS_REGISTERED
+                self.cluster.format >= FORMAT_REGISTRATION_LIFETIMES
                     && lease.state == LeaseState::Active
                     && lease.is_prefix_of(update.link, &update.duid)
             }
@@ -90,7 +90,7 @@ impl Registrar<'_> {
         }
         self.cancel_registration_timer(update.address);
         let recorded = self.registrations.get(&update.address).filter(|r| r.duid == update.duid);
-        let as_reported = self.cluster.format >= FORMAT_AS_REGISTERED;
+        let as_reported = self.cluster.format >= FORMAT_REGISTRATION_LIFETIMES;
         let bound = if as_reported { ClusterTime::NEVER } else { self.cluster.time + LEGACY_LIFETIME_MAX };
         let mut valid_until = update.valid_until.min(bound);
         let mut since = self.cluster.time;
@@ -135,7 +135,8 @@ impl Registrar<'_> {
     /// Ends the registrations covered by a lease that was created or freed. A client keeps those in its own prefix
     /// while the lease is active.
     pub(crate) fn end_registrations_in(&mut self, lease: &Lease, out: &mut Applied) {
-        let keeps_own = lease.state == LeaseState::Active && self.cluster.format >= FORMAT_AS_REGISTERED;
+        let keeps_own =
+            lease.state == LeaseState::Active && self.cluster.format >= FORMAT_REGISTRATION_LIFETIMES;
         let prefix = lease.prefix;
         let covered = self.registrations.range(prefix.bits()..=prefix.last_bits());
         let others = covered.filter(|(_, r)| !(keeps_own && lease.is_prefix_of(r.link, &r.duid)));
@@ -148,7 +149,7 @@ impl Registrar<'_> {
     /// steps. This lets an operator clear infinite registrations.
     pub(crate) fn close_registrations(&mut self) {
         let Some(network) =
-            self.cluster.network.clone().filter(|_| self.cluster.format >= FORMAT_AS_REGISTERED)
+            self.cluster.network.clone().filter(|_| self.cluster.format >= FORMAT_REGISTRATION_LIFETIMES)
         else {
             return;
         };

@@ -1,4 +1,4 @@
-//! DNS updates, leasequery and route export during failures. `make neighbours` prints the measurements.
+//! DNS updates, leasequery and route export during failures. `make bench-integrations` prints the measurements.
 
 mod clients;
 mod dns_server;

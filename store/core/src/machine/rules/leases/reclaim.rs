@@ -5,7 +5,7 @@
 //! session's full expiry.
 
 use super::writer::{LeaseWriter, stamp};
-use crate::machine::format::{FORMAT_AS_REGISTERED, FORMAT_FREE_BOUNDED, STEP_MAX};
+use crate::machine::format::{FORMAT_FREE_BOUNDED, FORMAT_REGISTRATION_LIFETIMES, STEP_MAX};
 use crate::machine::outcome::{Applied, Audience};
 use crate::machine::rules::deadlines::leases::{active_watermark, blocked_until, may_free};
 use crate::machine::rules::ranges::grants::replace_range;
@@ -102,7 +102,7 @@ impl Reclaimer<'_> {
         }
         stamp(self.cluster, &mut freed, Epoch::NONE);
         self.activity.counters.freed += 1;
-        if freed.binding.kind == IaKind::Pd && self.cluster.format >= FORMAT_AS_REGISTERED {
+        if freed.binding.kind == IaKind::Pd && self.cluster.format >= FORMAT_REGISTRATION_LIFETIMES {
             self.registrar().end_registrations_in(&freed, out);
         }
         let shared = Arc::new(freed.clone());

@@ -10,7 +10,7 @@
 
 use super::reshape::{reshape, retire, same_generation};
 use super::successors::prepare_successors;
-use crate::machine::format::{FORMAT_LEASES_FOLLOW, FORMAT_NAMES_KEPT, FORMAT_SHORT_DUIDS};
+use crate::machine::format::{FORMAT_LEASES_FOLLOW, FORMAT_SHORT_DUIDS, FORMAT_STABLE_IDS};
 use crate::machine::outcome::{NetworkRefusal, invalid};
 use crate::machine::rules::ranges::granted_before::refresh_former_grants;
 use crate::machine::tables::{Cluster, LeaseTable, PoolState, PoolTable, RangeTable, SessionTable};
@@ -94,7 +94,7 @@ pub(crate) fn assign_ids(
 fn former_link(cluster: &Cluster, pools: &PoolTable, name: &str) -> Option<u32> {
     let on_link = |state: &&PoolState| state.retired.is_some() && state.wire.link == name;
     let ids = pools.values().filter(on_link).map(|state| state.pool.link.0);
-    ids.max().filter(|_| cluster.format >= FORMAT_NAMES_KEPT)
+    ids.max().filter(|_| cluster.format >= FORMAT_STABLE_IDS)
 }
 
 /// The id and server DUID of a removed relationship.
@@ -134,7 +134,7 @@ pub(crate) fn update_members(cluster: &Cluster, sessions: &mut SessionTable, net
     for id in ids {
         let now = partners.remove(&id).unwrap_or_default();
         let mut members = sessions.relationships.get(&id).cloned().unwrap_or_default();
-        if cluster.format >= FORMAT_NAMES_KEPT {
+        if cluster.format >= FORMAT_STABLE_IDS {
             let old = cluster.network.as_ref().and_then(|old| old.relationship(id));
             members.former = match old {
                 _ if !now.is_empty() => None,

@@ -3,7 +3,7 @@
 //! An increase applies immediately. A decrease applies once every Reply sent under the larger value has run out
 //! (docs/design/safety.md#lowering-timing-settings).
 
-use crate::machine::format::FORMAT_WAITS_END;
+use crate::machine::format::FORMAT_BOUNDED_WAITS;
 use crate::machine::rules::deadlines::fixed::max_fixed_expiry_from_now;
 use crate::machine::tables::{
     Cluster, LeaseTable, Margins, PendingDecrease, PoolTable, ReservationTable, SessionTable,
@@ -21,7 +21,7 @@ pub(crate) fn lower_margins(
     reservations: &ReservationTable,
 ) -> bool {
     let Some(configured) = cluster.network.as_ref().map(|network| network.timing) else { return false };
-    if configured == cluster.timing() || cluster.format < FORMAT_WAITS_END || cluster.restoring {
+    if configured == cluster.timing() || cluster.format < FORMAT_BOUNDED_WAITS || cluster.restoring {
         return false;
     }
     let mut decrease = cluster.margins.decrease.unwrap_or_else(|| PendingDecrease {

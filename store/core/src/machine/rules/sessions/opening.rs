@@ -2,7 +2,7 @@
 //! the previous one's autonomy.
 
 use super::lifecycle::SessionWriter;
-use crate::machine::format::FORMAT_WAITS_END;
+use crate::machine::format::FORMAT_BOUNDED_WAITS;
 use crate::machine::outcome::{Applied, Audience, Outcome};
 use crate::machine::rules::ranges::ownership::{close_ranges_of, release_ranges_of};
 use crate::machine::tables::Session;
@@ -62,7 +62,7 @@ fn apply_host_proof(writer: &mut SessionWriter<'_>, by: Epoch, host: HostProof) 
         })
         .map(|(epoch, _)| *epoch)
         .collect();
-    let known = (writer.cluster.format >= FORMAT_WAITS_END).then(|| writer.leases.acked_until_max());
+    let known = (writer.cluster.format >= FORMAT_BOUNDED_WAITS).then(|| writer.leases.acked_until_max());
     for epoch in terminated {
         if let Some(session) = writer.sessions.get_mut(epoch) {
             session.proven_terminated = Some(time);
