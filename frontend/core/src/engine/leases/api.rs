@@ -36,6 +36,7 @@ impl Eq for IaRef<'_> {}
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct KnownLease {
     pub prefix: Prefix,
+    pub kind: IaKind,
     /// The pool generation of the lease.
     pub pool: PoolId,
     /// Only an Active lease can be extended.

@@ -112,14 +112,14 @@ pub(crate) fn held<'k>(
 pub(crate) fn is_held(cx: &Context<'_, '_>, lease: &KnownLease) -> bool {
     lease.state == LeaseState::Active
         && cx.answers_for(lease)
-        && !cx.is_off_link(lease.prefix)
+        && !cx.is_off_link(lease.kind, lease.prefix)
         && !lease.is_reserved
 }
 
 /// Counts the binding's Active leases that cannot be used here. New leases replace them.
 pub(super) fn count_unusable(cx: &Context<'_, '_>, known: &[KnownLease]) -> usize {
     let is_unusable = |lease: &&KnownLease| {
-        lease.state == LeaseState::Active && (cx.is_off_link(lease.prefix) || lease.is_reserved)
+        lease.state == LeaseState::Active && (cx.is_off_link(lease.kind, lease.prefix) || lease.is_reserved)
     };
     known.iter().filter(is_unusable).count()
 }

@@ -16,7 +16,7 @@ pub(super) fn answer(cx: &Context<'_, '_>) -> Result<Plan, Discard> {
     }
     let mut status = None;
     for prefix in cx.message.ias_of(IaKind::Na).flat_map(listed_prefixes).chain(temporary_addresses(cx)) {
-        if cx.is_off_link(prefix) {
+        if cx.is_off_link(IaKind::Na, prefix) {
             defer_first_copy(cx)?;
             status = Some(Status::NOT_ON_LINK);
             break;

@@ -143,9 +143,9 @@ impl<'a> Context<'a, '_> {
         self.relay?.link_level().map(|level| level.header.link_address.to_bits())
     }
 
-    /// Whether an address is inappropriate for this link.
-    pub(super) fn is_off_link(&self, prefix: Prefix) -> bool {
-        self.link.is_off_link(prefix)
+    /// Whether an address is inappropriate for this link. A delegated prefix never is, even with length 128.
+    pub(super) fn is_off_link(&self, kind: IaKind, prefix: Prefix) -> bool {
+        kind == IaKind::Na && self.link.is_off_link(prefix)
     }
 
     /// Whether a pool is restricted to classes that this client is not in. A client with a lease from it has left

@@ -44,7 +44,7 @@ fn answer_host(
 ) -> Option<IaAnswer> {
     let (ia_ref, listed) = (cx.ia_ref(ia), distinct_prefixes(ia));
     let rebinds = cx.message.kind == MessageKind::Rebind;
-    if rebinds && defers_to_other_servers(cx, leases, &listed) {
+    if rebinds && defers_to_other_servers(cx, leases, ia.kind, &listed) {
         return None;
     }
     let mut answer = IaAnswer::new(ia);
@@ -98,7 +98,7 @@ fn answer_host(
             |prefix: &Prefix| is_up_to_date(leases) || leases.records().has_record_of(ia_ref, *prefix);
         let others = listed.into_iter().filter(|prefix| !host.fixed.contains(prefix));
         // A Rebind may list leases of another server, which must not be withdrawn (SV-344).
-        let others = others.filter(|prefix| !rebinds || !is_foreign(cx, leases, *prefix));
+        let others = others.filter(|prefix| !rebinds || !is_foreign(cx, leases, ia.kind, *prefix));
         others.filter(is_known).for_each(|prefix| answer.withdraw(prefix));
     }
     Some(answer)
@@ -124,7 +124,9 @@ pub(super) fn is_up_to_date(leases: &Leases) -> bool {
 fn prefixes_for(cx: &Context<'_, '_>, host: &Host, ia: &Ia<'_>) -> Prefixes {
     let ias = || cx.message.ias_of(ia.kind);
     let fixed = host.fixed.iter().copied().filter(|prefix| {
-        prefix.kind() == ia.kind && !cx.is_off_link(*prefix) && super::exclude::is_assignable(cx, *prefix)
+        prefix.kind() == ia.kind
+            && !cx.is_off_link(ia.kind, *prefix)
+            && super::exclude::is_assignable(cx, *prefix)
     });
     let listed_in =
         |prefix| ias().find(|ia| listed_prefixes(ia).any(|listed| listed == prefix)).map(|ia| ia.iaid);

@@ -65,14 +65,14 @@ pub(super) fn classify(
     }
     // An off-link address is useless here, whatever its origin (SV-332). A disconnected frontend cannot be sure,
     // because the link may have gained a prefix.
-    if cx.is_off_link(prefix) && leases.session().is_replay_complete() {
+    if cx.is_off_link(ia.kind, prefix) && leases.session().is_replay_complete() {
         return ListedLease::NotTheirs;
     }
     // Treat a free lease as unrecorded. If its pool was removed, no frontend can have promised it.
     if record.is_some_and(|record| record.state != LeaseState::Free) {
         return ListedLease::Recorded;
     }
-    if cx.is_off_link(prefix) {
+    if cx.is_off_link(ia.kind, prefix) {
         let has_another = known.iter().any(|lease| is_held(cx, lease));
         return if has_another {
             ListedLease::Skipped

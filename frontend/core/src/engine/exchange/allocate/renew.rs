@@ -191,7 +191,8 @@ fn move_between_classes(
     // The pool may have moved to another logical server of this frontend, while the client still addresses the old one.
     let is_in_use = |lease: &KnownLease| {
         let is_listed = lease.state == LeaseState::Active && listed.contains(&lease.prefix);
-        is_held(cx, lease) || is_listed && cx.answers_for_listed(lease) && !cx.is_off_link(lease.prefix)
+        is_held(cx, lease)
+            || is_listed && cx.answers_for_listed(lease) && !cx.is_off_link(lease.kind, lease.prefix)
     };
     let is_disallowed = |lease: &&KnownLease| {
         cx.is_excluded_from(lease.pool)

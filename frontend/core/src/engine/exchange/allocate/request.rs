@@ -23,7 +23,8 @@ pub(super) fn answer(cx: &Context<'_, '_>, leases: &mut Leases) -> Result<Plan, 
     let mut plan = Plan::reply();
     // In a Solicit the address is only a hint. After NotOnLink, dhcpcd would repeat its Solicit forever.
     let is_request = cx.message.kind == MessageKind::Request;
-    let is_off_link = |ia: &Ia<'_>| is_request && listed_prefixes(ia).any(|prefix| cx.is_off_link(prefix));
+    let is_off_link =
+        |ia: &Ia<'_>| is_request && listed_prefixes(ia).any(|prefix| cx.is_off_link(ia.kind, prefix));
     if cx.may_be_stale && cx.message.ias.iter().any(is_off_link) {
         defer_first_copy(cx)?;
     }

@@ -329,3 +329,17 @@ fn sv_106_sec_09_client_and_relay_strings_are_never_printed_raw() {
         }
     }
 }
+
+#[test]
+fn sv_311_a_delegated_prefix_of_length_128_is_not_off_link() {
+    let mut wire = unlimited_network();
+    let pool = &mut wire.pools[1];
+    (pool.length_bits, pool.last) = (128, prefix("2001:db8:8000::ff").ip().octets().to_vec());
+    let mut fx = Fixture::with("fe-a", wire);
+    let offered = fx.send(Msg::solicit().pd(1, &[])).unwrap().pd().one();
+    for message in [Msg::request(), Msg::renew(), Msg::rebind()] {
+        assert_eq!(fx.send(message.pd(1, &[&format!("{offered}/128")])).unwrap().pd().one(), offered);
+        fx.commit();
+    }
+    assert_eq!(fx.send(Msg::solicit().pd(1, &[])).unwrap().pd().one(), offered);
+}

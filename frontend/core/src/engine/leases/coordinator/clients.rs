@@ -140,7 +140,7 @@ impl Leases {
         let is_same = |record: &&Record| record.is_synced() && (extra.is_none() || record.extra() == extra);
         // A promise is acknowledged beyond its expiry. An imported lease has had no promise yet, so its renewal must
         // be reported.
-        let known = self.table.records().get(at).filter(is_same)?.known();
+        let known = self.table.records().get(at).filter(is_same)?.known(ia.kind);
         let until = Some(known.valid_until).filter(|until| *until < known.acked_until)?;
         let valid =
             Lifetime::from_duration_floor(until.saturating_since(self.session.cluster_time_at_most(now)?));
@@ -170,7 +170,7 @@ impl Leases {
             .get(at)
             .filter(|r| r.state() == LeaseState::Active && self.blocks_reuse(r))?;
         let now_at_most = self.session.cluster_time_at_most(now)?;
-        let known = record.known();
+        let known = record.known(ia.kind);
         let mut left = known.valid_until.saturating_since(now_at_most);
         let uncapped = Lifetime::from_duration_floor(left);
         // R4: an imported lease can outlast this session's full expiry, after which the store frees it if it has ended.

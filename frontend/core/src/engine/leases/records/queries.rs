@@ -25,12 +25,10 @@ impl Records {
     pub(crate) fn leases_of(&self, ia: IaRef<'_>, out: &mut SmallVec<[KnownLease; 2]>) {
         out.clear();
         let (held, free) = self.held_and_free(ia);
-        out.extend(
-            held.chain(free).map(|record| KnownLease {
-                is_reserved: self.is_reserved(record.prefix()),
-                ..record.known()
-            }),
-        );
+        out.extend(held.chain(free).map(|record| KnownLease {
+            is_reserved: self.is_reserved(record.prefix()),
+            ..record.known(ia.kind)
+        }));
         out.sort_unstable_by_key(|known| known.prefix);
     }
 
@@ -44,7 +42,7 @@ impl Records {
     ) -> impl Iterator<Item = (&BindingKey, KnownLease)> {
         let held = self.held_by_client(link, duid, client_hash);
         held.filter(|(_, record)| record.state() == LeaseState::Active)
-            .map(|(key, record)| (key, record.known()))
+            .map(|(key, record)| (key, record.known(key.kind)))
     }
 
     /// The current or most recent binding of an address or prefix, and the state of its lease.

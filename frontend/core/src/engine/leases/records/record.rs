@@ -8,7 +8,7 @@ use crate::engine::leases::api::KnownLease;
 use leasehold_proto::lease::{LeaseExtra, LeaseState, LeaseUpdate, UpdateKind};
 use leasehold_proto::lifetimes::Promise;
 use leasehold_proto::time::{ClusterTime, Lifetime};
-use leasehold_proto::types::{BindingKey, LogIndex, PoolId, Prefix};
+use leasehold_proto::types::{BindingKey, IaKind, LogIndex, PoolId, Prefix};
 
 /// This frontend's view of an address or prefix.
 pub(in crate::engine::leases) struct Record {
@@ -85,6 +85,10 @@ impl Record {
         self.version
     }
 
+    pub(in crate::engine::leases) fn valid_until(&self) -> ClusterTime {
+        self.valid_until
+    }
+
     pub(in crate::engine::leases) fn acked_until(&self) -> ClusterTime {
         self.acked_until
     }
@@ -94,11 +98,12 @@ impl Record {
         self.contact
     }
 
-    pub(in crate::engine::leases) fn known(&self) -> KnownLease {
+    pub(in crate::engine::leases) fn known(&self, kind: IaKind) -> KnownLease {
         // To the client that refused it, the address appears quarantined.
         let is_refused = self.usage == LeaseUse::Refused && self.state.awaits_freeing();
         KnownLease {
             prefix: self.prefix(),
+            kind,
             pool: self.pool,
             state: if is_refused { LeaseState::Abandoned } else { self.state },
             valid_until: self.valid_until,

@@ -87,7 +87,7 @@ impl LeaseTable {
             let is_obsolete = self.records.get(at).is_some_and(|record| {
                 record.is_synced()
                     && self.network.pool(record.pool()).is_none()
-                    && record.known().valid_until + FOREIGN_RETENTION < cluster_now
+                    && record.valid_until() + FOREIGN_RETENTION < cluster_now
             });
             if is_obsolete {
                 self.drop_record(at);
