@@ -3,7 +3,7 @@
 use std::borrow::Borrow;
 use std::sync::Arc;
 
-/// A key field, in ascending order of precedence. If two hosts match a message, the one with the later field wins.
+/// A key field. If two hosts match a message, the one with the later field up to `Duid` wins. `Iaid` breaks ties.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum KeyField {
     /// The name of the link.
@@ -18,6 +18,10 @@ pub enum KeyField {
     LinkLayer,
     /// The client's DUID.
     Duid,
+    /// The IAID, big-endian.
+    Iaid,
+    /// Alternatives to `LinkLayer`, concatenated. Each has the same length as that field.
+    OtherLinkLayers,
 }
 
 impl KeyField {
@@ -29,7 +33,7 @@ impl KeyField {
 }
 
 /// A value for each [`KeyField`], in their order. An empty value means that the field is absent.
-pub type KeyFields<'a> = [&'a [u8]; 6];
+pub type KeyFields<'a> = [&'a [u8]; 8];
 
 /// The shape, then length and value of each field that is present. Keys are stored on disk, so this form must not
 /// change.
@@ -41,19 +45,56 @@ impl HostKey {
     /// address without the type, or empty if unknown.
     #[must_use]
     pub fn matches(&self, client: &crate::types::Duid, hardware: &[u8]) -> Option<bool> {
-        let [_, port @ .., link_layer, duid] = self.fields();
-        let (client, address) = (client.as_bytes(), link_layer.get(2..));
+        let [_, port @ .., link_layer, duid, _, _] = self.fields();
+        let (client, addresses) =
+            (client.as_bytes(), || self.link_layers().filter_map(|typed| typed.get(2..)));
         let is_in_duid =
-            address.is_some_and(|address| matches!(client, [0, 1 | 3, ..]) && client.ends_with(address));
+            matches!(client, [0, 1 | 3, ..]) && addresses().any(|address| client.ends_with(address));
         let is_machine = if !duid.is_empty() {
             duid == client
-        } else if hardware.is_empty() {
+        } else if hardware.is_empty() || link_layer.is_empty() {
             is_in_duid.then_some(true)?
         } else {
             // A cloned machine shares its DUID with the original. Only relay data can distinguish them.
-            Some(address? == hardware).filter(|is_same| *is_same || !is_in_duid)?
+            Some(addresses().any(|address| address == hardware)).filter(|is_same| *is_same || !is_in_duid)?
         };
         (!is_machine || port.iter().all(|field| field.is_empty())).then_some(is_machine)
+    }
+
+    /// The host's link-layer addresses, each with its hardware type.
+    pub fn link_layers(&self) -> impl Iterator<Item = &[u8]> {
+        let [.., first, _, _, others] = self.fields();
+        [first, others].into_iter().flat_map(move |field| field.chunks(first.len().max(1)))
+    }
+
+    #[must_use]
+    pub fn has_several_link_layers(&self) -> bool {
+        KeyField::OtherLinkLayers.is_in(self.shape())
+    }
+
+    /// The keys under which the host is indexed: this one and, if it has several link-layer addresses, one for each.
+    /// No two hosts may share any of them.
+    pub fn variants(&self) -> impl Iterator<Item = Self> {
+        let several = self.has_several_link_layers().then(|| self.link_layers());
+        std::iter::once(self.clone()).chain(several.into_iter().flatten().map(|link_layer| {
+            let mut fields = self.fields();
+            fields[KeyField::LinkLayer as usize] = link_layer;
+            fields[KeyField::OtherLinkLayers as usize] = &[];
+            Self::new(&fields)
+        }))
+    }
+
+    #[must_use]
+    #[inline]
+    pub fn iaid(&self) -> Option<u32> {
+        let field = KeyField::Iaid.is_in(self.shape()).then(|| self.fields()[KeyField::Iaid as usize])?;
+        field.try_into().ok().map(u32::from_be_bytes)
+    }
+
+    /// Orders shapes by ascending precedence.
+    #[must_use]
+    pub fn precedence(shape: u8) -> u8 {
+        shape.rotate_right(KeyField::Iaid as u32)
     }
 
     /// Maximum field length in bytes.
@@ -136,7 +177,7 @@ mod tests {
 
     #[test]
     fn key_encoding_is_stable_and_round_trips() {
-        let fields: KeyFields<'_> = [b"lan", b"p1", b"", b"s", b"", b""];
+        let fields: KeyFields<'_> = [b"lan", b"p1", b"", b"s", b"", b"", b"", b""];
         let key = HostKey::new(&fields);
         assert_eq!(key.as_bytes(), b"\x0b\x03lan\x02p1\x01s");
         assert_eq!((key.fields(), key.link(), key.is_port()), (fields, "lan", true));

@@ -16,7 +16,7 @@ pub struct Host {
     pub name: Arc<str>,
     /// Matched against client messages.
     pub key: HostKey,
-    /// Its addresses and delegated prefixes.
+    /// Its addresses and delegated prefixes, ending with those that its suffixes currently resolve to.
     pub fixed: Box<[Prefix]>,
     /// `None` if empty, to save memory with millions of hosts.
     settings: Option<Box<HostSettings>>,
@@ -32,6 +32,10 @@ pub struct HostSettings {
     pub lifetimes: LifetimeHint,
     /// Classes that the host belongs to regardless of their tests.
     pub classes: Vec<String>,
+    /// Reserved addresses and prefixes that follow the link when it is renumbered.
+    pub suffixes: Vec<Prefix>,
+    /// How many of [`Host::fixed`] come from `suffixes`.
+    resolved: usize,
 }
 
 static NO_SETTINGS: HostSettings = HostSettings {
@@ -39,6 +43,8 @@ static NO_SETTINGS: HostSettings = HostSettings {
     hostname: String::new(),
     lifetimes: LifetimeHint { preferred: None, valid: None },
     classes: Vec::new(),
+    suffixes: Vec::new(),
+    resolved: 0,
 };
 
 impl Host {
@@ -68,7 +74,10 @@ impl TryFrom<&v1::Host> for Host {
                 valid: lifetime(raw.valid_lifetime_secs),
             },
             classes: raw.classes.clone(),
+            suffixes: raw.suffixes.iter().map(convert::prefix).collect::<Result<_, _>>()?,
+            resolved: raw.resolved.len(),
         };
+        let (iaid, other_link_layers) = (raw.iaid.map(u32::to_be_bytes), raw.other_link_layers.concat());
         let fields: KeyFields<'_> = [
             raw.link.as_bytes(),
             &raw.interface_id,
@@ -76,11 +85,13 @@ impl TryFrom<&v1::Host> for Host {
             &raw.subscriber_id,
             &raw.link_layer,
             &raw.duid,
+            iaid.as_slice().as_flattened(),
+            &other_link_layers,
         ];
         Ok(Self {
             name: raw.name.as_str().into(),
             key: HostKey::new(&fields),
-            fixed: raw.fixed.iter().map(convert::prefix).collect::<Result<_, _>>()?,
+            fixed: raw.fixed.iter().chain(&raw.resolved).map(convert::prefix).collect::<Result<_, _>>()?,
             settings: (settings != NO_SETTINGS).then(|| Box::new(settings)),
         })
     }
@@ -88,8 +99,10 @@ impl TryFrom<&v1::Host> for Host {
 
 impl From<&Host> for v1::Host {
     fn from(host: &Host) -> Self {
-        let HostSettings { options, hostname, lifetimes, classes } = host.settings();
-        let [_, interface_id, remote_id, subscriber_id, link_layer, duid] =
+        let HostSettings { options, hostname, lifetimes, classes, suffixes, resolved } = host.settings();
+        let (fixed, resolved) = host.fixed.split_at(host.fixed.len() - resolved);
+        let to_wire = |prefixes: &[Prefix]| prefixes.iter().map(|prefix| (*prefix).into()).collect();
+        let [_, interface_id, remote_id, subscriber_id, link_layer, duid, ..] =
             host.key.fields().map(<[u8]>::to_vec);
         let options: Vec<_> = options
             .iter()
@@ -103,7 +116,11 @@ impl From<&Host> for v1::Host {
             interface_id,
             remote_id,
             subscriber_id,
-            fixed: host.fixed.iter().map(|prefix| (*prefix).into()).collect(),
+            iaid: host.key.iaid(),
+            other_link_layers: host.key.link_layers().skip(1).map(<[u8]>::to_vec).collect(),
+            fixed: to_wire(fixed),
+            suffixes: to_wire(suffixes),
+            resolved: to_wire(resolved),
             options: (!options.is_empty()).then(|| v1::DhcpOptions { options, ..Default::default() }),
             hostname: hostname.clone(),
             preferred_lifetime_secs: lifetimes.preferred.map_or(0, Lifetime::to_wire),

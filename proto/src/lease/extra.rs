@@ -17,6 +17,7 @@ const HAS_RELAY: u8 = 4;
 const HAS_SOURCE: u8 = 8;
 /// If unset, the peer-address is stored only in the chain, at [`PEER_IN_CHAIN`].
 const HAS_PEER: u8 = 16;
+const HAS_INTERFACE: u8 = 32;
 /// Position of the first Relay-forward's peer-address (RFC 9915 §9).
 const PEER_IN_CHAIN: Range<usize> = 18..34;
 
@@ -66,10 +67,45 @@ impl LeaseExtra {
         self.0.slice.first().is_some_and(|flags| flags & flag != 0)
     }
 
+    #[inline]
+    fn after_interface(&self) -> &[u8] {
+        self.0.slice.get(if self.has(HAS_INTERFACE) { 9 } else { 1 }..).unwrap_or_default()
+    }
+
+    /// Identifies the client interface that has a fixed lease. 0 if unknown.
+    #[must_use]
+    #[inline]
+    pub fn interface(extra: Option<&Self>) -> u64 {
+        let bytes =
+            extra.filter(|extra| extra.has(HAS_INTERFACE)).and_then(|extra| extra.0.slice[1..].first_chunk());
+        bytes.map_or(0, |bytes| u64::from_be_bytes(*bytes))
+    }
+
+    /// `extra` with the interface replaced, or `None` if that leaves no field.
+    #[must_use]
+    #[inline]
+    pub fn with_interface(extra: Option<Self>, interface: u64) -> Option<Self> {
+        if Self::interface(extra.as_ref()) == interface {
+            return extra;
+        }
+        Some(Self::replace_interface(extra.as_ref(), interface)).filter(|extra| extra.has(u8::MAX))
+    }
+
+    fn replace_interface(extra: Option<&Self>, interface: u64) -> Self {
+        let mut bytes = SmallVec::<[u8; 256]>::new();
+        bytes.push(extra.map_or(0, |extra| extra.0.slice[0] & !HAS_INTERFACE));
+        if interface != 0 {
+            bytes[0] |= HAS_INTERFACE;
+            bytes.extend_from_slice(&interface.to_be_bytes());
+        }
+        bytes.extend_from_slice(extra.map(Self::after_interface).unwrap_or_default());
+        Self(ThinArc::from_header_and_slice((), &bytes))
+    }
+
     /// Returns the encoded name and the bytes after it.
     #[inline]
     fn split_at_name(&self) -> Option<(&[u8], &[u8])> {
-        let mut rest = self.0.slice.get(1..)?;
+        let mut rest = self.after_interface();
         let len = if self.has(HAS_NAME) { prost::decode_length_delimiter(&mut rest).ok()? } else { 0 };
         rest.split_at_checked(len)
     }
@@ -113,7 +149,11 @@ impl LeaseExtra {
     /// A copy of `extra`, or an empty value, with the name replaced.
     #[must_use]
     pub fn with_name(extra: Option<&Self>, name: &NameState) -> Self {
-        Self::new(extra.and_then(Self::relay), extra.is_some_and(Self::reconfigure), Some(name))
+        let named = Self::new(extra.and_then(Self::relay), extra.is_some_and(Self::reconfigure), Some(name));
+        match Self::interface(extra) {
+            0 => named,
+            interface => Self::replace_interface(Some(&named), interface),
+        }
     }
 
     /// A copy without the reconfigure flag, for a lease moving to another logical server, whose key the client does
@@ -145,6 +185,7 @@ impl fmt::Debug for LeaseExtra {
             .field("relay", &self.relay())
             .field("reconfigure", &self.reconfigure())
             .field("name", &self.name())
+            .field("interface", &Self::interface(Some(self)))
             .finish()
     }
 }
@@ -173,6 +214,9 @@ mod tests {
                         (relay, reconfigure, &name)
                     );
                     assert_eq!(extra.without_key(), LeaseExtra::new(relay, false, name.as_ref()));
+                    let fixed = LeaseExtra::with_interface(Some(extra.clone()), 7);
+                    let renamed = LeaseExtra::with_name(fixed.as_ref(), &long);
+                    assert_eq!((LeaseExtra::interface(Some(&renamed)), renamed.relay()), (7, relay));
                     assert!(!seen.contains(&extra));
                     seen.push(extra);
                 }

@@ -59,6 +59,7 @@ impl From<&Lease> for v1::Lease {
         Self {
             prefix: Some(lease.prefix.into()),
             pool: lease.pool.0,
+            client_interface: LeaseExtra::interface(lease.extra.as_ref()),
             binding: Some((&lease.binding).into()),
             state: v1::LeaseState::from(lease.state).into(),
             state_since_ms: lease.state_since.as_millis(),
@@ -97,7 +98,10 @@ impl TryFrom<&v1::Lease> for Lease {
             version: LogIndex(raw.version),
             others_version: LogIndex(raw.others_version),
             created: LogIndex(raw.born),
-            extra: extra_from_wire(raw.relay.as_ref(), raw.reconfigure, raw.name.as_ref())?,
+            extra: LeaseExtra::with_interface(
+                extra_from_wire(raw.relay.as_ref(), raw.reconfigure, raw.name.as_ref())?,
+                raw.client_interface,
+            ),
         })
     }
 }
@@ -109,6 +113,7 @@ impl From<&LeaseUpdate> for v1::LeaseUpdate {
             kind: v1::UpdateKind::from(update.kind).into(),
             prefix: Some(update.prefix.into()),
             pool: update.pool.0,
+            client_interface: LeaseExtra::interface(update.extra.as_ref()),
             binding: Some((&update.binding).into()),
             valid_until_ms: update.valid_until.as_millis(),
             preferred_lifetime_secs: update.preferred.to_wire(),
@@ -138,7 +143,10 @@ impl TryFrom<&v1::LeaseUpdate> for LeaseUpdate {
             ack_until: ClusterTime::from_millis(raw.ack_until_ms),
             client_last_contact: ClusterTime::from_millis(raw.client_last_contact_ms),
             base_version: LogIndex(raw.base_version),
-            extra: extra_from_wire(raw.relay.as_ref(), raw.reconfigure, raw.name.as_ref())?,
+            extra: LeaseExtra::with_interface(
+                extra_from_wire(raw.relay.as_ref(), raw.reconfigure, raw.name.as_ref())?,
+                raw.client_interface,
+            ),
         })
     }
 }

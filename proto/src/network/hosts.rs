@@ -1,5 +1,6 @@
 //! Network queries for host reservations: lookup, placement of reserved addresses, and lease terms.
 
+use super::auto::configured_name;
 use super::defaults;
 use super::model::{Link, Network};
 use crate::frontend_level::FrontendLevel;
@@ -8,8 +9,9 @@ use crate::lifetimes::LifetimeHint;
 use crate::lifetimes::Timers;
 use crate::pool::Pool;
 use crate::time::Lifetime;
-use crate::types::{FrontendId, LinkId, Prefix};
+use crate::types::{FrontendId, IaKind, LinkId, Prefix};
 use crate::v1;
+use std::borrow::Cow;
 use std::sync::Arc;
 
 /// Lifetimes and timers of a fixed lease.
@@ -23,6 +25,16 @@ pub struct FixedTerms {
     pub timers: Timers,
     /// The bounds that the store must allow for this lease, whatever the client's classes are.
     pub bounds: FixedBounds,
+}
+
+/// The hosts of a valid network, with `resolved` filled in.
+#[must_use]
+pub fn resolved_hosts(wire: &v1::Network) -> Cow<'_, [v1::Host]> {
+    let has_suffixes = wire.hosts.iter().any(|host| !host.suffixes.is_empty());
+    match has_suffixes.then(|| Network::from_wire(wire)) {
+        Some(Ok(network)) => network.hosts.iter().map(|host| v1::Host::from(host.as_ref())).collect(),
+        _ => Cow::Borrowed(&wire.hosts),
+    }
 }
 
 impl Network {
@@ -96,6 +108,32 @@ impl Network {
 
     fn pools_on(&self, link: LinkId) -> impl Iterator<Item = &Pool> {
         self.indexes.pools_by_link.get(&link).into_iter().flatten().filter_map(|at| self.pools.get(*at))
+    }
+
+    /// The addresses or the prefix that a suffix stands for on a link. Empty if it fits nowhere.
+    #[must_use]
+    pub fn resolve_suffix(&self, link: &Link, suffix: Prefix) -> Vec<Prefix> {
+        let block = if suffix.is_address() { None } else { self.delegated_block(link.id, suffix.len_bits()) };
+        let bases = if suffix.is_address() { &link.prefixes } else { block.as_slice() };
+        let fitting = bases.iter().filter(|base| suffix.last_bits() <= base.last_bits() - base.bits());
+        let mut resolved: Vec<_> = fitting
+            .flat_map(|base| Prefix::new(base.bits() | suffix.bits(), suffix.len_bits().into()))
+            .collect();
+        resolved.sort_unstable();
+        resolved.dedup();
+        resolved
+    }
+
+    /// The smallest prefix that covers the link's first prefix pool. Pools that delegate this length take precedence,
+    /// and among them those that accept new clients.
+    fn delegated_block(&self, link: LinkId, length_bits: u8) -> Option<Prefix> {
+        let pools = || self.pools_on(link).filter(|pool| pool.kind == IaKind::Pd);
+        let pool =
+            pools().min_by_key(|pool| (pool.geometry.length_bits() != length_bits, pool.renew_only))?;
+        let shards = || pools().filter(|shard| configured_name(&shard.name) == configured_name(&pool.name));
+        let first = shards().map(|shard| shard.geometry.first_bits()).min()?;
+        let last = shards().map(|shard| shard.geometry.last_bits()).max()?;
+        Prefix::containing(first, (first ^ last).leading_zeros()).ok()
     }
 
     /// Whether a frontend answers clients of a link. All relationships serve a link without pools.

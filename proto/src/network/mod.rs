@@ -23,6 +23,6 @@ pub use check::stored_pool;
 pub use clients::{Class, ClientTest, LinkSelector};
 pub use defaults::{check_complete, complete, fill_defaults, fill_implicit_defaults};
 pub use error::{Item, NetworkError};
-pub use hosts::FixedTerms;
+pub use hosts::{FixedTerms, resolved_hosts};
 pub use limits::Limits;
 pub use model::{Auto, Link, Network, Relationship};

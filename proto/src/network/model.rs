@@ -228,6 +228,10 @@ impl Indexes {
 
     pub(super) fn add_hosts(&mut self, hosts: &[Arc<Host>]) {
         self.host_names = index_by(hosts, |host| Arc::clone(&host.name));
-        self.host_keys = index_by(hosts, |host| host.key.clone());
+        self.host_keys = hosts
+            .iter()
+            .enumerate()
+            .flat_map(|(at, host)| host.key.variants().map(move |key| (key, at)))
+            .collect();
     }
 }

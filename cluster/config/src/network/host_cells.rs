@@ -10,7 +10,8 @@ use leasehold_proto::v1;
 use toml::Value;
 
 use super::classes::TESTS;
-use super::hosts::{identifier_mut, parse_fixed_address, parse_fixed_prefix};
+use super::hosts::{add_fixed, add_link_layer, identifier_mut, parse_fixed_address, parse_fixed_prefix};
+use super::identity::parse_link_layer;
 use super::location::Locations;
 use super::reader::NetworkReader;
 use super::text::items;
@@ -54,9 +55,22 @@ impl HostNotation {
             "addresses" | "prefixes" => {
                 let parse = if key == "addresses" { parse_fixed_address } else { parse_fixed_prefix };
                 for item in items {
-                    host.fixed.push(parse(item.trim_matches(['[', ']']))?);
+                    add_fixed(host, parse(item.trim_matches(['[', ']']))?);
                 }
             }
+            // Spaces may separate either addresses or the bytes of one address.
+            "link_layer" => match link_layer(text) {
+                Ok(address) => add_link_layer(host, address),
+                Err(error) if items.clone().next().is_none_or(|first| link_layer(first).is_err()) => {
+                    return Err(error);
+                }
+                Err(_) => {
+                    for item in items {
+                        add_link_layer(host, link_layer(item)?);
+                    }
+                }
+            },
+            "iaid" => host.iaid = Some(iaid(text)?),
             "classes" => host.classes.extend(items.map(str::to_lowercase)),
             "preferred_lifetime" => host.preferred_lifetime_secs = seconds(text)?,
             "valid_lifetime" => host.valid_lifetime_secs = seconds(text)?,
@@ -66,13 +80,6 @@ impl HostNotation {
                 let (test, bytes) =
                     test.zip(identifier_mut(host, key)).ok_or("unknown host reservation key")?;
                 *bytes = (test.parse)(text)?;
-                // Spreadsheets treat some addresses as numbers and drop their leading zeros.
-                if key == "link_layer" && !text.contains('/') && bytes.len() != 2 + 6 {
-                    return Err(format!(
-                        "`{text}` is not a 6-byte Ethernet address; correct it, or use TYPE/ADDRESS for \
-                         other hardware types"
-                    ));
-                }
             }
         }
         Ok(())
@@ -103,6 +110,27 @@ impl HostNotation {
     }
 }
 
+fn link_layer(text: &str) -> Result<Vec<u8>, String> {
+    let bytes = parse_link_layer(text)?;
+    // Spreadsheets treat some addresses as numbers and drop their leading zeros.
+    if !text.contains('/') && bytes.len() != 2 + 6 {
+        return Err(format!(
+            "`{text}` is not a 6-byte Ethernet address; correct it, or use TYPE/ADDRESS for other hardware types"
+        ));
+    }
+    Ok(bytes)
+}
+
+/// An IAID in decimal, or in hex as clients print it.
+fn iaid(text: &str) -> Result<u32, String> {
+    let is_bytes = text.split(':').map(str::len).eq([2; 4]);
+    let number = match text.strip_prefix("0x").or(is_bytes.then_some(text)) {
+        Some(hex) => u32::from_str_radix(&hex.replace(':', ""), 16).ok(),
+        None => parse_digits(text.strip_suffix(".0").unwrap_or(text)),
+    };
+    number.ok_or_else(|| format!("`{text}` is not a 32-bit number; use the form 26, 0x1a or 00:00:00:1a"))
+}
+
 /// A lifetime. A bare number means seconds, as in the tables of other servers.
 fn seconds(text: &str) -> Result<u32, String> {
     match parse_digits(text.strip_suffix(".0").unwrap_or(text))
@@ -124,7 +152,9 @@ pub fn host_cell(key: &str, value: &Value) -> String {
             format!("1/{text}")
         }
         (_, Value::String(text)) => text.clone(),
-        (_, Value::Array(items)) => items.iter().filter_map(Value::as_str).collect::<Vec<_>>().join(" "),
+        (_, Value::Array(items)) => {
+            items.iter().map(|item| host_cell(key, item)).collect::<Vec<_>>().join(" ")
+        }
         _ => inline(value),
     }
 }

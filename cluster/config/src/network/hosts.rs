@@ -24,21 +24,35 @@ pub(super) fn identifier_mut<'h>(host: &'h mut v1::Host, key: &str) -> Option<&'
 }
 
 /// Reads one of a host's `addresses`.
-pub(super) fn parse_fixed_address(text: &str) -> Result<v1::Prefix, String> {
+pub(super) fn parse_fixed_address(text: &str) -> Result<Prefix, String> {
     let bare = text.strip_suffix("/128").unwrap_or(text);
     if bare.contains('/') {
         return Err(format!(
             "`{text}` has a prefix length; remove the length, or use `prefixes` for a delegated prefix"
         ));
     }
-    Ok(Prefix::address(parse_ipv6(bare)?).into())
+    Ok(Prefix::address(parse_ipv6(bare)?))
 }
 
 /// Reads one of a host's `prefixes`.
-pub(super) fn parse_fixed_prefix(text: &str) -> Result<v1::Prefix, String> {
+pub(super) fn parse_fixed_prefix(text: &str) -> Result<Prefix, String> {
     match parse_prefix(text)? {
         prefix if prefix.is_address() => Err(format!("`{text}` is a single address; move it to `addresses`")),
-        prefix => Ok(prefix.into()),
+        prefix => Ok(prefix),
+    }
+}
+
+/// Adds an address or prefix to a host. No network uses `::/16`, so a value in it is a suffix.
+pub(super) fn add_fixed(host: &mut v1::Host, prefix: Prefix) {
+    let list = if prefix.ip().segments()[0] == 0 { &mut host.suffixes } else { &mut host.fixed };
+    list.push(prefix.into());
+}
+
+pub(super) fn add_link_layer(host: &mut v1::Host, address: Vec<u8>) {
+    if host.link_layer.is_empty() {
+        host.link_layer = address;
+    } else {
+        host.other_link_layers.push(address);
     }
 }
 
@@ -51,7 +65,11 @@ impl NetworkReader {
         };
         host.link = table.string("link").map(|link| link.value).unwrap_or_default();
         for test in TESTS {
-            if let Some(bytes) = identifier_mut(&mut host, test.key)
+            if test.field == v1::ClientField::LinkLayer {
+                for found in table.one_or_list(test.key, test.parse) {
+                    add_link_layer(&mut host, found.value);
+                }
+            } else if let Some(bytes) = identifier_mut(&mut host, test.key)
                 && let Some(found) = table.parsed(test.key, test.parse)
             {
                 if test.field == v1::ClientField::Duid {
@@ -60,9 +78,10 @@ impl NetworkReader {
                 *bytes = found.value;
             }
         }
+        host.iaid = value(&mut table, "iaid", Notation::Number(0, u32::MAX.into())).map(narrow);
         let addresses = table.one_or_list("addresses", parse_fixed_address);
         let prefixes = table.one_or_list("prefixes", parse_fixed_prefix);
-        host.fixed = addresses.into_iter().chain(prefixes).map(|fixed| fixed.value).collect();
+        addresses.into_iter().chain(prefixes).for_each(|fixed| add_fixed(&mut host, fixed.value));
         host.hostname = table.string("hostname").map(|name| name.value).unwrap_or_default();
         [host.preferred_lifetime_secs, host.valid_lifetime_secs] = ["preferred_lifetime", "valid_lifetime"]
             .map(|key| value(&mut table, key, Notation::Lifetime).map_or(0, narrow));

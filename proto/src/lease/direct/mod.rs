@@ -9,6 +9,7 @@ mod fields;
 #[cfg(test)]
 mod tests;
 
+use super::extra::LeaseExtra;
 use crate::convert::ConvertError;
 use crate::lease::record::{Lease, LeaseUpdate};
 use crate::time::{ClusterTime, Lifetime};
@@ -40,6 +41,7 @@ impl Lease {
         out.extra(13, self.extra.as_ref());
         out.number(16, self.others_version.0);
         out.number(17, self.created.0);
+        out.number(30, LeaseExtra::interface(self.extra.as_ref()));
     }
 
     /// Returns the [`v1::Lease`] encoding.
@@ -75,7 +77,8 @@ impl Lease {
             others_version: LogIndex(reader.number(16)?),
             created: LogIndex(reader.number(17)?),
         };
-        reader.end(lease)
+        let extra = LeaseExtra::with_interface(lease.extra, reader.number(30)?);
+        reader.end(Self { extra, ..lease })
     }
 }
 
@@ -93,6 +96,7 @@ impl LeaseUpdate {
         out.number(9, self.client_last_contact.as_millis());
         out.number(10, self.base_version.0);
         out.extra(11, self.extra.as_ref());
+        out.number(30, LeaseExtra::interface(self.extra.as_ref()));
     }
 
     pub(crate) fn decode(bytes: &[u8]) -> Result<Self, ConvertError> {
@@ -115,7 +119,8 @@ impl LeaseUpdate {
             base_version: LogIndex(reader.number(10)?),
             extra: reader.extra(11)?,
         };
-        reader.end(update)
+        let extra = LeaseExtra::with_interface(update.extra, reader.number(30)?);
+        reader.end(Self { extra, ..update })
     }
 }
 

@@ -17,6 +17,7 @@ use std::sync::Arc;
 const FIXED_MAX: usize = 16;
 /// A reserved prefix may cover at most 2^12 of a pool's prefixes, because frontends mark each one.
 const COVERED_BITS_MAX: u8 = 12;
+const RENUMBER_HINT: &str = "first add the new prefix to the link alongside the old one";
 
 /// Checks the hosts of a network file, and that they do not clash. `network` has no hosts yet.
 pub(super) fn check_all(c: &mut Checker, network: &Network) -> Vec<Arc<Host>> {
@@ -27,7 +28,7 @@ pub(super) fn check_all(c: &mut Checker, network: &Network) -> Vec<Arc<Host>> {
         let item = Item::Host(i);
         check_name(c, item, &raw.name, &mut names);
         let Some(host) = check(c, item, network, raw) else { continue };
-        if let Some(other) = keys.insert(host.key.clone(), &raw.name) {
+        if let Some(other) = host.key.variants().find_map(|key| keys.insert(key, &raw.name)) {
             let field =
                 identifiers(raw).find(|(_, value, _)| !value.is_empty()).map_or("duid", |(field, ..)| field);
             c.fail(item, field, format!("already used by host `{other}`; merge the two reservations"));
@@ -53,15 +54,12 @@ fn check(c: &mut Checker, item: Item, network: &Network, raw: &v1::Host) -> Opti
     check_settings(c, item, raw);
     let before = c.errors.len();
     check_key(c, item, raw);
-    if raw.fixed.len() > FIXED_MAX {
-        c.fail(item, "addresses", format!("a host can have at most {FIXED_MAX} addresses and prefixes"));
-        return None;
-    }
-    let fixed: Result<Vec<Prefix>, _> = raw.fixed.iter().map(convert::prefix).collect();
-    let mut fixed = fixed.map_err(|error| c.fail(item, "prefixes", error.to_string())).ok()?;
-    // The file lists addresses and prefixes separately, so only this order round-trips.
-    fixed.sort_by_key(|prefix| !prefix.is_address());
-    let link = link_of(c, item, network, raw, &fixed);
+    check_other_link_layers(c, item, raw);
+    let (absolute, suffixes) = (sorted(c, item, &raw.fixed)?, sorted(c, item, &raw.suffixes)?);
+    let link = link_of(c, item, network, raw, &absolute);
+    let resolved = link.map(|link| resolve(c, item, network, link, &suffixes)).unwrap_or_default();
+    let fixed = [absolute.as_slice(), &resolved].concat();
+    check_count(c, item, fixed.len())?;
     for (at, prefix) in fixed.iter().enumerate() {
         let duplicate = fixed[..at].iter().find(|other| other.overlaps(*prefix));
         let duplicate = duplicate.map(|other| format!("overlaps {other} in the same reservation"));
@@ -70,8 +68,43 @@ fn check(c: &mut Checker, item: Item, network: &Network, raw: &v1::Host) -> Opti
         }
     }
     let link = link.map(|link| link.name.clone()).unwrap_or_default();
-    let resolved = v1::Host { link, fixed: fixed.into_iter().map(Into::into).collect(), ..raw.clone() };
-    Host::try_from(&resolved).ok().filter(|_| c.errors.len() == before)
+    let [fixed, suffixes, resolved] =
+        [absolute, suffixes, resolved].map(|list| list.into_iter().map(Into::into).collect());
+    let complete = v1::Host { link, fixed, suffixes, resolved, ..raw.clone() };
+    Host::try_from(&complete).ok().filter(|_| c.errors.len() == before)
+}
+
+fn check_count(c: &mut Checker, item: Item, count: usize) -> Option<()> {
+    if count > FIXED_MAX {
+        c.fail(item, "addresses", format!("a host can have at most {FIXED_MAX} addresses and prefixes"));
+        return None;
+    }
+    Some(())
+}
+
+/// Addresses first, then prefixes. The file lists them separately, so only this order round-trips.
+fn sorted(c: &mut Checker, item: Item, raw: &[v1::Prefix]) -> Option<Vec<Prefix>> {
+    check_count(c, item, raw.len())?;
+    let list: Result<Vec<Prefix>, _> = raw.iter().map(convert::prefix).collect();
+    let mut list = list.map_err(|error| c.fail(item, "prefixes", error.to_string())).ok()?;
+    list.sort_by_key(|prefix| !prefix.is_address());
+    Some(list)
+}
+
+fn resolve(c: &mut Checker, item: Item, network: &Network, link: &Link, suffixes: &[Prefix]) -> Vec<Prefix> {
+    let resolve_one = |suffix: &Prefix| {
+        let resolved = network.resolve_suffix(link, *suffix);
+        if resolved.is_empty() {
+            let base = if suffix.is_address() { "any prefix" } else { "the first prefix pool" };
+            let message = format!(
+                "suffix {suffix} does not fit in {base} of link `{}`; correct it or write it in full",
+                link.name
+            );
+            c.fail(item, field_of(*suffix), message);
+        }
+        resolved
+    };
+    suffixes.iter().flat_map(resolve_one).collect()
 }
 
 /// A host's identifier fields, as (name, value, minimum length).
@@ -114,6 +147,18 @@ fn check_key(c: &mut Checker, item: Item, raw: &v1::Host) {
     }
 }
 
+fn check_other_link_layers(c: &mut Checker, item: Item, raw: &v1::Host) {
+    let (first, others) = (&raw.link_layer, &raw.other_link_layers);
+    let others_max = HostKey::FIELD_LEN_MAX / first.len().max(1);
+    if others.len() > others_max {
+        c.fail(item, "link_layer", format!("a host can have at most {} hardware addresses", others_max + 1));
+    } else if others.iter().any(|other| other.len() != first.len()) {
+        c.fail(item, "link_layer", "all hardware addresses of a host must have the same length");
+    } else if others.iter().enumerate().any(|(at, other)| other == first || others[..at].contains(other)) {
+        c.fail(item, "link_layer", "contains the same hardware address twice");
+    }
+}
+
 fn check_settings(c: &mut Checker, item: Item, raw: &v1::Host) {
     options(c, item, raw.options.as_ref());
     check_class_names(c, item, &raw.classes);
@@ -142,17 +187,17 @@ fn link_of<'n>(
         }
         return link;
     }
-    let first = fixed.first()?;
+    if fixed.is_empty() && raw.suffixes.is_empty() {
+        return None;
+    }
     let pool_link = |prefix| network.link(network.pools_at(prefix).next()?.link);
     let link = fixed.iter().find_map(|prefix| pool_link(*prefix).or_else(|| network.link_at(*prefix)));
     let link = link.or(network.links.first().filter(|_| network.links.len() == 1));
-    if link.is_none() {
-        c.fail(
-            item,
-            field_of(*first),
-            format!("{first} is not on any link or in any pool; correct it or set the host's `link`"),
-        );
-    }
+    match (link, fixed.first()) {
+(Some(_), _) => {}
+(None, None) => c.fail(item, "link", "a suffix does not identify a link; set the host's `link`"),
+(None, Some(first)) => c.fail(item, field_of(*first), format!("{first} is not on any link or in any pool; correct it, set the host's `link`, or {RENUMBER_HINT}")),
+}
     link
 }
 
@@ -219,7 +264,9 @@ impl Network {
             return Some("is the subnet-router anycast address of its link".to_owned());
         }
         let fits = self.link_at(prefix).map_or(link.prefixes.is_empty(), |at| at.id == link.id);
-        (!fits).then(|| format!("is outside the prefixes of link `{}`", link.name))
+        (!fits).then(|| {
+            format!("is outside the prefixes of link `{}`; correct it, or {RENUMBER_HINT}", link.name)
+        })
     }
 }
 

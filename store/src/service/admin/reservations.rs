@@ -60,11 +60,13 @@ fn wait_info(replica: &Replica, reservation: &Reservation) -> v1::WaitInfo {
         }
         _ => None,
     };
+    let contender = replica.machine.contender_for(reservation.prefix);
     v1::WaitInfo {
         prefix: Some(reservation.prefix.into()),
         host: host_name(&replica.machine, reservation),
         holder_duid: owner.map(|(duid, _)| duid.as_bytes().to_vec()).unwrap_or_default(),
         holder_is_host: owner.is_some_and(|(_, fits)| fits == Some(true)),
+        contender_duid: contender.map(|duid| duid.as_bytes().to_vec()).unwrap_or_default(),
         obstacles: obstacles.into_iter().take(OBSTACLES_MAX).map(info).collect(),
     }
 }

@@ -5,7 +5,7 @@ use leasehold_proto::types::did_you_mean;
 
 /// Host keys in export order, each with its accepted titles (see [`normalize`]). If two columns match one key, the
 /// title listed first wins.
-pub(super) const COLUMNS: [(&str, &str); 14] = [
+pub(super) const COLUMNS: [(&str, &str); 15] = [
     ("name", "name host devicename device computername computer clientname"),
     ("link", "link linkname"),
     ("duid", "duid clientduid dhcpv6duid clientid clientidentifier"),
@@ -26,6 +26,7 @@ pub(super) const COLUMNS: [(&str, &str); 14] = [
     ("valid_lifetime", "validlifetime leasetime"),
     ("classes", "classes clientclasses class"),
     ("options", "options"),
+    ("iaid", "iaid"),
 ];
 
 /// Words in the titles of columns whose addresses are not the host's.

@@ -18,6 +18,7 @@ use super::csv_file::{self, notation};
 use super::waits::{self, WaitView};
 use crate::client::{AdminError, StoreAccess};
 use crate::options::GlobalOptions;
+use crate::view::prefix_text;
 
 #[derive(Args, Debug, Default, PartialEq)]
 pub(super) struct Filter {
@@ -43,6 +44,8 @@ struct ListView {
 
 struct HostView {
     values: Vec<(&'static str, toml::Value)>,
+    /// The current addresses and prefixes for the host's suffixes.
+    resolved: Vec<String>,
     source: &'static str,
 }
 
@@ -52,12 +55,20 @@ impl Serialize for HostView {
         let mut map = serializer.serialize_map(None)?;
         let no_items = toml::Value::Array(Vec::new());
         for (key, _) in COLUMNS {
-            let value = self.values.iter().find(|(known, _)| *known == key).map(|(_, value)| value);
+            let mut value = self.values.iter().find(|(known, _)| *known == key).map(|(_, value)| value);
+            if key == "link_layer" {
+                // `link_layer` is always a string.
+                let all =
+                    value.map(|value| value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice));
+                map.serialize_entry("link_layers", all.unwrap_or_default())?;
+                value = all.and_then(<[_]>::first);
+            }
             map.serialize_entry(
                 key,
                 &value.or(matches!(key, "addresses" | "prefixes" | "classes").then_some(&no_items)),
             )?;
         }
+        map.serialize_entry("resolved", &self.resolved)?;
         map.serialize_entry("source", self.source)?;
         map.end()
     }
@@ -107,9 +118,11 @@ pub(super) async fn list(
     for names in chunks {
         let request = v1::ListHostsRequest { stale, names, at: filter.address.map(Into::into), from: None };
         let visit = |info: v1::HostInfo| {
-            let mut values = notation.values(info.host.unwrap_or_default());
+            let host = info.host.unwrap_or_default();
+            let resolved = host.resolved.iter().map(prefix_text).collect();
+            let mut values = notation.values(host);
             values.shrink_to_fit();
-            let view = HostView { values, source: if info.in_file { "file" } else { "store" } };
+            let view = HostView { values, resolved, source: if info.in_file { "file" } else { "store" } };
             filtered = global.filter.apply([view]).map(|kept| hosts.extend(kept));
             filtered.is_ok() && hosts.len() < limit
         };
@@ -133,9 +146,14 @@ fn format_table(view: &ListView) -> String {
                 "link" => link.push(cell),
                 "addresses" | "prefixes" => reserved.push(cell),
                 "options" => settings.push("options".to_owned()),
-                _ if IDENTIFIER_KEYS.contains(key) => identifiers.push(format!("{key}={cell}")),
+                _ if *key == "iaid" || IDENTIFIER_KEYS.contains(key) => {
+                    identifiers.push(format!("{key}={cell}"))
+                }
                 _ => settings.push(format!("{key}={cell}")),
             }
+        }
+        if !host.resolved.is_empty() {
+            reserved.push(format!("({})", host.resolved.join(" ")));
         }
         rows.add_row(
             [name, vec![host.source.to_owned()], link, identifiers, reserved, settings]

@@ -85,9 +85,12 @@ struct NewHost {
     /// Client DUID in hex.
     #[arg(long, conflicts_with = "link_layer")]
     duid: Option<String>,
-    /// Client hardware address, as reported by the relay or contained in the DUID.
+    /// Client hardware address (repeatable, for a machine with several interfaces).
     #[arg(long, visible_alias = "mac", value_name = "MAC")]
-    link_layer: Option<String>,
+    link_layer: Vec<String>,
+    /// Match only the IA with this IAID (decimal, or hex prefixed with 0x).
+    #[arg(long)]
+    iaid: Option<String>,
     /// Interface-Id sent by the relay (a string, or hex prefixed with 0x).
     #[arg(long, value_name = "ID")]
     interface_id: Option<String>,
@@ -100,10 +103,10 @@ struct NewHost {
     /// Link name, if it cannot be inferred from the reserved addresses.
     #[arg(long)]
     link: Option<String>,
-    /// Address to reserve (repeatable).
+    /// Address to reserve, or a suffix such as ::53 that follows the link's prefixes (repeatable).
     #[arg(long)]
     address: Vec<String>,
-    /// Delegated prefix to reserve (repeatable).
+    /// Delegated prefix to reserve, or a subnet of the link's prefix pool such as 0:0:0:700::/56 (repeatable).
     #[arg(long)]
     prefix: Vec<String>,
     /// Domain name to assign to the client.
@@ -135,6 +138,7 @@ impl NewHost {
             ("link", self.link.as_slice()),
             ("duid", self.duid.as_slice()),
             ("link_layer", self.link_layer.as_slice()),
+            ("iaid", self.iaid.as_slice()),
             ("interface_id", self.interface_id.as_slice()),
             ("remote_id", self.remote_id.as_slice()),
             ("subscriber_id", self.subscriber_id.as_slice()),

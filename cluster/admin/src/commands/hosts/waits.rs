@@ -28,6 +28,8 @@ pub(crate) struct WaitView {
     holder_duid: Option<String>,
     /// Whether that client is known to be the host.
     served: bool,
+    /// Another client or interface of the host, which is waiting for the current lease to end.
+    contender_duid: Option<String>,
     /// `None`: until an operator acts.
     at_most_ms: Option<u64>,
     waits_for: Vec<ObstacleView>,
@@ -58,6 +60,7 @@ impl WaitView {
             reserved: info.prefix.as_ref().map(prefix_text).unwrap_or_default(),
             host: non_empty(&info.host),
             holder_duid: Duid::new(&info.holder_duid).ok().map(|duid| duid.to_string()),
+            contender_duid: Duid::new(&info.contender_duid).ok().map(|duid| duid.to_string()),
             served: info.holder_is_host,
             at_most_ms: longest(&waits_for),
             waits_for,
@@ -75,6 +78,18 @@ impl WaitView {
             None => "only after `leasehold admin frontend declare-down` or `leasehold admin lease free`"
                 .to_owned(),
         };
+        if let Some(contender) = &self.contender_duid {
+            let holder = match self.waits_for.first().and_then(|lease| lease.who.as_ref()) {
+                Some(holder) if holder != contender => format!("client {holder}"),
+                _ => "another interface".to_owned(),
+            };
+            return format!(
+                "{subject} is leased to {holder}. Client {contender} is waiting for that lease, which ends \
+                 {when} unless it is renewed. If the old hardware is disconnected, run `leasehold admin lease \
+                 free {} --i-made-sure`",
+                self.reserved
+            );
+        }
         if self.served {
             let duid = self.holder_duid.as_deref().unwrap_or_default();
             return format!(

@@ -7,6 +7,7 @@ use leasehold_common::exit::{ExitKind, Failure};
 use leasehold_config::parser::Checked;
 use leasehold_config::{ConfigError, NetworkConfig, differences, resolve_against};
 use leasehold_proto::network::Network;
+use leasehold_proto::network::resolved_hosts;
 use leasehold_proto::v1;
 
 use super::versions::{as_file, fetch_version, require_valid};
@@ -87,7 +88,8 @@ impl Plan {
             }
         }
         let wanted = request.network.clone().unwrap_or_default();
-        let reserved = changed_reservations(active.as_ref().map_or(&[], |old| &old.hosts), &wanted.hosts);
+        let old_hosts = active.as_ref().map(resolved_hosts).unwrap_or_default();
+        let reserved = changed_reservations(&old_hosts, &resolved_hosts(&wanted));
         let planned = access.call(async |mut store| store.apply_network(request.clone()).await).await?;
         if !planned.counts_changes && wanted.classes.iter().any(|class| !class.test.is_empty()) {
             let message = "the leader runs release 0.1.0, which drops class `test` keys; upgrade it first";
@@ -151,7 +153,7 @@ fn changed_reservations(old: &[v1::Host], new: &[v1::Host]) -> Vec<v1::Prefix> {
         let other: BTreeMap<_, _> = other.iter().map(|host| (&host.name, host)).collect();
         one.iter()
             .filter(|host| other.get(&host.name) != Some(host))
-            .flat_map(|host| host.fixed.clone())
+            .flat_map(|host| host.fixed.iter().chain(&host.resolved).cloned())
             .collect()
     };
     [only_in(old, new), only_in(new, old)].concat()

@@ -12,7 +12,7 @@ use super::options::OptionsText;
 use crate::network::classes::TESTS;
 use crate::network::dns::NamesText;
 use crate::network::hosts::identifier_mut;
-use crate::network::identity::colon_hex;
+use crate::network::identity::{colon_hex, link_layer_text};
 use crate::network::keys::{KeyValues, text};
 use crate::network::links::selector_field;
 use crate::network::values::addresses_text;
@@ -68,9 +68,20 @@ pub(crate) fn host(dictionary: &Dictionary, mut wire: v1::Host) -> KeyValues {
             .iter()
             .filter_map(|test| Some((test.key, (test.write)(identifier_mut(&mut wire, test.key)?).into()))),
     );
+    if let Some((_, value)) = keys.iter_mut().find(|(key, _)| *key == "link_layer")
+        && !wire.other_link_layers.is_empty()
+    {
+        let all = std::iter::once(&wire.link_layer).chain(&wire.other_link_layers);
+        *value = all.map(|address| link_layer_text(address)).collect::<Vec<_>>().into();
+    }
+    keys.extend(wire.iaid.map(|iaid| ("iaid", iaid.into())));
     for (key, is_address) in [("addresses", true), ("prefixes", false)] {
-        let fixed =
-            wire.fixed.iter().flat_map(convert::prefix).filter(|fixed| fixed.is_address() == is_address);
+        let fixed = wire
+            .fixed
+            .iter()
+            .chain(&wire.suffixes)
+            .flat_map(convert::prefix)
+            .filter(|fixed| fixed.is_address() == is_address);
         keys.push((key, toml::Value::Array(fixed.map(|fixed| fixed.to_string().into()).collect())));
     }
     keys.push(("hostname", wire.hostname.into()));

@@ -66,11 +66,12 @@ impl Needle {
     }
 
     pub(super) fn match_host(&self, host: &v1::Host) -> Option<Match> {
+        let link_layers = std::iter::once(&host.link_layer).chain(&host.other_link_layers);
         best([
             ("host", self.match_name(&host.name)),
             ("name", self.match_name(&host.hostname)),
             // Skip the hardware type.
-            ("hardware address", self.match_bytes(host.link_layer.get(2..).unwrap_or_default())),
+            ("hardware address", link_layers.filter_map(|typed| self.match_bytes(typed.get(2..)?)).max()),
             ("DUID", self.match_bytes(&host.duid)),
             ("Interface-Id", self.match_text_or_bytes(&host.interface_id)),
             ("Remote-Id", self.match_remote_id(&host.remote_id)),

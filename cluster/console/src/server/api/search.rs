@@ -232,7 +232,8 @@ async fn by_host(
     let request = v1::ListHostsRequest { stale: console.stale(), at, ..Default::default() };
     let mut results = Results::new();
     let visit = |info: v1::HostInfo| {
-        let host = info.host.unwrap_or_default();
+        let mut host = info.host.unwrap_or_default();
+        host.fixed.append(&mut host.resolved);
         if let Some(hit) = needle.address.map(|_| exact("address")).or_else(|| needle.match_host(&host))
             && let Some(list) = results.list_for(hit)
         {

@@ -250,8 +250,8 @@ pub enum NoFixed {
     Withheld,
     /// The reservation is for a port, and the client has to claim it first.
     Unclaimed,
-    /// The reservation is for a port, and another client held it last. The store decides whether that lease has
-    /// ended.
+    /// Another client on the port, or another interface of the host, held it last. The store decides whether that
+    /// lease has ended.
     OtherClient,
     /// The client is entitled to it, but this session cannot promise anything now.
     Unavailable,

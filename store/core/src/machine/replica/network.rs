@@ -3,7 +3,8 @@
 use super::Machine;
 use crate::machine::format::STEP_MAX;
 use crate::machine::outcome::{Applied, Audience, NetworkRefusal, Outcome, invalid};
-use crate::machine::rules::hosts::{edit, lookup};
+use crate::machine::rules::hosts::lookup::{self, Renumbered};
+use crate::machine::rules::hosts::{edit, renumber};
 use crate::machine::rules::network::versions::{self, clear_ids};
 use crate::machine::rules::network::{cleanup, install, rebalance};
 use crate::machine::rules::sessions::former_partners;
@@ -43,21 +44,34 @@ impl Machine {
     }
 
     /// Gives a version and ids to a concrete configuration, and validates it.
-    fn number_network(&mut self, mut wire: v1::Network, version: u64) -> Result<Network, NetworkRefusal> {
+    fn number_network(
+        &mut self,
+        mut wire: v1::Network,
+        version: u64,
+    ) -> Result<(Network, Renumbered), NetworkRefusal> {
         wire.version = version;
         // Validate before allocating ids, so that a refused configuration changes nothing.
         clear_ids(&mut wire);
-        lookup::check_file_hosts(
-            &self.cluster,
-            &self.hosts,
-            &self.reservations,
-            &Network::from_wire(&wire).map_err(invalid)?,
+        let renumbered = self.fit_hosts(&Network::from_wire(&wire).map_err(invalid)?)?;
+        let numbered = install::assign_ids(
+            &mut self.cluster,
+            &self.sessions,
+            &self.pools,
+            &self.ranges,
+            &self.leases,
+            wire,
         )?;
-        install::assign_ids(&mut self.cluster, &self.sessions, &self.pools, &self.ranges, &self.leases, wire)
+        Ok((numbered, renumbered))
+    }
+
+    /// Checks that the hosts of the store and of a new network can coexist, and returns those that it renumbers.
+    fn fit_hosts(&self, network: &Network) -> Result<Renumbered, NetworkRefusal> {
+        lookup::check_file_hosts(&self.cluster, &self.hosts, &self.reservations, network)?;
+        renumber::plan(&self.hosts, self.cluster.network.as_deref(), network)
     }
 
     /// Activates a configuration whose ids have been assigned.
-    fn activate_network(&mut self, numbered: Network, out: &mut Applied) -> u64 {
+    fn activate_network(&mut self, (numbered, renumbered): (Network, Renumbered), out: &mut Applied) -> u64 {
         let version = numbered.version;
         let changes_deadlines = install::changes_deadlines(&self.pools, &numbered);
         if self.cluster.network.as_ref().is_none_or(|old| old.timing != numbered.timing) {
@@ -79,7 +93,7 @@ impl Machine {
         self.registrar().close_registrations();
         self.cluster.touch(RowKey::Network);
         out.emit(Audience::Everyone, StoreEvent::Network(Arc::clone(&network)));
-        edit::sync_file_hosts(&mut self.host_writer(), old.as_deref(), &network, out);
+        edit::follow_network(&mut self.host_writer(), old.as_deref(), &network, renumbered, out);
         if changes_deadlines {
             self.rebuild_timers();
         } else {
@@ -145,7 +159,6 @@ impl Machine {
         // The store assigns ids itself, by name.
         clear_ids(&mut concrete);
         let network = Network::from_wire(&concrete).map_err(invalid)?;
-        lookup::check_file_hosts(&self.cluster, &self.hosts, &self.reservations, &network)?;
-        lookup::check_store_hosts(&self.cluster, &self.hosts, &network)
+        lookup::check_store_hosts(&self.cluster, &self.hosts, &network, &self.fit_hosts(&network)?)
     }
 }

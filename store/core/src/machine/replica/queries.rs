@@ -303,6 +303,12 @@ impl Machine {
         self.reservations.is_waiting(prefix)
     }
 
+    /// The client that is waiting for a fixed lease of another client or interface of the same host to end.
+    #[must_use]
+    pub fn contender_for(&self, prefix: Prefix) -> Option<&Duid> {
+        self.reservations.get(&prefix)?.contender.as_deref()
+    }
+
     /// Finds a host by name, in the store or the network file.
     #[must_use]
     pub fn host_named(&self, name: &str) -> Option<&Arc<Host>> {

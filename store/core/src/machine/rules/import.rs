@@ -146,6 +146,7 @@ impl ImportChecker<'_> {
         let own =
             self.fixed_leases_at(prefix).find(|fixed| (fixed.prefix, &fixed.binding.duid) == (prefix, duid));
         let key = reserved.host.as_ref().filter(|_| reserved.prefix == prefix && !raw.declined);
+        let key = key.filter(|key| key.iaid().is_none_or(|iaid| iaid == raw.iaid));
         let matches_host = key.map_or(Some(false), |key| key.matches(duid, &raw.hardware_address));
         let link =
             key.zip(self.cluster.network.as_ref()).and_then(|(key, network)| network.link_named(key.link()));

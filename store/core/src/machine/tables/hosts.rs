@@ -12,6 +12,7 @@ pub(crate) struct HostTable {
     records: Records<u64, Arc<Host>>,
     by_name: BTreeMap<Arc<str>, u64>,
     by_key: BTreeMap<HostKey, u64>,
+    with_suffixes: BTreeSet<Arc<str>>,
 }
 
 impl Deref for HostTable {
@@ -31,6 +32,10 @@ impl HostTable {
         self.records.get(self.by_key.get(key)?)
     }
 
+    pub(crate) fn with_suffixes(&self) -> impl Iterator<Item = &Arc<Host>> {
+        self.with_suffixes.iter().filter_map(|name| self.named(name))
+    }
+
     /// Adds a host. Its name and key must be unique.
     pub(crate) fn add(&mut self, host: Arc<Host>) {
         let number = self.records.keys().next_back().map_or(0, |last| last + 1);
@@ -40,7 +45,10 @@ impl HostTable {
 
     pub(crate) fn remove(&mut self, name: &str) -> Option<Arc<Host>> {
         let host = self.records.remove(&self.by_name.remove(name)?)?;
-        self.by_key.remove(&host.key);
+        self.with_suffixes.remove(name);
+        for key in host.key.variants() {
+            self.by_key.remove(&key);
+        }
         Some(host)
     }
 
@@ -52,12 +60,16 @@ impl HostTable {
 
     fn index(&mut self, number: u64, host: &Host) {
         self.by_name.insert(Arc::clone(&host.name), number);
-        self.by_key.insert(host.key.clone(), number);
+        if !host.settings().suffixes.is_empty() {
+            self.with_suffixes.insert(Arc::clone(&host.name));
+        }
+        self.by_key.extend(host.key.variants().map(|key| (key, number)));
     }
 
-    /// Checks that each index has one entry per host.
+    /// Checks that the indexes have one entry per name and key.
     pub(crate) fn check(&self) -> Result<(), String> {
-        let consistent = [self.by_name.len(), self.by_key.len()] == [self.records.len(); 2];
+        let keys = self.records.values().flat_map(|host| host.key.variants()).count();
+        let consistent = [self.by_name.len(), self.by_key.len()] == [self.records.len(), keys];
         consistent.then_some(()).ok_or_else(|| "the indexes of hosts do not fit the records".to_owned())
     }
 

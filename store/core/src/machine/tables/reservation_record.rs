@@ -17,6 +17,9 @@ pub(crate) struct ReservationRecord {
     pub(crate) assigned_since: Option<LogIndex>,
     /// Set while the reservation is waiting to start, change clients or end.
     pub(crate) wait: Option<Box<Wait>>,
+    /// A client that claimed the reservation while it was leased, unless the lease has been renewed since. It is shown
+    /// to operators, and does not restrict the current client.
+    pub(crate) contender: Option<Box<Duid>>,
 }
 
 /// Whose promises a reservation waits for.
@@ -61,6 +64,7 @@ impl ReservationRecord {
     /// Closes the reservation to all clients and starts waiting for outstanding promises.
     pub(crate) fn stop(&mut self, at: LogIndex, now: ClusterTime) -> &mut Wait {
         self.allow(Access::Nobody, at);
+        self.contender = None;
         let before = std::mem::replace(&mut self.shared_mut().since, at);
         let wait = self.wait.get_or_insert_default();
         let link = Some(self.link).filter(|link| wait.former.is_none_or(|former| former.link == Some(*link)));
@@ -69,6 +73,10 @@ impl ReservationRecord {
             self.assigned_since.map(|_| FormerLeases { since, stopped_at: now, link, is_overridden: false });
         wait.claimed_by = None;
         wait
+    }
+
+    pub(crate) fn is_waiting(&self) -> bool {
+        self.wait.is_some() || self.contender.is_some()
     }
 
     pub(crate) fn is_port(&self) -> bool {
@@ -89,6 +97,7 @@ impl ReservationRecord {
             link: self.link.0,
             given_since: self.assigned_since.map(|index| index.0),
             wait: self.wait.as_deref().map(wait),
+            contender: self.contender.as_ref().map(|duid| duid.as_bytes().to_vec()),
         }
     }
 
@@ -112,6 +121,7 @@ impl ReservationRecord {
             link: LinkId(row.link),
             assigned_since: row.given_since.map(LogIndex),
             wait: row.wait.as_ref().map(wait).transpose()?,
+            contender: row.contender.as_deref().map(Duid::new).transpose()?.map(Box::new),
         })
     }
 }

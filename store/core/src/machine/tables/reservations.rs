@@ -103,7 +103,7 @@ impl ReservationTable {
         if !self.records.contains_key(&prefix) {
             self.lengths.add(prefix);
         }
-        if record.wait.is_some() {
+        if record.is_waiting() {
             self.waiting.insert(prefix);
         } else {
             self.waiting.remove(&prefix);
@@ -225,8 +225,7 @@ impl ReservationTable {
     pub(crate) fn check(&self) -> Result<(), String> {
         let mut lengths = PrefixLengths::default();
         self.keys().for_each(|prefix| lengths.add(*prefix));
-        let waiting =
-            self.values().filter(|record| record.wait.is_some()).map(|record| &record.shared.prefix);
+        let waiting = self.values().filter(|record| record.is_waiting()).map(|record| &record.shared.prefix);
         let is_covered = |bounds| self.bounds_max.is_some_and(|max| max.at_least(bounds) == max);
         let consistent = lengths == self.lengths
             && waiting.eq(&self.waiting)

@@ -102,7 +102,12 @@ impl World {
             let network = Box::new(self.operator.network.clone());
             self.submit(Command::ApplyNetwork { expected_version: 0, network, about: Default::default() });
         }
-        if let Some(host) = new {
+        if let Some(mut host) = new {
+            // Reserve every other address by its suffix.
+            let is_odd_address =
+                |fixed: &mut v1::Prefix| fixed.length_bits == 128 && fixed.address[15] % 2 == 1;
+            host.suffixes = host.fixed.extract_if(.., is_odd_address).collect();
+            host.suffixes.iter_mut().for_each(|suffix| suffix.address[..8].fill(0));
             self.submit(Command::PutHosts { hosts: vec![host], replace: true });
         }
     }
@@ -127,6 +132,11 @@ impl World {
         let mut host = self.key_of(client, rng.random_bool(0.6));
         if !host.duid.is_empty() && rng.random_bool(0.2) {
             host.link_layer = std::mem::take(&mut host.duid).split_off(2);
+            // The client is the host's second interface, and the first is unplugged.
+            if self.identity(client).is_multiple_of(2) {
+                host.other_link_layers.push(host.link_layer.clone());
+                host.link_layer[2] ^= 0x80;
+            }
         }
         host
     }

@@ -65,7 +65,8 @@ impl World {
         let duid = &self.clients[client].duid;
         key.link() == self.clients[client].plan.attachment.link()
             && field_matches(KeyField::Duid, duid)
-            && field_matches(KeyField::LinkLayer, &duid[2..])
+            && (!KeyField::LinkLayer.is_in(key.shape())
+                || key.link_layers().any(|address| *address == duid[2..]))
             && field_matches(KeyField::InterfaceId, &self.port_of(client))
     }
 
@@ -82,6 +83,9 @@ impl World {
     /// Whether the host of `other` matches a client more specifically than the host of `reservation`.
     fn matches_better(&self, client: usize, other: &Reservation, reservation: &Reservation) -> bool {
         let keys = other.host.as_ref().zip(reservation.host.as_ref());
-        keys.is_some_and(|(other, key)| other.shape() > key.shape() && self.matches_host(client, other))
+        let precedence = |key: &HostKey| HostKey::precedence(key.shape());
+        keys.is_some_and(|(other, key)| {
+            precedence(other) > precedence(key) && self.matches_host(client, other)
+        })
     }
 }

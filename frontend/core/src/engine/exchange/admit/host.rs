@@ -11,12 +11,13 @@ use leasehold_proto::network::Link;
 use smallvec::SmallVec;
 use std::sync::Arc;
 
-/// Finds the host that sent a message. Fails if hosts are not loaded yet.
+/// Finds the host that sent a message, considering the IAs with these IAIDs. Fails if hosts are not loaded yet.
 #[inline]
 pub(crate) fn find(
     leases: &Leases,
     link: &Link,
     sender: Sender<'_, '_>,
+    iaids: impl Iterator<Item = u32> + Clone,
 ) -> Result<Option<Arc<Host>>, Discard> {
     let hosts = leases.fixed().hosts().ok_or(Discard::NoConfiguration)?;
     let Sender { message, relay, packet } = sender;
@@ -33,14 +34,56 @@ pub(crate) fn find(
         innermost(|level| level.subscriber_id.filter(|id| !id.is_empty())),
         &[],
         duid,
+        &[],
+        &[],
     ];
     // A DUID may hold the address of another interface, or of the machine from which this one was cloned.
     if let Some(from_relay @ [high, low, _, ..]) = relay.and_then(RelayChain::client_link_layer) {
-        return Ok(hosts.find(key, &[from_relay, &link_layer([*high, *low], &from_relay[2..])]).cloned());
+        return Ok(hosts
+            .find(key, &[from_relay, &link_layer([*high, *low], &from_relay[2..])], iaids)
+            .cloned());
     }
     let from_address =
         link_layer_in_address(relay.map_or(packet.source, RelayChain::client_address).octets());
-    Ok(hosts.find(key, &[&from_address, &link_layer_in_duid(duid)]).cloned())
+    Ok(hosts.find(key, &[&from_address, &link_layer_in_duid(duid)], iaids).cloned())
+}
+
+/// Identifies one of a client's interfaces: by the modified EUI-64 of its MAC address, or else by the last 64 bits of
+/// its link-local address, which are often the same.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct ClientInterface(pub(crate) u64);
+
+impl ClientInterface {
+    pub(crate) const UNKNOWN: Self = Self(0);
+
+    pub(crate) fn of(Sender { relay, packet, .. }: Sender<'_, '_>) -> Self {
+        let (reported, address) = match relay {
+            Some(relay) => {
+                (relay.client_link_layer().and_then(Self::from_link_layer), relay.client_address())
+            }
+            None => (packet.link_layer.map(Self::from_mac), packet.source),
+        };
+        reported.unwrap_or_else(|| {
+            Self(address.octets().last_chunk().map_or(0, |last| u64::from_be_bytes(*last)))
+        })
+    }
+
+    pub(crate) fn from_link_layer(typed: &[u8]) -> Option<Self> {
+        typed.get(2..)?.try_into().ok().map(Self::from_mac)
+    }
+
+    fn from_mac([a, b, c, d, e, f]: [u8; 6]) -> Self {
+        Self(u64::from_be_bytes([a ^ 2, b, c, 0xff, 0xfe, d, e, f]))
+    }
+
+    pub(crate) fn is_mac(self) -> bool {
+        matches!(self.0.to_be_bytes(), [_, _, _, 0xff, 0xfe, ..])
+    }
+
+    /// Falls back on the MAC address in the client's DUID.
+    pub(crate) fn or_from_duid(self, duid: &[u8]) -> Self {
+        if self.is_mac() { self } else { Self::from_link_layer(&link_layer_in_duid(duid)).unwrap_or(self) }
+    }
 }
 
 /// Hardware type and address; empty if there are none.

@@ -7,9 +7,10 @@ use super::relay_data;
 use crate::codec::{ClientMessage, Discard, Ia, IaKind, MessageKind, RelayChain, TemporaryIa};
 use crate::engine::exchange::config::link_pools::OpenPools;
 use crate::engine::exchange::config::topology::Topology;
-use crate::engine::exchange::message::listed_prefix;
+use crate::engine::exchange::message::{Sender, listed_prefix};
 use crate::engine::exchange::reconfigure::Offer;
 use crate::engine::leases::{IaRef, KnownLease, Leases, NoLease, ReplyEffects};
+use crate::engine::packet::Packet;
 use leasehold_proto::host::Host;
 use leasehold_proto::lease::LeaseExtra;
 use leasehold_proto::lifetimes::LifetimeHint;
@@ -26,6 +27,7 @@ pub(crate) struct Context<'a, 'm> {
     pub(crate) now: LocalTime,
     pub(crate) message: &'a ClientMessage<'m>,
     pub(crate) relay: Option<&'a RelayChain<'m>>,
+    pub(crate) packet: &'a Packet<'a>,
     /// IA_TAs, if they are to be answered (SV-135).
     pub(crate) temporary: &'a [TemporaryIa<'m>],
     pub(crate) topology: &'a Topology,
@@ -75,7 +77,11 @@ pub(crate) struct Context<'a, 'm> {
     pub(crate) may_be_stale: bool,
 }
 
-impl<'a> Context<'a, '_> {
+impl<'a, 'm> Context<'a, 'm> {
+    pub(super) fn sender(&self) -> Sender<'a, 'm> {
+        Sender { message: self.message, relay: self.relay, packet: self.packet }
+    }
+
     pub(crate) fn ia_ref(&self, ia: &Ia<'_>) -> IaRef<'a> {
         IaRef {
             link: self.link.id,

@@ -4,14 +4,17 @@
 use super::assignment::{extended, known_leases, omit};
 use super::context::Context;
 use super::foreign::{defers_to_other_servers, is_foreign};
+use super::interfaces::is_on_another;
 use super::plan::{IaAnswer, Plan};
 use crate::codec::{Discard, Ia, MessageKind};
+use crate::engine::exchange::admit::host::{self, ClientInterface};
 use crate::engine::exchange::message::{Prefixes, distinct_prefixes, listed_prefixes};
 use crate::engine::leases::{Leases, NoFixed};
 use leasehold_proto::host::Host;
-use leasehold_proto::lease::UpdateKind;
+use leasehold_proto::lease::{LeaseExtra, UpdateKind};
 use leasehold_proto::types::{PoolId, Prefix};
 use smallvec::SmallVec;
+use std::sync::Arc;
 use std::time::Duration;
 
 /// How long copies of a client's message may be in transit.
@@ -32,7 +35,17 @@ pub(super) fn answer(
     ia: &Ia<'_>,
     mode: AssignMode,
 ) -> Option<IaAnswer> {
-    answer_host(cx, leases, cx.host?, ia, mode)
+    let host = cx.host?;
+    if host.key.iaid().is_none() {
+        return answer_host(cx, leases, host, ia, mode);
+    }
+    let host = host_of(cx, leases, ia)?;
+    answer_host(cx, leases, &host, ia, mode)
+}
+
+/// The host for one IA. If the message's host has an IAID, its other IAs may match other hosts.
+fn host_of(cx: &Context<'_, '_>, leases: &Leases, ia: &Ia<'_>) -> Option<Arc<Host>> {
+    host::find(leases, cx.link, cx.sender(), std::iter::once(ia.iaid)).ok()?
 }
 
 fn answer_host(
@@ -51,14 +64,19 @@ fn answer_host(
     let renews = matches!(cx.message.kind, MessageKind::Renew | MessageKind::Rebind);
     let mut discard = None;
     let mut is_claimed = false;
-    for prefix in prefixes_for(cx, host, ia) {
+    let interface = ClientInterface::of(cx.sender());
+    for prefix in prefixes_for(cx, leases, host, ia) {
         let mut terms = leases.offer_fixed(cx.now, ia_ref, host, prefix, cx.lifetimes);
+        if terms.is_ok() && is_on_another(cx, leases, ia, (host, prefix), interface) {
+            terms = Err(NoFixed::OtherClient);
+        }
         if let (Ok(offered), AssignMode::Promise) = (terms, mode) {
             // A client that moves from a pool lease to a fixed one keeps its Reconfigure key.
             let held = listed.first().filter(|_| !listed.contains(&prefix)).unwrap_or(&prefix);
             let may_have_key = cx.link.reconfigure && (!renews || leases.is_extra_of(ia_ref, *held));
             let extra = if may_have_key { cx.extra_for_extension(leases, *held) } else { cx.extra() };
             let extra = super::names::preserve_name(cx, leases, (ia_ref, *held), extra);
+            let extra = LeaseExtra::with_interface(extra, interface.0);
             terms = leases.promise_fixed(cx.now, ia_ref, offered, extra).ok_or(NoFixed::Unavailable);
         }
         match terms {
@@ -121,8 +139,12 @@ pub(super) fn is_up_to_date(leases: &Leases) -> bool {
 /// without one, one each, and any remainder to the first IA.
 ///
 /// Prefix length hints are ignored.
-fn prefixes_for(cx: &Context<'_, '_>, host: &Host, ia: &Ia<'_>) -> Prefixes {
-    let ias = || cx.message.ias_of(ia.kind);
+fn prefixes_for(cx: &Context<'_, '_>, leases: &Leases, host: &Host, ia: &Ia<'_>) -> Prefixes {
+    let has_one_host = cx.host.is_none_or(|host| host.key.iaid().is_none());
+    let is_hosts =
+        |ia: &&Ia<'_>| has_one_host || host_of(cx, leases, ia).is_some_and(|other| other.key == host.key);
+    let own_ias: SmallVec<[&Ia<'_>; 4]> = cx.message.ias_of(ia.kind).filter(is_hosts).collect();
+    let ias = || own_ias.iter();
     let fixed = host.fixed.iter().copied().filter(|prefix| {
         prefix.kind() == ia.kind
             && !cx.is_off_link(ia.kind, *prefix)

@@ -9,6 +9,7 @@ mod decline;
 pub(super) mod exclude;
 mod fixed;
 mod foreign;
+mod interfaces;
 mod listed;
 pub(super) mod names;
 pub(super) mod plan;

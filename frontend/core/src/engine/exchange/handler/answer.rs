@@ -296,6 +296,7 @@ impl Handler<'_> {
             now: self.now,
             message,
             relay,
+            packet,
             temporary,
             topology: at.topology,
             link,

@@ -118,7 +118,8 @@ impl<'e> Handler<'e> {
         trigger: Trigger<'_>,
     ) -> Result<ClientProfile, Discard> {
         let topology = location.topology;
-        let host = host::find(self.leases, location.link(), sender)?;
+        let iaids = sender.message.ias.iter().map(|ia| ia.iaid);
+        let host = host::find(self.leases, location.link(), sender, iaids)?;
         if let Some(host) = &host {
             self.trace.update(|event| trace_event::host(event, &host.name));
         }

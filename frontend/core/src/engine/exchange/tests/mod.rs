@@ -16,6 +16,7 @@ mod confirm_information;
 mod edge_cases;
 mod expressions;
 mod fixed;
+mod fixed_interfaces;
 mod fixed_shared_link;
 mod fixture;
 mod hostile;

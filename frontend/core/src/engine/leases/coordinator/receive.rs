@@ -298,6 +298,7 @@ impl Leases {
 
     fn finish_batch(&mut self, now: LocalTime, batch: &SessionBatch) {
         self.table.ranges_mut().finish_batch(now, batch);
+        self.fixed.finish_batch(&batch.fixed);
         if batch.handover.as_ref().is_some_and(|part| part.is_last) {
             self.handover = PendingHandover::default();
         }

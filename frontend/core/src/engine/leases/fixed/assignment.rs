@@ -79,8 +79,29 @@ impl Fixed {
         let LeaseTerms { prefix, preferred, valid, .. } = terms;
         let update = fixed_update(session, records, now, UpdateKind::Promise, ia, prefix)?;
         let valid_until = update.client_last_contact.after_lifetime(valid);
+        let interface = LeaseExtra::interface(extra.as_ref());
+        if self.holder(records, prefix) != Some((&update.binding, interface)) {
+            self.new_holders.insert(prefix, (update.binding.clone(), interface));
+        }
         self.unreported.add(LeaseUpdate { valid_until, preferred, valid, extra, ..update });
         Some(terms)
+    }
+
+    /// The binding and interface that last got a reserved address or prefix, unless it was released or declined. The
+    /// lease may have expired.
+    pub(crate) fn holder<'a>(
+        &'a self,
+        records: &'a Records,
+        prefix: Prefix,
+    ) -> Option<(&'a BindingKey, u64)> {
+        if let Some((binding, interface)) = self.new_holders.get(&prefix) {
+            return Some((binding, *interface));
+        }
+        let ((binding, state), extra) = match &records.reservations.get(prefix)?.lease {
+            Some(lease) => ((&lease.binding, lease.state), lease.extra.as_ref()),
+            None => (records.binding_and_state(prefix)?, None),
+        };
+        (state == LeaseState::Active).then(|| (binding, LeaseExtra::interface(extra)))
     }
 
     /// Releases or declines a reserved address or prefix. Returns whether it could be the client's fixed lease; the
@@ -106,7 +127,7 @@ impl Fixed {
         true
     }
 
-    /// Requests a port reservation for a client. Returns whether a decision will follow.
+    /// Asks the store whether a client may take a reservation. Returns whether a decision will follow.
     pub(in crate::engine::leases) fn claim_fixed(
         &mut self,
         session: &Session,

@@ -17,7 +17,7 @@ pub(crate) struct Hosts {
     /// Each host with the load generation in which it was last received.
     from_store: ByKey<(Arc<Host>, u32)>,
     hasher: DefaultHashBuilder,
-    /// The shapes of all keys ever added, in ascending order. There are at most 64.
+    /// The shapes of all keys ever added, in ascending order of precedence.
     shapes: Vec<u8>,
 }
 
@@ -27,21 +27,35 @@ impl Hosts {
         self.from_file.is_empty() && self.from_store.is_empty()
     }
 
-    /// Finds the best matching host, trying each of `link_layers` in order as the link-layer address.
-    pub(crate) fn find<'f>(&self, mut fields: KeyFields<'f>, link_layers: &[&'f [u8]]) -> Option<&Arc<Host>> {
+    /// Finds the best matching host, trying each of `link_layers` and `iaids` in order.
+    pub(crate) fn find(
+        &self,
+        fields: KeyFields<'_>,
+        link_layers: &[&[u8]],
+        iaids: impl Iterator<Item = u32> + Clone,
+    ) -> Option<&Arc<Host>> {
         let mut key = SmallVec::<[u8; 256]>::new();
-        self.shapes.iter().rev().find_map(|shape| {
-            let link_layers = if KeyField::LinkLayer.is_in(*shape) { link_layers } else { &[&[] as &[u8]] };
+        let mut look_up = |shape: u8, link_layer: &[u8], iaid: &[u8]| {
+            let mut fields = fields;
+            fields[KeyField::LinkLayer as usize] = link_layer;
+            fields[KeyField::Iaid as usize] = iaid;
+            if shape & !HostKey::shape_of(&fields) != 0 {
+                return None;
+            }
+            key.clear();
+            HostKey::write(shape, &fields, |part| key.extend_from_slice(part));
+            let hash = self.hasher.hash_one(key.as_slice());
+            get(&self.from_file, hash, &key)
+                .or_else(|| get(&self.from_store, hash, &key).map(|(host, _)| host))
+        };
+        self.shapes.iter().rev().find_map(|&shape| {
+            let link_layers = if KeyField::LinkLayer.is_in(shape) { link_layers } else { &[&[] as &[u8]] };
             link_layers.iter().find_map(|link_layer| {
-                fields[KeyField::LinkLayer as usize] = link_layer;
-                if shape & !HostKey::shape_of(&fields) != 0 {
-                    return None;
+                if KeyField::Iaid.is_in(shape) {
+                    iaids.clone().find_map(|iaid| look_up(shape, link_layer, &iaid.to_be_bytes()))
+                } else {
+                    look_up(shape, link_layer, &[])
                 }
-                key.clear();
-                HostKey::write(*shape, &fields, |part| key.extend_from_slice(part));
-                let hash = self.hasher.hash_one(key.as_slice());
-                get(&self.from_file, hash, &key)
-                    .or_else(|| get(&self.from_store, hash, &key).map(|(host, _)| host))
             })
         })
     }
@@ -49,18 +63,24 @@ impl Hosts {
     pub(super) fn set_file_hosts(&mut self, hosts: &[Arc<Host>]) {
         self.from_file = ByKey::with_capacity(hosts.len());
         for host in hosts {
-            self.add_shape(host);
-            insert(&mut self.from_file, &self.hasher, &host.key, Arc::clone(host));
+            for key in host.key.variants() {
+                self.add_shape(key.shape());
+                insert(&mut self.from_file, &self.hasher, &key, Arc::clone(host));
+            }
         }
     }
 
     pub(super) fn put(&mut self, host: &Arc<Host>, load: u32) {
-        self.add_shape(host);
-        insert(&mut self.from_store, &self.hasher, &host.key, (Arc::clone(host), load));
+        for key in host.key.variants() {
+            self.add_shape(key.shape());
+            insert(&mut self.from_store, &self.hasher, &key, (Arc::clone(host), load));
+        }
     }
 
     pub(super) fn remove(&mut self, key: &HostKey) {
-        self.from_store.remove(self.hasher.hash_one(key), |(other, _)| other == key);
+        for key in key.variants() {
+            self.from_store.remove(self.hasher.hash_one(&key), |(other, _)| *other == key);
+        }
     }
 
     /// Drops store hosts that this load did not include.
@@ -68,9 +88,11 @@ impl Hosts {
         self.from_store.retain(|(_, (_, seen_in))| *seen_in == load);
     }
 
-    fn add_shape(&mut self, host: &Host) {
-        if let Err(at) = self.shapes.binary_search(&host.key.shape()) {
-            self.shapes.insert(at, host.key.shape());
+    fn add_shape(&mut self, shape: u8) {
+        if let Err(at) =
+            self.shapes.binary_search_by_key(&HostKey::precedence(shape), |other| HostKey::precedence(*other))
+        {
+            self.shapes.insert(at, shape);
         }
     }
 }

@@ -14,6 +14,8 @@ use leasehold_proto::host::{Access, HostEvent};
 use leasehold_proto::lease::{LeaseUpdate, UpdateKind};
 use leasehold_proto::network::Network;
 use leasehold_proto::time::LocalTime;
+use leasehold_proto::types::{BindingKey, Prefix};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// How current this session's hosts and reservations are.
@@ -36,6 +38,8 @@ pub(crate) struct Fixed {
     load: u32,
     unreported: unreported::UpdateQueue,
     claims: claims::PortClaims,
+    /// The binding and interface of each fixed lease that this session has moved, until the store has applied that.
+    new_holders: BTreeMap<Prefix, (BindingKey, u64)>,
 }
 
 impl Fixed {
@@ -45,7 +49,7 @@ impl Fixed {
 
     /// Drops queued updates and claims at the end of a session.
     pub(super) fn reset(&mut self) {
-        (self.unreported, self.claims) = Default::default();
+        (self.unreported, self.claims, self.new_holders) = Default::default();
     }
 
     /// Invalidates earlier session extensions, because the machine may have been paused.
@@ -114,6 +118,15 @@ impl Fixed {
             }
             HostEvent::ReservationEnded(prefix) => {
                 table.change_reservations(*prefix, |reservations| reservations.remove(*prefix))
+            }
+        }
+    }
+
+    /// Notes that the store has applied these updates.
+    pub(super) fn finish_batch(&mut self, updates: &[LeaseUpdate]) {
+        for update in updates.iter().filter(|update| update.kind == UpdateKind::Promise) {
+            if self.new_holders.get(&update.prefix).is_some_and(|(binding, _)| *binding == update.binding) {
+                self.new_holders.remove(&update.prefix);
             }
         }
     }

@@ -1,6 +1,6 @@
 //! Adds, changes and removes hosts, in the store and in the network file.
 
-use super::lookup::{find_clash, host_named};
+use super::lookup::{Renumbered, find_clash, host_named};
 use super::transfer::HostWriter;
 use crate::machine::outcome::{Applied, Audience, Outcome};
 use leasehold_proto::host::{Host, HostEvent};
@@ -24,7 +24,7 @@ fn result(outcome: Result<HostChange, String>) -> HostResult {
     HostResult { change: change.into(), refusal: outcome.err().unwrap_or_default() }
 }
 
-fn join_errors(errors: &[NetworkError]) -> String {
+pub(super) fn join_errors(errors: &[NetworkError]) -> String {
     errors.iter().map(ToString::to_string).collect::<Vec<_>>().join("; ")
 }
 
@@ -78,10 +78,14 @@ fn put_host(
     if let Some(old) = &old {
         withdraw(writer, old, Some(&host), out);
     }
+    add(writer, host, out);
+    Ok(if old.is_some() { HostChange::Changed } else { HostChange::Added })
+}
+
+fn add(writer: &mut HostWriter<'_>, host: Arc<Host>, out: &mut Applied) {
     writer.hosts.add(Arc::clone(&host));
     writer.reserve_for(&host, out);
     out.emit(Audience::Everyone, StoreEvent::Host(HostEvent::Host(host)));
-    Ok(if old.is_some() { HostChange::Changed } else { HostChange::Added })
 }
 
 pub(crate) fn remove_hosts(writer: &mut HostWriter<'_>, names: &[String], out: &mut Applied) -> Outcome {
@@ -108,11 +112,13 @@ fn withdraw(writer: &mut HostWriter<'_>, old: &Host, new: Option<&Host>, out: &m
     writer.end_reservations(old, new, out);
 }
 
-/// Updates reservations to match the hosts of a newly applied network file.
-pub(crate) fn sync_file_hosts(
+/// Updates reservations to match a newly applied network file. All old reservations end before new ones start,
+/// because an address may move from one host to another.
+pub(crate) fn follow_network(
     writer: &mut HostWriter<'_>,
     old: Option<&Network>,
     new: &Network,
+    renumbered: Renumbered,
     out: &mut Applied,
 ) {
     // Before the first reservation exists, no session can have assigned one under another network.
@@ -120,7 +126,16 @@ pub(crate) fn sync_file_hosts(
         writer.reservations.network_changed(writer.cluster.applied);
     }
     for host in old.iter().flat_map(|old| &old.hosts) {
-        writer.end_reservations(host, new.host_by_key(&host.key).map(AsRef::as_ref), out);
+        let kept = new.host_by_key(&host.key).filter(|kept| kept.key == host.key);
+        writer.end_reservations(host, kept.map(AsRef::as_ref), out);
+    }
+    for (name, host) in &renumbered {
+        if let Some(old) = writer.hosts.remove(name) {
+            withdraw(writer, &old, Some(host), out);
+        }
+    }
+    for host in renumbered.into_values() {
+        add(writer, host, out);
     }
     for host in &new.hosts {
         writer.reserve_for(host, out);

@@ -1,19 +1,20 @@
-//! Applies updates to fixed leases: promises, releases, declines and claims of port reservations.
+//! Applies updates to fixed leases: promises, releases, declines and claims.
 //!
 //! A host may use several DUIDs or IAIDs. The record holds the latest binding, and its `acked_until` is when the
 //! promises to the other bindings end.
 
 use super::lookup::host_with;
 use super::transfer::HostWriter;
+use crate::machine::format::FORMAT_CONTENDERS;
 use crate::machine::outcome::Applied;
 use crate::machine::rules::changes::record_lease_change;
 use crate::machine::rules::deadlines::fixed::{fixed_lease_expiry, max_fixed_expiry_from_now};
 use crate::machine::tables::{Cluster, ReservationRecord};
 use leasehold_proto::host::{Access, Reservation};
-use leasehold_proto::lease::{Lease, LeaseState, LeaseUpdate, UpdateKind};
+use leasehold_proto::lease::{Lease, LeaseExtra, LeaseState, LeaseUpdate, UpdateKind};
 use leasehold_proto::lifetimes::LifetimeHint;
 use leasehold_proto::time::ClusterTime;
-use leasehold_proto::types::{Epoch, LogIndex, PoolId, Prefix};
+use leasehold_proto::types::{Duid, Epoch, LogIndex, PoolId, Prefix};
 use std::sync::Arc;
 
 /// Applies a batch's fixed lease updates. Stale updates are silently ignored.
@@ -33,7 +34,7 @@ pub(crate) fn apply_fixed(
             UpdateKind::Decline => {
                 release_fixed(writer.cluster, epoch, update, old.clone(), LeaseState::Abandoned)
             }
-            UpdateKind::Adopt => claim_port(writer.cluster, update, old.clone()),
+            UpdateKind::Adopt => claim(writer.cluster, update, old.clone()),
         };
         let Some(new) = new else { continue };
         let notify = !is_plain_renewal(&old.shared, &new.shared);
@@ -82,6 +83,10 @@ fn promise_fixed(
         created: update.base_version,
         extra: update.extra.clone(),
     };
+    if writer.cluster.format < FORMAT_CONTENDERS {
+        lease.extra = LeaseExtra::with_interface(lease.extra, 0);
+    }
+    record.contender = None;
     if let Some(old) = record.shared.lease.as_deref().filter(|old| old.state != LeaseState::Released) {
         // A late or shorter promise must not hide a longer one (R2).
         lease.valid_until = lease.valid_until.max(old.valid_until);
@@ -131,31 +136,36 @@ fn release_fixed(
     Some(record)
 }
 
-/// Applies a client's claim of a port reservation, unless another client's lease is still valid.
-///
-/// Ignored claims are not recorded, so `admin hosts` shows no wait for a replacement router. After a frontend
-/// crash, a Release does not end that wait; `admin lease free` does.
-fn claim_port(
+/// Applies a claim of a port reservation, or of a fixed lease that another interface of the host had last.
+fn claim(
     cluster: &Cluster,
     update: &LeaseUpdate,
     mut record: ReservationRecord,
 ) -> Option<ReservationRecord> {
-    if !record.is_port() || update.base_version != record.shared.since {
+    if update.base_version != record.shared.since {
         return None;
     }
     let duid = update.binding.duid.clone();
     let is_in_use =
         record.shared.lease.as_ref().is_some_and(|lease| cluster.time < fixed_lease_expiry(cluster, lease));
-    match record.shared.access.clone() {
-        Access::Open => record.allow(Access::Only(duid), cluster.applied),
-        Access::Paused(last) if last == duid => record.allow(Access::Only(duid), cluster.applied),
-        Access::Only(last) if last != duid && !is_in_use => {
-            record.stop(cluster.applied, cluster.time).claimed_by = Some(duid);
-            record.allow(Access::Paused(last), cluster.applied);
-        }
+    let is_others = record.shared.lease.as_ref().is_some_and(|lease| lease.binding != update.binding);
+    match record.is_port().then(|| record.shared.access.clone()) {
+        Some(Access::Open) => record.allow(Access::Only(duid), cluster.applied),
+        Some(Access::Paused(last)) if last == duid => record.allow(Access::Only(duid), cluster.applied),
+        Some(Access::Only(last)) if last != duid && !is_in_use => hand_over(cluster, &mut record, last, duid),
+        _ if cluster.format < FORMAT_CONTENDERS || !is_others => return None,
+        // Frontends do not see renewals, so they cannot tell that a lease has expired.
+        _ if !is_in_use => record.shared_mut().lease = None,
+        _ if record.wait.is_none() => record.contender = Some(Box::new(duid)),
         _ => return None,
     }
     Some(record)
+}
+
+/// Starts moving a port reservation to its next client.
+fn hand_over(cluster: &Cluster, record: &mut ReservationRecord, last: Duid, next: Duid) {
+    record.stop(cluster.applied, cluster.time).claimed_by = Some(next);
+    record.allow(Access::Paused(last), cluster.applied);
 }
 
 /// Records a fixed lease assigned by another server, so that the reservation does not end before it.
@@ -196,6 +206,12 @@ pub(crate) fn end_imported_fixed(writer: &mut HostWriter<'_>, prefix: Prefix, ou
 /// whether anything changed.
 pub(crate) fn force_free_fixed(writer: &mut HostWriter<'_>, prefix: Prefix, out: &mut Applied) -> bool {
     let Some(mut record) = writer.reservations.get(&prefix).cloned() else { return false };
+    // Start the handover now, so that the override covers its wait too.
+    if let (Some(next), Access::Only(last)) = (record.contender.take(), record.shared.access.clone())
+        && *next != last
+    {
+        hand_over(writer.cluster, &mut record, last, *next);
+    }
     if let Some(former) = record.wait.as_mut().and_then(|wait| wait.former.as_mut()) {
         former.is_overridden = true;
     }

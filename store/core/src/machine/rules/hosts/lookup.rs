@@ -6,7 +6,12 @@ use crate::machine::outcome::NetworkRefusal;
 use crate::machine::tables::{Cluster, HostTable, ReservationTable};
 use leasehold_proto::host::{Host, HostKey};
 use leasehold_proto::network::Network;
+use leasehold_proto::types::Prefix;
+use std::collections::BTreeMap;
 use std::sync::Arc;
+
+/// By name, the new versions of the store's hosts whose suffixes resolve differently in a new network.
+pub(crate) type Renumbered = BTreeMap<Arc<str>, Arc<Host>>;
 
 /// Maximum hosts listed when a network is refused.
 const CLASHES_MAX: usize = 20;
@@ -41,7 +46,9 @@ pub(super) fn find_clash(
         let source = if hosts.named(&other.name).is_some() { "store" } else { "network file" };
         format!("host `{}` in the {source}", other.name)
     };
-    if let Some(other) = host_with(cluster, hosts, &host.key).filter(|other| include(other)) {
+    if let Some(other) =
+        host.key.variants().filter_map(|key| host_with(cluster, hosts, &key)).find(|other| include(other))
+    {
         return Some(format!("{} matches the same client: keep only one of the two", describe(other)));
     }
     host.fixed.iter().flat_map(|prefix| reservations.at(*prefix)).find_map(|taken| {
@@ -70,11 +77,13 @@ pub(crate) fn check_file_hosts(
 }
 
 /// Refuses a network that removes the link or a class of one of the store's hosts, or that does not allow the
-/// host's addresses. This looks at every host, so it runs only before a network is proposed.
+/// host's addresses. This looks at every host, so it runs only before a network is proposed. `renumbered` have
+/// been checked already.
 pub(crate) fn check_store_hosts(
     cluster: &Cluster,
     hosts: &HostTable,
     new: &Network,
+    renumbered: &Renumbered,
 ) -> Result<(), NetworkRefusal> {
     let Some(old) = &cluster.network else { return Ok(()) };
     let has_class = |name: &String| new.classes.iter().any(|class| class.name == *name);
@@ -91,31 +100,35 @@ pub(crate) fn check_store_hosts(
         return Ok(());
     }
     let missing = |host: &Host| {
+        const UNDO: &str = "undo that change, or update the host first";
         if let Some(class) = host.settings().classes.iter().find(|name| !has_class(name)) {
-            return Some(format!("class `{class}`"));
+            return Some(format!("class `{class}`: {UNDO}"));
         }
         let name = Some(host.key.link()).filter(|name| !name.is_empty())?;
-        let Some(link) = new.link_named(name) else { return Some(format!("link `{name}`")) };
+        let Some(link) = new.link_named(name) else { return Some(format!("link `{name}`: {UNDO}")) };
         if let Some(off) = host.fixed.iter().find(|prefix| link.is_off_link(**prefix)) {
-            return Some(format!("a prefix on link `{name}` that contains {off}"));
+            let on_link =
+                old.link_named(name).and_then(|link| link.prefixes.iter().find(|p| p.contains(*off)));
+            let suffix = Prefix::address(off.bits() - on_link.map_or(off.bits() >> 64 << 64, |p| p.bits()));
+            return Some(format!(
+                "a prefix on link `{name}` that contains {off}: to renumber, first change the host's address \
+                 to the suffix {suffix}, which follows the link; or apply both prefixes, update the host, \
+                 and then remove the old prefix"
+            ));
         }
         host.fixed.iter().find_map(|prefix| {
-            Some(format!(
-                "{prefix}, which in the new configuration {}",
-                new.reservation_error(link, *prefix)?
-            ))
+            let reason = new.reservation_error(link, *prefix)?;
+            Some(format!("{prefix}, which in the new configuration {reason}: {UNDO}"))
         })
     };
-    refuse(hosts.values().filter_map(|host| {
-        Some(format!(
-            "host `{}` in the store needs {}: undo that change, or update the host first",
-            host.name,
-            missing(host)?
-        ))
-    }))
+    let unchanged = hosts.values().filter(|host| !renumbered.contains_key(&host.name));
+    refuse(
+        unchanged
+            .filter_map(|host| Some(format!("host `{}` in the store needs {}", host.name, missing(host)?))),
+    )
 }
 
-fn refuse(reasons: impl Iterator<Item = String>) -> Result<(), NetworkRefusal> {
+pub(super) fn refuse(reasons: impl Iterator<Item = String>) -> Result<(), NetworkRefusal> {
     let reasons: Vec<String> = reasons.take(CLASHES_MAX).collect();
     if reasons.is_empty() { Ok(()) } else { Err(NetworkRefusal::Invalid(reasons)) }
 }

@@ -7,4 +7,5 @@ pub(crate) mod edit;
 pub(crate) mod fixed_leases;
 pub(crate) mod lookup;
 pub(crate) mod obstacles;
+pub(crate) mod renumber;
 pub(crate) mod transfer;

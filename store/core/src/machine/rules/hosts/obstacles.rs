@@ -64,7 +64,13 @@ impl<'a> Obstacles<'a> {
             record.wait.is_some() && record.shared.host.is_some() && !is_off(Mechanism::ReservationBegins);
         let others = others.chain(waits.then(|| self.overlap_obstacles(prefix)).into_iter().flatten());
         let ends = record.shared.host.is_none().then(|| self.replaced_leases(prefix));
-        self.fixed_promises(record).chain(others).chain(ends.into_iter().flatten())
+        let contested = record
+            .contender
+            .as_ref()
+            .and(record.shared.lease.as_deref())
+            .map(|lease| (Obstacle::Lease(lease), fixed_lease_expiry(self.cluster, lease)))
+            .filter(|(_, until)| self.cluster.time < *until);
+        self.fixed_promises(record).chain(others).chain(ends.into_iter().flatten()).chain(contested)
     }
 
     /// Active pool leases in `prefix` whose clients have been assigned a replacement. If a delayed Renew could extend

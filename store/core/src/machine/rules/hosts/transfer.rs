@@ -40,6 +40,7 @@ impl HostWriter<'_> {
                     link,
                     assigned_since: None,
                     wait: Some(Box::new(wait)),
+                    contender: None,
                 }
             });
             record.link = link;
@@ -84,6 +85,8 @@ impl HostWriter<'_> {
                 self.reservations.remove(prefix, out);
                 // Another reservation may have waited for this one.
                 self.reservations.request_round(self.cluster.time);
+            } else if obstacle.is_none() && record.contender.is_some() {
+                self.reservations.put_silently(ReservationRecord { contender: None, ..record.clone() });
             } else if let Some(record) = self.try_advance(record) {
                 self.reservations.put(record, out);
             }

@@ -8,6 +8,7 @@
 use super::rebalance::expand_network;
 use crate::machine::tables::{Cluster, LeaseTable, PoolState, PoolTable, ReservationTable, SessionTable};
 use leasehold_proto::lease::LeaseState;
+use leasehold_proto::network::resolved_hosts;
 use leasehold_proto::types::{PoolId, Prefix};
 use leasehold_proto::{convert, v1};
 use std::collections::{BTreeMap, BTreeSet};
@@ -75,8 +76,8 @@ fn newly_reserved(
     new: &v1::Network,
 ) -> BTreeMap<PoolId, u64> {
     let mut counts = BTreeMap::new();
-    for host in &new.hosts {
-        let fixed = host.fixed.iter().filter_map(|raw| convert::prefix(raw).ok());
+    for host in resolved_hosts(new).iter() {
+        let fixed = host.fixed.iter().chain(&host.resolved).filter_map(|raw| convert::prefix(raw).ok());
         for prefix in fixed.filter(|prefix| reservations.shared(*prefix).is_none()) {
             let around = leases.covering(prefix.bits());
             let from = around.map_or(prefix, |lease| lease.prefix);

@@ -123,3 +123,23 @@ fn pd_08_fixed_prefix_with_exclusion_needs_pool_length_and_may_cover_uplink() {
     );
     assert_eq!(fx.put(router("fd00:1::/56")), Ok(HostChange::Added));
 }
+
+#[test]
+fn r10_each_hardware_address_belongs_to_one_host_and_removing_one_waits() {
+    let by_mac = |name, macs: &[u8], at| {
+        let mut all: Vec<_> = macs.iter().map(|last| vec![0, 1, *last]).collect();
+        v1::Host { duid: Vec::new(), link_layer: all.remove(0), other_link_layers: all, ..host(name, 0, at) }
+    };
+    let (mut fx, ..) = serving(by_mac("laptop", &[1, 2], OUTSIDE));
+    for macs in [&[1][..], &[2], &[3, 2]] {
+        assert!(
+            fx.restarted().put(by_mac("other", macs, 5)).unwrap_err().contains("matches the same client")
+        );
+    }
+    assert!(fx.put(by_mac("other", &[3, 3], 5)).unwrap_err().contains("twice"));
+    fx.put(by_mac("laptop", &[1], OUTSIDE)).unwrap();
+    for macs in [&[2][..], &[2, 3]] {
+        fx.configure(&v1::Network { hosts: vec![by_mac("other", macs, 5)], ..network() });
+    }
+    assert_eq!([OUTSIDE, 5].map(|at| fx.access(at)), [Nobody, Nobody].map(Some));
+}

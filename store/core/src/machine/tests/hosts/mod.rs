@@ -5,6 +5,7 @@ mod edit;
 mod imported;
 mod lifecycle;
 mod ports;
+mod renumber;
 mod rows;
 
 use super::fixture::{Fixture, VALID_SECS, address};

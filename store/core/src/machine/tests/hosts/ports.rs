@@ -1,6 +1,7 @@
 //! A port serves one client at a time.
 
-use super::{OUTSIDE, duid, port, serving};
+use super::{OUTSIDE, duid, host, port, serving};
+use crate::machine::Command;
 use crate::machine::tests::fixture::{Fixture, address};
 use leasehold_proto::host::Access::{Only, Paused};
 use leasehold_proto::lease::LeaseUpdate;
@@ -52,4 +53,36 @@ fn r10_the_first_client_of_a_port_claims_it_back() {
 fn the_history_has_the_fixed_leases_of_a_port_and_no_claims() {
     use leasehold_proto::v1::ChangeKind::{Leased, Released};
     assert_eq!(claimed_by_another().0.take_changes(), [Leased, Released]);
+}
+
+#[test]
+fn r10_a_replacement_router_waits_visibly_and_one_override_suffices_after_a_crash() {
+    let (mut fx, a, _) = serving(port("flat", OUTSIDE));
+    fx.report_now(a, Adopt, OUTSIDE, 1);
+    for _ in 0..2 {
+        fx.report_now(a, Promise, OUTSIDE, 1);
+        assert!(!fx.machine.is_reservation_waiting(address(OUTSIDE)));
+        fx.report_now(a, Adopt, OUTSIDE, 2);
+        assert_eq!(fx.obstacles(address(OUTSIDE)), ["lease 607600"]);
+    }
+    assert_eq!(fx.restarted().machine.contender_for(address(OUTSIDE)), Some(&duid(2)));
+    let b = fx.open("b");
+    fx.apply(vec![Command::FreeLease(address(OUTSIDE))]);
+    fx.acknowledge_all([a, b]);
+    assert_eq!(fx.access(OUTSIDE), Some(Only(duid(2))));
+}
+
+#[test]
+fn r10_another_interfaces_claim_removes_only_an_expired_lease() {
+    let (mut fx, a, _) = serving(host("laptop", 1, OUTSIDE));
+    fx.report_now(a, Promise, OUTSIDE, 1);
+    fx.report_now(a, Adopt, OUTSIDE, 2);
+    assert!(fx.machine.is_reservation_waiting(address(OUTSIDE)));
+    (0..7).for_each(|_| {
+        fx.advance(100);
+        fx.acknowledge(a);
+    });
+    assert!(!fx.machine.is_reservation_waiting(address(OUTSIDE)) && fx.reserved(OUTSIDE).lease.is_some());
+    fx.report_now(a, Adopt, OUTSIDE, 2);
+    assert_eq!(fx.reserved(OUTSIDE).lease, None);
 }

@@ -1,0 +1,46 @@
+//! Keeps a fixed lease on one interface of its host at a time (R10).
+//!
+//! A new DUID or IAID does not imply another interface: firmware and operating system use different ones, and some
+//! clients change them at every boot.
+
+use super::context::Context;
+use crate::codec::{Ia, MessageKind};
+use crate::engine::exchange::admit::host::ClientInterface;
+use crate::engine::exchange::message::listed_prefixes;
+use crate::engine::leases::Leases;
+use leasehold_proto::host::Host;
+use leasehold_proto::types::Prefix;
+
+/// Whether another interface of the host may be using a reserved address or prefix.
+pub(super) fn is_on_another(
+    cx: &Context<'_, '_>,
+    leases: &Leases,
+    ia: &Ia<'_>,
+    (host, prefix): (&Host, Prefix),
+    own: ClientInterface,
+) -> bool {
+    let Some((holder, interface)) = leases.fixed().holder(leases.records(), prefix) else {
+        // Disconnected partners cannot see each other's choice, so both choose the first hardware address.
+        let first = || host.key.link_layers().next().and_then(ClientInterface::from_link_layer);
+        return host.key.has_several_link_layers()
+            && !leases.session().is_connected()
+            && first() != Some(own.or_from_duid(cx.duid));
+    };
+    let other = ClientInterface(interface);
+    if holder.duid.as_bytes() == cx.duid {
+        if cx.message.ias_of(ia.kind).any(|ia| ia.iaid == holder.iaid.0) {
+            return false;
+        }
+        // Imported leases and pool leases have no interface. An IA that renews a different lease has not just booted.
+        if other == ClientInterface::UNKNOWN {
+            return cx.message.kind == MessageKind::Renew
+                && listed_prefixes(ia).all(|listed| listed != prefix);
+        }
+        // An opaque link-local address cannot be compared with a MAC address.
+        if own.is_mac() == other.is_mac() {
+            return own != other;
+        }
+    }
+    host.key.has_several_link_layers()
+        && own.or_from_duid(cx.duid) != other.or_from_duid(holder.duid.as_bytes())
+}

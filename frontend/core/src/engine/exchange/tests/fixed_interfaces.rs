@@ -1,0 +1,113 @@
+//! Hosts with several interfaces or IAs (R10).
+
+use super::fixed::{host, reserve};
+use super::fixture::prefix;
+use super::message::{DUID, OTHER_DUID, relayed};
+use super::{Fixture, Msg};
+use crate::codec::IaKind;
+use crate::codec::wire::msg;
+use leasehold_proto::host::{Access, FixedBounds, Host, HostEvent, Reservation};
+use leasehold_proto::lease::{Lease, LeaseExtra, LeaseState};
+use leasehold_proto::session::StoreEvent;
+use leasehold_proto::types::{Duid, LogIndex, PoolId};
+use leasehold_proto::v1;
+
+const FIXED: &str = "2001:db8:1::5";
+const WIRED: &[u8] = &[0, 1, 2, 0, 0, 0, 0, 0xa];
+const WIRELESS: &[u8] = &[0, 1, 2, 0, 0, 0, 0, 0xb];
+const WIRED_EUI: &str = "fe80::ff:fe00:a";
+
+/// DUID, IAID, link-local address, and the MAC address that the relay reports.
+type Client = (&'static [u8], u32, &'static str, Option<&'static [u8]>);
+
+/// Whether the client gets the fixed address. `None` if its message is held.
+fn gets_fixed(fx: &mut Fixture, (duid, iaid, peer, mac): Client) -> Option<bool> {
+    let request = Msg::bare(msg::REQUEST).client(duid).opt(2, super::fixture::SERVER_DUID).na(iaid, &[]);
+    let mut packet = relayed("2001:db8:1::1", mac.map(|mac| (79, mac)).as_slice(), request);
+    packet[18..34].copy_from_slice(&prefix(peer).ip().octets());
+    Some(fx.send_relayed(&packet)?.na().one() == prefix(FIXED))
+}
+
+fn by_mac(others: &[&[u8]]) -> v1::Host {
+    let other_link_layers = others.iter().map(|mac| mac.to_vec()).collect();
+    v1::Host { link_layer: WIRED.to_vec(), other_link_layers, ..host(&[], &[FIXED]) }
+}
+
+#[test]
+fn r10_a_fixed_lease_follows_reboots_but_stays_on_its_interface() {
+    let (duid, mac, macs) = (host(DUID, &[FIXED]), by_mac(&[]), by_mac(&[WIRELESS]));
+    let (opaque, firmware) = ((DUID, 1, "fe80::1", None), (DUID, 1, WIRED_EUI, None));
+    let cases: [(&v1::Host, Client, Client, bool); 10] = [
+        (&duid, opaque, (DUID, 2, "fe80::2", None), false),
+        (&duid, opaque, (DUID, 2, "fe80::1", None), true),
+        (&duid, opaque, (DUID, 1, "fe80::2", None), true),
+        (&duid, firmware, (DUID, 2, "fe80::2", None), true),
+        (&duid, firmware, (DUID, 2, "fe80::2", Some(WIRED)), true),
+        (&duid, firmware, (DUID, 2, "fe80::2", Some(WIRELESS)), false),
+        (&mac, firmware, (OTHER_DUID, 2, "fe80::2", Some(WIRED)), true),
+        (&macs, firmware, (OTHER_DUID, 2, "fe80::2", Some(WIRED)), true),
+        (&macs, firmware, (OTHER_DUID, 1, "fe80::2", Some(WIRELESS)), false),
+        (&macs, (DUID, 2, "fe80::2", Some(WIRELESS)), firmware, false),
+    ];
+    for (host, first, second, is_same) in cases {
+        let mut fx = Fixture::new();
+        reserve(&mut fx, host, &Access::Open);
+        assert_eq!(gets_fixed(&mut fx, first), Some(true), "{first:?}");
+        fx.engine.disconnected(fx.now);
+        assert_eq!(gets_fixed(&mut fx, second), Some(is_same), "{second:?} after {first:?}");
+    }
+}
+
+#[test]
+fn r10_the_store_decides_whether_the_other_interfaces_lease_has_ended() {
+    for has_ended in [false, true] {
+        let (mut fx, host) = (Fixture::new(), host(DUID, &[FIXED]));
+        reserve(&mut fx, &host, &Access::Open);
+        let lease = fx.lease_record(prefix(FIXED), PoolId(0), IaKind::Na, DUID, 1, LeaseState::Active);
+        let leased = Reservation {
+            prefix: prefix(FIXED),
+            host: Some(Host::try_from(&host).unwrap().key),
+            access: Access::Open,
+            since: LogIndex(5),
+            bounds: FixedBounds::from_wire(100_000, 4000),
+            lease: Some(Lease { extra: LeaseExtra::with_interface(None, 1), ..lease }.into()),
+        };
+        fx.event(StoreEvent::Host(HostEvent::Reservation(leased.into())));
+        assert_eq!(gets_fixed(&mut fx, (DUID, 2, "fe80::2", None)), None);
+        if has_ended {
+            reserve(&mut fx, &host, &Access::Open);
+        }
+        assert_eq!(fx.commit()[0].na().one() == prefix(FIXED), has_ended);
+    }
+}
+
+#[test]
+fn r10_a_disconnected_frontend_starts_only_with_the_first_hardware_address() {
+    let mut fx = Fixture::new();
+    reserve(&mut fx, &by_mac(&[WIRELESS]), &Access::Open);
+    fx.engine.disconnected(fx.now);
+    assert_eq!(gets_fixed(&mut fx, (DUID, 2, "fe80::2", Some(WIRELESS))), Some(false));
+    assert_eq!(gets_fixed(&mut fx, (DUID, 1, "fe80::1", Some(WIRED))), Some(true));
+}
+
+#[test]
+fn r10_a_pool_lease_that_becomes_reserved_stays_on_its_interface() {
+    let (mut fx, reserved, other) = (Fixture::new(), "2001:db8:1::1005", "2001:db8:1::1006");
+    fx.lease(reserved, DUID, 1, LeaseState::Active);
+    fx.lease(other, DUID, 2, LeaseState::Active);
+    reserve(&mut fx, &host(DUID, &[reserved]), &Access::Only(Duid::new(DUID).unwrap()));
+    assert!(fx.send(Msg::renew().na(2, &[other])).is_none());
+    assert_eq!(fx.commit()[0].na().one(), prefix(other));
+}
+
+#[test]
+fn each_ia_gets_the_host_with_its_iaid_or_else_the_one_without() {
+    let (mut fx, addresses) = (Fixture::new(), [FIXED, "2001:db8:1::6", "2001:db8:1::7"]);
+    for (iaid, address) in [Some(0), Some(2), None].into_iter().zip(addresses) {
+        let offer = fx.send(Msg::solicit().na(3, &[])).unwrap();
+        assert!(!addresses.map(prefix).contains(&offer.na().one()));
+        reserve(&mut fx, &v1::Host { iaid, ..host(DUID, &[address]) }, &Access::Open);
+    }
+    let reply = fx.send(Msg::request().na(0, &[]).na(2, &[]).na(3, &[])).unwrap();
+    assert_eq!(Vec::from_iter(reply.ias.iter().map(|ia| ia.one())), addresses.map(prefix));
+}

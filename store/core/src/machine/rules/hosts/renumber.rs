@@ -1,0 +1,49 @@
+//! Works out where the store's hosts with suffixes move when their links or prefix pools are renumbered.
+
+use super::edit::join_errors;
+use super::lookup::{Renumbered, refuse};
+use crate::machine::outcome::NetworkRefusal;
+use crate::machine::tables::HostTable;
+use leasehold_proto::host::Host;
+use leasehold_proto::network::Network;
+use leasehold_proto::types::Prefix;
+use leasehold_proto::v1;
+use std::sync::Arc;
+
+/// Resolves suffixes against `new`. Refuses the network if a host would become invalid or overlap another.
+pub(crate) fn plan(
+    hosts: &HostTable,
+    old: Option<&Network>,
+    new: &Network,
+) -> Result<Renumbered, NetworkRefusal> {
+    let resolve = |network: &Network, host: &Host, suffix: Prefix| {
+        Some(network.resolve_suffix(network.link_named(host.key.link())?, suffix))
+    };
+    let moves = |host: &&Arc<Host>| {
+        let mut suffixes = host.settings().suffixes.iter();
+        suffixes.any(|suffix| old.and_then(|old| resolve(old, host, *suffix)) != resolve(new, host, *suffix))
+    };
+    let moving: Vec<v1::Host> =
+        hosts.with_suffixes().filter(moves).map(|host| host.as_ref().into()).collect();
+    if moving.is_empty() {
+        return Ok(Renumbered::new());
+    }
+    let checked = new.check_hosts(&moving);
+    refuse(moving.iter().zip(&checked).filter_map(|(raw, checked)| {
+        Some(format!("host `{}` in the store: {}", raw.name, join_errors(checked.as_ref().err()?)))
+    }))?;
+    let renumbered: Renumbered =
+        checked.into_iter().flatten().map(|host| (Arc::clone(&host.name), Arc::new(host))).collect();
+    let all = hosts.values().map(|host| renumbered.get(&host.name).unwrap_or(host)).chain(&new.hosts);
+    let mut reserved: Vec<_> =
+        all.flat_map(|host| host.fixed.iter().map(|prefix| (*prefix, &host.name))).collect();
+    reserved.sort_unstable();
+    let overlapping =
+        reserved.iter().zip(reserved.iter().skip(1)).filter(|(one, next)| one.0.overlaps(next.0));
+    refuse(overlapping.map(|((_, one), (prefix, other))| {
+        format!(
+            "{prefix} would be reserved for both host `{one}` and host `{other}`: change one of them first"
+        )
+    }))?;
+    Ok(renumbered)
+}
