@@ -54,6 +54,13 @@ impl Host {
         FrontendLevel::SECOND
     }
 
+    /// Its `hostname` in lower case and without the trailing dot, if it has one.
+    #[must_use]
+    pub fn hostname(&self) -> Option<String> {
+        Some(self.settings().hostname.trim_end_matches('.').to_ascii_lowercase())
+            .filter(|name| !name.is_empty())
+    }
+
     #[must_use]
     pub fn settings(&self) -> &HostSettings {
         self.settings.as_deref().unwrap_or(&NO_SETTINGS)

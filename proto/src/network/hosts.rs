@@ -38,6 +38,12 @@ pub fn resolved_hosts(wire: &v1::Network) -> Cow<'_, [v1::Host]> {
 }
 
 impl Network {
+    /// The hosts in the network file with this [`Host::hostname`].
+    #[must_use]
+    pub fn hosts_with_hostname(&self, hostname: &str) -> &[Arc<Host>] {
+        self.indexes.by_hostname.get(hostname).map_or(&[], Vec::as_slice)
+    }
+
     /// Looks up a host in the network file by name.
     #[must_use]
     pub fn host_named(&self, name: &str) -> Option<&Arc<Host>> {

@@ -195,6 +195,7 @@ pub(super) struct Indexes {
     pub(super) pools_by_link: BTreeMap<LinkId, Vec<usize>>,
     pub(super) relationships: BTreeMap<RelationshipId, usize>,
     pub(super) zone_names: BTreeMap<String, usize>,
+    pub(super) by_hostname: BTreeMap<String, Vec<Arc<Host>>>,
     pub(super) host_names: BTreeMap<Arc<str>, usize>,
     pub(super) host_keys: BTreeMap<HostKey, usize>,
 }
@@ -227,6 +228,9 @@ impl Indexes {
     }
 
     pub(super) fn add_hosts(&mut self, hosts: &[Arc<Host>]) {
+        for (hostname, host) in hosts.iter().filter_map(|host| Some((host.hostname()?, host))) {
+            self.by_hostname.entry(hostname).or_default().push(Arc::clone(host));
+        }
         self.host_names = index_by(hosts, |host| Arc::clone(&host.name));
         self.host_keys = hosts
             .iter()

@@ -10,6 +10,9 @@ use std::sync::Arc;
 #[derive(Debug, Default)]
 pub(crate) struct HostTable {
     records: Records<u64, Arc<Host>>,
+    by_hostname: BTreeSet<(Box<str>, u64)>,
+    /// The hostnames of the hosts that the current entry removed or replaced. Their DNS records are checked afterwards.
+    pub(crate) released_hostnames: BTreeSet<String>,
     by_name: BTreeMap<Arc<str>, u64>,
     by_key: BTreeMap<HostKey, u64>,
     with_suffixes: BTreeSet<Arc<str>>,
@@ -24,6 +27,12 @@ impl Deref for HostTable {
 }
 
 impl HostTable {
+    /// The hosts with this [`Host::hostname`].
+    pub(crate) fn with_hostname(&self, hostname: &str) -> impl Iterator<Item = &Arc<Host>> + use<'_> {
+        let found = self.by_hostname.range((Box::from(hostname), 0)..=(Box::from(hostname), u64::MAX));
+        found.filter_map(|(_, number)| self.records.get(number))
+    }
+
     pub(crate) fn named(&self, name: &str) -> Option<&Arc<Host>> {
         self.records.get(self.by_name.get(name)?)
     }
@@ -44,7 +53,12 @@ impl HostTable {
     }
 
     pub(crate) fn remove(&mut self, name: &str) -> Option<Arc<Host>> {
-        let host = self.records.remove(&self.by_name.remove(name)?)?;
+        let number = self.by_name.remove(name)?;
+        let host = self.records.remove(&number)?;
+        if let Some(hostname) = host.hostname() {
+            self.by_hostname.remove(&(hostname.as_str().into(), number));
+            self.released_hostnames.insert(hostname);
+        }
         self.with_suffixes.remove(name);
         for key in host.key.variants() {
             self.by_key.remove(&key);
@@ -59,6 +73,7 @@ impl HostTable {
     }
 
     fn index(&mut self, number: u64, host: &Host) {
+        self.by_hostname.extend(host.hostname().map(|hostname| (hostname.into(), number)));
         self.by_name.insert(Arc::clone(&host.name), number);
         if !host.settings().suffixes.is_empty() {
             self.with_suffixes.insert(Arc::clone(&host.name));
