@@ -51,6 +51,12 @@ impl Host {
     /// The oldest frontends that read this host correctly when the store sends it.
     #[must_use]
     pub fn frontend_level(&self) -> FrontendLevel {
+        if self.key.iaid().is_some()
+            || self.key.has_several_link_layers()
+            || !self.settings().suffixes.is_empty()
+        {
+            return FrontendLevel::THIRD;
+        }
         FrontendLevel::SECOND
     }
 
