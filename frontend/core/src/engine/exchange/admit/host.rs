@@ -61,7 +61,7 @@ impl ClientInterface {
             Some(relay) => {
                 (relay.client_link_layer().and_then(Self::from_link_layer), relay.client_address())
             }
-            None => (packet.link_layer.map(Self::from_mac), packet.source),
+            None => (None, packet.source),
         };
         reported.unwrap_or_else(|| {
             Self(address.octets().last_chunk().map_or(0, |last| u64::from_be_bytes(*last)))
