@@ -39,7 +39,7 @@ pub struct HostSettings {
 }
 
 static NO_SETTINGS: HostSettings = HostSettings {
-    options: Vec::new(),
+    options: Options::NONE,
     hostname: String::new(),
     lifetimes: LifetimeHint { preferred: None, valid: None },
     classes: Vec::new(),
@@ -117,10 +117,6 @@ impl From<&Host> for v1::Host {
         let to_wire = |prefixes: &[Prefix]| prefixes.iter().map(|prefix| (*prefix).into()).collect();
         let [_, interface_id, remote_id, subscriber_id, link_layer, duid, ..] =
             host.key.fields().map(<[u8]>::to_vec);
-        let options: Vec<_> = options
-            .iter()
-            .map(|o| v1::DhcpOption { code: o.code.into(), data: o.data.clone(), forced: o.forced })
-            .collect();
         Self {
             name: host.name.to_string(),
             link: host.key.link().to_owned(),
@@ -134,7 +130,7 @@ impl From<&Host> for v1::Host {
             fixed: to_wire(fixed),
             suffixes: to_wire(suffixes),
             resolved: to_wire(resolved),
-            options: (!options.is_empty()).then(|| v1::DhcpOptions { options, ..Default::default() }),
+            options: options.to_wire(),
             hostname: hostname.clone(),
             preferred_lifetime_secs: lifetimes.preferred.map_or(0, Lifetime::to_wire),
             valid_lifetime_secs: lifetimes.valid.map_or(0, Lifetime::to_wire),

@@ -145,6 +145,13 @@ impl Network {
         &self.wire
     }
 
+    /// Whether a scope that sets vendor options also inherits the enterprise's other sub-options.
+    #[must_use]
+    #[inline]
+    pub fn merges_vendor_options(&self) -> bool {
+        self.wire.merge_vendor_options != Some(false)
+    }
+
     #[must_use]
     pub fn link(&self, id: LinkId) -> Option<&Link> {
         self.links.get(*self.indexes.links.get(&id)?)

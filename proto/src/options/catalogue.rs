@@ -235,9 +235,9 @@ pub fn is_requestable(code: u16) -> bool {
     configured.or_else(|| reserved(code).map(|row| row.requestable)).unwrap_or(true)
 }
 
-const VENDOR_CLASS: u16 = 16;
+pub(super) const VENDOR_CLASS: u16 = 16;
 /// Vendor-specific Information.
-pub(super) const VENDOR_OPTS: u16 = 17;
+pub(crate) const VENDOR_OPTS: u16 = 17;
 
 /// The leading enterprise number of a Vendor Class or Vendor Opts option.
 #[must_use]

@@ -22,12 +22,14 @@ pub fn decode(ty: &Type, data: &[u8]) -> Result<Value, String> {
 
 fn read(ty: &Type, data: &mut &[u8]) -> Result<Value, String> {
     Ok(match ty {
-        Type::Unsigned { width, min, max } => {
-            let number = take(data, *width)?.iter().fold(0, |n, byte| (n << 8) | u32::from(*byte));
+        Type::Integer { width, signed, min, max } => {
+            let bytes = take(data, *width)?;
+            let sign = if *signed && bytes[0] >= 0x80 { -1 } else { 0 };
+            let number = bytes.iter().fold(sign, |n, byte| (n << 8) | i64::from(*byte));
             if !(*min..=*max).contains(&number) {
                 return Err(format!("must be from {min} to {max}, but is {number}"));
             }
-            Value::Integer(number.into())
+            Value::Integer(number)
         }
         Type::Bool => match take(data, 1)? {
             [0] => Value::Bool(false),

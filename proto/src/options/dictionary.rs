@@ -67,7 +67,8 @@ pub struct Dictionary {
 }
 
 /// Maps other servers' option names to Leasehold's, where they are hard to guess.
-const FOREIGN_NAMES: [(&str, &str); 14] = [
+const FOREIGN_NAMES: [(&str, &str); 15] = [
+    ("never_send", "unset"),
     ("name_servers", "dns_servers"),
     ("domain_name_servers", "dns_servers"),
     ("domain_name", "domain_search"),
@@ -178,19 +179,30 @@ impl Dictionary {
             Some(Definition::Custom(custom)) => {
                 Ok(vec![Instance { code: custom.code, data: encode(&custom.ty, value)? }])
             }
-            None => {
-                let known = catalogue::CATALOGUE.iter().map(|entry| entry.name).chain(KEYWORDS);
-                let custom = self.custom.iter().filter(|d| d.enterprise.is_none()).map(|d| d.name.as_str());
-                let suggestion = translate_foreign_name(name).or_else(|| nearest(name, known.chain(custom)));
-                let message = match suggestion {
-                    Some(suggestion) => format!("unknown option: did you mean `{suggestion}`?"),
-                    None => {
-                        "unknown option; define it with [[option]], or set it by code under `raw`".to_owned()
-                    }
-                };
-                Err(message.into())
-            }
+            None => Err(self.unknown_option(name).into()),
         }
+    }
+
+    pub(super) fn unknown_option(&self, name: &str) -> String {
+        let known = self.names(None).map(|(_, name)| name).chain(KEYWORDS);
+        let suggestion = translate_foreign_name(name).or_else(|| nearest(name, known));
+        match suggestion {
+            Some(suggestion) => format!("unknown option: did you mean `{suggestion}`?"),
+            None => "unknown option; define it with [[option]], or set it by code under `raw`".to_owned(),
+        }
+    }
+
+    /// The code of a named option, or of a named sub-option of `enterprise`.
+    #[must_use]
+    pub fn code_of(&self, enterprise: Option<u32>, name: &str) -> Option<u16> {
+        self.names(enterprise).find(|(_, known)| *known == name).map(|(code, _)| code)
+    }
+
+    /// The codes and names of all options, or of the sub-options of `enterprise`.
+    pub(super) fn names(&self, enterprise: Option<u32>) -> impl Iterator<Item = (u16, &str)> {
+        let standard = if enterprise.is_none() { catalogue::CATALOGUE } else { &[] };
+        let custom = self.custom.iter().filter(move |d| d.enterprise == enterprise);
+        standard.iter().map(|entry| (entry.code, entry.name)).chain(custom.map(|d| (d.code, d.name.as_str())))
     }
 
     fn encode_standard(&self, entry: &Entry, value: &Value) -> Result<Vec<Instance>, ValueError> {
@@ -297,15 +309,8 @@ impl Dictionary {
     /// The instance's name in `force`: the option name or code, followed by any enterprise number.
     #[must_use]
     pub fn name_of(&self, instance: &Instance) -> String {
-        let name = match self.by_code(instance.code) {
-            Some(Definition::Standard(entry)) => entry.name.to_owned(),
-            Some(Definition::Custom(custom)) => custom.name.clone(),
-            None => instance.code.to_string(),
-        };
-        match enterprise_of(instance.code, &instance.data) {
-            Some(enterprise) => format!("{name}.{enterprise}"),
-            None => name,
-        }
+        let enterprise = enterprise_of(instance.code, &instance.data);
+        self.path_text(&v1::OptionPath { code: instance.code.into(), enterprise, sub_option: None })
     }
 
     /// Whether a scope may repeat this code. Instances for different enterprises are not repetitions.

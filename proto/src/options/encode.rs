@@ -19,11 +19,12 @@ pub fn encode(ty: &Type, value: &Value) -> Result<Vec<u8>, ValueError> {
 
 fn write(ty: &Type, value: &Value, out: &mut Vec<u8>) -> Result<(), ValueError> {
     match ty {
-        Type::Unsigned { width, min, max } => {
+        Type::Integer { width, min, max, .. } => {
             let Value::Integer(number) = value else { return Err(type_error("an integer", value).into()) };
-            let number = u32::try_from(*number).ok().filter(|n| (min..=max).contains(&n));
-            let number = number.ok_or_else(|| format!("must be from {min} to {max}"))?;
-            out.extend(&number.to_be_bytes()[4 - width..]);
+            if !(min..=max).contains(&number) {
+                return Err(format!("must be from {min} to {max}").into());
+            }
+            out.extend(&number.to_be_bytes()[size_of::<i64>() - width..]);
         }
         Type::Bool => match value {
             Value::Bool(flag) => out.push(u8::from(*flag)),

@@ -14,6 +14,7 @@ mod error;
 pub mod grammar;
 mod rules;
 mod scope;
+mod unset;
 mod value;
 
 #[cfg(test)]
@@ -26,6 +27,6 @@ pub use dictionary::{
 };
 pub use encode::{encode, encode_name};
 pub use error::{OptionError, Step, ValueError};
-pub(crate) use scope::stored_options;
-pub use scope::{OptionValue, Options};
+pub(crate) use scope::sub_options;
+pub use scope::{OptionValue, Options, inherit_data, stored_options};
 pub use value::{Value, format_bytes, parse_bytes};

@@ -95,7 +95,7 @@ fn softwire(value: &Value) -> Result<(), ValueError> {
 
 /// The PSID must be left-aligned, zero-padded, and fit in a port number after the offset (RFC 7598 §4.5).
 fn port_parameters(value: &Value) -> Result<(), ValueError> {
-    const PORT_BITS: u64 = 16;
+    const PORT_BITS: i64 = 16;
     let (offset, len, psid) = (number(value, "offset"), number(value, "psid_length"), number(value, "psid"));
     if offset + len > PORT_BITS {
         let message = format!(
@@ -155,7 +155,7 @@ fn field<'v>(table: &'v Value, name: &str) -> Option<&'v Value> {
 }
 
 /// Reads an integer field whose presence the type guarantees.
-fn number(table: &Value, name: &str) -> u64 {
+fn number(table: &Value, name: &str) -> i64 {
     match field(table, name) {
         Some(Value::Integer(number)) => *number,
         _ => 0,

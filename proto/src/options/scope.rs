@@ -1,7 +1,8 @@
-//! Encoded option values, set on the network, a link, a pool, a class or a host (OP-05).
+//! Encoded option values, set on the network, a link, a pool, a class or a host, and their inheritance (OP-05).
 
-use super::catalogue::enterprise_of;
-use crate::v1;
+use super::catalogue::{VENDOR_OPTS, enterprise_of};
+use crate::v1::{self, OptionPath};
+use std::borrow::Cow;
 
 /// One instance of an option.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -27,14 +28,119 @@ impl OptionValue {
     }
 }
 
-/// The options of one scope, in file order.
-pub type Options = Vec<OptionValue>;
+impl OptionPath {
+    /// Whether the path includes the whole option with this [key](OptionValue::key), or else this sub-option of it.
+    #[must_use]
+    pub fn covers(&self, (code, enterprise): (u16, u32), sub_option: Option<u16>) -> bool {
+        self.code == u32::from(code)
+            && self.enterprise.is_none_or(|own| own == enterprise)
+            && (self.sub_option.is_none() || self.sub_option == sub_option.map(u32::from))
+    }
+}
+
+/// The options of one scope.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Options {
+    /// In file order.
+    pub values: Vec<OptionValue>,
+    /// What the scope does not inherit.
+    pub unset: Vec<OptionPath>,
+}
+
+impl Options {
+    pub const NONE: Self = Self { values: Vec::new(), unset: Vec::new() };
+
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.values.is_empty() && self.unset.is_empty()
+    }
+
+    /// `None` if the scope is empty.
+    #[must_use]
+    pub fn to_wire(&self) -> Option<v1::DhcpOptions> {
+        let wire =
+            |o: &OptionValue| v1::DhcpOption { code: o.code.into(), data: o.data.clone(), forced: o.forced };
+        let (options, unset) = (self.values.iter().map(wire).collect(), self.unset.clone());
+        (!self.is_empty()).then(|| v1::DhcpOptions { options, unset, ..Default::default() })
+    }
+
+    pub(crate) fn unsets(&self, key: (u16, u32), sub_option: Option<u16>) -> bool {
+        self.unset.iter().any(|path| path.covers(key, sub_option))
+    }
+
+    /// Adds what this scope inherits from one of lower precedence. An overridden option stays forced. `merge` is the
+    /// setting `merge_vendor_options`.
+    #[must_use]
+    pub fn inherit(&self, below: &Self, merge: bool) -> Self {
+        let mut values = self.values.clone();
+        for inherited in &below.values {
+            let key = inherited.key();
+            let data = |own| inherit_data(key, own, &self.unset, Some(Cow::from(&inherited.data)), merge);
+            let mut is_overridden = false;
+            for (own, value) in self.values.iter().zip(&mut values).filter(|(own, _)| own.key() == key) {
+                value.data = data(Some(&own.data[..])).unwrap_or_default().into_owned();
+                value.forced |= inherited.forced;
+                is_overridden = true;
+            }
+            if !is_overridden && let Some(data) = data(None) {
+                values.push(OptionValue { data: data.into_owned(), ..*inherited });
+            }
+        }
+        Self { values, unset: [&self.unset[..], &below.unset].concat() }
+    }
+}
+
+/// The data of one option in a scope that has the value `own` and the list `unset`. Allocates only if it combines or
+/// removes vendor sub-options.
+#[must_use]
+pub fn inherit_data<'a>(
+    key: (u16, u32),
+    own: Option<&'a [u8]>,
+    unset: &[OptionPath],
+    inherited: Option<Cow<'a, [u8]>>,
+    merge: bool,
+) -> Option<Cow<'a, [u8]>> {
+    let is_unset = |sub_option| unset.iter().any(|path| path.covers(key, sub_option));
+    let is_replaced = own.is_some() && !(merge && key.0 == VENDOR_OPTS);
+    let Some(inherited) = inherited.filter(|_| !is_replaced && !is_unset(None)) else {
+        return own.map(Cow::Borrowed);
+    };
+    let loses_sub_option =
+        || key.0 == VENDOR_OPTS && sub_options(&inherited).any(|(code, _)| is_unset(Some(code)));
+    if own.is_none() && (unset.is_empty() || !loses_sub_option()) {
+        return Some(inherited);
+    }
+    let mut data = Vec::with_capacity(inherited.len() + own.map_or(0, <[u8]>::len));
+    data.extend(key.1.to_be_bytes());
+    // Validation ensures that both lists are in code order.
+    let mut remaining = sub_options(own.unwrap_or_default()).peekable();
+    for (code, bytes) in sub_options(&inherited).filter(|(code, _)| !is_unset(Some(*code))) {
+        while let Some((_, earlier)) = remaining.next_if(|(own, _)| *own < code) {
+            data.extend(earlier);
+        }
+        if remaining.peek().is_none_or(|(own, _)| *own != code) {
+            data.extend(bytes);
+        }
+    }
+    remaining.for_each(|(_, bytes)| data.extend(bytes));
+    (own.is_some() || data.len() > size_of::<u32>()).then_some(Cow::Owned(data))
+}
+
+/// The code and the whole encoding of each sub-option in the data of Vendor Opts.
+pub(crate) fn sub_options(data: &[u8]) -> impl Iterator<Item = (u16, &[u8])> {
+    let mut rest = data.get(size_of::<u32>()..).unwrap_or_default();
+    std::iter::from_fn(move || {
+        let [a, b, c, d] = *rest.first_chunk()?;
+        let bytes = rest.split_off(..4 + usize::from(u16::from_be_bytes([c, d])))?;
+        Some((u16::from_be_bytes([a, b]), bytes))
+    })
+}
 
 /// Converts a scope's stored options without validating them.
-pub(crate) fn stored_options(raw: Option<&v1::DhcpOptions>) -> Options {
-    raw.map(|raw| raw.options.as_slice())
-        .unwrap_or_default()
-        .iter()
-        .filter_map(OptionValue::from_wire)
-        .collect()
+#[must_use]
+pub fn stored_options(raw: Option<&v1::DhcpOptions>) -> Options {
+    raw.map_or(Options::NONE, |raw| Options {
+        values: raw.options.iter().filter_map(OptionValue::from_wire).collect(),
+        unset: raw.unset.clone(),
+    })
 }

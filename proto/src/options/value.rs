@@ -3,7 +3,7 @@
 /// An option value as it appears in TOML or JSON.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Value {
-    Integer(u64),
+    Integer(i64),
     Bool(bool),
     Text(String),
     List(Vec<Value>),
@@ -12,6 +12,17 @@ pub enum Value {
 }
 
 impl Value {
+    /// Whether it is `false` or empty.
+    pub(super) fn is_blank(&self) -> bool {
+        match self {
+            Self::Integer(_) => false,
+            Self::Bool(flag) => !flag,
+            Self::Text(text) => text.is_empty(),
+            Self::List(values) => values.is_empty(),
+            Self::Table(entries) => entries.is_empty(),
+        }
+    }
+
     /// What kind of value it is, for error messages.
     #[must_use]
     pub fn kind(&self) -> &'static str {

@@ -138,9 +138,7 @@ impl NetworkReader {
             self.read_zone(table);
         }
         self.read_definitions(root.tables("option"));
-        let mut global = std::mem::take(&mut self.global);
-        self.wire.options = self.read_options(root.table("options"), &mut global);
-        self.global = global;
+        self.read_global_options(root.table("options"));
         for table in root.tables("class") {
             self.read_class(table);
         }
@@ -188,6 +186,7 @@ impl NetworkReader {
         let mut listed = BTreeSet::new();
         self.wire.relay_supplied =
             codes.into_iter().map(|code| narrow(code.value)).filter(|code| listed.insert(*code)).collect();
+        self.wire.merge_vendor_options = table.bool("merge_vendor_options").map(|merge| merge.value);
         read(&mut table, SERVER, &mut self.wire);
         table.finish();
     }

@@ -8,7 +8,7 @@ use toml::de::DeValue;
 use super::keys::narrow;
 use super::location::Locations;
 use super::reader::NetworkReader;
-use crate::parser::{Table, as_u64, type_name};
+use crate::parser::{Table, type_name};
 
 impl NetworkReader {
     /// Reads the definitions. This comes first, since all options may use them.
@@ -39,22 +39,56 @@ impl NetworkReader {
         self.incomplete |= !is_valid;
     }
 
-    /// Reads a table of options. They are sorted by code, since a TOML table has no order.
+    /// Reads the options of a link, pool, class or host.
     pub(super) fn read_options(
-        &mut self,
+        &self,
         table: Option<Table<'_>>,
         locations: &mut Locations,
+    ) -> Option<v1::DhcpOptions> {
+        self.read_scope(table, locations, true)
+    }
+
+    /// Reads `[options]`, where an empty value is a mistake because there is nothing to switch off.
+    pub(super) fn read_global_options(&mut self, table: Option<Table<'_>>) {
+        let mut global = std::mem::take(&mut self.global);
+        self.wire.options = self.read_scope(table, &mut global, false);
+        self.global = global;
+    }
+
+    /// Reads a table of options. They are sorted by code, since a TOML table has no order.
+    fn read_scope(
+        &self,
+        table: Option<Table<'_>>,
+        locations: &mut Locations,
+        inherits: bool,
     ) -> Option<v1::DhcpOptions> {
         let mut table = table?;
         locations.set("options", table.at);
         let forced = table.list("force", |text| Ok(text.to_owned()));
         let raw = table.table("raw");
         let dictionary = self.dictionary.as_ref()?;
-        let mut parsed = Vec::new();
-        let mut is_valid = read_values(&mut table, &mut parsed, |name, value| dictionary.encode(name, value));
-        if let Some(mut raw) = raw {
-            is_valid &= read_values(&mut raw, &mut parsed, |code, value| dictionary.encode_raw(code, value));
+        let mut unset = Vec::new();
+        // Earlier releases allowed a custom option of this name.
+        if dictionary.code_of(None, "unset").is_none() {
+            unset.extend(
+                table.list("unset", |text| dictionary.parse_path(text)).iter().map(|path| path.value),
+            );
         }
+        let mut encode = |encoder: Encoder, key: &str, value: Value| {
+            let is_valid = |value| encoder(dictionary, key, &value).is_ok();
+            let rest =
+                if inherits { dictionary.take_unset(key, value, &is_valid, &mut unset) } else { Some(value) };
+            rest.map_or(Ok(Vec::new()), |value| encoder(dictionary, key, &value))
+        };
+        let mut parsed = Vec::new();
+        let mut is_valid =
+            read_values(&mut table, &mut parsed, |name, value| encode(Dictionary::encode, name, value));
+        if let Some(mut raw) = raw {
+            is_valid &=
+                read_values(&mut raw, &mut parsed, |code, value| encode(Dictionary::encode_raw, code, value));
+        }
+        unset.sort_by_key(|path| (path.code, path.enterprise, path.sub_option));
+        unset.dedup();
         parsed.sort_by_key(|LocatedInstance { instance, .. }| {
             (instance.code, enterprise_of(instance.code, &instance.data))
         });
@@ -76,9 +110,15 @@ impl NetworkReader {
         });
         let (options, found): (Vec<v1::DhcpOption>, Vec<_>) = located.unzip();
         locations.set_options(found);
-        (!options.is_empty()).then_some(v1::DhcpOptions { options, ..v1::DhcpOptions::default() })
+        (!options.is_empty() || !unset.is_empty()).then_some(v1::DhcpOptions {
+            options,
+            unset,
+            ..v1::DhcpOptions::default()
+        })
     }
 }
+
+type Encoder = fn(&Dictionary, &str, &Value) -> Result<Vec<Instance>, ValueError>;
 
 /// An option instance and its location in the file.
 struct LocatedInstance {
@@ -92,11 +132,11 @@ struct LocatedInstance {
 fn read_values(
     table: &mut Table<'_>,
     parsed: &mut Vec<LocatedInstance>,
-    encode: impl Fn(&str, &Value) -> Result<Vec<Instance>, ValueError>,
+    mut encode: impl FnMut(&str, Value) -> Result<Vec<Instance>, ValueError>,
 ) -> bool {
     let mut is_valid = true;
     for (key, at, written) in table.rest() {
-        match value_of(written).and_then(|value| encode(key, &value)) {
+        match value_of(written).and_then(|value| encode(key, value)) {
             Ok(instances) => {
                 let path = table.field(key);
                 let locations = instance_offsets(written, at, instances.len());
@@ -147,8 +187,8 @@ fn value_of(value: &DeValue<'_>) -> Result<Value, ValueError> {
         DeValue::String(text) => Value::Text(text.clone().into_owned()),
         DeValue::Boolean(flag) => Value::Bool(*flag),
         DeValue::Integer(number) => {
-            let fail = || format!("{} is not an unsigned integer", number.as_str());
-            Value::Integer(as_u64(value).ok_or_else(fail)?)
+            let fail = |_| "the integer is out of range".to_owned();
+            Value::Integer(i64::from_str_radix(number.as_str(), number.radix()).map_err(fail)?)
         }
         DeValue::Array(values) => {
             let item = |(i, value): (usize, &toml::Spanned<DeValue<'_>>)| {

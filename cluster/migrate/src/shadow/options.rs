@@ -104,7 +104,7 @@ impl Comparison<'_, '_> {
     /// The most specific scope that sets this option for the client.
     fn option_scope(&self, code: u16) -> Option<String> {
         let (network, event) = (self.network, self.event);
-        let has = |options: &Options| options.iter().any(|option| option.code == code);
+        let has = |options: &Options| options.values.iter().any(|option| option.code == code);
         let host = self.machine.host_named(&event.host).filter(|host| has(&host.settings().options));
         let class =
             network.classes.iter().find(|class| has(&class.options) && event.classes.contains(&class.name));

@@ -14,6 +14,7 @@ mod overlaps;
 mod pools;
 mod relationships;
 mod strict_options;
+mod vendor_merge;
 
 #[cfg(test)]
 mod tests;
@@ -143,10 +144,11 @@ impl Network {
         }
     }
 
-    /// Warns about options that clients ignore and expressions that can never match.
+    /// Warns about valid settings that probably do not have the intended effect.
     #[must_use]
     pub fn warnings(&self) -> Vec<NetworkError> {
-        strict_options::warnings(&self.wire).into_iter().chain(expressions::warnings(self)).collect()
+        [strict_options::warnings(&self.wire), vendor_merge::warnings(self), expressions::warnings(self)]
+            .concat()
     }
 }
 

@@ -11,7 +11,7 @@ pub(super) const OPTIONS_PER_SCOPE_MAX: usize = 256;
 
 /// Validates the options of one scope.
 pub(super) fn options(c: &mut Checker, item: Item, raw: Option<&v1::DhcpOptions>) -> Options {
-    let mut valid: Options = Vec::new();
+    let mut valid = Options::NONE;
     if raw.is_some_and(|raw| !raw.dns_servers.is_empty() || !raw.domain_search.is_empty()) {
         c.fail(
             item,
@@ -19,7 +19,7 @@ pub(super) fn options(c: &mut Checker, item: Item, raw: Option<&v1::DhcpOptions>
             "uses the format of an older release; upgrade the tool that sent this configuration",
         );
     }
-    if raw.is_some_and(|raw| raw.options.len() > OPTIONS_PER_SCOPE_MAX) {
+    if raw.is_some_and(|raw| raw.options.len() + raw.unset.len() > OPTIONS_PER_SCOPE_MAX) {
         c.fail(
             item,
             "options",
@@ -30,18 +30,24 @@ pub(super) fn options(c: &mut Checker, item: Item, raw: Option<&v1::DhcpOptions>
     for (i, option) in raw.map(|raw| raw.options.as_slice()).unwrap_or_default().iter().enumerate() {
         match (c.dictionary.check(option.code, &option.data), OptionValue::from_wire(option)) {
             (Ok(()), Some(value)) => {
-                check_in_scope(c, (item, i), &valid, &value);
-                valid.push(value);
+                check_in_scope(c, (item, i), &valid.values, &value);
+                valid.values.push(value);
             }
             (Err(error), _) => c.fail_option(item, i, error.to_string()),
             (Ok(()), None) => {}
+        }
+    }
+    for path in raw.iter().flat_map(|raw| &raw.unset) {
+        match path.check() {
+            Ok(()) => valid.unset.push(*path),
+            Err(message) => c.fail(item, "options", format!("unset: {message}")),
         }
     }
     valid
 }
 
 /// Checks that a value is compatible with earlier ones in its scope, and that it can ever be sent.
-fn check_in_scope(c: &mut Checker, (item, i): (Item, usize), before: &Options, value: &OptionValue) {
+fn check_in_scope(c: &mut Checker, (item, i): (Item, usize), before: &[OptionValue], value: &OptionValue) {
     let name = c.dictionary.name_of(&Instance { code: value.code, data: value.data.clone() });
     let before = before.iter().find(|before| before.key() == value.key());
     if before.is_some() && !c.dictionary.is_repeatable(value.code) {

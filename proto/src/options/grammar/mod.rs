@@ -6,7 +6,8 @@
 //! ```text
 //! type = item *("," item) ["," "[" item *("," item) "]"]   a record; what is in [] may be left out as a whole
 //! item = [name ":"] part ["*" / "+"]                       * any number of it, + at least one
-//! part = "u8" / "u16" / "u32" ["(" min ".." max ")"] / "bool" / "empty" / "address" / "ipv4" / "prefix" / "prefix4"
+//! part = ("u" / "i") ("8" / "16" / "32") ["(" min ".." max ")"]
+//!      / "bool" / "empty" / "address" / "ipv4" / "prefix" / "prefix4"
 //!      / "name" / "string" / "opaque" / "len8(" type ")" / "len16(" type ")" / "(" type ")"
 //!      / ["one"] "{" [sub *("," sub)] "}"                  sub-options by code
 //! sub  = code name ["!" / "*" / "+"] ":" item              ! exactly one, * any, + at least one, else at most one
@@ -17,12 +18,13 @@ mod parser;
 /// The wire format of option data.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Type {
-    /// A number in network order.
-    Unsigned {
+    /// A number in network order, in two's complement if it is signed.
+    Integer {
         /// 1, 2 or 4 bytes.
         width: usize,
-        min: u32,
-        max: u32,
+        signed: bool,
+        min: i64,
+        max: i64,
     },
     /// One byte, 0 or 1.
     Bool,
@@ -113,6 +115,16 @@ impl Count {
 }
 
 impl Type {
+    pub(crate) fn has_signed_integer(&self) -> bool {
+        match self {
+            Self::Integer { signed, .. } => *signed,
+            Self::List { item: inner, .. } | Self::Sized { inner, .. } => inner.has_signed_integer(),
+            Self::Record { fields, .. } => fields.iter().any(|field| field.ty.has_signed_integer()),
+            Self::SubOptions { known, .. } => known.iter().any(|sub| sub.ty.has_signed_integer()),
+            _ => false,
+        }
+    }
+
     /// Whether the data has no delimited end, and so consumes all remaining input.
     fn is_open_ended(&self) -> bool {
         match self {

@@ -138,9 +138,9 @@ impl<'t> Parser<'t> {
         let at = self.rest;
         let Some(word) = self.word() else { return Err(self.unexpected()) };
         Ok(match word {
-            "u8" => self.unsigned(1)?,
-            "u16" => self.unsigned(2)?,
-            "u32" => self.unsigned(4)?,
+            "u8" | "i8" => self.integer(1, word == "i8")?,
+            "u16" | "i16" => self.integer(2, word == "i16")?,
+            "u32" | "i32" => self.integer(4, word == "i32")?,
             "bool" => Type::Bool,
             "empty" => Type::Empty,
             "address" => Type::Address,
@@ -161,31 +161,36 @@ impl<'t> Parser<'t> {
             }
             _ => {
                 self.rest = at;
-                let known = "u8, u16, u32, bool, empty, address, ipv4, prefix, prefix4, name, string, opaque, len8(), \
-                             len16(), (), {} and one{}";
+                let known = "u8, u16, u32, i8, i16, i32, bool, empty, address, ipv4, prefix, prefix4, name, string, \
+                             opaque, len8(), len16(), (), {} and one{}";
                 return Err(format!("unknown type `{word}`; the supported types are {known}"));
             }
         })
     }
 
     /// Parses an integer type's optional bounds.
-    fn unsigned(&mut self, width: usize) -> Result<Type, String> {
-        let limit = match width {
-            1 => u32::from(u8::MAX),
-            2 => u32::from(u16::MAX),
-            _ => u32::MAX,
-        };
-        let (mut min, mut max) = (0, limit);
+    fn integer(&mut self, width: usize, signed: bool) -> Result<Type, String> {
+        let count = 1_i64 << (8 * width);
+        let lowest = if signed { -count / 2 } else { 0 };
+        let highest = lowest + count - 1;
+        let (mut min, mut max) = (lowest, highest);
         if self.eat("(") {
-            min = self.number()?.unwrap_or(0);
+            min = self.bound()?.unwrap_or(lowest);
             self.expect("..")?;
-            max = self.number()?.unwrap_or(limit);
+            max = self.bound()?.unwrap_or(highest);
             self.expect(")")?;
-            if min > max || max > limit {
+            if ![lowest, min, max, highest].is_sorted() {
                 return Err(format!("invalid bounds {min}..{max} for a {width}-byte integer"));
             }
         }
-        Ok(Type::Unsigned { width, min, max })
+        Ok(Type::Integer { width, signed, min, max })
+    }
+
+    fn bound(&mut self) -> Result<Option<i64>, String> {
+        if self.eat("-") {
+            return Ok(Some(-i64::from(self.number()?.ok_or_else(|| self.unexpected())?)));
+        }
+        Ok(self.number()?.map(i64::from))
     }
 
     /// Reads sub-options, after the opening bracket.

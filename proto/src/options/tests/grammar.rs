@@ -61,6 +61,8 @@ fn basic_types_encode_correctly() {
             "01 00000001 02 00000002",
         ),
         ("a: u8, b: string", table([("b", text("z")), ("a", number(3))]), "03 7a"),
+        ("i8*", list([-128, -1, 0, 127].map(number)), "80 ff 00 7f"),
+        ("i16(-5..-2), i32, u8", list([-2, -18_000, 255].map(number)), "fffe ffffb9b0 ff"),
         ("u8, [u8, u16]", list([number(1)]), "01"),
         ("u8, [u8, u16]", list([number(1), number(2), number(3)]), "01 02 0003"),
         (
@@ -86,6 +88,9 @@ fn invalid_types_are_refused_with_a_reason() {
         ("u64", "unknown type `u64`; the supported types are u8"),
         ("U8", "syntax error at `U8`"),
         ("u8 u8", "syntax error at `u8`"),
+        ("i8(..128)", "invalid bounds -128..128"),
+        ("u8(-1..)", "invalid bounds -1..255"),
+        ("i8(-..)", "syntax error"),
         ("u8(5..3)", "invalid bounds 5..3"),
         ("u8(0..256)", "invalid bounds 0..256"),
         ("string*", "add a length prefix, as in len16(string)*"),

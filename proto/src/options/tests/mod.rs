@@ -14,7 +14,7 @@ fn text(text: &str) -> Value {
     Value::Text(text.to_owned())
 }
 
-fn number(number: u64) -> Value {
+fn number(number: i64) -> Value {
     Value::Integer(number)
 }
 

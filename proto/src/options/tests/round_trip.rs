@@ -66,7 +66,7 @@ impl Chooser<'_> {
 
     fn value(&mut self, ty: &Type) -> Value {
         match ty {
-            Type::Unsigned { min, .. } => number(u64::from(*min) + u64::from(self.below(100))),
+            Type::Integer { min, .. } => number(min + i64::from(self.below(100))),
             Type::Bool => Value::Bool(self.below(2) == 1),
             Type::Empty => Value::Bool(true),
             Type::Address => text(["::", "2001:db8::1"][usize::from(self.below(2))]),

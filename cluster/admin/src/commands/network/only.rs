@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use leasehold_proto::options::enterprise_of;
+use leasehold_proto::options::{OptionValue, Options, stored_options};
 use leasehold_proto::types::did_you_mean;
 use leasehold_proto::v1;
 
@@ -38,13 +38,13 @@ pub(super) fn merge(name: &str, old: &v1::Network, new: &v1::Network) -> Result<
         |d| &d.name,
         |name| old.definitions.iter().all(|d| d.name != *name),
     );
+    let changed =
+        changed_options(&stored_options(old.options.as_ref()), &stored_options(new.options.as_ref()));
     for link in merged.links.iter_mut().filter(|link| is_own_link(&link.name)) {
-        let (before, mut options) = (by_code(old.options.as_ref()), by_code(new.options.as_ref()));
-        options.retain(|code, instances| before.get(code) != Some(instances));
-        options.extend(by_code(link.options.as_ref()));
-        if !options.is_empty() {
-            link.options.get_or_insert_default().options = options.into_values().flatten().collect();
-        }
+        let mut options =
+            stored_options(link.options.as_ref()).inherit(&changed, old.merge_vendor_options != Some(false));
+        options.values.sort_by_key(OptionValue::key);
+        link.options = options.to_wire();
     }
     Ok(merged)
 }
@@ -80,12 +80,11 @@ fn replace_selected<T: Clone>(
     items.extend(selected);
 }
 
-/// Groups options by code and enterprise. A more specific scope replaces a group as a whole.
-fn by_code(options: Option<&v1::DhcpOptions>) -> BTreeMap<(u32, Option<u32>), Vec<v1::DhcpOption>> {
-    let mut groups = BTreeMap::<_, Vec<_>>::new();
-    for option in options.iter().flat_map(|all| &all.options) {
-        let enterprise = u16::try_from(option.code).ok().and_then(|code| enterprise_of(code, &option.data));
-        groups.entry((option.code, enterprise)).or_default().push(option.clone());
-    }
-    groups
+/// The options that are added or changed in `new`, with all their instances.
+fn changed_options(old: &Options, new: &Options) -> Options {
+    let is_changed = |value: &&OptionValue| {
+        let is_same = |other: &&OptionValue| other.key() == value.key();
+        old.values.iter().filter(is_same).ne(new.values.iter().filter(is_same))
+    };
+    Options { values: new.values.iter().filter(is_changed).cloned().collect(), unset: Vec::new() }
 }

@@ -1,6 +1,7 @@
 //! Tests of the network file: round trips, error locations and the documented defaults.
 
 mod diff;
+mod inheritance;
 mod rules;
 mod schema;
 
@@ -29,6 +30,12 @@ fn read(text: &str) -> NetworkConfig {
 
 fn errors(text: &str) -> String {
     NetworkConfig::from_text(Path::new("n.toml"), text).expect_err(text).to_string()
+}
+
+fn warnings(text: &str) -> String {
+    let checked =
+        NetworkConfig::check_text("n.toml", text).unwrap_or_else(|errors| panic!("{errors}\n{text}"));
+    checked.warnings.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n")
 }
 
 fn options_of(text: &str) -> Vec<v1::DhcpOption> {
@@ -153,7 +160,7 @@ fn errors_inside_the_values_of_options_point_at_their_line() {
         errors(&text),
         "n.toml:3: options.vendor_options: 09: is not an enterprise number
 n.toml:6: options.dns_servers: item 2: `dns` is not an IPv6 address
-n.toml:12: options.encrypted_dns: item 2: priority: -1 is not an unsigned integer
+n.toml:12: options.encrypted_dns: item 2: priority: must be from 0 to 65535
 n.toml:18: options.raw.250: item 2: value: item 2: must be from 0 to 255"
     );
     let text = text.replace("-1", "70000").replace("name = \"a\"\n[options.raw]", "[options.raw]");

@@ -78,6 +78,8 @@ struct ServerText {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     relays: Vec<String>,
     relay_supplied: Vec<u16>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    merge_vendor_options: Option<bool>,
     #[serde(flatten)]
     values: KeyValues,
 }
@@ -96,6 +98,7 @@ fn text(network: &Network) -> NetworkText {
         server: ServerText {
             relays: network.relays.iter().map(ToString::to_string).collect(),
             relay_supplied: network.relay_supplied.clone(),
+            merge_vendor_options: wire.merge_vendor_options,
             values: KeyValues::new(SERVER, &mut wire),
         },
         limits: KeyValues::sorted(LIMITS, &mut wire.limits.unwrap_or_default()),

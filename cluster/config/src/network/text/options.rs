@@ -28,6 +28,11 @@ impl OptionsText {
         if !forced.is_empty() {
             table.insert("force".to_owned(), forced.into());
         }
+        let unset: Vec<String> =
+            wire.iter().flat_map(|wire| &wire.unset).map(|path| dictionary.path_text(path)).collect();
+        if !unset.is_empty() {
+            table.insert("unset".to_owned(), unset.into());
+        }
         Self(table)
     }
 
@@ -42,7 +47,7 @@ fn table_of(entries: Vec<(String, Value)>) -> toml::Table {
 
 fn toml_value(value: Value) -> toml::Value {
     match value {
-        Value::Integer(number) => toml::Value::Integer(i64::try_from(number).unwrap_or(i64::MAX)),
+        Value::Integer(number) => number.into(),
         Value::Bool(flag) => flag.into(),
         Value::Text(text) => text.into(),
         Value::List(values) => toml::Value::Array(values.into_iter().map(toml_value).collect()),

@@ -1,15 +1,16 @@
 //! Selects and orders the options of a response, by scope precedence (OP-05).
 //!
 //! Scopes are merged once per configuration. A response gets the requestable options that the client asked for
-//! (SV-202, SV-203) and forced options. Values are opaque here, and `reply`
-//! enforces the size limit. Selection does not allocate for up to sixteen options.
+//! (SV-202, SV-203) and forced options. `reply` enforces the size limit. Selection does not allocate for up to sixteen
+//! options, unless it has to merge vendor sub-options.
 
 use super::position::LinkAt;
 use crate::codec::Oro;
 use crate::codec::wire::opt;
-use leasehold_proto::network::Network;
-use leasehold_proto::options::{OptionValue, Options, is_requestable};
+use leasehold_proto::network::{Link, Network};
+use leasehold_proto::options::{OptionValue, Options, inherit_data, is_requestable};
 use leasehold_proto::types::PoolId;
+use leasehold_proto::v1::OptionPath;
 use smallvec::SmallVec;
 use std::collections::BTreeMap;
 
@@ -49,37 +50,30 @@ impl Entry {
 
 /// The options of one scope, including those inherited from scopes of lower precedence.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct OptionSet(Vec<Entry>);
+pub(crate) struct OptionSet {
+    entries: Vec<Entry>,
+    unset: Vec<OptionPath>,
+}
 
 impl OptionSet {
-    /// The options of a single scope.
     pub(crate) fn of(options: &Options) -> Self {
-        Self::default().overridden_by(options)
-    }
-
-    /// Merges in a scope of higher precedence. Each of its codes replaces all instances of that code, or for Vendor
-    /// Opts, those of the same enterprise (OP-02). A forced option stays forced.
-    pub(super) fn overridden_by(&self, above: &Options) -> Self {
-        let mut entries: Vec<Entry> = above.iter().map(Entry::new).collect();
-        for entry in &mut entries {
-            entry.forced |= self.forces(entry.key);
-        }
-        let replaced = |key: (u16, u32)| above.iter().any(|value| value.key() == key);
-        entries.extend(self.0.iter().filter(|entry| !replaced(entry.key)).cloned());
+        let mut entries: Vec<Entry> = options.values.iter().map(Entry::new).collect();
         entries.sort_by_key(|entry| rank(entry.key.0));
-        Self(entries)
+        Self { entries, unset: options.unset.clone() }
     }
 
-    fn forces(&self, key: (u16, u32)) -> bool {
-        self.0.iter().any(|entry| entry.key == key && entry.forced)
-    }
-
+    /// Whether the scope sets or unsets an option with this code.
     pub(crate) fn has_code(&self, code: u16) -> bool {
-        self.0.iter().any(|entry| entry.key.0 == code)
+        self.entries.iter().any(|entry| entry.key.0 == code)
+            || self.unset.iter().any(|path| path.code == u32::from(code))
     }
 
-    fn has(&self, key: (u16, u32)) -> bool {
-        self.0.iter().any(|entry| entry.key == key)
+    fn get(&self, key: (u16, u32)) -> Option<&Entry> {
+        self.entries.iter().find(|entry| entry.key == key)
+    }
+
+    fn unsets(&self, key: (u16, u32)) -> bool {
+        self.unset.iter().any(|path| path.covers(key, None))
     }
 }
 
@@ -111,20 +105,17 @@ pub(crate) struct ScopedOptions {
 impl ScopedOptions {
     /// Merges the options of network, links and pools.
     pub(crate) fn new(network: &Network) -> Self {
-        let global = OptionSet::of(&network.options);
-        let links: Vec<OptionSet> =
-            network.links.iter().map(|link| global.overridden_by(&link.options)).collect();
-        let link_options =
-            |id| network.links.iter().zip(&links).find(|(link, _)| link.id == id).map(|(_, set)| set);
+        let merge = network.merges_vendor_options();
+        let link_options = |link: &Link| link.options.inherit(&network.options, merge);
         let pools = network.pools.iter().enumerate().filter(|(_, pool)| !pool.options.is_empty());
         let pools = pools.filter_map(|(position, pool)| {
-            let merged = link_options(pool.link)?.overridden_by(&pool.options);
+            let merged = OptionSet::of(&pool.options.inherit(&link_options(network.link(pool.link)?), merge));
             Some((pool.id, PoolOptions { position, own: OptionSet::of(&pool.options), merged }))
         });
         Self {
             pools: pools.collect(),
             classes: network.classes.iter().map(|class| OptionSet::of(&class.options)).collect(),
-            links,
+            links: network.links.iter().map(|link| OptionSet::of(&link_options(link))).collect(),
         }
     }
 
@@ -167,29 +158,44 @@ impl ScopedOptions {
 }
 
 /// Calls `send` for each selected option, most important first, and stops at the first error. Precedence determines
-/// values but not order.
+/// values but not order. `merge` is the setting `merge_vendor_options`.
 pub(crate) fn for_each_selected<'s, E>(
     sets: &[&'s OptionSet],
+    merge: bool,
     oro: Oro<'_>,
-    mut send: impl FnMut(u16, &'s [u8]) -> Result<(), E>,
+    mut send: impl FnMut(u16, &[u8]) -> Result<(), E>,
 ) -> Result<(), E> {
     let is_wanted = |entry: &Entry| entry.forced || (entry.requestable && oro.contains(entry.key.0));
     // A single set is already in order.
     if let [only] = sets {
-        return only.0.iter().filter(|e| is_wanted(e)).try_for_each(|e| send(e.key.0, &e.data));
+        return only.entries.iter().filter(|e| is_wanted(e)).try_for_each(|e| send(e.key.0, &e.data));
     }
     let mut chosen: SmallVec<[&'s Entry; 16]> = SmallVec::new();
     for (at, set) in sets.iter().enumerate() {
         let (above, below) = (&sets[..at], &sets[at + 1..]);
-        let wanted = set.0.iter().filter(|entry| {
-            (is_wanted(entry) || below.iter().any(|below| below.forces(entry.key)))
-                && !above.iter().any(|above| above.has(entry.key))
+        let wanted = set.entries.iter().filter(|entry| {
+            (is_wanted(entry) || is_forced(below, entry.key))
+                && !above.iter().any(|above| above.get(entry.key).is_some() || above.unsets(entry.key))
         });
         chosen.extend(wanted);
     }
     // The sort is stable, so options of equal rank keep their order. For so few options it allocates nothing.
     chosen.sort_by_key(|entry| rank(entry.key.0));
-    chosen.into_iter().try_for_each(|entry| send(entry.key.0, &entry.data))
+    chosen.into_iter().try_for_each(|&Entry { key, ref data, .. }| {
+        if key.0 != opt::VENDOR_OPTS {
+            return send(key.0, data);
+        }
+        let merged = sets.iter().rev().fold(None, |inherited, set| {
+            inherit_data(key, set.get(key).map(|own| &own.data[..]), &set.unset, inherited, merge)
+        });
+        merged.map_or(Ok(()), |data| send(key.0, &data))
+    })
+}
+
+/// Whether these scopes pass on a forced value.
+fn is_forced(sets: &[&OptionSet], key: (u16, u32)) -> bool {
+    let mut reached = sets.iter().take_while(|set| !set.unsets(key) || set.get(key).is_some());
+    reached.any(|set| set.get(key).is_some_and(|entry| entry.forced))
 }
 
 /// Position of a code in [`IMPORTANT`]; all other codes come last.
@@ -205,43 +211,86 @@ mod tests {
         OptionValue { code, data: data.to_vec(), forced }
     }
 
-    fn sent(sets: &[&OptionSet], codes: &[u8]) -> Vec<(u16, Vec<u8>)> {
-        let mut sent = Vec::new();
-        let oro = Oro::read(codes).expect("a list of codes");
-        let result: Result<(), ()> = for_each_selected(sets, oro, |code, data| {
-            sent.push((code, data.to_vec()));
-            Ok(())
+    /// Vendor Opts with one-byte sub-options.
+    fn vendor(enterprise: u8, sub_options: &[(u8, u8)]) -> OptionValue {
+        let encoded = sub_options.iter().flat_map(|(code, byte)| [0, *code, 0, 1, *byte]);
+        OptionValue {
+            code: 17,
+            data: [0, 0, 0, enterprise].into_iter().chain(encoded).collect(),
+            forced: false,
+        }
+    }
+
+    fn scope<const N: usize>(values: [OptionValue; N], unset: &[&str]) -> Options {
+        let dictionary = leasehold_proto::options::Dictionary::default();
+        Options {
+            values: values.into(),
+            unset: unset.iter().map(|path| dictionary.parse_path(path).unwrap()).collect(),
+        }
+    }
+
+    /// The options sent for `scopes`, narrowest first. Checks that it does not matter how many are merged in advance.
+    fn sent(scopes: &[&Options], merge: bool, codes: &[u8]) -> Vec<OptionValue> {
+        let mut outcomes = (0..scopes.len()).map(|at| {
+            let merged = scopes[at..].iter().rfold(Options::NONE, |below, own| own.inherit(&below, merge));
+            let sets: Vec<_> = scopes[..at].iter().copied().chain([&merged]).map(OptionSet::of).collect();
+            let mut sent = Vec::new();
+            let send = |code, data: &[u8]| {
+                sent.push(value(code, data, false));
+                Ok::<(), ()>(())
+            };
+            for_each_selected(&Vec::from_iter(&sets), merge, Oro::read(codes).unwrap(), send).unwrap();
+            sent
         });
-        result.map(|()| sent).expect("nothing fails here")
+        let first = outcomes.next().unwrap();
+        outcomes.for_each(|other| assert_eq!(other, first));
+        first
     }
 
     #[test]
     fn op_05_higher_scope_replaces_all_instances_of_a_code() {
-        let global =
-            OptionSet::of(&vec![value(23, b"g", false), value(56, b"a", false), value(56, b"b", false)]);
-        let link = global.overridden_by(&vec![value(56, b"l", false)]);
-        assert_eq!(sent(&[&link], &[0, 23, 0, 56]), [(23, b"g".to_vec()), (56, b"l".to_vec())]);
-        let class = OptionSet::of(&vec![value(23, b"c", false)]);
-        assert_eq!(sent(&[&class, &link], &[0, 23, 0, 56]), [(23, b"c".to_vec()), (56, b"l".to_vec())]);
+        let global = scope([value(23, b"g", false), value(56, b"a", false), value(56, b"b", false)], &[]);
+        let link = scope([value(56, b"l", false)], &[]);
+        assert_eq!(sent(&[&Options::NONE, &global], true, &[0, 23, 0, 56]), global.values);
+        assert_eq!(
+            sent(&[&link, &global], true, &[0, 23, 0, 56]),
+            [value(23, b"g", false), value(56, b"l", false)]
+        );
     }
 
     #[test]
     fn sv_202_sv_203_sends_requested_and_forced_options() {
-        let set = OptionSet::of(&vec![value(23, b"x", false), value(61, b"y", false), value(24, b"z", true)]);
-        assert_eq!(sent(&[&set], &[]), [(24, b"z".to_vec())]);
-        assert_eq!(sent(&[&set], &[0, 61, 0, 23]), [(23, b"x".to_vec()), (24, b"z".to_vec())]);
-        let above = set.overridden_by(&vec![value(24, b"l", false)]);
-        assert_eq!(sent(&[&above], &[]), [(24, b"l".to_vec())], "forced below stays forced");
-        let class = OptionSet::of(&vec![value(24, b"c", false)]);
-        assert_eq!(sent(&[&class, &set], &[]), [(24, b"c".to_vec())]);
+        let global = scope([value(23, b"x", false), value(61, b"y", false), value(24, b"z", true)], &[]);
+        assert_eq!(sent(&[&global], true, &[]), [value(24, b"z", false)]);
+        assert_eq!(sent(&[&global], true, &[0, 61, 0, 23]), [value(23, b"x", false), value(24, b"z", false)]);
+        for unset in [&[][..], &["24"]] {
+            let link = scope([value(24, b"l", false)], unset);
+            assert_eq!(sent(&[&link, &global], true, &[]), link.values, "forced below stays forced");
+        }
     }
 
     #[test]
-    fn op_02_vendor_options_are_replaced_by_enterprise() {
-        let low =
-            OptionSet::of(&vec![value(17, &[0, 0, 0, 1, 9], false), value(17, &[0, 0, 0, 2, 9], false)]);
-        let high = low.overridden_by(&vec![value(17, &[0, 0, 0, 1, 7], false)]);
-        let data: Vec<_> = sent(&[&high], &[0, 17]).into_iter().map(|(_, data)| data[3..].to_vec()).collect();
-        assert_eq!(data, [[1, 7], [2, 9]]);
+    fn op_05_unset_option_is_not_sent_unless_a_narrower_scope_sets_it() {
+        let (global, link) = (scope([value(23, b"g", true)], &[]), scope([], &["dns_servers"]));
+        let host = scope([value(23, b"h", false)], &[]);
+        assert_eq!(sent(&[&link, &global], true, &[0, 23]), []);
+        assert_eq!(sent(&[&host, &link, &global], true, &[0, 23]), host.values);
+        assert_eq!(sent(&[&host, &link, &global], true, &[]), []);
+        assert!(OptionSet::of(&Options::NONE.inherit(&link, true)).has_code(23), "relays cannot supply it");
+    }
+
+    #[test]
+    fn op_02_vendor_options_merge_by_sub_option() {
+        let other = || vendor(2, &[(1, 0)]);
+        let global = scope([vendor(1, &[(1, 0), (1, 1), (3, 0), (3, 1)]), other()], &[]);
+        let link = scope([vendor(1, &[(0, 5), (3, 5), (4, 5)])], &[]);
+        let sent = |host: Options, merge| sent(&[&host, &link, &global], merge, &[0, 17]);
+        let own = || vendor(1, &[(2, 9), (4, 9)]);
+        let all = vendor(1, &[(0, 5), (1, 0), (1, 1), (2, 9), (3, 5), (4, 9)]);
+        assert_eq!(sent(scope([own()], &[]), true), [all, other()]);
+        assert_eq!(sent(scope([own()], &[]), false), [own(), other()]);
+        assert_eq!(sent(scope([own()], &["17.1"]), true), [own(), other()]);
+        assert_eq!(sent(scope([own()], &["17"]), true), [own()]);
+        assert_eq!(sent(scope([], &["17.1.1", "17.1.3", "17.2.1"]), true), [vendor(1, &[(0, 5), (4, 5)])]);
     }
 }

@@ -190,7 +190,7 @@ fn write_options(
     if may_register(cx) {
         send(opt::ADDR_REG_ENABLE, &[])?;
     }
-    for_each_selected(options, cx.message.oro, &mut send)?;
+    for_each_selected(options, cx.topology.network().merges_vendor_options(), cx.message.oro, &mut send)?;
     if let Some(name) = crate::engine::exchange::allocate::names::fqdn_option(cx) {
         send(opt::CLIENT_FQDN, &name)?;
     }
