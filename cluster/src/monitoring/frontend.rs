@@ -45,7 +45,9 @@ impl Monitored for MonitoredFrontend {
 
     fn readiness(&self) -> Result<(), String> {
         let metrics = self.fresh_metrics()?;
-        match metrics.budget.pools.iter().any(|pool| pool.new_leases > 0) {
+        match metrics.budget.serves_without_pools
+            || metrics.budget.pools.iter().any(|pool| pool.new_leases > 0)
+        {
             true => Ok(()),
             false => Err(metrics.budget.why_no_new_clients()),
         }

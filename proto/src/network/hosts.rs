@@ -9,7 +9,7 @@ use crate::lifetimes::LifetimeHint;
 use crate::lifetimes::Timers;
 use crate::pool::Pool;
 use crate::time::Lifetime;
-use crate::types::{FrontendId, IaKind, LinkId, Prefix};
+use crate::types::{FrontendId, IaKind, LinkId, Prefix, RelationshipId};
 use crate::v1;
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -112,7 +112,7 @@ impl Network {
             .take_while(move |pool| pool.geometry.last_bits() >= prefix.bits())
     }
 
-    fn pools_on(&self, link: LinkId) -> impl Iterator<Item = &Pool> {
+    pub(super) fn pools_on(&self, link: LinkId) -> impl Iterator<Item = &Pool> {
         self.indexes.pools_by_link.get(&link).into_iter().flatten().filter_map(|at| self.pools.get(*at))
     }
 
@@ -140,6 +140,18 @@ impl Network {
         let first = shards().map(|shard| shard.geometry.first_bits()).min()?;
         let last = shards().map(|shard| shard.geometry.last_bits()).max()?;
         Prefix::containing(first, (first ^ last).leading_zeros()).ok()
+    }
+
+    /// Whether a link exists and has no pool. Its clients get only options and fixed leases.
+    #[must_use]
+    pub fn is_without_pool(&self, link: LinkId) -> bool {
+        self.link(link).is_some() && self.pools_on(link).next().is_none()
+    }
+
+    /// The relationships that serve a link, possibly with repetitions.
+    pub fn relationships_on(&self, link: LinkId) -> impl Iterator<Item = RelationshipId> {
+        let all = if self.is_without_pool(link) { &self.relationships[..] } else { &[] };
+        self.pools_on(link).map(|pool| pool.relationship).chain(all.iter().map(|r| r.id))
     }
 
     /// Whether a frontend answers clients of a link. All relationships serve a link without pools.

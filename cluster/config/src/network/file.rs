@@ -163,7 +163,7 @@ impl NetworkReader {
         if self.relationships.is_empty() && self.auto.is_none() && !has_relationship {
             root.missing(
                 "relationship",
-                "add at least one [[relationship]], or [auto] to create relationships automatically",
+                "add at least one [[relationship]], or [auto], to list the frontends; neither requires a pool",
             );
         }
         root.finish();
@@ -210,7 +210,6 @@ impl NetworkReader {
                 lints::lengths(&network, &self.pools, problems);
                 lints::ranges(&network, &self.pools, &omitted.range_sizes, problems);
                 lints::order(&network, &self.pools, problems);
-                lints::unserved_links(&network, &self.links, problems);
                 lints::unused_lifetimes(&network, &self.global, &self.links, problems);
                 lints::classes_without_tests(&network, &self.classes, problems);
                 for warning in network.warnings() {

@@ -124,21 +124,6 @@ pub(super) fn classes_without_tests(network: &Network, locations: &[Locations], 
     }
 }
 
-/// Warns about links without a pool. Frontends serve only links on which they have pools.
-pub(super) fn unserved_links(network: &Network, locations: &[Locations], problems: &Problems<'_>) {
-    for (link, location) in network.links.iter().zip(locations) {
-        if !network.pools.iter().any(|pool| pool.link == link.id) {
-            let message = format!(
-                "`{}` has no [[pool]], so its clients get no response; add a small pool even if they only \
-                 need options",
-                link.name
-            );
-            let (at, path) = location.locate_field("name");
-            problems.warn(at, path, message);
-        }
-    }
-}
-
 /// Warns about prefix pools with a single prefix, and about prefixes too long for SLAAC.
 pub(super) fn lengths(network: &Network, locations: &[Locations], problems: &Problems<'_>) {
     for (pool, location) in network.pools.iter().zip(locations).filter(|(pool, _)| pool.kind == IaKind::Pd) {

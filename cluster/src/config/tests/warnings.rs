@@ -246,18 +246,6 @@ file.toml:16: warning: tls.crl: crl.pem does not exist on this machine"
     );
 }
 
-#[test]
-fn warns_about_link_without_pool() {
-    let dir = tempfile::tempdir().unwrap();
-    let one = "[[relationship]]\nname = \"r1\"\nprimary = \"fe-a\"\npools = [\"a\", \"p\"]\n";
-    let output = warnings(dir.path(), &network(&format!("{one}[[link]]\nname = \"guests\"\n")));
-    let output = output.lines().nth(1).unwrap_or_default();
-    assert!(
-        output.contains("link[2].name: `guests` has no [[pool]], so its clients get no response"),
-        "{output}"
-    );
-}
-
 /// `network show` prints `range_size`, so it is easily kept when a pool is shrunk.
 #[test]
 fn warns_about_too_few_ranges() {

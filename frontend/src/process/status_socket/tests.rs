@@ -38,6 +38,7 @@ impl Drop for TempDir {
 
 fn budget() -> Arc<SurvivalBudget> {
     Arc::new(SurvivalBudget {
+        serves_without_pools: false,
         frontend: FrontendId::new("fe-a").unwrap(),
         as_of: LocalTime::ZERO,
         store: StoreReachability::Reachable,

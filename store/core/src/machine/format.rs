@@ -33,6 +33,9 @@ pub(crate) const FORMAT_SHORT_DUIDS: u32 = 3;
 /// client's own delegated prefix.
 pub(crate) const FORMAT_REGISTRATION_LIFETIMES: u32 = 3;
 
+/// Since this format, addresses can be registered on a link without pools.
+pub(crate) const FORMAT_LINKS_WITHOUT_POOLS: u32 = 4;
+
 /// Since this format, a session may request a specific range, or ranges only as a reserve. Its partner is asked to
 /// return as many ranges as the session needs.
 pub(crate) const FORMAT_RANGES_CHOSEN: u32 = 3;

@@ -185,8 +185,10 @@ impl SessionManager {
 
     fn set_network(&mut self, network: Option<Arc<Network>>) {
         self.relationships_by_link.clear();
-        for pool in network.iter().flat_map(|network| &network.pools) {
-            self.relationships_by_link.entry(pool.link).or_default().insert(pool.relationship);
+        if let Some(network) = &network {
+            let links =
+                network.links.iter().map(|link| (link.id, network.relationships_on(link.id).collect()));
+            self.relationships_by_link.extend(links);
         }
         self.network = network;
     }

@@ -121,13 +121,13 @@ impl SessionManager {
         }
     }
 
-    /// The relationships that have pools on a link.
+    /// The relationships that serve a link.
     pub fn relationships_on(&self, link: LinkId) -> impl Iterator<Item = &Relationship> {
         let ids = self.relationships_by_link.get(&link).into_iter().flatten();
         ids.filter_map(|id| self.network.as_ref()?.relationship(*id))
     }
 
-    /// A frontend's partners in the relationships that have pools on `link`.
+    /// A frontend's partners in the relationships that serve `link`.
     #[must_use]
     pub fn partners_on(&self, frontend: &FrontendId, link: LinkId) -> BTreeSet<FrontendId> {
         self.relationships_on(link).filter_map(|r| r.partner_of(frontend)).cloned().collect()

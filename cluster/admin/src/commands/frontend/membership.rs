@@ -3,6 +3,8 @@
 //! The store refuses the edit if another version was applied concurrently. Both commands are safe to rerun after an
 //! interruption.
 
+use std::collections::BTreeSet;
+
 use leasehold_common::exit::{ExitKind, Failure};
 use leasehold_common::output;
 use leasehold_proto::v1;
@@ -144,7 +146,11 @@ fn without_frontend(
     sessions: &[v1::FrontendInfo],
 ) -> Result<v1::Network, String> {
     let links_of = |has_pool: &dyn Fn(&String) -> bool| -> Vec<&str> {
-        network.pools.iter().filter(|pool| has_pool(&pool.name)).map(|pool| pool.link.as_str()).collect()
+        let own = network.pools.iter().filter(|pool| has_pool(&pool.name)).map(|pool| &pool.link);
+        let with_pool: BTreeSet<&String> = network.pools.iter().map(|pool| &pool.link).collect();
+        let without_pool =
+            network.links.iter().map(|link| &link.name).filter(|link| !with_pool.contains(link));
+        own.chain(without_pool).map(String::as_str).collect()
     };
     for r in network.relationships.iter().filter(|r| r.primary == name || r.secondary == name) {
         let subject = format!("relationship {}", r.name);

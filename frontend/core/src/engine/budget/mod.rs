@@ -42,6 +42,8 @@ pub struct SurvivalBudget {
     pub unreported_leases: u64,
     /// The pools of this frontend's relationships, ordered by ID.
     pub pools: Vec<PoolBudget>,
+    /// The frontend is in service, but only on links without pools.
+    pub serves_without_pools: bool,
     /// Links near their lease limit. Shown even while the store is reachable.
     pub crowded: Vec<CrowdedLink>,
 }
@@ -134,6 +136,9 @@ impl SurvivalBudget {
             warnings: Vec::new(),
             unreported_leases: status.dirty_leases.saturating_add(status.updates_in_flight),
             pools: pools.collect(),
+            serves_without_pools: leases.own_network().serves_without_pools()
+                && leases.session().is_loaded()
+                && leases.session().may_assign(),
             crowded: crowded_links(leases.own_network(), leases.records()),
         }
     }

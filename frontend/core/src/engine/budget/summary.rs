@@ -48,7 +48,13 @@ impl SurvivalBudget {
             _ => "The store is reachable.".to_owned(),
         }];
         if self.pools.is_empty() {
-            parts.push("This frontend has no pools and cannot serve clients.".to_owned());
+            parts.push(if self.serves_without_pools {
+                "This frontend has no pools and serves only options and host reservations.".to_owned()
+            } else if self.is_draining || self.is_stopping || self.is_superseded {
+                self.why_no_new_clients()
+            } else {
+                "This frontend has no pools and cannot serve clients.".to_owned()
+            });
             return parts.join(" ");
         }
         parts.push(self.describe_new_clients());

@@ -33,6 +33,7 @@ fn budget(as_of: u64, lost_at: Option<u64>, pools: Vec<PoolBudget>) -> SurvivalB
         was_reached: true,
     });
     SurvivalBudget {
+        serves_without_pools: false,
         frontend: FrontendId::new("fe-a").unwrap(),
         as_of: at(as_of),
         store,

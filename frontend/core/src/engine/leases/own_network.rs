@@ -25,6 +25,7 @@ pub(crate) struct OwnNetwork {
     /// The limits set by classes, with defaults for unset fields.
     class_limits: Vec<Limits>,
     extend_interval: Duration,
+    serves_without_pools: bool,
 }
 
 impl Default for OwnNetwork {
@@ -35,6 +36,7 @@ impl Default for OwnNetwork {
             limits: BTreeMap::new(),
             class_limits: Vec::new(),
             extend_interval: EXTEND_INTERVAL_MAX,
+            serves_without_pools: false,
         }
     }
 }
@@ -49,7 +51,14 @@ impl OwnNetwork {
         let overrides = network.classes.iter().filter_map(|class| class.limits.as_ref());
         self.class_limits = overrides.map(|overrides| Limits::default().with(Some(overrides))).collect();
         self.extend_interval = (shortest / EXTEND_DIVISOR).min(EXTEND_INTERVAL_MAX);
+        let has_link = network.links.iter().any(|link| network.is_without_pool(link.id));
         self.network = Some(network);
+        self.serves_without_pools = has_link && self.has_relationship(me) && self.pools().next().is_none();
+    }
+
+    /// Whether this frontend has links to serve, none of which has a pool.
+    pub(crate) fn serves_without_pools(&self) -> bool {
+        self.serves_without_pools
     }
 
     pub(super) fn network(&self) -> Option<&Arc<Network>> {

@@ -496,7 +496,7 @@ impl Machine {
     /// Whether a frontend is, or recently was, a partner in a relationship with a pool on `link`.
     #[must_use]
     pub(crate) fn link_concerns(&self, link: LinkId, frontend: &FrontendId) -> bool {
-        membership::link_concerns(&self.sessions, &self.pools, link, frontend)
+        membership::link_concerns(&self.cluster, &self.sessions, &self.pools, link, frontend)
     }
 
     #[must_use]

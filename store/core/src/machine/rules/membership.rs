@@ -4,7 +4,7 @@
 //! until it has acknowledged the removal, after all its earlier updates, or has fully expired (R4). After that it can
 //! change nothing and blocks nothing. Its autonomy is not extended, so the wait always ends.
 
-use crate::machine::format::FORMAT_MEMBERSHIP;
+use crate::machine::format::{FORMAT_LINKS_WITHOUT_POOLS, FORMAT_MEMBERSHIP};
 use crate::machine::tables::{Cluster, PoolState, PoolTable, Session, SessionTable};
 use leasehold_proto::lease::Lease;
 use leasehold_proto::types::{FrontendId, LinkId, LogIndex, RelationshipId};
@@ -52,14 +52,26 @@ pub(super) fn is_extendable(cluster: &Cluster, session: &Session) -> bool {
     cluster.format < FORMAT_MEMBERSHIP || cluster.is_configured(&session.frontend)
 }
 
-/// Whether a frontend is, or recently was, a partner in a relationship with a pool on `link`.
+/// Whether a frontend is, or recently was, a partner in a relationship that serves `link`.
 pub(crate) fn link_concerns(
+    cluster: &Cluster,
     sessions: &SessionTable,
     pools: &PoolTable,
     link: LinkId,
     frontend: &FrontendId,
 ) -> bool {
-    pools_of(sessions, pools, frontend).any(|p| p.pool.link == link)
+    relationships_on(cluster, pools, link).any(|relationship| sessions.is_member(relationship, frontend))
+}
+
+/// The relationships that serve a link or have a retired pool there, possibly with repetitions.
+pub(super) fn relationships_on(
+    cluster: &Cluster,
+    pools: &PoolTable,
+    link: LinkId,
+) -> impl Iterator<Item = RelationshipId> {
+    let network = cluster.network.iter().filter(|_| cluster.format >= FORMAT_LINKS_WITHOUT_POOLS);
+    let with_pool = pools.values().filter(move |p| p.pool.link == link).map(|p| p.pool.relationship);
+    network.flat_map(move |network| network.relationships_on(link)).chain(with_pool)
 }
 
 /// The pools whose leases a frontend may know, retired ones included.

@@ -13,7 +13,7 @@
 //! at their next load, and may lease those addresses until then.
 
 use super::changes::{record_registration, record_registration_end};
-use super::membership::link_concerns;
+use super::membership::{link_concerns, relationships_on};
 use crate::machine::format::FORMAT_REGISTRATION_LIFETIMES;
 use crate::machine::outcome::{Applied, Audience};
 use crate::machine::tables::{
@@ -60,10 +60,9 @@ impl Registrar<'_> {
     /// Only the client that registered an address can end the registration. A new registration needs a link that
     /// registers addresses, and an address that is not leased or lies in the client's own delegated prefix.
     fn may_register(&self, epoch: Epoch, update: &RegistrationUpdate) -> bool {
-        let serves_link = self
-            .sessions
-            .get(&epoch)
-            .is_some_and(|s| link_concerns(self.sessions, self.pools, update.link, &s.frontend));
+        let serves_link = self.sessions.get(&epoch).is_some_and(|s| {
+            link_concerns(self.cluster, self.sessions, self.pools, update.link, &s.frontend)
+        });
         if !serves_link {
             return false;
         }
@@ -197,8 +196,8 @@ impl Registrar<'_> {
     /// Sends a registration to the link's sessions. This includes the reporter, so that the last event in its stream
     /// matches the store.
     fn emit_registration(&self, registration: &Arc<Registration>, out: &mut Applied) {
-        let on_link = self.pools.values().filter(|p| p.pool.link == registration.link);
-        let relationships: BTreeSet<RelationshipId> = on_link.map(|p| p.pool.relationship).collect();
+        let relationships: BTreeSet<RelationshipId> =
+            relationships_on(self.cluster, self.pools, registration.link).collect();
         for relationship in relationships {
             let event = StoreEvent::Registration(Arc::clone(registration));
             out.emit(Audience::Relationship(relationship), event);

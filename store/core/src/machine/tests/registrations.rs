@@ -239,6 +239,19 @@ fn sv_381_registration_requires_an_enabled_link() {
 }
 
 #[test]
+fn sv_381_addresses_are_registered_on_a_link_without_pools() {
+    let (mut fx, mut network) = (Fixture::new(), network());
+    network.links[0].register_addresses = true;
+    network.pools.clear();
+    network.relationships.iter_mut().for_each(|r| r.pools.clear());
+    fx.configure(&network);
+    let a = fx.open("a");
+    let applied = report(&mut fx, a, 0x99, 1, 100);
+    assert!(is_registered(&fx, 0x99));
+    assert!(matches!(emitted(&applied)[..], [(Audience::Relationship(_), _)]));
+}
+
+#[test]
 fn sv_381_resent_batch_does_not_register_again() {
     let (mut fx, a, _) = setup();
     let mut batch = fx.batch(a);

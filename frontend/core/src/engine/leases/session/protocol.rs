@@ -80,14 +80,16 @@ impl Session {
         })
     }
 
-    /// Whether this frontend is loaded, in service, and autonomous for at least one pool. Every heartbeat carries
-    /// this flag. A change is reported immediately, because the partner answers until then.
+    /// Whether this frontend is loaded, in service, and autonomous for at least one pool if it needs any. Every
+    /// heartbeat carries this flag. A change is reported immediately, because the partner answers until then.
     fn is_serving(&self, network: &OwnNetwork, now: LocalTime) -> bool {
         let is_autonomous = |pool: &Pool| self.time.is_before_deadline(now, pool);
         // After a clock step, autonomy returns within one commit. Failing over and back in that time would make both
         // partners answer some clients.
         let is_recovering = self.connection.reported_serving && self.is_catching_up(now);
-        self.is_loaded() && self.is_in_service() && (is_recovering || network.pools().any(is_autonomous))
+        self.is_loaded()
+            && self.is_in_service()
+            && (is_recovering || network.serves_without_pools() || network.pools().any(is_autonomous))
     }
 
     /// Sets the interface health and recently seen relays for future heartbeats. A change in an interface's usability
