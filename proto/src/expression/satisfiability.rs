@@ -20,15 +20,22 @@ type Constraint<'e> = (&'e Test, bool, &'e Expression);
 
 impl Expression {
     /// Explains why no message can match, if that is provable. `earlier` has the expression of each preceding class
-    /// whose membership depends on nothing else.
+    /// whose membership depends on nothing else. The message must match none of `excluded`.
     #[must_use]
-    pub(crate) fn unsatisfiable_reason(&self, earlier: &[Option<&Self>]) -> Option<String> {
-        find_contradiction((&self.test, true, self), earlier)
+    pub(crate) fn unsatisfiable_reason(
+        &self,
+        earlier: &[Option<&Self>],
+        excluded: &[&Self],
+    ) -> Option<String> {
+        let excluded = excluded.iter().map(|other| (&other.test, false, *other));
+        find_contradiction(std::iter::once((&self.test, true, self)).chain(excluded).collect(), earlier)
     }
 }
 
-fn find_contradiction<'e>(constraint: Constraint<'e>, earlier: &[Option<&'e Expression>]) -> Option<String> {
-    let mut constraints = vec![constraint];
+fn find_contradiction<'e>(
+    mut constraints: Vec<Constraint<'e>>,
+    earlier: &[Option<&'e Expression>],
+) -> Option<String> {
     let mut at = 0;
     while let Some(constraint @ (test, outcome, expression)) = constraints.get(at).copied() {
         at += 1;
@@ -39,8 +46,10 @@ fn find_contradiction<'e>(constraint: Constraint<'e>, earlier: &[Option<&'e Expr
             }
             (Test::And(tests) | Test::Or(tests), _) => {
                 // Omit `earlier` to keep the cost linear.
-                let reasons: Option<Vec<_>> =
-                    tests.iter().map(|test| find_contradiction((test, outcome, expression), &[])).collect();
+                let reasons: Option<Vec<_>> = tests
+                    .iter()
+                    .map(|test| find_contradiction(vec![(test, outcome, expression)], &[]))
+                    .collect();
                 if let Some(mut reasons) = reasons {
                     return Some(reasons.swap_remove(0));
                 }

@@ -102,7 +102,7 @@ const TRUE: &str = r"
 fn sv_157_semantics_match_kea() {
     for text in TRUE.trim().lines() {
         assert!(matches(text) && !matches(&format!("not ({text})")), "{text}");
-        assert_eq!(compile(text).unsatisfiable_reason(&[]), None, "{text}");
+        assert_eq!(compile(text).unsatisfiable_reason(&[], &[]), None, "{text}");
     }
     assert!(!matches("addrtotext('abc') == ''") && !matches("not addrtotext('abc') == ''"));
 }
@@ -156,13 +156,13 @@ fn unsatisfiable_expressions_are_detected() {
         ("option[1].exists and not option[clientid].exists", "mutually exclusive"),
         ("member('in') and pkt6.msgtype == 3", "`pkt6.msgtype == 3` and `pkt6.msgtype == 1`"),
     ] {
-        let reason = compile(text).unsatisfiable_reason(&[Some(&solicits)]).unwrap_or_default();
+        let reason = compile(text).unsatisfiable_reason(&[Some(&solicits)], &[]).unwrap_or_default();
         assert!(reason.contains(expected), "{text}: {reason}");
     }
     for text in
         ["user-class.data[*] == 'a' and user-class.data[*] == 'b'", "not member('in') and pkt6.msgtype == 3"]
     {
-        assert_eq!(compile(text).unsatisfiable_reason(&[Some(&solicits)]), None, "{text}");
+        assert_eq!(compile(text).unsatisfiable_reason(&[Some(&solicits)], &[]), None, "{text}");
     }
 }
 
@@ -213,7 +213,7 @@ proptest! {
         for expression in [Expression::parse(&text, &["in", "out"]), Ok(compile(line))].iter().flatten() {
             Evaluator::new(&Facts { options: &options, ..Facts::default() }).explain(expression);
             if with_modem(|facts| Evaluator::new(facts).matches(expression)) == Ok(true) {
-                prop_assert_eq!(expression.unsatisfiable_reason(&[]), None);
+                prop_assert_eq!(expression.unsatisfiable_reason(&[], &[]), None);
             }
         }
     }

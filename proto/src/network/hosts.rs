@@ -112,7 +112,7 @@ impl Network {
             .take_while(move |pool| pool.geometry.last_bits() >= prefix.bits())
     }
 
-    pub(super) fn pools_on(&self, link: LinkId) -> impl Iterator<Item = &Pool> {
+    fn pools_on(&self, link: LinkId) -> impl Iterator<Item = &Pool> {
         self.indexes.pools_by_link.get(&link).into_iter().flatten().filter_map(|at| self.pools.get(*at))
     }
 

@@ -18,6 +18,7 @@ mod hosts;
 mod membership;
 mod monitoring;
 mod on_demand;
+mod options_only;
 mod process;
 mod reference;
 mod released;

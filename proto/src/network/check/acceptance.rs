@@ -81,7 +81,7 @@ fn check_selectors(c: &mut Checker, wire: &v1::Network) {
     }
 }
 
-fn selector_fields(selector: &v1::LinkSelector) -> [(&'static str, &[u8]); 5] {
+pub(super) fn selector_fields(selector: &v1::LinkSelector) -> [(&'static str, &[u8]); 5] {
     [
         ("relay", &selector.relay),
         ("relay_id", &selector.relay_id),

@@ -80,18 +80,25 @@ pub(super) fn check_names(c: &mut Checker, network: &Network) {
     }
 }
 
-/// Warns about expressions that can never match.
-pub(super) fn warnings(network: &Network) -> Vec<NetworkError> {
+/// The expression of each class, unless a host in the file is a member regardless of it.
+pub(super) fn decisive(network: &Network) -> Vec<Option<&Expression>> {
     let host_classes: BTreeSet<&String> =
         network.hosts.iter().flat_map(|host| &host.settings().classes).collect();
-    let decisive: Vec<_> = network
+    network
         .classes
         .iter()
         .map(|class| class.expression.as_ref().filter(|_| !host_classes.contains(&class.name)))
-        .collect();
+        .collect()
+}
+
+/// Warns about expressions that can never match.
+pub(super) fn warnings(network: &Network) -> Vec<NetworkError> {
+    let decisive = decisive(network);
     let warning = |(i, class): (usize, &Class)| {
-        let message =
-            format!("can never match: {}", class.expression.as_ref()?.unsatisfiable_reason(&decisive[..i])?);
+        let message = format!(
+            "can never match: {}",
+            class.expression.as_ref()?.unsatisfiable_reason(&decisive[..i], &[])?
+        );
         Some(NetworkError { item: Item::Class(i), field: "test", option: None, message })
     };
     network.classes.iter().enumerate().filter_map(warning).collect()

@@ -14,6 +14,7 @@ mod overlaps;
 mod pools;
 mod relationships;
 mod strict_options;
+mod unusable;
 mod vendor_merge;
 
 #[cfg(test)]
@@ -147,8 +148,13 @@ impl Network {
     /// Warns about valid settings that probably do not have the intended effect.
     #[must_use]
     pub fn warnings(&self) -> Vec<NetworkError> {
-        [strict_options::warnings(&self.wire), vendor_merge::warnings(self), expressions::warnings(self)]
-            .concat()
+        [
+            strict_options::warnings(&self.wire),
+            self.merge_warnings(),
+            expressions::warnings(self),
+            unusable::warnings(self),
+        ]
+        .concat()
     }
 }
 

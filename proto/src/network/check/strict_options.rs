@@ -2,7 +2,7 @@
 
 use super::checker::Checker;
 use crate::network::error::{Item, NetworkError};
-use crate::options::{Dictionary, catalogue, new_definition_error};
+use crate::options::{DATA_LEN_MAX, Dictionary, catalogue, new_definition_error};
 use crate::v1;
 
 pub(super) fn check(c: &mut Checker, wire: &v1::Network) {
@@ -29,11 +29,15 @@ pub(super) fn check(c: &mut Checker, wire: &v1::Network) {
     }
 }
 
-/// Warnings about options that may be configured, but that clients ignore.
+/// Warnings about options that may be configured, but that clients ignore or never receive.
 pub(super) fn warnings(wire: &v1::Network) -> Vec<NetworkError> {
     let dictionary = Dictionary::new(&wire.definitions).unwrap_or_default();
+    let room = (DATA_LEN_MAX + wire.answer_octets as usize).saturating_sub(1500);
     let warnings = all_options(wire).filter_map(|(item, i, option)| {
-        let message = dictionary.warning(option.code, &option.data)?;
+        let len = option.data.len();
+        let too_long = || format!("is {len} bytes long and never fits in a response; raise `answer_octets`");
+        let message =
+            (len > room).then(too_long).or_else(|| dictionary.warning(option.code, &option.data))?;
         Some(NetworkError { item, field: "options", option: Some(i), message })
     });
     warnings.collect()

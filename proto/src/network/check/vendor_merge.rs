@@ -93,11 +93,13 @@ impl Scan {
     }
 }
 
-pub(super) fn warnings(network: &Network) -> Vec<NetworkError> {
-    Scan::of(network).warnings
-}
-
 impl Network {
+    /// Warns about scopes in the network file whose vendor options change by merging.
+    #[must_use]
+    pub fn merge_warnings(&self) -> Vec<NetworkError> {
+        Scan::of(self).warnings
+    }
+
     /// Warns about store-managed hosts whose vendor options change by merging.
     pub fn host_warnings<'h>(&self, hosts: impl Iterator<Item = &'h Arc<Host>>) -> Vec<String> {
         let scan = Scan::of(self);

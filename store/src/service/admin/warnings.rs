@@ -4,6 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use leasehold_proto::network::Network;
 use leasehold_proto::session::InterfaceHealth;
 use leasehold_proto::types::{FrontendId, LinkId};
 use leasehold_proto::v1::{Warning, WarningCode};
@@ -55,6 +56,11 @@ pub(crate) fn all(
         if let Some(network) = replica.machine.network() {
             let links = network.links.iter().map(|link| link.name.as_str()).collect();
             warnings.extend(coded(WarningCode::UnknownLink, unknown_links(replica, &links)));
+            // A spare link is no reason to report the cluster as unhealthy, unless there is no other.
+            let unselectable = unselectable_links(replica, network);
+            if unselectable.len() == links.len() {
+                warnings.extend(coded(WarningCode::UnknownLink, unselectable.into_iter().take(1)));
+            }
         }
         warnings.extend(coded(
             WarningCode::UpgradeIncomplete,
@@ -205,6 +211,22 @@ pub(super) fn unknown_links(replica: &Replica, links: &BTreeSet<&str>) -> Vec<St
         .collect();
     unknown.sort();
     unknown
+}
+
+/// Links that neither a relay nor an interface can select. Empty until a frontend has reported its interfaces.
+pub(super) fn unselectable_links(replica: &Replica, network: &Network) -> Vec<String> {
+    if replica.machine.sessions().all(|session| replica.manager.heartbeat_of(session.epoch).is_none()) {
+        return Vec::new();
+    }
+    let attached: BTreeSet<&String> = interfaces(replica).map(|(_, interface)| &interface.link).collect();
+    let direct = network.links.iter().filter(|link| link.prefixes.is_empty() && link.selectors.is_empty());
+    let warning = |name| {
+        format!(
+            "no message can select link {name}: it has neither `prefixes` nor `select`, and no running \
+             frontend has an [[interface]] on it"
+        )
+    };
+    direct.map(|link| &link.name).filter(|name| !attached.contains(name)).map(warning).collect()
 }
 
 /// Warns about relationships in which no other frontend serves while this one is drained.

@@ -4,6 +4,7 @@ mod diff;
 mod inheritance;
 mod rules;
 mod schema;
+mod unusable;
 
 use std::collections::BTreeSet;
 use std::path::Path;

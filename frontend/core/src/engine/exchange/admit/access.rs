@@ -152,7 +152,8 @@ impl RateLimiter {
         let now = now.as_nanos();
         let window = u64::try_from(WINDOW.as_nanos()).unwrap_or(u64::MAX);
         let cost = window / u64::from(per_window.max(1));
-        let room = if work == Work::New { window / SHARES * SHARE_OF_NEW } else { window };
+        // Even a limit of one message must admit a Solicit.
+        let room = if work == Work::New { (window / SHARES * SHARE_OF_NEW).max(cost) } else { window };
         let set = usize::try_from(owner % SETS as u64).expect("a remainder of a small number");
         let set = &mut self.sets[set];
         let at = set.iter().position(|bucket| bucket.owner == owner);
@@ -178,6 +179,12 @@ mod tests {
 
     fn burst(rates: &mut RateLimiter, now: u64, owner: u64, work: Work) -> usize {
         (0..100).take_while(|_| rates.try_acquire(at(now), owner, 20, work)).count()
+    }
+
+    #[test]
+    fn sec_01_limit_of_one_admits_a_new_client() {
+        let mut rates = RateLimiter::default();
+        assert_eq!([0, 1].map(|ms| rates.try_acquire(at(ms), 7, 1, Work::New)), [true, false]);
     }
 
     #[test]

@@ -1,0 +1,68 @@
+//! A site without pools (stateless DHCPv6).
+
+use std::net::{SocketAddrV6, UdpSocket};
+use std::time::Duration;
+
+use leasehold_tests::cluster::{LINK_ADDRESS, lay_out, servers};
+
+use crate::doctor::{doctor, expect_healthy};
+use crate::site::{add_metrics, admin, check_contains, http_get, until};
+
+const PREFIXES: &str = ", prefixes = ['2001:db8:1::/64']";
+
+/// Relays an Information-request for vendor options, and returns the response as text.
+fn inform(servers: &[SocketAddrV6]) -> String {
+    let request = b"\x0bxid\0\x01\0\x0a\0\x03\0\x01\x02\0\0\0\0\x01\0\x06\0\x02\0\x11";
+    let (address, source_port) = (LINK_ADDRESS.octets(), [0, 135, 0, 2, 0, 0]);
+    let message = [&[12, 0][..], &address, &address, &source_port, &[0, 9, 0, 24], request].concat();
+    let socket = UdpSocket::bind("[::1]:0").unwrap();
+    socket.set_read_timeout(Some(Duration::from_secs(1))).unwrap();
+    for server in servers {
+        socket.send_to(&message, server).unwrap();
+    }
+    let mut response = [0; 1500];
+    let len = socket.recv(&mut response).unwrap_or(0);
+    String::from_utf8_lossy(&response[..len]).into_owned()
+}
+
+#[test]
+fn site_without_pools_serves_options_and_is_healthy() {
+    let (mut cluster, dir) = lay_out(1, &["fe-a", "fe-b"]);
+    let metrics = add_metrics(&cluster, "fe-a");
+    cluster.start_all().unwrap();
+    cluster.leader().unwrap();
+    let file = dir.path().join("network.toml");
+    let apply = |cluster: &_, link: &str, servers: &str| {
+        let options = "options.vendor_options.9 = { 1 = 'image', 3 = 'unwanted' }";
+        std::fs::write(&file, format!("{options}\nlink = [{{ name = 'lan'{link} }}]\n{servers}")).unwrap();
+        let output = admin(cluster, &["network", "apply", file.to_str().unwrap()]);
+        assert!(output.status.success(), "{output:?}");
+        String::from_utf8(output.stderr).unwrap()
+    };
+    let pair = "relationship = [{ name = 'r', primary = 'fe-a', secondary = 'fe-b' }]";
+    for frontends in ["auto.frontends = ['fe-a', 'fe-b']", pair] {
+        let printed = apply(&cluster, PREFIXES, frontends);
+        assert!(!printed.contains("warning"), "{printed}");
+        until(&mut cluster, "options", |cluster| check_contains(inform(&servers(cluster)), "image"));
+        expect_healthy(&[], || doctor(&[], Some(&cluster.layout().profile_file())));
+        until(&mut cluster, "a healthy status", |cluster| {
+            let (status, ready) = (admin(cluster, &["status", "--check"]), http_get(metrics, "/readyz"));
+            (status.status.success() && ready.0 == 200).then_some(()).ok_or(format!("{status:?} {ready:?}"))
+        });
+    }
+
+    let options = "vendor_options.9 = { 2 = 'own', 3 = false }";
+    let added =
+        admin(&cluster, &["hosts", "add", "h", "--duid", "00030001020000000001", "--options", options]);
+    assert!(added.status.success(), "{added:?}");
+    cluster.kill("fe-a").unwrap();
+    until(&mut cluster, "merged options from the partner", |cluster| {
+        let response = inform(&servers(cluster)[1..]);
+        response.ends_with("image\0\x02\0\x03own").then_some(()).ok_or(response)
+    });
+
+    check_contains(apply(&cluster, "", pair), "host h: vendor options are merged").unwrap();
+    until(&mut cluster, "a warning about the link", |cluster| {
+        check_contains(format!("{:?}", admin(cluster, &["status"])), "no message can select link lan")
+    });
+}
