@@ -54,6 +54,7 @@ impl Host {
         if self.key.iaid().is_some()
             || self.key.has_several_link_layers()
             || !self.settings().suffixes.is_empty()
+            || !self.settings().options.unset.is_empty()
         {
             return FrontendLevel::THIRD;
         }

@@ -7,6 +7,7 @@ use crate::frontend_level::FrontendLevel;
 use crate::host::{FixedBounds, Host, HostKey};
 use crate::lifetimes::LifetimeHint;
 use crate::lifetimes::Timers;
+use crate::options::grammar::Type;
 use crate::pool::Pool;
 use crate::time::Lifetime;
 use crate::types::{FrontendId, IaKind, LinkId, Prefix, RelationshipId};
@@ -70,6 +71,16 @@ impl Network {
 
     fn needs_third_release(&self) -> bool {
         self.hosts.iter().any(|host| host.frontend_level() >= FrontendLevel::THIRD)
+            || self.has_unset_or_signed_options()
+    }
+
+    fn has_unset_or_signed_options(&self) -> bool {
+        let mut scopes = std::iter::once(&self.options)
+            .chain(self.links.iter().map(|link| &link.options))
+            .chain(self.pools.iter().map(|pool| &pool.options))
+            .chain(self.classes.iter().map(|class| &class.options));
+        let mut types = self.wire.definitions.iter().flat_map(|definition| Type::parse(&definition.r#type));
+        scopes.any(|options| !options.unset.is_empty()) || types.any(|ty| ty.has_signed_integer())
     }
 
     fn needs_second_release(&self) -> bool {

@@ -376,7 +376,7 @@ impl<'d> Table<'d> {
     }
 }
 
-pub(crate) fn as_u64(value: &DeValue<'_>) -> Option<u64> {
+fn as_u64(value: &DeValue<'_>) -> Option<u64> {
     let integer = value.as_integer()?;
     u64::from_str_radix(integer.as_str(), integer.radix()).ok()
 }

@@ -12,8 +12,8 @@ mod source;
 mod syntax;
 
 pub(crate) use confusables::annotate;
+pub(crate) use document::type_name;
 pub use document::{Located, Table};
-pub(crate) use document::{as_u64, type_name};
 pub use outline::Shape;
 pub use problems::{Checked, Problems};
 pub use source::{BYTES_MAX, Source, spreadsheet_text};

@@ -24,7 +24,7 @@ fn softwires(ports: &Value) -> [(&'static str, Value, &'static str); 3] {
     ]
 }
 
-fn ports(offset: u64, psid_length: u64, psid: u64) -> Value {
+fn ports(offset: i64, psid_length: i64, psid: i64) -> Value {
     table([("offset", number(offset)), ("psid_length", number(psid_length)), ("psid", number(psid))])
 }
 

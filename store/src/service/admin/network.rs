@@ -95,12 +95,17 @@ impl AdminService {
         let mut network = request.network.clone().unwrap_or_default();
         complete(&mut network, machine.written_network().as_ref());
         machine.check_network(&network).map_err(refusal)?;
+        let checked = Network::from_wire(&network).ok();
         super::hosts::require_frontend_level(&replica, || {
-            Network::from_wire(&network).map_or(FrontendLevel::CURRENT, |network| network.frontend_level())
+            checked.as_ref().map_or(FrontendLevel::CURRENT, Network::frontend_level)
         })?;
         let changes = machine.consequences(&network);
         let links = network.links.iter().map(|link| link.name.as_str()).collect();
-        let warnings = warnings::unknown_links(&replica, &links);
+        let mut warnings = warnings::unknown_links(&replica, &links);
+        if let Some(checked) = &checked {
+            warnings.extend(warnings::unselectable_links(&replica, checked));
+            warnings.extend(checked.host_warnings(machine.hosts_after("")));
+        }
         let response =
             v1::ApplyNetworkAnswer { version: current + 1, changes, warnings, counts_changes: true };
         Ok((network, response))

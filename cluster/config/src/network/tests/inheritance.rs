@@ -1,5 +1,7 @@
 //! Switching off inherited options, and the warning about merged vendor options.
 
+use leasehold_proto::frontend_level::FrontendLevel;
+
 use super::*;
 
 /// A network with these options on its link.
@@ -64,4 +66,16 @@ fn warns_where_merging_changes_vendor_options() {
     }
     let stored = read(&(with("") + &client("host"))).network.hosts;
     assert_eq!(read(&with("")).network.host_warnings(stored.iter()).len(), 1);
+}
+
+#[test]
+fn unset_and_signed_types_need_upgraded_frontends() {
+    for (text, level) in [
+        ("server.merge_vendor_options = false", FrontendLevel::FIRST),
+        ("option = [{ name = 'a', code = 250, type = 'u8, i8*' }]", FrontendLevel::THIRD),
+        ("class = [{ name = 'c', options.unset = ['23'] }]", FrontendLevel::THIRD),
+        ("host = [{ name = 'h', interface_id = 'a', options.unset = ['23'] }]", FrontendLevel::THIRD),
+    ] {
+        assert_eq!(read(&format!("{text}\n{MINIMAL}")).network.frontend_level(), level, "{text}");
+    }
 }
