@@ -1,5 +1,6 @@
 //! Building blocks for a generated network file: commented TOML tables and valid, unique names.
 
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::net::Ipv6Addr;
 
@@ -9,6 +10,7 @@ use leasehold_proto::time::Lifetime;
 use leasehold_proto::types::Prefix;
 use leasehold_proto::v1;
 
+use super::report::{HasVerdict, Verdict};
 use super::values;
 
 /// Maximum name length, leaving room for a numeric suffix.
@@ -21,12 +23,30 @@ const UNROUTED: u128 = 0x100 << 112;
 #[derive(Debug, Default)]
 pub(super) struct Table {
     /// For example, `[[pool]]`.
-    header: &'static str,
+    pub(super) header: &'static str,
+    /// An index into [`Origins`].
+    origin: Option<usize>,
     pub(super) comments: Vec<String>,
     keys: Vec<(&'static str, toml::Value, Vec<String>)>,
     pub(super) options: toml::Table,
     pub(super) option_comments: Vec<String>,
     pub(super) is_commented_out: bool,
+}
+
+/// The parameters that tables were converted from, so that an invalid table is reported at its source.
+#[derive(Default)]
+pub(super) struct Origins<'s>(Vec<&'s RefCell<Option<Verdict>>>);
+
+impl<'s> Origins<'s> {
+    /// Starts the table for `parameter`.
+    pub(super) fn table(&mut self, header: &'static str, parameter: &'s impl HasVerdict) -> Table {
+        self.0.push(parameter.verdict_cell());
+        Table { origin: Some(self.0.len() - 1), ..Table::new(header) }
+    }
+
+    pub(super) fn of(&self, table: &Table) -> Option<&'s RefCell<Option<Verdict>>> {
+        self.0.get(table.origin?).copied()
+    }
 }
 
 impl Table {
@@ -66,6 +86,21 @@ impl Table {
 
     pub(super) fn is_host(&self) -> bool {
         self.header == "[[host]]"
+    }
+
+    /// The header without brackets.
+    pub(super) fn kind(&self) -> &'static str {
+        self.header.trim_matches(['[', ']'])
+    }
+
+    pub(super) fn name(&self) -> &str {
+        self.keys.iter().find(|(key, ..)| *key == "name").and_then(|(_, name, _)| name.as_str()).unwrap_or("")
+    }
+
+    pub(super) fn remove(&mut self, key: &str) -> Option<toml::Value> {
+        let (_, value, comments) = self.keys.remove(self.keys.iter().position(|(known, ..)| *known == key)?);
+        self.comments.extend(comments);
+        Some(value)
     }
 
     /// Formats one of a host's keys as a CSV cell.
@@ -111,7 +146,7 @@ impl Table {
         }
         text += &comment(&self.option_comments);
         if !self.options.is_empty() {
-            let owner = self.header.trim_matches(['[', ']']);
+            let owner = self.kind();
             line(
                 &mut text,
                 &if owner == "options" { self.header.to_owned() } else { format!("[{owner}.options]") },
@@ -143,7 +178,16 @@ pub(super) fn write_bounds(preferred: &[u32], valid: &[u32], table: &mut Table) 
 /// Formats `texts` as TOML comments, sanitised so that no input can escape the comment.
 pub(super) fn comment(texts: &[String]) -> String {
     let lines = texts.iter().flat_map(|text| text.split('\n')).map(|line| line.replace('\t', "    "));
-    lines.map(|line| format!("# {}", sanitize(line.trim_end())).trim_end().to_owned() + "\n").collect()
+    lines
+        .map(|line| format!("# {}", sanitize(without_secret(&line).trim_end())).trim_end().to_owned() + "\n")
+        .collect()
+}
+
+/// Cuts off a commented-out secret or password, because network files are not confidential.
+fn without_secret(line: &str) -> &str {
+    let lower = line.to_ascii_lowercase();
+    let end = ["secret", "password"].iter().filter_map(|word| Some(lower.find(word)? + word.len())).min();
+    end.filter(|end| line[*end..].contains(['"', ':', ';', '='])).map_or(line, |end| &line[..end])
 }
 
 /// Allocates unique names for one kind of item. Maps each name to the number of times it was requested.

@@ -1,21 +1,25 @@
 //! What both converters share: their input, the relationship and the output files.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
-use leasehold_config::NetworkConfig;
 use leasehold_proto::options::format_bytes;
 use leasehold_proto::types::{Duid, FrontendId};
 
-use super::draft::Table;
+use super::dns::Keys;
+use super::draft::{Origins, Table};
+use super::repair::repair;
 use super::report::Report;
 
 /// The input of a converter.
+#[derive(Default)]
 pub(super) struct Settings {
     pub(super) file: PathBuf,
     pub(super) frontend: Vec<FrontendId>,
     pub(super) server_duid: Option<Duid>,
     /// The CSV file for hosts, if they are kept out of the network file.
     pub(super) hosts: Option<PathBuf>,
+    /// The configuration of Kea's D2.
+    pub(super) ddns: Option<PathBuf>,
 }
 
 /// A converted configuration.
@@ -23,8 +27,12 @@ pub(super) struct Imported {
     pub(super) text: String,
     /// The hosts as CSV, if they are not included in `text`.
     pub(super) hosts: Option<String>,
+    pub(super) keys: Keys,
     pub(super) report: Report,
 }
+
+/// More hosts than this may not fit in a network file, so only `admin hosts import` can validate them.
+const VALIDATED_HOSTS_MAX: usize = 10_000;
 
 /// CSV columns for converted hosts.
 const COLUMNS: [&str; 14] = [
@@ -70,35 +78,44 @@ pub(super) fn missing_duid_note(server: &str, file: &str) -> String {
 }
 
 /// Renders the network file between a header and a footer comment, and the hosts as CSV if `--hosts` is set.
-///
-/// Other servers barely validate hosts, and one invalid host must not make the whole file unusable. Such a host is
-/// commented out, and `refuse` is called with its zero-based index and the reason.
+/// Invalid items are commented out and marked as skipped.
 pub(super) fn render(
     settings: &Settings,
     [header, footer]: [&str; 2],
     mut tables: Vec<Table>,
-    refuse: impl Fn(usize, String),
+    origins: &Origins<'_>,
+    report: &mut Report,
 ) -> (String, Option<String>) {
-    let text = |tables: &[Table]| {
-        format!("{header}\n{}{footer}", tables.iter().map(Table::text).collect::<String>())
-            .trim_start()
-            .to_owned()
-    };
-    if settings.hosts.is_some() {
-        let (hosts, others): (Vec<Table>, Vec<Table>) = tables.into_iter().partition(Table::is_host);
-        return (text(&others), Some(csv(&hosts)));
+    if tables.iter().all(|table| table.kind() != "link")
+        && tables.iter().any(|table| !table.options.is_empty())
+    {
+        tables.push(stateless_link(&tables));
+        report
+            .notes
+            .push("the configuration has no subnet; added link `lan`, which serves only options".to_owned());
     }
-    let errors = NetworkConfig::from_text(Path::new(""), &text(&tables)).err().map(|errors| errors.0);
-    let mut hosts: Vec<&mut Table> = tables.iter_mut().filter(|table| table.is_host()).collect();
-    for error in errors.into_iter().flatten().filter(|error| !error.is_warning) {
-        let number =
-            error.field.strip_prefix("host[").and_then(|rest| rest.split_once(']')?.0.parse::<usize>().ok());
-        if let Some(at) = number.and_then(|number| number.checked_sub(1)).filter(|at| *at < hosts.len()) {
-            refuse(at, format!("{}; the reservation is commented out in the network file", error.message));
-            hosts[at].is_commented_out = true;
-        }
+    let is_for_csv =
+        |table: &mut Table| settings.hosts.is_some() && table.is_host() && !table.is_commented_out;
+    let mut hosts = Vec::new();
+    if tables.iter().filter(|table| table.is_host()).count() > VALIDATED_HOSTS_MAX {
+        hosts.extend(tables.extract_if(.., is_for_csv));
     }
-    (text(&tables), None)
+    repair(&mut tables, origins, &settings.file, report);
+    hosts.extend(tables.extract_if(.., is_for_csv));
+    let text = format!("{header}\n{}{footer}", tables.iter().map(Table::text).collect::<String>());
+    (text.trim_start().to_owned(), settings.hosts.is_some().then(|| csv(&hosts)))
+}
+
+/// The link of a server without subnets, which answers Information-requests from anywhere.
+fn stateless_link(tables: &[Table]) -> Table {
+    let mut link = Table::new("[[link]]");
+    link.set("name", "lan");
+    // Such wide prefixes would make a reserved address valid behind every relay.
+    if tables.iter().all(|table| table.cell("addresses").is_empty()) {
+        let comment = "These prefixes match any relay. Replace them with your own before adding a pool.";
+        link.set_with_comments("prefixes", vec!["2000::/3", "fc00::/7"], vec![comment.to_owned()]);
+    }
+    link
 }
 
 fn csv(hosts: &[Table]) -> String {

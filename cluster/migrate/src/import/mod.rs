@@ -2,11 +2,13 @@
 //! parameter. [`leases`] imports its leases into the store.
 
 mod dhcpd;
+mod dns;
 pub(crate) mod draft;
 mod finish;
 pub(crate) mod kea;
 mod lease_set;
 mod leases;
+mod repair;
 mod report;
 mod values;
 
@@ -14,12 +16,13 @@ mod values;
 mod tests;
 
 use std::io::Write;
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
 use leasehold_common::exit::{ExitKind, Failure};
 use leasehold_common::output;
-use leasehold_config::{ConfigErrors, NetworkConfig};
+use leasehold_config::NetworkConfig;
 use leasehold_proto::types::{Duid, FrontendId};
 
 use finish::{Imported, Settings};
@@ -34,7 +37,13 @@ pub struct ImportCommand {
 #[derive(Subcommand, Debug)]
 enum Server {
     /// Convert Kea's kea-dhcp6.conf to a network file.
-    Kea(Arguments),
+    Kea {
+        #[command(flatten)]
+        arguments: Arguments,
+        /// D2 configuration with the zones and keys for DNS updates [default: kea-dhcp-ddns.conf next to FILE].
+        #[arg(long, alias = "d2", value_name = "FILE")]
+        ddns: Option<PathBuf>,
+    },
     /// Convert ISC dhcpd's dhcpd6.conf to a network file.
     Dhcpd(Arguments),
     /// Import leases from Kea or ISC dhcpd into the store.
@@ -61,6 +70,12 @@ struct Arguments {
     /// Includes reservations from Kea's host databases. Load the file with `admin hosts import`.
     #[arg(long, value_name = "FILE")]
     hosts: Option<PathBuf>,
+    /// File to create for the TSIG keys of DNS zones [default: the --out file with the extension .keys].
+    #[arg(long, value_name = "FILE")]
+    keys: Option<PathBuf>,
+    /// Fail without writing any file if something that affects clients is left out.
+    #[arg(long)]
+    strict: bool,
     /// Also list the parameters that were converted without changes.
     #[arg(long)]
     all: bool,
@@ -70,16 +85,20 @@ struct Arguments {
 ///
 /// # Errors
 ///
-/// Fails if a file cannot be read or written, or if the generated network file is invalid.
+/// Fails if a file cannot be read or written, if no valid network file results, or if `--strict` finds an omission.
 pub fn run(command: &ImportCommand) -> Result<(), Failure> {
     match &command.from {
-        Server::Kea(arguments) => convert(arguments, kea::import),
-        Server::Dhcpd(arguments) => convert(arguments, dhcpd::import),
+        Server::Kea { arguments, ddns } => convert(arguments, ddns.clone(), kea::import),
+        Server::Dhcpd(arguments) => convert(arguments, None, dhcpd::import),
         Server::Leases(arguments) => leases::run(arguments),
     }
 }
 
-fn convert(arguments: &Arguments, import: fn(&Settings) -> Result<Imported, String>) -> Result<(), Failure> {
+fn convert(
+    arguments: &Arguments,
+    ddns: Option<PathBuf>,
+    import: fn(&Settings) -> Result<Imported, String>,
+) -> Result<(), Failure> {
     if arguments.frontend.len() > 2 {
         return Err(Failure::usage(
             "--frontend accepts one or two names; add more frontends to the network file afterwards",
@@ -90,37 +109,63 @@ fn convert(arguments: &Arguments, import: fn(&Settings) -> Result<Imported, Stri
         frontend: arguments.frontend.clone(),
         server_duid: arguments.server_duid.clone(),
         hosts: arguments.hosts.clone(),
+        ddns,
     };
-    let Imported { text, hosts, report } =
-        import(&settings).map_err(|reason| Failure::new(ExitKind::Configuration, reason))?;
-    if let Some(existing) =
-        [&arguments.out, &arguments.hosts].into_iter().flatten().find(|path| path.exists())
-    {
+    let invalid = |reason: String| Failure::new(ExitKind::Configuration, reason);
+    let Imported { text, hosts, keys, report } = import(&settings).map_err(invalid)?;
+    output::eprint(report.text(arguments.all));
+    if let Err(errors) = NetworkConfig::from_text(&arguments.file, &text) {
+        let reason = match errors.0.iter().find(|error| !error.is_warning) {
+            Some(error) if error.field == "network" => format!("it {}; try --hosts FILE", error.message),
+            Some(error) if error.field != "link" => format!("{}: {}", error.field, error.message),
+            _ => "it has no usable IPv6 subnet".to_owned(),
+        };
+        return Err(invalid(format!(
+            "cannot convert {}, so nothing was written: {reason}",
+            arguments.file.display()
+        )));
+    }
+    if arguments.strict && report.affects_clients() {
+        return Err(invalid(
+            "parameters that affect clients were left out, so nothing was written; correct them or omit --strict".to_owned(),
+        ));
+    }
+    write_files(arguments, &text, hosts.as_deref(), keys.file().as_deref())
+}
+
+fn write_files(
+    arguments: &Arguments,
+    network: &str,
+    hosts: Option<&str>,
+    keys: Option<&str>,
+) -> Result<(), Failure> {
+    let key_file = arguments.keys.clone().or_else(|| Some(arguments.out.as_ref()?.with_extension("keys")));
+    let files =
+        [(&arguments.hosts, hosts, 0o666), (&key_file, keys, 0o600), (&arguments.out, Some(network), 0o666)];
+    let mut files = files.into_iter().filter_map(|(path, text, mode)| Some((path.as_ref()?, text?, mode)));
+    if let Some((existing, ..)) = files.clone().find(|(path, ..)| path.exists()) {
         return Err(Failure::other(format!(
             "{} already exists; specify a different file",
             existing.display()
         )));
     }
-    if let Some((path, hosts)) = arguments.hosts.as_ref().zip(hosts) {
-        write_new(path, &hosts)?;
+    files.try_for_each(|(path, text, mode)| write_new(path, text, mode))?;
+    match (keys, &key_file) {
+        (None, _) => {}
+        (_, None) => output::eprint("warning: the zones need TSIG keys; pass --keys FILE to convert them"),
+        (_, Some(path)) => output::eprint(format_args!(
+            "Wrote the TSIG keys to {}; copy it to each store node and set `keys` in [dns]",
+            path.display()
+        )),
     }
-    match &arguments.out {
-        Some(path) => write_new(path, &text)?,
-        None => output::print(text.trim_end())?,
+    if arguments.out.is_none() {
+        output::print(network.trim_end())?;
     }
-    output::eprint(report.text(arguments.all));
-    let name = arguments.out.as_deref().unwrap_or(Path::new("the network file"));
-    NetworkConfig::from_text(name, &text).map(drop).map_err(|errors: ConfigErrors| {
-        Failure::new(
-            ExitKind::Configuration,
-            format!("\nThe network file was written, but it has errors that you must fix:\n{errors}"),
-        )
-    })
+    Ok(())
 }
 
-fn write_new(path: &Path, text: &str) -> Result<(), Failure> {
-    let written = std::fs::File::create_new(path).and_then(|mut file| file.write_all(text.as_bytes()));
-    written.map_err(|error| {
-        Failure::other(format!("cannot write {}: {error}; specify a different file", path.display()))
-    })
+pub(crate) fn write_new(path: &Path, text: &str, mode: u32) -> Result<(), Failure> {
+    let file = std::fs::File::options().write(true).create_new(true).mode(mode).open(path);
+    let written = file.and_then(|mut file| file.write_all(text.as_bytes()).and_then(|()| file.sync_all()));
+    written.map_err(|error| Failure::other(format!("cannot write {}: {error}", path.display())))
 }

@@ -1,16 +1,31 @@
 //! The conversion report: the outcome for each parameter of the old server.
 
 use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::fmt::Write;
 
 use leasehold_common::output::sanitize;
+
+/// Number of entries with the same reason that are listed without `--all`.
+const REPEATS_MAX: usize = 100;
+/// Bounds the description of a parameter that is changed differently in each of many scopes.
+const CHANGES_LEN_MAX: usize = 1000;
 
 /// In ascending order of precedence, for parameters that are used in several places.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Verdict {
     Converted,
     Changed(String),
+    /// Omitted, with no effect on clients.
+    Unneeded(String),
+    /// Omitted, although clients may be affected. Fails `--strict`.
     Skipped(String),
+}
+
+impl Verdict {
+    pub(super) fn is_omitted(&self) -> bool {
+        matches!(self, Self::Unneeded(_) | Self::Skipped(_))
+    }
 }
 
 /// A parameter in the old server's configuration, which accumulates verdicts during conversion.
@@ -24,7 +39,9 @@ pub(super) trait HasVerdict {
     /// Merges in a verdict. Keeps every change, but only the first reason for skipping.
     fn add_verdict(&self, verdict: Verdict) {
         let merged = match (self.verdict(), verdict) {
-            (Some(Verdict::Changed(old)), Verdict::Changed(new)) if !old.contains(&new) => {
+            (Some(Verdict::Changed(old)), Verdict::Changed(new))
+                if old.len() < CHANGES_LEN_MAX && !old.contains(&new) =>
+            {
                 Verdict::Changed(format!("{old}; {new}"))
             }
             (Some(old @ Verdict::Changed(_)), Verdict::Changed(_)) | (Some(old @ Verdict::Skipped(_)), _) => {
@@ -43,6 +60,10 @@ pub(super) trait HasVerdict {
         self.add_verdict(Verdict::Changed(description.into()));
     }
 
+    fn mark_unneeded(&self, reason: impl Into<String>) {
+        self.add_verdict(Verdict::Unneeded(reason.into()));
+    }
+
     fn mark_skipped(&self, reason: impl Into<String>) {
         self.add_verdict(Verdict::Skipped(reason.into()));
     }
@@ -51,6 +72,12 @@ pub(super) trait HasVerdict {
     fn refuse<T>(&self, reason: impl Into<String>) -> Option<T> {
         self.mark_skipped(reason);
         None
+    }
+}
+
+impl HasVerdict for RefCell<Option<Verdict>> {
+    fn verdict_cell(&self) -> &Self {
+        self
     }
 }
 
@@ -70,27 +97,49 @@ pub(super) struct Report {
 }
 
 impl Report {
-    pub(super) fn text(&self, include_converted: bool) -> String {
-        let mut parts: [Vec<String>; 3] = Default::default();
+    pub(super) fn affects_clients(&self) -> bool {
+        self.entries.iter().any(|entry| matches!(entry.verdict, Verdict::Skipped(_)))
+    }
+
+    /// Lists the most important entries first.
+    pub(super) fn text(&self, list_all: bool) -> String {
+        let titles = [
+            "Left out, affects clients",
+            "Converted with changes",
+            "Not needed in the network file",
+            "Converted",
+        ];
+        let (mut parts, mut counts) = (<[Vec<String>; 4]>::default(), [0; 4]);
+        let mut repeats = BTreeMap::new();
         for Entry { location, parameter, verdict } in &self.entries {
             let (part, reason) = match verdict {
-                Verdict::Converted => (0, String::new()),
+                Verdict::Skipped(reason) => (0, format!(": {reason}")),
                 Verdict::Changed(reason) => (1, format!(": {reason}")),
-                Verdict::Skipped(reason) => (2, format!(": {reason}")),
+                Verdict::Unneeded(reason) => (2, format!(": {reason}")),
+                Verdict::Converted => (3, String::new()),
             };
-            parts[part].push(sanitize(&format!("{location}: {parameter}{reason}").replace('\n', " ")));
+            counts[part] += 1;
+            let seen = *repeats.entry(verdict).and_modify(|seen| *seen += 1).or_insert(1);
+            if list_all || *verdict != Verdict::Converted && seen <= REPEATS_MAX {
+                parts[part].push(sanitize(&format!("{location}: {parameter}{reason}").replace('\n', " ")));
+            }
         }
-        let titles = ["Converted", "Converted with changes", "Not converted"];
         let mut text = String::new();
-        for (title, lines) in
-            titles.iter().zip(&parts).skip((!include_converted).into()).filter(|(_, lines)| !lines.is_empty())
-        {
-            let _ = writeln!(text, "{title}:\n  {}\n", lines.join("\n  "));
+        for ((title, mut lines), count) in titles.into_iter().zip(parts).zip(counts) {
+            if (1..count).contains(&lines.len()) {
+                lines
+                    .push(format!("and {} more for the same reasons; --all lists them", count - lines.len()));
+            }
+            if !lines.is_empty() {
+                let _ = writeln!(text, "{title}:\n  {}\n", lines.join("\n  "));
+            }
         }
         text.extend(self.notes.iter().map(|note| format!("note: {note}\n")));
-        let [converted, changed, skipped] = parts.map(|lines| lines.len());
+        let [skipped, changed, unneeded, converted] = counts;
         format!(
-            "{text}{converted} parameters converted, {changed} converted with changes, {skipped} not converted"
+            "{text}{converted} parameters converted, {changed} converted with changes, {} not converted \
+             ({skipped} affecting clients)",
+            skipped + unneeded
         )
     }
 }

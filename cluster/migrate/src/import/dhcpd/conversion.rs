@@ -7,7 +7,7 @@ use leasehold_proto::types::Prefix;
 use super::options::Definitions;
 use super::scope::Scope;
 use super::syntax::Statement;
-use crate::import::draft::{NameAllocator, Table};
+use crate::import::draft::{NameAllocator, Origins, Table};
 
 pub(super) struct Conversion<'s> {
     pub(super) definitions: Definitions,
@@ -26,7 +26,7 @@ pub(super) struct Conversion<'s> {
     pub(super) tables: Vec<Table>,
     pub(super) links: BTreeMap<String, Link<'s>>,
     pub(super) pools: Vec<String>,
-    pub(super) hosts: Vec<&'s Statement>,
+    pub(super) origins: Origins<'s>,
     /// Host declarations with their enclosing scope and link. `subnets` has the same for each subnet.
     pub(super) declared_hosts: Vec<(&'s Statement, Scope<'s>, Option<String>)>,
     pub(super) subnets: BTreeMap<Prefix, (Scope<'s>, String)>,
@@ -55,7 +55,7 @@ impl<'s> Conversion<'s> {
             tables: Vec::new(),
             links: BTreeMap::new(),
             pools: Vec::new(),
-            hosts: Vec::new(),
+            origins: Origins::default(),
             declared_hosts: Vec::new(),
             subnets: BTreeMap::new(),
             delegated: BTreeMap::new(),

@@ -48,7 +48,7 @@ impl<'s> Conversion<'s> {
             all.flat_map(|all| all.split(',').map(str::to_owned).collect::<Vec<_>>()).collect::<Vec<_>>()
         };
         let (addresses, prefixes) = (fixed("fixed-address6"), fixed("fixed-prefix6"));
-        let mut table = Table::new("[[host]]");
+        let mut table = self.origins.table("[[host]]", block);
         table.set("name", self.host_names.allocate(&block.joined(1)));
         if addresses.is_empty() && !prefixes.is_empty() {
             let only = self.links.keys().next().filter(|_| self.links.len() == 1).map(String::as_str);
@@ -108,7 +108,6 @@ impl<'s> Conversion<'s> {
         self.block_vendors.push((block, scope.vendors()));
         scope.write_options(&self.definitions, &mut table);
         table.comments = block.take_comments();
-        self.hosts.push(block);
         self.tables.push(table);
     }
 

@@ -57,7 +57,7 @@ pub(super) fn import(settings: &Settings) -> Result<Imported, String> {
         mut tables,
         links,
         pools,
-        hosts,
+        origins,
         ..
     } = conversion;
     if !class_lifetimes.is_empty() {
@@ -97,7 +97,7 @@ pub(super) fn import(settings: &Settings) -> Result<Imported, String> {
                 .to_owned(),
         );
     }
-    if !hosts.is_empty() {
+    if tables.iter().any(Table::is_host) {
         report.notes.push(
             "dhcpd does not record fixed leases; after the migration, wait until a host has renewed before \
              reassigning its reserved address"
@@ -110,10 +110,9 @@ pub(super) fn import(settings: &Settings) -> Result<Imported, String> {
     let rest = rest
         .map(|rest| format!("# Other comments from the dhcpd configuration:\n#\n{rest}"))
         .unwrap_or_default();
-    let (text, hosts) =
-        finish::render(settings, ["", &rest], head, |at, reason| hosts[at].mark_skipped(reason));
+    let (text, hosts) = finish::render(settings, ["", &rest], head, &origins, &mut report);
     verdicts::collect(&root, &mut report.entries);
-    Ok(Imported { text, hosts, report })
+    Ok(Imported { text, hosts, keys: Default::default(), report })
 }
 
 fn names_table(root: &Statement) -> Table {

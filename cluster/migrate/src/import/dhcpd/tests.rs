@@ -16,7 +16,7 @@ fn convert(text: &str, hosts: Option<&str>) -> Result<Imported, String> {
     let dir = tempfile::tempdir().unwrap();
     let (file, frontend) = (dir.path().join("dhcpd6.conf"), vec![FrontendId::new("fe-a").unwrap()]);
     std::fs::write(&file, text).unwrap();
-    import(&Settings { file, frontend, server_duid: None, hosts: hosts.map(Into::into) })
+    import(&Settings { file, frontend, hosts: hosts.map(Into::into), ..Settings::default() })
 }
 
 fn network(imported: &Imported) -> v1::Network {

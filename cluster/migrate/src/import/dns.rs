@@ -1,0 +1,72 @@
+//! The zones and TSIG keys for DNS updates, from either server.
+
+use std::collections::BTreeMap;
+
+use leasehold_proto::network::names::is_within;
+
+use super::draft::Table;
+use super::report::HasVerdict;
+
+pub(super) const DISABLED: &str = "DNS updates are disabled";
+pub(super) const UNUSED_KEY: &str = "no converted zone uses this key";
+const ALGORITHMS: [&str; 3] = ["hmac-sha256", "hmac-sha384", "hmac-sha512"];
+
+/// The form in which names of zones and keys are compared.
+pub(super) fn normalise(name: &str) -> String {
+    name.trim_end_matches('.').to_ascii_lowercase()
+}
+
+/// Converts the zone that `parameter` declares.
+pub(super) fn zone(
+    parameter: &impl HasVerdict,
+    name: &str,
+    servers: Vec<String>,
+    key: Option<&str>,
+) -> Option<Table> {
+    let name = normalise(name);
+    if is_within(&name, "in-addr.arpa") {
+        parameter.mark_unneeded("reverse zone for IPv4");
+        return None;
+    } else if name.contains('*') {
+        return parameter.refuse("wildcards are not supported; add a [[zone]] for each zone");
+    }
+    parameter.mark_converted();
+    let mut table = Table::new("[[zone]]");
+    table.set("name", name);
+    table.set("servers", servers);
+    key.into_iter().for_each(|key| table.set("key", normalise(key)));
+    Some(table)
+}
+
+/// The entries of the key file, by name. Not `Debug`, because they contain secrets.
+#[derive(Default)]
+pub(super) struct Keys(BTreeMap<String, String>);
+
+impl Keys {
+    /// Adds the key that `parameter` declares, unless a store node would reject it.
+    pub(super) fn add(&mut self, parameter: &impl HasVerdict, name: &str, algorithm: &str, secret: &str) {
+        let (name, algorithm) = (normalise(name), normalise(algorithm));
+        let algorithm = algorithm.trim_end_matches(".sig-alg.reg.int");
+        let secret: String = secret.split_whitespace().collect();
+        let problem = if !ALGORITHMS.contains(&algorithm) {
+            "the algorithm must be hmac-sha256, hmac-sha384 or hmac-sha512"
+        } else if secret.is_empty() || data_encoding::BASE64.decode(secret.as_bytes()).is_err() {
+            "the secret is missing or not Base64"
+        } else if !name.chars().all(|c| c.is_ascii_alphanumeric() || "-_.".contains(c)) {
+            "the name is not a domain name"
+        } else {
+            let entry =
+                format!("key \"{name}\" {{\n    algorithm {algorithm};\n    secret \"{secret}\";\n}};\n");
+            self.0.insert(name, entry);
+            return parameter.mark_converted();
+        };
+        parameter.mark_skipped(format!(
+            "{problem}; create a new key with `tsig-keygen`, for the DNS server and the store nodes' key file"
+        ));
+    }
+
+    /// The key file in BIND's format, if there are any keys.
+    pub(super) fn file(self) -> Option<String> {
+        (!self.0.is_empty()).then(|| self.0.into_values().collect())
+    }
+}
