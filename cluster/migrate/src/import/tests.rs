@@ -18,7 +18,7 @@ fn import_files(files: &[(&str, &[u8])]) -> Result<Imported, String> {
     let dir = tempfile::tempdir().unwrap();
     files.iter().for_each(|(name, bytes)| fs::write(dir.path().join(name), bytes).unwrap());
     let (file, frontend) = (dir.path().join(files[0].0), vec![FrontendId::new("fe-a").unwrap()]);
-    kea::import(&Settings { file, frontend, server_duid: None, hosts: None })
+    kea::import(&Settings { file, frontend, ..Settings::default() })
 }
 
 fn import(text: &str) -> Imported {

@@ -8,7 +8,7 @@ use super::classes::Classes;
 use super::definitions::Definitions;
 use super::lifetimes::Lifetimes;
 use super::node::Node;
-use crate::import::draft::{NameAllocator, Table};
+use crate::import::draft::{NameAllocator, Origins, Table};
 
 pub(super) struct Conversion<'k> {
     pub(super) server: &'k Node,
@@ -18,6 +18,7 @@ pub(super) struct Conversion<'k> {
     pub(super) lifetimes: Lifetimes,
     /// Links, pools and hosts.
     pub(super) tables: Vec<Table>,
+    pub(super) origins: Origins<'k>,
     pub(super) link_names: NameAllocator,
     pub(super) pool_names: NameAllocator,
     pub(super) host_names: NameAllocator,

@@ -140,7 +140,7 @@ impl<'k> Conversion<'k> {
             values::parse_binary(text).or_else(|| node.refuse(format!("`{text}` is not hexadecimal")))?;
         let identity = bytes.iter().map(|byte| format!("{byte:02x}")).collect::<Vec<_>>().join(":");
         let hostname = node.text("hostname");
-        let mut table = Table::new("[[host]]");
+        let mut table = self.origins.table("[[host]]", node);
         table.set(
             "name",
             self.host_names.allocate(&hostname.map_or_else(|| identity.replace(':', ""), str::to_owned)),

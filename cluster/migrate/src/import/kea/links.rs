@@ -118,7 +118,7 @@ impl<'k> Conversion<'k> {
             2
         };
         let common = first.local_scopes().get(pool_scope_count..).unwrap_or_default();
-        let mut table = Table::new("[[link]]");
+        let mut table = self.origins.table("[[link]]", first.scopes[first.scopes.len() - 2]);
         table.comments = subnets
             .iter()
             .flat_map(|subnet| subnet.local_scopes().iter().rev())

@@ -6,6 +6,7 @@
 mod classes;
 mod conversion;
 pub(crate) mod database;
+mod ddns;
 mod definitions;
 mod hosts;
 mod json;
@@ -27,7 +28,7 @@ use std::collections::BTreeSet;
 use leasehold_proto::expression::kea_names;
 use leasehold_proto::options::catalogue;
 
-use super::draft::{NameAllocator, Table, comment};
+use super::draft::{NameAllocator, Origins, Table, comment};
 use super::finish::{self, Imported, Settings};
 use super::report::{HasVerdict, Report};
 use super::values;
@@ -63,19 +64,22 @@ pub(super) fn import(settings: &Settings) -> Result<Imported, String> {
         host_names: NameAllocator::default(),
         pools: Vec::new(),
         hosts: Vec::new(),
+        origins: Origins::default(),
         global_hosts: Vec::new(),
         global_by_address: hosts::global_by_address(server),
     };
     let preference = conversion.definitions.preference(server);
     let links = links::group(server);
     head.extend(conversion.globals(&links));
+    let (zones, keys) = ddns::convert(settings, &root, &mut report)?;
+    head.extend(zones);
     conversion.links(&links);
     conversion.other_global_hosts();
     if conversion.hosts.iter().any(|host| host.get("hw-address").is_some()) {
         report.notes.push(HW_ADDRESS_NOTE.to_owned());
     }
     let relationship = conversion.relationship(settings, preference, &mut report);
-    let Conversion { classes, definitions, mut tables, hosts, .. } = conversion;
+    let Conversion { classes, definitions, mut tables, origins, .. } = conversion;
     head.extend(classes.tables(server, &definitions));
     let rest = Some(comment(&root.take_comments())).filter(|rest| !rest.is_empty());
     let rest = rest
@@ -84,14 +88,14 @@ pub(super) fn import(settings: &Settings) -> Result<Imported, String> {
     head.append(&mut tables);
     head.push(relationship);
     let (text, hosts) =
-        finish::render(settings, [&first, &rest], head, |at, reason| hosts[at].mark_skipped(reason));
+        finish::render(settings, [&first, &rest], head, &origins, &mut report);
     verdicts::collect(server, "", "", &mut report.entries);
     if let node::Json::Map(members) = &root.value {
         for (key, node) in members.iter().filter(|(key, _)| key != "Dhcp6" && root.get("Dhcp6").is_some()) {
             verdicts::collect(node, key, key, &mut report.entries);
         }
     }
-    Ok(Imported { text, hosts, report })
+    Ok(Imported { text, hosts, keys, report })
 }
 
 impl Conversion<'_> {

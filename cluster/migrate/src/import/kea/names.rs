@@ -1,5 +1,6 @@
 //! Converts Kea's settings for the DNS names sent to clients. Kea sends names even when DNS updates are disabled.
 
+use super::ddns::Updates;
 use super::node::{Node, Scopes, inherited};
 use super::subnet::Subnet;
 use crate::import::draft::Table;
@@ -10,6 +11,7 @@ struct NameSettings<'k> {
     domain: Option<&'k str>,
     prefix: &'k str,
     replace: bool,
+    updates: Updates,
 }
 
 impl<'k> NameSettings<'k> {
@@ -37,6 +39,7 @@ impl<'k> NameSettings<'k> {
             domain: text("ddns-qualifying-suffix").map(|(domain, _)| domain.trim_matches('.')),
             prefix: prefix.map_or("myhost", |(prefix, _)| prefix),
             replace: matches!(mode, Some(("always" | "when-present", _))),
+            updates: Updates::from_scopes(scopes),
         }
     }
 
@@ -47,6 +50,7 @@ impl<'k> NameSettings<'k> {
         if self.replace {
             table.set("replace", true);
         }
+        self.updates.write(&mut table);
         table
     }
 }

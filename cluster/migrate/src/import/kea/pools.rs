@@ -29,7 +29,7 @@ impl<'k> Conversion<'k> {
                 let name = self
                     .pool_names
                     .allocate(&(subnet.name() + if is_delegated { "-prefixes" } else { "-addresses" }));
-                let mut table = Table::new("[[pool]]");
+                let mut table = self.origins.table("[[pool]]", pool);
                 table.comments = [node.get(list), Some(pool)]
                     .into_iter()
                     .flatten()

@@ -32,10 +32,6 @@ const SKIP_REASONS: &[(&str, &str)] = &[
         "Kea-specific tuning parameter",
     ),
     ("sanity-checks", "the store always validates leases"),
-    (
-        "dhcp-ddns ddns-* DhcpDdns",
-        "to enable DNS updates, set `update` in [names] and add a [[zone]] for each D2 domain",
-    ),
     ("hostname-char-*", "client names are always restricted to letters, digits and hyphens"),
     ("dhcp4o6-port Dhcp4", "DHCPv4 is not supported"),
     ("adaptive-lease-time-threshold", "lifetimes do not shrink as a pool fills"),
@@ -88,7 +84,7 @@ pub(super) fn collect(node: &Node, key: &str, path: &str, entries: &mut Vec<Entr
         _ => reason(node, key).map(|why| Verdict::Skipped(why.to_owned())),
     });
     let children: Vec<(&str, String, &Node)> = match &node.value {
-        _ if is_only_comment || matches!(verdict, Some(Verdict::Skipped(_))) => Vec::new(),
+        _ if is_only_comment || verdict.as_ref().is_some_and(Verdict::is_omitted) => Vec::new(),
         Json::Map(members) => {
             let dot = if path.is_empty() { "" } else { "." };
             members.iter().map(|(key, node)| (key.as_str(), format!("{path}{dot}{key}"), node)).collect()
