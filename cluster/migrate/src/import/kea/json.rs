@@ -16,6 +16,12 @@ const DEPTH_MAX: usize = 64;
 /// Maximum total size of all files. Each file counts as at least [`FILE_LEN_MIN`] bytes.
 const BYTES_MAX: usize = 64 << 20;
 const FILE_LEN_MIN: usize = 1 << 10;
+/// Maximum values and comments, which take about 200 bytes of memory each. [`BYTES_MAX`] of reservations have fewer.
+const VALUES_MAX: usize = 6_000_000;
+/// Maximum members of an object or list. Only lists of objects, such as reservations, may be longer.
+const MEMBERS_MAX: usize = 100_000;
+/// The report repeats a key for each value inside it.
+const KEY_LEN_MAX: usize = 1000;
 
 struct OpenFile {
     source: Source,
@@ -29,6 +35,7 @@ struct Parser {
     /// The include stack.
     files: Vec<OpenFile>,
     bytes: usize,
+    values: usize,
     /// Comments seen since the last value.
     comments: Vec<String>,
     /// Whether the first of `comments` is on the same line as the last value.
@@ -84,6 +91,16 @@ impl Parser {
         format!("{file}:{line}: {message}")
     }
 
+    fn count_value(&mut self) -> Result<(), String> {
+        self.values += 1;
+        if self.values > VALUES_MAX {
+            return Err(self.error(&format!(
+                "the configuration exceeds the limit of {VALUES_MAX} values and comments; import it in parts"
+            )));
+        }
+        Ok(())
+    }
+
     /// Skips whitespace and comments, follows includes, and returns the next character.
     fn peek(&mut self) -> Result<Option<char>, String> {
         loop {
@@ -109,6 +126,7 @@ impl Parser {
             if self.comments.is_empty() {
                 self.is_trailing = is_trailing;
             }
+            self.count_value()?;
             self.comments.push(comment);
         }
     }
@@ -139,6 +157,7 @@ impl Parser {
         if depth > DEPTH_MAX {
             return Err(self.error(&format!("brackets are nested more than {DEPTH_MAX} levels deep")));
         }
+        self.count_value()?;
         self.peek()?;
         let ((file, line), mut comments) = (self.location(), std::mem::take(&mut self.comments));
         let value = if self.eat('[')? {
@@ -156,6 +175,7 @@ impl Parser {
 
     fn members(&mut self, close: char, depth: usize) -> Result<Vec<(String, Node)>, String> {
         let (mut members, mut keys) = (Vec::<(String, Node)>::new(), BTreeSet::new());
+        let mut counted = 0;
         loop {
             let mut has_comma = members.is_empty();
             while self.eat(',')? {
@@ -166,6 +186,7 @@ impl Parser {
                 last.comments.borrow_mut().push(self.comments.remove(0));
             }
             if self.eat(close)? {
+                members.shrink_to_fit();
                 return Ok(members);
             }
             if !has_comma {
@@ -176,6 +197,9 @@ impl Parser {
                 let serde_json::Value::String(name) = self.scalar()? else {
                     return Err(self.error("expected a key in double quotes"));
                 };
+                if name.len() > KEY_LEN_MAX {
+                    return Err(self.error(&format!("the key exceeds {KEY_LEN_MAX} bytes")));
+                }
                 if !keys.insert(name.clone()) {
                     return Err(self.error(&format!(
                         "duplicate key `{name}`, which Kea also rejects; remove one of the definitions"
@@ -186,7 +210,13 @@ impl Parser {
                 }
                 key = name;
             }
-            members.push((key, self.value(depth + 1)?));
+            let node = self.value(depth + 1)?;
+            let is_object = matches!(&node.value, Json::Map(members) if !members.is_empty());
+            counted += usize::from(close == '}' || !is_object);
+            if counted > MEMBERS_MAX {
+                return Err(self.error(&format!("the list or object exceeds {MEMBERS_MAX} values")));
+            }
+            members.push((key, node));
         }
     }
 
