@@ -1,6 +1,7 @@
 //! Client naming policy and DNS names.
 
 use crate::expression::ValueExpression;
+use crate::options::encode_name;
 use crate::time::Lifetime;
 use crate::v1::{self, NameUpdates};
 use std::fmt::Write;
@@ -12,6 +13,8 @@ pub const FLAG_O: u8 = 2;
 /// Client FQDN flag: the server performs no updates.
 pub const FLAG_N: u8 = 4;
 
+/// Maximum length of an encoded domain name (RFC 1035 §2.3.4).
+pub const NAME_LEN_MAX: usize = 255;
 /// Default TTL bounds. The minimum is from RFC 4704 §7.
 pub const TTL_SECS: (u32, u32) = (600, 86_400);
 /// Labels that would let a client impersonate the network's proxy or router.
@@ -27,6 +30,16 @@ pub struct Names {
 }
 
 impl v1::NameState {
+    /// The `dns_state` of a name that is not a host's. Unlike a new field, this one is preserved by older releases.
+    pub const FROM_CLIENT: u32 = 1;
+    /// The `dns_state` of a name that is a host's `hostname`.
+    pub const FROM_HOST: u32 = 2;
+
+    #[must_use]
+    pub fn has_flag(&self, flag: u8) -> bool {
+        self.flags & u32::from(flag) != 0
+    }
+
     /// Whether the client's previous name has been removed.
     #[must_use]
     pub fn is_cleared(&self) -> bool {
@@ -39,6 +52,13 @@ impl Names {
     #[must_use]
     pub fn updates(&self) -> bool {
         self.config.update() != NameUpdates::Unspecified
+    }
+
+    /// The domain of partial names, in lower case and without the trailing dot.
+    #[must_use]
+    pub fn domain(&self) -> Option<String> {
+        Some(self.config.domain.trim_end_matches('.').to_ascii_lowercase())
+            .filter(|domain| !domain.is_empty())
     }
 
     /// Whether clients are barred from names that start with this label.
@@ -67,6 +87,33 @@ impl Names {
     }
 }
 
+/// Turns a string into a valid host name (RFC 1123 §2.1) by replacing invalid characters with hyphens. A valid name is
+/// unchanged. `None` if the result is empty or too long.
+#[must_use]
+pub fn correct_hostname(name: &str) -> Option<String> {
+    let correct = |label: &str| {
+        let parts = label.split(|c: char| !c.is_ascii_alphanumeric() && c != '-');
+        let joined = parts.filter(|part| !part.is_empty()).collect::<Vec<_>>().join("-");
+        Some(joined.trim_matches('-').to_owned()).filter(|label| !label.is_empty())
+    };
+    let labels: Vec<_> =
+        (name.len() <= NAME_LEN_MAX).then_some(name)?.split('.').filter_map(correct).collect();
+    let corrected = labels.join(".") + if name.ends_with('.') { "." } else { "" };
+    encode_name(&corrected).is_ok().then_some(corrected)
+}
+
+/// Rejects a domain name that is not a host name, because BIND refuses address records for it. Strings that are not
+/// even domain names pass, since they are rejected elsewhere.
+pub fn check_hostname(name: &str) -> Result<(), String> {
+    let advice = match correct_hostname(name) {
+        _ if encode_name(name).is_err() => return Ok(()),
+        Some(corrected) if corrected == name => return Ok(()),
+        Some(corrected) => format!("; use `{corrected}`"),
+        None => String::new(),
+    };
+    Err(format!("DNS servers refuse `{name}`: labels cannot contain `_`, or start or end with `-`{advice}"))
+}
+
 /// The name under `ip6.arpa` of the first `nibbles` of an address.
 #[must_use]
 pub fn reverse_name(address: u128, nibbles: u8) -> String {
@@ -93,5 +140,23 @@ impl v1::NameRow {
             self.forward.iter().chain(&self.reverse).any(|update| update.state() == *state)
         };
         [Refused, Taken, Waiting].into_iter().find(has).unwrap_or(Done)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn invalid_hostnames_are_corrected() {
+        for (name, expected) in [
+            ("Xn--a.3com.example.", Some("Xn--a.3com.example.")),
+            ("_db__1-.lab", Some("db-1.lab")),
+            ("Printer (2nd floor)..lab", Some("Printer-2nd-floor.lab")),
+            ("_.", None),
+            (&"n".repeat(64), None),
+        ] {
+            assert_eq!(correct_hostname(name).as_deref(), expected);
+        }
     }
 }

@@ -5,7 +5,7 @@ use std::net::{IpAddr, SocketAddr};
 use leasehold_proto::network::keys::Notation;
 use leasehold_proto::network::names::reverse_name;
 use leasehold_proto::time::Lifetime;
-use leasehold_proto::v1::{self, NameUpdates};
+use leasehold_proto::v1::{self, ConflictResolution, NameUpdates};
 use serde::Serialize;
 
 use super::keys::value;
@@ -23,6 +23,26 @@ const UPDATES: [(&str, NameUpdates); 4] = [
     ("both", NameUpdates::Both),
     ("always", NameUpdates::Always),
 ];
+/// The keywords are those of Kea's `ddns-conflict-resolution-mode`.
+const CONFLICT_RESOLUTIONS: [(&str, ConflictResolution); 4] = [
+    ("check-with-dhcid", ConflictResolution::Unspecified),
+    ("check-exists-with-dhcid", ConflictResolution::CheckExistsWithDhcid),
+    ("no-check-with-dhcid", ConflictResolution::NoCheckWithDhcid),
+    ("no-check-without-dhcid", ConflictResolution::NoCheckWithoutDhcid),
+];
+
+fn read_keyword(
+    table: &mut Table<'_>,
+    key: &'static str,
+    choices: [(&str, impl Into<i32> + Copy); 4],
+) -> i32 {
+    let parsed = table.parsed(key, |text| {
+        let [a, b, c, d] = choices.map(|(keyword, _)| keyword);
+        let found = choices.into_iter().find(|(keyword, _)| *keyword == text);
+        found.ok_or_else(|| format!("invalid value `{text}`: expected {a}, {b}, {c} or {d}"))
+    });
+    parsed.map_or(0, |choice| choice.value.1.into())
+}
 
 /// Reads a `names` table. Even an empty one has an effect: clients are sent their names.
 pub(super) fn read_names(table: Option<Table<'_>>, locations: &mut Locations) -> Option<v1::Names> {
@@ -31,20 +51,26 @@ pub(super) fn read_names(table: Option<Table<'_>>, locations: &mut Locations) ->
     let [domain, prefix, rule] =
         ["domain", "prefix", "rule"].map(|key| table.string(key).map(|text| text.value).unwrap_or_default());
     let [replace, unasked] = ["replace", "unasked"].map(|key| table.bool(key).is_some_and(|flag| flag.value));
-    let update = table.parsed("update", |text| {
-        let found = UPDATES.iter().find(|(keyword, _)| *keyword == text);
-        found
-            .map(|(_, update)| *update)
-            .ok_or_else(|| format!("invalid value `{text}`: expected never, as-asked, both or always"))
-    });
-    let update = update.map(|update| update.value).unwrap_or_default().into();
+    let update = read_keyword(&mut table, "update", UPDATES);
+    let conflict_resolution = read_keyword(&mut table, "conflict_resolution", CONFLICT_RESOLUTIONS);
     let forbidden =
         table.list("forbidden", |text| Ok(text.to_owned())).into_iter().map(|label| label.value).collect();
     let [ttl_min_secs, ttl_max_secs] = ["ttl_min", "ttl_max"].map(|key| {
         value(&mut table, key, Notation::Seconds(1)).map_or(0, |secs| secs.try_into().unwrap_or(u32::MAX))
     });
     table.finish();
-    Some(v1::Names { domain, prefix, replace, update, rule, unasked, forbidden, ttl_min_secs, ttl_max_secs })
+    Some(v1::Names {
+        domain,
+        prefix,
+        replace,
+        update,
+        rule,
+        unasked,
+        forbidden,
+        ttl_min_secs,
+        ttl_max_secs,
+        conflict_resolution,
+    })
 }
 
 /// The serialized form of a `names` table.
@@ -59,6 +85,8 @@ pub(super) struct NamesText {
     replace: bool,
     unasked: bool,
     update: &'static str,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    conflict_resolution: Option<&'static str>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     forbidden: Vec<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -71,12 +99,26 @@ impl NamesText {
     pub(super) fn new(names: v1::Names) -> Self {
         let (update, _) =
             UPDATES.into_iter().find(|(_, update)| *update == names.update()).unwrap_or(UPDATES[0]);
+        let conflict_resolution = CONFLICT_RESOLUTIONS[1..]
+            .iter()
+            .find_map(|(keyword, mode)| (*mode == names.conflict_resolution()).then_some(*keyword));
         let v1::Names {
             domain, prefix, replace, rule, unasked, forbidden, ttl_min_secs, ttl_max_secs, ..
         } = names;
         let [ttl_min, ttl_max] = [ttl_min_secs, ttl_max_secs]
             .map(|secs| (secs > 0).then(|| lifetime_text(Lifetime::from_wire(secs))));
-        Self { domain, prefix, rule, replace, unasked, update, forbidden, ttl_min, ttl_max }
+        Self {
+            domain,
+            prefix,
+            rule,
+            replace,
+            unasked,
+            update,
+            conflict_resolution,
+            forbidden,
+            ttl_min,
+            ttl_max,
+        }
     }
 }
 

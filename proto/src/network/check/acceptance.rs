@@ -18,6 +18,7 @@ pub(super) fn check(c: &mut Checker, wire: &v1::Network) {
     }
     check_selectors(c, wire);
     check_special(c, wire);
+    super::names::check_hostnames(c, wire);
     lifetimes::check_tables(c, wire);
     strict_options::check(c, wire);
 }

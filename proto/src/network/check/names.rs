@@ -3,7 +3,7 @@
 use super::checker::Checker;
 use crate::expression::ValueExpression;
 use crate::network::error::Item;
-use crate::network::names::Names;
+use crate::network::names::{NAME_LEN_MAX, Names, check_hostname};
 use crate::options::encode_name;
 use crate::v1;
 use std::collections::BTreeSet;
@@ -11,6 +11,8 @@ use std::sync::Arc;
 
 /// The longest prefix that leaves room in its label for a dash and any address.
 const PREFIX_LEN_MAX: usize = 63 - 1 - 39;
+/// The longest domain that leaves room for any label.
+const DOMAIN_LEN_MAX: usize = NAME_LEN_MAX - 2 - 64;
 /// Maximum terms in a naming rule. Each link may have one, which is evaluated for every response.
 const RULE_SIZE_MAX: usize = 200;
 /// RFC 2181 §8.
@@ -52,6 +54,34 @@ pub(super) fn check_names(
         c.fail(item, "names.unasked", "requires `update`, because it adds names to DNS");
     }
     Some(Arc::new(names))
+}
+
+/// Rejects names that DNS servers would refuse, in a proposed configuration that has zones.
+pub(super) fn check_hostnames(c: &mut Checker, wire: &v1::Network) {
+    if wire.zones.is_empty() {
+        return;
+    }
+    let links = wire.links.iter().enumerate().map(|(i, link)| (Item::Link(i), &link.names));
+    for (item, names) in [(Item::Global, &wire.names)].into_iter().chain(links) {
+        let Some(v1::Names { domain, prefix, .. }) = names else { continue };
+        if let Err(reason) = check_hostname(domain) {
+            c.fail(item, "names.domain", reason);
+        } else if domain.len() > DOMAIN_LEN_MAX {
+            c.fail(item, "names.domain", format!("must be at most {DOMAIN_LEN_MAX} characters long"));
+        }
+        if prefix.starts_with('-') || prefix.contains('_') {
+            c.fail(
+                item,
+                "names.prefix",
+                "cannot contain `_` or start with `-`, because DNS servers refuse such names",
+            );
+        }
+    }
+    for (i, host) in wire.hosts.iter().enumerate() {
+        if let Err(reason) = check_hostname(&host.hostname) {
+            c.fail(Item::Host(i), "hostname", reason);
+        }
+    }
 }
 
 fn rule(c: &mut Checker, item: Item, text: &str, wire: &v1::Network) -> Option<ValueExpression> {

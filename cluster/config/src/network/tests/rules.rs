@@ -164,3 +164,13 @@ fn sv_157_a_class_with_an_expression_reads_back_and_its_mistakes_have_their_line
     let warnings = read(&class("test = \"pkt6.msgtype == '1'\"")).network.warnings();
     assert!(warnings[0].to_string().starts_with("class[1].test: can never match"), "{warnings:?}");
 }
+
+#[test]
+fn names_that_dns_servers_refuse_are_rejected() {
+    let text = "[names]\ndomain = \"my_lab\"\nprefix = \"-pc\"\n[[zone]]\nname = \"lab\"\nservers = [\"::1\"]\n\
+                [[host]]\nname = \"db\"\nduid = \"00:03:01\"\nhostname = \"db_1\"\n";
+    let errors = errors(&format!("{text}{MINIMAL}"));
+    for expected in ["n.toml:2: ", "use `my-lab`", "n.toml:3: ", "n.toml:10: ", "use `db-1`"] {
+        assert!(errors.contains(expected), "{errors}");
+    }
+}

@@ -111,6 +111,7 @@ impl NameWriter<'_> {
             forward,
             reverse,
             version: self.cluster.applied.0,
+            ..NameRow::default()
         })?;
         let mut stale = Vec::new();
         for other in self.same_ia_leases(lease, &row) {
