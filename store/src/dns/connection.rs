@@ -4,15 +4,17 @@ use std::io;
 use std::time::Duration;
 
 use hickory_proto::op::{Message, MessageType, OpCode, Query, ResponseCode};
+use hickory_proto::rr::rdata::TXT;
 use hickory_proto::rr::rdata::tsig::TsigError;
-use hickory_proto::rr::{Name, RecordType, TSigner};
+use hickory_proto::rr::{Name, RData, RecordType, TSigner};
 use leasehold_proto::time::LocalTime;
+use leasehold_store_core::machine::NameJob;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-use super::updates::{Server, Update};
+use super::updates::{Server, Update, Verdict, execute};
 use crate::clock;
 
 /// Timeout for connecting and for each response.
@@ -23,8 +25,6 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 pub(super) enum Problem {
     /// An error that would affect any update to the zone.
     Zone(String),
-    /// SERVFAIL: the server is starting or cannot process this update.
-    ServFail,
     /// This node may have been deposed. Another leader's updates must not be undone.
     NotLeading,
 }
@@ -61,6 +61,32 @@ async fn exchange(stream: &mut TcpStream, request: &[u8]) -> io::Result<Vec<u8>>
 }
 
 impl Connection {
+    /// Runs a job on the current server, then on the others in order until one accepts it. A refusal is not final,
+    /// because the server may be a secondary.
+    pub(super) async fn run(&mut self, job: &NameJob, servers: &[String]) -> Result<Verdict, Problem> {
+        let first = self.server.clone();
+        let (mut reasons, mut is_refused) = (Vec::new(), false);
+        for server in [vec![&first], servers.iter().filter(|server| **server != first).collect()].concat() {
+            if self.server != *server {
+                (self.server, self.stream) = (server.clone(), None);
+            }
+            match execute(job, self).await {
+                Ok(Verdict::Refused(why)) => {
+                    is_refused = true;
+                    reasons.push(format!("{server}: {why}"));
+                }
+                Err(Problem::Zone(why)) => reasons.push(why),
+                outcome => return outcome,
+            }
+        }
+        reasons.sort();
+        if is_refused {
+            Ok(Verdict::Refused(reasons.join("; ")))
+        } else {
+            Err(Problem::Zone(reasons.join("; ")))
+        }
+    }
+
     fn problem(&self, why: impl std::fmt::Display) -> Problem {
         Problem::Zone(format!("{}: {why}", self.server))
     }
@@ -91,6 +117,21 @@ impl Connection {
 impl Server for Connection {
     type Problem = Problem;
 
+    async fn texts(&mut self, name: &Name) -> Result<Vec<TXT>, Problem> {
+        let mut message = Message::query();
+        message.add_query(Query::query(name.clone(), RecordType::TXT));
+        // The key may select the server's view.
+        if let Some(signer) = &self.signer {
+            message.finalize(signer, clock::unix_ms() / 1000).map_err(|error| self.problem(error))?;
+        }
+        let request = message.to_vec().map_err(|error| self.problem(error))?;
+        let response = Message::from_vec(&self.round_trip(&request).await?);
+        let answers = response.into_iter().flat_map(|response| response.answers);
+        Ok(answers
+            .filter_map(|record| if let RData::TXT(text) = record.data { Some(text) } else { None })
+            .collect())
+    }
+
     async fn send(&mut self, Update { prerequisites, changes }: Update) -> Result<ResponseCode, Problem> {
         let mut message = Message::query();
         message.metadata.op_code = OpCode::Update;
@@ -118,7 +159,8 @@ impl Server for Connection {
                 "BADKEY: unknown key: configure the same key name and algorithm on the DNS server"
             }
             (Some(_), _) => "BADSIG: invalid signature: configure the same secret on the DNS server",
-            (None, ResponseCode::ServFail) => return Err(Problem::ServFail),
+            // A server that is loading the zone may not sign its response.
+            (None, code @ ResponseCode::ServFail) => return Ok(code),
             (None, ResponseCode::NotAuth) => {
                 "NOTAUTH: the server is not the zone's primary, or does not allow updates with this key"
             }

@@ -1,7 +1,7 @@
 //! The leader task that sends the machine's pending DNS updates and commits their results (DN-14).
 //!
 //! Updates for one name or address are serialised: the next is sent only after the previous result is committed. A
-//! slow or unreachable zone does not delay other zones.
+//! slow or unreachable zone does not delay other zones. Refused updates are retried when nothing else is pending.
 //!
 //! Limitations: RFC 2136 has no fencing, so an update from a stalled leader can overwrite its successor's. A rename's
 //! AAAA update can wait up to 5 s behind a PTR update to an unreachable server.
@@ -37,7 +37,7 @@ use crate::clock;
 use crate::proposal::AdminCommand;
 use crate::replica::{Replica, lock};
 use connection::{Connection, Problem};
-use updates::{Verdict, execute};
+use updates::Verdict;
 use zone::Zone;
 
 /// How long a node may send updates after a quorum confirms its leadership. A new leader first waits this long.
@@ -169,20 +169,27 @@ impl Term<'_> {
         let mut jobs = Vec::new();
         {
             let machine = &lock(self.updater.node.replica()).machine;
-            for name in machine.pending_zones() {
+            let refused = machine.refused_names();
+            for name in machine.pending_zones().chain(refused.keys().map(String::as_str)) {
                 let zone = self.zones.entry(name.to_owned()).or_default();
-                for (address, row) in machine.pending_names(name).take(NAMES_PER_BATCH) {
-                    let is_full = self.in_flight.len() + jobs.len() >= IN_FLIGHT_MAX
-                        || self.busy.0.len() >= NAMES_PER_BATCH / 2;
-                    if is_full || zone.capacity(now) == 0 {
+                let mut pending = machine.pending_names(name).take(NAMES_PER_BATCH);
+                while self.in_flight.len() + jobs.len() < IN_FLIGHT_MAX
+                    && self.busy.0.len() < NAMES_PER_BATCH / 2
+                    && zone.capacity(now) > 0
+                {
+                    let is_idle = |address, row: &v1::NameRow| {
+                        !self.busy.0.contains(&address) && !self.busy.1.contains(&row.fqdn)
+                    };
+                    let next = pending.find_map(|(address, row)| is_idle(address, row).then_some(address));
+                    let Some(address) = next.or_else(|| zone.next_retry(refused.get(name)?, now)) else {
                         break;
-                    }
-                    if self.busy.0.contains(&address) || self.busy.1.contains(&row.fqdn) {
-                        continue;
-                    }
-                    let Some(job) = machine.name_job(name, address) else { continue };
+                    };
+                    let Some(job) = machine.name_job(name, address).filter(|job| is_idle(address, &job.row))
+                    else {
+                        break;
+                    };
                     self.busy.0.insert(address);
-                    self.busy.1.insert(row.fqdn.clone());
+                    self.busy.1.insert(job.row.fqdn.clone());
                     zone.in_flight += 1;
                     jobs.push((
                         name.to_owned(),
@@ -199,7 +206,7 @@ impl Term<'_> {
     fn start_job(&mut self, name: String, configured: v1::Zone, job: NameJob) {
         let signer = self.signer(&configured.key);
         let zone = self.zones.entry(name.clone()).or_default();
-        let server = zone.server(&configured.servers).cloned().unwrap_or_default();
+        let server = zone.server(&configured.servers, clock::now()).cloned().unwrap_or_default();
         let stream = zone.idle.pop().filter(|(to, _)| *to == server).map(|(_, stream)| stream);
         let mut connection =
             Connection { zone: name, server, signer: None, stream, leader_until: self.leader_until.clone() };
@@ -211,7 +218,7 @@ impl Term<'_> {
                 Err(why) => Err(Problem::Zone(why)),
                 Ok(signer) => {
                     connection.signer = signer;
-                    execute(&job, &mut connection).await
+                    connection.run(&job, &configured.servers).await
                 }
             };
             (job, connection, outcome)
@@ -244,22 +251,12 @@ impl Term<'_> {
         let zone = self.zones.entry(connection.zone.clone()).or_default();
         zone.in_flight -= 1;
         let subject = format!("zone {}", connection.zone);
-        let outcome = match outcome {
-            Ok(verdict) => Ok(verdict),
-            Err(Problem::ServFail) if zone.record_servfail(job.address) => {
-                Ok(Verdict::Refused("the server repeatedly returned SERVFAIL".to_owned()))
-            }
-            Err(Problem::ServFail) => Err(format!("{} returned SERVFAIL: check its log", connection.server)),
-            Err(Problem::Zone(why)) => Err(why),
-            Err(Problem::NotLeading) => return self.release(&job),
-        };
         let verdict = match outcome {
             Ok(verdict) => verdict,
-            Err(why) => {
-                let configured =
-                    replica.machine.network().and_then(|network| network.zone_named(&connection.zone));
-                if zone.record_failure(configured.map_or(0, |zone| zone.servers.len()), now)
-                    && replica.zone_problems.insert(connection.zone, why.clone()).is_none()
+            Err(Problem::NotLeading) => return self.release(&job),
+            Err(Problem::Zone(why)) => {
+                zone.record_failure(now);
+                if replica.zone_problems.insert(connection.zone, why.clone()).is_none()
                     && zone.should_report("waits", now)
                 {
                     replica.record_event(&subject, "updates wait", &why, true);
@@ -267,16 +264,22 @@ impl Term<'_> {
                 return self.release(&job);
             }
         };
-        zone.record_success();
+        zone.record_response(&connection.server, matches!(verdict, Verdict::Refused(_)), now);
         zone.idle.extend(connection.stream.map(|stream| (connection.server, stream)));
         if replica.zone_problems.remove(&connection.zone).is_some() && zone.should_report("goes on", now) {
             replica.record_event(&subject, "updates go on", "the DNS server is responding", false);
         }
+        let update = if job.is_reverse { &job.row.reverse } else { &job.row.forward };
         let failure = match &verdict {
             Verdict::Done => None,
-            Verdict::Taken => {
-                Some(("a name is taken", "the name belongs to another client or was added manually"))
+            // A retry that fails in the same way needs no log entry.
+            Verdict::Refused(why) if update.as_ref().is_some_and(|update| update.problem == *why) => {
+                return self.release(&job);
             }
+            Verdict::Taken => Some((
+                "a name is taken",
+                "the name belongs to a host reservation or another client, or was added manually",
+            )),
             Verdict::Refused(why) => Some(("an update is refused", why.as_str())),
         };
         if let Some((what, why)) = failure.filter(|(what, _)| zone.should_report(what, now)) {

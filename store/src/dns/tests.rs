@@ -2,13 +2,17 @@
 
 use data_encoding::HEXLOWER;
 use futures::FutureExt;
-use hickory_proto::op::ResponseCode::{self, NXDomain, NXRRSet, NoError, Refused, YXDomain, YXRRSet};
-use hickory_proto::rr::Record;
+use hickory_proto::op::ResponseCode::{self, NXRRSet, NoError, Refused, YXDomain, YXRRSet};
+use hickory_proto::rr::rdata::TXT;
+use hickory_proto::rr::{Name, Record};
+use leasehold_proto::time::LocalTime;
 use leasehold_proto::v1::NameRow;
 use leasehold_store_core::machine::NameJob;
+use std::time::Duration;
 
 use super::keys::Keys;
 use super::updates::{Server, Update, Verdict, dhcid, execute};
+use super::zone::Zone;
 
 #[test]
 fn dn_06_dn_07_dhcid_matches_rfc_4701() {
@@ -43,6 +47,10 @@ struct MockServer<'a>(&'a [ResponseCode], Vec<String>);
 impl Server for MockServer<'_> {
     type Problem = ();
 
+    async fn texts(&mut self, _: &Name) -> Result<Vec<TXT>, ()> {
+        Ok(Vec::new())
+    }
+
     async fn send(&mut self, Update { prerequisites, changes }: Update) -> Result<ResponseCode, ()> {
         let describe = |records: Vec<Record>| {
             let each = records
@@ -58,8 +66,10 @@ impl Server for MockServer<'_> {
 
 fn run_job(is_reverse: bool, removing: bool, responses: &[ResponseCode]) -> (Verdict, Vec<String>) {
     let row = NameRow { fqdn: "pc.lab".into(), duid: vec![0, 3, 1], removing, ..NameRow::default() };
-    let (job, mut server) =
-        (NameJob { address: 1, row, is_reverse, addresses: vec![1] }, MockServer(responses, Vec::new()));
+    let (job, mut server) = (
+        NameJob { address: 1, row, is_reverse, addresses: vec![1], conflict_resolution: Default::default() },
+        MockServer(responses, Vec::new()),
+    );
     let verdict = execute(&job, &mut server).now_or_never().unwrap().unwrap();
     assert_eq!(server.1.len(), responses.len());
     (verdict, server.1)
@@ -67,11 +77,11 @@ fn run_job(is_reverse: bool, removing: bool, responses: &[ResponseCode]) -> (Ver
 
 #[test]
 fn dn_08_dn_11_name_is_added_if_unused_or_owned_by_the_client() {
-    let (verdict, messages) = run_job(false, false, &[YXDomain, NXDomain, YXDomain, NoError]);
+    let (verdict, messages) = run_job(false, false, &[YXDomain, NoError]);
     assert_eq!(verdict, Verdict::Done);
-    assert_eq!(messages[2..], ["NONE 255 => IN 28, IN 49", "ANY 255, IN 49 => ANY 28, IN 28"]);
-    assert_eq!(run_job(false, false, &[YXDomain, NXRRSet]).0, Verdict::Taken);
-    assert_eq!(run_job(false, false, &[YXDomain, NXDomain].repeat(3)).0, Verdict::Taken);
+    assert_eq!(messages, ["NONE 255 => ANY 28, IN 28, ANY 49, IN 49", "IN 49 => ANY 28, IN 28"]);
+    assert_eq!(run_job(false, false, &[YXDomain, NXRRSet, YXDomain]).0, Verdict::Taken);
+    assert_eq!(run_job(false, false, &[YXDomain, NXRRSet, NoError]).0, Verdict::Done);
     assert!(matches!(run_job(false, false, &[Refused]).0, Verdict::Refused(_)));
 }
 
@@ -85,4 +95,26 @@ fn dn_09_dn_10_only_the_clients_records_are_removed() {
     assert_eq!(run_job(false, true, &[NXRRSet]).0, Verdict::Done);
     assert_eq!(run_job(true, false, &[NoError]).1, [" => ANY 12, IN 12"]);
     assert_eq!(run_job(true, true, &[NXRRSet]), (Verdict::Done, vec!["IN 12 => ANY 12".to_owned()]));
+}
+
+#[test]
+fn retries_reach_every_refused_update_at_a_limited_rate() {
+    let (mut zone, refused) = (Zone::default(), (0..20).map(|address| (1, address)).collect());
+    for (secs, is_refused, expected) in
+        [(0, true, 0..16), (1, true, 0..0), (5, true, 16..20), (10, false, 0..20)]
+    {
+        let now = LocalTime::ZERO + Duration::from_secs(secs);
+        let retry = || zone.next_retry(&refused, now).inspect(|_| zone.record_response("a", is_refused, now));
+        assert!(std::iter::from_fn(retry).eq(expected), "{secs}");
+    }
+}
+
+#[test]
+fn updates_return_to_the_first_server() {
+    let (mut zone, servers) = (Zone::default(), ["a", "b"].map(String::from));
+    for (secs, expected) in [(0, "a"), (20, "b"), (40, "a")] {
+        let now = LocalTime::ZERO + Duration::from_secs(secs);
+        assert_eq!(zone.server(&servers, now).unwrap(), expected);
+        zone.record_response("b", false, now);
+    }
 }

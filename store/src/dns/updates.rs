@@ -1,18 +1,19 @@
 //! The UPDATE exchanges that add and remove a name (RFC 4703, RFC 4701, RFC 2136 §2.4 and §2.5).
 
+use data_encoding::HEXLOWER;
 use hickory_proto::op::ResponseCode;
-use hickory_proto::rr::rdata::{AAAA, NULL, PTR};
+use hickory_proto::rr::rdata::{AAAA, NULL, PTR, TXT};
 use hickory_proto::rr::{DNSClass, Name, RData, Record, RecordType};
 use leasehold_proto::network::names::reverse_name;
 use leasehold_proto::options::encode_name;
+use leasehold_proto::v1::{ConflictResolution, NameClaim, NameRow};
 use leasehold_store_core::machine::NameJob;
+use md5::Md5;
 use sha2::{Digest, Sha256};
 
 const DHCID: RecordType = RecordType::Unknown(49);
 /// DHCID prefix: the identifier is a DUID and the digest is SHA-256.
 const DHCID_HEAD: [u8; 3] = [0, 2, 1];
-/// Maximum number of attempts if the name keeps disappearing between the two updates.
-const ROUNDS_MAX: usize = 3;
 
 /// One UPDATE message.
 #[derive(Debug, Clone)]
@@ -35,6 +36,9 @@ pub(super) trait Server {
     type Problem;
 
     async fn send(&mut self, update: Update) -> Result<ResponseCode, Self::Problem>;
+
+    /// The TXT records of a name. They are not authenticated, so an update that relies on them must require them.
+    async fn texts(&mut self, name: &Name) -> Result<Vec<TXT>, Self::Problem>;
 }
 
 /// The data of the DHCID record, which identifies a name's owner (DN-06).
@@ -42,6 +46,27 @@ pub(super) fn dhcid(duid: &[u8], fqdn: &str) -> Vec<u8> {
     let digest =
         Sha256::new().chain_update(duid).chain_update(encode_name(fqdn).unwrap_or_default()).finalize();
     [&DHCID_HEAD[..], &digest[..]].concat()
+}
+
+/// The owner that a TXT record identifies, if ISC dhcpd added it with `ddns-update-style interim`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Guard {
+    ThisClient,
+    OtherV6Client,
+    V4Client,
+}
+
+fn guard(text: &TXT, row: &NameRow) -> Option<Guard> {
+    let bytes = HEXLOWER.decode(text.to_string().as_bytes()).ok()?;
+    let (kind, digest) = bytes.split_first().filter(|(_, digest)| digest.len() == 16)?;
+    // dhcpd hashes the IAID in the byte order of its machine.
+    let matches = |iaid| Md5::new().chain_update(iaid).chain_update(&row.duid).finalize()[..] == *digest;
+    match kind {
+        0x02 if matches(row.iaid.to_le_bytes()) || matches(row.iaid.to_be_bytes()) => Some(Guard::ThisClient),
+        0x02 => Some(Guard::OtherV6Client),
+        0x00 | 0x31 => Some(Guard::V4Client),
+        _ => None,
+    }
 }
 
 /// A record without data, whose meaning depends on its class.
@@ -59,7 +84,7 @@ fn exact(name: &Name, class: DNSClass, data: RData) -> Record {
 }
 
 fn refused(code: ResponseCode) -> Verdict {
-    Verdict::Refused(format!("the server returned {code}"))
+    Verdict::Refused(code.to_string())
 }
 
 pub(super) async fn execute<S: Server>(job: &NameJob, server: &mut S) -> Result<Verdict, S::Problem> {
@@ -71,9 +96,12 @@ pub(super) async fn execute<S: Server>(job: &NameJob, server: &mut S) -> Result<
         return Ok(if removing { Verdict::Done } else { Verdict::Refused("invalid domain name".to_owned()) });
     };
     let owner = RData::Unknown { code: DHCID, rdata: NULL::with(dhcid(&job.row.duid, &job.row.fqdn)) };
+    let is_denied = job.row.claim() == NameClaim::Denied;
     match (job.is_reverse, removing) {
+        (_, false) if is_denied => Ok(Verdict::Taken),
+        (false, true) if is_denied => Ok(Verdict::Done),
         (false, false) => add_addresses(job, &name, owner, server).await,
-        (false, true) => remove_address(job.address, &name, owner, server).await,
+        (false, true) => remove_address(job, &name, owner, server).await,
         (true, false) => {
             let changes = vec![
                 bare(&reverse, DNSClass::ANY, RecordType::PTR),
@@ -92,7 +120,12 @@ pub(super) async fn execute<S: Server>(job: &NameJob, server: &mut S) -> Result<
     }
 }
 
-/// DN-08: claims a name that is unused or has the client's DHCID.
+/// Whether the job may take a name from another DHCP client.
+fn may_displace(job: &NameJob) -> bool {
+    job.conflict_resolution != ConflictResolution::Unspecified || job.row.claim() == NameClaim::Host
+}
+
+/// DN-08: replaces the addresses of a name, if it is unused or the conflict resolution mode allows it.
 async fn add_addresses<S: Server>(
     job: &NameJob,
     name: &Name,
@@ -100,47 +133,83 @@ async fn add_addresses<S: Server>(
     server: &mut S,
 ) -> Result<Verdict, S::Problem> {
     let record = |data| Record::from_rdata(name.clone(), job.row.ttl_secs, data);
-    let addresses = || job.addresses.iter().map(|address| record(RData::AAAA(AAAA((*address).into()))));
-    for _ in 0..ROUNDS_MAX {
-        let prerequisites = vec![bare(name, DNSClass::NONE, RecordType::ANY)];
-        let changes = addresses().chain([record(owner.clone())]).collect();
-        match server.send(Update { prerequisites, changes }).await? {
-            ResponseCode::NoError => return Ok(Verdict::Done),
-            ResponseCode::YXDomain => {}
-            code => return Ok(refused(code)),
+    let (any, none) = (|kind| bare(name, DNSClass::ANY, kind), |kind| bare(name, DNSClass::NONE, kind));
+    let update = |prerequisites, guards: &[Record]| {
+        let addresses = job.addresses.iter().map(|address| record(RData::AAAA(AAAA((*address).into()))));
+        let changes = [any(RecordType::AAAA)].into_iter().chain(addresses).chain(guards.iter().cloned());
+        Update { prerequisites, changes: changes.collect() }
+    };
+    let mut new_owner = vec![any(DHCID), record(owner.clone())];
+    let if_unused = update(vec![none(RecordType::ANY)], &new_owner);
+    let if_ours = update(vec![exact(name, DNSClass::IN, owner)], &[]);
+    let attempts = match job.conflict_resolution {
+        // Servers silently ignore an address that is added to an alias.
+        ConflictResolution::NoCheckWithDhcid => vec![update(vec![none(RecordType::CNAME)], &new_owner)],
+        ConflictResolution::NoCheckWithoutDhcid => vec![update(vec![none(RecordType::CNAME)], &[])],
+        ConflictResolution::CheckExistsWithDhcid => {
+            vec![if_unused.clone(), update(vec![any(DHCID)], &new_owner)]
         }
-        let prerequisites =
-            vec![bare(name, DNSClass::ANY, RecordType::ANY), exact(name, DNSClass::IN, owner.clone())];
-        let changes = [bare(name, DNSClass::ANY, RecordType::AAAA)].into_iter().chain(addresses()).collect();
-        match server.send(Update { prerequisites, changes }).await? {
+        ConflictResolution::Unspecified if may_displace(job) => vec![
+            if_unused.clone(),
+            update(vec![any(DHCID), none(RecordType::A)], &new_owner),
+            // The DHCPv4 server needs its DHCID to maintain the A record.
+            update(vec![any(DHCID)], &[]),
+        ],
+        ConflictResolution::Unspecified => vec![if_unused.clone(), if_ours],
+    };
+    let verdict = try_in_order(attempts, server).await?;
+    if verdict != Verdict::Taken {
+        return Ok(verdict);
+    }
+    let (mut unchanged, mut is_available) = (vec![none(DHCID)], false);
+    for text in server.texts(name).await? {
+        let guard = guard(&text, &job.row).filter(|guard| *guard == Guard::ThisClient || may_displace(job));
+        is_available |= guard.is_some();
+        if guard.is_some_and(|guard| guard != Guard::V4Client) {
+            new_owner.push(exact(name, DNSClass::NONE, RData::TXT(text.clone())));
+        }
+        unchanged.push(exact(name, DNSClass::IN, RData::TXT(text)));
+    }
+    let mut attempts = Vec::from_iter(is_available.then(|| update(unchanged, &new_owner)));
+    // The name may have been removed since the first attempt (RFC 4703 §5.3.2).
+    attempts.push(if_unused);
+    try_in_order(attempts, server).await
+}
+
+/// Sends updates until the prerequisites of one are met.
+async fn try_in_order<S: Server>(updates: Vec<Update>, server: &mut S) -> Result<Verdict, S::Problem> {
+    for update in updates {
+        match server.send(update).await? {
             ResponseCode::NoError => return Ok(Verdict::Done),
-            ResponseCode::NXRRSet => return Ok(Verdict::Taken),
-            ResponseCode::NXDomain => {}
+            ResponseCode::YXDomain
+            | ResponseCode::NXDomain
+            | ResponseCode::YXRRSet
+            | ResponseCode::NXRRSet => {}
             code => return Ok(refused(code)),
         }
     }
     Ok(Verdict::Taken)
 }
 
-/// DN-09: removes the address, and then the whole name unless it has other addresses.
+/// DN-09: removes the address, and then frees the name unless it has other addresses.
 async fn remove_address<S: Server>(
-    address: u128,
+    job: &NameJob,
     name: &Name,
     owner: RData,
     server: &mut S,
 ) -> Result<Verdict, S::Problem> {
-    let is_ours = exact(name, DNSClass::IN, owner);
-    let changes = vec![exact(name, DNSClass::NONE, RData::AAAA(AAAA(address.into())))];
-    let code = server.send(Update { prerequisites: vec![is_ours.clone()], changes }).await?;
-    if code != ResponseCode::NoError {
-        return Ok(removed(code));
-    }
-    let prerequisites = vec![
-        is_ours,
-        bare(name, DNSClass::NONE, RecordType::A),
-        bare(name, DNSClass::NONE, RecordType::AAAA),
-    ];
-    let changes = vec![bare(name, DNSClass::ANY, RecordType::ANY)];
+    // Without checks the name may have been created manually, so its other records are kept.
+    let (mut prerequisites, rest) = match job.conflict_resolution {
+        ConflictResolution::NoCheckWithoutDhcid => (Vec::new(), None),
+        ConflictResolution::NoCheckWithDhcid => (Vec::new(), Some(DHCID)),
+        _ if may_displace(job) => (vec![bare(name, DNSClass::ANY, DHCID)], Some(RecordType::ANY)),
+        _ => (vec![exact(name, DNSClass::IN, owner)], Some(RecordType::ANY)),
+    };
+    let changes = vec![exact(name, DNSClass::NONE, RData::AAAA(AAAA(job.address.into())))];
+    let code = server.send(Update { prerequisites: prerequisites.clone(), changes }).await?;
+    let Some(rest) = rest.filter(|_| code == ResponseCode::NoError) else { return Ok(removed(code)) };
+    prerequisites.extend([RecordType::A, RecordType::AAAA].map(|kind| bare(name, DNSClass::NONE, kind)));
+    let changes = vec![bare(name, DNSClass::ANY, rest)];
     Ok(removed(server.send(Update { prerequisites, changes }).await?))
 }
 

@@ -1,6 +1,7 @@
 //! Per-zone state on the leader: server selection, concurrency and backoff.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound;
 use std::time::Duration;
 
 use leasehold_proto::time::LocalTime;
@@ -10,8 +11,12 @@ use tokio::net::TcpStream;
 const CONCURRENCY: usize = 4;
 /// Minimum and maximum backoff. It doubles each time all servers have failed.
 const BACKOFF: (Duration, Duration) = (Duration::from_millis(500), Duration::from_secs(30));
-/// After this many SERVFAILs an update counts as refused, so that it cannot block the others forever.
-const FAILURES_MAX: u32 = 8;
+/// How long a server that accepted an update is tried before those listed ahead of it.
+const FALLBACK_TIME: Duration = Duration::from_secs(30);
+/// The pause between rounds in which refused updates are retried.
+const ROUND_INTERVAL: Duration = Duration::from_secs(5);
+/// A round ends after this many refusals, which limits the load from names that are never accepted.
+const REFUSALS_PER_ROUND: u32 = 16;
 /// Minimum interval between events of one kind for a zone.
 const EVENT_INTERVAL: Duration = Duration::from_secs(600);
 
@@ -20,11 +25,13 @@ pub(super) struct Zone {
     pub(super) in_flight: usize,
     /// Consecutive failures.
     failed: u32,
-    /// Round-robin index into the zone's servers.
-    server: usize,
     retry_at: LocalTime,
-    /// The address that last got a SERVFAIL, and how many in a row.
-    failing: (u128, u32),
+    /// The server to try first, and until when.
+    preferred: (String, LocalTime),
+    /// The refused update that was retried last. The next round continues after it.
+    cursor: Option<(u64, u128)>,
+    refusals_left: u32,
+    next_round: LocalTime,
     /// Connections that are not in use, each with its server.
     pub(super) idle: Vec<(String, TcpStream)>,
     reported_at: BTreeMap<&'static str, LocalTime>,
@@ -37,32 +44,43 @@ impl Zone {
         limit.saturating_sub(self.in_flight)
     }
 
-    pub(super) fn server<'s>(&self, servers: &'s [String]) -> Option<&'s String> {
-        servers.get(self.server.checked_rem(servers.len())?)
+    /// The server to try first.
+    pub(super) fn server<'s>(&mut self, servers: &'s [String], now: LocalTime) -> Option<&'s String> {
+        if self.preferred.1 <= now {
+            self.preferred = (String::new(), now + FALLBACK_TIME);
+        }
+        servers.iter().find(|server| **server == self.preferred.0).or(servers.first())
     }
 
-    pub(super) fn record_success(&mut self) {
-        self.failed = 0;
+    /// The address of the next refused update, if its retry is due.
+    pub(super) fn next_retry(&mut self, refused: &BTreeSet<(u64, u128)>, now: LocalTime) -> Option<u128> {
+        if self.next_round <= now {
+            (self.refusals_left, self.next_round) = (REFUSALS_PER_ROUND, now + ROUND_INTERVAL);
+            self.cursor = self.cursor.filter(|cursor| Some(cursor) < refused.last());
+        }
+        let after = self.cursor.map_or(Bound::Unbounded, Bound::Excluded);
+        let next = *refused.range((after, Bound::Unbounded)).next().filter(|_| self.refusals_left > 0)?;
+        self.cursor = Some(next);
+        Some(next.1)
     }
 
-    /// Moves on to the next server. Returns whether all servers have failed.
-    pub(super) fn record_failure(&mut self, servers_len: usize, now: LocalTime) -> bool {
+    pub(super) fn record_response(&mut self, server: &str, is_refused: bool, now: LocalTime) {
+        (self.failed, self.retry_at) = (0, now);
+        if is_refused {
+            self.refusals_left = self.refusals_left.saturating_sub(1);
+        } else {
+            server.clone_into(&mut self.preferred.0);
+        }
+    }
+
+    /// Backs off after all servers have failed.
+    pub(super) fn record_failure(&mut self, now: LocalTime) {
         self.idle.clear();
         // Concurrent updates fail together and count as one failure.
-        if self.in_flight > 0 {
-            self.failed = self.failed.max(1);
-            return false;
+        if self.retry_at <= now {
+            self.retry_at = now + BACKOFF.0.saturating_mul(1 << self.failed.min(8)).min(BACKOFF.1);
+            self.failed = self.failed.saturating_add(1);
         }
-        (self.failed, self.server) = (self.failed.saturating_add(1), self.server.wrapping_add(1));
-        let rounds = self.failed / u32::try_from(servers_len).unwrap_or(u32::MAX).max(1);
-        self.retry_at = now + BACKOFF.0.saturating_mul((1 << rounds.min(8)) / 2).min(BACKOFF.1);
-        rounds > 0
-    }
-
-    /// Counts a SERVFAIL and returns whether to abandon the update.
-    pub(super) fn record_servfail(&mut self, address: u128) -> bool {
-        self.failing = (address, if self.failing.0 == address { self.failing.1 + 1 } else { 1 });
-        self.failing.1 >= FAILURES_MAX
     }
 
     /// Rate-limits events of this kind.

@@ -80,7 +80,10 @@ fn view(row: &v1::NameRow) -> NameView {
             UpdateState::Refused => "refused",
             UpdateState::Waiting | UpdateState::Unspecified => "waiting",
         },
-        problem: Some(update.problem.clone()).filter(|problem| !problem.is_empty()),
+        problem: match (update.state(), row.claim()) {
+            (UpdateState::Taken, v1::NameClaim::Denied) => Some("reserved for a host".to_owned()),
+            _ => Some(update.problem.clone()).filter(|problem| !problem.is_empty()),
+        },
     };
     NameView {
         name: row.fqdn.clone(),

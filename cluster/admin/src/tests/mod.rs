@@ -137,9 +137,9 @@ async fn leases_are_streamed_and_printed() {
     assert_eq!(
         lines,
         [
-            "lease state valid link pool ia iaid duid frontend",
-            "2020:2020:2020:2020:2020:2020:2020:2020 ACTIVE for 1h 3m lan lan-na na 7 00011b5b fe-a",
-            "2020:2020:2020:2020:2020:2020:2020:2020 ACTIVE for 1h 3m lan lan-na na 7 00011b5b fe-a",
+            "lease state valid link pool ia iaid duid frontend name",
+            "2020:2020:2020:2020:2020:2020:2020:2020 ACTIVE for 1h 3m lan lan-na na 7 00011b5b fe-a \\u{1b}[31mevil\\u{9b}",
+            "2020:2020:2020:2020:2020:2020:2020:2020 ACTIVE for 1h 3m lan lan-na na 7 00011b5b fe-a \\u{1b}[31mevil\\u{9b}",
         ]
     );
 }

@@ -125,6 +125,8 @@ pub struct ClientMessage<'a> {
     pub rapid_commit: bool,
     /// Whether the client accepts Reconfigure.
     pub reconfigure_accept: bool,
+    /// Whether `options` includes Client FQDN.
+    pub has_fqdn: bool,
     /// The IAs in wire order: at most [`IAS_MAX`], unique by (kind, IAID). IA_TA is omitted (V-01); use
     /// [`ClientMessage::temporary_ias`] for RFC 8415 compatibility.
     pub ias: SmallVec<[Ia<'a>; 4]>,
@@ -153,6 +155,7 @@ impl<'a> ClientMessage<'a> {
             oro: Oro::default(),
             rapid_commit: false,
             reconfigure_accept: false,
+            has_fqdn: false,
             ias: SmallVec::new(),
             registration: None,
             repeated_options: 0,
@@ -212,6 +215,7 @@ impl<'a> ClientMessage<'a> {
             opt::ORO => self.oro = Oro::read(option.data)?,
             opt::RAPID_COMMIT => self.rapid_commit = true,
             opt::RECONF_ACCEPT => self.reconfigure_accept = true,
+            opt::CLIENT_FQDN => self.has_fqdn = true,
             opt::ELAPSED_TIME => {
                 let bytes = option.data.first_chunk::<2>().ok_or(Discard::BadOptionLength)?;
                 self.elapsed_centisecs = u16::from_be_bytes(*bytes);

@@ -60,6 +60,9 @@ pub(crate) const FORMAT_HANDOVER: u32 = 3;
 /// Since this format, a fixed lease records its client's interface, and a claim that must wait for it is recorded.
 pub(crate) const FORMAT_CONTENDERS: u32 = 4;
 
+/// Since this format, a host's DNS name outranks the names of other clients and ends with its reservation.
+pub(crate) const FORMAT_HOSTNAMES: u32 = 4;
+
 /// Maximum due leases handled per apply, and maximum leases freed per relationship. While work remains, the leader
 /// proposes another entry immediately.
 pub const STEP_MAX: usize = 2048;

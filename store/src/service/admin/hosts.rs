@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use leasehold_proto::convert;
 use leasehold_proto::host::Host;
+use leasehold_proto::network::names::check_hostname;
 use leasehold_proto::types::{FrontendId, Prefix};
 use leasehold_proto::v1::{self, HostChange};
 use leasehold_store_core::machine::{Command, HOSTS_PER_COMMAND, Machine, Outcome};
@@ -91,6 +92,10 @@ impl AdminService {
         by: &str,
     ) -> Result<v1::ChangeHostsAnswer, Status> {
         check_size(request.hosts.len(), &request)?;
+        for host in &request.hosts {
+            check_hostname(&host.hostname)
+                .map_err(|why| Status::invalid_argument(format!("hostname: {why}")))?;
+        }
         let names: Vec<String> = request.hosts.iter().map(|host| host.name.clone()).collect();
         self.change_hosts(&names, Command::PutHosts { hosts: request.hosts, replace: request.replace }, by)
             .await

@@ -86,7 +86,11 @@ impl LeaseView {
             quarantine_for_ms: finite_time(info.quarantine_until_ms)
                 .filter(|at| *at > 0)
                 .map(|at| difference(at, now)),
-            fqdn: lease.name.as_ref().map(|name| name.fqdn.escape_default().to_string()),
+            fqdn: lease
+                .name
+                .as_ref()
+                .filter(|name| !name.is_cleared())
+                .map(|name| name.fqdn.escape_default().to_string()),
         }
     }
 }
@@ -96,7 +100,8 @@ fn lifetime(secs: u32) -> Option<u32> {
 }
 
 pub(crate) fn format_table(views: &[LeaseView]) -> String {
-    let mut rows = table(["lease", "state", "valid", "link", "pool", "ia", "iaid", "duid", "frontend"]);
+    let mut rows =
+        table(["lease", "state", "valid", "link", "pool", "ia", "iaid", "duid", "frontend", "name"]);
     for view in views {
         rows.add_row([
             view.lease.clone(),
@@ -108,6 +113,7 @@ pub(crate) fn format_table(views: &[LeaseView]) -> String {
             view.iaid.to_string(),
             view.duid.clone(),
             or_dash(view.frontend.as_ref()),
+            or_dash(view.fqdn.as_ref()),
         ]);
     }
     text(&rows)
@@ -160,7 +166,7 @@ pub(crate) fn format_details(view: &LeaseView) -> String {
         rows.push(("peer-address", peer.to_string()));
     }
     if let Some(fqdn) = &view.fqdn {
-        rows.push(("DNS name", fqdn.clone()));
+        rows.push(("name", fqdn.clone()));
     }
     for (label, value) in rows {
         fields.add_row([label.to_owned(), value]);

@@ -31,6 +31,7 @@ impl Machine {
     pub fn apply(&mut self, index: LogIndex, batch: &CommandBatch) -> Applied {
         assert!(index > self.cluster.applied, "log index {index} applied after {}", self.cluster.applied);
         let reported_before = held::all_reported_until(&self.cluster, &self.sessions);
+        let network_before = self.cluster.network.clone();
         self.cluster.applied = index;
         self.cluster.time = self.cluster.time.max(batch.stamp);
         if self.cluster.format != batch.format {
@@ -68,6 +69,8 @@ impl Machine {
             &mut out,
         );
         out.held.iter().for_each(|change| self.name_writer().sync(change));
+        let released = std::mem::take(&mut self.hosts.released_hostnames);
+        self.name_writer().sync_hosts(released, network_before.as_ref(), &out.events);
         self.take_changed_rows(&leases, &mut out);
         out
     }

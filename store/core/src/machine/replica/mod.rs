@@ -101,8 +101,8 @@ impl Machine {
     }
 
     fn name_writer(&mut self) -> NameWriter<'_> {
-        let Self { cluster, sessions, leases, reservations, dns, .. } = self;
-        NameWriter { cluster, sessions, leases, reservations, dns }
+        let Self { cluster, sessions, leases, hosts, reservations, dns, .. } = self;
+        NameWriter { cluster, sessions, leases, hosts, reservations, dns }
     }
 
     fn import_checker(&self) -> ImportChecker<'_> {

@@ -12,7 +12,7 @@ use crate::machine::rules::leases::adoption::{self, Promiser};
 use crate::machine::rules::names::{self, NameJob};
 use crate::machine::rules::network::{consequences, rebalance, versions};
 use crate::machine::rules::{held, membership};
-use crate::machine::tables::{Conflict, Counters, NameCounts, RangeUse};
+use crate::machine::tables::{Conflict, Counters, NameCounts, RangeUse, ZoneQueues};
 use leasehold_proto::frontend_level::FrontendLevel;
 use leasehold_proto::host::{Host, HostKey, Reservation};
 use leasehold_proto::lease::{Lease, LeaseState};
@@ -404,10 +404,16 @@ impl Machine {
         queue.filter_map(|(_, address)| Some((*address, self.dns.get(address)?)))
     }
 
-    /// The pending update for an address in a zone.
+    /// By zone, the row version and address of each refused update.
+    #[must_use]
+    pub fn refused_names(&self) -> &ZoneQueues {
+        self.dns.refused()
+    }
+
+    /// The pending or refused update for an address in a zone.
     #[must_use]
     pub fn name_job(&self, zone: &str, address: u128) -> Option<NameJob> {
-        names::name_job(&self.dns, zone, address)
+        names::name_job(&self.cluster, &self.dns, zone, address)
     }
 
     /// The rows starting at `from`, in address order.

@@ -14,6 +14,7 @@ pub(crate) mod hosts;
 pub(crate) mod import;
 pub(crate) mod leases;
 pub(crate) mod membership;
+mod name_claims;
 pub(crate) mod names;
 pub(crate) mod network;
 pub(crate) mod ranges;

@@ -7,14 +7,23 @@
 //! moves and releases while the DNS server is down, its name may revert to the old address until that lease ends.
 
 use super::held::held_at;
-use crate::machine::outcome::{HeldChange, Outcome};
-use crate::machine::tables::{Cluster, LeaseTable, NameTable, ReservationTable, SessionTable, ready_updates};
+use super::name_claims::claim;
+use crate::machine::format::FORMAT_HOSTNAMES;
+use crate::machine::outcome::{Event, HeldChange, Outcome};
+use crate::machine::tables::{
+    Cluster, HostTable, LeaseTable, NameTable, ReservationTable, SessionTable, ready_updates,
+};
 use leasehold_proto::convert;
+use leasehold_proto::host::HostEvent;
 use leasehold_proto::lease::Lease;
+use leasehold_proto::network::Network;
 use leasehold_proto::network::names::FLAG_S;
-use leasehold_proto::types::Prefix;
-use leasehold_proto::v1::{self, NameRow, UpdateState, ZoneUpdate};
+use leasehold_proto::session::StoreEvent;
+use leasehold_proto::types::{LinkId, Prefix};
+use leasehold_proto::v1::{self, ConflictResolution, NameClaim, NameRow, UpdateState, ZoneUpdate};
 use std::cmp::Ordering;
+use std::collections::BTreeSet;
+use std::sync::Arc;
 
 /// Maximum rows per command or list page.
 pub const NAMES_PER_BATCH: usize = 2048;
@@ -35,6 +44,7 @@ pub struct NameJob {
     pub is_reverse: bool,
     /// All of the client's addresses under this name.
     pub addresses: Vec<u128>,
+    pub conflict_resolution: ConflictResolution,
 }
 
 impl NameJob {
@@ -52,9 +62,13 @@ fn zone_of(update: Option<&ZoneUpdate>) -> Option<&str> {
     update.map(|update| update.zone.as_str())
 }
 
+fn is_denied(row: &NameRow) -> bool {
+    row.claim() == NameClaim::Denied
+}
+
 /// Whether `new` includes all records of `row`. It may add a PTR record.
 fn covers(new: &NameRow, row: &NameRow) -> bool {
-    (&new.fqdn, &new.duid) == (&row.fqdn, &row.duid)
+    (&new.fqdn, &new.duid, is_denied(new)) == (&row.fqdn, &row.duid, is_denied(row))
         && zone_of(new.forward.as_ref()) == zone_of(row.forward.as_ref())
         && row.reverse.as_ref().is_none_or(|old| zone_of(new.reverse.as_ref()) == Some(&old.zone))
 }
@@ -79,17 +93,17 @@ pub(crate) struct NameWriter<'a> {
     pub(crate) cluster: &'a Cluster,
     pub(crate) sessions: &'a SessionTable,
     pub(crate) leases: &'a LeaseTable,
+    pub(crate) hosts: &'a HostTable,
     pub(crate) reservations: &'a ReservationTable,
     pub(crate) dns: &'a mut NameTable,
 }
 
 impl NameWriter<'_> {
-    /// The desired row for a lease.
-    fn desired_name(&self, lease: &Lease) -> Option<NameRow> {
-        self.desired_name_and_stale(lease).map(|(row, _)| row)
+    fn held(&self, address: u128) -> Option<&Arc<Lease>> {
+        held_at(self.cluster, self.sessions, self.leases, self.reservations, Prefix::address(address))
     }
 
-    /// The desired row for a lease, and the addresses that its client has moved away from.
+    /// The desired row for a lease, and the addresses that lose the name to it.
     fn desired_name_and_stale(&self, lease: &Lease) -> Option<(NameRow, Vec<u128>)> {
         let network = self.cluster.network.as_ref()?;
         let names = network.link(lease.binding.link)?.names.as_ref().filter(|names| names.updates())?;
@@ -99,51 +113,106 @@ impl NameWriter<'_> {
             state: UpdateState::Waiting.into(),
             ..ZoneUpdate::default()
         };
-        let forward =
-            network.forward_zone(&name.fqdn).filter(|_| name.flags & u32::from(FLAG_S) != 0).map(waiting);
-        let reverse = network.reverse_zone(lease.prefix.bits()).map(waiting);
-        let row = (forward.is_some() || reverse.is_some()).then(|| NameRow {
+        let mut row = NameRow {
             address: lease.prefix.bits().to_be_bytes().to_vec(),
             fqdn: name.fqdn.clone(),
             duid: lease.binding.duid.as_bytes().to_vec(),
             ttl_secs: names.ttl_secs(lease.valid),
-            removing: false,
-            forward,
-            reverse,
             version: self.cluster.applied.0,
             ..NameRow::default()
-        })?;
-        let mut stale = Vec::new();
-        for other in self.same_ia_leases(lease, &row) {
+        };
+        if self.cluster.format >= FORMAT_HOSTNAMES {
+            let is_used_by_host = || self.rivals(&row).any(|(_, other)| other.claim() == NameClaim::Host);
+            let (fqdn, claim) =
+                claim(self.cluster, self.hosts, self.reservations, lease, &name, is_used_by_host)?;
+            row = NameRow {
+                fqdn,
+                claim: claim.into(),
+                link: lease.binding.link.0,
+                iaid: lease.binding.iaid.0,
+                ..row
+            };
+        }
+        row.forward = network.forward_zone(&row.fqdn).filter(|_| name.has_flag(FLAG_S)).map(waiting);
+        row.reverse = network.reverse_zone(lease.prefix.bits()).map(waiting);
+        if row.forward.is_none() && row.reverse.is_none() {
+            return None;
+        }
+        let stale = self.stale_addresses(lease, &row)?;
+        Some((row, stale))
+    }
+
+    /// The rows under which other clients may have records with this name.
+    fn rivals(&self, row: &NameRow) -> impl Iterator<Item = (u128, &NameRow)> {
+        let named = self.dns.named(&row.fqdn).take(ROWS_PER_NAME_MAX);
+        named.filter(|(_, other)| other.duid != row.duid && !other.removing && !is_denied(other))
+    }
+
+    /// The addresses that lose their name to this lease, or `None` if the lease itself has lost it.
+    ///
+    /// Among the leases of one IA on any link, and those of one host under different DUIDs, only the most recently
+    /// assigned or extended keep the name. The client has left the others, although they remain until they expire.
+    fn stale_addresses(&self, lease: &Lease, row: &NameRow) -> Option<Vec<u128>> {
+        let siblings = self.dns.siblings(row).take(ROWS_PER_NAME_MAX).filter(|(_, other)| !other.removing);
+        let same_ia = siblings
+            .filter_map(|(at, _)| self.held(at))
+            .filter(|other| other.binding.iaid == lease.binding.iaid);
+        let rivals = (row.claim() == NameClaim::Host).then(|| self.rivals(row)).into_iter().flatten();
+        let (same_host, outranked): (Vec<_>, Vec<_>) = rivals
+            .filter(|(at, _)| *at != lease.prefix.bits())
+            .partition(|(_, other)| other.claim() == NameClaim::Host);
+        let mut stale: Vec<_> = outranked.into_iter().map(|(at, _)| at).collect();
+        for other in same_ia.chain(same_host.into_iter().filter_map(|(at, _)| self.held(at))) {
             match other.client_last_contact.cmp(&lease.client_last_contact) {
                 Ordering::Greater => return None,
                 Ordering::Less => stale.push(other.prefix.bits()),
                 Ordering::Equal => {}
             }
         }
-        Some((row, stale))
-    }
-
-    /// The leases with this name for the client's IA, on any link. Only the most recently assigned or extended ones
-    /// keep the name; the client has left the others, although they remain recorded until they expire.
-    fn same_ia_leases(&self, lease: &Lease, row: &NameRow) -> impl Iterator<Item = &Lease> {
-        let siblings = self.dns.siblings(row).take(ROWS_PER_NAME_MAX).filter(|(_, other)| !other.removing);
-        let leases = siblings.filter_map(|(at, _)| {
-            held_at(self.cluster, self.sessions, self.leases, self.reservations, Prefix::address(at))
-        });
-        leases.map(AsRef::as_ref).filter(|other| other.binding.iaid == lease.binding.iaid)
+        Some(stale)
     }
 
     pub(crate) fn sync(&mut self, change: &HeldChange) {
-        let Some(lease) =
+        if let Some(lease) =
             change.new.as_ref().or(change.old.as_ref()).filter(|lease| lease.prefix.is_address())
-        else {
-            return;
-        };
-        let (desired, stale) =
-            change.new.as_ref().and_then(|lease| self.desired_name_and_stale(lease)).unzip();
-        self.reconcile_name(lease.prefix.bits(), desired);
+        {
+            self.sync_address(lease.prefix.bits(), change.new.as_deref());
+        }
+    }
+
+    fn sync_address(&mut self, address: u128, lease: Option<&Lease>) {
+        let (desired, stale) = lease.and_then(|lease| self.desired_name_and_stale(lease)).unzip();
+        self.reconcile_name(address, desired);
         stale.into_iter().flatten().for_each(|address| self.reconcile_name(address, None));
+    }
+
+    /// Updates the rows affected by an entry's changes to hosts. `released` has the hostnames of changed store hosts.
+    ///
+    /// A new hostname does not displace a client until either renews, because that client may be the host itself.
+    pub(crate) fn sync_hosts(
+        &mut self,
+        mut released: BTreeSet<String>,
+        old: Option<&Arc<Network>>,
+        events: &[Event],
+    ) {
+        let Some(network) = &self.cluster.network else { return };
+        if self.cluster.format < FORMAT_HOSTNAMES || network.to_wire().zones.is_empty() {
+            return;
+        }
+        let old_hosts = old.filter(|old| !Arc::ptr_eq(old, network)).into_iter().flat_map(|old| &old.hosts);
+        let changed = old_hosts.filter(|host| network.host_named(&host.name) != Some(host));
+        released.extend(changed.filter_map(|host| host.hostname()));
+        let rows = released.iter().flat_map(|hostname| self.dns.with_hostname(hostname));
+        let reserved = events.iter().filter_map(|event| match &event.event {
+            StoreEvent::Host(HostEvent::Reservation(r)) if r.lease.is_some() && r.prefix.is_address() => {
+                Some(r.prefix.bits())
+            }
+            _ => None,
+        });
+        let addresses: BTreeSet<_> = rows.map(|(at, _)| at).chain(reserved).collect();
+        for address in addresses {
+            self.sync_address(address, self.held(address).cloned().as_deref());
+        }
     }
 
     /// Moves an address's row one step towards the desired state, retrying failed updates.
@@ -164,13 +233,16 @@ impl NameWriter<'_> {
             }
             return;
         }
-        match desired.filter(|new| covers(new, row)) {
-            None => self.requeue_name(address, true),
-            Some(new) if row.reverse.is_none() && new.reverse.is_some() => {
-                self.dns.set(address, Some(NameRow { reverse: new.reverse, ..row.clone() }));
-            }
-            Some(_) if has_failed => self.requeue_name(address, false),
-            Some(_) => {}
+        let Some(NameRow { claim, link, iaid, reverse, .. }) = desired.filter(|new| covers(new, row)) else {
+            return self.requeue_name(address, true);
+        };
+        let adds_reverse = row.reverse.is_none() && reverse.is_some();
+        if adds_reverse || (row.claim, row.link, row.iaid) != (claim, link, iaid) {
+            let reverse = row.reverse.clone().or(reverse);
+            self.dns.set(address, Some(NameRow { claim, link, iaid, reverse, ..row.clone() }));
+        }
+        if has_failed && !adds_reverse {
+            self.requeue_name(address, false);
         }
     }
 
@@ -191,13 +263,7 @@ impl NameWriter<'_> {
     }
 
     fn name_at(&self, address: u128) -> Option<NameRow> {
-        self.desired_name(held_at(
-            self.cluster,
-            self.sessions,
-            self.leases,
-            self.reservations,
-            Prefix::address(address),
-        )?)
+        self.desired_name_and_stale(self.held(address)?).map(|(row, _)| row)
     }
 
     /// Retries a freed name for one of the clients that found it taken.
@@ -234,6 +300,13 @@ impl NameWriter<'_> {
             let next = self.name_at(address).and_then(|new| successor(&row, new));
             self.dns.set(address, next.or(Some(row)));
         }
+        // The address's next name may have to displace other rows.
+        if self.cluster.format >= FORMAT_HOSTNAMES
+            && result.removing
+            && self.dns.get(&address).is_some_and(|next| !next.removing)
+        {
+            self.sync_address(address, self.held(address).cloned().as_deref());
+        }
         Some(())
     }
 
@@ -251,13 +324,26 @@ impl NameWriter<'_> {
     }
 }
 
-/// The pending update for an address in a zone.
-pub(crate) fn name_job(dns: &NameTable, zone: &str, address: u128) -> Option<NameJob> {
+/// The pending or refused update for an address in a zone.
+pub(crate) fn name_job(cluster: &Cluster, dns: &NameTable, zone: &str, address: u128) -> Option<NameJob> {
     let row = dns.get(&address)?;
     let (_, is_reverse) = ready_updates(row).find(|(update, _)| update.zone == zone)?;
     let siblings = dns.siblings(row).take(ROWS_PER_NAME_MAX);
     let siblings = siblings
-        .filter(|(at, other)| *at != address && !other.removing && other.forward.is_some())
+        .filter(|(at, other)| {
+            *at != address && !other.removing && other.forward.is_some() && !is_denied(other)
+        })
         .map(|(at, _)| at);
-    Some(NameJob { address, row: row.clone(), is_reverse, addresses: siblings.chain([address]).collect() })
+    let names = cluster.network.as_ref().and_then(|network| {
+        let of_link = network.link(LinkId(row.link)).and_then(|link| link.names.as_ref());
+        of_link.map(|names| &names.config).or(network.to_wire().names.as_ref())
+    });
+    let conflict_resolution = names.map(v1::Names::conflict_resolution).unwrap_or_default();
+    Some(NameJob {
+        address,
+        row: row.clone(),
+        is_reverse,
+        conflict_resolution,
+        addresses: siblings.chain([address]).collect(),
+    })
 }

@@ -22,7 +22,7 @@ mod timers;
 pub use activity::Counters;
 pub use journal::EVENTS_MAX;
 pub use leases::conflict::{Conflict, ConflictKind};
-pub use names::NameCounts;
+pub use names::{NameCounts, ZoneQueues};
 pub use row_key::lease_of_row;
 
 pub(super) use activity::Activity;

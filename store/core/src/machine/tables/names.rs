@@ -6,12 +6,17 @@ use leasehold_proto::v1::{NameRow, UpdateState, ZoneUpdate};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Deref;
 
+/// By zone, the versions and addresses of rows.
+pub type ZoneQueues = BTreeMap<String, BTreeSet<(u64, u128)>>;
+
 /// Dereferences to a map by address.
 #[derive(Debug, Default)]
 pub(crate) struct NameTable {
     rows: Records<u128, NameRow>,
     /// By zone, the rows whose next update goes there, oldest first.
-    queues: BTreeMap<String, BTreeSet<(u64, u128)>>,
+    queues: ZoneQueues,
+    /// Like `queues`, for updates that were refused and must not delay the others.
+    refused: ZoneQueues,
     /// The name, the DUID and the address of each row.
     by_name: BTreeSet<(String, Vec<u8>, u128)>,
     counts: NameCounts,
@@ -47,7 +52,7 @@ pub(crate) fn ready_updates(row: &NameRow) -> impl Iterator<Item = (&ZoneUpdate,
     let both = [(row.forward.as_ref(), false), (reverse, true)];
     both.into_iter()
         .filter_map(|(update, is_reverse)| Some((update?, is_reverse)))
-        .filter(|(update, _)| update.state() == UpdateState::Waiting)
+        .filter(|(update, _)| matches!(update.state(), UpdateState::Waiting | UpdateState::Refused))
 }
 
 impl NameTable {
@@ -64,11 +69,13 @@ impl NameTable {
 
     fn index(&mut self, address: u128, row: &NameRow, added: bool) {
         for (update, _) in ready_updates(row) {
-            let queue = self.queues.entry(update.zone.clone()).or_default();
+            let queues =
+                if update.state() == UpdateState::Refused { &mut self.refused } else { &mut self.queues };
+            let queue = queues.entry(update.zone.clone()).or_default();
             if added {
                 queue.insert((row.version, address));
             } else if queue.remove(&(row.version, address)) && queue.is_empty() {
-                self.queues.remove(&update.zone);
+                queues.remove(&update.zone);
             }
         }
         let count = match row.state() {
@@ -86,8 +93,12 @@ impl NameTable {
         }
     }
 
-    pub(crate) fn queues(&self) -> &BTreeMap<String, BTreeSet<(u64, u128)>> {
+    pub(crate) fn queues(&self) -> &ZoneQueues {
         &self.queues
+    }
+
+    pub(crate) fn refused(&self) -> &ZoneQueues {
+        &self.refused
     }
 
     pub(crate) fn counts(&self) -> NameCounts {
@@ -98,6 +109,14 @@ impl NameTable {
         let rest = self.by_name.range((fqdn.to_owned(), Vec::new(), 0)..);
         let fqdn = fqdn.to_owned();
         rest.take_while(move |(other, ..)| *other == fqdn).filter_map(|(.., address)| self.row_at(*address))
+    }
+
+    /// The rows whose name is `hostname`, with or without a domain appended.
+    pub(crate) fn with_hostname(&self, hostname: &str) -> impl Iterator<Item = (u128, &NameRow)> + use<'_> {
+        // In ASCII, '/' follows '.'.
+        let [first, end] = ['.', '/'].map(|next| (format!("{hostname}{next}"), Vec::new(), 0));
+        self.named(hostname)
+            .chain(self.by_name.range(first..end).filter_map(|(.., address)| self.row_at(*address)))
     }
 
     /// The rows with the same name and client as `row`.

@@ -11,23 +11,27 @@ use std::ops::Bound;
 const FORWARD: &str = "lab";
 const REVERSE: &str = "8.b.d.0.1.0.0.2.ip6.arpa";
 
-fn serving() -> (Fixture, Epoch) {
+fn with_zones() -> v1::Network {
     let zone =
         |name: &str| v1::Zone { name: name.into(), servers: vec!["[::1]:53".into()], key: String::new() };
-    let names = v1::Names { update: NameUpdates::Both.into(), ..Default::default() };
+    let names = v1::Names { domain: FORWARD.into(), update: NameUpdates::Both.into(), ..Default::default() };
+    v1::Network { names: Some(names), zones: [FORWARD, REVERSE].map(zone).into(), ..network() }
+}
+
+fn serving() -> (Fixture, Epoch) {
     let mut fx = Fixture::new();
-    fx.configure(&v1::Network {
-        names: Some(names),
-        zones: [FORWARD, REVERSE].map(zone).into(),
-        ..network()
-    });
+    fx.configure(&with_zones());
     let a = fx.open("a");
     fx.grant(a, 4);
     (fx, a)
 }
 
 fn with_name(update: LeaseUpdate, name: &str) -> LeaseUpdate {
-    let name = Some(v1::NameState { fqdn: format!("{name}.lab"), flags: 1, dns_state: 0 });
+    with_name_from(update, name, v1::NameState::FROM_CLIENT)
+}
+
+fn with_name_from(update: LeaseUpdate, name: &str, dns_state: u32) -> LeaseUpdate {
+    let name = Some(v1::NameState { fqdn: format!("{name}.lab"), flags: 1, dns_state });
     LeaseUpdate { extra: Some(LeaseExtra::new(None, false, name.as_ref())), ..update }
 }
 
@@ -35,6 +39,46 @@ impl Fixture {
     fn assign_name(&mut self, epoch: Epoch, at: u16, client: u8, name: &str) {
         self.wait(1);
         self.report(epoch, with_name(self.update(UpdateKind::Promise, address(at), client), name)).unwrap();
+    }
+
+    /// Assigns a pool address or a reserved one to a client that matches the host `db`.
+    fn assign_to_host(&mut self, epoch: Epoch, at: u16, client: u8) {
+        self.wait(1);
+        let update = with_name_from(
+            self.update(UpdateKind::Promise, address(at), client),
+            "db",
+            v1::NameState::FROM_HOST,
+        );
+        let mut batch = self.batch(epoch);
+        match self.machine.reservation(address(at)) {
+            Some(reserved) => batch.fixed.push(LeaseUpdate { base_version: reserved.since, ..update }),
+            None => batch.updates.push(update),
+        }
+        self.send(batch);
+    }
+
+    /// Replaces the only host with one that has this hostname and these addresses, or removes it.
+    fn set_host(&mut self, in_file: bool, host: Option<(&str, &[u16])>) {
+        let hosts = Vec::from_iter(host.map(|(hostname, fixed)| v1::Host {
+            name: "h".into(),
+            link_layer: vec![0, 1, 2, 0, 0, 0, 0, 1],
+            hostname: hostname.into(),
+            fixed: fixed.iter().map(|at| address(*at).into()).collect(),
+            ..Default::default()
+        }));
+        match host {
+            _ if in_file => self.configure(&v1::Network { hosts, ..with_zones() }),
+            Some(_) => self.apply(vec![Command::PutHosts { hosts, replace: true }]),
+            None => self.apply(vec![Command::RemoveHosts(vec!["h".into()])]),
+        };
+    }
+
+    /// Completes all pending updates and returns the names that have records.
+    fn published(&mut self) -> String {
+        self.updates();
+        let rows =
+            self.machine.names_from(Bound::Unbounded).filter(|row| row.claim() != v1::NameClaim::Denied);
+        rows.map(|row| format!("{} {:x}", row.fqdn, row.address[15])).collect::<Vec<_>>().join(", ")
     }
 
     fn release(&mut self, epoch: Epoch, at: u16, client: u8) {
@@ -219,4 +263,72 @@ fn name_follows_client_to_new_address() {
     fx.assign_name(a, 0x11, 1, "pc");
     assert_eq!(fx.updates(), ["-AAAA pc.lab 10", "+AAAA pc.lab 11", "-PTR pc.lab 10", "+PTR pc.lab 11"]);
     assert_eq!(fx.state(address(0x10)), LeaseState::Active);
+}
+
+#[test]
+fn hostname_outranks_clients_and_follows_a_new_duid_until_the_host_is_removed() {
+    for in_file in [false, true] {
+        let (mut fx, a) = serving();
+        fx.assign_name(a, 0x10, 9, "db");
+        fx.set_host(in_file, Some(("DB", &[])));
+        assert_eq!(fx.published(), "db.lab 10");
+        fx.assign_to_host(a, 0x11, 1);
+        assert_eq!(fx.published(), "db.lab 11");
+        let mut fx = fx.restarted();
+        fx.assign_to_host(a, 0x12, 2);
+        fx.assign_name(a, 0x10, 9, "db");
+        assert_eq!(fx.published(), "db.lab 12");
+        fx.set_host(in_file, None);
+        assert_eq!(fx.published(), "db.lab 10");
+    }
+}
+
+#[test]
+fn hostname_of_an_absent_host_is_denied_to_clients() {
+    for (hostname, expected) in [("db", ""), ("db.lab.", ""), ("db.org", "db.lab 10")] {
+        let (mut fx, a) = serving();
+        fx.set_host(false, Some((hostname, &[])));
+        fx.assign_name(a, 0x10, 9, "db");
+        assert_eq!(fx.published(), expected);
+    }
+}
+
+#[test]
+fn name_of_a_fixed_lease_follows_edits_without_a_renewal() {
+    for in_file in [false, true] {
+        for (host, expected) in [
+            (Some(("new", &[0x99][..])), "new.lab 99"),
+            (Some(("db", &[0x99, 0x98])), "db.lab 99"),
+            (Some(("db", &[0x98])), ""),
+            (Some(("", &[0x99])), ""),
+            (None, ""),
+        ] {
+            let (mut fx, a) = serving();
+            fx.set_host(in_file, Some(("db", &[0x99])));
+            fx.acknowledge(a);
+            for client in [1, 2] {
+                fx.assign_to_host(a, 0x99, client);
+                assert_eq!(fx.published(), "db.lab 99");
+            }
+            fx.set_host(in_file, host);
+            assert_eq!(fx.published(), expected, "{host:?}");
+        }
+    }
+}
+
+#[test]
+fn host_keeps_its_name_with_an_older_frontend() {
+    let (mut fx, a) = serving();
+    fx.set_host(false, Some(("db", &[])));
+    fx.report(a, with_name_from(fx.update(UpdateKind::Promise, address(0x10), 1), "db", 0)).unwrap();
+    assert_eq!(fx.published(), "db.lab 10");
+}
+
+#[test]
+fn format_3_entry_leaves_the_name_of_a_removed_host() {
+    let (mut fx, a) = serving();
+    fx.set_host(false, Some(("db", &[0x99])));
+    fx.assign_to_host(a, 0x99, 1);
+    fx.apply_as(3, vec![Command::RemoveHosts(vec!["h".into()])]);
+    assert_eq!(fx.published(), "db.lab 99");
 }

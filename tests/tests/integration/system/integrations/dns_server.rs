@@ -32,8 +32,8 @@ key = "dhcp"
 const BIND: &str = r#"
 options { directory "$LAB"; pid-file none; session-keyfile none; listen-on { none; }; listen-on-v6 { fd00:5::c; };
           recursion no; notify no; dnssec-validation no; allow-transfer { any; }; };
-controls {};
 include "$LAB/dns.keys";
+controls { inet fd00:5::c allow { any; } keys { dhcp; }; };
 zone "dyn.example" { type primary; file "dyn.example.zone"; update-policy { grant dhcp zonesub ANY; }; };
 zone "8.b.d.0.1.0.0.2.ip6.arpa" { type primary; file "8.b.d.0.1.0.0.2.ip6.arpa.zone"; update-policy { grant dhcp zonesub ANY; }; };
 "#;
@@ -112,6 +112,11 @@ fn prepare_power_dns(lab: &Lab) -> Result<()> {
 
 impl<'lab> DnsServer<'lab> {
     pub(crate) fn start(lab: &'lab Lab, program: &str) -> Result<Self> {
+        Self::start_with(lab, program, "printer IN AAAA 2001:db8::631\n")
+    }
+
+    /// Starts a server with these records in its forward zone.
+    pub(crate) fn start_with(lab: &'lab Lab, program: &str, records: &str) -> Result<Self> {
         file(
             lab,
             "dns.keys",
@@ -120,7 +125,7 @@ impl<'lab> DnsServer<'lab> {
         for zone in ZONES {
             let head =
                 "$TTL 600\n@ IN SOA ns.example. admin.example. 1 3600 600 86400 60\n@ IN NS ns.example.\n";
-            let own = if zone == ZONES[0] { "printer IN AAAA 2001:db8::631\n" } else { "" };
+            let own = if zone == ZONES[0] { records } else { "" };
             file(lab, &format!("{zone}.zone"), &format!("$ORIGIN {zone}.\n{head}{own}"))?;
         }
         let arguments = match program {
@@ -137,6 +142,16 @@ impl<'lab> DnsServer<'lab> {
     pub(crate) fn restart(&mut self) -> Result<()> {
         self.running = self.lab.spawn(Node::Core, &self.argv)?;
         Ok(())
+    }
+
+    /// Sends a control command to BIND.
+    pub(crate) fn rndc(&self, action: &str) -> Result<()> {
+        let named = debian::program("named")?.path().to_owned();
+        let mut argv = command(self.lab, "named", &format!("-s fd00:5::c -k $LAB/dns.keys {action}"))?;
+        argv.iter_mut()
+            .filter(|arg| **arg == named)
+            .for_each(|arg| *arg = named.with_file_name("rndc").into());
+        self.lab.run(Node::Core, &argv).map(drop)
     }
 
     /// The records of both zones as `NAME TYPE DATA`, a DHCID without its data.

@@ -3,6 +3,7 @@
 mod clients;
 mod dns_server;
 mod leasequery;
+mod name_conflicts;
 mod names;
 mod routes;
 

@@ -89,6 +89,47 @@ fn names_are_right_in_power_dns_after_crashes() -> Result<()> {
     in_lab("names in PowerDNS", |lab| names_follow_a_thousand_clients(lab, "pdns_server"))
 }
 
+const SECONDARY: &str = r#"
+options { directory "$LAB"; pid-file none; session-keyfile none; listen-on { none; };
+          listen-on-v6 port 5353 { fd00:5::c; }; recursion no; notify no; dnssec-validation no; };
+controls {};
+include "$LAB/dns.keys";
+zone "dyn.example" { type secondary; primaries { fd00:5::c; }; };
+"#;
+
+#[test]
+#[ignore = "needs root"]
+fn updates_converge_after_refusals_by_a_secondary_and_a_frozen_zone() -> Result<()> {
+    in_lab("refused updates", |lab| {
+        let mut dns = DnsServer::start(lab, "named")?;
+        let arguments = format!("-g -n 1 -c {}", file(lab, "secondary.conf", SECONDARY)?);
+        let mut secondary = lab.spawn(Node::Core, &command(lab, "named", &arguments)?)?;
+        secondary.wait_output("Transfer status: success", TIMEOUT)?;
+        let mut config = extra_config(lab);
+        config.network = config.network.replacen("::c\"", "::c\", \"[fd00:5::c]:5353\"", 1);
+        let (cluster, mut clients) = (cluster(lab, config)?, Clients::new(lab)?);
+        let wait_for_refusals = |count| {
+            wait_until("refused updates", TIMEOUT, || {
+                Ok((cluster.admin(&["names"])?.to_string().matches("\"refused\"").count() == count)
+                    .then_some(()))
+            })
+        };
+        dns.running.kill()?;
+        clients.add(0..40)?;
+        wait_for_refusals(40)?;
+        dns.restart()?;
+        wait_for_records(&dns, &clients, "named")?;
+
+        dns.rndc("freeze")?;
+        clients.add(40..41)?;
+        clients.renew(0..1, |client| client.name += "-a")?;
+        clients.release(1..2)?;
+        wait_for_refusals(5)?;
+        dns.rndc("thaw")?;
+        wait_for_records(&dns, &clients, "named")
+    })
+}
+
 const KEA: &str = r#"{ "Dhcp4": {
   "interfaces-config": { "interfaces": ["up0"] },
   "lease-database": { "type": "memfile", "persist": false },

@@ -160,7 +160,7 @@ pub(super) fn extend_held(
     prefix: Prefix,
     answer: &mut IaAnswer,
 ) -> bool {
-    let extra = super::names::preserve_name(cx, leases, (ia, prefix), cx.extra_for_extension(leases, prefix));
+    let extra = cx.extra_for_extension(leases, prefix);
     // A Request may follow a Release that only the partner received, so its result must be reported to the store
     // (R2).
     let may_be_cached = cx.topology.has_caches

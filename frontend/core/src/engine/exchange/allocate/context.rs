@@ -99,21 +99,27 @@ impl<'a, 'm> Context<'a, 'm> {
     }
 
     /// The extra fields for an extended lease. Replies to Renew and Rebind carry no key, so they keep the Reconfigure
-    /// flag; other messages overwrite it.
+    /// flag; other messages overwrite it. The name is kept.
     pub(super) fn extra_for_extension(&self, leases: &Leases, prefix: Prefix) -> Option<LeaseExtra> {
         let known = leases.extra_of(prefix);
         let had_key = self.link.reconfigure && known.is_some_and(|extra| extra.reconfigure());
         let is_renewal = matches!(self.message.kind, MessageKind::Renew | MessageKind::Rebind);
         let has_key = if is_renewal { had_key } else { self.reconfigure.includes_key() };
+        let with_name = |extra: LeaseExtra| match known.and_then(LeaseExtra::name) {
+            Some(name) => LeaseExtra::with_name(Some(&extra), &name),
+            None => extra,
+        };
         let Some(known) = known.filter(|known| known.relay().is_some()) else {
-            return self.extra_if(has_key);
+            return self.extra_if(has_key).map(with_name);
         };
         if relay_data::is_same(known, self.relay, self.source, has_key) {
             return Some(known.clone());
         }
         // The store treats absent fields as unchanged, so send the client's own address to clear old relay data or an
         // old flag.
-        self.extra_if(has_key).or_else(|| Some(relay_data::extra_of(None, self.source, false)))
+        Some(with_name(
+            self.extra_if(has_key).unwrap_or_else(|| relay_data::extra_of(None, self.source, false)),
+        ))
     }
 
     fn has_extra(&self, has_key: bool) -> bool {

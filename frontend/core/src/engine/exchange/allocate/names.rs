@@ -7,7 +7,7 @@ use crate::codec::wire::{msg, opt};
 use crate::codec::{IaKind, MessageKind};
 use crate::engine::leases::{IaRef, Leases};
 use leasehold_proto::lease::LeaseExtra;
-use leasehold_proto::network::names::{FLAG_N, FLAG_O, FLAG_S, Names, is_within};
+use leasehold_proto::network::names::{FLAG_N, FLAG_O, FLAG_S, NAME_LEN_MAX, Names, is_within};
 use leasehold_proto::options::encode_name;
 use leasehold_proto::time::Lifetime;
 use leasehold_proto::types::Prefix;
@@ -19,7 +19,7 @@ type Candidate = (String, bool);
 /// Whether naming applies to this client and message.
 #[inline]
 pub(crate) fn is_applicable(cx: &Context<'_, '_>) -> bool {
-    (cx.link.names.is_some() || cx.host.is_some_and(|host| !host.settings().hostname.is_empty()))
+    (cx.link.names.is_some() || cx.message.has_fqdn)
         && matches!(
             cx.message.kind,
             MessageKind::Solicit | MessageKind::Request | MessageKind::Renew | MessageKind::Rebind
@@ -52,7 +52,7 @@ pub(crate) fn choose(cx: &Context<'_, '_>, plan: &Plan, by_rule: Option<&[u8]>) 
         }
         (None, None) => return None,
     };
-    if let Some(domain) = names.and_then(domain_of).filter(|_| !is_qualified) {
+    if let Some(domain) = names.and_then(Names::domain).filter(|_| !is_qualified) {
         // Some clients send a fully qualified name without the root label.
         if text == domain || !is_within(&text, &domain) {
             text = format!("{text}.{domain}");
@@ -78,9 +78,6 @@ pub(crate) fn choose(cx: &Context<'_, '_>, plan: &Plan, by_rule: Option<&[u8]>) 
 }
 
 /// S, N or neither, for a client with these flags (DN-03).
-///
-/// Limitation: the N flag is not stored. With `unasked`, a client that sets it only in its Request gets a generated
-/// name when it renews without Client FQDN.
 fn updates_for(names: Option<&Names>, requested: u8) -> u8 {
     match names.map(|names| names.config.update()).unwrap_or_default() {
         NameUpdates::Unspecified => FLAG_N,
@@ -91,15 +88,11 @@ fn updates_for(names: Option<&Names>, requested: u8) -> u8 {
     }
 }
 
-fn domain_of(names: &Names) -> Option<String> {
-    Some(names.config.domain.trim_end_matches('.').to_ascii_lowercase()).filter(|domain| !domain.is_empty())
-}
-
 /// Restricts a client-supplied name. The server adds no AAAA record outside the link's domain.
 fn restrict(names: &Names, (text, is_qualified): Candidate, adds_address: bool) -> Option<Candidate> {
     let first = text.split('.').next().filter(|first| !names.forbids(first))?;
     let is_foreign = |domain: String| is_qualified && (text == domain || !is_within(&text, &domain));
-    if adds_address && domain_of(names).is_some_and(is_foreign) {
+    if adds_address && names.domain().is_some_and(is_foreign) {
         return Some((first.to_owned(), false));
     }
     Some((text, is_qualified))
@@ -160,39 +153,58 @@ pub(super) fn updates_enabled(cx: &Context<'_, '_>) -> bool {
     cx.link.names.as_ref().is_some_and(|names| names.updates())
 }
 
-/// Copies a lease's current name into the extra fields for its extension. [`record_name`] updates the name
-/// afterwards.
+/// Copies a lease's current name into the extra fields of a fixed lease, or clears it if it was another client's.
+/// [`record_name`] updates the name afterwards.
 #[inline]
 pub(super) fn preserve_name(
-    cx: &Context<'_, '_>,
+    _: &Context<'_, '_>,
     leases: &Leases,
     (ia, prefix): (IaRef<'_>, Prefix),
     extra: Option<LeaseExtra>,
 ) -> Option<LeaseExtra> {
-    if !updates_enabled(cx) || !leases.is_extra_of(ia, prefix) {
-        return extra;
-    }
     let Some(name) = leases.extra_of(prefix).and_then(LeaseExtra::name) else { return extra };
+    let name = if leases.is_extra_of(ia, prefix) { name } else { NameState::default() };
     Some(LeaseExtra::with_name(extra.as_ref(), &name))
 }
 
-/// Records the client's name on the addresses that a Reply assigns or extends. An Advertise changes nothing (DN-05).
+/// The name that the client sent. It helps operators identify the device even if the server assigns no name.
+fn sent_name(cx: &Context<'_, '_>) -> Option<String> {
+    let sent =
+        cx.message.options.first(opt::CLIENT_FQDN)?.get(1..).filter(|sent| sent.len() <= NAME_LEN_MAX)?;
+    parse_name(sent).map(|(text, _)| text)
+}
+
+/// Records the client's name on the leases that a Reply assigns or extends, and gives up the DNS records of those
+/// that it withdraws. An Advertise changes nothing (DN-05).
 pub(crate) fn record_name(cx: &Context<'_, '_>, leases: &mut Leases, plan: &Plan) {
-    if !updates_enabled(cx) || plan.message_type != msg::REPLY {
+    if plan.message_type != msg::REPLY {
         return;
     }
-    let name = cx.name.as_ref().filter(|name| name.flags & FLAG_N == 0);
-    let name = name.map(|name| NameState { fqdn: name.text.clone(), flags: name.flags.into(), dns_state: 0 });
-    // A client need not repeat its name when it renews.
-    let keeps_name = matches!(cx.message.kind, MessageKind::Renew | MessageKind::Rebind)
-        && cx.message.options.first(opt::CLIENT_FQDN).is_none()
-        && cx.host.is_none_or(|host| host.settings().hostname.is_empty());
-    let entries = plan.ias.iter().filter(|ia| ia.kind == IaKind::Na).flat_map(|ia| &ia.entries);
-    for entry in entries.filter(|entry| entry.extended) {
-        let old = leases.extra_of(entry.prefix).and_then(LeaseExtra::name);
-        if old.as_ref().filter(|old| !old.is_cleared()) != name.as_ref() && !(keeps_name && old.is_some()) {
-            // An update without a name would leave the old one in the store.
-            leases.rename(entry.prefix, &name.clone().unwrap_or_default());
+    let has_hostname = cx.host.is_some_and(|host| !host.settings().hostname.is_empty());
+    let dns_state = if has_hostname { NameState::FROM_HOST } else { NameState::FROM_CLIENT };
+    let chosen = cx.name.as_ref().map(|name| (name.text.clone(), name.flags));
+    let name = chosen.or_else(|| Some((sent_name(cx)?, FLAG_N)));
+    let name = name.map(|(fqdn, flags)| NameState { fqdn, flags: flags.into(), dns_state });
+    // A client need not repeat its name when it renews, but its reservation may have changed.
+    let is_kept = |old: &NameState| {
+        matches!(cx.message.kind, MessageKind::Renew | MessageKind::Rebind)
+            && !cx.message.has_fqdn
+            && if has_hostname { name.is_none() } else { old.dns_state != NameState::FROM_HOST }
+    };
+    for ia in &cx.message.ias {
+        let answers = plan.ias.iter().filter(|answer| (answer.kind, answer.iaid) == (ia.kind, ia.iaid));
+        for entry in answers.flat_map(|answer| &answer.entries) {
+            let old =
+                leases.extra_of(entry.prefix).and_then(LeaseExtra::name).filter(|old| !old.is_cleared());
+            if entry.extended && old != name && !old.as_ref().is_some_and(is_kept) {
+                // An update without a name would leave the old one in the store.
+                leases.rename(entry.prefix, &name.clone().unwrap_or_default());
+            } else if entry.valid == Lifetime::ZERO
+                && old.is_some_and(|old| !old.has_flag(FLAG_N))
+                && leases.may_rename(cx.now, cx.ia_ref(ia), entry.prefix)
+            {
+                leases.rename(entry.prefix, &NameState::default());
+            }
         }
     }
 }

@@ -31,7 +31,8 @@ pub(super) fn extra_of(
     LeaseExtra::new(Some(relay), reconfigure && fits, None)
 }
 
-/// Whether [`extra_of`] would return `known`. This is the allocation-free fast path for most renewals.
+/// Whether [`extra_of`] would return `known`, apart from its name. This is the allocation-free fast path for most
+/// renewals.
 pub(super) fn is_same(
     known: &LeaseExtra,
     relay: Option<&RelayChain<'_>>,
@@ -42,7 +43,6 @@ pub(super) fn is_same(
     relay.is_none_or(|chain| write_chain(chain, &mut relay_chain).is_some())
         && known.relay() == Some(RelayData { relay_chain: &relay_chain, ..endpoints(relay, source) })
         && known.reconfigure() == reconfigure
-        && known.encoded_name().is_none()
 }
 
 /// The client's address and that of the outermost relay, without the chain between them.

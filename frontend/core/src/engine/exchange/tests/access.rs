@@ -1,4 +1,4 @@
-//! Access control and rate limits: SEC-01, SEC-04, SEC-05, SEC-09, SEC-10, SEC-13, SV-301.
+//! Access control and rate limits: SEC-01, SEC-04, SEC-05, SEC-10, SEC-13, SV-301.
 
 use super::fixture::{ADDRESSES, CLIENT, MULTICAST, ip, network, prefix};
 use super::message::{DUID, OTHER_DUID};
@@ -7,7 +7,7 @@ use crate::codec::Discard;
 use crate::codec::wire::{msg, opt};
 use crate::engine::Interface;
 use leasehold_proto::lease::LeaseState;
-use leasehold_proto::session::{StoreEvent, ToStore};
+use leasehold_proto::session::StoreEvent;
 use leasehold_proto::v1;
 use std::sync::Arc;
 
@@ -198,23 +198,6 @@ fn sec_13_never_assigns_outside_pools() {
     let reply = fx.send(Msg::request().na(1, &["2001:db8:1::9999"])).expect("a Reply");
     let alive: Vec<_> = reply.na().leases.iter().filter(|(_, preferred, _)| *preferred > 0).collect();
     assert!(alive.iter().all(|(p, _, _)| prefix("2001:db8:1::1000/116").contains(*p)), "{alive:?}");
-}
-
-#[test]
-fn sec_09_client_fqdn_is_ignored_when_dns_is_disabled() {
-    let mut fx = Fixture::new();
-    fx.to_store.clear();
-    let hostile = b"\x01\x0a\x1b]0;evil\x07..\x00";
-    let reply =
-        fx.send(Msg::request().na(1, &[]).opt(opt::CLIENT_FQDN, hostile).oro(&[39])).expect("a Reply");
-    assert!(reply.option(opt::CLIENT_FQDN).is_none());
-    for message in &fx.to_store {
-        if let ToStore::Batch(batch) = message {
-            assert!(
-                batch.updates.iter().all(|u| u.extra.as_ref().is_none_or(|extra| extra.name().is_none()))
-            );
-        }
-    }
 }
 
 #[test]

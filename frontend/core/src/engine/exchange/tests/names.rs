@@ -1,8 +1,11 @@
 //! DNS names returned to clients and recorded in their leases.
 
+use super::fixed::{host, reserve};
 use super::fixture::network;
 use super::fixture::prefix;
+use super::message::{DUID, relayed};
 use super::{Fixture, Msg};
+use leasehold_proto::host::Access;
 use leasehold_proto::v1::{self, NameUpdates, Names};
 
 /// The FQDN returned to a client that requests 2001:db8:1::1001 with the name `sent`.
@@ -82,10 +85,7 @@ fn dn_01_dn_03_dn_05_the_flags_say_which_updates_are_made() {
                 fx.send(with_fqdn(Msg::request(), requested, PC)).unwrap().option(39),
                 offer.option(39)
             );
-            assert_eq!(
-                recorded_name(&fx),
-                (expected & n == 0).then(|| ("pc.lab".to_owned(), expected.into()))
-            );
+            assert_eq!(recorded_name(&fx), Some(("pc.lab".to_owned(), expected.into())));
         }
     }
 }
@@ -145,5 +145,38 @@ fn dn_17_renewal_keeps_name_or_reports_change() {
     };
     assert_eq!(renew(Msg::renew().na(1, &[ADDRESS])).0.as_deref(), Some("pc.lab"));
     assert_eq!(renew(with_fqdn(Msg::renew(), 1, b"\x03new")), (Some("new.lab".to_owned()), 1));
-    assert_eq!(renew(with_fqdn(Msg::renew(), 4, b"\x03new")), (Some(String::new()), 1));
+    assert_eq!(renew(with_fqdn(Msg::renew(), 4, b"\x03new")), (Some("new.lab".to_owned()), 1));
+}
+
+#[test]
+fn sec_09_sanitised_name_is_kept_without_naming_settings() {
+    let mut fx = Fixture::new();
+    let reply = fx.send(with_fqdn(Msg::request(), 1, b"\x05\x1b]Pc\x07")).unwrap();
+    let expected = Some(("pc".to_owned(), 4));
+    assert_eq!((reply.option(39), &recorded_name(&fx)), (None, &expected));
+    for port in [b"1", b"1", b"2"] {
+        fx.send_relayed(&relayed("2001:db8:1::1", &[(18, port)], Msg::renew().na(1, &[ADDRESS]))).unwrap();
+        assert_eq!(recorded_name(&fx), expected);
+    }
+}
+
+#[test]
+fn renewal_drops_a_hostname_that_was_removed() {
+    let mut fx = with_dns_updates(NameUpdates::Both, |_, _| {});
+    for (hostname, message, expected) in [("db", Msg::request(), "db.lab"), ("", Msg::renew(), "")] {
+        reserve(&mut fx, &v1::Host { hostname: hostname.into(), ..host(DUID, &[]) }, &Access::Open);
+        fx.send(message.na(1, &[ADDRESS])).unwrap();
+        assert_eq!(recorded_name(&fx).unwrap().0, expected);
+    }
+}
+
+#[test]
+fn address_loses_its_name_when_withdrawn_from_its_own_ia() {
+    let mut fx = with_dns_updates(NameUpdates::Both, |_, _| {});
+    fx.send(with_fqdn(Msg::request(), 1, PC)).unwrap();
+    fx.commit();
+    for (iaid, expected) in [(2, "pc.lab"), (1, "")] {
+        fx.send_relayed(&relayed("2001:db8:2::1", &[], Msg::renew().na(iaid, &[ADDRESS]))).unwrap();
+        assert_eq!(recorded_name(&fx).unwrap().0, expected);
+    }
 }

@@ -249,7 +249,16 @@ impl Leases {
         effects.await_commit(self.session.epoch(), position, wait);
     }
 
-    /// Changes the DNS name of a lease that was just promised.
+    /// Whether the IA's pool lease, on any link, may be renamed without extending it. The update repeats the last
+    /// promise, so the conditions for an extension apply.
+    pub(crate) fn may_rename(&self, now: LocalTime, ia: IaRef<'_>, prefix: Prefix) -> bool {
+        let pool =
+            self.table.records().of(prefix).and_then(|record| self.table.network().pool(record.pool()));
+        let ia = pool.map(|pool| IaRef { link: pool.link, client_hash: None, ..ia });
+        ia.is_some_and(|ia| self.extension(now, ia, prefix, LifetimeHint::default()).is_some())
+    }
+
+    /// Changes the name of a lease that was just promised, or for which [`Leases::may_rename`] holds.
     pub(crate) fn rename(&mut self, prefix: Prefix, name: &NameState) {
         let renamed = |extra: Option<&LeaseExtra>| Some(LeaseExtra::with_name(extra, name));
         if let Some(promise) = self.fixed.unreported_promise(prefix) {

@@ -1,0 +1,61 @@
+//! Checks the name in a lease against the host reservations, which may have changed since the lease was reported.
+
+use super::hosts::lookup::host_with;
+use crate::machine::tables::{Cluster, HostTable, ReservationTable};
+use leasehold_proto::host::Host;
+use leasehold_proto::lease::Lease;
+use leasehold_proto::network::names::FLAG_N;
+use leasehold_proto::v1::{self, NameClaim, NameState};
+use std::sync::Arc;
+
+/// The name under which a held lease belongs in the DNS, if any, and its client's right to it. `is_used_by_host`
+/// tells whether another client currently has the name as its `hostname`.
+pub(super) fn claim(
+    cluster: &Cluster,
+    hosts: &HostTable,
+    reservations: &ReservationTable,
+    lease: &Lease,
+    name: &NameState,
+    is_used_by_host: impl FnOnce() -> bool,
+) -> Option<(String, NameClaim)> {
+    let network = cluster.network.as_ref().filter(|_| !name.has_flag(FLAG_N))?;
+    let fqdn_of = |host: &Host| {
+        let hostname = host.hostname()?;
+        if host.settings().hostname.contains('.') {
+            return Some(hostname);
+        }
+        let link = network.link_named(host.key.link()).or_else(|| network.link(lease.binding.link))?;
+        Some(format!("{hostname}.{}", link.names.as_ref()?.domain()?))
+    };
+    let is_from_host = name.dns_state == NameState::FROM_HOST;
+    if let Some(reserved) = reservations.shared(lease.prefix).filter(|r| r.lease.as_deref() == Some(lease)) {
+        // While a reservation is waiting, its lease may be that of the previous host.
+        let fqdn = fqdn_of(host_with(cluster, hosts, reserved.host.as_ref()?)?)
+            .filter(|fqdn| *fqdn == name.fqdn || !reservations.is_waiting(lease.prefix));
+        if fqdn.is_some() || is_from_host {
+            return Some((fqdn?, NameClaim::Host));
+        }
+    }
+    let mut owners = [name.fqdn.as_str(), name.fqdn.split('.').next()?]
+        .into_iter()
+        .flat_map(|hostname| hosts.with_hostname(hostname).chain(network.hosts_with_hostname(hostname)))
+        .filter(|host| fqdn_of(host).as_ref() == Some(&name.fqdn))
+        .peekable();
+    // A host may use its own name on a link where its reservation does not apply.
+    let is_this_client = |host: &Arc<Host>| {
+        let mut fixed = host.fixed.iter().filter_map(|prefix| reservations.fixed_lease(*prefix));
+        v1::Host::from(&**host).duid == lease.binding.duid.as_bytes()
+            || fixed.any(|fixed| fixed.binding.duid == lease.binding.duid)
+    };
+    let claim = match (owners.peek().is_some(), is_from_host) {
+        (true, true) => NameClaim::Host,
+        (false, true) => return None,
+        (false, false) => NameClaim::Unspecified,
+        (true, false) => {
+            // Older frontends do not report whether the client is the host.
+            let is_other = name.dns_state == NameState::FROM_CLIENT && !owners.any(is_this_client);
+            if is_other || is_used_by_host() { NameClaim::Denied } else { NameClaim::Unspecified }
+        }
+    };
+    Some((name.fqdn.clone(), claim))
+}
