@@ -52,8 +52,8 @@ pub(super) fn dhcid(duid: &[u8], fqdn: &str) -> Vec<u8> {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Guard {
     ThisClient,
-    OtherV6Client,
-    V4Client,
+    OtherV6,
+    V4,
 }
 
 fn guard(text: &TXT, row: &NameRow) -> Option<Guard> {
@@ -63,8 +63,8 @@ fn guard(text: &TXT, row: &NameRow) -> Option<Guard> {
     let matches = |iaid| Md5::new().chain_update(iaid).chain_update(&row.duid).finalize()[..] == *digest;
     match kind {
         0x02 if matches(row.iaid.to_le_bytes()) || matches(row.iaid.to_be_bytes()) => Some(Guard::ThisClient),
-        0x02 => Some(Guard::OtherV6Client),
-        0x00 | 0x31 => Some(Guard::V4Client),
+        0x02 => Some(Guard::OtherV6),
+        0x00 | 0x31 => Some(Guard::V4),
         _ => None,
     }
 }
@@ -165,7 +165,7 @@ async fn add_addresses<S: Server>(
     for text in server.texts(name).await? {
         let guard = guard(&text, &job.row).filter(|guard| *guard == Guard::ThisClient || may_displace(job));
         is_available |= guard.is_some();
-        if guard.is_some_and(|guard| guard != Guard::V4Client) {
+        if guard.is_some_and(|guard| guard != Guard::V4) {
             new_owner.push(exact(name, DNSClass::NONE, RData::TXT(text.clone())));
         }
         unchanged.push(exact(name, DNSClass::IN, RData::TXT(text)));

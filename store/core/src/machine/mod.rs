@@ -37,4 +37,4 @@ pub use rules::hosts::edit::{HOSTS_MAX, HOSTS_PER_COMMAND};
 pub use rules::hosts::obstacles::Obstacle;
 pub use rules::leases::adoption::Promiser;
 pub use rules::names::{NAMES_PER_BATCH, NameJob};
-pub use tables::{Conflict, ConflictKind, Counters, EVENTS_MAX, NameCounts, lease_of_row};
+pub use tables::{Conflict, ConflictKind, Counters, EVENTS_MAX, NameCounts, ZoneQueues, lease_of_row};

@@ -87,8 +87,7 @@ pub(super) fn import(settings: &Settings) -> Result<Imported, String> {
         .unwrap_or_default();
     head.append(&mut tables);
     head.push(relationship);
-    let (text, hosts) =
-        finish::render(settings, [&first, &rest], head, &origins, &mut report);
+    let (text, hosts) = finish::render(settings, [&first, &rest], head, &origins, &mut report);
     verdicts::collect(server, "", "", &mut report.entries);
     if let node::Json::Map(members) = &root.value {
         for (key, node) in members.iter().filter(|(key, _)| key != "Dhcp6" && root.get("Dhcp6").is_some()) {
