@@ -303,3 +303,20 @@ fn r4_imported_lease_is_not_confirmed_beyond_full_expiry() {
     fx.ms += HOUR;
     assert_eq!(fx.remaining(1, address(200)), None, "the store may have freed it");
 }
+
+#[test]
+fn r4_imported_lease_of_a_removed_pool_is_not_confirmed_without_the_store() {
+    let mut fx = Fixture::ready();
+    let mut imported = fx.record(address(200), 1, LeaseState::Active, fx.cluster());
+    imported.valid_until = fx.cluster().after_lifetime(Lifetime::from_wire(365 * 86_400));
+    fx.lease(&imported);
+    fx.entry(vec![StoreEvent::Network(network_with(|wire| {
+        wire.version = 2;
+        let removed = wire.pools.remove(0);
+        wire.relationships[0].pools.retain(|name| *name != removed.name);
+    }))]);
+    assert!(fx.remaining(1, address(200)).is_some());
+    fx.disconnect();
+    fx.ms += 30 * 24 * HOUR;
+    assert_eq!(fx.remaining(1, address(200)), None, "the store may have freed it");
+}
