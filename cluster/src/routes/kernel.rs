@@ -1,6 +1,6 @@
 //! Installs routes in the Linux routing table with iproute2's `ip`. BIRD and FRR can import them from there.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 use std::net::Ipv6Addr;
 use std::process::Stdio;
@@ -14,20 +14,53 @@ use tokio::process::Command;
 use super::table::{Change, Hop};
 
 /// The routes that this command owns, identified by table and protocol number.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug)]
 pub(super) struct Kernel {
-    pub(super) table: u32,
-    pub(super) protocol: u8,
+    table: u32,
+    protocol: u8,
+    /// The next hop towards each relay that is not on-link. Linux does not resolve gateways recursively.
+    gateways: BTreeMap<Ipv6Addr, Hop>,
 }
 
 /// A dedicated metric keeps these routes from replacing others, and lets static routes take precedence.
 const METRIC: u32 = 2048;
 
-#[derive(Deserialize)]
+const MAIN_TABLE: u32 = libc::RT_TABLE_MAIN as u32;
+
+/// A route, or one path of a multipath route.
+#[derive(Default, Deserialize)]
+#[serde(default)]
 struct KernelRoute {
     dst: String,
     gateway: Option<Ipv6Addr>,
     dev: Option<String>,
+    metric: u32,
+    flags: Vec<String>,
+    nexthops: Vec<KernelRoute>,
+}
+
+impl KernelRoute {
+    /// The first usable gateway.
+    fn hop(&self) -> Option<Hop> {
+        let is_up = !self.flags.iter().any(|flag| flag == "dead" || flag == "linkdown");
+        let own = self.gateway.filter(|_| is_up).map(|via| Hop { via, interface: self.dev.clone() });
+        own.or_else(|| self.nexthops.iter().find_map(Self::hop))
+    }
+}
+
+/// Lists the preferred route for each destination, except the default route.
+async fn list(selector: &str) -> Result<BTreeMap<Prefix, KernelRoute>, String> {
+    let arguments: Vec<_> = ["-json", "route", "show"].into_iter().chain(selector.split(' ')).collect();
+    let mut listed = match ip(&arguments, String::new()).await {
+        Err(reason) if reason.contains("table does not exist") => Vec::new(),
+        listed => serde_json::from_slice::<Vec<KernelRoute>>(&listed?)
+            .map_err(|error| format!("cannot parse the output of `ip -json`: {error}"))?,
+    };
+    listed.sort_by_key(|route| std::cmp::Reverse(route.metric));
+    Ok(listed
+        .into_iter()
+        .filter_map(|route| Some((parse_prefix_or_address(&route.dst).ok()?, route)))
+        .collect())
 }
 
 async fn ip(arguments: &[&str], input: String) -> Result<Vec<u8>, String> {
@@ -59,11 +92,39 @@ async fn ip(arguments: &[&str], input: String) -> Result<Vec<u8>, String> {
 }
 
 impl Kernel {
+    pub(super) fn new(table: Option<u32>, protocol: u8) -> Self {
+        Self { table: table.unwrap_or(MAIN_TABLE), protocol, gateways: BTreeMap::new() }
+    }
+
+    fn on_link<'h>(&'h self, hop: &'h Hop) -> &'h Hop {
+        self.gateways.get(&hop.via).filter(|_| hop.interface.is_none()).unwrap_or(hop)
+    }
+
+    /// Looks up the relays in this command's table, then in the main table. The default route is ignored, because it
+    /// would send the traffic of an unreachable relay back upstream.
+    async fn resolve_relays(&mut self, desired: &BTreeMap<Prefix, Hop>) -> Result<(), String> {
+        let mut tables = vec![list(&format!("table {}", self.table)).await?];
+        tables[0].retain(|prefix, route| route.metric != METRIC || !desired.contains_key(prefix));
+        if self.table != MAIN_TABLE {
+            tables.push(list("table main").await?);
+        }
+        let gateway = |relay: Ipv6Addr| {
+            let covering = (1..=128).rev().filter_map(|bits| Prefix::containing(relay.to_bits(), bits).ok());
+            let route =
+                tables.iter().find_map(|table| covering.clone().find_map(|prefix| table.get(&prefix)));
+            Some((relay, route?.hop()?))
+        };
+        let relays: BTreeSet<_> =
+            desired.values().filter(|hop| hop.interface.is_none()).map(|hop| hop.via).collect();
+        self.gateways = relays.into_iter().filter_map(gateway).collect();
+        Ok(())
+    }
+
     /// Applies all changes, even if some fail. The error describes the first rejected route.
-    pub(super) async fn apply(self, changes: &[Change]) -> Result<(), String> {
-        let (mut lines, Self { table, protocol }) = (String::new(), self);
+    pub(super) async fn apply(&self, changes: &[Change]) -> Result<(), String> {
+        let (mut lines, Self { table, protocol, .. }) = (String::new(), self);
         for (prefix, hop) in changes {
-            let (verb, next_hop) = match hop {
+            let (verb, next_hop) = match hop.as_ref().map(|hop| self.on_link(hop)) {
                 Some(Hop { via, interface: Some(name) }) => ("replace", format!("via {via} dev {name} ")),
                 Some(Hop { via, .. }) => ("replace", format!("via {via} ")),
                 None => ("del", String::new()),
@@ -92,23 +153,18 @@ impl Kernel {
     }
 
     /// Makes the kernel's routes match `desired`. The kernel drops routes when their interface goes down.
-    pub(super) async fn reconcile(self, desired: &BTreeMap<Prefix, Hop>) -> Result<(), String> {
-        let [table, protocol, metric] =
-            [self.table, self.protocol.into(), METRIC].map(|number| number.to_string());
-        let listed = match ip(
-            &["-json", "route", "show", "table", &table, "proto", &protocol, "metric", &metric],
-            String::new(),
-        )
-        .await
-        {
-            Err(reason) if reason.contains("table does not exist") => Vec::new(),
-            listed => serde_json::from_slice::<Vec<KernelRoute>>(&listed?)
-                .map_err(|error| format!("cannot parse the output of `ip -json`: {error}"))?,
-        };
-        let installed: BTreeMap<Prefix, KernelRoute> = listed
-            .into_iter()
-            .filter_map(|route| Some((parse_prefix_or_address(&route.dst).ok()?, route)))
-            .collect();
+    pub(super) async fn reconcile(&mut self, desired: &BTreeMap<Prefix, Hop>) -> Result<(), String> {
+        // Avoid reading a whole routing table while all relays are on-link.
+        if self.gateways.is_empty() && self.install(desired).await.is_ok() {
+            return Ok(());
+        }
+        self.resolve_relays(desired).await?;
+        self.install(desired).await
+    }
+
+    async fn install(&self, desired: &BTreeMap<Prefix, Hop>) -> Result<(), String> {
+        let installed =
+            list(&format!("table {} proto {} metric {METRIC}", self.table, self.protocol)).await?;
         let is_installed = |prefix, hop: &Hop| {
             installed.get(prefix).is_some_and(|route| {
                 route.gateway == Some(hop.via) && (hop.interface.is_none() || hop.interface == route.dev)
@@ -116,7 +172,7 @@ impl Kernel {
         };
         let missing = desired
             .iter()
-            .filter(|(prefix, hop)| !is_installed(*prefix, hop))
+            .filter(|(prefix, hop)| !is_installed(*prefix, self.on_link(hop)))
             .map(|(prefix, hop)| (*prefix, Some(hop.clone())));
         let stale =
             installed.keys().filter(|prefix| !desired.contains_key(prefix)).map(|prefix| (*prefix, None));

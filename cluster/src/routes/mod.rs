@@ -107,10 +107,7 @@ pub(crate) fn run(command: &RoutesCommand) -> Result<(), Failure> {
         relays: command.relay.clone(),
         is_upstream: command.upstream || command.interface.is_empty(),
     };
-    let kernel = command.kernel.then_some(Kernel {
-        table: command.table.unwrap_or(libc::RT_TABLE_MAIN.into()),
-        protocol: command.protocol,
-    });
+    let kernel = command.kernel.then(|| Kernel::new(command.table, command.protocol));
     runtime()?.block_on(async {
         let feed = access.feed().map_err(|error| Failure::new(ExitKind::Configuration, error))?;
         let table = RouteTable::new(router, command.aggregate);
@@ -240,7 +237,7 @@ impl<'c> Follower<'c> {
         has_snapshot: bool,
     ) -> Result<(), Failure> {
         let mut changes = self.table.apply(leases, is_snapshot);
-        match self.kernel {
+        match &self.kernel {
             Some(_) if is_snapshot => self.reconcile().await,
             Some(kernel) if !changes.is_empty() => {
                 if kernel.apply(&changes).await.is_err() {
@@ -268,7 +265,7 @@ impl<'c> Follower<'c> {
     }
 
     async fn reconcile(&mut self) {
-        let Some(kernel) = self.kernel else { return };
+        let Some(kernel) = &mut self.kernel else { return };
         let started = Instant::now();
         let problem = kernel.reconcile(self.table.routes()).await.err();
         // At boot, an interface may come up shortly after this command starts.
