@@ -1,5 +1,7 @@
 //! Active Leasequery: streams every change to the selected leases (LQ-13, LQ-14; RFC 7653 §8.4, §9.3).
 //!
+//! As in a bulk response, each message lists all of the client's leases on the link (RFC 7653 §3).
+//!
 //! A requestor resumes from a time in whole seconds. Changes are therefore buffered until their second has ended,
 //! according to the log's timestamps, and the last one carries the next second as its base time. Any frontend can
 //! resume from there without gaps or duplicates.
@@ -26,7 +28,7 @@ const SEND_TIMEOUT: Duration = Duration::from_secs(120);
 /// How long the store may be unreachable before the requestor is referred to another server. Longer than an election.
 const STORE_TIMEOUT: Duration = Duration::from_secs(10);
 const RETRY_DELAY: Duration = Duration::from_millis(100);
-/// A second with more changes than this is flushed early.
+/// A second with more messages than this is flushed early.
 const UNSENT_MAX: usize = 1 << 16;
 
 async fn next_chunk(watch: &mut Watch) -> Result<LeasePiece, FeedError> {
@@ -46,7 +48,8 @@ async fn next_chunk(watch: &mut Watch) -> Result<LeasePiece, FeedError> {
 #[derive(Debug)]
 pub(super) struct SecondBuffer {
     pub(super) unix_secs: u64,
-    pub(super) unsent: Vec<HeldLease>,
+    /// The leases of each message.
+    pub(super) unsent: Vec<Vec<HeldLease>>,
 }
 
 impl SecondBuffer {
@@ -55,21 +58,9 @@ impl SecondBuffer {
         let unix_secs = chunk.unix_ms / 1000;
         let should_flush = unix_secs != self.unix_secs || self.unsent.len() >= UNSENT_MAX;
         let flushed = should_flush.then(|| std::mem::replace(self, Self { unix_secs, unsent: Vec::new() }));
-        self.unsent.extend(chunk.leases);
+        self.unsent.extend(clients(&chunk.leases).map(<[_]>::to_vec));
         flushed.filter(|flushed| !flushed.unsent.is_empty())
     }
-}
-
-/// Splits changes into messages. A lease may appear only once per message, so a repeat starts a new one.
-pub(super) fn messages(changes: &[HeldLease]) -> impl Iterator<Item = &[HeldLease]> {
-    clients(changes).flat_map(|mut rest| {
-        std::iter::from_fn(move || {
-            let is_repeated =
-                |at: &usize| rest[..*at].iter().any(|earlier| earlier.prefix == rest[*at].prefix);
-            let len = (0..rest.len()).find(is_repeated).unwrap_or(rest.len());
-            rest.split_off(..len).filter(|message| !message.is_empty())
-        })
-    })
 }
 
 /// Streams changes until the connection should be closed.
@@ -80,10 +71,13 @@ pub(super) async fn stream(
     handler: &Handler,
 ) -> io::Result<()> {
     let start_secs = encoder.query.times[0].map(|secs| u64::from(secs) + EPOCH_SECS);
-    let mut watch = handler.feed.watch(selection, start_secs.map(|secs| From::SinceUnixMs(secs * 1000)));
+    let mut watch = handler
+        .feed
+        .watch(selection, start_secs.map(|secs| From::SinceUnixMs(secs * 1000)))
+        .with_whole_clients();
     let (mut next, mut missing) = (next_chunk(&mut watch).await, None);
     if next == Err(FeedError::TooOld) {
-        watch = handler.feed.watch(selection, None);
+        watch = handler.feed.watch(selection, None).with_whole_clients();
         (next, missing) = (
             next_chunk(&mut watch).await,
             Some((status::DATA_MISSING, "use bulk leasequery for earlier changes")),
@@ -118,7 +112,7 @@ pub(super) async fn stream(
     loop {
         present_secs = present_secs.or(chunk.is_latest.then_some(chunk.unix_ms / 1000));
         if let Some(flushed) = second.push(chunk) {
-            let mut all = messages(&flushed.unsent).peekable();
+            let mut all = flushed.unsent.iter().peekable();
             while let Some(client) = all.next() {
                 let unix_secs = if all.peek().is_some() {
                     flushed.unix_secs

@@ -2,12 +2,14 @@
 
 use std::io;
 use std::net::Ipv6Addr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use leasehold_frontend_core::codec::wire::status;
 use leasehold_frontend_core::codec::{EncodeError, Writer};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
-use tokio::time::timeout;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::time::{sleep, timeout};
 
 use super::answer::{Content, ResponseEncoder};
 use super::query::Status;
@@ -19,6 +21,47 @@ pub(super) const NO_STORE: Status =
     (status::QUERY_TERMINATED, "the lease store is unreachable; try another server");
 
 pub(super) const NO_LINK: Status = (status::NOT_CONFIGURED, "no such link");
+
+/// How long a requestor must be silent before its connection may be closed to admit another.
+const IDLE_AFTER: Duration = Duration::from_millis(250);
+
+/// Limits the number of connections, closing the longest idle one when necessary (RFC 5460 §7.4).
+#[derive(Debug)]
+pub(super) struct ConnectionLimit {
+    free: Arc<Semaphore>,
+    /// Idle connections queue here, and close when they get a permit.
+    evictions: Semaphore,
+}
+
+impl ConnectionLimit {
+    pub(super) fn new(connections: usize) -> Self {
+        Self { free: Arc::new(Semaphore::new(connections)), evictions: Semaphore::new(0) }
+    }
+
+    /// Returns `None` if every connection is busy with a query.
+    pub(super) async fn admit(&self) -> Option<OwnedSemaphorePermit> {
+        self.evictions.add_permits(usize::from(self.free.available_permits() == 0));
+        let permit = timeout(2 * IDLE_AFTER, Arc::clone(&self.free).acquire_owned()).await;
+        self.evictions.forget_permits(1);
+        permit.ok()?.ok()
+    }
+
+    /// Waits for input from a requestor. Fails if its connection is evicted first.
+    pub(super) async fn while_idle<T>(&self, input: impl Future<Output = T>) -> io::Result<T> {
+        let eviction = async {
+            sleep(IDLE_AFTER).await;
+            self.evictions.acquire().await
+        };
+        tokio::select! {
+            biased;
+            input = input => Ok(input),
+            Ok(permit) = eviction => {
+                permit.forget();
+                Err(io::Error::other("idle while all `connections` were in use"))
+            }
+        }
+    }
+}
 
 pub(super) trait Stream: AsyncRead + AsyncWrite + Unpin + Send {}
 
@@ -32,12 +75,12 @@ pub(super) struct Connection {
 }
 
 impl Connection {
-    pub(super) async fn read(&mut self) -> io::Result<Vec<u8>> {
+    pub(super) async fn read(&mut self, limit: &ConnectionLimit) -> io::Result<Vec<u8>> {
         let message = async {
             let mut message = vec![0; self.stream.read_u16().await?.into()];
             self.stream.read_exact(&mut message).await.map(|_| message)
         };
-        timeout(DATA_TIMEOUT, message).await?
+        timeout(DATA_TIMEOUT, limit.while_idle(message)).await??
     }
 
     pub(super) fn frame(

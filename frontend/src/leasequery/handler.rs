@@ -10,6 +10,8 @@ use leasehold_proto_grpc::feed::Feed;
 use leasehold_proto_grpc::tls::TlsFiles;
 use tokio::sync::watch;
 
+use super::connection::ConnectionLimit;
+
 /// Leasequery settings.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LeasequeryConfig {
@@ -72,6 +74,7 @@ pub(super) struct Handler {
     pub(super) config: LeasequeryConfig,
     pub(super) frontend: FrontendId,
     pub(super) feed: Feed,
+    pub(super) limit: ConnectionLimit,
     pub(super) network: watch::Receiver<Option<Arc<Network>>>,
     pub(super) counts: Arc<LeasequeryCounts>,
 }

@@ -21,6 +21,7 @@ pub(crate) use udp::UdpQueries;
 use std::net::SocketAddrV6;
 use std::sync::Arc;
 
+use connection::ConnectionLimit;
 use handler::Handler;
 use leasehold_proto::types::FrontendId;
 use leasehold_proto_grpc::feed::Feed;
@@ -57,8 +58,9 @@ impl Leasequery {
         let _guard = handle.enter();
         let feed = Feed::new(stores, security).map_err(|error| error.to_string())?;
         let (network_tx, network) = watch::channel(None);
+        let limit = ConnectionLimit::new(config.connections);
         let handler =
-            Arc::new(Handler { config, frontend, feed, network, counts: Arc::clone(&service.counts) });
+            Arc::new(Handler { config, frontend, feed, limit, network, counts: Arc::clone(&service.counts) });
         if handler.config.bulk {
             let listener =
                 tcp::listen(address).map_err(|error| format!("cannot listen on TCP {address}: {error}"))?;

@@ -8,12 +8,11 @@ use std::time::Duration;
 
 use leasehold_frontend_core::codec::TransactionId;
 use leasehold_frontend_core::codec::wire::{msg, status};
-use leasehold_proto::v1::LeaseSelection;
+use leasehold_proto::v1::{HeldLease, LeaseSelection};
 use leasehold_proto_grpc::feed::FeedError;
 use rustls::pki_types::CertificateDer;
 use tokio::io::AsyncWriteExt;
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
-use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout};
 
 use super::answer::{Content, EPOCH_SECS, ResponseEncoder, clients, retain_valid};
@@ -35,7 +34,6 @@ pub(super) fn listen(address: SocketAddrV6) -> io::Result<TcpListener> {
 }
 
 pub(super) async fn serve(listener: TcpListener, handler: Arc<Handler>) {
-    let permits = Arc::new(Semaphore::new(handler.config.connections));
     loop {
         let Ok((stream, SocketAddr::V6(from))) = listener.accept().await else {
             sleep(ACCEPT_RETRY_DELAY).await;
@@ -44,7 +42,7 @@ pub(super) async fn serve(listener: TcpListener, handler: Arc<Handler>) {
         let (handler, from) = (Arc::clone(&handler), *from.ip());
         if !handler.allows(from) {
             handler.count(QueryOutcome::NotAllowed, from, "the address is not in `allow`");
-        } else if let Ok(permit) = Arc::clone(&permits).try_acquire_owned() {
+        } else if let Some(permit) = handler.limit.admit().await {
             tokio::spawn(async move {
                 if let Err(error) = handle_connection(stream, from, &handler).await {
                     tracing::debug!(%error, %from, "requestor connection closed");
@@ -62,7 +60,7 @@ async fn handle_connection(stream: TcpStream, from: Ipv6Addr, handler: &Handler)
     // A router that loses power never closes its connection, and must not keep its permit.
     socket2::SockRef::from(&stream).set_tcp_user_timeout(Some(DATA_TIMEOUT))?;
     let mut connection = Connection { stream: Box::new(stream), from, unsent: Vec::new() };
-    let (mut first, mut chain) = (Some(connection.read().await?), None);
+    let (mut first, mut chain) = (Some(connection.read(&handler.limit).await?), None);
     if let Some(&[msg::START_TLS, a, b, c, ..]) = first.as_deref() {
         (connection, chain) = start_tls(connection, TransactionId([a, b, c]), handler).await?;
         first = None;
@@ -90,10 +88,10 @@ async fn handle_connection(stream: TcpStream, from: Ipv6Addr, handler: &Handler)
 async fn answer_all(mut connection: Connection, first: Option<Vec<u8>>, handler: &Handler) -> io::Result<()> {
     let mut message = match first {
         Some(message) => message,
-        None => connection.read().await?,
+        None => connection.read(&handler.limit).await?,
     };
     while answer(&mut connection, &message, handler).await? {
-        message = connection.read().await?;
+        message = connection.read(&handler.limit).await?;
     }
     timeout(HANDSHAKE_TIMEOUT, connection.stream.shutdown()).await?
 }
@@ -118,7 +116,7 @@ async fn start_tls(
     connection.flush(DATA_TIMEOUT).await?;
     let Some(acceptor) = acceptor else { return Ok((connection, None)) };
     let Connection { stream, from, unsent } = connection;
-    let stream = timeout(HANDSHAKE_TIMEOUT, acceptor.accept(stream)).await?;
+    let stream = timeout(HANDSHAKE_TIMEOUT, handler.limit.while_idle(acceptor.accept(stream))).await??;
     let stream = stream
         .inspect_err(|error| handler.count(QueryOutcome::NotAllowed, from, format_args!("TLS: {error}")))?;
     let chain = stream.get_ref().1.peer_certificates().map(<[_]>::to_vec);
@@ -177,12 +175,12 @@ async fn bulk(
         };
         unix_secs = chunk.unix_ms / 1000;
         retain_valid(&mut chunk.leases, selection);
-        chunk.leases.retain(|lease| {
+        let is_in_period = |lease: &HeldLease| {
             // Both values are rounded down, so the true time may be one second earlier.
             let last_seen = unix_secs.saturating_sub(lease.silent_secs.into());
             start.is_none_or(|start| start <= last_seen) && end.is_none_or(|end| last_seen <= end + 1)
-        });
-        for client in clients(&chunk.leases) {
+        };
+        for client in clients(&chunk.leases).filter(|client| client.iter().any(is_in_period)) {
             connection.enqueue(encoder, kind, Content { unix_secs, client, ..Content::default() })?;
             kind = msg::LEASEQUERY_DATA;
         }

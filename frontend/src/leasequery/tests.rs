@@ -1,9 +1,9 @@
 //! Query validation and per-second buffering. `tests/tests/integration/system/integrations` tests real frontends.
 
-use leasehold_proto::v1::{HeldLease, LeasePiece, Prefix};
+use leasehold_proto::v1::{HeldLease, LeasePiece};
 use proptest::prelude::*;
 
-use super::active::{SecondBuffer, messages};
+use super::active::SecondBuffer;
 use super::query::Query;
 
 fn option(code: u16, data: &[u8]) -> Vec<u8> {
@@ -51,22 +51,11 @@ fn lq_14_changes_are_flushed_when_their_second_ends() {
     let mut push = |unix_ms, count| {
         let chunk =
             LeasePiece { unix_ms, leases: vec![HeldLease::default(); count], ..LeasePiece::default() };
-        second.push(chunk).map(|flushed| (flushed.unix_secs, flushed.unsent.len()))
+        second.push(chunk).map(|flushed| (flushed.unix_secs, flushed.unsent.concat().len()))
     };
     let sent = [(5100, 2), (5999, 1), (6000, 4), (9000, 0), (10_000, 0)]
         .map(|(unix_ms, count)| push(unix_ms, count));
     assert_eq!(sent, [None, None, Some((5, 3)), Some((6, 4)), None]);
-}
-
-#[test]
-fn lq_13_repeated_lease_starts_new_message() {
-    let change = |(client, length_bits): (u8, u32)| HeldLease {
-        duid: vec![client],
-        prefix: Some(Prefix { address: vec![client; 16], length_bits }),
-        ..HeldLease::default()
-    };
-    let changes = [(1, 56), (1, 128), (1, 56), (2, 128), (2, 56)].map(change);
-    assert_eq!(messages(&changes).collect::<Vec<_>>(), [&changes[..2], &changes[2..3], &changes[3..]]);
 }
 
 proptest! {

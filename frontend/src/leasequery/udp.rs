@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use leasehold_frontend_core::codec::options::OptionBudget;
-use leasehold_frontend_core::codec::wire::{msg, status};
+use leasehold_frontend_core::codec::wire::{CLIENT_PORT, msg, status};
 use leasehold_frontend_core::codec::{RelayChain, Writer, encode_relay_reply};
 use leasehold_frontend_core::engine::overload::type_of;
 use leasehold_proto::network::Network;
@@ -89,10 +89,16 @@ impl UdpQueries {
         if self.network_tx.borrow().as_ref().map(Arc::as_ptr) != network.map(Arc::as_ptr) {
             self.network_tx.send_replace(network.cloned());
         }
-        while out.remaining() > 0
-            && let Ok((answer, path)) = self.answers.try_recv()
+        while out.remaining() > 1
+            && let Ok((answer, mut path)) = self.answers.try_recv()
         {
             out.push(&answer, path);
+            // A direct response belongs on the client port (RFC 5007 §4.4.3, RFC 9915 §7.2). The copy above is for
+            // requestors that expect it on their source port, where Kea sends it.
+            if answer.first() == Some(&msg::LEASEQUERY_REPLY) && path.destination.port() != CLIENT_PORT {
+                path.destination.set_port(CLIENT_PORT);
+                out.push(&answer, path);
+            }
         }
     }
 }

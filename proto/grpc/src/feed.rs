@@ -84,7 +84,7 @@ impl Feed {
     pub fn watch(&self, selection: &LeaseSelection, from: Option<From>) -> Watch {
         Watch {
             feed: self.clone(),
-            request: WatchLeasesRequest { selection: Some(selection.clone()), from },
+            request: WatchLeasesRequest { selection: Some(selection.clone()), from, whole_clients: false },
             stream: None,
         }
     }
@@ -160,6 +160,13 @@ pub struct Watch {
 }
 
 impl Watch {
+    /// Requests each client's other leases along with its changes.
+    #[must_use]
+    pub fn with_whole_clients(mut self) -> Self {
+        self.request.whole_clients = true;
+        self
+    }
+
     /// Returns the next chunk, which may be empty.
     ///
     /// # Errors

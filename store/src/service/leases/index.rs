@@ -8,12 +8,20 @@ use std::hash::{BuildHasher, RandomState};
 use std::sync::{Arc, Mutex};
 
 use leasehold_proto::lease::Lease;
-use leasehold_proto::types::Prefix;
+use leasehold_proto::time::ClusterTime;
+use leasehold_proto::types::{LinkId, Prefix};
 use leasehold_store_core::machine::HeldChange;
 
-use super::selection::{Key, Selection, keys_of};
+use super::selection::{Key, Selection, keys_of, link_address_of};
 use crate::replica::recent::EntryStamp;
 use crate::replica::{Replica, lock};
+
+/// A lease, and whether it has ended.
+pub(super) type Change = (Arc<Lease>, bool);
+
+pub(super) fn client_of(lease: &Lease) -> (LinkId, &[u8]) {
+    (lease.binding.link, lease.binding.duid.as_bytes())
+}
 
 #[derive(Default)]
 pub(super) struct Index {
@@ -21,6 +29,8 @@ pub(super) struct Index {
     at: Option<EntryStamp>,
     leases: BTreeMap<Prefix, Arc<Lease>>,
     by_key: BTreeSet<(u64, Prefix)>,
+    /// The number of leases by link-address and link.
+    relayed: BTreeMap<(Prefix, LinkId), usize>,
     hasher: RandomState,
 }
 
@@ -43,6 +53,8 @@ impl Index {
             let all = replica.machine.all_held();
             drop(replica);
             self.by_key = all.iter().flat_map(|lease| self.entries_of(lease)).collect();
+            self.relayed.clear();
+            all.iter().for_each(|lease| self.count_relayed(lease, 1));
             self.leases = all.into_iter().map(|lease| (lease.prefix, lease)).collect();
         }
         *self.at.insert(latest)
@@ -52,13 +64,33 @@ impl Index {
         keys_of(lease).map(|key| (self.hasher.hash_one(key), lease.prefix)).collect()
     }
 
+    fn count_relayed(&mut self, lease: &Lease, change: isize) {
+        let Some(key) = link_address_of(lease).map(|address| (address, lease.binding.link)) else { return };
+        let count = self.relayed.entry(key).or_default();
+        *count = count.saturating_add_signed(change);
+        if *count == 0 {
+            self.relayed.remove(&key);
+        }
+    }
+
+    /// Adds the links that have leases under the selection's link-address.
+    pub(super) fn resolve_links(&self, mut selection: Selection) -> Selection {
+        if let (Some(address), Some(links)) = (selection.relayed_under, &mut selection.links) {
+            let found = self.relayed.range((address, LinkId(0))..=(address, LinkId(u32::MAX)));
+            links.extend(found.map(|((_, link), _)| *link));
+        }
+        selection
+    }
+
     fn apply(&mut self, HeldChange { old, new }: &HeldChange) {
         if let Some(old) = old.as_ref().and_then(|old| self.leases.remove(&old.prefix)) {
+            self.count_relayed(&old, -1);
             for entry in self.entries_of(&old) {
                 self.by_key.remove(&entry);
             }
         }
         if let Some(new) = new {
+            self.count_relayed(new, 1);
             self.by_key.extend(self.entries_of(new));
             self.leases.insert(new.prefix, Arc::clone(new));
         }
@@ -74,10 +106,41 @@ impl Index {
                 .unwrap_or_default();
         }
         let selected = |lease: &&Arc<Lease>| selection.matches(lease);
-        match selection.key() {
-            Some(key) => self.with_key(key).filter(selected).cloned().collect(),
-            None => self.leases.values().filter(selected).cloned().collect(),
+        match (selection.key(), &selection.links) {
+            (Some(key), _) => self.with_key(key).filter(selected).cloned().collect(),
+            (None, Some(links)) => links
+                .iter()
+                .flat_map(|link| self.with_key(Key::Link(*link)))
+                .filter(selected)
+                .cloned()
+                .collect(),
+            (None, None) => self.leases.values().filter(selected).cloned().collect(),
         }
+    }
+
+    /// Groups one entry's changes by client, and adds each client's other leases that are valid at `now`. During a
+    /// replay these may be newer than the entry, which RFC 7653 §8.4.1 allows.
+    pub(super) fn whole_clients(
+        &self,
+        mut changes: Vec<Change>,
+        selection: &Selection,
+        now: ClusterTime,
+    ) -> Vec<Change> {
+        changes.sort_by(|(one, _), (other, _)| client_of(one).cmp(&client_of(other)));
+        let mut clients: Vec<_> =
+            changes.chunk_by(|(one, _), (other, _)| client_of(one) == client_of(other)).collect();
+        // If an address changes hands, report the end of the old lease first.
+        clients.sort_by_key(|changes| !changes.iter().any(|(_, ended)| *ended));
+        let complete = |changes: &[Change]| {
+            let mut current = self.find(&selection.for_client(&changes[0].0.binding));
+            current.retain(|lease| {
+                now < lease.valid_until && (selection.address.is_some() || selection.matches(lease))
+            });
+            let all = current.into_iter().map(|lease| (lease, false)).chain(changes.iter().cloned());
+            // The last item for each address wins.
+            all.map(|change| (change.0.prefix, change)).collect::<BTreeMap<_, _>>().into_values()
+        };
+        clients.into_iter().flat_map(complete).collect()
     }
 
     fn with_key(&self, key: Key<'_>) -> impl Iterator<Item = &Arc<Lease>> {

@@ -9,7 +9,6 @@ mod selection;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use leasehold_proto::lease::Lease;
 use leasehold_proto::v1::watch_leases_request::From;
 use leasehold_proto::v1::{self, LeasePiece};
 use leasehold_proto_grpc::feed::CHUNK_INTERVAL;
@@ -26,8 +25,8 @@ use tonic::{Request, Response, Status};
 use super::streams::{acquire_permit, require_current_leases, send};
 use crate::replica::recent::EntryStamp;
 use crate::replica::{Replica, lock};
-use index::Index;
-use selection::{Selection, chunk, to_wire};
+use index::{Change, Index, client_of};
+use selection::{Selection, chunk, no_link, to_wire};
 
 /// Limits on concurrent queries and watches. A query holds eight bytes per lease.
 const QUERIES_MAX: usize = 256;
@@ -78,18 +77,22 @@ impl LeasesService {
 
     async fn run_query(&self, selection: Selection, chunks: &ChunkSender) -> Result<(), Status> {
         let find = move |index: &Index| {
+            let selection = index.resolve_links(selection);
+            if let (Some(address), Some(links)) = (selection.relayed_under, &selection.links)
+                && links.is_empty()
+            {
+                return Err(no_link(address));
+            }
             let mut leases = index.find(&selection);
             leases.sort_unstable_by(|one, other| {
                 (&one.binding, one.prefix).cmp(&(&other.binding, other.prefix))
             });
-            leases
+            Ok(leases)
         };
         let (at, leases) = self.with_index(find).await?;
         let network = lock(self.node.replica()).machine.network().cloned();
         let mut next = Vec::new();
-        for client in leases.chunk_by(|one, other| {
-            (one.binding.link, &one.binding.duid) == (other.binding.link, &other.binding.duid)
-        }) {
+        for client in leases?.chunk_by(|one, other| client_of(one) == client_of(other)) {
             if next.len() >= CHUNK_LEASES
                 && !send(chunks, Ok(chunk(at, std::mem::take(&mut next), true))).await
             {
@@ -105,8 +108,9 @@ impl LeasesService {
 
     async fn run_watch(
         &self,
-        selection: &Selection,
+        mut selection: Selection,
         from: Option<From>,
+        whole_clients: bool,
         chunks: &ChunkSender,
     ) -> Result<(), Status> {
         let not_retained = || Status::out_of_range("changes since that revision are no longer retained");
@@ -134,6 +138,10 @@ impl LeasesService {
                 "there is no such revision: the cluster may have been restored",
             ));
         }
+        // Unlike a query, a watch accepts a link-address without leases, because its first client may be yet to come.
+        if selection.relayed_under.is_some() {
+            (_, selection) = self.with_index(|index| index.resolve_links(selection)).await?;
+        }
         let (mut sent_secs, mut sent_at) = (None, Instant::now());
         loop {
             updates.mark_unchanged();
@@ -146,9 +154,17 @@ impl LeasesService {
             let is_drained = entries.len() < ENTRY_BATCH;
             let mut next = Vec::new();
             for entry in entries.iter().filter(|entry| entry.at.unix_ms >= since_ms) {
-                let selected = entry.changes.iter().flat_map(|change| changes_of(change, selection));
-                let leases: Vec<_> = selected
-                    .map(|(lease, ended)| to_wire(lease, ended, network.as_deref(), entry.at.time))
+                let mut changes: Vec<_> =
+                    entry.changes.iter().flat_map(|change| changes_of(change, &selection)).collect();
+                let now = entry.at.time;
+                if whole_clients && !changes.is_empty() {
+                    let selection = selection.clone();
+                    (_, changes) =
+                        self.with_index(move |index| index.whole_clients(changes, &selection, now)).await?;
+                }
+                let leases: Vec<_> = changes
+                    .iter()
+                    .map(|(lease, ended)| to_wire(lease, *ended, network.as_deref(), now))
                     .collect();
                 next.extend((!leases.is_empty()).then(|| chunk(entry.at, leases, entry.at == latest)));
             }
@@ -179,14 +195,11 @@ impl LeasesService {
 
 /// The leases to report for a change, and whether each has ended. A lease that leaves the selection is reported as
 /// ended.
-fn changes_of<'c>(
-    change: &'c HeldChange,
-    selection: &Selection,
-) -> impl Iterator<Item = (&'c Lease, bool)> + use<'c> {
+fn changes_of(change: &HeldChange, selection: &Selection) -> impl Iterator<Item = Change> + use<> {
     let [old, new] =
-        [&change.old, &change.new].map(|lease| lease.as_deref().filter(|lease| selection.matches(lease)));
+        [&change.old, &change.new].map(|lease| lease.as_ref().filter(|lease| selection.matches(lease)));
     let ended = old.filter(|old| new.is_none_or(|new| new.binding != old.binding));
-    ended.map(|lease| (lease, true)).into_iter().chain(new.map(|lease| (lease, false)))
+    ended.cloned().map(|lease| (lease, true)).into_iter().chain(new.cloned().map(|lease| (lease, false)))
 }
 
 const READERS: [Role; 4] = [Role::Admin, Role::Operator, Role::Viewer, Role::Frontend];
@@ -228,7 +241,9 @@ impl Leases for LeasesService {
         let (permit, service, (chunks, receiver)) =
             (acquire_permit(&self.watches)?, self.clone(), mpsc::channel(2));
         tokio::spawn(async move {
-            if let Err(status) = service.run_watch(&selection, request.from, &chunks).await {
+            if let Err(status) =
+                service.run_watch(selection, request.from, request.whole_clients, &chunks).await
+            {
                 send(&chunks, Err(status)).await;
             }
             drop(permit);

@@ -1,5 +1,7 @@
 //! Selects the leases for a query or watch, and converts them to their wire form.
 
+use std::collections::BTreeSet;
+
 use leasehold_proto::lease::Lease;
 use leasehold_proto::network::Network;
 use leasehold_proto::time::{ClusterTime, Lifetime};
@@ -30,16 +32,30 @@ pub(super) fn keys_of(lease: &Lease) -> impl Iterator<Item = Key<'_>> {
     [Key::Link(lease.binding.link), Key::Duid(lease.binding.duid.as_bytes())].into_iter().chain(relay_keys)
 }
 
+/// The link-address under which a lease was relayed.
+pub(super) fn link_address_of(lease: &Lease) -> Option<Prefix> {
+    let path = relay_path::parse(lease.extra.as_ref()?.relay()?)?;
+    Some(Prefix::address(u128::from_be_bytes(path.link_address.try_into().ok()?)))
+}
+
+pub(super) fn no_link(address: Prefix) -> Status {
+    Status::not_found(format!("{} is not on any configured link", address.ip()))
+}
+
 #[derive(Debug, Clone)]
 pub(super) struct Selection {
     pub(super) address: Option<Prefix>,
     by: Option<By>,
-    link: Option<LinkId>,
+    /// `None` selects all links.
+    pub(super) links: Option<BTreeSet<LinkId>>,
+    /// The requested link-address, if the network has `select` rules. Only the leases show which links those rules
+    /// choose for it.
+    pub(super) relayed_under: Option<Prefix>,
     only_prefixes: bool,
 }
 
 impl Selection {
-    /// Fails if an address is invalid or not on any configured link.
+    /// Fails if an address is invalid or cannot belong to any configured link.
     pub(super) fn read(wire: Option<v1::LeaseSelection>, machine: &Machine) -> Result<Self, Status> {
         let v1::LeaseSelection { by, link_address, only_prefixes } = wire.unwrap_or_default();
         let read = |bytes: &[u8], field| {
@@ -50,20 +66,33 @@ impl Selection {
         let link_at = |address: Prefix| {
             let network = machine.network();
             let link = network.and_then(|network| network.link_at(address)).map(|link| link.id);
-            link.ok_or_else(|| Status::not_found(format!("{} is not on any configured link", address.ip())))
+            link.ok_or_else(|| no_link(address))
         };
-        let link =
-            (!link_address.is_empty()).then(|| link_at(read(&link_address, "link_address")?)).transpose()?;
+        let link_address =
+            (!link_address.is_empty()).then(|| read(&link_address, "link_address")).transpose()?;
+        let rules = || {
+            let links = machine.network().into_iter().flat_map(|network| &network.links);
+            links.flat_map(|link| link.selectors.iter().map(|rule| (link.id, rule)))
+        };
+        let relayed_under = link_address.filter(|_| rules().next().is_some());
+        let links = link_address.map(|address| match link_at(address) {
+            Err(_) if relayed_under.is_some() => Ok(rules()
+                .filter(|(_, rule)| rule.relay == Some(address.bits()))
+                .map(|(link, _)| link)
+                .collect()),
+            link => link.map(|link| BTreeSet::from([link])),
+        });
+        let links = links.transpose()?;
         let address = if let Some(By::Address(bytes)) = &by { Some(read(bytes, "address")?) } else { None };
         let is_known = |address: &Prefix| {
             machine.network().is_some_and(|network| network.pools_at(*address).next().is_some())
                 || machine.reservations_at(*address).next().is_some()
                 || machine.lease_covering(address.bits()).is_some()
         };
-        if let Some(address) = address.filter(|address| link.is_none() && !is_known(address)) {
+        if let Some(address) = address.filter(|address| links.is_none() && !is_known(address)) {
             link_at(address)?;
         }
-        Ok(Self { address, by, link, only_prefixes })
+        Ok(Self { address, by, links, relayed_under, only_prefixes })
     }
 
     /// Selects all leases of a client on its link.
@@ -71,24 +100,26 @@ impl Selection {
         Self {
             address: None,
             by: Some(By::Duid(binding.duid.as_bytes().to_vec())),
-            link: Some(binding.link),
+            links: Some([binding.link].into()),
+            relayed_under: None,
             ..*self
         }
     }
 
-    /// The most selective key that all selected leases share.
+    /// The client or relay identifier that all selected leases share.
     pub(super) fn key(&self) -> Option<Key<'_>> {
         match &self.by {
             Some(By::Duid(duid)) => Some(Key::Duid(duid)),
             Some(By::RelayId(id)) => Some(Key::RelayOption(RELAY_ID, id)),
             Some(By::RemoteId(id)) => Some(Key::RelayOption(REMOTE_ID, id)),
-            Some(By::Address(_)) | None => self.link.map(Key::Link),
+            Some(By::Address(_)) | None => None,
         }
     }
 
     pub(super) fn matches(&self, lease: &Lease) -> bool {
         (!self.only_prefixes || lease.binding.kind == IaKind::Pd)
-            && self.link.is_none_or(|link| link == lease.binding.link)
+            && (self.links.as_ref().is_none_or(|links| links.contains(&lease.binding.link))
+                || self.relayed_under.is_some_and(|address| link_address_of(lease) == Some(address)))
             && self.address.is_none_or(|address| lease.prefix.contains(address))
             && self.key().is_none_or(|key| keys_of(lease).any(|other| other == key))
     }
