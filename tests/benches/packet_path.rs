@@ -194,6 +194,7 @@ fn handle(engine: &mut Engine, bytes: &[u8], sink: &mut Sink) {
         source_port: 546,
         destination: Ipv6Addr::new(0xff02, 0, 0, 0, 0, 0, 1, 2),
         interface_index: 1,
+        link_layer: None,
     };
     engine.handle(NOW, &packet, sink);
 }

@@ -11,6 +11,7 @@ pub mod clock;
 mod handler;
 mod interface_table;
 pub mod interfaces;
+pub(crate) mod link_layer;
 pub mod neighbours;
 pub(crate) mod outbox;
 pub mod packet_loop;

@@ -12,6 +12,7 @@ use std::num::NonZeroU32;
 use std::sync::{Arc, mpsc as std_mpsc};
 use std::time::Duration;
 
+use leasehold_frontend_core::codec::wire::msg;
 use leasehold_frontend_core::engine::budget::{StoreReachability, SurvivalBudget};
 use leasehold_frontend_core::engine::leases::Notification;
 use leasehold_frontend_core::engine::{
@@ -34,6 +35,7 @@ use super::shed::ShedReporter;
 use super::status_socket::LatestBudget;
 use super::survival_log::SurvivalLog;
 use crate::io::clock::{ClockPair, PAUSE_SUSPECTED_AFTER, wall_time};
+use crate::io::link_layer::LinkLayerResolver;
 use crate::io::{
     InterfaceTable, Outbox, PacketCounts, PacketHandler, PacketStats, Received, ReplyPath, SendLimit,
 };
@@ -80,6 +82,8 @@ pub(super) struct Parts {
     pub(super) engine: Engine,
     pub(super) interfaces: Vec<FrontendInterface>,
     pub(super) table: Arc<InterfaceTable>,
+    /// `None` if there are no directly attached clients.
+    pub(super) link_layers: Option<LinkLayerResolver>,
     pub(super) stats: Arc<PacketStats>,
     pub(super) from_session: mpsc::Receiver<FromSession>,
     /// `None` if leasequery is disabled.
@@ -377,13 +381,22 @@ impl PacketHandler for EngineHandler {
             return;
         }
         self.begin_round(now);
-        let datagram = Packet {
+        let mut datagram = Packet {
             bytes: packet.bytes,
             source: *packet.source.ip(),
             source_port: packet.source.port(),
             destination: packet.destination,
             interface_index: packet.interface_index,
+            link_layer: None,
         };
+        if let Some(resolver) = &mut self.parts.link_layers
+            && packet.destination.is_multicast()
+            && packet.bytes.first() != Some(&msg::RELAY_FORWARD)
+            && self.parts.engine.needs_link_layer()
+        {
+            let Some(resolved) = resolver.resolve(now, datagram) else { return };
+            datagram = resolved;
+        }
         self.parts.engine.handle(now, &datagram, &mut Sink(out));
         let relayed = self.parts.engine.counters().relayed;
         if relayed != self.relayed {
@@ -402,6 +415,9 @@ impl PacketHandler for EngineHandler {
         self.begin_round(now);
         self.refresh_interfaces();
         self.handle_requests(now);
+        for message in self.parts.link_layers.iter_mut().flat_map(|resolver| resolver.take_ready(now)) {
+            self.parts.engine.handle(now, &message.packet(), &mut Sink(out));
+        }
         self.receive_from_store(now, out);
         self.parts.engine.tick(now, &mut Sink(out));
         if let Some(queries) = &mut self.parts.queries {
@@ -431,8 +447,8 @@ impl PacketHandler for EngineHandler {
             return Some(LocalTime::ZERO);
         }
         let engine = self.parts.engine.next_deadline().map(|due| due.max(self.last_tick + TICK_INTERVAL_MIN));
-        let own = self.report_due.min(self.scan_due);
-        Some(engine.map_or(own, |due| due.min(own)))
+        let delayed = self.parts.link_layers.as_ref().and_then(LinkLayerResolver::next_deadline);
+        [self.report_due, self.scan_due].into_iter().chain(engine).chain(delayed).min()
     }
 }
 

@@ -43,6 +43,7 @@ use leasehold_proto_grpc::tls::{Security, endpoint};
 use tokio::sync::watch;
 
 use crate::io::interfaces::SCAN_PERIOD;
+use crate::io::link_layer::LinkLayerResolver;
 use crate::io::neighbours::NeighboursMax;
 use crate::io::{
     InterfaceConfig, InterfaceMonitor, PacketLoop, PacketStats, ServerSocket, SocketConfig, Waker,
@@ -87,6 +88,9 @@ impl FrontendProcess {
         });
         let monitor = InterfaceMonitor::start(Arc::clone(&socket), interfaces.collect(), waker.clone())?;
         let table = monitor.table();
+        let has_clients = config.interfaces.iter().any(|interface| interface.link.is_some());
+        let link_layers =
+            has_clients.then(LinkLayerResolver::open).transpose().map_err(StartError::Neighbours)?;
         let (status_listener, status_file) = match &config.status_socket {
             None => (None, None),
             Some(path) => status_socket::open(path).map(|(listener, file)| (Some(listener), Some(file)))?,
@@ -122,6 +126,7 @@ impl FrontendProcess {
             interfaces: config.interfaces.clone(),
             table: Arc::clone(&table),
             stats: Arc::clone(&stats),
+            link_layers,
             from_session,
             queries,
             requests: requests_rx,

@@ -66,7 +66,7 @@ impl Arrival {
 
     fn packet<'b>(&self, bytes: &'b [u8]) -> Packet<'b> {
         let Self { source, source_port, destination, interface_index } = *self;
-        Packet { bytes, source, source_port, destination, interface_index }
+        Packet { bytes, source, source_port, destination, interface_index, link_layer: None }
     }
 }
 

@@ -28,6 +28,8 @@ pub(super) struct Datagram {
     pub(super) interface: usize,
     pub(super) source: (Ipv6Addr, u16),
     pub(super) destination: Ipv6Addr,
+    /// The source address of the frame.
+    pub(super) link_layer: Option<[u8; 6]>,
     pub(super) payload: Vec<u8>,
 }
 
@@ -40,7 +42,12 @@ pub(super) enum CaptureEvent {
     End(Option<String>),
 }
 
-fn datagram(packet: &SlicedPacket<'_>, at: Duration, interface: usize) -> Option<CaptureEvent> {
+fn datagram(
+    packet: &SlicedPacket<'_>,
+    at: Duration,
+    interface: usize,
+    link_layer: Option<[u8; 6]>,
+) -> Option<CaptureEvent> {
     let Some(NetSlice::Ipv6(ip)) = &packet.net else { return None };
     let is_dhcp = |ports: [u16; 2]| ports.contains(&SERVER_PORT);
     let Some(TransportSlice::Udp(udp)) = &packet.transport else {
@@ -56,6 +63,7 @@ fn datagram(packet: &SlicedPacket<'_>, at: Duration, interface: usize) -> Option
             interface,
             source,
             destination,
+            link_layer,
             payload: udp.payload().to_vec(),
         })
     })
@@ -88,9 +96,18 @@ pub(super) fn read(path: &Path, mut handle: impl FnMut(CaptureEvent) -> bool) ->
                 ));
             }
         };
+        let link_layer = match kind {
+            DataLink::ETHERNET | DataLink::LINUX_SLL => data.get(6..),
+            DataLink::LINUX_SLL2 => data.get(12..),
+            _ => None,
+        };
+        let link_layer = link_layer.and_then(<[u8]>::first_chunk).copied();
         let truncated =
             (packet.is_none() && data.len() < original_len as usize).then_some(CaptureEvent::Missed(1));
-        Ok(packet.and_then(|packet| datagram(&packet, at, 0)).or(truncated).is_none_or(&mut handle))
+        Ok(packet
+            .and_then(|packet| datagram(&packet, at, 0, link_layer))
+            .or(truncated)
+            .is_none_or(&mut handle))
     };
     // An interrupted capture leaves a truncated file, whose complete packets are still usable.
     let mut broken = None;
@@ -203,11 +220,11 @@ pub(super) fn listen(socket: &Socket, interface: usize, started: Instant, sender
         let is_copy = message.address.is_some_and(|from| {
             from.hatype() == libc::ARPHRD_LOOPBACK && from.pkttype() == libc::PACKET_OUTGOING
         });
-        let len = message.bytes;
+        let (len, link_layer) = (message.bytes, message.address.and_then(|from| from.addr()));
         let event = SlicedPacket::from_ip(&buffer[..len])
             .ok()
             .filter(|_| !is_copy)
-            .and_then(|packet| datagram(&packet, started.elapsed(), interface));
+            .and_then(|packet| datagram(&packet, started.elapsed(), interface, link_layer));
         if missed
             .map(|missed| CaptureEvent::Missed(missed.into()))
             .into_iter()

@@ -234,8 +234,17 @@ impl Shadow {
         let ((source, source_port), destination) = (datagram.source, datagram.destination);
         let interface_index = u32::try_from(datagram.interface + 1).unwrap_or(0);
         let event;
-        (twin_response, event) =
-            self.twin.handle(&Packet { bytes, source, source_port, destination, interface_index }, *client);
+        (twin_response, event) = self.twin.handle(
+            &Packet {
+                bytes,
+                source,
+                source_port,
+                destination,
+                interface_index,
+                link_layer: datagram.link_layer,
+            },
+            *client,
+        );
         let response = twin_response
             .as_deref()
             .and_then(|response| ServerMessage::decode(pairs::innermost(response)?.0).ok());

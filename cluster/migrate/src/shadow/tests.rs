@@ -45,6 +45,7 @@ fn differences(live: &str, ours: &str, from: u8) -> Vec<String> {
                 source_port: 546,
                 destination: server,
                 interface_index: 1,
+                link_layer: None,
             };
             at += Duration::from_millis(10);
             live.twin.advance_to(at);
@@ -53,6 +54,7 @@ fn differences(live: &str, ours: &str, from: u8) -> Vec<String> {
             for (payload, source, destination) in captured.into_iter().filter(|_| kind >= from) {
                 payload.map(|payload| {
                     shadow.handle(CaptureEvent::Datagram(Datagram {
+                        link_layer: None,
                         at,
                         interface: 0,
                         source: (source, 547),

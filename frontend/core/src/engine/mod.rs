@@ -88,6 +88,14 @@ impl Engine {
         self.local.set_interfaces(interfaces);
     }
 
+    /// Whether a host, class or trace may depend on [`Packet::link_layer`]. If not, the shell can skip the lookup.
+    #[must_use]
+    pub fn needs_link_layer(&self) -> bool {
+        self.leases.fixed().hosts().is_some_and(|hosts| !hosts.is_empty())
+            || self.local.has_link_layer_class
+            || self.trace.is_enabled()
+    }
+
     /// Answers, holds or discards a datagram, and counts the outcome.
     pub fn handle(&mut self, now: LocalTime, packet: &Packet<'_>, replies: &mut dyn ReplySink) {
         let origin_discards = self.counters.origin_discards();

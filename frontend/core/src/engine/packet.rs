@@ -32,6 +32,8 @@ pub struct Packet<'a> {
     pub destination: Ipv6Addr,
     /// The receiving interface.
     pub interface_index: u32,
+    /// The sender's MAC address, if known. Ignored for relayed messages.
+    pub link_layer: Option<[u8; 6]>,
 }
 
 /// The addressing of a reply.

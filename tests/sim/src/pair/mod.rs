@@ -280,8 +280,14 @@ impl Pair {
         if front.deaf || front.paused {
             return;
         }
-        let packet =
-            Packet { bytes, source, source_port: 546, destination: ALL_SERVERS, interface_index: INTERFACE };
+        let packet = Packet {
+            bytes,
+            source,
+            source_port: 546,
+            destination: ALL_SERVERS,
+            interface_index: INTERFACE,
+            link_layer: None,
+        };
         front.engine.begin_batch(now);
         front.engine.handle(now, &packet, &mut front.sink);
         self.finish_round(name);

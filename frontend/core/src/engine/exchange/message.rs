@@ -14,6 +14,14 @@ pub(super) struct Sender<'a, 'm> {
     pub(super) packet: &'a Packet<'a>,
 }
 
+impl Sender<'_, '_> {
+    /// The hardware type and MAC address of a directly attached client.
+    pub(super) fn direct_link_layer(&self) -> Option<[u8; 8]> {
+        let [a, b, c, d, e, f] = self.packet.link_layer.filter(|_| self.relay.is_none())?;
+        Some([0, 1, a, b, c, d, e, f])
+    }
+}
+
 /// Addresses or prefixes of one IA. Few clients have more than two, and a larger inline capacity would be copied with
 /// every message.
 pub(super) type Prefixes = SmallVec<[Prefix; 2]>;

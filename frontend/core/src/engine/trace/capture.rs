@@ -65,7 +65,7 @@ pub(super) fn event(filters: &[TraceFilter], packet: &Packet<'_>) -> Option<v1::
     Some(event)
 }
 
-fn client_ids<'a>(packet: &Packet<'a>, decoded: Option<&Decoded<'a>>) -> ClientIds<'a> {
+fn client_ids<'a>(packet: &'a Packet<'a>, decoded: Option<&Decoded<'a>>) -> ClientIds<'a> {
     let Some(decoded) = decoded else {
         let innermost = peek(packet.bytes).innermost_relay.and_then(RelayHeader::read);
         let address = innermost.map_or(packet.source, |header| header.peer_address);
@@ -74,7 +74,10 @@ fn client_ids<'a>(packet: &Packet<'a>, decoded: Option<&Decoded<'a>>) -> ClientI
     let chain = decoded.relay.as_ref();
     ClientIds {
         duid: decoded.message.client_id,
-        link_layer: chain.and_then(RelayChain::client_link_layer).and_then(|o| o.get(HARDWARE_TYPE_LEN..)),
+        link_layer: match chain {
+            Some(chain) => chain.client_link_layer().and_then(|option| option.get(HARDWARE_TYPE_LEN..)),
+            None => packet.link_layer.as_ref().map(|address| &address[..]),
+        },
         address: chain.map_or(packet.source, |chain| chain.innermost().header.peer_address),
     }
 }

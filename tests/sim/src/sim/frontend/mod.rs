@@ -309,6 +309,7 @@ impl World {
                     source_port: SERVER_PORT,
                     destination: datagram.destination,
                     interface_index: datagram.interface_index,
+                    link_layer: None,
                 };
                 front.engine.handle(now, &packet, &mut front.sink);
             }

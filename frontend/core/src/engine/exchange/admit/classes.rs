@@ -162,7 +162,8 @@ pub(crate) fn preference_of(network: &Network, classes: &[usize]) -> Option<u8> 
     classes.iter().find_map(|at| network.classes[*at].preference)
 }
 
-fn passes(test: &ClientTest, Sender { message, relay, packet }: Sender<'_, '_>) -> bool {
+fn passes(test: &ClientTest, sender: Sender<'_, '_>) -> bool {
+    let Sender { message, relay, packet } = sender;
     let matches = |field: &[u8]| test.values.binary_search_by(|value| value.as_slice().cmp(field)).is_ok();
     let levels = relay.map(RelayChain::levels).unwrap_or_default();
     let innermost = |field: for<'l> fn(&RelayLevel<'l>) -> Option<&'l [u8]>| {
@@ -178,7 +179,10 @@ fn passes(test: &ClientTest, Sender { message, relay, packet }: Sender<'_, '_>) 
         }),
         ClientField::UserClass => message.has_user_class(matches),
         ClientField::Architecture => message.architectures().iter().any(|kind| matches(kind)),
-        ClientField::LinkLayer => relay.and_then(RelayChain::client_link_layer).is_some_and(matches),
+        ClientField::LinkLayer => {
+            relay.and_then(RelayChain::client_link_layer).is_some_and(matches)
+                || sender.direct_link_layer().is_some_and(|direct| matches(&direct))
+        }
         ClientField::Relay => {
             let inner = levels.split_last().map(|(_, outer)| outer).unwrap_or_default();
             relay.is_some() && matches(&packet.source.octets())

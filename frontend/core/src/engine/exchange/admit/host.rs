@@ -45,7 +45,11 @@ pub(crate) fn find(
     }
     let from_address =
         link_layer_in_address(relay.map_or(packet.source, RelayChain::client_address).octets());
-    Ok(hosts.find(key, &[&from_address, &link_layer_in_duid(duid)], iaids).cloned())
+    // The other sources still count, because wireless bridges and ND proxies substitute their own address.
+    let direct = sender.direct_link_layer();
+    Ok(hosts
+        .find(key, &[direct.as_slice().as_flattened(), &from_address, &link_layer_in_duid(duid)], iaids)
+        .cloned())
 }
 
 /// Identifies one of a client's interfaces: by the modified EUI-64 of its MAC address, or else by the last 64 bits of

@@ -5,6 +5,7 @@ use super::topology::Topology;
 use crate::engine::packet::Interface;
 use leasehold_proto::network::Network;
 use leasehold_proto::types::FrontendId;
+use leasehold_proto::v1::ClientField;
 use std::sync::Arc;
 
 /// This machine's interfaces and the indexed configuration.
@@ -15,6 +16,8 @@ pub(crate) struct LocalNetwork {
     topology: Option<Topology>,
     /// The link that each interface serves, by kernel index.
     served: Vec<(u32, LinkAt)>,
+    /// Whether any class tests the link-layer address.
+    pub(crate) has_link_layer_class: bool,
 }
 
 impl LocalNetwork {
@@ -24,6 +27,11 @@ impl LocalNetwork {
     }
 
     pub(crate) fn set_network(&mut self, network: Arc<Network>, frontend: &FrontendId) {
+        self.has_link_layer_class = network
+            .classes
+            .iter()
+            .flat_map(|class| &class.tests)
+            .any(|test| test.field == ClientField::LinkLayer);
         self.topology = Some(Topology::new(network, frontend));
         self.pair_interfaces();
     }

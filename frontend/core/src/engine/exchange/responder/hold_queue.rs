@@ -110,6 +110,7 @@ impl HeldMessage {
             source_port: self.origin.source_port,
             destination: self.origin.destination,
             interface_index: self.origin.interface_index,
+            link_layer: self.origin.link_layer,
         }
     }
 }
@@ -120,6 +121,7 @@ struct Origin {
     source_port: u16,
     destination: Ipv6Addr,
     interface_index: u32,
+    link_layer: Option<[u8; 6]>,
 }
 
 #[derive(Debug)]
@@ -205,6 +207,7 @@ impl HoldQueue {
             source_port: packet.source_port,
             destination: packet.destination,
             interface_index: packet.interface_index,
+            link_layer: packet.link_layer,
         };
         let index = self.index(self.tail);
         if index == self.slots.len() {
@@ -344,6 +347,7 @@ mod tests {
             source_port: 546,
             destination: Ipv6Addr::UNSPECIFIED,
             interface_index: 1,
+            link_layer: None,
         }
     }
 

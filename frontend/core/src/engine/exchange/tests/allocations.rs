@@ -39,7 +39,7 @@ fn allocations(fx: &mut Fixture, bytes: &[u8]) -> u64 {
         msg::RELAY_FORWARD => (ip("2001:db8:ff::1"), 547, ip("2001:db8:ff::2"), 3),
         _ => (ip("fe80::c"), 546, ip("ff02::1:2"), 1),
     };
-    let packet = Packet { bytes, source, source_port, destination, interface_index };
+    let packet = Packet { bytes, source, source_port, destination, interface_index, link_layer: None };
     let mut sink = CountingSink { buffer: Vec::with_capacity(1500), answers: 0 };
     let counted = allocation_counter::measure(|| {
         fx.engine.begin_batch(fx.now);

@@ -267,6 +267,7 @@ fn fo_909_clocks_and_indexes_near_maximum_do_not_wrap() {
                 source_port: 546,
                 destination: ip("ff02::1:2"),
                 interface_index: u32::MAX,
+                link_layer: None,
             };
             engine.begin_batch(now);
             engine.handle(now, &packet, &mut sink);

@@ -409,8 +409,14 @@ impl Fixture {
         destination: &str,
         bytes: &[u8],
     ) -> Option<Response> {
-        let packet =
-            Packet { bytes, source: ip(source), source_port, destination: ip(destination), interface_index };
+        let packet = Packet {
+            bytes,
+            source: ip(source),
+            source_port,
+            destination: ip(destination),
+            interface_index,
+            link_layer: None,
+        };
         let mut sink = Sink::default();
         self.engine.begin_batch(self.now);
         self.engine.handle(self.now, &packet, &mut sink);

@@ -55,6 +55,7 @@ fn no_answer_without_configuration() {
         source_port: 546,
         destination: super::fixture::ip("ff02::1:2"),
         interface_index: 1,
+        link_layer: None,
     };
     let mut sink = super::fixture::Sink::default();
     engine.handle(leasehold_proto::time::LocalTime::ZERO, &packet, &mut sink);
