@@ -75,7 +75,7 @@ impl Run {
         let packets = Arc::new(PacketStats::default());
         let packet_loop = PacketLoop {
             socket: Arc::new(ServerSocket::open(&socket_config)?),
-            interfaces: Arc::new(InterfaceTable::new(Vec::new())?),
+            interfaces: Arc::new(InterfaceTable::default()),
             waker: waker.clone(),
             stats: Arc::clone(&packets),
             // Process responses in arrival order.

@@ -10,8 +10,8 @@ use leasehold_proto_grpc::tls::SecurityConfig;
 
 use super::frontend::FrontendFile;
 use super::lints::{
-    check_certificates, check_duplicate_addresses, check_locations, check_node_count, check_relays,
-    check_secrets,
+    check_certificates, check_duplicate_addresses, check_locations, check_node_count, check_reachable,
+    check_relays, check_secrets,
 };
 use super::store::StoreFile;
 
@@ -129,6 +129,7 @@ fn lint(source: &Source, config: &AnyConfig) {
             check_secrets(&mut root, store);
         }
         if let AnyConfig::Frontend(frontend) = config {
+            check_reachable(&mut root, frontend);
             check_relays(&mut root, frontend);
         }
         for key in ["frontend", "admin"] {

@@ -7,20 +7,17 @@ use leasehold_config::address::peer_address;
 use leasehold_config::parser::{Located, Problems, Source, Table, parse};
 use leasehold_config::security::{name, read_security, security_text};
 use leasehold_config::{ConfigErrors, SOCKET_PATH_MAX};
+use leasehold_frontend::io::InterfaceName;
+use leasehold_frontend::io::socket::SERVER_PORT;
 use leasehold_frontend::leasequery::LeasequeryConfig;
 use leasehold_frontend::process::{FrontendInterface, Overload};
+use leasehold_frontend_core::engine::Interface;
 use leasehold_proto::types::FrontendId;
 use leasehold_proto_grpc::tls::{SecurityConfig, TlsFiles};
 use serde::Serialize;
 
 use super::leasequery::{self, LeasequeryText};
 use super::monitoring::{LogConfig, MetricsConfig, read_log, read_metrics};
-
-/// RFC 9915 §7.2. Other ports are only useful for tests, since clients and relays always use this one.
-const SERVER_PORT: u16 = 547;
-
-/// Longest name of a network interface, in bytes: `IFNAMSIZ` without the final zero.
-const INTERFACE_NAME_MAX: usize = 15;
 
 /// The receive buffer must hold a batch of ordinary datagrams and fit the kernel's counter.
 const RECEIVE_BUFFER_LEN_MIN: u64 = 64 << 10;
@@ -119,8 +116,14 @@ fn read<'d>(mut root: Table<'d>, problems: &'d Problems<'d>) -> Option<FrontendF
     }
     let port = frontend.number("listen_port", 1, u64::from(u16::MAX));
     let address = frontend.parsed("listen_address", |text| {
-        text.parse::<Ipv6Addr>()
-            .map_err(|_| format!("`{text}` is not an IPv6 address; omit the key to listen on all addresses"))
+        let reason = match text.parse::<Ipv6Addr>() {
+            Ok(address) if address.is_multicast() || address.is_unicast_link_local() => {
+                "is multicast or link-local"
+            }
+            Ok(address) if address.to_ipv4_mapped().is_none() => return Ok(address),
+            _ => "is not an IPv6 address",
+        };
+        Err(format!("`{text}` {reason}; omit the key to listen on all addresses"))
     });
     let lock_file = frontend.parsed("lock_file", |text| match text {
         "" => Err("must not be empty; specify a path or omit the key".to_owned()),
@@ -203,13 +206,13 @@ fn read_interfaces(root: &mut Table<'_>) -> Vec<FrontendInterface> {
     let mut out: Vec<FrontendInterface> = Vec::new();
     for mut table in root.tables("interface") {
         let interface = table.required("name", "specify the interface name shown by `ip link`", |text| {
-            let is_valid = (1..=INTERFACE_NAME_MAX).contains(&text.len())
-                && !text.contains(|c: char| c == '/' || c.is_whitespace() || c.is_control());
-            let message = "is not a valid interface name: expected 1 to 15 bytes, without `/` or whitespace";
-            if is_valid { Ok(text.to_owned()) } else { Err(format!("`{text}` {message}")) }
+            text.parse::<InterfaceName>().map(|_| text.to_owned())
         });
         let has_link = table.has("link");
         let link = table.parsed("link", |text| {
+            if text == Interface::ANY_LINK {
+                return Ok(text.to_owned());
+            }
             FrontendId::new(text).map(|name| name.as_str().to_owned()).map_err(|error| error.to_string())
         });
         let relays = table.bool("relays").is_some_and(|relays| relays.value);

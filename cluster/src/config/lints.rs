@@ -9,9 +9,12 @@ use std::io::ErrorKind;
 use std::net::IpAddr;
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use leasehold_config::address::is_loopback;
 use leasehold_config::parser::Table;
+use leasehold_frontend::io::InterfaceName;
+use leasehold_frontend::io::socket::SERVER_PORT;
 use leasehold_proto_grpc::identity::Role;
-use leasehold_proto_grpc::tls::{Material, TlsError, TlsFiles};
+use leasehold_proto_grpc::tls::{Material, SecurityConfig, TlsError, TlsFiles};
 use leasehold_store::history::LinesConfig;
 
 use super::frontend::FrontendFile;
@@ -40,11 +43,17 @@ pub(super) fn check_node_count(table: &Table<'_>, store: &StoreFile) {
     }
 }
 
-/// Warns about `~` in the data directory and about wildcard node addresses.
+/// Warns about `~` in the data directory and about unreachable node addresses.
 pub(super) fn check_locations(table: &Table<'_>, store: &StoreFile) {
     if store.process.data_dir.iter().any(|part| part == "~") {
         let message = "`~` is not expanded; use the full path of the home directory";
         table.warning(table.offset("data"), "data", message);
+    }
+    let (listen, own) = (store.process.listen, &store.process.advertise);
+    if listen.ip().is_loopback() && !is_loopback(own) || !own.ends_with(&format!(":{}", listen.port())) {
+        let message =
+            format!("{listen} does not accept connections to this node's address {own}; correct one of them");
+        table.warning(table.offset("listen"), "listen", message);
     }
     for node in &store.process.nodes {
         let host = node.address.rsplit_once(':').map_or("", |(host, _)| host.trim_matches(['[', ']']));
@@ -76,6 +85,37 @@ pub(super) fn check_duplicate_addresses(table: &mut Table<'_>) {
         if !listed.insert(address.value.clone()) {
             let message = format!("`{}` is listed twice; did you mean a different node?", address.value);
             table.warning(address.at, "store", message);
+        }
+    }
+}
+
+/// Warns about a listen address or interfaces on which no message can arrive.
+pub(super) fn check_reachable(root: &mut Table<'_>, frontend: &FrontendFile) {
+    let is_test = frontend.security == SecurityConfig::InsecureLoopback && frontend.listen.ip().is_loopback();
+    if let Some(table) = root.table("frontend").filter(|_| !is_test) {
+        for (key, is_wrong, reason) in [
+            ("listen_port", frontend.listen.port() != SERVER_PORT, "clients and relays send to port 547"),
+            ("listen_address", frontend.listen.ip().is_loopback(), "other machines cannot reach ::1"),
+        ] {
+            if is_wrong {
+                table.warning(table.offset(key), key, format!("{reason}; omit this key except in tests"));
+            }
+        }
+    }
+    let existing: BTreeSet<_> =
+        nix::ifaddrs::getifaddrs().into_iter().flatten().map(|found| found.interface_name).collect();
+    for (table, interface) in root.tables("interface").iter().zip(&frontend.interfaces) {
+        let Ok(name) = interface.name.parse::<InterfaceName>() else { continue };
+        if !existing.iter().any(|found| name.matches(found)) {
+            let message =
+                format!("`{}` matches no interface on this machine yet; see `ip link`", interface.name);
+            table.warning(table.offset("name"), "name", message);
+        } else if interface.name == "lo" && !interface.relays {
+            table.warning(
+                table.offset("name"),
+                "name",
+                "`lo` has no clients; use the interface on their link",
+            );
         }
     }
 }

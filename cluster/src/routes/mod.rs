@@ -3,6 +3,7 @@
 //!
 //! It queries only the store. Routes stay unchanged while the store is unreachable.
 
+mod attached;
 mod kernel;
 mod lines;
 mod table;
@@ -19,11 +20,13 @@ use leasehold_common::exit::{ExitKind, Failure};
 use leasehold_common::format::Output;
 use leasehold_common::{output, runtime};
 use leasehold_config::parse_prefix_or_address;
+use leasehold_frontend_core::engine::Interface;
 use leasehold_proto::types::Prefix;
 use leasehold_proto::v1::watch_leases_request::From;
 use leasehold_proto::v1::{HeldLease, LeaseSelection, Revision, ShowNetworkRequest};
 use leasehold_proto_grpc::feed::{Feed, FeedError, Watch};
 
+use attached::{Attachment, Candidates, has_wildcard};
 use kernel::Kernel;
 use lines::lines;
 use table::{RouteTable, Router};
@@ -41,9 +44,11 @@ const SELECTION: LeaseSelection = LeaseSelection { by: None, link_address: Vec::
 pub(crate) struct RoutesCommand {
     /// Interface of this router and the link it is attached to (repeatable).
     ///
-    /// Prefixes delegated on that link are routed directly to the clients through the interface.
+    /// Prefixes delegated on that link are routed directly to the clients through the interface. NAME can be a
+    /// pattern and LINK can be `*`, as in `vlan*=*`. Each link then uses the interface with an address in its first
+    /// prefix.
     #[arg(long, value_name = "NAME=LINK", value_parser = parse_interface)]
-    interface: Vec<(String, String)>,
+    interface: Vec<Attachment>,
     /// With --interface, also route the prefixes of other links through their relays.
     #[arg(long, requires = "interface")]
     upstream: bool,
@@ -80,14 +85,11 @@ pub(crate) struct RoutesCommand {
     store: StoreArguments,
 }
 
-fn parse_interface(text: &str) -> Result<(String, String), String> {
-    let is_valid_name = |name: &str| {
-        (1..=15).contains(&name.len())
-            && name.bytes().all(|b| b.is_ascii_alphanumeric() || b"-_.@".contains(&b))
-    };
-    let pair = text.split_once('=').filter(|(name, link)| is_valid_name(name) && !link.is_empty());
-    pair.map(|(name, link)| (link.to_owned(), name.to_owned()))
-        .ok_or_else(|| "expected an interface and its link, such as eth1=lan".to_owned())
+fn parse_interface(text: &str) -> Result<Attachment, String> {
+    let is_plain = |name: &str| name.bytes().all(|b| b.is_ascii_alphanumeric() || b"-_.@*?[]!".contains(&b));
+    let pair = text.split_once('=').filter(|(name, link)| is_plain(name) && !link.is_empty());
+    let (name, link) = pair.ok_or("expected an interface and its link, such as eth1=lan")?;
+    Ok((link.to_owned(), name.parse()?))
 }
 
 fn parse_revision(text: &str) -> Result<Revision, String> {
@@ -102,8 +104,10 @@ fn parse_revision(text: &str) -> Result<Revision, String> {
 pub(crate) fn run(command: &RoutesCommand) -> Result<(), Failure> {
     let access = command.store.access()?;
     command.store.print_context();
+    let exact = command.interface.iter().filter(|argument| !has_wildcard(argument));
     let router = Router {
-        interfaces: command.interface.iter().cloned().collect(),
+        interfaces: exact.map(|(link, name)| (link.clone(), name.as_str().to_owned())).collect(),
+        candidates: Candidates::read(&command.interface),
         relays: command.relay.clone(),
         is_upstream: command.upstream || command.interface.is_empty(),
     };
@@ -143,6 +147,7 @@ impl<'c> Follower<'c> {
 
     fn links_without_leases(&self, leases: &[HeldLease]) -> BTreeSet<&'c str> {
         let mut links = self.links();
+        links.remove(Interface::ANY_LINK);
         for lease in leases {
             links.remove(lease.link.as_str());
         }
@@ -154,7 +159,15 @@ impl<'c> Follower<'c> {
             self.command.after.map(|after| self.feed.watch(&SELECTION, Some(From::After(after))));
         // With `--after`, only the consumer knows the earlier routes.
         let mut has_snapshot = false;
+        let mut scanned_at = Instant::now();
         loop {
+            if scanned_at.elapsed() >= RECONCILE_INTERVAL {
+                scanned_at = Instant::now();
+                let candidates = Candidates::read(&self.command.interface);
+                if candidates != self.table.router.candidates {
+                    (self.table.router.candidates, watch) = (candidates, None);
+                }
+            }
             let is_snapshot = watch.is_none();
             let next = match &mut watch {
                 Some(watch) => {

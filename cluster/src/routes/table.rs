@@ -8,6 +8,8 @@ use leasehold_proto::types::Prefix;
 use leasehold_proto::v1::HeldLease;
 use serde::Serialize;
 
+use super::attached::Candidates;
+
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 pub(super) struct Hop {
     pub(super) via: Ipv6Addr,
@@ -23,6 +25,8 @@ pub(super) type Change = (Prefix, Option<Hop>);
 pub(super) struct Router {
     /// The interface of each attached link, by link name.
     pub(super) interfaces: BTreeMap<String, String>,
+    /// The interfaces that other links may be attached to.
+    pub(super) candidates: Candidates,
     /// If not empty, only clients behind these relays get routes.
     pub(super) relays: Vec<Prefix>,
     /// Whether clients of other links are routed to their relays.
@@ -46,7 +50,7 @@ impl Router {
         if !self.relays.is_empty() && !relay_addresses.clone().any(is_listed) {
             return None;
         }
-        match self.interfaces.get(&lease.link) {
+        match self.interfaces.get(&lease.link).or_else(|| self.candidates.interface_of(lease)) {
             Some(interface) => Some(Hop {
                 via: address(&lease.relay.as_ref()?.peer_address)?,
                 interface: Some(interface.clone()),
@@ -70,7 +74,7 @@ struct Aggregate {
 
 #[derive(Debug, Default)]
 pub(super) struct RouteTable {
-    router: Router,
+    pub(super) router: Router,
     /// The aggregate prefix length, or the pool's if that is longer. `None` disables aggregation.
     aggregate_bits: Option<u8>,
     /// The next hop and enclosing aggregate of each delegated prefix.

@@ -1,21 +1,20 @@
 //! Shared state of the configured interfaces, written by the interface monitor and read by the packet thread and
 //! heartbeats.
 //!
-//! Every configured interface has a fixed slot, even if it does not exist yet. Reading an index or counting a
-//! datagram takes no lock. The generation is incremented after every change of index, state or membership, so readers
-//! can cache those.
+//! The monitor replaces the whole list after each scan, and increments the generation if anything but a counter has
+//! changed. Readers cache the list, so handling a datagram takes no lock.
 
 use std::net::Ipv6Addr;
 use std::num::NonZeroU32;
-use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU32, AtomicU64, Ordering};
-use std::sync::{Mutex, PoisonError};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
 
-use super::socket::{ALL_RELAYS_AND_SERVERS, ALL_SERVERS, SocketError};
+use super::socket::{ALL_RELAYS_AND_SERVERS, ALL_SERVERS};
 
 /// One interface of the node's configuration.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct InterfaceConfig {
-    /// The name shown by `ip link`. The interface need not exist yet.
+    /// The name shown by `ip link`, or a pattern. The interface need not exist yet.
     pub name: String,
     /// Clients are on its link: join ff02::1:2 there (SV-101).
     pub clients: bool,
@@ -34,25 +33,29 @@ impl InterfaceConfig {
 
 /// Whether an interface can serve.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[repr(u8)]
 pub enum InterfaceState {
     /// No interface has this name.
-    Absent = 0,
+    Absent,
     /// Administratively down.
-    Down = 1,
+    Down,
     /// Up, but with no carrier or with its lower layer down.
-    NoCarrier = 2,
+    NoCarrier,
     /// A running client interface that cannot send answers, because its link-local address is missing, tentative or a
     /// duplicate.
-    NoLinkLocal = 3,
-    Up = 4,
+    NoLinkLocal,
+    Up,
 }
 
 /// An interface's status for heartbeats. Datagrams are counted since process start, and errors since the interface
 /// was created.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct InterfaceHealth {
+    /// The settings, with the interface's own name. A pattern remains only if it matches nothing.
     pub config: InterfaceConfig,
+    /// The position of the matching entry in the configuration.
+    pub entry: usize,
+    /// The interface's addresses when it was last up.
+    pub addresses: Vec<Ipv6Addr>,
     /// `None` if the interface does not exist.
     pub index: Option<NonZeroU32>,
     pub state: InterfaceState,
@@ -75,162 +78,69 @@ impl InterfaceHealth {
     }
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct InterfaceTable {
-    slots: Box<[Slot]>,
+    slots: Mutex<Arc<[Slot]>>,
     generation: AtomicU64,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Slot {
-    pub(super) config: InterfaceConfig,
-    /// 0 while the interface is absent.
-    index: AtomicU32,
-    state: AtomicU8,
-    joined: AtomicBool,
-    problem: Mutex<Option<String>>,
-    pub(super) datagrams_received: AtomicU64,
-    errors_received: AtomicU64,
-    errors_sent: AtomicU64,
-}
-
-/// The result of scanning one interface.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct ScanResult {
-    pub(super) index: Option<NonZeroU32>,
-    pub(super) state: InterfaceState,
-    pub(super) joined: bool,
-    pub(super) problem: Option<String>,
-    pub(super) errors_received: u64,
-    pub(super) errors_sent: u64,
+    pub(super) health: InterfaceHealth,
+    /// Carried over from scan to scan.
+    pub(super) datagrams_received: Arc<AtomicU64>,
+    /// The number of consecutive scans that did not find the interface.
+    pub(super) absent_scans: u32,
 }
 
 impl InterfaceTable {
-    /// Creates a table with all interfaces absent. Fails if a name is invalid or duplicated.
-    pub fn new(interfaces: Vec<InterfaceConfig>) -> Result<Self, SocketError> {
-        for (position, interface) in interfaces.iter().enumerate() {
-            let name = &interface.name;
-            let well_formed =
-                (1..=15).contains(&name.len()) && !name.contains(|c: char| c == '/' || c.is_whitespace());
-            if !well_formed || name == "." || name == ".." {
-                return Err(SocketError::BadInterfaceName { name: name.clone() });
-            }
-            if interfaces[..position].iter().any(|earlier| earlier.name == *name) {
-                return Err(SocketError::DuplicateInterface { name: name.clone() });
-            }
-        }
-        let slots = interfaces.into_iter().map(Slot::new).collect();
-        Ok(Self { slots, generation: AtomicU64::new(0) })
-    }
-
-    /// Incremented whenever an index, state or membership changes.
+    /// Incremented whenever an index, address, state or membership changes.
     #[must_use]
     pub fn generation(&self) -> u64 {
         self.generation.load(Ordering::Acquire)
     }
 
-    /// All interfaces with the index of those that exist, in the order of configuration.
-    pub fn all(&self) -> impl Iterator<Item = (Option<NonZeroU32>, &InterfaceConfig)> {
-        self.slots.iter().map(|slot| (slot.index(), &slot.config))
-    }
-
-    /// The health of all interfaces, in the order of configuration. Takes locks: not for the packet path.
+    /// The health of all interfaces, in the order of configuration. Takes a lock: not for the packet path.
     #[must_use]
     pub fn health(&self) -> Vec<InterfaceHealth> {
-        self.slots.iter().map(Slot::health).collect()
+        let health = |slot: &Slot| InterfaceHealth {
+            datagrams_received: slot.datagrams_received.load(Ordering::Relaxed),
+            ..slot.health.clone()
+        };
+        self.slots().iter().map(health).collect()
     }
 
-    pub(super) fn slots(&self) -> &[Slot] {
-        &self.slots
+    pub(super) fn slots(&self) -> Arc<[Slot]> {
+        Arc::clone(&self.slots.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
-    /// Records what a scan found. Returns whether index, state, membership or problem have changed.
-    pub(super) fn record(&self, slot: &Slot, result: ScanResult) -> bool {
-        let index = result.index.map_or(0, NonZeroU32::get);
-        let changed = [
-            slot.index.swap(index, Ordering::AcqRel) != index,
-            slot.state.swap(result.state as u8, Ordering::AcqRel) != result.state as u8,
-            slot.joined.swap(result.joined, Ordering::AcqRel) != result.joined,
-        ];
-        slot.errors_received.store(result.errors_received, Ordering::Relaxed);
-        slot.errors_sent.store(result.errors_sent, Ordering::Relaxed);
-        let mut problem = slot.problem.lock().unwrap_or_else(PoisonError::into_inner);
-        let problem_changed = *problem != result.problem;
-        *problem = result.problem;
-        drop(problem);
-        if changed.contains(&true) {
-            self.generation.fetch_add(1, Ordering::AcqRel);
-        }
-        problem_changed || changed.contains(&true)
+    pub(super) fn replace(&self, slots: Arc<[Slot]>, changed: bool) {
+        *self.slots.lock().unwrap_or_else(PoisonError::into_inner) = slots;
+        self.generation.fetch_add(changed.into(), Ordering::AcqRel);
     }
 }
 
-impl Slot {
-    fn new(config: InterfaceConfig) -> Self {
-        Self {
-            config,
-            index: AtomicU32::new(0),
-            state: AtomicU8::new(InterfaceState::Absent as u8),
-            joined: AtomicBool::new(false),
-            problem: Mutex::new(None),
-            datagrams_received: AtomicU64::new(0),
-            errors_received: AtomicU64::new(0),
-            errors_sent: AtomicU64::new(0),
-        }
-    }
-
-    pub(super) fn index(&self) -> Option<NonZeroU32> {
-        NonZeroU32::new(self.index.load(Ordering::Acquire))
-    }
-
-    fn health(&self) -> InterfaceHealth {
-        InterfaceHealth {
-            config: self.config.clone(),
-            index: self.index(),
-            state: match self.state.load(Ordering::Acquire) {
-                1 => InterfaceState::Down,
-                2 => InterfaceState::NoCarrier,
-                3 => InterfaceState::NoLinkLocal,
-                4 => InterfaceState::Up,
-                _ => InterfaceState::Absent,
-            },
-            joined: self.joined.load(Ordering::Acquire),
-            problem: self.problem.lock().unwrap_or_else(PoisonError::into_inner).clone(),
-            datagrams_received: self.datagrams_received.load(Ordering::Relaxed),
-            errors_received: self.errors_received.load(Ordering::Relaxed),
-            errors_sent: self.errors_sent.load(Ordering::Relaxed),
-        }
-    }
-}
-
-/// A thread-local cache that maps interface indexes to slots without touching shared memory.
+/// A thread-local copy of the table, for lookups by interface index.
+#[derive(Default)]
 pub(super) struct SlotFinder {
     generation: Option<u64>,
     /// Sorted by index.
-    slots: Vec<(u32, usize)>,
+    slots: Vec<Slot>,
 }
 
 impl SlotFinder {
-    pub(super) fn new() -> Self {
-        Self { generation: None, slots: Vec::new() }
-    }
-
-    /// Rebuilds the cache if the table has changed.
+    /// Rebuilds the copy if the table has changed.
     pub(super) fn refresh(&mut self, table: &InterfaceTable) {
         let generation = table.generation();
-        if self.generation == Some(generation) {
-            return;
+        if self.generation.replace(generation) != Some(generation) {
+            self.slots = table.slots().to_vec();
+            self.slots.sort_unstable_by_key(|slot| slot.health.index);
         }
-        self.generation = Some(generation);
-        self.slots.clear();
-        let slots = table.slots().iter().enumerate();
-        self.slots.extend(slots.filter_map(|(position, slot)| Some((slot.index()?.get(), position))));
-        self.slots.sort_unstable();
     }
 
     /// The slot of an interface, if it is a configured one.
-    pub(super) fn find<'t>(&self, table: &'t InterfaceTable, interface_index: u32) -> Option<&'t Slot> {
-        let found = self.slots.binary_search_by_key(&interface_index, |(index, _)| *index).ok()?;
-        table.slots().get(self.slots[found].1)
+    pub(super) fn find(&self, interface_index: u32) -> Option<&Slot> {
+        let index = Some(NonZeroU32::new(interface_index)?);
+        self.slots.get(self.slots.binary_search_by_key(&index, |slot| slot.health.index).ok()?)
     }
 }

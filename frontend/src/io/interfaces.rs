@@ -17,7 +17,8 @@ use std::time::Duration;
 
 use nix::net::if_::{InterfaceFlags, if_nametoindex};
 
-use super::interface_table::{InterfaceConfig, InterfaceState, InterfaceTable, ScanResult};
+use super::interface_name::InterfaceName;
+use super::interface_table::{InterfaceConfig, InterfaceHealth, InterfaceState, InterfaceTable, Slot};
 use super::socket::{ALL_RELAYS_AND_SERVERS, ALL_SERVERS, ServerSocket, SocketError};
 use super::waker::Waker;
 
@@ -25,21 +26,26 @@ use super::waker::Waker;
 /// under a millisecond.
 pub const SCAN_PERIOD: Duration = Duration::from_millis(200);
 
+/// How many scans a deleted interface stays listed for if only a pattern matched it. This gives the store time to move
+/// its link to the partner.
+const ABSENT_SCANS_MAX: u32 = 300;
+
 /// The interface monitor. Call [`InterfaceMonitor::scan`] periodically, or spawn it as a thread.
 #[derive(Debug)]
 pub struct InterfaceMonitor {
     socket: Arc<ServerSocket>,
     table: Arc<InterfaceTable>,
     waker: Waker,
-    /// The index on which each slot's groups were last joined, in the order of the table.
-    joined_on: Vec<Option<NonZeroU32>>,
+    entries: Vec<InterfaceConfig>,
+    /// The parsed name of each entry.
+    names: Vec<InterfaceName>,
 }
 
 impl InterfaceMonitor {
     /// Creates the monitor and scans once, so that existing interfaces are joined on return. Missing interfaces and
     /// failed joins are recorded in the table and retried.
     ///
-    /// Fails if a name is invalid or duplicated, or if multicast is required but the socket is bound to one address.
+    /// Fails if a name is invalid, or if multicast is required but the socket is bound to one address.
     pub fn start(
         socket: Arc<ServerSocket>,
         interfaces: Vec<InterfaceConfig>,
@@ -51,9 +57,8 @@ impl InterfaceMonitor {
         {
             return Err(SocketError::MulticastNeedsAnyAddress { interface: multicast.name.clone(), local });
         }
-        let joined_on = vec![None; interfaces.len()];
-        let table = Arc::new(InterfaceTable::new(interfaces)?);
-        let mut monitor = Self { socket, table, waker, joined_on };
+        let names = parse_names(&interfaces)?;
+        let mut monitor = Self { socket, table: Arc::default(), waker, entries: interfaces, names };
         monitor.scan();
         Ok(monitor)
     }
@@ -67,64 +72,75 @@ impl InterfaceMonitor {
     /// system calls but never blocks on the network.
     pub fn scan(&mut self) -> bool {
         let view = KernelView::read();
-        let mut changed = false;
-        for (slot, joined_on) in self.table.slots().iter().zip(&mut self.joined_on) {
-            let config = &slot.config;
-            let index = if_nametoindex(config.name.as_str()).ok().and_then(NonZeroU32::new);
-            if *joined_on != index
-                && let Some(old) = joined_on.take()
-            {
-                // Memberships on a removed interface stay attached to the socket and count towards its limit.
-                groups(config).for_each(|group| self.socket.leave(&group, old.get()));
-            }
-            let membership = match index {
-                None => Ok(()),
-                Some(index) => join_all(&self.socket, config, index, joined_on, view.memberships.as_ref()),
-            };
-            let state = view.state(config, index);
-            let (errors_received, errors_sent) = view.errors.get(&config.name).copied().unwrap_or_default();
-            let problem = match (&membership, state) {
-                (Err(error), _) => Some(error.to_string()),
-                (Ok(()), InterfaceState::Absent) => Some(
-                    "no such interface (see `ip link`); it will be used as soon as it appears".to_owned(),
-                ),
-                (Ok(()), InterfaceState::Down) => {
-                    Some(format!("it is down; run `ip link set dev {} up`", config.name))
-                }
-                (Ok(()), InterfaceState::NoCarrier) => {
-                    Some("no carrier; check the cable and the switch port".to_owned())
-                }
-                (Ok(()), InterfaceState::NoLinkLocal) => Some(format!(
-                    "no usable link-local address (missing, duplicate or tentative); see `ip -6 address \
-                     show dev {}`",
-                    config.name
-                )),
-                (Ok(()), InterfaceState::Up) => None,
-            };
-            let joined = index.is_some() && membership.is_ok();
-            if self.table.record(
-                slot,
-                ScanResult { index, state, joined, problem: problem.clone(), errors_received, errors_sent },
-            ) {
+        let previous = self.table.slots();
+        let previous: BTreeMap<&str, &Slot> =
+            previous.iter().map(|slot| (slot.health.config.name.as_str(), slot)).collect();
+        let recent =
+            previous.iter().filter(|(_, slot)| slot.absent_scans < ABSENT_SCANS_MAX).map(|(name, _)| *name);
+        let selected =
+            expand(&self.entries, &self.names, view.flags.keys().map(String::as_str).chain(recent));
+        let mut changed = selected.len() != previous.len();
+        let mut slots = Vec::new();
+        for (entry, config) in selected {
+            let old = previous.get(config.name.as_str()).copied();
+            let slot = self.scan_one(&view, entry, config, old);
+            let (old, new) = (old.map(|old| &old.health), &slot.health);
+            if old.is_none_or(|old| {
+                (old.index, old.state, &old.problem) != (new.index, new.state, &new.problem)
+            }) {
                 changed = true;
-                match problem {
-                    Some(problem) => {
-                        // Log reference: An interface in the node file is unavailable. Bring it up or correct
-                        // its name. The frontend detects automatically when the interface comes back.
-                        tracing::warn!(
-                            event = "interface_down",
-                            "interface {} is unavailable: {problem}",
-                            config.name
-                        );
-                    }
-                    None => tracing::info!(event = "interface_up", "interface {} is up", config.name),
-                }
+                log_state(new);
             }
+            changed |= old.is_some_and(|old| old.addresses != new.addresses);
+            slots.push(slot);
         }
+        self.table.replace(slots.into(), changed);
         if changed {
             self.waker.wake();
         }
         changed
+    }
+
+    fn scan_one(&self, view: &KernelView, entry: usize, config: InterfaceConfig, old: Option<&Slot>) -> Slot {
+        let index = index_of(&config.name);
+        if let Some(stale) = old.and_then(|old| old.health.index).filter(|old| Some(*old) != index) {
+            // Memberships on a removed interface stay attached to the socket and count towards its limit.
+            groups(&config).for_each(|group| self.socket.leave(&group, stale.get()));
+        }
+        let was_joined = old.is_some_and(|old| old.health.joined && old.health.index == index);
+        let membership =
+            index.map(|index| join_all(&self.socket, &config, index, was_joined, view.memberships.as_ref()));
+        let joined = membership == Some(Ok(()));
+        let state = view.state(&config, index);
+        let problem = membership
+            .and_then(Result::err)
+            .map(|error| error.to_string())
+            .or_else(|| problem(state, &config.name));
+        // An interface loses its addresses when it goes down, but its link must still be reported.
+        let addresses = match old {
+            Some(old) if state != InterfaceState::Up => old.health.addresses.clone(),
+            _ => view.addresses.get(&config.name).cloned().unwrap_or_default(),
+        };
+        let (errors_received, errors_sent) = view.errors.get(&config.name).copied().unwrap_or_default();
+        Slot {
+            health: InterfaceHealth {
+                config,
+                entry,
+                addresses,
+                index,
+                state,
+                joined,
+                problem,
+                datagrams_received: 0,
+                errors_received,
+                errors_sent,
+            },
+            datagrams_received: old.map(|old| Arc::clone(&old.datagrams_received)).unwrap_or_default(),
+            absent_scans: match index {
+                Some(_) => 0,
+                None => old.map_or(ABSENT_SCANS_MAX, |old| old.absent_scans.saturating_add(1)),
+            },
+        }
     }
 
     /// Spawns a thread that scans every `period` until the handle is dropped.
@@ -162,17 +178,88 @@ impl Drop for InterfaceMonitorThread {
     }
 }
 
-/// Inspects an interface from outside the frontend process. Returns its state and the required groups that no process
-/// has joined (`None` if memberships cannot be read).
-#[must_use]
-pub fn inspect(config: &InterfaceConfig) -> (InterfaceState, Option<Vec<Ipv6Addr>>) {
+/// An interface as seen from outside the frontend process.
+#[derive(Debug)]
+pub struct Inspection {
+    pub name: String,
+    pub state: InterfaceState,
+    /// The required groups that no process has joined. `None` if memberships cannot be read.
+    pub missing: Option<Vec<Ipv6Addr>>,
+}
+
+/// Inspects the interfaces that these entries select. Fails if a name is invalid.
+pub fn inspect(entries: &[InterfaceConfig]) -> Result<Vec<Inspection>, SocketError> {
     let view = KernelView::read();
-    let index = if_nametoindex(config.name.as_str()).ok().and_then(NonZeroU32::new);
-    let missing = view.memberships.as_ref().map(|joined| {
-        let is_joined = |group: &Ipv6Addr| index.is_some_and(|index| joined.contains(&(index.get(), *group)));
-        groups(config).filter(|group| !is_joined(group)).collect()
-    });
-    (view.state(config, index), missing)
+    let inspect = |(_, config): (usize, InterfaceConfig)| {
+        let index = index_of(&config.name);
+        let missing = view.memberships.as_ref().map(|joined| {
+            let is_joined =
+                |group: &Ipv6Addr| index.is_some_and(|index| joined.contains(&(index.get(), *group)));
+            groups(&config).filter(|group| !is_joined(group)).collect()
+        });
+        Inspection { state: view.state(&config, index), name: config.name, missing }
+    };
+    Ok(expand(entries, &parse_names(entries)?, view.flags.keys().map(String::as_str))
+        .into_iter()
+        .map(inspect)
+        .collect())
+}
+
+fn parse_names(entries: &[InterfaceConfig]) -> Result<Vec<InterfaceName>, SocketError> {
+    entries.iter().map(|entry| entry.name.parse().map_err(SocketError::BadInterfaceName)).collect()
+}
+
+/// Pairs each interface with the position of its entry: the one with its exact name, or else the first matching
+/// pattern. An entry that matches nothing is listed as it is, so that it is reported as absent.
+fn expand<'n>(
+    entries: &[InterfaceConfig],
+    names: &'n [InterfaceName],
+    existing: impl Iterator<Item = &'n str>,
+) -> Vec<(usize, InterfaceConfig)> {
+    let existing: BTreeSet<&str> = existing.collect();
+    let mut taken: BTreeSet<&str> = names.iter().map(InterfaceName::as_str).collect();
+    let mut selected = Vec::new();
+    for (entry, (config, name)) in entries.iter().zip(names).enumerate() {
+        let matching = || existing.iter().filter(|found| name.matches(found));
+        if name.is_pattern() && matching().next().is_some() {
+            let own = matching().filter(|found| taken.insert(found));
+            selected
+                .extend(own.map(|found| (entry, InterfaceConfig { name: (*found).to_owned(), ..*config })));
+        } else {
+            selected.push((entry, config.clone()));
+        }
+    }
+    selected
+}
+
+fn index_of(name: &str) -> Option<NonZeroU32> {
+    if_nametoindex(name).ok().and_then(NonZeroU32::new)
+}
+
+fn problem(state: InterfaceState, name: &str) -> Option<String> {
+    Some(match state {
+        InterfaceState::Absent => {
+            "no such interface (see `ip link`); it will be used as soon as it appears".to_owned()
+        }
+        InterfaceState::Down => format!("it is down; run `ip link set dev {name} up`"),
+        InterfaceState::NoCarrier => "no carrier; check the cable and the switch port".to_owned(),
+        InterfaceState::NoLinkLocal => format!(
+            "no usable link-local address (missing, duplicate or tentative); see `ip -6 address show dev \
+             {name}`"
+        ),
+        InterfaceState::Up => return None,
+    })
+}
+
+fn log_state(InterfaceHealth { config, problem, .. }: &InterfaceHealth) {
+    match problem {
+        Some(problem) => {
+            // Log reference: An interface in the node file is unavailable. Bring it up or correct
+            // its name. The frontend detects automatically when the interface comes back.
+            tracing::warn!(event = "interface_down", "interface {} is unavailable: {problem}", config.name);
+        }
+        None => tracing::info!(event = "interface_up", "interface {} is up", config.name),
+    }
 }
 
 fn groups(config: &InterfaceConfig) -> impl Iterator<Item = Ipv6Addr> + use<> {
@@ -185,29 +272,28 @@ fn join_all(
     socket: &ServerSocket,
     config: &InterfaceConfig,
     index: NonZeroU32,
-    joined_on: &mut Option<NonZeroU32>,
+    was_joined: bool,
     listed: Option<&BTreeSet<(u32, Ipv6Addr)>>,
 ) -> Result<(), SocketError> {
     for group in groups(config) {
         let is_member = listed.is_none_or(|listed| listed.contains(&(index.get(), group)));
-        if *joined_on == Some(index) && is_member {
+        if was_joined && is_member {
             continue;
         }
         // If the kernel has dropped a membership, the socket must leave the group first. Otherwise joining fails with
         // "already a member".
         socket.leave(&group, index.get());
         if let Err(errno) = socket.join(&group, index.get()) {
-            *joined_on = None;
             return Err(SocketError::Join { interface: config.name.clone(), group, errno });
         }
     }
-    *joined_on = Some(index);
     Ok(())
 }
 
 /// A snapshot of the kernel's interface state. Unreadable parts are empty.
 struct KernelView {
     flags: BTreeMap<String, InterfaceFlags>,
+    addresses: BTreeMap<String, Vec<Ipv6Addr>>,
     /// Errors and drops, received and sent, by interface.
     errors: BTreeMap<String, (u64, u64)>,
     /// Interfaces with a usable link-local address.
@@ -218,13 +304,24 @@ struct KernelView {
 
 impl KernelView {
     fn read() -> Self {
-        let addresses = nix::ifaddrs::getifaddrs().into_iter().flatten();
+        let (mut flags, mut addresses) = (BTreeMap::new(), BTreeMap::<_, Vec<_>>::new());
+        // IPv4 addresses can have labels such as `eth0:1`, which a pattern must not mistake for interfaces.
+        for found in nix::ifaddrs::getifaddrs()
+            .into_iter()
+            .flatten()
+            .filter(|found| !found.interface_name.contains(':'))
+        {
+            let address = found.address.and_then(|address| Some(address.as_sockaddr_in6()?.ip()));
+            addresses.entry(found.interface_name.clone()).or_default().extend(address);
+            flags.insert(found.interface_name, found.flags);
+        }
         let errors = std::fs::read_to_string("/proc/thread-self/net/dev").unwrap_or_default();
         let memberships = std::fs::read_to_string("/proc/thread-self/net/igmp6").ok();
         let link_local = std::fs::read_to_string("/proc/thread-self/net/if_inet6").unwrap_or_default();
         Self {
             link_local: link_local.lines().filter_map(parse_link_local_line).collect(),
-            flags: addresses.map(|address| (address.interface_name, address.flags)).collect(),
+            flags,
+            addresses,
             errors: errors.lines().filter_map(parse_device_line).collect(),
             memberships: memberships.map(|text| text.lines().filter_map(parse_membership_line).collect()),
         }
@@ -232,7 +329,7 @@ impl KernelView {
 
     fn state(&self, config: &InterfaceConfig, index: Option<NonZeroU32>) -> InterfaceState {
         let Some(index) = index else { return InterfaceState::Absent };
-        match self.flags.get(&config.name) {
+        match self.flags.get(config.name.split(':').next().unwrap_or_default()) {
             // The interface appeared between the two queries. The next scan will pick it up.
             None => InterfaceState::Down,
             Some(flags) if !flags.contains(InterfaceFlags::IFF_UP) => InterfaceState::Down,

@@ -9,6 +9,7 @@
 
 pub mod clock;
 mod handler;
+mod interface_name;
 mod interface_table;
 pub mod interfaces;
 pub(crate) mod link_layer;
@@ -29,6 +30,7 @@ mod waker;
 mod tests;
 
 pub use handler::PacketHandler;
+pub use interface_name::InterfaceName;
 pub use interface_table::{InterfaceConfig, InterfaceHealth, InterfaceState, InterfaceTable};
 pub use interfaces::{InterfaceMonitor, InterfaceMonitorThread};
 pub use outbox::{Outbox, ReplyPath};

@@ -69,7 +69,7 @@ impl<'a> Receiver<'a> {
             interfaces,
             stats,
             batch: RecvBatch::new(),
-            finder: SlotFinder::new(),
+            finder: SlotFinder::default(),
             queue: overload_queue.map(|(key, bounds)| OverloadQueue::new(key, bounds)),
             consecutive_errors: 0,
             kernel_drops: 0,
@@ -93,7 +93,7 @@ impl<'a> Receiver<'a> {
         let Some(queue) = self.queue.as_mut().filter(|queue| received == BATCH_LEN || !queue.is_empty())
         else {
             let mut handled = 0;
-            filter_batch(self.interfaces, stats, &self.finder, &self.batch, |packet| {
+            filter_batch(stats, &self.finder, &self.batch, |packet| {
                 handled += 1;
                 let replies = round.out.len();
                 handler.handle(now, packet, &mut round.out);
@@ -102,14 +102,14 @@ impl<'a> Receiver<'a> {
             add(&stats.datagrams_handled, handled);
             return Ok(received == BATCH_LEN);
         };
-        enqueue(self.interfaces, stats, &self.finder, &self.batch, queue);
+        enqueue(stats, &self.finder, &self.batch, queue);
         for _ in 1..BATCHES_PER_ROUND_MAX {
             if received < BATCH_LEN {
                 break;
             }
             received = self.receive()?;
             if let Some(queue) = &mut self.queue {
-                enqueue(self.interfaces, stats, &self.finder, &self.batch, queue);
+                enqueue(stats, &self.finder, &self.batch, queue);
             }
         }
         self.handle_queued(handler, round);
@@ -173,16 +173,10 @@ fn arrival_time(now: LocalTime, packet: &Received<'_>) -> LocalTime {
     LocalTime::ZERO + now.saturating_since(LocalTime::ZERO).saturating_sub(packet.age)
 }
 
-fn enqueue(
-    interfaces: &InterfaceTable,
-    stats: &PacketStats,
-    finder: &SlotFinder,
-    batch: &RecvBatch,
-    queue: &mut OverloadQueue<Envelope>,
-) {
+fn enqueue(stats: &PacketStats, finder: &SlotFinder, batch: &RecvBatch, queue: &mut OverloadQueue<Envelope>) {
     let now = clock::now();
     let mut queued = 0;
-    filter_batch(interfaces, stats, finder, batch, |packet| {
+    filter_batch(stats, finder, batch, |packet| {
         queued += 1;
         let Received { bytes, source, destination, interface_index, .. } = *packet;
         let arrival = Arrival { bytes, sender: *source.ip(), interface_index };
@@ -197,7 +191,6 @@ fn enqueue(
 
 /// Calls `deliver` for each acceptable datagram in the batch, and counts the others by reason.
 fn filter_batch(
-    interfaces: &InterfaceTable,
     stats: &PacketStats,
     finder: &SlotFinder,
     batch: &RecvBatch,
@@ -209,9 +202,9 @@ fn filter_batch(
             without_info += 1;
             continue;
         };
-        let slot = finder.find(interfaces, packet.interface_index);
+        let slot = finder.find(packet.interface_index);
         let multicast = packet.destination.is_multicast();
-        if multicast && !slot.is_some_and(|slot| slot.config.accepts_group(&packet.destination)) {
+        if multicast && !slot.is_some_and(|slot| slot.health.config.accepts_group(&packet.destination)) {
             not_joined += 1;
             continue;
         }

@@ -82,10 +82,8 @@ pub enum SocketError {
          {local} receives only unicast; listen on [::], or remove those settings from the interface"
     )]
     MulticastNeedsAnyAddress { interface: String, local: SocketAddrV6 },
-    #[error("invalid interface name {name:?}: expected 1 to 15 bytes without '/' or whitespace")]
-    BadInterfaceName { name: String },
-    #[error("interface {name} is listed twice; merge the two entries")]
-    DuplicateInterface { name: String },
+    #[error("{0}")]
+    BadInterfaceName(String),
     #[error("cannot join {group} on interface {interface}: {errno}; {}", join_remedy(*errno))]
     Join { interface: String, group: Ipv6Addr, errno: Errno },
     /// Any other failed system call.

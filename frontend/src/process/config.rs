@@ -1,12 +1,16 @@
 //! Settings for a frontend process, validated at startup.
 
 use std::net::SocketAddrV6;
+use std::num::NonZeroU32;
 use std::path::PathBuf;
 
-use leasehold_proto::types::FrontendId;
+use leasehold_frontend_core::engine::Interface;
+use leasehold_proto::network::Network;
+use leasehold_proto::types::{FrontendId, Prefix};
 use leasehold_proto_grpc::tls::Security;
 use serde::Serialize;
 
+use crate::io::InterfaceHealth;
 use crate::io::socket::RECEIVE_BUFFER_LEN;
 use crate::leasequery::LeasequeryConfig;
 
@@ -80,11 +84,32 @@ impl Default for Overload {
 /// An interface to serve. Serialises as in the node file.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct FrontendInterface {
-    /// The name shown by `ip link`. The interface need not exist yet.
+    /// The name shown by `ip link`, or a pattern. The interface need not exist yet.
     pub name: String,
-    /// The name of the directly attached link. If set, the frontend joins ff02::1:2 (SV-101).
+    /// The name of the directly attached link, or [`Interface::ANY_LINK`]. If set, the frontend joins ff02::1:2 (SV-101).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub link: Option<String>,
     /// Whether relays may send multicast to servers there. If so, the frontend joins ff05::1:3 (SV-101).
     pub relays: bool,
+}
+
+impl FrontendInterface {
+    /// Applies this entry to an interface that it matches.
+    pub(super) fn apply(&self, found: InterfaceHealth, network: Option<&Network>) -> Interface {
+        let mut link = self.link.clone();
+        if let Some(network) = network.filter(|_| link.as_deref() == Some(Interface::ANY_LINK)) {
+            let attached = found
+                .addresses
+                .iter()
+                .find_map(|address| network.link_at(Prefix::address(address.to_bits())));
+            // An interface that serves neither a link nor relays keeps the wildcard, and is reported as unserved.
+            link = attached.map(|link| link.name.clone()).or(link.filter(|_| !self.relays));
+        }
+        Interface {
+            index: found.index.map_or(0, NonZeroU32::get),
+            name: found.config.name,
+            link,
+            relays: self.relays,
+        }
+    }
 }

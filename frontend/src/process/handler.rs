@@ -8,16 +8,13 @@
 //! barely delays packets. If the store falls behind, the connection is dropped, and the engine resends its
 //! unacknowledged batches later.
 
-use std::num::NonZeroU32;
 use std::sync::{Arc, mpsc as std_mpsc};
 use std::time::Duration;
 
 use leasehold_frontend_core::codec::wire::msg;
 use leasehold_frontend_core::engine::budget::{StoreReachability, SurvivalBudget};
 use leasehold_frontend_core::engine::leases::Notification;
-use leasehold_frontend_core::engine::{
-    Counters, Engine, EngineStatus, Interface, Packet, ReplySink, ReplyTo,
-};
+use leasehold_frontend_core::engine::{Counters, Engine, EngineStatus, Packet, ReplySink, ReplyTo};
 use leasehold_proto::session::{FromStore, ToStore};
 use leasehold_proto::time::LocalTime;
 use leasehold_proto::v1::ProcessInfo;
@@ -203,17 +200,11 @@ impl EngineHandler {
             return;
         }
         self.generation = Some(generation);
-        let configured = &self.parts.interfaces;
-        let interfaces = self.parts.table.all().map(|(index, found)| {
-            let interface = configured.iter().find(|i| i.name == found.name);
-            Interface {
-                index: index.map_or(0, NonZeroU32::get),
-                name: found.name.clone(),
-                link: interface.and_then(|i| i.link.clone()),
-                relays: interface.is_some_and(|i| i.relays),
-            }
-        });
-        self.parts.engine.set_interfaces(interfaces.collect());
+        let network = self.parts.engine.network().map(AsRef::as_ref);
+        let found = self.parts.table.health().into_iter();
+        let interfaces =
+            found.map(|found| self.parts.interfaces[found.entry].apply(found, network)).collect();
+        self.parts.engine.set_interfaces(interfaces);
         // Report at once, so that the next heartbeat carries the change.
         self.report_due = LocalTime::ZERO;
     }
@@ -264,6 +255,11 @@ impl EngineHandler {
                     self.reporter.log_notifications(&self.parts.engine, now);
                     self.clock_jumps +=
                         u64::from(self.parts.engine.notifications().contains(&Notification::ClocksStalled));
+                    if self.parts.engine.notifications().contains(&Notification::Network) {
+                        // An interface's link can depend on the links' prefixes.
+                        self.generation = None;
+                        self.refresh_interfaces();
+                    }
                     if self.parts.engine.notifications().contains(&Notification::SessionOver) {
                         self.disconnect(now);
                     }
@@ -319,7 +315,7 @@ impl EngineHandler {
         let found = self.parts.table.health();
         let relays = self.relays.list(now, &found);
         let open = self.parts.engine.interfaces_open_to_clients();
-        let mut health = interface_reports(found, &self.parts.interfaces, &open);
+        let mut health = interface_reports(found, self.parts.engine.interfaces(), &open);
         health.extend(unserved_link_reports(&self.parts.engine.interfaces_without_link()));
         self.parts.engine.report_health(health, relays);
         let counts = self.parts.stats.counts();
@@ -406,7 +402,7 @@ impl PacketHandler for EngineHandler {
                 self.report_due = LocalTime::ZERO;
                 let network = self.parts.engine.network().map(AsRef::as_ref);
                 let (source, index) = (datagram.source, packet.interface_index);
-                self.relay_log.log_if_unlisted(source, index, &self.parts.interfaces, network);
+                self.relay_log.log_if_unlisted(source, index, self.parts.engine.interfaces(), network);
             }
         }
     }

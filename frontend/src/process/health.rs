@@ -7,9 +7,8 @@ use std::time::Duration;
 use leasehold_proto::session::InterfaceHealth as ReportedHealth;
 use leasehold_proto::time::LocalTime;
 
-use super::config::FrontendInterface;
 use crate::io::{InterfaceHealth, InterfaceState};
-use leasehold_frontend_core::engine::UnservedInterface;
+use leasehold_frontend_core::engine::{Interface, UnservedInterface};
 
 /// Maximum relays tracked, because source addresses can be spoofed. This is one more than the store accepts, so that
 /// it recognises a full list as incomplete and does not treat missing relays as unseen.
@@ -21,7 +20,7 @@ const RELAY_TIMEOUT: Duration = Duration::from_secs(60);
 /// Converts interface health to its heartbeat form, in configuration order.
 pub(super) fn interface_reports(
     interfaces: Vec<InterfaceHealth>,
-    configured: &[FrontendInterface],
+    configured: &[Interface],
     open_to_clients: &[String],
 ) -> Vec<ReportedHealth> {
     let link_of = |name: &str| configured.iter().find(|i| i.name == name).and_then(|i| i.link.clone());
@@ -127,6 +126,8 @@ mod tests {
     fn fo_206_carrier_loss_removes_relays() {
         let interface = |state| InterfaceHealth {
             config: InterfaceConfig { name: "up0".into(), clients: false, site: true },
+            entry: 0,
+            addresses: Vec::new(),
             index: NonZeroU32::new(2),
             state,
             joined: true,

@@ -7,8 +7,7 @@ use std::net::Ipv6Addr;
 use leasehold_proto::network::Network;
 use nix::net::if_::if_indextoname;
 
-use super::config::FrontendInterface;
-use leasehold_frontend_core::engine::{IgnoreReason, IgnoredRelay, RelayRefusal};
+use leasehold_frontend_core::engine::{IgnoreReason, IgnoredRelay, Interface, RelayRefusal};
 
 /// Maximum relays logged for unlisted interfaces.
 const LOGGED_MAX: usize = 64;
@@ -36,7 +35,7 @@ impl RelayLog {
         &mut self,
         relay: Ipv6Addr,
         interface_index: u32,
-        listed: &[FrontendInterface],
+        listed: &[Interface],
         network: Option<&Network>,
     ) {
         let has_relay_list = network.is_some_and(|network| !network.relays.is_empty());

@@ -33,7 +33,7 @@ pub(super) fn run(command: &CannedCommand) -> Result<(), Failure> {
         let config = SocketConfig { local: command.listen, receive_buffer_len: RECEIVE_BUFFER_LEN };
         let packets = PacketLoop {
             socket: Arc::new(ServerSocket::open(&config)?),
-            interfaces: Arc::new(InterfaceTable::new(Vec::new())?),
+            interfaces: Arc::new(InterfaceTable::default()),
             waker: Waker::new()?,
             stats: Arc::default(),
             overload_queue: None,

@@ -137,6 +137,16 @@ pub(super) fn read(path: &Path, mut handle: impl FnMut(CaptureEvent) -> bool) ->
     Ok(())
 }
 
+/// The names of the existing interfaces that match a name or shell-style pattern. Fails if there are none.
+pub(super) fn interfaces_matching(text: &str) -> Result<Vec<String>, String> {
+    let pattern = glob::Pattern::new(text).map_err(|error| format!("invalid pattern `{text}`: {error}"))?;
+    let all =
+        nix::net::if_::if_nameindex().map_err(|error| format!("cannot list the interfaces: {error}"))?;
+    let names = all.iter().map(|found| found.name().to_string_lossy().into_owned());
+    let names: Vec<_> = names.filter(|name| pattern.matches(name)).collect();
+    if names.is_empty() { Err(format!("there is no interface `{text}`")) } else { Ok(names) }
+}
+
 /// Opens a socket that captures both directions on an interface.
 pub(super) fn open(name: &str) -> Result<Socket, String> {
     let index = nix::net::if_::if_nametoindex(name).map_err(|_| format!("there is no interface `{name}`"))?;

@@ -16,6 +16,7 @@ mod twin;
 #[cfg(test)]
 mod tests;
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::mpsc::{self, RecvTimeoutError};
@@ -55,7 +56,8 @@ const LEARNT_MAX: usize = 500_000;
 pub struct ShadowCommand {
     /// Network file to compare with the live server.
     network: PathBuf,
-    /// Capture on this interface of the live server. LINK is the link of its directly attached clients. May be repeated.
+    /// Capture on the interfaces that match this name or pattern. LINK is the link of their directly attached clients.
+    /// May be repeated.
     #[arg(long, value_name = "NAME[=LINK]")]
     interface: Vec<String>,
     /// Read a pcap or pcapng file instead of capturing.
@@ -109,24 +111,32 @@ pub fn run(command: &ShadowCommand) -> Result<(), Failure> {
         .iter()
         .map(|arg| arg.split_once('=').map_or((&arg[..], None), |(name, link)| (name, Some(link))));
     let sources = sources.chain(command.read.as_ref().map(|_| ("capture", command.link.as_deref())));
-    let interface = |(index, (name, link)): (u32, (&str, Option<&str>))| Interface {
-        index,
-        name: name.to_owned(),
-        link: link.map(str::to_owned),
-        relays: true,
-    };
-    let interfaces: Vec<Interface> = (1..).zip(sources).map(interface).collect();
     let links = || network.links.iter().map(|link| link.name.as_str());
-    if let Some(unknown) = interfaces
-        .iter()
-        .filter_map(|interface| interface.link.as_deref())
-        .find(|name| !links().any(|link| link == *name))
+    if let Some(unknown) =
+        sources.clone().filter_map(|(_, link)| link).find(|name| !links().any(|link| link == *name))
     {
         return Err(Failure::usage(format!(
             "there is no link `{unknown}`{}",
             did_you_mean(unknown, links())
         )));
     }
+    let mut selected = BTreeMap::new();
+    for (pattern, link) in sources {
+        let names = if command.read.is_some() {
+            vec![pattern.to_owned()]
+        } else {
+            capture::interfaces_matching(pattern).map_err(Failure::other)?
+        };
+        for name in names {
+            if name == pattern || !selected.contains_key(&name) {
+                selected.insert(name, link.map(str::to_owned));
+            }
+        }
+    }
+    let interfaces: Vec<_> = (1..)
+        .zip(selected)
+        .map(|(index, (name, link))| Interface { index, name, link, relays: true })
+        .collect();
     let mut shadow =
         Shadow::new(network, &hosts.unwrap_or_default(), interfaces.clone()).map_err(config_error)?;
     match &command.read {

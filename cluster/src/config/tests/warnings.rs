@@ -118,7 +118,7 @@ fn sec_05_warns_about_relay_spoofing_and_insecure_loopback() {
     };
     let both = "[[interface]]\nname = \"eth0\"\nlink = \"lan\"\nrelays = true\n";
     let output = warnings(dir.path(), &frontend(both));
-    let output: Vec<&str> = output.lines().collect();
+    let output: Vec<&str> = output.lines().filter(|line| !line.contains("matches no interface")).collect();
     let [open, relays] = output[..] else { panic!("{output:?}") };
     assert!(
         open.starts_with("file.toml:1: warning: insecure_loopback: any user of this machine can impersonate"),
@@ -130,7 +130,25 @@ fn sec_05_warns_about_relay_spoofing_and_insecure_loopback() {
     );
     let separate =
         "[[interface]]\nname = \"eth0\"\nlink = \"lan\"\n[[interface]]\nname = \"eth1\"\nrelays = true\n";
-    assert_eq!(warnings(dir.path(), &frontend(separate)).lines().count(), 1);
+    assert!(!warnings(dir.path(), &frontend(separate)).contains("pose as a relay"));
+}
+
+#[test]
+fn reports_nodes_that_cannot_be_reached() {
+    let dir = tempfile::tempdir().unwrap();
+    let frontend = "insecure_loopback = true\n[frontend]\nname = 'a'\ncluster = 'c'\nstore = ['[::1]:7']\n";
+    let store = "insecure_loopback = true\n[store]\nname = 'a'\ncluster = 'c'\ndata = 'd'\n";
+    for (head, rest, expected) in [
+        (frontend, "listen_port = 546", "send to port 547"),
+        (frontend, "[[interface]]\nname = 'missing*'\nlink = '*'", "matches no interface"),
+        (frontend, "[[interface]]\nname = 'lo'\nlink = 'lan'", "has no clients"),
+        (store, "listen = '[::1]:8'\n[[store.node]]\nname = 'a'\naddress = '[::1]:7'", "store.listen"),
+    ] {
+        assert!(warnings(dir.path(), &format!("{head}{rest}")).contains(expected), "{rest}");
+    }
+    for address in ["ff02::1:2", "fe80::1", "::ffff:192.0.2.1"] {
+        assert!(super::errors(&format!("{frontend}listen_address = '{address}'")).contains("omit the key"));
+    }
 }
 
 #[test]

@@ -1,10 +1,9 @@
 //! Checks a frontend's networking: interfaces, multicast groups, port 547 and the kernel's neighbour table.
 
-use std::net::Ipv6Addr;
-
+use leasehold_frontend::io::interfaces::{Inspection, inspect};
 use leasehold_frontend::io::neighbours::{self, NeighboursMax};
 use leasehold_frontend::io::socket::SERVER_PORT;
-use leasehold_frontend::io::{InterfaceConfig, InterfaceState, interfaces};
+use leasehold_frontend::io::{InterfaceConfig, InterfaceState};
 use leasehold_frontend::process::FrontendInterface;
 
 use crate::config::FrontendFile;
@@ -13,25 +12,14 @@ use crate::doctor::report::{Verdict, finding};
 pub(super) const RESTART: &str =
     "`systemctl restart leasehold-frontend`, but only while the store is reachable";
 
-/// The kernel's view of a configured interface.
-pub(super) struct Interface {
-    name: String,
-    state: InterfaceState,
-    /// Multicast groups that are not joined. `None` if memberships cannot be read.
-    missing: Option<Vec<Ipv6Addr>>,
-}
-
-pub(super) fn gather(configured: &[FrontendInterface]) -> Vec<Interface> {
-    let inspect = |configured: &FrontendInterface| {
-        let config = InterfaceConfig {
-            name: configured.name.clone(),
-            clients: configured.link.is_some(),
-            site: configured.relays,
-        };
-        let (state, missing) = interfaces::inspect(&config);
-        Interface { name: config.name, state, missing }
+pub(super) fn gather(configured: &[FrontendInterface]) -> Vec<Inspection> {
+    let entry = |configured: &FrontendInterface| InterfaceConfig {
+        name: configured.name.clone(),
+        clients: configured.link.is_some(),
+        site: configured.relays,
     };
-    configured.iter().map(inspect).collect()
+    // The names were validated when the file was loaded.
+    inspect(&configured.iter().map(entry).collect::<Vec<_>>()).unwrap_or_default()
 }
 
 pub(super) fn check_port(config: &FrontendFile) -> Option<Verdict> {
@@ -46,8 +34,8 @@ pub(super) fn check_port(config: &FrontendFile) -> Option<Verdict> {
     })
 }
 
-pub(super) fn check_states(interfaces: &[Interface]) -> Vec<Verdict> {
-    let check = |Interface { name, state, .. }: &Interface| match state {
+pub(super) fn check_states(interfaces: &[Inspection]) -> Vec<Verdict> {
+    let check = |Inspection { name, state, .. }: &Inspection| match state {
         InterfaceState::Up => Verdict::Pass(format!("{name} is up")),
         InterfaceState::Absent => finding(
             format!("there is no interface {name}"),
@@ -71,11 +59,11 @@ pub(super) fn check_states(interfaces: &[Interface]) -> Vec<Verdict> {
 }
 
 /// Skipped unless the frontend is known to be running, because the memberships could belong to another process.
-pub(super) fn check_groups(interfaces: &[Interface], is_running: bool) -> Vec<Verdict> {
+pub(super) fn check_groups(interfaces: &[Inspection], is_running: bool) -> Vec<Verdict> {
     if !is_running {
         return vec![Verdict::Unchecked("the frontend does not appear to be running".to_owned())];
     }
-    let check = |Interface { name, state, missing }: &Interface| match missing.as_deref() {
+    let check = |Inspection { name, state, missing }: &Inspection| match missing.as_deref() {
         _ if *state != InterfaceState::Up => Verdict::Unchecked(format!("{name} is not usable")),
         None => Verdict::Unchecked(format!("cannot list the multicast groups of {name}")),
         Some([]) => Verdict::Pass(format!("joined on {name}")),

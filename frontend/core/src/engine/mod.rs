@@ -333,6 +333,12 @@ impl Engine {
         &self.counters
     }
 
+    /// The list last passed to [`Engine::set_interfaces`].
+    #[must_use]
+    pub fn interfaces(&self) -> &[Interface] {
+        self.local.interfaces()
+    }
+
     /// This frontend's name.
     #[must_use]
     pub fn frontend(&self) -> &FrontendId {

@@ -15,6 +15,9 @@ pub struct Interface {
 }
 
 impl Interface {
+    /// The `link` that stands for whichever link contains one of the interface's addresses.
+    pub const ANY_LINK: &str = "*";
+
     #[must_use]
     pub fn is_present(&self) -> bool {
         self.index != 0

@@ -37,6 +37,9 @@ impl UnservedInterface {
         let Self { interface, link, suggestion } = self;
         let remedy = match suggestion {
             Some(suggestion) => format!("did you mean `{suggestion}`?"),
+            None if link == Interface::ANY_LINK => {
+                "add an address from its link's prefix to the interface".to_owned()
+            }
             None => "use the same name in both files".to_owned(),
         };
         format!(
@@ -51,7 +54,7 @@ pub(super) fn unserved(network: &Network, interfaces: &[Interface]) -> Vec<Unser
     let names = || network.links.iter().map(|link| link.name.as_str());
     let check = |interface: &Interface| {
         let link = interface.link.clone().filter(|link| names().all(|name| name != link))?;
-        let suggestion = nearest(&link, names()).map(str::to_owned);
+        let suggestion = nearest(&link, names()).filter(|_| link != Interface::ANY_LINK).map(str::to_owned);
         Some(UnservedInterface { interface: interface.name.clone(), link, suggestion })
     };
     interfaces.iter().filter_map(check).collect()

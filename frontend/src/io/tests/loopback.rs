@@ -271,7 +271,7 @@ fn datagrams_queued_during_stall_are_dropped() {
     std::thread::sleep(Duration::from_millis(2_100));
     client.send_to(b"a Renew", socket.local_addr()).unwrap();
     let (handler, _seen, _) = echo();
-    let interfaces = Arc::new(InterfaceTable::new(Vec::new()).unwrap());
+    let interfaces = Arc::new(InterfaceTable::default());
     let server = serve_on(socket, interfaces, Waker::new().unwrap(), handler);
     assert_eq!(receive(&client).0, b"a Renew");
     server.thread.stop().unwrap();

@@ -93,7 +93,7 @@ fn loopback_any_port() -> SocketConfig {
 
 fn serve<H: PacketHandler + 'static>(config: &SocketConfig, handler: H) -> Server<H> {
     let socket = Arc::new(ServerSocket::open(config).unwrap());
-    let interfaces = Arc::new(InterfaceTable::new(Vec::new()).unwrap());
+    let interfaces = Arc::new(InterfaceTable::default());
     serve_on(socket, interfaces, Waker::new().unwrap(), handler)
 }
 

@@ -4,9 +4,11 @@
 use std::num::NonZeroU32;
 use std::process::Command;
 
+use leasehold_frontend_core::engine::Packet;
 use nix::sched::{CloneFlags, unshare};
 
 use super::super::interface_table::InterfaceState;
+use super::super::link_layer::LinkLayerResolver;
 use super::super::socket::{ALL_RELAYS_AND_SERVERS, ALL_SERVERS};
 use super::*;
 
@@ -198,11 +200,76 @@ fn monitor_thread_detects_interface_and_stops_on_drop() {
         let thread = monitor.spawn(Duration::from_millis(5)).unwrap();
         veth("server0", "client0");
         wait_until("the thread has joined", || table.health()[0].can_serve());
-        assert_eq!(
-            table.all().filter_map(|(index, config)| index.map(|_| config.name.as_str())).collect::<Vec<_>>(),
-            ["server0"]
-        );
         drop(thread);
+    });
+}
+
+#[test]
+#[ignore = "needs root"]
+fn patterns_follow_interfaces_and_yield_to_exact_names() {
+    in_namespace(|| {
+        let socket = Arc::new(ServerSocket::open(&any_address()).unwrap());
+        let entries = ["vlan*", "vlan2", "*"].map(|name| InterfaceConfig {
+            name: name.to_owned(),
+            clients: true,
+            site: false,
+        });
+        let mut monitor = InterfaceMonitor::start(socket, entries.into(), Waker::new().unwrap()).unwrap();
+        let mut scan = || {
+            monitor.scan();
+            let ours =
+                monitor.table().health().into_iter().filter(|found| found.config.name.starts_with('v'));
+            ours.map(|found| format!("{} {} {}", found.entry, found.config.name, found.joined))
+                .collect::<Vec<_>>()
+        };
+        let empty = ["0 vlan* false", "1 vlan2 false"];
+        assert_eq!(scan(), empty);
+        veth("vlan1", "vlan2");
+        ip("address add 192.0.2.1/24 dev vlan1 label vlan1:0");
+        assert_eq!(scan(), ["0 vlan1 true", "1 vlan2 true"]);
+        ip("link delete vlan1");
+        assert_eq!(scan(), ["0 vlan1 false", "1 vlan2 false"]);
+        assert!((0..1000).any(|_| scan() == empty));
+    });
+}
+
+#[test]
+#[ignore = "needs root"]
+fn messages_wait_in_order_for_neighbour_discovery() {
+    in_namespace(|| {
+        veth("server0", "client0");
+        ip("address add fe80::1/64 dev server0 nodad");
+        ip("ntable change name ndisc_cache dev server0 retrans 600000");
+        let (mut resolver, at) = (LinkLayerResolver::open().unwrap(), LocalTime::from_millis);
+        let packet = |host, bytes| Packet {
+            bytes,
+            source: Ipv6Addr::new(0xfe80, 0, 0, 0, 0, 0, 0, host),
+            source_port: 546,
+            destination: ALL_RELAYS_AND_SERVERS,
+            interface_index: index_of("server0"),
+            link_layer: None,
+        };
+        let ready = |resolver: &mut LinkLayerResolver, ms| {
+            let messages = resolver.take_ready(at(ms));
+            messages
+                .iter()
+                .map(|message| (message.packet().bytes[0], message.packet().link_layer))
+                .collect::<Vec<_>>()
+        };
+        wait_until("a probe can be sent", || resolver.resolve(at(0), packet(7, &[1])).is_none());
+        assert!(resolver.resolve(at(0), packet(8, &[2])).is_none());
+        assert_eq!(ready(&mut resolver, 5), []);
+        ip("neighbour replace fe80::7 dev server0 lladdr 02:02:02:02:02:02");
+        assert!(resolver.resolve(at(6), packet(7, &[3])).is_none());
+        assert_eq!(ready(&mut resolver, 10), [(1, Some([2; 6])), (3, Some([2; 6]))]);
+        assert_eq!(resolver.resolve(at(11), packet(7, &[4])).unwrap().link_layer, Some([2; 6]));
+        assert_eq!(ready(&mut resolver, 1500), [(2, None)]);
+        assert!(
+            (0..2000).any(|_| resolver.resolve(at(2000), packet(8, &[5])).is_some()),
+            "the queue is bounded"
+        );
+        assert_eq!(ready(&mut resolver, 60_000), [], "outdated after a stall");
+        assert_eq!(resolver.next_deadline(), None);
     });
 }
 

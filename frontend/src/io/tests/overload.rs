@@ -51,7 +51,7 @@ fn run_backlog(overload_queue: bool, datagrams: &[Vec<u8>]) -> (Vec<Vec<Vec<u8>>
     let ((open, gate), (rounds, rounds_rx)) = (channel(), channel());
     let handler = Recorder { gate, gated: true, round: Vec::new(), rounds };
     let socket = Arc::new(ServerSocket::open(&loopback_any_port()).unwrap());
-    let table = Arc::new(InterfaceTable::new(Vec::new()).unwrap());
+    let table = Arc::new(InterfaceTable::default());
     let waker = Waker::new().unwrap();
     let overload_queue = overload_queue.then(|| ([7; 16], Bounds::default()));
     let server = serve_with(socket, table, waker, handler, overload_queue);

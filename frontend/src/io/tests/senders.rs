@@ -35,7 +35,7 @@ fn run_burst(limit: SendLimit) -> (UdpSocket, PacketCounts) {
     for number in 0..COUNT {
         client.send_to(&number.to_be_bytes(), socket.local_addr()).unwrap();
     }
-    let interfaces = Arc::new(InterfaceTable::new(Vec::new()).unwrap());
+    let interfaces = Arc::new(InterfaceTable::default());
     let server = serve_with(socket, interfaces, Waker::new().unwrap(), LimitedEcho(echo().0, limit), None);
     wait_until("all are handled", || server.stats.counts().datagrams_handled == u64::from(COUNT));
     server.thread.stop().unwrap();

@@ -3,8 +3,9 @@
 use super::super::clock::{self, ClockPair};
 use super::super::interfaces::{parse_device_line, parse_link_local_line, parse_membership_line};
 use super::super::outbox::{BYTES_MAX, REPLIES_MAX, REPLY_LEN_MAX};
-use super::super::socket::{ALL_RELAYS_AND_SERVERS, SocketError};
+use super::super::socket::ALL_RELAYS_AND_SERVERS;
 use super::*;
+use crate::io::InterfaceName;
 
 fn path() -> ReplyPath {
     let destination = SocketAddrV6::new(Ipv6Addr::LOCALHOST, 546, 0, 0);
@@ -111,16 +112,17 @@ fn kernel_tables_are_read_and_their_headings_skipped() {
 
 #[test]
 fn interface_names_are_checked() {
-    let table = |names: &[&str]| {
-        let config = |name: &&str| InterfaceConfig { name: (*name).to_owned(), clients: true, site: false };
-        InterfaceTable::new(names.iter().map(config).collect()).map(|_| ())
-    };
-    assert_eq!(table(&["eth0", "eth1", "name-of-15-byte"]), Ok(()));
-    assert_eq!(
-        table(&["eth0", "eth1", "eth0"]),
-        Err(SocketError::DuplicateInterface { name: "eth0".to_owned() })
-    );
-    for bad in ["", "name-of-16-bytes", "a/b", "a b", ".."] {
-        assert_eq!(table(&[bad]), Err(SocketError::BadInterfaceName { name: bad.to_owned() }));
+    for (pattern, name, is_match) in [
+        ("name-of-15-byte", "name-of-15-byte", true),
+        ("eth0.*", "eth0.7", true),
+        ("eth0.*", "eth01", false),
+        ("vlan[1-3][0-9][0-9]?", "vlan2001", true),
+        ("*", "lo", false),
+        ("lo", "lo", true),
+    ] {
+        assert_eq!(pattern.parse::<InterfaceName>().unwrap().matches(name), is_match, "{pattern} {name}");
+    }
+    for bad in ["", "name-of-16-bytes", "a/b", "a b", "..", "vlan["] {
+        assert!(bad.parse::<InterfaceName>().is_err(), "{bad}");
     }
 }
