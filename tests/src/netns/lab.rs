@@ -220,6 +220,16 @@ impl Lab {
         ip(&self.ip, &[&["-n", &namespace], args].concat()).map(drop)
     }
 
+    /// Runs `ip` commands, separated by semicolons, in the namespace of `node`.
+    ///
+    /// # Errors
+    /// If one of them fails.
+    pub fn configure(&self, node: Node, commands: &str) -> Result<()> {
+        commands
+            .split(';')
+            .try_for_each(|command| self.ip(node, &command.split_whitespace().collect::<Vec<_>>()))
+    }
+
     pub(super) fn namespace(&self, node: Node) -> String {
         format!("{}-{node}", self.tag)
     }
@@ -240,7 +250,10 @@ impl Lab {
     }
 
     /// Connects `node` to a bridge with a veth pair; `device` is the node's end.
-    fn plug(&self, node: Node, device: &str, bridge: &str) -> Result<()> {
+    ///
+    /// # Errors
+    /// If `ip` fails.
+    pub fn plug(&self, node: Node, device: &str, bridge: &str) -> Result<()> {
         let port = format!("{node}-{device}");
         let namespace = self.namespace(node);
         let ends = ["link", "add", &port, "type", "veth", "peer", "name", device, "netns", &namespace];

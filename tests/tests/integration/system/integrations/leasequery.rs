@@ -104,6 +104,46 @@ fn lq_08_stalled_requestors_do_not_block_others() -> Result<()> {
     })
 }
 
+#[test]
+#[ignore = "needs root"]
+fn lq_03_lq_13_a_selected_link_is_found_and_its_clients_are_reported_whole() -> Result<()> {
+    in_lab("leasequery for a selected link", |lab| {
+        let cluster = cluster(lab, leasequery_config("active = true\ninsecure = true"))?;
+        let network = std::fs::read_to_string(lab.dir().join("leasehold/network.toml"))?;
+        let prefixes = "prefixes = [\"2001:db8:2::/64\"]";
+        cluster.apply(
+            &network.replace(prefixes, &format!("{prefixes}\nselect = [{{ remote_id = '9:port1' }}]")),
+        )?;
+        let link_address: Ipv6Addr = "2001:db8:fe::1".parse()?;
+        let ask = |kind| {
+            let query = option(44, &[&[4][..], &link_address.octets()].concat());
+            let message = [vec![kind, 0, 0, 1], option(1, b"\0\x03\0\x01asking"), query].concat();
+            let server = (lab.near_address(Side::A), 547);
+            let mut stream = lab.inside(Node::Relay, || TcpStream::connect(server))??;
+            stream.set_read_timeout(Some(TIMEOUT))?;
+            stream.write_all(&option(0, &message)[2..])?;
+            anyhow::Ok(stream)
+        };
+        let next = |stream: &mut TcpStream| {
+            let mut requestor = Requestor::default();
+            requestor.read(stream).map(|()| requestor.received.into_keys().collect::<Vec<_>>())
+        };
+        assert!(next(&mut ask(14)?).unwrap_err().to_string().contains("no such link"));
+        let mut active = ask(22)?;
+        assert_eq!(next(&mut active)?, []);
+        let mut clients = Clients::new(lab)?;
+        (clients.link_address, clients.sides) = (link_address, vec![Side::A]);
+        clients.add(1..2)?;
+        let [address, prefix] = [clients.all[&1].address, clients.all[&1].prefix].map(Option::unwrap);
+        assert_eq!(next(&mut active)?, [(address, false), (prefix, false)]);
+        assert_eq!(next(&mut ask(14)?)?, [(address, false), (prefix, false)]);
+        clients.all.get_mut(&1).unwrap().prefix = None;
+        clients.release(1..2)?;
+        assert_eq!(next(&mut active)?, [(address, true), (prefix, false)]);
+        Ok(())
+    })
+}
+
 fn options(mut rest: &[u8]) -> impl Iterator<Item = (u16, &[u8])> {
     std::iter::from_fn(move || {
         let ([a, b, c, d], after) = rest.split_first_chunk()?;
@@ -140,7 +180,7 @@ impl Requestor {
         stream.read_exact(&mut message)?;
         for (code, data) in options(&message[4..]) {
             match code {
-                13 => assert!(data[1] == 13, "status {}", String::from_utf8_lossy(data)),
+                13 => ensure!(data[1] == 13, "status {}", String::from_utf8_lossy(data)),
                 45 => options(data).for_each(|(code, lease)| self.count(code, lease)),
                 100 => self.base_time = Some(data.to_vec()),
                 _ => {}

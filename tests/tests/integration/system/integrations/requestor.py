@@ -116,9 +116,18 @@ def plain():
     for what, message, code in [("an unknown type", query(9), 7), ("no address", query(1), 8), ("no DUID", query(2), 8),
                                 ("an unknown link", query(2, SEVEN, "2001:db8:99::1"), 9), ("bulk by UDP", query(4), 10)]:
         check(f"LQ-03 {what}", status(single(message)), code)
+    with socket.socket(socket.AF_INET6, socket.SOCK_DGRAM) as client, socket.socket(client.family, client.type) as other:
+        for udp, port in (client, 546), (other, 0):
+            udp.bind((OWN, port))
+            udp.settimeout(10)
+        other.sendto(query(2, SEVEN), SERVER)
+        check("LQ-04 the client port and the source port", client.recv(2048), other.recv(2048))
     check("LQ-02 no Client ID", single(query(1, by_address, sender=b""), wait=1), None)
     check("LQ-02 a stranger by UDP", single(query(1, by_address), "2001:db8:1::bad", 1), None)
     check("LQ-02 a stranger by TCP", read(connect("2001:db8:1::bad")), None)
+    idle = [connect() for _ in range(10)]
+    for tcp in idle[::2]:
+        tcp.sendall(b"\0")
     tcp = connect()
     queries = [("LQ-11 by Relay-Id", query(3, raw(53, b"\0\3\0\1relay1")), 31), ("LQ-11 by link", query(4, link=LINK), 30),
                ("LQ-11 by Remote-Id", query(5, DHCP6OptRemoteID(enterprisenum=9, remoteid=b"port7")), 3),

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Result, ensure};
 use leasehold_tests::cluster::binary;
 use leasehold_tests::interop::ExtraConfig;
-use leasehold_tests::netns::{Lab, Node, Proc, Side, in_lab};
+use leasehold_tests::netns::{Lab, Node, Proc, Side, in_lab, wait_until};
 
 use super::clients::Clients;
 use super::{TIMEOUT, cluster, command, expand_lab_dir, file, machine};
@@ -153,5 +153,38 @@ fn feed_reports_unknown_link_unknown_revision_and_lost_quorum() -> Result<()> {
             cluster.kill_node(follower)?;
         }
         feed.wait_output("this node has no leader", TIMEOUT)
+    })
+}
+
+#[test]
+#[ignore = "needs root"]
+fn kernel_routes_follow_a_remote_relay_and_a_new_interface() -> Result<()> {
+    in_lab("next hops of kernel routes", |lab| {
+        let (_cluster, mut clients) = (cluster(lab, ExtraConfig::default())?, Clients::new(lab)?);
+        let router = lab.add_hop(("near", "fd00:7::7".parse()?), ("store", "fd00:5::7".parse()?))?;
+        let arguments = "routes --kernel --table 7 --upstream --interface v*=* -c $LAB/leasehold/admin.toml";
+        let args = arguments.split(' ').map(|arg| expand_lab_dir(lab, arg).into());
+        let _routes =
+            lab.spawn(router, &[binary().into_os_string()].into_iter().chain(args).collect::<Vec<_>>())?;
+        clients.add(1..2)?;
+        for (change, expected) in [
+            ("route add 2001:db8:1::/48 via fd00:7::1", "via fd00:7::1 dev up0"),
+            (
+                "route add 2001:db8:1::9 table 7 nexthop via fe80::2 dev up0 nexthop via fe80::3 dev up0",
+                "via fe80::2 dev up0",
+            ),
+            (
+                "link add v1 up type veth peer v2; link set v2 up; address add 2001:db8:2::7/64 dev v2",
+                "via fe80::1:1 dev v2",
+            ),
+        ] {
+            lab.configure(router, change)?;
+            wait_until(expected, TIMEOUT, || {
+                let routes =
+                    lab.run(router, &["ip", "-6", "route", "show", "table", "all", "proto", "200"])?;
+                Ok(routes.contains(expected).then_some(()))
+            })?;
+        }
+        Ok(())
     })
 }
