@@ -72,7 +72,6 @@ fn subnets_become_links_with_their_pools_and_hosts() {
     );
     assert_eq!(wire.pools[0].lifetimes.unwrap().t1_permille, 333);
     assert_eq!(wire.pools[1].exclude, Some(v1::PrefixExclude { length_bits: 64, subnet: 3 }));
-    assert_eq!(wire.relationships[0].pools[0], "subnet-3-addresses");
     assert_eq!(wire.relationships[0].server_duid, [0, 1, 0, 1, 0, 0, 0, 1, 0x52, 0x54, 0, 0x12, 0x34, 0x56]);
     let [host] = &wire.hosts[..] else { panic!("{:?}", wire.hosts) };
     assert_eq!((host.name.as_str(), &host.link_layer[2..]), ("printer", &[0x52, 0x54, 0, 1, 2, 3][..]));
@@ -88,9 +87,9 @@ fn option_bytes_and_class_order_match_kea() {
         classes,
         [
             "staff: ",
-            "known: member('KNOWN')",
             "cable-modems: vendor.enterprise == 4491",
             "cable-modems-options: member('cable-modems') and not link('subnet-1')",
+            "known: known",
             "drop: member('cable-modems') and unknown",
             "boot: pool('subnet-1-addresses') and (option[61].exists)",
             "staff-and-known: member('staff') and member('known')",
@@ -100,10 +99,7 @@ fn option_bytes_and_class_order_match_kea() {
     assert_eq!(option(wire.options.as_ref(), 252), "687474703a2f2f70726f78792f612c62");
     assert_eq!(option(wire.links[0].options.as_ref(), 23), "20010db8000000000000000000000099");
     assert_eq!(option(wire.classes[3].options.as_ref(), 23), "20010db800000000000000000000000c");
-    assert_eq!(
-        option(wire.classes[2].options.as_ref(), 17),
-        "0000118b0020001020010db800000000000000000000006900210006636d2e636667"
-    );
+    assert_eq!(option(wire.classes[2].options.as_ref(), 17), "0000118b00210006636d2e636667");
     assert_eq!(
         option(wire.pools[2].options.as_ref(), 94),
         "00590018010018c00002004020010db800010000005d000400043000005a001020010db800000000000000000000000b"
@@ -120,11 +116,9 @@ fn reports_skipped_parameters_by_line_and_keeps_comments() {
     assert_eq!(
         skipped,
         [
-            "3 interfaces-config",
             "12 option-data[4]",
             "34 subnet6[1].reservations[2]",
             "35 subnet6[1].reservations[3]",
-            "45 hooks-libraries[1]",
             "46 valid-lifetme"
         ]
     );
@@ -206,8 +200,8 @@ fn adjusts_subnets_that_are_not_valid_links() {
     let on_link: Vec<_> = network.links[0].prefixes.iter().map(ToString::to_string).collect();
     assert_eq!(on_link, ["2001:db8::/48", "2001:db8:2::/47"]);
     assert_eq!(
-        (network.pools[1].renew_only, network.hosts.len(), &network.relay_supplied[..]),
-        (true, 1, &[23, 65][..])
+        (network.pools.len(), network.hosts.len(), &network.relay_supplied[..]),
+        (1, 1, &[23, 65][..])
     );
 }
 
@@ -268,13 +262,13 @@ fn host_uses_subnet_settings_wherever_it_is_declared() {
         r#"{ "Dhcp6": { "reservations-global": true,
             "reservations": [{ "duid": "00030002", "ip-addresses": ["2001:db8:2::5"], "prefixes": ["2001:db8:c000::/48"] }],
             "subnet6": [
-                { "subnet": "2001:db8:2::/64", "valid-lifetime": 600,
+                { "id": 1, "subnet": "2001:db8:2::/64", "valid-lifetime": 600,
                   "pd-pools": [{ "prefix": "2001:db8:8::", "prefix-len": 48, "delegated-len": 56 }],
                   "reservations": [{ "duid": "00030001020000000001", "ip-addresses": ["2001:db8:2::12"] },
                                    { "hw-address": "02:00:00:00:00:01", "ip-addresses": ["2001:db8:2::11"] }] },
                 { "subnet": "fe80::/64", "interface": "a" }, { "subnet": "::/0", "interface": "b" }],
             "shared-networks": [{ "name": "n", "subnet6": [
-                { "subnet": "2001:db8:3::/64", "option-data": [{ "code": 23, "data": "::1" }], "reservations": [{ "duid": "00030003" }] },
+                { "id": 8, "subnet": "2001:db8:3::/64", "option-data": [{ "code": 23, "data": "::1" }], "reservations": [{ "duid": "00030003" }] },
                 { "id": 9, "subnet": "2001:db8:4::/64" }] }] } }"#,
     );
     let network = network(&imported);
@@ -288,8 +282,8 @@ fn host_uses_subnet_settings_wherever_it_is_declared() {
 fn relay_address_in_another_subnet_merges_the_subnets() {
     let network = network(&import(
         r#"{ "Dhcp6": { "subnet6": [
-            { "subnet": "2001:db8:5::/64", "client-class": "phones", "pools": [{ "pool": "2001:db8:5::/80" }] },
-            { "subnet": "2001:db8:6::/64", "relay": { "ip-addresses": ["2001:db8:5::1"] }, "pools": [{ "pool": "2001:db8:6::/80" }] }] } }"#,
+            { "subnet": "2001:db8:5::/64", "pools": [{ "pool": "2001:db8:5::/80" }] },
+            { "subnet": "2001:db8:6::/64", "client-class": "phones", "relay": { "ip-addresses": ["2001:db8:5::1"] }, "pools": [{ "pool": "2001:db8:6::/80" }] }] } }"#,
     ));
     let classes: Vec<_> = network.pools.iter().map(|pool| pool.classes.concat()).collect();
     assert_eq!((network.links.len(), &classes[..]), (1, &["phones".to_owned(), String::new()][..]));
@@ -316,4 +310,163 @@ fn guarded_subnet_with_two_relays_merges_and_pool_may_span_split_prefixes() {
         network(&import(&file.replace("GUARD", guard))).links.len()
     };
     assert_eq!([r#""client-class": "a","#, ""].map(link_count), [1, 2]);
+}
+
+/// Imports the members of `Dhcp6`, all of which must be converted. Returns the network file and the report.
+fn import_completely(members: &str) -> (toml::Table, String) {
+    let imported = import(&format!(r#"{{ "Dhcp6": {{ {members} }} }}"#));
+    let report = imported.report.text(false);
+    assert!(!imported.report.affects_clients(), "{report}");
+    network(&imported);
+    (imported.text.parse().unwrap(), report)
+}
+
+/// The value at a dotted path in each table of a kind, without quotes. Empty where it is missing.
+fn column(file: &toml::Table, kind: &str, path: &str) -> Vec<String> {
+    let cell = |table| {
+        path.split('.').try_fold(table, toml::Value::get).map(|value| value.to_string().replace('"', ""))
+    };
+    file[kind].as_array().unwrap().iter().map(|table| cell(table).unwrap_or_default()).collect()
+}
+
+#[test]
+fn json_escapes_are_bytes() {
+    let network = network(&import(
+        r#"{ "Dhcp6": { "option-def": [{ "name": "site", "code": 1001, "type": "string" }],
+            "option-data": [{ "code": 59, "data": "a:\u00c3\u00a9é" }, { "name": "site", "data": "b\u00fc" }],
+            "subnet6": [{ "subnet": "2001:db8::/64", "interface-id": "\u0000\u00c8" }] } }"#,
+    ));
+    let wire = network.to_wire();
+    assert_eq!([59, 1001].map(|code| option(wire.options.as_ref(), code)), ["613ac3a9c3a9", "62fc"]);
+    assert_eq!(wire.links[0].selectors[0].interface_id, [0, 200]);
+}
+
+#[test]
+fn interface_id_precedes_relay_and_lowest_id_wins() {
+    let (file, _) = import_completely(
+        r#""subnet6": [
+            { "id": 1, "subnet": "3fff:1::/64", "relay": { "ip-address": "3fff::9" }, "interface-id": "a" },
+            { "id": 2, "subnet": "3fff:2::/64", "relay": { "ip-address": "3FFF:0::9" }, "interface-id": "b" },
+            { "id": 4, "subnet": "3fff:4::/64", "relay": { "ip-address": "3fff::8" } },
+            { "id": 3, "subnet": "3fff:3::/64", "relay": { "ip-address": "3fff::8" } }]"#,
+    );
+    assert_eq!(
+        column(&file, "link", "prefixes"),
+        ["[3fff:2::/64]", "[3fff:3::/64, 3fff::8/128]", "[3fff:4::/64]", "[3fff:1::/64]"]
+    );
+    assert_eq!(
+        column(&file, "link", "select"),
+        ["[{ interface_id = b }]", "", "", "[{ interface_id = a }, { relay = 3fff::9 }]"]
+    );
+}
+
+#[test]
+fn pools_are_cut_around_subnets_and_relays() {
+    let (file, _) = import_completely(
+        r#""subnet6": [
+            { "subnet": "3fff:1::/64", "pools": [{ "pool": "3fff:1::1 - 3fff:1::99" }],
+              "pd-pools": [{ "prefix": "3fff:1::", "prefix-len": 48, "delegated-len": 56 }] },
+            { "subnet": "3fff:2::/48", "relay": { "ip-address": "3fff:1::7" } },
+            { "subnet": "3fff:2:0:1::/64" },
+            { "subnet": "::/0", "interface": "eth0", "pools": [{ "pool": "3fff:3::/112" }] }]"#,
+    );
+    assert_eq!(
+        column(&file, "pool", "addresses"),
+        ["3fff:1::1-3fff:1::6", "3fff:1::8-3fff:1::99", "", "3fff:3::/112"]
+    );
+    assert_eq!(column(&file, "pool", "prefixes")[2], "3fff:1:0:100::-3fff:1:0:ff00::");
+}
+
+#[test]
+fn classes_are_in_the_order_in_which_kea_assigns_them() {
+    let (file, _) = import_completely(
+        r#""client-classes": [
+            { "name": "a", "only-if-required": true, "test": "known" },
+            { "name": "b", "only-in-additional-list": true },
+            { "name": "guest", "test": "unknown" },
+            { "name": "SPAWN_port_x_1" },
+            { "name": "port", "template-test": "relay6[0].option[18].hex" },
+            { "name": "y", "test": "member('SPAWN_port_y') and member('HA_one')" },
+            { "name": "staff" },
+            { "name": "VENDOR_CLASS_docsis3.0" }],
+        "subnet6": [{ "id": 1, "subnet": "3fff::/64", "require-client-classes": ["b", "a"] }]"#,
+    );
+    assert_eq!(
+        column(&file, "class", "test"),
+        [
+            "vendor-class[0].data[*] == 'docsis3.0'",
+            "",
+            "relay6[0].option[18].hex == 'x_1'",
+            "relay6[0].option[18].hex == 'y'",
+            "relay6[0].option[18].hex != ''",
+            "member('spawn-port-y') and member('ALL')",
+            "unknown",
+            "link('subnet-1')",
+            "link('subnet-1') and (known)"
+        ]
+    );
+}
+
+#[test]
+fn hosts_get_required_classes_and_those_of_an_early_lookup() {
+    let (file, _) = import_completely(
+        r#""client-classes": [{ "name": "boot", "only-if-required": true, "test": "option[61].exists" }],
+        "early-global-reservations-lookup": true,
+        "reservations": [{ "duid": "00030001", "client-classes": ["staff"], "ip-addresses": ["3fff:2::7"] }],
+        "shared-networks": [{ "name": "n", "subnet6": [
+            { "id": 1, "subnet": "3fff:1::/64", "require-client-classes": ["boot"],
+              "reservations": [{ "duid": "00030001", "ip-addresses": ["3fff:1::7"] }] },
+            { "id": 2, "subnet": "3fff:2::/64" }] }]"#,
+    );
+    assert_eq!(column(&file, "class", "test")[2], "member('subnet-1-hosts') and (option[61].exists)");
+    assert_eq!(column(&file, "host", "classes"), ["[staff, subnet-1-hosts]", "[staff]"]);
+    assert_eq!(column(&file, "host", "addresses"), ["[3fff:1::7]", ""]);
+}
+
+#[test]
+fn never_send_overrides_narrower_scopes() {
+    let (file, report) = import_completely(
+        r#""option-def": [{ "name": "offset", "code": 1001, "type": "int16" }],
+        "option-data": [{ "code": 23, "data": "::1" }, { "name": "offset", "data": "-2" }],
+        "client-classes": [
+            { "name": "a", "test": "known", "option-data": [{ "code": 23, "data": "::2" }] }, { "name": "a-options" }],
+        "subnet6": [{ "id": 1, "subnet": "3fff::/64",
+            "option-data": [{ "code": 23, "never-send": true }, { "space": "vendor-4491", "code": 33, "never-send": true }],
+            "reservations": [{ "duid": "00030001", "option-data": [{ "code": 23, "data": "::3" }] }] }]"#,
+    );
+    assert_eq!(column(&file, "link", "options.unset"), ["[dns_servers, vendor_options.4491.33]"]);
+    assert_eq!(column(&file, "host", "options"), [""]);
+    assert_eq!(column(&file, "class", "test")[2], "member('a') and not link('subnet-1')");
+    assert!(report.contains("moved to class a-options-2,"), "{report}");
+    assert_eq!(file["options"]["offset"].as_integer(), Some(-2));
+}
+
+#[test]
+fn flex_id_becomes_a_relay_identifier() {
+    for (option, id, key, expected) in [
+        ("18", "'port 7'", "interface_id", "port 7"),
+        ("remote-id", "00:00:0d:e9:61:62", "remote_id", "3561:ab"),
+        ("38", "00ff", "subscriber_id", "0x00ff"),
+    ] {
+        let (file, _) = import_completely(&format!(
+            r#""host-reservation-identifiers": ["flex-id"],
+            "hooks-libraries": [{{ "library": "libdhcp_flex_id.so",
+                "parameters": {{ "identifier-expression": "relay6[0].option[{option}].hex" }} }}],
+            "subnet6": [{{ "subnet": "3fff::/64", "reservations": [{{ "flex-id": "{id}" }}, {{ "duid": "00030001" }}] }}]"#
+        ));
+        assert_eq!(column(&file, "host", key), [expected]);
+    }
+}
+
+#[test]
+fn names_are_qualified_with_the_suffix_of_their_subnet() {
+    let (file, _) = import_completely(
+        r#""dhcp-ddns": { "qualifying-suffix": "example.org." }, "reservations-global": true,
+        "reservations": [{ "duid": "00030002", "hostname": "roaming" }],
+        "subnet6": [
+            { "subnet": "3fff:1::/64", "reservations": [{ "duid": "00030001", "hostname": "my_pc.lab" }] },
+            { "subnet": "3fff:2::/64", "ddns-qualifying-suffix": "",
+              "reservations": [{ "duid": "00030001", "hostname": "pc.lab" }] }]"#,
+    );
+    assert_eq!(column(&file, "host", "hostname"), ["my-pc.lab.example.org", "pc.lab", "roaming"]);
 }

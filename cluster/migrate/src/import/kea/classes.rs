@@ -1,18 +1,21 @@
 //! Converts Kea's classes, and generates extra ones to preserve its class guards and option precedence.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use leasehold_proto::expression::Expression;
-use leasehold_proto::v1::DhcpOption;
 
 use super::definitions::Definitions;
+use super::membership::{Membership, Memberships, Stage, is_implicit, members};
 use super::node::{Node, Scopes};
-use super::options::{OptionKey, key};
+use super::options::{OptionKey, Setting, overriding};
 use crate::import::draft::{NameAllocator, Table, lifetime};
 use crate::import::report::HasVerdict;
 
 const GUARDS: [&str; 2] = ["client-class", "client-classes"];
 const ADDITIONAL: [&str; 2] = ["require-client-classes", "evaluate-additional-classes"];
+
+/// Stands for a class that Kea has not evaluated yet at the point where it is used.
+const UNEVALUATED: &str = "not evaluated yet";
 
 /// Collects the class references of links, pools and hosts, then emits the class tables.
 #[derive(Default)]
@@ -20,20 +23,23 @@ pub(super) struct Classes<'k> {
     names: NameAllocator,
     /// Converted names, keyed by Kea's.
     by_kea_name: BTreeMap<&'k str, String>,
-    /// Kea class names that are referenced but not defined.
-    undefined: Vec<&'k str>,
+    memberships: Memberships<'k>,
+    /// Generated classes that have no test.
+    markers: Vec<String>,
     /// Names of the classes that combine several guards, keyed by test.
     combined_guards: BTreeMap<String, String>,
     /// For each additional class, tests for the links and pools in which it is evaluated.
     evaluated_in: BTreeMap<&'k str, Vec<String>>,
+    /// The distinct lists of additional classes.
+    additional_lists: BTreeSet<Vec<&'k str>>,
+    /// The options that reservations set.
+    host_options: BTreeSet<OptionKey>,
+    /// The `never-send` entries of links, pools and classes.
+    cancelled: Vec<(OptionKey, &'k Node)>,
     /// For each option, tests for the links and pools that set it. In Kea these take precedence over classes.
     option_scopes: BTreeMap<OptionKey, Vec<String>>,
     /// Names of the classes that match such lists of links and pools, keyed by test.
     scope_classes: BTreeMap<String, String>,
-}
-
-fn is_built_in(name: &str) -> bool {
-    matches!(name, "ALL" | "KNOWN" | "UNKNOWN") || name.starts_with("VENDOR_CLASS_") && !name.contains('\'')
 }
 
 /// Whether any of these scopes is restricted to certain classes.
@@ -41,26 +47,86 @@ pub(super) fn is_guarded(scopes: &Scopes<'_>) -> bool {
     scopes.iter().any(|scope| !scope.strings(&GUARDS).is_empty())
 }
 
-fn is_additional(class: &Node) -> bool {
-    [class.flag("only-if-required"), class.flag("only-in-additional-list")].contains(&Some(true))
-}
-
 impl<'k> Classes<'k> {
     pub(super) fn new(server: &'k Node) -> Self {
         let mut classes = Self::default();
-        for name in server.list("client-classes").iter().filter_map(|class| class.text("name")) {
-            classes.by_kea_name.entry(name).or_insert_with(|| classes.names.allocate(name));
+        let named =
+            |class: &'k Node| Some((class.text("name").or_else(|| class.refuse("missing `name`"))?, class));
+        let defined: Vec<_> = server.list("client-classes").iter().filter_map(named).collect();
+        for &(name, class) in &defined {
+            if classes.memberships.contains_key(name) {
+                class.mark_skipped("duplicate class name");
+            } else {
+                classes.add(name, Some(class));
+            }
+        }
+        for (name, class) in defined {
+            // A spawned class may be defined before its template.
+            if classes.memberships[name].test.is_none()
+                && let Some(spawned) = Membership::spawned(name, &classes.memberships)
+            {
+                classes.memberships.insert(name, Membership { definition: Some(class), ..spawned });
+            }
+            for (_, used) in class
+                .strings(&["test", "template-test"])
+                .into_iter()
+                .flat_map(members)
+                .filter(|(_, used)| is_implicit(used))
+            {
+                classes.name(used);
+            }
         }
         classes
     }
 
-    /// Returns the converted name of a Kea class.
-    pub(super) fn name(&mut self, name: &'k str) -> String {
-        let new = || {
-            self.undefined.push(name);
-            self.names.allocate(name)
-        };
-        self.by_kea_name.entry(name).or_insert_with(new).clone()
+    fn add(&mut self, name: &'k str, definition: Option<&'k Node>) {
+        self.memberships.insert(name, Membership::new(name, definition, &self.memberships));
+        self.by_kea_name.insert(name, self.names.allocate(name));
+    }
+
+    /// Returns the converted name of a Kea class, which need not be defined.
+    fn name(&mut self, name: &'k str) -> String {
+        if !self.by_kea_name.contains_key(name) {
+            self.add(name, None);
+        }
+        self.by_kea_name[name].clone()
+    }
+
+    /// Returns the `classes` of a reservation.
+    pub(super) fn of_host(&mut self, host: &'k Node, is_in_shared_network: bool) -> Vec<String> {
+        let listed = host.strings(&["client-classes"]);
+        let names = listed.iter().map(|name| self.name(name)).collect();
+        let defined =
+            || listed.iter().map(|name| &self.memberships[name]).filter(|class| class.definition.is_some());
+        if is_in_shared_network && !listed.is_empty() {
+            host.mark_key_changed("client-classes", "assigned before classes are evaluated and leases are chosen; in a shared network, Kea assigns \
+                 them afterwards");
+        } else if !defined().is_sorted_by_key(|class| class.position)
+            || defined().any(|class| class.stage != Stage::Reserved)
+        {
+            host.mark_key_changed(
+                "client-classes",
+                "classes apply in the order of the network file, whereas Kea applies these first, as listed",
+            );
+        }
+        names
+    }
+
+    /// Returns a class for the reservations of a subnet, if it has additional classes. `pool()` does not match
+    /// reserved addresses outside the pools.
+    pub(super) fn for_fixed_leases(&mut self, subnet: &str, scopes: &Scopes<'k>) -> Option<String> {
+        let mut name = None;
+        for (scope, key) in scopes
+            .iter()
+            .flat_map(|scope| ADDITIONAL.map(|key| (scope, key)))
+            .filter(|(scope, key)| !scope.strings(&[key]).is_empty())
+        {
+            scope.mark_key_changed(key, "the link has several subnets, so these are evaluated only for clients with a lease in this one");
+            name.get_or_insert_with(|| self.names.allocate(&format!("{subnet}-hosts")));
+        }
+        self.record_scope(&format!("member('{}')", name.as_ref()?), scopes, &[]);
+        self.markers.extend(name.clone());
+        name
     }
 
     /// Returns a `classes` list that admits the clients that pass the guards of all `scopes`.
@@ -69,14 +135,9 @@ impl<'k> Classes<'k> {
         for scope in scopes {
             let names = scope.strings(&GUARDS);
             if names.iter().any(|name| name.starts_with("HA_")) {
-                GUARDS.iter().for_each(|key| {
-                    scope.mark_key_changed(
-                        key,
-                        "the class restriction is removed because partners share their pools",
-                    )
-                });
+                mark_guard(scope, "the class restriction is removed because partners share their pools");
             } else if !names.is_empty() {
-                lists.push(names.into_iter().map(|name| self.name(name)).collect::<Vec<_>>());
+                lists.push(names.into_iter().map(|name| self.guard_class(name, scope)).collect::<Vec<_>>());
             }
         }
         lists.dedup();
@@ -95,117 +156,179 @@ impl<'k> Classes<'k> {
         ]
     }
 
+    fn guard_class(&mut self, kea_name: &'k str, scope: &Node) -> String {
+        let name = self.name(kea_name);
+        let class = &self.memberships[kea_name];
+        if class.stage == Stage::Additional {
+            mark_guard(
+                scope,
+                "an additional class admits no clients, because it is evaluated after leases are chosen",
+            );
+            return self.name(UNEVALUATED);
+        }
+        if class.depends_on_host && scope.get("subnet").or(scope.get("subnet6")).is_some() {
+            mark_guard(
+                scope,
+                "the class depends on reservations, which Kea looks up only after selecting a subnet (except \
+                 with `early-global-reservations-lookup`), so other clients may be admitted",
+            );
+        }
+        name
+    }
+
     /// Records the options and additional classes of the link or pool that `scope_test` matches.
-    pub(super) fn record_scope(&mut self, scope_test: &str, scopes: &Scopes<'k>, options: &[DhcpOption]) {
-        let names = scopes.iter().flat_map(|scope| scope.strings(&ADDITIONAL));
-        names.for_each(|name| self.evaluated_in.entry(name).or_default().push(scope_test.to_owned()));
-        options.iter().for_each(|option| {
-            self.option_scopes.entry(key(option)).or_default().push(scope_test.to_owned())
-        });
+    pub(super) fn record_scope(&mut self, scope_test: &str, scopes: &Scopes<'k>, options: &[Setting<'k>]) {
+        for names in
+            scopes.iter().rev().map(|scope| scope.strings(&ADDITIONAL)).filter(|names| !names.is_empty())
+        {
+            for name in &names {
+                if !self.evaluated_in.contains_key(name)
+                    && let Some(class) =
+                        self.memberships.get_mut(name).filter(|class| class.stage == Stage::Additional)
+                {
+                    class.position = self.evaluated_in.len();
+                }
+                self.evaluated_in.entry(name).or_default().push(scope_test.to_owned());
+            }
+            self.additional_lists.insert(names);
+        }
+        for option in options {
+            self.option_scopes.entry(option.key).or_default().push(scope_test.to_owned());
+            self.cancelled.extend(option.data.is_none().then_some((option.key, option.node)));
+        }
+    }
+
+    pub(super) fn record_host(&mut self, options: &[Setting<'_>]) {
+        self.host_options.extend(value_keys(options));
     }
 
     pub(super) fn tables(mut self, server: &'k Node, definitions: &Definitions<'k>) -> Vec<Table> {
         let mut out = ClassTables::default();
-        let defined = server.list("client-classes");
-        for name in std::mem::take(&mut self.undefined) {
-            out.add(
-                &self.by_kea_name[name],
-                is_built_in(name).then(|| format!("member('{name}')")),
-                Vec::new(),
-            );
-            if name == "DROP" {
+        self.markers.iter().for_each(|name| out.add(name, None, Vec::new()));
+        let mut classes = Vec::from_iter(std::mem::take(&mut self.memberships));
+        classes.sort_by_key(|(_, class)| (class.stage, class.position));
+        for (kea_name, class) in classes {
+            let name = self.by_kea_name[kea_name].clone();
+            let test = self.test(kea_name, &class, &mut out);
+            if !out.names.contains(&name) {
+                out.add(
+                    &name,
+                    test,
+                    class.definition.map(|node| node.comments_of("test")).unwrap_or_default(),
+                );
+            }
+            if kea_name == "DROP" && class.stage != Stage::Additional {
                 out.last().set("drop", true);
             }
-        }
-        for is_late in [false, true] {
-            for class in defined.iter().filter(|class| is_additional(class) == is_late) {
-                self.class(class, server, definitions, &mut out);
+            let Some(node) = class.definition else { continue };
+            if name != kea_name {
+                node.mark_key_changed("name", format!("renamed to {name}"));
             }
+            write_lifetimes(node, class.stage, out.last());
+            definitions.preference(node).into_iter().for_each(|value| out.last().set("preference", value));
+            self.write_options(&name, [node, server], definitions, &mut out);
         }
         for (test, name) in &self.combined_guards {
             out.add(name, Some(test.clone()), Vec::new());
         }
+        for (_, node) in self.cancelled.iter().filter(|(key, _)| self.host_options.contains(key)) {
+            node.mark_key_changed("never-send", "a reservation that sets the option may override this");
+        }
         out.tables
     }
 
-    fn class(
-        &mut self,
-        class: &'k Node,
-        server: &'k Node,
-        definitions: &Definitions<'k>,
-        out: &mut ClassTables,
-    ) -> Option<()> {
-        let kea_name = class.text("name").or_else(|| class.refuse("missing `name`"))?;
-        let name = self.by_kea_name[kea_name].clone();
-        if name != kea_name {
-            class.mark_key_changed("name", format!("renamed to {name}"));
-        }
-        let mut test = class.text("test").map(|test| self.rename_members(test));
-        if let Some(Err(error)) = test.as_ref().map(|test| Expression::parse(test, &out.names())) {
-            class.mark_key_skipped(
-                "test",
-                format!("{error}; as a result, the class matches only host reservations that list it"),
-            );
-            class
-                .comments
-                .borrow_mut()
-                .push(format!("Kea test expression (not converted): {}", test.take()?));
-        } else if test.as_deref() != class.text("test") {
-            class.mark_key_changed("test", "updated to use the new class names");
-        } else if test.is_none() && is_built_in(kea_name) {
-            test = Some(format!("member('{kea_name}')"));
-        }
-        let scopes = self.evaluated_in.get(kea_name).map(|scopes| any_of(scopes));
-        if is_additional(class) {
-            let scopes =
-                scopes.or_else(|| class.refuse("no subnet or pool requires this class to be evaluated"))?;
-            class.mark_changed(format!("the test is restricted to {scopes}"));
-            test = match test {
-                Some(test) => Some(format!("{scopes} and ({test})")),
-                None => class.text("test").is_none().then_some(scopes),
-            };
-        }
-        out.add(&name, test, class.comments_of("test"));
-        let table = out.last();
-        table.comments.extend(class.comments.take());
-        if kea_name == "DROP" && !is_additional(class) {
-            table.set("drop", true);
-        }
-        for (kea_key, native) in
-            [("preferred-lifetime", "preferred_lifetime"), ("valid-lifetime", "valid_lifetime")]
+    fn test(&mut self, kea_name: &str, class: &Membership<'k>, out: &mut ClassTables) -> Option<String> {
+        let test = class.test.as_ref().map(|test| self.rename_members(test, class.definition, out));
+        if let Some(text) = &test
+            && let Err(error) = Expression::parse(text, &out.names())
         {
-            match class.number(kea_key).filter(|secs| *secs > 0) {
-                Some(_) if is_additional(class) => {
-                    class.mark_key_skipped(kea_key, "has no effect in Kea either")
-                }
-                Some(secs) => table.set_with_comments(native, lifetime(secs), class.comments_of(kea_key)),
-                None => {}
-            }
-        }
-        definitions.preference(class).into_iter().for_each(|value| table.set("preference", value));
-        let mut by_scopes: BTreeMap<Option<String>, Vec<DhcpOption>> = BTreeMap::new();
-        for option in definitions.options(&[class, server], 1) {
-            let scopes = self.option_scopes.get(&key(&option)).map(|scopes| any_of(scopes));
-            by_scopes.entry(scopes).or_default().push(option);
-        }
-        definitions.write(by_scopes.remove(&None).unwrap_or_default(), &[class], table);
-        table.comments.extend(class.take_comments());
-        for (scopes, options) in by_scopes {
-            if options.iter().any(|option| option.forced) {
-                class.mark_changed(
-                    "`always-send` does not apply where a subnet or pool sets the option; add `force` there",
+            let node = class.definition?;
+            for key in ["test", "template-test"] {
+                node.mark_key_skipped(
+                    key,
+                    format!("{error}; as a result, the class matches only host reservations that list it"),
                 );
             }
+            node.comments.borrow_mut().push(format!("Kea test expression (not converted): {text}"));
+            return None;
+        }
+        let Some(node) = class.definition else { return test };
+        let scopes = self.evaluated_in.get(kea_name).map(|scopes| any_of(scopes));
+        let is_additional = class.stage == Stage::Additional;
+        if scopes.is_some() && self.additional_lists.len() > 1 {
+            node.mark_changed("additional classes have one order for all subnets and pools");
+        }
+        match (test, scopes) {
+            (Some(test), Some(scopes)) if is_additional => {
+                node.mark_changed(format!("the test is restricted to {scopes}"));
+                Some(format!("{scopes} and ({test})"))
+            }
+            // The versions of Kea that have this parameter treat a missing test as true.
+            (None, scopes)
+                if node.flag("only-in-additional-list") == Some(true)
+                    && node.get("test").is_none_or(|test| test.is("")) =>
+            {
+                scopes
+            }
+            (None, Some(scopes)) => {
+                node.mark_changed(format!("without a test, Kea 2 does not assign a required class; to match Kea 3, set the test {scopes}"));
+                None
+            }
+            (test, _) => test.filter(|_| !is_additional),
+        }
+    }
+
+    /// Writes options to the last class. Those that links or pools override go to further classes.
+    fn write_options(
+        &mut self,
+        name: &str,
+        [class, server]: [&'k Node; 2],
+        definitions: &Definitions<'k>,
+        out: &mut ClassTables,
+    ) {
+        let options = definitions.options(&[class, server], 1);
+        out.options.extend(value_keys(&options));
+        let mut by_scopes: BTreeMap<Vec<String>, Vec<Setting<'k>>> = BTreeMap::new();
+        for option in options {
+            let mut scopes = Vec::new();
+            if option.data.is_some() {
+                scopes.extend(
+                    overriding(option.key)
+                        .iter()
+                        .filter_map(|key| self.option_scopes.get(key))
+                        .flatten()
+                        .cloned(),
+                );
+            } else {
+                self.cancelled.push((option.key, option.node));
+                if out.options.contains(&option.key) {
+                    option.node.mark_key_changed(
+                        "never-send",
+                        "an earlier class that sets the option overrides this",
+                    );
+                }
+            }
+            by_scopes.entry(scopes).or_default().push(option);
+        }
+        definitions.write(by_scopes.remove(&Vec::new()).unwrap_or_default(), &[class], out.last());
+        out.last().comments.extend(class.take_comments());
+        for (scopes, options) in by_scopes {
             let other = self.names.allocate(&format!("{name}-options"));
-            class.mark_changed(format!(
-                "options that subnets or pools also set were moved to class {name}-options, so that the \
-                 subnet and pool values still take precedence"
-            ));
-            let scopes = self.shared_test(scopes?, out);
+            for Setting { node, .. } in &options {
+                node.mark_changed(format!(
+                    "moved to class {other}, so that subnet and pool values still take precedence"
+                ));
+                if node.flag("always-send") == Some(true) {
+                    node.mark_key_changed(
+                        "always-send",
+                        "does not apply where a subnet or pool sets the option; add `force` there",
+                    );
+                }
+            }
+            let scopes = self.shared_test(any_of(&scopes), out);
             out.add(&other, Some(format!("member('{name}') and not {scopes}")), Vec::new());
             definitions.write(options, &[], out.last());
         }
-        Some(())
     }
 
     /// Replaces a list of links and pools with a reference to a shared class, since many classes may need the same
@@ -223,25 +346,67 @@ impl<'k> Classes<'k> {
     }
 
     /// Rewrites the `member()` calls in a test to use the converted names.
-    fn rename_members(&self, test: &str) -> String {
-        let mut parts: Vec<&str> = test.split('\'').collect();
-        for at in (1..parts.len()).step_by(2) {
-            let is_class = parts[at - 1]
-                .trim_end()
-                .strip_suffix('(')
-                .is_some_and(|before| before.trim_end().ends_with("member"));
-            if let Some(native) =
-                self.by_kea_name.get(parts[at]).filter(|_| is_class && !is_built_in(parts[at]))
-            {
-                parts[at] = native;
-            }
+    fn rename_members(&mut self, test: &str, class: Option<&Node>, out: &mut ClassTables) -> String {
+        let mut parts: Vec<String> = test.split('\'').map(str::to_owned).collect();
+        for (at, kea_name) in members(test).filter(|(_, name)| !matches!(*name, "ALL" | "KNOWN" | "UNKNOWN"))
+        {
+            parts[at] = match self.by_kea_name.get(kea_name) {
+                _ if kea_name.starts_with("HA_") => {
+                    class.inspect(|class| class.mark_key_changed("test", "`HA_` classes match all clients"));
+                    "ALL".to_owned()
+                }
+                Some(name) if out.names.contains(name) => name.clone(),
+                Some(_) => {
+                    class.inspect(|class| {
+                        class.mark_key_changed(
+                            "test",
+                            format!("member('{kea_name}') is false, because that class is evaluated later"),
+                        )
+                    });
+                    let name = self.name(UNEVALUATED);
+                    if !out.names.contains(&name) {
+                        out.add(&name, None, Vec::new());
+                    }
+                    name
+                }
+                None => continue,
+            };
         }
         parts.join("'")
     }
 }
 
+pub(super) fn mark_guard(scope: &Node, description: &str) {
+    GUARDS
+        .into_iter()
+        .filter(|key| !scope.strings(&[key]).is_empty())
+        .for_each(|key| scope.mark_key_changed(key, description));
+}
+
+/// The keys under which `never-send` would suppress these options.
+fn value_keys(options: &[Setting<'_>]) -> impl Iterator<Item = OptionKey> {
+    options.iter().filter(|option| option.data.is_some()).flat_map(|option| overriding(option.key))
+}
+
+fn write_lifetimes(class: &Node, stage: Stage, table: &mut Table) {
+    for (kea_key, key) in [("preferred-lifetime", "preferred_lifetime"), ("valid-lifetime", "valid_lifetime")]
+    {
+        let Some(secs) = class.number(kea_key).filter(|secs| *secs > 0) else { continue };
+        if stage == Stage::Additional {
+            class.mark_key_unneeded(kea_key, "has no effect in Kea either");
+        } else {
+            class.mark_changed(
+                "T1 and T2 follow the class's lifetimes, which unlike in Kea 2.2 also apply to renewals",
+            );
+            table.set_with_comments(key, lifetime(secs), class.comments_of(kea_key));
+        }
+    }
+}
+
 #[derive(Default)]
 struct ClassTables {
+    /// The options that the classes set.
+    options: BTreeSet<OptionKey>,
     tables: Vec<Table>,
     names: Vec<String>,
 }

@@ -1,11 +1,12 @@
 //! The state of a conversion, which `links`, `pools` and `hosts` add to.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use leasehold_proto::types::Prefix;
 
 use super::classes::Classes;
 use super::definitions::Definitions;
+use super::identifiers::{Identifier, Identifiers};
 use super::lifetimes::Lifetimes;
 use super::node::Node;
 use crate::import::draft::{NameAllocator, Origins, Table};
@@ -22,8 +23,11 @@ pub(super) struct Conversion<'k> {
     pub(super) link_names: NameAllocator,
     pub(super) pool_names: NameAllocator,
     pub(super) host_names: NameAllocator,
-    /// For each pool, whether it is open to all clients, and its name.
-    pub(super) pools: Vec<(bool, String)>,
+    /// Pool names, in the order in which they are tried.
+    pub(super) pools: Vec<String>,
+    pub(super) identifiers: Identifiers<'k>,
+    /// The global reservations, if Kea looks them up before selecting a subnet.
+    pub(super) early_hosts: BTreeMap<Identifier, &'k Node>,
     /// The source reservation of each host in `tables`.
     pub(super) hosts: Vec<&'k Node>,
     /// For each subnet, whether global reservations are enabled.

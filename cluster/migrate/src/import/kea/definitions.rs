@@ -4,7 +4,7 @@ use leasehold_proto::expression::kea_names;
 use leasehold_proto::options::{Dictionary, catalogue};
 use leasehold_proto::v1;
 
-use super::node::Node;
+use super::node::{Json, Node};
 use crate::import::draft::Table;
 use crate::import::report::HasVerdict;
 use crate::import::values;
@@ -88,17 +88,38 @@ pub(super) fn enterprise(space: &str) -> Option<u32> {
     space.strip_prefix("vendor-")?.parse().ok()
 }
 
+/// The space, code and name in an `option-data` entry.
+type Reference<'k> = (&'k str, Option<u16>, Option<&'k str>);
+
+fn reference(option: &Node) -> Reference<'_> {
+    let code = option.number("code").filter(|code| *code > 0).and_then(|code| u16::try_from(code).ok());
+    (space(option), code, option.text("name"))
+}
+
+/// The options, in any scope, whose `data` is not valid UTF-8.
+fn options_with_bytes(node: &Node) -> Vec<Reference<'_>> {
+    match &node.value {
+        _ if matches!(node.get("data"), Some(Node { value: Json::Bytes(_), .. })) => vec![reference(node)],
+        Json::Map(members) => members.iter().flat_map(|(_, member)| options_with_bytes(member)).collect(),
+        Json::List(items) => items.iter().flat_map(options_with_bytes).collect(),
+        _ => Vec::new(),
+    }
+}
+
 impl<'k> Definitions<'k> {
     /// Reads `option-def`, and adds an `[[option]]` for each one that the network file can describe.
     pub(super) fn read(server: &'k Node, tables: &mut Vec<Table>) -> Self {
         let (mut all, mut converted) = (Vec::new(), Vec::new());
+        let binary = options_with_bytes(server);
         for node in server.list("option-def") {
             let Some(definition) = Definition::read(node) else { continue };
             let is_known = definition.space == DHCP6_SPACE && catalogue::by_code(definition.code).is_some();
             let is_valid = |wire: &v1::OptionDefinition| {
                 Dictionary::new(&[&converted[..], std::slice::from_ref(wire)].concat()).is_ok()
             };
-            match definition.to_wire().filter(is_valid) {
+            // The type `string` accepts only UTF-8.
+            let is_text = !binary.iter().any(|option| definition.describes(option));
+            match definition.to_wire().filter(|wire| is_text && is_valid(wire)) {
                 Some(wire) => {
                     tables.push(Table::definition(&wire, node.take_comments()));
                     converted.push(wire);
@@ -121,15 +142,11 @@ impl<'k> Definitions<'k> {
 
     /// Finds the definition of an `option-data` entry. An unknown code is treated as binary.
     pub(super) fn resolve(&self, option: &'k Node) -> Result<Definition<'k>, String> {
-        let (space, name) = (space(option), option.text("name"));
-        let code = option.number("code").filter(|code| *code > 0).and_then(|code| u16::try_from(code).ok());
-        let is_match = |known: &&Definition<'_>| {
-            known.space == space && code.map_or(name == Some(known.name), |code| code == known.code)
-        };
+        let reference @ (space, code, name) = reference(option);
         let found = self
             .all
             .iter()
-            .find(is_match)
+            .find(|known| known.describes(&reference))
             .cloned()
             .or_else(|| Some(Definition::new(space, code?, "", "binary")));
         found.ok_or_else(|| format!("unknown option `{}` in space {space}", name.unwrap_or_default()))
@@ -153,6 +170,10 @@ impl<'k> Definition<'k> {
             node.text("record-types").filter(|_| kind == "record").unwrap_or(kind).split(',').map(str::trim);
         let (is_array, encapsulates) = (node.flag("array").unwrap_or(false), node.text("encapsulate"));
         Some(Self { space: space(node), code, name, types: types.collect(), is_array, encapsulates })
+    }
+
+    fn describes(&self, &(space, code, name): &Reference<'_>) -> bool {
+        self.space == space && code.map_or(name == Some(self.name), |code| code == self.code)
     }
 
     fn to_wire(&self) -> Option<v1::OptionDefinition> {

@@ -1,23 +1,31 @@
 //! Converts Kea's host reservations.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv6Addr;
 
 use leasehold_proto::types::Prefix;
 
 use super::classes::is_guarded;
 use super::conversion::Conversion;
+use super::identifiers::{Identifier, Identifiers};
 use super::lifetimes::Lifetimes;
 use super::names;
 use super::node::{Node, Scopes, inherited};
 use super::subnet::Subnet;
 use crate::import::draft::Table;
 use crate::import::report::HasVerdict;
-use crate::import::values;
 
 /// Returns whether subnet reservations and global reservations are enabled.
 pub(super) fn reservation_modes(scopes: &Scopes<'_>) -> (bool, bool) {
-    let mode = inherited(scopes, "reservation-mode", Node::text).map_or("all", |(mode, _)| mode);
+    let mode = inherited(scopes, "reservation-mode", Node::text);
+    let in_pools = "reserved addresses inside pools are assigned too, whereas Kea ignores them";
+    if let Some(("out-of-pool", scope)) = mode {
+        scope.mark_key_changed("reservation-mode", in_pools);
+    }
+    if let Some((true, scope)) = inherited(scopes, "reservations-out-of-pool", Node::flag) {
+        scope.mark_key_changed("reservations-out-of-pool", in_pools);
+    }
+    let mode = mode.map_or("all", |(mode, _)| mode);
     let flag = |key, default| inherited(scopes, key, Node::flag).map_or(default, |(is_on, _)| is_on);
     (
         flag("reservations-in-subnet", matches!(mode, "all" | "out-of-pool")),
@@ -27,9 +35,12 @@ pub(super) fn reservation_modes(scopes: &Scopes<'_>) -> (bool, bool) {
 
 /// The first address and list index of each global reservation that has an address.
 pub(super) fn global_by_address(server: &Node) -> BTreeSet<(Prefix, usize)> {
-    skip_shadowed(server, server.list("reservations"));
     let all = server.list("reservations").iter().enumerate();
     all.filter_map(|(at, node)| Some((first_address(node)?, at))).collect()
+}
+
+fn has_fixed_leases(reservation: &Node) -> bool {
+    !reservation.strings(&["ip-addresses", "prefixes"]).is_empty()
 }
 
 fn first_address(reservation: &Node) -> Option<Prefix> {
@@ -37,29 +48,14 @@ fn first_address(reservation: &Node) -> Option<Prefix> {
     Some(Prefix::address(address.to_bits()))
 }
 
-/// Skips DUID reservations that Kea never uses, because it first matches one for the hardware address in the DUID.
-fn skip_shadowed(server: &Node, reservations: &[Node]) {
-    let position = |key| server.list("host-reservation-identifiers").iter().position(|node| node.is(key));
-    let is_default = server.get("host-reservation-identifiers").is_none();
-    if !is_default
-        && position("hw-address").is_none_or(|hardware| position("duid").is_some_and(|duid| duid < hardware))
-    {
-        return;
-    }
-    let bytes = |node: &Node, key| values::parse_binary(node.text(key)?);
-    let hardware: BTreeSet<Vec<u8>> =
-        reservations.iter().filter_map(|node| bytes(node, "hw-address")).collect();
-    for node in reservations {
-        if let Some([0, 1, _, _, _, _, _, _, address @ ..] | [0, 3, _, _, address @ ..]) =
-            bytes(node, "duid").as_deref()
-            && hardware.contains(address)
-        {
-            node.mark_skipped(
-                "unused in Kea, which matches this client to the reservation for the hardware address in \
-                 its DUID",
-            );
-        }
-    }
+/// The global reservations whose classes apply in every subnet, even where reservations are disabled.
+pub(super) fn early_hosts<'k>(
+    server: &'k Node,
+    identifiers: &Identifiers<'_>,
+) -> BTreeMap<Identifier, &'k Node> {
+    let is_early = server.flag("early-global-reservations-lookup") == Some(true);
+    let hosts = server.list("reservations").iter().filter(|_| is_early);
+    hosts.filter_map(|host| Some((identifiers.of(host)?, host))).collect()
 }
 
 /// The link of a host or pool, and the subnet it inherits from.
@@ -72,6 +68,8 @@ pub(super) struct SubnetContext<'h, 'k> {
     /// Whether the subnets of the link differ in their lifetimes.
     pub(super) lifetimes_differ: bool,
     pub(super) is_only_subnet: bool,
+    /// A class for the hosts that have fixed leases.
+    pub(super) host_class: Option<&'h str>,
 }
 
 impl<'k> Conversion<'k> {
@@ -80,7 +78,7 @@ impl<'k> Conversion<'k> {
         let (own, global) = (context.subnet.scopes[0].list("reservations"), self.server.list("reservations"));
         let (subnet_enabled, global_enabled) = reservation_modes(&context.subnet.scopes);
         self.global_hosts.push(global_enabled);
-        skip_shadowed(self.server, own);
+        self.identifiers.skip_shadowed(own);
         for node in own {
             self.add_host(node, Some(context), subnet_enabled);
         }
@@ -103,8 +101,9 @@ impl<'k> Conversion<'k> {
     /// Converts the global reservations that were not attached to a subnet.
     pub(super) fn other_global_hosts(&mut self) {
         for node in self.server.list("reservations").iter().filter(|node| node.verdict().is_none()) {
-            self.add_host(node, None, self.global_hosts.contains(&true));
-            if self.global_hosts.contains(&false) {
+            let is_used = self.global_hosts.contains(&true);
+            self.add_host(node, None, is_used);
+            if is_used && self.global_hosts.contains(&false) {
                 node.mark_changed(
                     "the reservation also applies in subnets that have global reservations disabled",
                 );
@@ -116,50 +115,58 @@ impl<'k> Conversion<'k> {
         if node.verdict().is_some() {
             return;
         }
-        if !is_used {
-            node.mark_skipped("the Kea configuration disables reservations in this scope");
-        } else if let Some(table) = self.host(node, context) {
-            node.mark_converted();
-            self.hosts.push(node);
-            self.tables.push(table);
+        let is_early = context.is_none() && !self.early_hosts.is_empty();
+        if !is_used && !is_early {
+            return node.mark_unneeded("the Kea configuration disables reservations in this scope");
         }
-    }
-
-    fn host(&mut self, node: &'k Node, context: Option<SubnetContext<'_, 'k>>) -> Option<Table> {
-        let scopes = context.map_or_else(|| vec![self.server], |context| context.subnet.scopes.clone());
-        let identifiers = [("duid", "duid"), ("hw-address", "link_layer")];
-        let Some((key, text)) =
-            identifiers.iter().find_map(|(kea_key, native_key)| Some((*native_key, node.text(kea_key)?)))
-        else {
-            return node.refuse(
-                "missing `duid` or `hw-address`; Leasehold can also match a reservation on `interface_id`, \
-                 `remote_id` or `subscriber_id`",
-            );
-        };
-        let bytes =
-            values::parse_binary(text).or_else(|| node.refuse(format!("`{text}` is not hexadecimal")))?;
-        let identity = bytes.iter().map(|byte| format!("{byte:02x}")).collect::<Vec<_>>().join(":");
-        let hostname = node.text("hostname");
+        let Some(identifier) = self.identifiers.of(node) else { return };
         let mut table = self.origins.table("[[host]]", node);
         table.set(
             "name",
-            self.host_names.allocate(&hostname.map_or_else(|| identity.replace(':', ""), str::to_owned)),
+            self.host_names.allocate(node.text("hostname").unwrap_or(&identifier.1.replace(':', ""))),
         );
         context.into_iter().for_each(|context| table.set("link", context.link));
-        table.set(key, identity);
+        table.set(identifier.0, identifier.1.as_str());
+        let is_global = self.server.list("reservations").as_ptr_range().contains(&std::ptr::from_ref(node));
+        let is_in_shared_network =
+            !is_global && context.is_some_and(|context| context.subnet.local_scopes().len() > 1);
+        let mut classes = BTreeSet::from_iter(self.classes.of_host(node, is_in_shared_network));
+        if let Some(global) = self.early_hosts.get(&identifier) {
+            classes.extend(self.classes.of_host(global, false));
+        }
+        if has_fixed_leases(node) {
+            classes.extend(context.and_then(|context| context.host_class).map(str::to_owned));
+        }
+        if is_used {
+            self.write_host(node, context, &mut table);
+        } else {
+            for key in ["ip-addresses", "prefixes", "hostname", "option-data"] {
+                node.mark_key_unneeded(
+                    key,
+                    "without `reservations-global`, Kea uses only the reservation's classes",
+                );
+            }
+        }
+        table.set("classes", Vec::from_iter(classes));
+        node.mark_converted();
+        self.hosts.push(node);
+        self.tables.push(table);
+    }
+
+    fn write_host(&mut self, node: &'k Node, context: Option<SubnetContext<'_, 'k>>, table: &mut Table) {
+        let scopes = context.map_or_else(|| vec![self.server], |context| context.subnet.scopes.clone());
         table.set("addresses", node.strings(&["ip-addresses"]));
         table.set("prefixes", node.strings(&["prefixes"]));
-        hostname.into_iter().for_each(|name| table.set("hostname", names::qualify_hostname(name, &scopes)));
-        let counts = ["ip-addresses", "prefixes"].map(|key| node.list(key).len());
-        if counts.iter().any(|count| *count > 1) {
+        names::hostname(node, &scopes).into_iter().for_each(|name| table.set("hostname", name));
+        if ["ip-addresses", "prefixes"].iter().any(|key| node.list(key).len() > 1) {
             node.mark_changed(
                 "one IA receives all reserved addresses or prefixes, whereas Kea assigns one per IA",
             );
         }
         // A pool lease already carries the subnet's options and lifetimes.
-        let context = context.filter(|_| counts != [0, 0]);
+        let context = context.filter(|_| has_fixed_leases(node));
         if context.is_some_and(|context| context.lifetimes_differ) {
-            Lifetimes::from_scopes(&scopes).write_for_host(&mut table);
+            Lifetimes::from_scopes(&scopes).write_for_host(table);
             node.mark_changed(
                 "fixed leases use the subnet's lifetimes, even if a class sets different ones, and take T1 \
                  and T2 from a pool on the link",
@@ -176,15 +183,13 @@ impl<'k> Conversion<'k> {
         if is_guarded(&scopes[..inherited_len]) {
             node.mark_changed("the reservation applies even if the client is not in the subnet's classes");
         }
-        let classes = node.strings(&["client-classes"]).into_iter().map(|name| self.classes.name(name));
-        table.set("classes", classes.collect::<Vec<_>>());
         let options = self.definitions.options(&[&[node], &scopes[..]].concat(), 1 + inherited_len);
-        self.definitions.write(options, &[node], &mut table);
+        self.classes.record_host(&options);
+        self.definitions.write(options, &[node], table);
         table.comments = [
             scopes[0].get("reservations").map(|list| list.comments.take()).unwrap_or_default(),
             node.take_comments(),
         ]
         .concat();
-        Some(table)
     }
 }

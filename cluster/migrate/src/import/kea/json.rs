@@ -165,7 +165,7 @@ impl Parser {
         } else if self.eat('{')? {
             Json::Map(self.members('}', depth)?)
         } else {
-            Json::Scalar(self.scalar()?)
+            self.scalar()?
         };
         comments.append(&mut self.comments);
         let node = Node { file, line, value, comments: RefCell::new(comments), verdict: RefCell::default() };
@@ -194,7 +194,7 @@ impl Parser {
             }
             let mut key = String::new();
             if close == '}' {
-                let serde_json::Value::String(name) = self.scalar()? else {
+                let Json::Scalar(serde_json::Value::String(name)) = self.scalar()? else {
                     return Err(self.error("expected a key in double quotes"));
                 };
                 if name.len() > KEY_LEN_MAX {
@@ -220,7 +220,7 @@ impl Parser {
         }
     }
 
-    fn scalar(&mut self) -> Result<serde_json::Value, String> {
+    fn scalar(&mut self) -> Result<Json, String> {
         let rest = self.rest();
         let len = if let Some(inside) = rest.strip_prefix('"') {
             let mut is_escaped = false;
@@ -240,12 +240,14 @@ impl Parser {
         // Kea also accepts numbers such as .5 and 010.
         let number =
             || token.parse::<u64>().map(Into::into).or_else(|_| token.parse::<f64>().map(Into::into)).ok();
-        let value = serde_json::from_str(token).ok().or_else(number).ok_or_else(|| {
-            let near: String = rest.lines().next().unwrap_or_default().chars().take(30).collect();
+        let plain = || serde_json::from_str(token).ok().or_else(number).map(Json::Scalar);
+        let value = byte_string(token).or_else(plain).ok_or_else(|| {
+            // The value may be a secret, so only its first character is quoted.
+            let near: String = rest.lines().next().unwrap_or_default().chars().take(1).collect();
             self.error(&match near.as_str() {
                 "" => "unexpected end of file; check for an unclosed bracket".to_owned(),
                 near => format!(
-                    "invalid JSON value `{near}`; enclose strings in straight double quotes and escape a \
+                    "invalid JSON value at `{near}`; enclose strings in straight double quotes and escape a \
                      backslash as `\\\\`"
                 ),
             })
@@ -254,4 +256,18 @@ impl Parser {
         self.line_has_token = true;
         Ok(value)
     }
+}
+
+/// Decodes a string with escapes from `\u0000` to `\u00ff`, each of which Kea reads as one byte.
+fn byte_string(token: &str) -> Option<Json> {
+    if !token.contains("\\u00") {
+        return None;
+    }
+    // With one character for each unescaped byte, every decoded character is a byte.
+    let decoded: String = serde_json::from_str(&token.bytes().map(char::from).collect::<String>()).ok()?;
+    let bytes = decoded.chars().map(|c| u8::try_from(c).ok()).collect::<Option<_>>()?;
+    Some(
+        String::from_utf8(bytes)
+            .map_or_else(|error| Json::Bytes(error.into_bytes()), |text| Json::Scalar(text.into())),
+    )
 }

@@ -20,14 +20,23 @@ impl Lifetimes {
         let preferred_secs = match secs("preferred-lifetime") {
             Some((secs, _)) if secs <= valid_secs => secs,
             configured => {
-                let description = "where it exceeds the valid lifetime, 5/8 of the valid lifetime is used instead, as in \
-                     Kea";
+                let description =
+                    "where it exceeds the valid lifetime, 5/8 of the valid lifetime is used instead";
                 configured
                     .into_iter()
                     .for_each(|(_, scope)| scope.mark_key_changed("preferred-lifetime", description));
                 u32::try_from(u64::from(valid_secs) * 5 / 8).unwrap_or(valid_secs).max(1)
             }
         };
+        for (lifetime, secs) in [("preferred-lifetime", preferred_secs), ("valid-lifetime", valid_secs)] {
+            for key in ["min", "max"].map(|bound| format!("{bound}-{lifetime}")) {
+                if let Some((_, scope)) =
+                    inherited(scopes, &key, Node::number).filter(|(bound, _)| *bound != secs)
+                {
+                    scope.mark_key_skipped(&key, "lifetimes requested by clients are ignored");
+                }
+            }
+        }
         let timers_disabled =
             inherited(scopes, "calculate-tee-times", Node::flag).filter(|(is_calculated, _)| !is_calculated);
         let preferred = f64::from(preferred_secs);
@@ -97,6 +106,11 @@ impl Lifetimes {
         table.set_with_comments("t1", self.timer_fractions[0], scope.comments_of("renew-timer"));
         table.set_with_comments("t2", self.timer_fractions[1], scope.comments_of("rebind-timer"));
     }
+}
+
+/// Whether Kea uses its default preferred lifetime, which depends on its version.
+pub(super) fn uses_default(scopes: &Scopes<'_>) -> bool {
+    inherited(scopes, "preferred-lifetime", Node::number).is_none()
 }
 
 /// Widens the global bounds to cover the class lifetimes, which Kea does not bound. `others` are the global and

@@ -2,33 +2,50 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::classes::is_guarded;
+use super::classes::{is_guarded, mark_guard};
 use super::conversion::Conversion;
 use super::hosts::SubnetContext;
+use super::layout::{self, Space};
 use super::lifetimes::Lifetimes;
 use super::names;
 use super::node::{Node, inherited};
 use super::selection::LinkSelection;
-use super::subnet::Subnet;
+use super::subnet::{Selector, Subnet};
+use super::subnet_ids;
 use crate::import::draft::Table;
 use crate::import::report::HasVerdict;
 
-/// Groups subnets into links. A shared network becomes one link. So do subnets with the same selector if the earlier
-/// one has a class guard, because Kea then chooses between them by class.
+/// Groups subnets into links. A shared network becomes one link. So do subnets with the same selector if the one with
+/// the lower ID has a class guard, because Kea then chooses between them by class.
 pub(super) fn group(server: &Node) -> Vec<Vec<Subnet<'_>>> {
     let plain = server.list("subnet6").iter().map(|subnet| vec![vec![subnet, server]]);
     let shared = server.list("shared-networks").iter().map(|network| {
         let subnets = network.list("subnet6").iter().map(|subnet| vec![subnet, network, server]);
-        Some(subnets.collect::<Vec<_>>())
-            .filter(|all| !all.is_empty())
-            .or_else(|| network.refuse("contains no subnets"))
-            .unwrap_or_default()
+        Some(subnets.collect::<Vec<_>>()).filter(|all| !all.is_empty()).unwrap_or_else(|| {
+            network.mark_unneeded("contains no subnets");
+            Vec::new()
+        })
     });
+    let ids: BTreeMap<_, _> =
+        subnet_ids::with_ids(server).into_iter().map(|(id, node)| (std::ptr::from_ref(node), id)).collect();
+    let mut networks = Vec::new();
+    for subnets in plain.chain(shared) {
+        let mut subnets: Vec<_> = subnets
+            .into_iter()
+            .filter_map(|scopes| Subnet::read(ids[&std::ptr::from_ref(scopes[0])], scopes))
+            .collect();
+        subnets.sort_by_key(|subnet| subnet.id);
+        networks.push(subnets);
+    }
+    networks.sort_by_key(|subnets| subnets.first().map(|subnet| subnet.id));
     let mut links: Vec<Vec<Subnet<'_>>> = Vec::new();
     let mut guarded = BTreeMap::new();
-    for subnets in plain.chain(shared) {
-        let subnets: Vec<_> = subnets.into_iter().filter_map(Subnet::read).collect();
-        let selectors: Vec<_> = subnets.iter().flat_map(Subnet::selectors).collect();
+    for subnets in networks {
+        let mut selectors: Vec<_> = subnets.iter().flat_map(|subnet| subnet.selectors.clone()).collect();
+        // Different Interface-Ids are different links, even behind one relay.
+        if subnets.iter().all(Subnet::has_interface_id) {
+            selectors.retain(|(selector, _)| matches!(selector, Selector::InterfaceId(_)));
+        }
         let earlier = selectors.iter().find_map(|(selector, node)| Some((*guarded.get(selector)?, node)));
         let at = earlier.map_or(links.len(), |(at, node)| {
             node.mark_changed(
@@ -64,24 +81,24 @@ fn merge_by_relays(links: &mut [Vec<Subnet<'_>>]) {
         }
     }
     for at in 0..links.len() {
-        let has_guard = |link: usize| links[link].iter().any(|subnet| is_guarded(subnet.local_scopes()));
-        let is_one_link = |other: usize| {
-            other != at
-                && relayed.get(&other).is_some_and(|all| all.len() == 1)
-                && (has_guard(at) || has_guard(other))
-        };
-        let mut others = links[at]
+        if !links[at].iter().all(|subnet| is_guarded(subnet.local_scopes()) && !subnet.has_interface_id()) {
+            continue;
+        }
+        let is_one_link = |other: usize| other != at && relayed.get(&other).is_some_and(|all| all.len() == 1);
+        let containing = links[at]
             .iter()
             .flat_map(Subnet::relays)
-            .filter_map(|(relay, node)| Some((selection.link_of(relay)?, node)));
-        if let Some((other, node)) = others.find(|(other, _)| is_one_link(*other)) {
+            .filter_map(|(relay, node)| Some((selection.link_of(relay)?, node)))
+            .find(|(other, _)| is_one_link(*other));
+        if let Some((other, node)) = containing {
             node.mark_changed(
                 "the relay address is in another subnet and a class selects between the two, so they are \
                  merged into one link",
             );
             let merged = std::mem::take(&mut links[at]);
             selection.add(other, &merged);
-            links[other].extend(merged);
+            // Kea tries `relay` before prefixes.
+            links[other].splice(..0, merged);
         }
     }
 }
@@ -89,9 +106,12 @@ fn merge_by_relays(links: &mut [Vec<Subnet<'_>>]) {
 impl<'k> Conversion<'k> {
     /// Converts all links, with their pools and hosts.
     pub(super) fn links(&mut self, links: &[Vec<Subnet<'k>>]) {
-        let mut selection = LinkSelection::new(links);
-        for (at, subnets) in links.iter().enumerate() {
-            self.link(at, subnets, links.len() == 1, &mut selection);
+        let selection = LinkSelection::new(links);
+        let mut spaces =
+            Vec::from_iter(layout::divide(self.server, links, &selection).into_iter().enumerate());
+        spaces.sort_by_cached_key(|(at, _)| selection.is_fallback(*at, &links[*at]));
+        for (at, spaces) in spaces {
+            self.link(at, &links[at], &spaces, links.len() == 1, &selection);
         }
     }
 
@@ -99,8 +119,9 @@ impl<'k> Conversion<'k> {
         &mut self,
         at: usize,
         subnets: &[Subnet<'k>],
+        spaces: &[Space<'k>],
         is_only_link: bool,
-        selection: &mut LinkSelection<'k>,
+        selection: &LinkSelection<'k>,
     ) {
         let first = &subnets[0];
         let network = subnets
@@ -125,7 +146,12 @@ impl<'k> Conversion<'k> {
             .flat_map(|scope| scope.comments.take())
             .collect();
         table.set("name", name.as_str());
-        selection.write(at, &name, subnets, &mut table);
+        selection.write(
+            at,
+            subnets,
+            spaces.iter().flat_map(|space| space.on_link.clone()).collect(),
+            &mut table,
+        );
         let flags =
             |key| subnets.iter().map(|subnet| inherited(&subnet.scopes, key, Node::flag)).collect::<Vec<_>>();
         let rapid = flags("rapid-commit");
@@ -143,18 +169,22 @@ impl<'k> Conversion<'k> {
         if self.server.flag("allow-address-registration") == Some(true) {
             table.set("register_addresses", true);
         }
-        table.set("classes", self.classes.guard(common));
+        let classes = self.classes.guard(common);
+        for scope in common.iter().filter(|_| !classes.is_empty()) {
+            mark_guard(
+                scope,
+                "other clients get no response, whereas Kea tries other subnets or sends global options",
+            );
+        }
+        table.set("classes", classes);
         let options = self.definitions.options(&[common, &[self.server]].concat(), common.len());
         self.classes.record_scope(&format!("link('{name}')"), common, &options);
         self.definitions.write(options, common, &mut table);
         let table_index = self.tables.len();
         self.tables.push(table);
         self.tables.extend(names::link_table(subnets));
-        if subnets.len() > 1 && subnets.iter().any(|subnet| is_guarded(&subnet.local_scopes()[..1])) {
-            first.scopes[0].mark_changed(
-                "a client rejected by one subnet on this link is served from the others, which Kea does \
-                 only if `relay` or `interface` selects them",
-            );
+        if subnets.len() > 1 {
+            report_combined(&name, subnets, is_one_network && first.local_scopes().len() > 1);
         }
         // Fixed leases use these lifetimes if the link has no pool of their kind.
         let times = Lifetimes::from_scopes(&first.scopes);
@@ -165,21 +195,46 @@ impl<'k> Conversion<'k> {
         }
         let lifetimes_differ = subnets.iter().any(|subnet| Lifetimes::from_scopes(&subnet.scopes) != times);
         let is_only_subnet = is_only_link && subnets.len() == 1;
-        let pools = self.pools.len();
-        for subnet in subnets {
+        for (subnet, space) in subnets.iter().zip(spaces) {
             let inherited_len = pool_scope_count.min(subnet.local_scopes().len());
-            let context =
-                SubnetContext { link: &name, subnet, inherited_len, lifetimes_differ, is_only_subnet };
-            self.pools(context);
+            let host_class = self.classes.for_fixed_leases(&subnet.name(), &subnet.scopes[..inherited_len]);
+            let context = SubnetContext {
+                host_class: host_class.as_deref(),
+                link: &name,
+                subnet,
+                inherited_len,
+                lifetimes_differ,
+                is_only_subnet,
+            };
+            self.pools(context, &space.pools);
             self.hosts(context);
-        }
-        if self.pools.len() == pools {
-            self.placeholder_pool(&name, first, at);
         }
         let rest = subnets
             .iter()
             .flat_map(|subnet| subnet.local_scopes().last())
             .flat_map(|scope| scope.take_comments());
         self.tables[table_index].comments.extend(rest);
+    }
+}
+
+/// Reports how a link differs from the subnets that it combines.
+fn report_combined(link: &str, subnets: &[Subnet<'_>], is_shared_network: bool) {
+    if is_shared_network {
+        subnets[0].scopes[1].mark_changed(
+            "pools are tried in subnet ID order, whereas Kea starts with the subnet that it selected or last \
+             used; a client can get options, timers and a reservation from different subnets",
+        );
+    }
+    for subnet in subnets {
+        if !is_shared_network {
+            subnet.scopes[0].mark_changed(format!(
+                "clients can use the pools and reservations of every subnet on link {link} that admits them, \
+                 whereas Kea selects one subnet"
+            ));
+        }
+        mark_guard(
+            subnet.scopes[0],
+            "other clients are served from the rest of the link, even if Kea selects no subnet for them",
+        );
     }
 }

@@ -9,10 +9,13 @@ pub(crate) mod database;
 mod ddns;
 mod definitions;
 mod hosts;
+mod identifiers;
 mod json;
+mod layout;
 pub(super) mod leases;
 mod lifetimes;
 mod links;
+mod membership;
 mod names;
 mod node;
 mod options;
@@ -35,15 +38,24 @@ use super::values;
 use classes::Classes;
 use conversion::Conversion;
 use definitions::Definitions;
+use identifiers::Identifiers;
 use lifetimes::Lifetimes;
 use node::{Node, server_of};
 
 /// The option that Kea always accepts from relays.
 const ERP_LOCAL_DOMAIN: u16 = 65;
 
-const HW_ADDRESS_NOTE: &str = "Leasehold reads a client's hardware address from relay option 79, falling back to the link-local \
-     address or the DUID. Kea checks the DUID first, and also checks Remote-Id and DOCSIS options. Run \
+const HW_ADDRESS_NOTE: &str = "Leasehold reads a client's hardware address from relay option 79 or the frame, falling back to the \
+     link-local address or the DUID. Kea checks the DUID first, and also checks Remote-Id and DOCSIS options. Run \
      `leasehold shadow` to find affected clients, and identify them by `duid` or `remote_id` instead";
+const SEVERAL_HOSTS_NOTE: &str = "a client that matches several reservations uses only the most specific one, whereas Kea follows \
+     `host-reservation-identifiers` and can combine a subnet's reservation with a global one";
+const PREFERRED_NOTE: &str =
+    "without `preferred-lifetime`, 5/8 of the valid lifetime is used, whereas Kea 2.2 uses 3600 s";
+const LEASES_NOTE: &str = "unlike in Kea, a first lease can be limited to the pool's `mclt`, T1 and T2 are shortened if an IA cannot \
+     be served, and a client's pools also apply to its Information-requests";
+const PROTOCOL_NOTE: &str = "Client FQDN is returned only on request, and a partial name stays partial if no domain is set; see \
+     \"Differences from Kea\" in the manual for other protocol differences";
 
 pub(super) fn import(settings: &Settings) -> Result<Imported, String> {
     let mut root = json::read(&settings.file)?;
@@ -53,6 +65,8 @@ pub(super) fn import(settings: &Settings) -> Result<Imported, String> {
     let server = server_of(&root)?;
     let (mut head, mut report) = (Vec::new(), Report::default());
     let first = comment(&[root.comments.take(), server.comments.take()].concat());
+    let identifiers = Identifiers::read(server);
+    identifiers.skip_shadowed(server.list("reservations"));
     let mut conversion = Conversion {
         server,
         definitions: Definitions::read(server, &mut head),
@@ -66,6 +80,8 @@ pub(super) fn import(settings: &Settings) -> Result<Imported, String> {
         hosts: Vec::new(),
         origins: Origins::default(),
         global_hosts: Vec::new(),
+        early_hosts: hosts::early_hosts(server, &identifiers),
+        identifiers,
         global_by_address: hosts::global_by_address(server),
     };
     let preference = conversion.definitions.preference(server);
@@ -75,9 +91,7 @@ pub(super) fn import(settings: &Settings) -> Result<Imported, String> {
     head.extend(zones);
     conversion.links(&links);
     conversion.other_global_hosts();
-    if conversion.hosts.iter().any(|host| host.get("hw-address").is_some()) {
-        report.notes.push(HW_ADDRESS_NOTE.to_owned());
-    }
+    report.notes.extend(conversion.notes(&links));
     let relationship = conversion.relationship(settings, preference, &mut report);
     let Conversion { classes, definitions, mut tables, origins, .. } = conversion;
     head.extend(classes.tables(server, &definitions));
@@ -87,6 +101,11 @@ pub(super) fn import(settings: &Settings) -> Result<Imported, String> {
         .unwrap_or_default();
     head.append(&mut tables);
     head.push(relationship);
+    if head.iter().filter(|table| table.options.contains_key("vendor_options")).count() > 1
+        && let Some(table) = head.iter_mut().find(|table| table.kind() == "server")
+    {
+        table.set("merge_vendor_options", true);
+    }
     let (text, hosts) = finish::render(settings, [&first, &rest], head, &origins, &mut report);
     verdicts::collect(server, "", "", &mut report.entries);
     if let node::Json::Map(members) = &root.value {
@@ -131,13 +150,26 @@ impl Conversion<'_> {
         [server, lifetimes, names::global_table(self.server), options]
     }
 
+    /// Differences from Kea that belong to no single parameter.
+    fn notes(&self, links: &[Vec<subnet::Subnet<'_>>]) -> Vec<String> {
+        let uses = |kind: &&str| self.hosts.iter().any(|host| host.get(kind).is_some());
+        let may_overlap = ["duid", "hw-address", "flex-id"].into_iter().filter(uses).count() > 1
+            || !self.server.list("reservations").is_empty();
+        let notes = [
+            (uses(&"hw-address"), HW_ADDRESS_NOTE),
+            (may_overlap && self.hosts.len() > 1, SEVERAL_HOSTS_NOTE),
+            (links.iter().flatten().any(|subnet| lifetimes::uses_default(&subnet.scopes)), PREFERRED_NOTE),
+            (!links.is_empty(), LEASES_NOTE),
+            (true, PROTOCOL_NOTE),
+        ];
+        notes.into_iter().filter(|(applies, _)| *applies).map(|(_, note)| note.to_owned()).collect()
+    }
+
     fn relationship(&mut self, settings: &Settings, preference: Option<u8>, report: &mut Report) -> Table {
-        // Class-restricted pools must be tried before open ones.
-        self.pools.sort_by_key(|(is_open, _)| *is_open);
-        let pools = self.pools.iter().map(|(_, name)| name.clone()).collect();
+        let pools = std::mem::take(&mut self.pools);
         let duid = match &settings.server_duid {
             Some(duid) => {
-                self.server.mark_key_skipped("server-id", "overridden by --server-duid");
+                self.server.mark_key_unneeded("server-id", "overridden by --server-duid");
                 Some(duid.as_bytes().to_vec())
             }
             None => self.server.get("server-id").and_then(server_duid),
@@ -166,5 +198,8 @@ fn server_duid(node: &Node) -> Option<Vec<u8>> {
     let duid = head
         .zip(node.text("identifier").and_then(values::parse_binary))
         .map(|(head, rest)| [head, rest].concat());
-    duid.or_else(|| node.refuse("Kea generated part of the DUID; pass the complete DUID with --server-duid"))
+    duid.or_else(|| {
+        node.mark_changed("Kea generated part of the DUID; pass the complete DUID with --server-duid");
+        None
+    })
 }

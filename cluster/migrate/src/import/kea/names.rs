@@ -1,5 +1,7 @@
 //! Converts Kea's settings for the DNS names sent to clients. Kea sends names even when DNS updates are disabled.
 
+use leasehold_proto::network::names::correct_hostname;
+
 use super::ddns::Updates;
 use super::node::{Node, Scopes, inherited};
 use super::subnet::Subnet;
@@ -8,7 +10,7 @@ use crate::import::report::HasVerdict;
 
 #[derive(PartialEq)]
 struct NameSettings<'k> {
-    domain: Option<&'k str>,
+    domain: Option<String>,
     prefix: &'k str,
     replace: bool,
     updates: Updates,
@@ -16,27 +18,36 @@ struct NameSettings<'k> {
 
 impl<'k> NameSettings<'k> {
     fn from_scopes(scopes: &Scopes<'k>) -> Self {
-        let text = |key| inherited(scopes, key, Node::text);
-        let prefix = text("ddns-generated-prefix").filter(|(prefix, scope)| {
-            let is_valid =
-                prefix.len() <= 23 && prefix.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-');
+        let prefix = setting(scopes, "ddns-generated-prefix").filter(|(prefix, node)| {
+            let is_valid = (1..=23).contains(&prefix.len())
+                && prefix.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-');
             if !is_valid {
-                scope.mark_key_skipped(
-                    "ddns-generated-prefix",
-                    "the prefix is limited to 23 letters, digits and hyphens; `myhost` is used instead",
+                node.mark_changed(
+                    "the prefix must be 1 to 23 letters, digits and hyphens; `myhost` is used instead",
                 );
             }
             is_valid
         });
-        let mode = text("ddns-replace-client-name");
-        if let Some(("always" | "when-not-present", scope)) = mode {
-            scope.mark_key_changed(
-                "ddns-replace-client-name",
-                "a client receives a name only if it sends the Client FQDN option",
-            );
+        let mode = setting(scopes, "ddns-replace-client-name");
+        if let Some(("always" | "when-not-present", node)) = mode {
+            node.mark_changed("a client receives a name only if it sends the Client FQDN option");
         }
+        for (key, default) in [("hostname-char-set", "[^A-Za-z0-9.-]"), ("hostname-char-replacement", "")] {
+            if let Some((_, node)) = setting(scopes, key).filter(|(text, _)| *text != default) {
+                node.mark_changed(
+                    "characters other than letters, digits and hyphens are always removed from client names",
+                );
+            }
+        }
+        let suffix = setting(scopes, "ddns-qualifying-suffix").filter(|(suffix, _)| !suffix.is_empty());
+        let domain = suffix.and_then(|(suffix, node)| {
+node.mark_changed("unlike in Kea, the suffix is also appended to a fully qualified name with a single label, and \
+                 replaces any other domain in a client's name if the server updates its AAAA record");
+if suffix.contains(char::is_uppercase) { node.mark_changed("names that already end in the suffix are recognised regardless of case"); }
+corrected(suffix.trim_matches('.'), node)
+});
         Self {
-            domain: text("ddns-qualifying-suffix").map(|(domain, _)| domain.trim_matches('.')),
+            domain,
             prefix: prefix.map_or("myhost", |(prefix, _)| prefix),
             replace: matches!(mode, Some(("always" | "when-present", _))),
             updates: Updates::from_scopes(scopes),
@@ -45,7 +56,7 @@ impl<'k> NameSettings<'k> {
 
     fn table(&self, header: &'static str) -> Table {
         let mut table = Table::new(header);
-        self.domain.into_iter().for_each(|domain| table.set("domain", domain));
+        self.domain.as_deref().into_iter().for_each(|domain| table.set("domain", domain));
         table.set("prefix", self.prefix);
         if self.replace {
             table.set("replace", true);
@@ -70,12 +81,41 @@ pub(super) fn link_table(subnets: &[Subnet<'_>]) -> Option<Table> {
         .then(|| names.table("[link.names]"))
 }
 
-/// Kea appends the domain to a reserved name unless it ends in a dot or in that domain.
-pub(super) fn qualify_hostname(name: &str, scopes: &Scopes<'_>) -> String {
-    match NameSettings::from_scopes(scopes).domain {
-        Some(domain) if !name.ends_with('.') && !name.ends_with(&format!(".{domain}")) => {
-            format!("{name}.{domain}")
-        }
-        _ => name.to_owned(),
+/// The innermost value of a parameter, which may be empty, and its node.
+fn setting<'k>(scopes: &Scopes<'k>, key: &str) -> Option<(&'k str, &'k Node)> {
+    let read = |scope: &'k Node, key: &str| Some((scope.text(key).unwrap_or_default(), scope.get(key)?));
+    // Older versions have these parameters in `dhcp-ddns`, without the prefix.
+    let old = scopes.last()?.get("dhcp-ddns").and_then(|node| read(node, key.trim_start_matches("ddns-")));
+    inherited(scopes, key, read).map(|(found, _)| found).or(old)
+}
+
+fn corrected(name: &str, node: &Node) -> Option<String> {
+    let valid = correct_hostname(name).or_else(|| node.refuse("invalid DNS name"))?;
+    if valid != name {
+        node.mark_changed(format!("corrected to {valid}, which is a valid host name"));
     }
+    Some(valid)
+}
+
+/// A reservation's name. Kea appends the domain unless the name ends in a dot or in that domain.
+pub(super) fn hostname(host: &Node, scopes: &Scopes<'_>) -> Option<String> {
+    let node = host.get("hostname")?;
+    let name = corrected(host.text("hostname")?, node)?;
+    let is_global = scopes.len() == 1;
+    if is_global {
+        // The frontend appends the domain of the client's link.
+        if !name.contains('.') {
+            return Some(name);
+        }
+        node.mark_changed("a subnet's `ddns-qualifying-suffix` is not appended to this name");
+    }
+    let is_missing =
+        |domain: &String| !format!(".{}", name.trim_end_matches('.')).ends_with(&format!(".{domain}"));
+    match NameSettings::from_scopes(scopes).domain.filter(is_missing) {
+        Some(_) if name.ends_with('.') => node
+            .mark_changed("the final dot prevents qualification, whereas Kea 2.2 still appends the suffix"),
+        Some(domain) => return Some(format!("{name}.{domain}")),
+        None => {}
+    }
+    Some(name)
 }

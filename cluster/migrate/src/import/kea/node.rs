@@ -18,6 +18,8 @@ pub(super) struct Node {
 #[derive(Debug)]
 pub(super) enum Json {
     Scalar(serde_json::Value),
+    /// A string that is not valid UTF-8.
+    Bytes(Vec<u8>),
     List(Vec<Node>),
     Map(Vec<(String, Node)>),
 }
@@ -56,6 +58,8 @@ impl Node {
         let found = if let Json::Scalar(value) = &self.value { read(value) } else { None };
         self.add_verdict(if found.is_some() {
             Verdict::Converted
+        } else if matches!(self.value, Json::Bytes(_)) {
+            Verdict::Skipped("the escaped bytes are not valid UTF-8; write them in hexadecimal".to_owned())
         } else {
             Verdict::Skipped(format!("expected {expected}"))
         });
@@ -65,6 +69,14 @@ impl Node {
     /// Returns the non-empty string under `key`. Like the accessors below, marks the parameter as converted.
     pub(super) fn text(&self, key: &str) -> Option<&str> {
         self.get(key)?.scalar("a string", serde_json::Value::as_str).filter(|text| !text.is_empty())
+    }
+
+    /// Like `text`, but the string need not be valid UTF-8.
+    pub(super) fn bytes(&self, key: &str) -> Option<&[u8]> {
+        let node = self.get(key)?;
+        let Json::Bytes(bytes) = &node.value else { return self.text(key).map(str::as_bytes) };
+        node.mark_converted();
+        Some(bytes)
     }
 
     pub(super) fn number(&self, key: &str) -> Option<u32> {
@@ -105,11 +117,18 @@ impl Node {
         self.get(key).and_then(|node| node.refuse::<()>(reason));
     }
 
+    /// Marks the parameter under `key` as not needed, if present.
+    pub(super) fn mark_key_unneeded(&self, key: &str, reason: &str) {
+        if let Some(node) = self.get(key) {
+            node.mark_unneeded(reason);
+        }
+    }
+
     /// Takes the comments of this node and its descendants.
     pub(super) fn take_comments(&self) -> Vec<String> {
         let mut comments = self.comments.take();
         match &self.value {
-            Json::Scalar(_) => {}
+            Json::Scalar(_) | Json::Bytes(_) => {}
             Json::List(items) => comments.extend(items.iter().flat_map(Self::take_comments)),
             Json::Map(members) => comments.extend(members.iter().flat_map(|(_, node)| node.take_comments())),
         }

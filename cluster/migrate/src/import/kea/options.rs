@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use leasehold_config::options_table;
 use leasehold_proto::options::{DATA_LEN_MAX, catalogue, enterprise_of, is_requestable};
-use leasehold_proto::v1::{DhcpOption, DhcpOptions};
+use leasehold_proto::v1::{DhcpOption, DhcpOptions, OptionPath};
 
 use super::definitions::{DHCP6_SPACE, Definition, Definitions, enterprise, space};
 use super::node::{Node, Scopes};
@@ -18,49 +18,82 @@ const NTP_SERVER: u16 = 56;
 /// Maximum number of entries in one list.
 const ENTRIES_MAX: usize = 1024;
 
-/// An option's identity for overriding: its code and enterprise number.
-pub(super) type OptionKey = (u32, Option<u32>);
+/// An option's identity for overriding: its code, enterprise number and vendor suboption.
+pub(super) type OptionKey = (u16, Option<u32>, Option<u16>);
 
-pub(super) fn key(option: &DhcpOption) -> OptionKey {
-    (option.code, u16::try_from(option.code).ok().and_then(|code| enterprise_of(code, &option.data)))
+/// The keys of the settings that override this one. Only `never-send` applies to a code regardless of enterprise.
+pub(super) fn overriding(key: OptionKey) -> BTreeSet<OptionKey> {
+    [key, (key.0, None, None)].into()
 }
 
-/// An entry of `option-data` that can be sent.
+/// An option or vendor suboption in one scope.
+pub(super) struct Setting<'k> {
+    pub(super) node: &'k Node,
+    pub(super) key: OptionKey,
+    /// `None` for `never-send`.
+    pub(super) data: Option<Vec<u8>>,
+    pub(super) is_forced: bool,
+}
+
+/// A valid entry of `option-data`.
 struct Entry<'k> {
     node: &'k Node,
     space: &'k str,
     definition: Definition<'k>,
     data: Vec<u8>,
     is_forced: bool,
+    is_cancelled: bool,
 }
 
 impl<'k> Definitions<'k> {
-    /// Returns the options of the first `own` scopes. Outer scopes contribute to vendor options, because Leasehold
-    /// overrides a vendor's options as a unit.
-    pub(super) fn options(&self, scopes: &Scopes<'k>, own: usize) -> Vec<DhcpOption> {
-        let has_own = scopes[..own].iter().any(|scope| !scope.list("option-data").is_empty());
-        let entries: Vec<Vec<Entry<'k>>> =
-            scopes.iter().filter(|_| has_own).map(|scope| self.entries(scope)).collect();
-        let mut options: Vec<DhcpOption> = Vec::new();
-        for entries in entries.iter().take(own) {
-            let inner: BTreeSet<OptionKey> = options.iter().map(key).collect();
-            options.extend(
-                self.scope_options(entries).into_iter().filter(|option| !inner.contains(&key(option))),
-            );
+    /// Returns the options of the first `own` scopes. In Kea, `always-send` and `never-send` in any scope apply to the
+    /// option, whichever scope supplies its value.
+    pub(super) fn options(&self, scopes: &Scopes<'k>, own: usize) -> Vec<Setting<'k>> {
+        if scopes[..own].iter().all(|scope| scope.list("option-data").is_empty()) {
+            return Vec::new();
         }
-        // In Kea, `always-send` applies to the option code, whichever scope supplies the value.
-        for entry in entries.iter().flatten().filter(|entry| entry.is_forced && entry.space == DHCP6_SPACE) {
-            let same = options.iter_mut().filter(|option| option.code == u32::from(entry.definition.code));
-            same.for_each(|option| option.forced = true);
+        let entries: Vec<Vec<Entry<'k>>> = scopes.iter().map(|scope| self.entries(scope)).collect();
+        let keys = |has_flag: fn(&&Entry<'k>) -> bool| -> BTreeSet<OptionKey> {
+            entries.iter().flatten().filter(has_flag).filter_map(Entry::key).collect()
+        };
+        let (forced, cancelled) = (keys(|entry| entry.is_forced), keys(|entry| entry.is_cancelled));
+        let mut settings: Vec<Setting<'k>> = Vec::new();
+        for entries in &entries[..own] {
+            let inner: BTreeSet<OptionKey> = settings.iter().map(|setting| setting.key).collect();
+            settings.extend(self.scope_settings(entries).into_iter().filter(|setting| {
+                !inner.contains(&setting.key)
+                    && (setting.data.is_none() || overriding(setting.key).is_disjoint(&cancelled))
+            }));
         }
-        let vendors: BTreeSet<u32> = entries.iter().take(own).flatten().filter_map(Entry::vendor).collect();
-        options.extend(vendors.into_iter().filter_map(|vendor| self.vendor_option(vendor, &entries)));
-        options
+        settings.iter_mut().for_each(|setting| setting.is_forced = forced.contains(&setting.key));
+        settings
     }
 
     /// Writes options to `table`, with the `option-data` comments of `scopes`.
-    pub(super) fn write(&self, options: Vec<DhcpOption>, scopes: &Scopes<'k>, table: &mut Table) {
-        table.options = options_table(&self.dictionary, &DhcpOptions { options, ..DhcpOptions::default() });
+    pub(super) fn write(&self, mut settings: Vec<Setting<'k>>, scopes: &Scopes<'k>, table: &mut Table) {
+        let (mut all, mut vendors) = (DhcpOptions::default(), BTreeMap::<_, DhcpOption>::new());
+        settings.sort_by_key(|setting| setting.key.2);
+        for Setting { key: (code, enterprise, suboption), data, is_forced: forced, .. } in settings {
+            let Some(data) = data else {
+                all.unset.push(OptionPath {
+                    code: code.into(),
+                    enterprise,
+                    sub_option: suboption.map(u32::from),
+                });
+                continue;
+            };
+            let option = DhcpOption { code: code.into(), data, forced };
+            if code != VENDOR_OPTS {
+                all.options.push(option);
+            } else if let Some(earlier) = vendors.get_mut(&enterprise) {
+                earlier.data.extend(option.data.iter().skip(size_of::<u32>()));
+                earlier.forced |= forced;
+            } else {
+                vendors.insert(enterprise, option);
+            }
+        }
+        all.options.extend(vendors.into_values());
+        table.options = options_table(&self.dictionary, &all);
         table.option_comments = scopes.iter().flat_map(|scope| scope.comments_of("option-data")).collect();
     }
 
@@ -83,12 +116,6 @@ impl<'k> Definitions<'k> {
     }
 
     fn entry(&self, node: &'k Node) -> Option<Entry<'k>> {
-        if node.flag("never-send") == Some(true) {
-            return node.refuse(
-                "`never-send` is not supported; remove the option from the enclosing scope and set it only \
-                 where it is needed",
-            );
-        }
         if !node.strings(&["client-classes"]).is_empty() {
             return node.refuse(
                 "`client-classes` on an option is not supported; set the option in a class whose test \
@@ -103,13 +130,33 @@ impl<'k> Definitions<'k> {
             return node
                 .refuse(format!("cannot import option {} ({})", definition.code, reserved.description));
         }
-        let text = node.text("data").unwrap_or_default();
-        let data = if node.flag("csv-format") == Some(false) || definition.types == ["binary"] {
-            values::parse_binary(text)
+        if node.flag("never-send") == Some(true) {
+            // These have no effect, but must not be reported as unknown.
+            let _ = (node.bytes("data"), node.flag("csv-format"), node.flag("always-send"));
+            return Some(Entry {
+                node,
+                space,
+                definition,
+                data: Vec::new(),
+                is_forced: false,
+                is_cancelled: true,
+            });
+        }
+        let bytes = node.bytes("data").unwrap_or_default();
+        let is_binary = node.flag("csv-format") == Some(false) || definition.types == ["binary"];
+        let data = match str::from_utf8(bytes) {
+            Ok(text) if is_binary => values::parse_binary(text)
                 .map(|data| (data, false))
-                .ok_or_else(|| "`data` is not hexadecimal".to_owned())
-        } else {
-            values::encode(&definition.types, definition.is_array, text)
+                .ok_or_else(|| "`data` is not hexadecimal".to_owned()),
+            Ok(text) => values::encode(&definition.types, definition.is_array, text),
+            Err(_)
+                if !is_binary
+                    && definition.types == ["string"]
+                    && !bytes.iter().any(|byte| br",\".contains(byte)) =>
+            {
+                Ok((bytes.trim_ascii().to_vec(), false))
+            }
+            Err(_) => Err("`data` is not valid UTF-8; write it in hexadecimal".to_owned()),
         };
         let (data, has_excess) = data.map_or_else(|reason| node.refuse(reason), Some)?;
         if has_excess {
@@ -118,19 +165,26 @@ impl<'k> Definitions<'k> {
                 "more values than the option type allows; the extra values are ignored, as in Kea",
             );
         }
-        Some(Entry { node, space, definition, data, is_forced: node.flag("always-send") == Some(true) })
+        Some(Entry {
+            node,
+            space,
+            definition,
+            data,
+            is_forced: node.flag("always-send") == Some(true),
+            is_cancelled: false,
+        })
     }
 
-    fn scope_options(&self, entries: &[Entry<'k>]) -> Vec<DhcpOption> {
-        let mut options: Vec<DhcpOption> = Vec::new();
-        for entry in entries.iter().filter(|entry| entry.vendor().is_none()) {
-            let (node, code) = (entry.node, entry.definition.code);
-            if entry.space != DHCP6_SPACE {
+    fn scope_settings(&self, entries: &[Entry<'k>]) -> Vec<Setting<'k>> {
+        let mut settings: Vec<Setting<'k>> = Vec::new();
+        for entry in entries {
+            let &Entry { node, is_forced, .. } = entry;
+            let Some(key @ (code, ..)) = entry.key() else {
                 if !entries.iter().any(|outer| outer.definition.encapsulates == Some(entry.space)) {
                     node.mark_skipped(format!("no option in this list encapsulates space {}", entry.space));
                 }
                 continue;
-            }
+            };
             if code == PREFERENCE {
                 if node.verdict().is_none() {
                     node.mark_skipped(
@@ -140,82 +194,63 @@ impl<'k> Definitions<'k> {
                 }
                 continue;
             }
-            // RFC 5908 allows one server per option.
-            let instances = match code {
-                NTP_SERVER if entry.data.is_empty() => {
-                    encode_suboptions(entry, entries, &mut (DATA_LEN_MAX + 1))
+            if entry.is_cancelled {
+                settings.push(Setting { node, key, data: None, is_forced });
+                continue;
+            }
+            let budget = &mut (DATA_LEN_MAX + 1);
+            let instances = match key {
+                (_, Some(vendor), Some(_)) => {
+                    node.mark_changed(if is_forced { "all of this vendor's options are sent, even to clients that do not identify the vendor" } else { "sent if the client requests option 17, whereas Kea uses the vendor's own option request" });
+                    vec![[vendor.to_be_bytes().to_vec(), encode_tlv(entry, entries, budget)].concat()]
                 }
-                _ => vec![
-                    [entry.data.clone(), encode_suboptions(entry, entries, &mut (DATA_LEN_MAX + 1)).concat()]
-                        .concat(),
-                ],
+                // RFC 5908 allows one server per option.
+                (NTP_SERVER, ..) if entry.data.is_empty() => encode_suboptions(entry, entries, budget),
+                _ => vec![[entry.data.clone(), encode_suboptions(entry, entries, budget).concat()].concat()],
             };
-            for data in instances {
-                let option = DhcpOption { code: code.into(), data, forced: entry.is_forced };
-                let is_duplicate = options.iter().any(|other| key(other) == key(&option));
-                if is_duplicate && (key(&option).1.is_some() || !self.dictionary.is_repeatable(code)) {
+            if settings.iter().any(|other| other.key == key) {
+                if key.1.is_some() || !self.dictionary.is_repeatable(code) {
                     node.mark_skipped("duplicate option in this list");
-                } else if !option.forced && !is_requestable(code) {
+                    continue;
+                }
+                node.mark_changed("all instances of the option are sent, whereas Kea sends one");
+            }
+            for data in instances {
+                let checked = self.dictionary.check(code.into(), &data);
+                if let Err(error) = checked.and_then(|()| self.dictionary.check_new(code.into(), &data)) {
+                    node.mark_skipped(error.to_string());
+                } else if !is_forced && !is_requestable(code) {
                     node.mark_skipped(
                         "clients cannot request this option; to send it to all clients, add it to `options` \
                          and `force`",
                     );
                 } else {
-                    options.extend(self.checked(option, node));
+                    settings.push(Setting { node, key, data: Some(data), is_forced });
                 }
             }
         }
-        options
-    }
-
-    fn checked(&self, option: DhcpOption, node: &Node) -> Option<DhcpOption> {
-        let checked = self.dictionary.check(option.code, &option.data);
-        let checked = checked.and_then(|()| self.dictionary.check_new(option.code, &option.data));
-        checked.map_or_else(|error| node.refuse(error.to_string()), |()| Some(option))
-    }
-
-    fn vendor_option(&self, vendor: u32, scopes: &[Vec<Entry<'k>>]) -> Option<DhcpOption> {
-        let (mut inner, mut forced, mut first) = (BTreeMap::new(), false, None);
-        for entries in scopes {
-            for entry in entries.iter().filter(|entry| entry.vendor() == Some(vendor)) {
-                first = first.or(Some(entry.node));
-                forced |= entry.is_forced;
-                let bytes = if entry.space == DHCP6_SPACE {
-                    (0, entry.data[4..].to_vec())
-                } else {
-                    entry.node.mark_changed(
-                        "a client that requests option 17 receives all of this vendor's options",
-                    );
-                    if entry.is_forced {
-                        entry.node.mark_key_changed(
-                            "always-send",
-                            "this vendor's options are sent to all clients, including those that do not \
-                             identify the vendor",
-                        );
-                    }
-                    (entry.definition.code, encode_tlv(entry, entries, &mut (DATA_LEN_MAX + 1)))
-                };
-                inner.entry(bytes.0).or_insert(bytes.1);
-            }
-        }
-        let data = vendor.to_be_bytes().into_iter().chain(inner.into_values().flatten()).collect();
-        self.checked(DhcpOption { code: VENDOR_OPTS.into(), data, forced }, first?)
+        settings
     }
 }
 
 impl Entry<'_> {
-    /// The enterprise number, if this is a vendor suboption or a Vendor Options container.
-    fn vendor(&self) -> Option<u32> {
-        let is_container = self.space == DHCP6_SPACE && self.definition.code == VENDOR_OPTS;
-        if is_container { enterprise_of(VENDOR_OPTS, &self.data) } else { enterprise(self.space) }
+    /// `None` if the entry is part of another option.
+    fn key(&self) -> Option<OptionKey> {
+        let code = self.definition.code;
+        if self.space == DHCP6_SPACE {
+            return Some((code, enterprise_of(code, &self.data), None));
+        }
+        Some((VENDOR_OPTS, Some(enterprise(self.space)?), Some(code)))
     }
 }
 
 /// Encodes the suboptions of `outer`. `budget` limits the bytes produced, so that circular encapsulation ends in an
 /// option that is rejected as too long.
 fn encode_suboptions(outer: &Entry<'_>, entries: &[Entry<'_>], budget: &mut usize) -> Vec<Vec<u8>> {
-    let mut inner: Vec<_> =
-        entries.iter().filter(|entry| outer.definition.encapsulates == Some(entry.space)).collect();
+    let mut inner: Vec<_> = entries
+        .iter()
+        .filter(|entry| !entry.is_cancelled && outer.definition.encapsulates == Some(entry.space))
+        .collect();
     inner.sort_by_key(|entry| entry.definition.code);
     inner.iter().map_while(|entry| (*budget > 0).then(|| encode_tlv(entry, entries, budget))).collect()
 }

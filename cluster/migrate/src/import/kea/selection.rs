@@ -1,34 +1,43 @@
-//! Converts Kea's subnet selectors: prefix, relay and interface.
+//! Converts Kea's subnet selectors.
+//!
+//! Kea tries the Interface-Id, then `relay`, then the prefix, each in the order of subnet IDs. Leasehold tries link
+//! prefixes, then `select` rules in file order.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::Ipv6Addr;
 
 use leasehold_proto::options::format_bytes;
 use leasehold_proto::types::Prefix;
 
-use super::subnet::{Selector, Subnet, delegated_in};
+use super::subnet::{Selector, Subnet, enclosing};
 use crate::import::draft::Table;
 use crate::import::report::HasVerdict;
 use crate::import::values;
 
 /// Maps prefixes and selectors to link indexes.
+#[derive(Default)]
 pub(super) struct LinkSelection<'k> {
     prefixes: BTreeMap<Prefix, usize>,
     selectors: BTreeMap<Selector<'k>, usize>,
-    /// Relay addresses that lie in one link's prefix but select another link.
-    pub(super) foreign_relays: BTreeSet<Prefix>,
+    /// Link-addresses of relays that serve several links by Interface-Id. They must not be in any link's prefixes.
+    shared_relays: BTreeSet<Prefix>,
 }
 
 impl<'k> LinkSelection<'k> {
-    pub(super) fn new(links: &[Vec<Subnet<'_>>]) -> Self {
-        let mut selection =
-            Self { prefixes: BTreeMap::new(), selectors: BTreeMap::new(), foreign_relays: BTreeSet::new() };
-        links.iter().enumerate().for_each(|(at, subnets)| selection.add(at, subnets));
+    pub(super) fn new(links: &[Vec<Subnet<'k>>]) -> Self {
+        let (mut selection, mut all) = (Self::default(), Vec::new());
         for (at, subnets) in links.iter().enumerate() {
-            for (relay, _) in subnets.iter().flat_map(Subnet::relays) {
-                selection
-                    .foreign_relays
-                    .extend(selection.link_of(relay).is_some_and(|link| link != at).then_some(relay));
+            selection.add(at, subnets);
+            all.extend(subnets.iter().map(|subnet| (at, subnet)));
+        }
+        all.sort_by_key(|(_, subnet)| subnet.id);
+        for (at, subnet) in all {
+            for (selector, _) in &subnet.selectors {
+                if *selection.selectors.entry(*selector).or_insert(at) != at
+                    && let Selector::Relay(relay) = selector
+                    && subnet.has_interface_id()
+                {
+                    selection.shared_relays.insert(*relay);
+                }
             }
         }
         selection
@@ -40,55 +49,75 @@ impl<'k> LinkSelection<'k> {
     }
 
     pub(super) fn link_of(&self, address: Prefix) -> Option<usize> {
-        (1..=128).find_map(|bits| self.prefixes.get(&Prefix::containing(address.bits(), bits).ok()?).copied())
+        enclosing(address).find_map(|prefix| self.prefixes.get(&prefix).copied())
     }
 
-    pub(super) fn write(&mut self, at: usize, name: &str, subnets: &[Subnet<'k>], table: &mut Table) {
-        let delegated: BTreeSet<Prefix> =
-            subnets.iter().flat_map(|subnet| delegated_in(subnet.scopes[0])).collect();
-        let mut prefixes: Vec<String> =
-            subnets.iter().flat_map(|subnet| subnet.on_link(&delegated, &self.foreign_relays)).collect();
-        let mut select = Vec::new();
-        for (selector @ (key, value), node) in subnets.iter().flat_map(Subnet::selectors) {
-            let (earlier, relay) = (self.selectors.get(&selector).copied(), value.parse::<Ipv6Addr>());
-            self.selectors.entry(selector).or_insert(at);
-            let mut select_by = |key: &str, value: String| {
-                select.push(toml::Table::from_iter([(key.to_owned(), value.into())]))
-            };
-            match (key, relay) {
-                _ if earlier.is_some_and(|earlier| earlier != at) => {
-                    node.mark_changed(format!("{value} selects an earlier link, as it does in Kea"));
+    /// Relay addresses that must not select the link whose subnet contains them.
+    pub(super) fn foreign_relays(&self) -> BTreeSet<Prefix> {
+        let foreign = self.selectors.iter().filter_map(|(selector, at)| match *selector {
+            Selector::Relay(relay) if self.link_of(relay) != Some(*at) => Some(relay),
+            _ => None,
+        });
+        foreign.chain(self.shared_relays.iter().copied()).collect()
+    }
+
+    /// Whether a link has a rule on a relay's source address, which must follow all rules on Interface-Ids.
+    pub(super) fn is_fallback(&self, at: usize, subnets: &[Subnet<'_>]) -> bool {
+        let mut relays = subnets.iter().flat_map(Subnet::relays);
+        relays.any(|(relay, _)| self.matches_source(relay) && self.selectors[&Selector::Relay(relay)] == at)
+    }
+
+    fn matches_source(&self, relay: Prefix) -> bool {
+        values::is_link_local(relay) || self.shared_relays.contains(&relay)
+    }
+
+    pub(super) fn write(
+        &self,
+        at: usize,
+        subnets: &[Subnet<'k>],
+        mut prefixes: Vec<Prefix>,
+        table: &mut Table,
+    ) {
+        let mut rules = BTreeSet::new();
+        for (selector, node) in subnets.iter().flat_map(|subnet| &subnet.selectors) {
+            let description = match *selector {
+                _ if self.selectors[selector] != at => {
+                    "a subnet with a lower ID has the same value and takes precedence".to_owned()
                 }
-                ("interface", _) => node.mark_changed(format!(
-                    "set link = \"{name}\" for this interface in each frontend's node file"
-                )),
-                _ if earlier.is_some() => {}
-                ("interface-id", _) => select_by("interface_id", format_bytes(value.as_bytes())),
-                (_, Err(_)) => node.mark_skipped(format!("`{value}` is not an IPv6 address")),
-                (_, Ok(relay)) => match self.link_of(Prefix::address(relay.to_bits())) {
-                    Some(link) if link == at => {}
-                    _ if !relay.is_unicast_link_local() => {
-                        node.mark_changed(format!(
-                            "added {relay}/128 to the link's prefixes so that this link-address selects the \
-                             link"
-                        ));
-                        prefixes.push(format!("{relay}/128"));
-                    }
-                    _ => {
-                        node.mark_changed(format!(
-                            "{relay} is matched against the relay's source address instead of its \
-                             link-address"
-                        ));
-                        select_by("relay", relay.to_string());
-                    }
-                },
-            }
+                Selector::Interface(_) => {
+                    format!("set link = \"{}\" for this interface in each frontend's node file", table.name())
+                }
+                Selector::InterfaceId(id) => {
+                    rules.insert(("interface_id", format_bytes(id)));
+                    "selects the link only if the relay's link-address is not in another link's prefixes, whereas \
+                     Kea tries the Interface-Id first".to_owned()
+                }
+                Selector::Relay(relay) if self.matches_source(relay) => {
+                    rules.insert(("relay", relay.ip().to_string()));
+                    format!(
+                        "if no Interface-Id selects a link, {} is matched against the relay's source address \
+                         instead of its link-address",
+                        relay.ip()
+                    )
+                }
+                Selector::Relay(relay) if prefixes.iter().any(|prefix| prefix.contains(relay)) => continue,
+                Selector::Relay(relay) => {
+                    prefixes.push(relay);
+                    format!(
+                        "added {}/128 to the link's prefixes so that this link-address selects the link",
+                        relay.ip()
+                    )
+                }
+            };
+            node.mark_changed(description);
         }
         table.set_with_comments(
             "prefixes",
-            prefixes,
+            Vec::from_iter(prefixes.iter().map(|prefix| format!("{}/{}", prefix.ip(), prefix.len_bits()))),
             subnets.iter().flat_map(|s| s.scopes[0].comments_of("subnet")).collect(),
         );
-        table.set("select", select);
+        let rules =
+            rules.into_iter().map(|(key, value)| toml::Table::from_iter([(key.to_owned(), value.into())]));
+        table.set("select", Vec::from_iter(rules));
     }
 }

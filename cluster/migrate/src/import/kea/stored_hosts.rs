@@ -46,7 +46,7 @@ fn insert_hosts(node: &mut Node, targets: &mut BTreeMap<*const Node, Vec<Node>>)
     let hosts = targets.remove(&std::ptr::from_ref(node));
     let list = to_node(json!([]), &node.file, node.line);
     match &mut node.value {
-        Json::Scalar(_) => {}
+        Json::Scalar(_) | Json::Bytes(_) => {}
         Json::List(items) => items.iter_mut().for_each(|item| insert_hosts(item, targets)),
         Json::Map(members) => {
             members.iter_mut().for_each(|(_, member)| insert_hosts(member, targets));

@@ -1,26 +1,29 @@
 //! One of Kea's subnets, with the scopes that it inherits from.
 
-use std::collections::BTreeSet;
 use std::net::Ipv6Addr;
 
 use leasehold_proto::types::Prefix;
 
-use super::node::Node;
+use super::node::{Node, Scopes, inherited};
 use crate::import::report::HasVerdict;
 use crate::import::values;
 
 pub(super) struct Subnet<'k> {
     /// The subnet, its shared network if it has one, and the server.
     pub(super) scopes: Vec<&'k Node>,
+    pub(super) id: u32,
     pub(super) prefix: Prefix,
+    /// Each selector with the node that sets it.
+    pub(super) selectors: Vec<(Selector<'k>, &'k Node)>,
 }
 
 impl<'k> Subnet<'k> {
-    pub(super) fn read(scopes: Vec<&'k Node>) -> Option<Self> {
-        scopes[0].number("id");
+    pub(super) fn read(id: u32, scopes: Vec<&'k Node>) -> Option<Self> {
         let prefix = scopes[0].text("subnet").and_then(values::prefix);
         Some(Self {
             prefix: prefix.or_else(|| scopes[0].refuse("missing or invalid IPv6 prefix in `subnet`"))?,
+            id,
+            selectors: selectors(&scopes[..scopes.len() - 1]),
             scopes,
         })
     }
@@ -30,55 +33,16 @@ impl<'k> Subnet<'k> {
         &self.scopes[..self.scopes.len() - 1]
     }
 
-    /// Each selector with the node that sets it.
-    pub(super) fn selectors(&self) -> Vec<(Selector<'k>, &'k Node)> {
-        let mut selectors = Vec::new();
-        for scope in self.local_scopes() {
-            for key in ["interface", "interface-id"] {
-                selectors
-                    .extend(scope.text(key).zip(scope.get(key)).map(|(value, node)| ((key, value), node)));
-            }
-            if let Some(relay) = scope.get("relay") {
-                selectors.extend(
-                    relay
-                        .strings(&["ip-address", "ip-addresses"])
-                        .into_iter()
-                        .map(|ip| (("relay", ip), relay)),
-                );
-            }
-        }
-        selectors
+    pub(super) fn has_interface_id(&self) -> bool {
+        self.selectors.iter().any(|(selector, _)| matches!(selector, Selector::InterfaceId(_)))
     }
 
     /// Each relay address with its `relay` node.
-    pub(super) fn relays(&self) -> impl Iterator<Item = (Prefix, &'k Node)> + use<'k> {
-        let relays = self.selectors().into_iter().filter(|((key, _), _)| *key == "relay");
-        relays.filter_map(|((_, value), node)| {
-            Some((Prefix::address(value.parse::<Ipv6Addr>().ok()?.to_bits()), node))
+    pub(super) fn relays(&self) -> impl Iterator<Item = (Prefix, &'k Node)> {
+        self.selectors.iter().filter_map(|(selector, node)| match selector {
+            Selector::Relay(relay) => Some((*relay, *node)),
+            _ => None,
         })
-    }
-
-    /// Returns the subnet's prefix minus the delegated prefixes and the link-addresses that select other links. Kea
-    /// allows delegating from within a subnet, but in Leasehold such a prefix would be both on-link and behind a
-    /// router.
-    pub(super) fn on_link(
-        &self,
-        delegated: &BTreeSet<Prefix>,
-        foreign_relays: &BTreeSet<Prefix>,
-    ) -> Vec<String> {
-        if values::is_link_local(self.prefix) {
-            self.scopes[0].mark_key_changed("subnet", values::LINK_LOCAL);
-            return Vec::new();
-        }
-        let parts = values::subtract(self.prefix, delegated);
-        if parts != [self.prefix] {
-            self.scopes[0].mark_key_changed("subnet", values::DELEGATED);
-        }
-        parts
-            .into_iter()
-            .flat_map(|part| values::subtract(part, foreign_relays))
-            .map(|part| format!("{}/{}", part.ip(), part.len_bits()))
-            .collect()
     }
 
     pub(super) fn name(&self) -> String {
@@ -87,8 +51,37 @@ impl<'k> Subnet<'k> {
     }
 }
 
-/// A key and value, other than the prefix, by which Kea selects a subnet.
-pub(super) type Selector<'k> = (&'static str, &'k str);
+/// A value, other than the prefix, by which Kea selects a subnet.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Selector<'k> {
+    Interface(&'k str),
+    InterfaceId(&'k [u8]),
+    Relay(Prefix),
+}
+
+/// A subnet's selectors replace those of the same kind in its shared network.
+fn selectors<'k>(scopes: &Scopes<'k>) -> Vec<(Selector<'k>, &'k Node)> {
+    let read = |scope: &'k Node, key: &str| {
+        let node = scope.get(key)?;
+        let relay = |text: &str| match text.parse::<Ipv6Addr>() {
+            Ok(ip) => (!ip.is_unspecified()).then(|| Selector::Relay(Prefix::address(ip.to_bits()))),
+            Err(_) => node.refuse(format!("`{text}` is not an IPv6 address")),
+        };
+        let found = match key {
+            "interface" => vec![Selector::Interface(scope.text(key)?)],
+            "interface-id" => vec![Selector::InterfaceId(scope.bytes(key)?)],
+            _ => node.strings(&["ip-address", "ip-addresses"]).into_iter().filter_map(relay).collect(),
+        };
+        (!found.is_empty()).then(|| found.into_iter().map(move |selector| (selector, node)))
+    };
+    let keys = ["interface", "interface-id", "relay"].into_iter();
+    keys.filter_map(|key| inherited(scopes, key, read)).flat_map(|(found, _)| found).collect()
+}
+
+/// A prefix and all those that contain it, longest first.
+pub(super) fn enclosing(prefix: Prefix) -> impl Iterator<Item = Prefix> {
+    (0..=prefix.len_bits()).rev().filter_map(move |bits| Prefix::containing(prefix.bits(), bits.into()).ok())
+}
 
 /// The prefixes that a subnet's pools and reservations delegate.
 pub(super) fn delegated_in(subnet: &Node) -> impl Iterator<Item = Prefix> {

@@ -3,8 +3,8 @@
 use super::node::{Json, Node};
 use crate::import::report::{Entry, HasVerdict, Verdict};
 
-/// Parameters and the reason they are skipped. A trailing `*` matches any suffix.
-const SKIP_REASONS: &[(&str, &str)] = &[
+/// Parameters that have no effect on clients, and the reason they are omitted. A trailing `*` matches any suffix.
+const UNNEEDED: &[(&str, &str)] = &[
     (
         "interfaces-config",
         "list the interfaces in each frontend's node file, with `relays = true` on those that receive \
@@ -13,11 +13,6 @@ const SKIP_REASONS: &[(&str, &str)] = &[
     (
         "lease-database data-directory",
         "leases are kept in the store; import them with `leasehold import leases`",
-    ),
-    ("hosts-database hosts-databases", "pass --hosts FILE to convert the host reservations in a database"),
-    (
-        "config-control server-tag",
-        "the configuration backend is not read; import the output of Kea's config-write command instead",
     ),
     (
         "expired-leases-processing",
@@ -32,39 +27,46 @@ const SKIP_REASONS: &[(&str, &str)] = &[
         "Kea-specific tuning parameter",
     ),
     ("sanity-checks", "the store always validates leases"),
-    ("hostname-char-*", "client names are always restricted to letters, digits and hyphens"),
-    ("dhcp4o6-port Dhcp4", "DHCPv4 is not supported"),
+    ("Dhcp4", "DHCPv4 is not supported"),
+    ("store-extended-info", "relay information is always stored with the lease"),
+    ("ip-reservations-unique", "an address can be reserved for only one host"),
+    ("compatibility", "options that the server does not need never cause a message to be dropped"),
+    ("pool-id metadata server-tag", "used only internally by Kea"),
+    ("user-context", "only `comment` is kept; copy any settings for Kea's limits hook to [limits] manually"),
+    (
+        "allocator pd-allocator cache-threshold cache-max-age decline-probation-period reservation-mode \
+         reservations-global reservations-in-subnet reservations-out-of-pool",
+        "no subnet uses it",
+    ),
+];
+
+/// Parameters whose omission affects clients.
+const SKIPPED: &[(&str, &str)] = &[
+    ("hosts-database hosts-databases", "pass --hosts FILE to convert the host reservations in a database"),
+    (
+        "config-control",
+        "the configuration backend is not read; import the output of Kea's config-write command instead",
+    ),
+    ("dhcp4o6-port", "DHCPv4 is not supported"),
     ("adaptive-lease-time-threshold", "lifetimes do not shrink as a pool fills"),
     (
         "min-preferred-lifetime max-preferred-lifetime min-valid-lifetime max-valid-lifetime",
         "lifetimes requested by clients are ignored",
     ),
-    ("store-extended-info", "relay information is always stored with the lease"),
-    (
-        "mac-sources",
-        "the hardware address is always read from the relay message, falling back to the link-local address \
-         or the DUID",
-    ),
-    ("host-reservation-identifiers", "reservations are always looked up by both DUID and hardware address"),
-    ("reservations-out-of-pool", "reserved addresses are always allowed both inside and outside pools"),
-    ("early-global-reservations-lookup", "reservations are always looked up before classes are evaluated"),
-    ("ip-reservations-unique", "an address can be reserved for only one host"),
-    ("compatibility", "options that the server does not need never cause a message to be dropped"),
-    ("template-test", "template classes are not supported; use [limits] for per-port limits"),
+    ("mac-sources", "the sources of the hardware address cannot be configured"),
     ("excluded-prefixes", "prefix exclusion is supported only on pools, with `exclude_length`"),
-    ("pool-id metadata", "used only internally by Kea"),
-    ("user-context", "only `comment` is kept; copy any settings for Kea's limits hook to [limits] manually"),
 ];
 
-/// Substrings of hook library file names, and what to use instead.
-const HOOKS: &[(&str, &str)] = &[
-    ("libdhcp_ha", "failover between the relationship's two frontends is built in"),
-    ("_cmds", "use the equivalent `leasehold admin` commands"),
-    ("lease_query", "configure [leasequery] in each frontend's node file"),
-    ("legal_log", "configure [history] on the store nodes"),
-    ("limits", "configure [limits] for links and classes"),
-    ("flex_id", "reservations can match on `interface_id`, `remote_id` or `subscriber_id`"),
-    ("sql", "leases and host reservations are kept in the store"),
+/// Substrings of hook library file names, whether clients are affected, and what to use instead.
+const HOOKS: &[(&str, bool, &str)] = &[
+    ("libdhcp_ha", false, "failover between the relationship's two frontends is built in"),
+    ("_cmds", false, "use the equivalent `leasehold admin` commands"),
+    ("lease_query", false, "configure [leasequery] in each frontend's node file"),
+    ("legal_log", false, "configure [history] on the store nodes"),
+    ("sql", false, "leases and host reservations are kept in the store"),
+    ("limits", true, "configure [limits] for links and classes"),
+    ("flex_id", true, "`identifier-expression` must be relay6[N].option[CODE].hex, with code 18, 37 or 38"),
+    ("", true, "hook libraries are not supported"),
 ];
 
 /// Appends the verdict on each parameter in a value. `path` ends in `key`.
@@ -80,8 +82,8 @@ pub(super) fn collect(node: &Node, key: &str, path: &str, entries: &mut Vec<Entr
         matches!(&node.value, Json::Map(members) if members.iter().all(|(key, _)| key == "comment"));
     let verdict = node.verdict().or_else(|| match &node.value {
         Json::List(items) if items.is_empty() => Some(Verdict::Converted),
-        _ if is_only_comment => Some(Verdict::Converted),
-        _ => reason(node, key).map(|why| Verdict::Skipped(why.to_owned())),
+        _ if is_only_comment || is_default(node, key) => Some(Verdict::Converted),
+        _ => omission(node, key),
     });
     let children: Vec<(&str, String, &Node)> = match &node.value {
         _ if is_only_comment || verdict.as_ref().is_some_and(Verdict::is_omitted) => Vec::new(),
@@ -104,13 +106,30 @@ pub(super) fn collect(node: &Node, key: &str, path: &str, entries: &mut Vec<Entr
     }
 }
 
-fn reason(node: &Node, key: &str) -> Option<&'static str> {
+/// Whether an unsupported parameter has the default value, which `config-get` writes.
+fn is_default(node: &Node, key: &str) -> bool {
+    match (key, &node.value) {
+        ("dhcp4o6-port", Json::Scalar(port)) => *port == 0,
+        ("mac-sources", Json::List(sources)) => sources.iter().all(|source| source.is("any")),
+        ("excluded-prefixes", Json::List(prefixes)) => prefixes.iter().all(|prefix| prefix.is("")),
+        _ => false,
+    }
+}
+
+fn omission(node: &Node, key: &str) -> Option<Verdict> {
     if key == "hooks-libraries" && matches!(node.value, Json::Map(_)) {
         let library = node.text("library").unwrap_or_default();
-        let known = HOOKS.iter().find(|(part, _)| library.contains(part));
-        return Some(known.map_or("hook libraries are not supported", |(_, instead)| instead));
+        let &(_, affects_clients, instead) = HOOKS.iter().find(|(part, ..)| library.contains(part))?;
+        return Some(if affects_clients {
+            Verdict::Skipped(instead.into())
+        } else {
+            Verdict::Unneeded(instead.into())
+        });
     }
     let matches_key =
         |name: &str| name.strip_suffix('*').map_or(name == key, |prefix| key.starts_with(prefix));
-    SKIP_REASONS.iter().find(|(names, _)| names.split(' ').any(matches_key)).map(|(_, why)| *why)
+    let find = |reasons: &[(&str, &str)]| {
+        reasons.iter().find(|(names, _)| names.split(' ').any(matches_key)).map(|(_, why)| (*why).to_owned())
+    };
+    find(UNNEEDED).map(Verdict::Unneeded).or_else(|| find(SKIPPED).map(Verdict::Skipped))
 }
