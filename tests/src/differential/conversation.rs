@@ -144,6 +144,28 @@ impl Sockets {
         Ok(responses)
     }
 
+    /// Sends a message without a probe, for configurations that might not answer one.
+    pub(super) fn request(
+        &self,
+        message: &Message,
+        transaction_id: u32,
+        timeout: Duration,
+    ) -> Result<Option<Response>> {
+        let (socket, to) = match message.bytes() {
+            [kind::RELAY_FORWARD, ..] => (&self.relay, self.global),
+            _ => (&self.client, self.multicast),
+        };
+        socket.set_read_timeout(Some(timeout))?;
+        socket.send_to(message.bytes(), to).context("cannot send")?;
+        while let Ok(datagram) = receive(socket) {
+            let response = Response::parse(&datagram)?;
+            if response.transaction_id() == transaction_id {
+                return Ok(Some(response));
+            }
+        }
+        Ok(None)
+    }
+
     /// Drains a socket that should not have received anything.
     fn strays(&self, socket: &UdpSocket) -> Result<Vec<Vec<u8>>> {
         socket.set_nonblocking(true)?;

@@ -8,7 +8,6 @@ use std::fs;
 
 use anyhow::{Context as _, Result, ensure};
 
-use super::site;
 use crate::debian;
 use crate::netns::{Lab, Node, Proc, Side};
 
@@ -19,15 +18,14 @@ const RELEASE: &str = "2.2.";
 ///
 /// # Errors
 /// When the program is not available, is of another release, or cannot be started.
-pub(super) fn start(lab: &Lab) -> Result<Proc> {
+pub(super) fn start(lab: &Lab, config: &str) -> Result<Proc> {
     let program = debian::program("kea-dhcp6")?;
     let version = program.command().arg("-v").output().context("cannot run kea-dhcp6")?;
     let version = String::from_utf8_lossy(&version.stdout).trim().to_owned();
     ensure!(version.starts_with(RELEASE), "the verdicts are about Kea {RELEASE}x, and this is {version:?}");
     let dir = lab.dir();
     let file = dir.join("kea.json");
-    let text = serde_json::to_string_pretty(&site::kea(&lab.near_address(Side::A).to_string()))?;
-    fs::write(&file, text).with_context(|| format!("cannot write {}", file.display()))?;
+    fs::write(&file, config).with_context(|| format!("cannot write {}", file.display()))?;
     let setting = |name: &str| -> OsString { format!("{name}={}", dir.display()).into() };
     let mut argv = vec!["env".into(), setting("KEA_PIDFILE_DIR"), setting("KEA_LOCKFILE_DIR")];
     argv.extend(program.argv());

@@ -6,6 +6,7 @@
 //! the other's traffic. Add scripts to their group's file, and configuration for both servers to [`site`].
 
 pub mod conversation;
+pub mod generated;
 mod kea;
 pub mod message;
 mod ours;
@@ -19,7 +20,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 
-use crate::netns::{Lab, Proc, wait_until};
+use crate::netns::{Lab, Proc, Side, wait_until};
 use conversation::{Conversation, Sockets, Step};
 use scripts::{Group, Script};
 
@@ -41,7 +42,7 @@ impl Server {
     /// # Errors
     /// When it does not come up.
     pub fn ours(lab: &Lab) -> Result<Self> {
-        let processes = ours::start(lab)?;
+        let processes = ours::start(lab, lab.dir(), &site::ours(), Some("lan"))?;
         Self::new(lab, processes).context("Leasehold")
     }
 
@@ -50,7 +51,8 @@ impl Server {
     /// # Errors
     /// When Kea is not available, or does not come up.
     pub fn kea(lab: &Lab) -> Result<Self> {
-        let processes = vec![kea::start(lab)?];
+        let config = site::kea(&lab.near_address(Side::A).to_string());
+        let processes = vec![kea::start(lab, &format!("{config:#}"))?];
         Self::new(lab, processes).context("Kea")
     }
 

@@ -9,7 +9,6 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, ensure};
 use serde_json::Value;
 
-use super::site;
 use crate::cluster::binary;
 use crate::netns::{Lab, Node, Proc, Side, wait_until};
 
@@ -17,18 +16,19 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 const STORE: &str = "insecure_loopback = true\n[store]\nname = \"store-1\"\ncluster = \"lab\"\n\
     data = \"store-1.data\"\nlisten = \"[::1]:7547\"\n[[store.node]]\nname = \"store-1\"\naddress = \"[::1]:7547\"\n";
 const FRONTEND: &str = "insecure_loopback = true\n[frontend]\nname = \"fe-a\"\ncluster = \"lab\"\n\
-    store = [\"[::1]:7547\"]\n[[interface]]\nname = \"eth0\"\nlink = \"lan\"\nrelays = true\n";
+    store = [\"[::1]:7547\"]\n[[interface]]\nname = \"eth0\"\nrelays = true\n";
 const ADMIN: &str = "insecure_loopback = true\n[admin]\nstore = [\"[::1]:7547\"]\n";
 
-/// Starts both processes, applies the network and waits until the frontend owns a range of every pool.
+/// Starts both processes, applies the network and waits until the frontend owns a range of every pool. `link` is
+/// the link of clients without a relay.
 ///
 /// # Errors
 ///
 /// On timeout. The error includes the store's last response.
-pub(super) fn start(lab: &Lab) -> Result<Vec<Proc>> {
-    let dir = lab.dir();
-    let network = site::ours();
-    let files = [("store", STORE), ("frontend", FRONTEND), ("admin", ADMIN), ("network", &network)];
+pub(super) fn start(lab: &Lab, dir: &Path, network: &str, link: Option<&str>) -> Result<Vec<Proc>> {
+    let frontend = FRONTEND.to_owned() + &link.map(|link| format!("link = {link:?}\n")).unwrap_or_default();
+    let pool_count = network.matches("\n[[pool]]").count() - network.matches("renew_only").count();
+    let files = [("store", STORE), ("frontend", &frontend), ("admin", ADMIN), ("network", network)];
     for (name, text) in files {
         let path = dir.join(format!("{name}.toml"));
         fs::write(&path, text).with_context(|| format!("cannot write {}", path.display()))?;
@@ -51,7 +51,7 @@ pub(super) fn start(lab: &Lab) -> Result<Vec<Proc>> {
         let frontends = admin(lab, dir, &["frontends"])?;
         last = frontends.to_string();
         let ranges = frontends[0]["ranges_granted"].as_u64().unwrap_or(0);
-        Ok((usize::try_from(ranges)? >= site::POOLS.len()).then_some(()))
+        Ok((usize::try_from(ranges)? >= pool_count).then_some(()))
     });
     served.with_context(|| last.clone())?;
     Ok(processes)

@@ -4,7 +4,7 @@
 //! specific lease within a pool. A lease is described by its pool and by whether the request listed it. The
 //! frontend's codec is not used, since it is under test.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::net::Ipv6Addr;
 
@@ -161,6 +161,41 @@ impl Response {
         }
         lines.sort();
         lines
+    }
+
+    /// The parts of the response that depend on the configuration, by name. IAs without leases are omitted.
+    pub(super) fn aspects(&self) -> Result<BTreeMap<String, String>> {
+        let mut aspects: BTreeMap<String, Vec<String>> = BTreeMap::new();
+        let mut add = |aspect: &str, value: String| aspects.entry(aspect.to_owned()).or_default().push(value);
+        add("type", self.kind.to_string());
+        for option @ Opt { code, data } in &self.options {
+            match (*code, data.as_slice()) {
+                (code::IA_NA | code::IA_PD, _) => {
+                    let ia = read_ia(option)?;
+                    for lease in &ia.leases {
+                        add("leases", lease.prefix.to_string());
+                        add("lifetimes", format!("{}/{}", lease.preferred, lease.valid));
+                        add("timers", format!("{}/{}", ia.t1, ia.t2));
+                        lease.others.iter().for_each(|inner| add("exclusion", format_option(inner)));
+                    }
+                }
+                (code::VENDOR_OPTS, [_, _, _, _, rest @ ..]) => {
+                    for inner in read_options(rest)? {
+                        add(
+                            &format!("option 17.{}.{}", u32_at(data, 0)?, inner.code),
+                            hexadecimal(&inner.data),
+                        );
+                    }
+                }
+                (code::CLIENT_FQDN, [flags, name @ ..]) => {
+                    add("name", format!("{flags} {}", name.escape_ascii()))
+                }
+                (code::STATUS_CODE, _) => {}
+                _ => add(&format!("option {code}"), hexadecimal(data)),
+            }
+        }
+        aspects.values_mut().for_each(|values| values.sort());
+        Ok(aspects.into_iter().map(|(aspect, values)| (aspect, values.join(" "))).collect())
     }
 
     fn first(&self, code: u16) -> Option<&[u8]> {

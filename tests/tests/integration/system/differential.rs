@@ -7,7 +7,7 @@
 use anyhow::{Context as _, ensure};
 use leasehold_tests::differential::scripts::GROUPS;
 use leasehold_tests::differential::verdicts::TABLE;
-use leasehold_tests::differential::{Server, compare, report};
+use leasehold_tests::differential::{Server, compare, generated, report};
 use leasehold_tests::netns::{Lab, in_lab};
 
 use crate::reference::expect_current;
@@ -32,6 +32,26 @@ fn every_difference_to_kea_has_a_verdict() {
         ensure!(mismatches.is_empty(), "{} mismatches:\n{}", mismatches.len(), mismatches.join("\n"));
         expect_current("tests/src/differential/found.md", &list);
         expect_current("docs/reference/kea-differences.md", &report::page(TABLE));
+        Ok(())
+    });
+    result.unwrap_or_else(|error| panic!("{error:?}"));
+}
+
+/// `LEASEHOLD_KEA_SEEDS=100..400` runs other configurations. A range of one seed prints its files.
+#[test]
+#[ignore = "needs root"]
+fn imported_configurations_differ_from_kea_only_as_reported() {
+    let seeds = std::env::var("LEASEHOLD_KEA_SEEDS").unwrap_or("0..40".to_owned());
+    let result = in_lab("imported_configurations_differ_from_kea_only_as_reported", |lab| {
+        let (first, end) = seeds.split_once("..").context("LEASEHOLD_KEA_SEEDS: expected FIRST..END")?;
+        let (totals, unreported) = generated::compare(lab, &Lab::build()?, first.parse()?..end.parse()?)?;
+        println!("{totals:#?}");
+        assert!(
+            unreported.is_empty(),
+            "{} unreported differences:\n{}",
+            unreported.len(),
+            unreported.join("\n")
+        );
         Ok(())
     });
     result.unwrap_or_else(|error| panic!("{error:?}"));

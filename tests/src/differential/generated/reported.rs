@@ -1,0 +1,106 @@
+//! Decides whether the import's report accounts for a difference.
+//!
+//! A statement counts only if it is about the client's own subnets or reservations, or is global, and only for the
+//! kind of difference that it describes.
+
+use super::client::Client;
+use crate::differential::message::kind;
+
+#[derive(Debug)]
+pub(super) struct Difference<'c> {
+    pub(super) message_kind: u8,
+    pub(super) aspect: String,
+    pub(super) ours: Option<String>,
+    pub(super) kea: Option<String>,
+    /// The subnet of each lease that Leasehold assigned.
+    pub(super) subnets: Vec<u16>,
+    pub(super) client: &'c Client,
+}
+
+type Explains = fn(&Difference<'_>) -> bool;
+
+/// Phrases of the report, and the differences that they explain. The narrowest come first.
+const STATEMENTS: &[(&str, Explains)] = &[
+    ("sent in every Advertise", |d| d.aspect == "option 7"),
+    ("clients that do not identify the vendor", |d| d.is("option 17.") && d.kea.is_none()),
+    ("vendor's own option request", |d| d.is("option 17.") && d.kea.is_none() && d.client.vendor.is_some()),
+    ("add `force` there", |d| d.is("option") && d.ours.is_none() && !d.client.requests_options),
+    ("of the preferred lifetime (about", |d| d.is("timers")),
+    ("T1 and T2 are always sent", |d| d.is("timers")),
+    ("shortened if an IA cannot be served", |d| d.is("timers") && d.has_unserved_ia()),
+    ("follow the class's lifetimes", |d| {
+        d.is("timers") || d.is("lifetimes") && d.message_kind != kind::SOLICIT
+    }),
+    ("Kea 2.2 uses 3600 s", |d| d.is("lifetimes|timers")),
+    ("fixed leases use the subnet's lifetimes", |d| d.is("lifetimes|timers")),
+    ("a partial name stays partial", |d| {
+        d.is("name") && d.ours.as_ref().map(|name| format!(r"{name}\x00")) == d.kea
+    }),
+    ("with a single label", |d| d.is("name") && d.client.name == Some("pc.")),
+    ("removed from client names", |d| d.is("name") && d.client.name == Some("My_PC")),
+    ("still appends the suffix", |d| d.is("name")),
+    ("is not appended to this name", |d| d.is("name")),
+    ("name settings of the link's first subnet", |d| d.is("name")),
+    ("not all of its subnets enable it", |d| d.is("type") && d.ours.is_some()),
+    ("request option 67", |d| d.is("leases|pools") && !d.client.requests_options),
+    ("inside pools are assigned too", |d| d.is("leases|pools") && !d.client.reservations.is_empty()),
+    ("other clients get no response", |d| d.is("type") && d.ours.is_none()),
+    ("pools are tried in subnet ID order", |d| d.is("pools")),
+    ("this subnet's options are sent only", |d| d.is("option") && d.subnets.is_empty()),
+    ("only for clients with a lease in this one", |d| d.is("option") && d.subnets.is_empty()),
+    ("pools also apply to its Information-requests", |d| {
+        d.is("option") && d.message_kind == kind::INFORMATION_REQUEST && d.client.is_reserved_in_pool
+    }),
+    ("so they override pool options", |d| d.is("option")),
+    ("from different subnets", |d| d.is("option|timers|name") && d.mixes_subnets()),
+    ("one order for all subnets and pools", |d| d.is("option") && d.ours.is_some() && d.kea.is_some()),
+    ("Kea applies these first", |d| d.is("option|lifetimes|timers")),
+    ("Kea selects one subnet", |d| {
+        d.mixes_subnets() || d.kea.is_none() || d.is("leases|pools") && d.client.is_on_link()
+    }),
+    ("even if Kea selects no subnet", |d| d.subnets.is_empty() || d.is("type|leases|pools")),
+    ("Kea tries the Interface-Id first", |d| {
+        d.client.link_address.as_ref().is_some_and(|address| !address.contains(":ee:"))
+    }),
+    ("matches several reservations", |d| d.client.reservations.len() > 1),
+    // These change which reservation, classes or subnet a client has.
+    ("commented out in the network file", |d| !d.client.reservations.is_empty()),
+    ("Kea assigns them afterwards", |_| true),
+    ("only on the link that contains its address", |d| d.mixes_subnets()),
+    ("have global reservations disabled", |_| true),
+    ("even if the client is not in the subnet's classes", |_| true),
+    ("looks up only after selecting a subnet", |_| true),
+];
+
+impl Difference<'_> {
+    /// The phrase of the report that explains the difference.
+    pub(super) fn statement(&self, report: &str) -> Option<&'static str> {
+        let lines: Vec<&str> = report.lines().filter(|line| self.concerns_client(line)).collect();
+        let mut candidates =
+            STATEMENTS.iter().filter(|(_, explains)| explains(self)).map(|(phrase, _)| *phrase);
+        candidates.find(|phrase| lines.iter().any(|line| line.contains(phrase)))
+    }
+
+    fn concerns_client(&self, line: &str) -> bool {
+        let path = line.split(": ").nth(1).unwrap_or_default();
+        let is_in = |scopes: &[String]| scopes.iter().any(|scope| path.starts_with(scope));
+        if path.contains("reservations[") {
+            return is_in(&self.client.reservations);
+        }
+        !path.starts_with("subnet6") && !path.starts_with("shared-networks") || is_in(&self.client.scopes)
+    }
+
+    fn is(&self, aspects: &str) -> bool {
+        aspects.split('|').any(|aspect| self.aspect.starts_with(aspect))
+    }
+
+    fn has_unserved_ia(&self) -> bool {
+        self.subnets.len() <= usize::from(self.client.requests_prefix)
+    }
+
+    /// Whether no single subnet supplies all of the client's IAs and reservations.
+    fn mixes_subnets(&self) -> bool {
+        self.has_unserved_ia()
+            || self.subnets.iter().chain(&self.client.reserved_in).any(|subnet| *subnet != self.subnets[0])
+    }
+}
