@@ -61,8 +61,7 @@ pub fn compare(our_lab: &Lab, kea_lab: &Lab, seeds: Range<u64>) -> Result<(Total
         if seeds.end - seeds.start == 1 {
             println!("{}\n{network}\n{}", site.text, run.report);
         }
-        kea.wait_output("DHCP6_STARTED", TIMEOUT)
-            .with_context(|| format!("seed {seed}: {}", kea.output()))?;
+        kea.wait_output("DHCP6_STARTED", TIMEOUT).with_context(|| format!("seed {seed}"))?;
         run.totals.configurations += 1;
         if !import.status.success() {
             unreported.push(format!("seed {seed}: import failed: {:?}", run.report.lines().last()));

@@ -36,6 +36,11 @@ const STATEMENTS: &[(&str, Explains)] = &[
     ("a partial name stays partial", |d| {
         d.is("name") && d.ours.as_ref().map(|name| format!(r"{name}\x00")) == d.kea
     }),
+    ("also generated for a Solicit", |d| {
+        d.is("name")
+            && d.message_kind == kind::SOLICIT
+            && d.kea.as_ref().is_some_and(|name| name.ends_with(' '))
+    }),
     ("with a single label", |d| d.is("name") && d.client.name == Some("pc.")),
     ("removed from client names", |d| d.is("name") && d.client.name == Some("My_PC")),
     ("still appends the suffix", |d| d.is("name")),
