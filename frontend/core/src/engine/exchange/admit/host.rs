@@ -65,7 +65,7 @@ impl ClientInterface {
             Some(relay) => {
                 (relay.client_link_layer().and_then(Self::from_link_layer), relay.client_address())
             }
-            None => (None, packet.source),
+            None => (packet.link_layer.map(Self::from_mac), packet.source),
         };
         reported.unwrap_or_else(|| {
             Self(address.octets().last_chunk().map_or(0, |last| u64::from_be_bytes(*last)))

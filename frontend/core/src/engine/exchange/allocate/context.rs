@@ -49,8 +49,6 @@ pub(crate) struct Context<'a, 'm> {
     pub(crate) duid: &'a [u8],
     /// The client's hash in the lease tables.
     pub(crate) client_hash: u64,
-    /// Where the datagram came from: address and UDP port of the client or the outermost relay.
-    pub(crate) source: (Ipv6Addr, u16),
     /// The Reconfigure options to include in the response.
     pub(crate) reconfigure: Offer,
     /// The client's DNS name, once the leases are chosen.
@@ -80,6 +78,11 @@ pub(crate) struct Context<'a, 'm> {
 impl<'a, 'm> Context<'a, 'm> {
     pub(super) fn sender(&self) -> Sender<'a, 'm> {
         Sender { message: self.message, relay: self.relay, packet: self.packet }
+    }
+
+    /// Where the datagram came from: address and UDP port of the client or the outermost relay.
+    fn source(&self) -> (Ipv6Addr, u16) {
+        (self.packet.source, self.packet.source_port)
     }
 
     pub(crate) fn ia_ref(&self, ia: &Ia<'_>) -> IaRef<'a> {
@@ -112,13 +115,13 @@ impl<'a, 'm> Context<'a, 'm> {
         let Some(known) = known.filter(|known| known.relay().is_some()) else {
             return self.extra_if(has_key).map(with_name);
         };
-        if relay_data::is_same(known, self.relay, self.source, has_key) {
+        if relay_data::is_same(known, self.relay, self.source(), has_key) {
             return Some(known.clone());
         }
         // The store treats absent fields as unchanged, so send the client's own address to clear old relay data or an
         // old flag.
         Some(with_name(
-            self.extra_if(has_key).unwrap_or_else(|| relay_data::extra_of(None, self.source, false)),
+            self.extra_if(has_key).unwrap_or_else(|| relay_data::extra_of(None, self.source(), false)),
         ))
     }
 
@@ -130,7 +133,7 @@ impl<'a, 'm> Context<'a, 'm> {
     fn extra_if(&self, has_key: bool) -> Option<LeaseExtra> {
         let cell = if has_key { &self.extra_with_key } else { &self.extra };
         let extra =
-            || self.has_extra(has_key).then(|| relay_data::extra_of(self.relay, self.source, has_key));
+            || self.has_extra(has_key).then(|| relay_data::extra_of(self.relay, self.source(), has_key));
         cell.get_or_init(extra).clone()
     }
 

@@ -313,7 +313,6 @@ impl Handler<'_> {
             sole_server: at.topology.relationships_on(at.link) == 1,
             duid,
             client_hash: profile.client_hash,
-            source: (packet.source, packet.source_port),
             reconfigure: self.exchange.reconfigures.offer(
                 message,
                 link,

@@ -1,11 +1,12 @@
 //! Hosts with several interfaces or IAs (R10).
 
 use super::fixed::{host, reserve};
-use super::fixture::prefix;
+use super::fixture::{SERVER_DUID, Sink, ip, prefix};
 use super::message::{DUID, OTHER_DUID, relayed};
 use super::{Fixture, Msg};
 use crate::codec::IaKind;
 use crate::codec::wire::msg;
+use crate::engine::Packet;
 use leasehold_proto::host::{Access, FixedBounds, Host, HostEvent, Reservation};
 use leasehold_proto::lease::{Lease, LeaseExtra, LeaseState};
 use leasehold_proto::session::StoreEvent;
@@ -22,7 +23,7 @@ type Client = (&'static [u8], u32, &'static str, Option<&'static [u8]>);
 
 /// Whether the client gets the fixed address. `None` if its message is held.
 fn gets_fixed(fx: &mut Fixture, (duid, iaid, peer, mac): Client) -> Option<bool> {
-    let request = Msg::bare(msg::REQUEST).client(duid).opt(2, super::fixture::SERVER_DUID).na(iaid, &[]);
+    let request = Msg::bare(msg::REQUEST).client(duid).server(SERVER_DUID).na(iaid, &[]);
     let mut packet = relayed("2001:db8:1::1", mac.map(|mac| (79, mac)).as_slice(), request);
     packet[18..34].copy_from_slice(&prefix(peer).ip().octets());
     Some(fx.send_relayed(&packet)?.na().one() == prefix(FIXED))
@@ -110,4 +111,24 @@ fn each_ia_gets_the_host_with_its_iaid_or_else_the_one_without() {
     }
     let reply = fx.send(Msg::request().na(0, &[]).na(2, &[]).na(3, &[])).unwrap();
     assert_eq!(Vec::from_iter(reply.ias.iter().map(|ia| ia.one())), addresses.map(prefix));
+}
+
+#[test]
+fn r10_a_direct_clients_interface_is_its_mac_address() {
+    for (mac, is_same) in [(WIRED, true), (WIRELESS, false)] {
+        let (mut fx, request) = (Fixture::new(), Msg::request().na(1, &[]));
+        reserve(&mut fx, &host(DUID, &[FIXED]), &Access::Open);
+        let packet = Packet {
+            bytes: request.as_ref(),
+            source: ip("fe80::1"),
+            source_port: 546,
+            destination: ip("ff02::1:2"),
+            interface_index: 1,
+            link_layer: mac[2..].try_into().ok(),
+        };
+        fx.engine.begin_batch(fx.now);
+        fx.engine.handle(fx.now, &packet, &mut Sink::default());
+        fx.engine.disconnected(fx.now);
+        assert_eq!(gets_fixed(&mut fx, (DUID, 2, WIRED_EUI, None)), Some(is_same));
+    }
 }

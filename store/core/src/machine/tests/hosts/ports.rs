@@ -4,8 +4,8 @@ use super::{OUTSIDE, duid, host, port, serving};
 use crate::machine::Command;
 use crate::machine::tests::fixture::{Fixture, address};
 use leasehold_proto::host::Access::{Only, Paused};
-use leasehold_proto::lease::LeaseUpdate;
 use leasehold_proto::lease::UpdateKind::{Adopt, Promise, Release};
+use leasehold_proto::lease::{LeaseExtra, LeaseUpdate};
 use leasehold_proto::types::Epoch;
 
 /// Client 1 has released the lease and client 2 has claimed it. One session has not seen that and has an unreported
@@ -85,4 +85,17 @@ fn r10_another_interfaces_claim_removes_only_an_expired_lease() {
     assert!(!fx.machine.is_reservation_waiting(address(OUTSIDE)) && fx.reserved(OUTSIDE).lease.is_some());
     fx.report_now(a, Adopt, OUTSIDE, 2);
     assert_eq!(fx.reserved(OUTSIDE).lease, None);
+}
+
+#[test]
+fn format_3_records_neither_interfaces_nor_contenders() {
+    for format in [3, 4] {
+        let (mut fx, a, _) = serving(host("laptop", 1, OUTSIDE));
+        let (mut batch, extra) = (fx.batch(a), LeaseExtra::with_interface(None, 7));
+        batch.fixed =
+            vec![LeaseUpdate { extra, ..fx.fixed(Promise, OUTSIDE, 1) }, fx.fixed(Adopt, OUTSIDE, 2)];
+        fx.apply_as(format, vec![Command::Session(batch.into())]);
+        let has_interface = fx.reserved(OUTSIDE).lease.as_ref().unwrap().extra.is_some();
+        assert_eq!([has_interface, fx.machine.is_reservation_waiting(address(OUTSIDE))], [format == 4; 2]);
+    }
 }
