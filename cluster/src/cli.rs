@@ -144,7 +144,15 @@ enum Command {
 /// Parses the arguments and runs the command. Usage errors exit with code 2.
 #[must_use]
 pub fn main() -> ExitCode {
-    let cli = Cli::parse();
+    let cli = match Cli::try_parse() {
+        Ok(cli) => cli,
+        // clap would echo an invalid argument unescaped and in full.
+        Err(error) if error.use_stderr() => {
+            output::eprint(error.to_string().trim_end());
+            return ExitCode::from(ExitKind::Usage as u8);
+        }
+        Err(help) => help.exit(),
+    };
     if matches!(cli.command, Command::Store(_) | Command::Frontend(_)) {
         // Many kernels enable transparent huge pages by default, which costs memory without improving speed. Failure
         // is harmless.

@@ -4,6 +4,7 @@
 //! [`Failure`] instead, so that the command can stop its children and remove temporary directories before exiting by
 //! SIGPIPE. Logs bypass this module, because long-running commands must survive a closed pipe.
 
+use std::borrow::Cow;
 use std::fmt::Display;
 use std::io::{self, BufRead, ErrorKind, IsTerminal, Write};
 use std::process::ExitCode;
@@ -11,6 +12,14 @@ use std::process::ExitCode;
 use nix::sys::signal::{SigHandler, Signal, raise, signal};
 
 use crate::exit::{ExitKind, Failure};
+
+/// The number of errors that are printed for one file. The rest are only counted.
+pub const PRINTED_MAX: usize = 100;
+/// The number of invalid rows that JSON and YAML output lists.
+pub const LISTED_MAX: usize = 10_000;
+/// Long enough for any domain name.
+const QUOTE_LEN_MAX: usize = 256;
+const LINE_LEN_MAX: usize = 1500;
 
 /// Prints a line to standard output. Fails on a broken pipe or any other write error.
 pub fn print(text: impl Display) -> Result<(), Failure> {
@@ -49,14 +58,33 @@ pub fn print_to(out: &mut impl Write, text: impl Display) -> Result<(), Failure>
     })
 }
 
-/// Prints a line to standard error, ignoring write errors.
+/// Prints a message to standard error, ignoring write errors. Each line passes through [`brief`].
 pub fn eprint(text: impl Display) {
-    let mut error = io::stderr().lock();
-    let _ = if error.is_terminal() {
-        writeln!(error, "{}", sanitize_lines(text))
-    } else {
-        writeln!(error, "{text}")
-    };
+    let _ = writeln!(io::stderr().lock(), "{}", brief_lines(text));
+}
+
+/// Like [`brief`], but keeps newlines.
+pub fn brief_lines(text: impl Display) -> String {
+    text.to_string().split('\n').map(brief).collect::<Vec<_>>().join("\n")
+}
+
+/// Makes a message that quotes input safe to show on one line: shortens long values in backticks, and applies
+/// [`sanitize`]. The whole line is limited too, since a value may be unquoted or contain backticks.
+pub fn brief(message: &str) -> String {
+    let mut text = String::new();
+    for (part, max) in message.split_inclusive('`').zip([LINE_LEN_MAX, QUOTE_LEN_MAX].into_iter().cycle()) {
+        text.push_str(&shorten(part, if part.ends_with('`') { max } else { LINE_LEN_MAX }));
+    }
+    sanitize(&shorten(&text, LINE_LEN_MAX))
+}
+
+/// Keeps only the ends of text that exceeds `max` bytes. A message starts with the location and ends with the remedy.
+fn shorten(text: &str, max: usize) -> Cow<'_, str> {
+    if text.len() <= max {
+        return text.into();
+    }
+    let (head, tail) = (text.floor_char_boundary(max / 6), text.ceil_char_boundary(text.len() - max / 6));
+    format!("{}…{}", &text[..head], &text[tail..]).into()
 }
 
 /// Escapes control characters (except tab) and bidirectional overrides in the form `\u001b`, which is valid in TOML
@@ -134,6 +162,18 @@ mod tests {
     fn only_control_characters_are_escaped() {
         assert_eq!(sanitize("für die Küche: 客人"), "für die Küche: 客人");
         assert_eq!(sanitize("a\u{1b}[2J\u{9b}\n\u{202e}b"), "a\\u001b[2J\\u009b\\u000a\\u202eb");
+    }
+
+    #[test]
+    fn long_input_is_shortened_but_location_and_remedy_stay() {
+        for (unit, quote, max) in
+            [("客", "`", 150), ("a b", "", 600), ("`", "`", 600), ("a\n\u{1b}", "`", 450)]
+        {
+            let line = brief(&format!("f:2: {quote}{}{quote} is invalid; fix it", unit.repeat(9999)));
+            assert!(line.starts_with("f:2: ") && line.ends_with(" is invalid; fix it"), "{line}");
+            assert!(line.len() < max && !line.contains(char::is_control), "{line}");
+        }
+        assert_eq!(brief_lines("`a` or `b\nc"), "`a` or `b\nc");
     }
 
     #[test]

@@ -3,6 +3,11 @@
 use std::fmt;
 use std::path::PathBuf;
 
+use leasehold_common::output::{PRINTED_MAX, brief};
+
+/// Further errors in a file are dropped, to bound time and memory.
+pub(crate) const ERRORS_MAX: usize = 100_000;
+
 /// An error in a file, shown as `FILE:LINE: FIELD: MESSAGE`, or a warning, shown as `FILE:LINE: warning: FIELD:
 /// MESSAGE`. A warning is about something that is allowed, but probably a mistake.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -20,7 +25,7 @@ pub struct ConfigError {
 
 impl fmt::Display for ConfigError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}", self.file.display())?;
+        f.write_str(&brief(&self.file.to_string_lossy()))?;
         if self.line > 0 {
             write!(f, ":{}", self.line)?;
         }
@@ -39,7 +44,19 @@ impl fmt::Display for ConfigError {
 #[error("{}", lines(.0))]
 pub struct ConfigErrors(pub Vec<ConfigError>);
 
-/// Formats the errors, one per line.
+/// Formats the first errors and the first warnings, one per line, and counts the rest.
 pub fn lines(errors: &[ConfigError]) -> String {
-    errors.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n")
+    let (mut lines, mut counts) = (Vec::new(), [0, 0]);
+    for error in errors {
+        let count = &mut counts[usize::from(error.is_warning)];
+        *count += 1;
+        if *count <= PRINTED_MAX {
+            lines.push(error.to_string());
+        }
+    }
+    if lines.len() < errors.len() {
+        let at_least = if counts[0] >= ERRORS_MAX { "at least " } else { "" };
+        lines.push(format!("and {at_least}{} more", errors.len() - lines.len()));
+    }
+    lines.join("\n")
 }

@@ -1,6 +1,6 @@
 //! Collects and formats the results of the checks.
 
-use leasehold_common::output::sanitize;
+use leasehold_common::output::brief;
 use serde::{Serialize, Serializer};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -124,7 +124,7 @@ impl Report {
 
 /// Escapes and indents text from other processes, so that it cannot forge a line of the report.
 fn indented(text: &str) -> String {
-    text.lines().map(sanitize).collect::<Vec<_>>().join("\n    ")
+    text.lines().map(brief).collect::<Vec<_>>().join("\n    ")
 }
 
 /// Renders verdicts for test assertions.

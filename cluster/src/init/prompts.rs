@@ -34,7 +34,7 @@ impl<W: Write, R: BufRead> Prompter<'_, W, R> {
             }
             match parse(Some(answer.trim()).filter(|answer| !answer.is_empty()).unwrap_or(default)) {
                 Ok(answer) => return Ok(answer),
-                Err(reason) => drop(writeln!(self.out, "  {}", output::sanitize(&reason))),
+                Err(reason) => drop(writeln!(self.out, "  {}", output::brief(&reason))),
             }
         }
         Err(Failure::usage("\nNo files were written. Run `leasehold init --help` to list the options."))

@@ -360,7 +360,7 @@ impl<'d> Table<'d> {
         self.problems.outline(&self.path, &self.known, false);
         let keys = || self.known.iter().map(|known| known.key);
         let known = || keys().map(|key| format!("`{key}`")).collect::<Vec<_>>().join(", ");
-        for (key, (at, _)) in &self.entries {
+        for (key, (at, _)) in self.entries.iter().take_while(|_| !self.problems.is_full()) {
             let has_options = keys().any(|key| key == "options");
             let message = match nearest(key, keys()) {
                 None if has_options && by_name(key).is_some() => {

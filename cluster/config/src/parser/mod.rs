@@ -10,6 +10,8 @@ mod outline;
 mod problems;
 mod source;
 mod syntax;
+#[cfg(test)]
+mod tests;
 
 pub(crate) use confusables::annotate;
 pub(crate) use document::type_name;

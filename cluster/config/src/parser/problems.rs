@@ -2,13 +2,15 @@
 //!
 //! Parsing continues after an error, so that all errors are reported together, in file order.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
+
+use leasehold_common::output::brief;
 
 use super::confusables;
 use super::outline::{KnownKey, Outline};
 use super::source::Source;
-use crate::error::{ConfigError, ConfigErrors};
+use crate::error::{ConfigError, ConfigErrors, ERRORS_MAX};
 
 /// A file without errors, and the warnings about it.
 #[derive(Clone, Debug)]
@@ -35,13 +37,14 @@ impl<T> Checked<T> {
 pub struct Problems<'s> {
     pub source: &'s Source,
     found: RefCell<Vec<ConfigError>>,
+    errors: Cell<usize>,
     /// The declared keys of each table, if they are being collected.
     outlines: Option<RefCell<Vec<Outline>>>,
 }
 
 impl<'s> Problems<'s> {
     pub fn new(source: &'s Source) -> Self {
-        Self { source, found: RefCell::new(Vec::new()), outlines: None }
+        Self { source, found: RefCell::new(Vec::new()), errors: Cell::new(0), outlines: None }
     }
 
     /// Also collects the declared keys, for the schema.
@@ -71,12 +74,21 @@ impl<'s> Problems<'s> {
         self.record(offset, field.into(), message.into(), true);
     }
 
+    /// Whether there are so many errors that looking for more is pointless.
+    pub(crate) fn is_full(&self) -> bool {
+        self.errors.get() >= ERRORS_MAX
+    }
+
     fn record(&self, offset: usize, field: String, message: String, is_warning: bool) {
+        if self.is_full() {
+            return;
+        }
+        self.errors.update(|errors| errors + usize::from(!is_warning));
         self.found.borrow_mut().push(ConfigError {
             file: self.source.path.clone(),
             line: self.source.line(offset),
-            field,
-            message: confusables::annotate(message),
+            field: brief(&field),
+            message: brief(&confusables::annotate(message)),
             is_warning,
         });
     }
@@ -91,7 +103,7 @@ impl<'s> Problems<'s> {
     /// recorded error is a bug.
     pub fn finish<T>(self, value: Option<T>) -> Result<T, ConfigErrors> {
         let mut found = self.found.into_inner();
-        let any_error = found.iter().any(|found| !found.is_warning);
+        let any_error = self.errors.get() > 0;
         found.sort_by_key(|error| error.line);
         // The TOML parser may report the same error several times.
         let mut seen = BTreeSet::new();

@@ -21,7 +21,7 @@ pub(super) const NOT_UTF_8: &str = "invalid UTF-8";
 pub struct Source {
     pub path: PathBuf,
     pub text: String,
-    /// The offset and first byte of each invalid UTF-8 sequence, replaced by U+FFFD in `text`.
+    /// The offset and first byte of each run of invalid UTF-8, replaced by U+FFFD in `text`.
     pub(super) undecoded: Vec<(usize, u8)>,
     /// The warnings of all readers so far.
     pub warnings: RefCell<Vec<ConfigError>>,
@@ -51,7 +51,7 @@ impl Source {
             Ok(_) => decode(&bytes),
         };
         match decoded {
-            Ok((text, undecoded)) => Ok(Self { undecoded, ..Self::new(path, &text) }),
+            Ok((text, undecoded)) => Ok(Self { text, undecoded, ..Self::new(path, "") }),
             Err(message) => Err(ConfigErrors(vec![ConfigError {
                 file: path.to_owned(),
                 line: 0,
@@ -95,6 +95,11 @@ impl Source {
 pub(super) type Decoded = (String, Vec<(usize, u8)>);
 
 pub(super) fn decode(bytes: &[u8]) -> Result<Decoded, String> {
+    decode_with(bytes, utf_8)
+}
+
+/// `not_unicode` decodes a file that is neither UTF-16 nor valid UTF-8.
+fn decode_with(bytes: &[u8], not_unicode: impl FnOnce(&[u8]) -> Decoded) -> Result<Decoded, String> {
     // Check UTF-32 first, because its little-endian BOM starts with that of UTF-16.
     if bytes.starts_with(&[0xff, 0xfe, 0, 0]) || bytes.starts_with(&[0, 0, 0xfe, 0xff]) {
         return Err("UTF-32 is not supported; save the file as UTF-8".to_owned());
@@ -104,7 +109,7 @@ pub(super) fn decode(bytes: &[u8]) -> Result<Decoded, String> {
         None => (detect_encoding(bytes), bytes),
     };
     let (text, undecoded) = if encoding == UTF_8 {
-        utf_8(body)
+        str::from_utf8(body).map_or_else(|_| not_unicode(body), |text| (text.to_owned(), Vec::new()))
     } else {
         let text = encoding.decode_without_bom_handling_and_without_replacement(body);
         let broken = || format!("invalid {}; save the file as UTF-8", encoding.name());
@@ -114,7 +119,7 @@ pub(super) fn decode(bytes: &[u8]) -> Result<Decoded, String> {
         let line = 1 + text[..at].matches('\n').count();
         return Err(format!("not a text file: line {line} contains a NUL byte"));
     }
-    Ok((normalize_newlines(&text), undecoded))
+    Ok((normalize_newlines(text), undecoded))
 }
 
 /// Decodes a spreadsheet export. The flag is set if it was not valid Unicode and was read as Windows-1252.
@@ -122,12 +127,12 @@ pub fn spreadsheet_text(bytes: &[u8]) -> Result<(String, bool), String> {
     if bytes.starts_with(b"PK\x03\x04") || bytes.starts_with(&[0xd0, 0xcf, 0x11, 0xe0]) {
         return Err("workbooks and archives are not supported; save the sheet as CSV".to_owned());
     }
-    let (text, undecoded) = decode(bytes)?;
-    Ok(if undecoded.is_empty() {
-        (text, false)
-    } else {
-        (normalize_newlines(&WINDOWS_1252.decode(bytes).0), true)
-    })
+    let mut is_guessed = false;
+    let (text, _) = decode_with(bytes, |_| {
+        is_guessed = true;
+        (WINDOWS_1252.decode(bytes).0.into_owned(), Vec::new())
+    })?;
+    Ok((text, is_guessed))
 }
 
 /// Detects the encoding of a file without a BOM. A configuration starts with an ASCII character and contains no NUL,
@@ -146,7 +151,9 @@ fn utf_8(bytes: &[u8]) -> Decoded {
     for chunk in bytes.utf8_chunks() {
         text.push_str(chunk.valid());
         if let Some(first) = chunk.invalid().first() {
-            undecoded.push((text.len(), *first));
+            if undecoded.is_empty() || !chunk.valid().is_empty() {
+                undecoded.push((text.len(), *first));
+            }
             text.push(char::REPLACEMENT_CHARACTER);
         }
     }
@@ -154,7 +161,10 @@ fn utf_8(bytes: &[u8]) -> Decoded {
 }
 
 /// Replaces lone carriage returns (old Macs, some exports) with newlines, preserving offsets.
-fn normalize_newlines(text: &str) -> String {
+fn normalize_newlines(text: String) -> String {
+    if text.split('\r').skip(1).all(|rest| rest.starts_with('\n')) {
+        return text;
+    }
     let mut normalized = String::with_capacity(text.len());
     let mut characters = text.chars().peekable();
     while let Some(character) = characters.next() {

@@ -1,40 +1,75 @@
 //! Parses TOML, with extra diagnostics for syntax errors that are hard to spot.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::path::Path;
 
+use leasehold_common::output::PRINTED_MAX;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
+use toml_parser::lexer::TokenKind;
 
 use super::problems::Problems;
 use super::source::{NOT_UTF_8, Source, decode};
 use super::{confusables, duplicates};
 
+/// The TOML parser needs about 100 bytes of memory per token and 1 KiB per table. The largest valid network, with
+/// 400,000 minimal hosts, stays below these limits.
+const TOKENS_MAX: usize = 10_000_000;
+const TABLES_MAX: usize = 1_000_000;
+/// In larger files only the first syntax error is reported, because the parser would keep them all in memory.
+const RECOVERY_TOKENS_MAX: usize = 1_000_000;
+
+/// Counts tokens without storing them. Fails with the offset at which a limit is exceeded.
+fn count_tokens(text: &str) -> Result<usize, (usize, String)> {
+    let (mut tokens, mut tables, mut previous) = (0, 0, TokenKind::Newline);
+    for token in toml_parser::Source::new(text).lex() {
+        tokens += 1;
+        match token.kind() {
+            TokenKind::Whitespace => continue,
+            TokenKind::Dot | TokenKind::LeftCurlyBracket => tables += 1,
+            TokenKind::LeftSquareBracket if previous == TokenKind::Newline => tables += 1,
+            _ => {}
+        }
+        if tokens > TOKENS_MAX || tables > TABLES_MAX {
+            let message = format!(
+                "the file exceeds the limit of {TOKENS_MAX} TOML tokens or {TABLES_MAX} tables; load large \
+                 numbers of reservations with `admin hosts import`"
+            );
+            return Err((token.span().start(), message));
+        }
+        previous = token.kind();
+    }
+    Ok(tokens)
+}
+
 /// Parses the source and records syntax errors.
 pub fn parse<'s>(problems: &Problems<'s>) -> Option<Spanned<DeTable<'s>>> {
     let source = problems.source;
-    let (table, errors) = DeTable::parse_recoverable(&source.text);
-    let mut explained = BTreeSet::new();
-    for error in &errors {
+    let tokens = count_tokens(&source.text).map_err(|(at, message)| problems.add(at, "", message)).ok()?;
+    let (table, errors) = if tokens <= RECOVERY_TOKENS_MAX {
+        let (table, errors) = DeTable::parse_recoverable(&source.text);
+        (errors.is_empty().then_some(table), errors)
+    } else {
+        DeTable::parse(&source.text)
+            .map_or_else(|error| (None, vec![error]), |table| (Some(table), Vec::new()))
+    };
+    let mut causes = BTreeMap::new();
+    for (index, error) in errors.iter().enumerate() {
         let offset = error.span().map_or(0, |span| span.start);
-        match cause(source, offset) {
-            // One message for a line is enough: its other errors follow from this cause.
-            Some(cause) => {
-                if explained.insert(source.line(offset)) {
-                    problems.add(offset, "", cause);
-                }
-            }
-            None if error.message() == "duplicate key" => {
+        // One message for a line is enough: its other errors follow from this cause.
+        let explain = || cause(source, offset).map(|cause| problems.add(offset, "", cause));
+        match causes.entry(source.line(offset)).or_insert_with(explain) {
+            Some(()) => {}
+            // Each explanation scans the file.
+            None if index < PRINTED_MAX && error.message() == "duplicate key" => {
                 let (at, message) = duplicates::explain(source, offset);
                 problems.add(at, "", message);
             }
             None => problems.add(offset, "", format!("invalid TOML: {}", error.message())),
         }
     }
-    if !errors.is_empty() {
-        return None;
-    }
-    for (at, byte) in undecoded_values(source, table.get_ref()) {
+    let table = table?;
+    for (at, byte) in undecoded_values(source, table.get_ref()).into_iter().take(PRINTED_MAX) {
         problems.add(at, "", source.undecoded_message(at, byte));
     }
     Some(table)
@@ -43,8 +78,8 @@ pub fn parse<'s>(problems: &Problems<'s>) -> Option<Spanned<DeTable<'s>>> {
 /// Looks for invalid UTF-8, a Markdown fence or a confusable character in the line.
 fn cause(source: &Source, offset: usize) -> Option<String> {
     let (start, line) = source.line_at(offset);
-    let in_line = |(at, _): &&(usize, u8)| (start..=start + line.len()).contains(at);
-    if let Some((at, byte)) = source.undecoded.iter().find(in_line) {
+    let first = source.undecoded.partition_point(|(at, _)| *at < start);
+    if let Some((at, byte)) = source.undecoded.get(first).filter(|(at, _)| *at <= start + line.len()) {
         return Some(source.undecoded_message(*at, *byte));
     }
     if line.trim_start().starts_with("```") {

@@ -151,7 +151,7 @@ fn sanitize_json(value: &mut Value) {
 }
 
 fn error_response(status: StatusCode, message: &str) -> Response<Body> {
-    json_response(status, &json!({ "error": output::sanitize_lines(message) }))
+    json_response(status, &json!({ "error": output::brief_lines(message) }))
 }
 
 fn json_response(status: StatusCode, value: &Value) -> Response<Body> {

@@ -58,7 +58,7 @@ pub(crate) fn start(console: &Rc<Console>, target: &TraceTarget) -> Result<Body,
         };
         drop(permit);
         if let Err(failure) = result {
-            let _ = lines.send(json!({ "error": output::sanitize_lines(failure) })).await;
+            let _ = lines.send(json!({ "error": output::brief_lines(failure) })).await;
         }
     });
     let frames = futures::stream::poll_fn(move |context| {

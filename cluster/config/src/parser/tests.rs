@@ -1,0 +1,28 @@
+//! Tests that oversized and malformed files produce short, printable errors.
+
+use crate::NetworkConfig;
+
+fn errors(text: &str) -> String {
+    NetworkConfig::check_text("n", text).unwrap_err().to_string()
+}
+
+#[test]
+fn huge_documents_are_refused_before_they_are_parsed() {
+    for (item, count) in [("1,", 5_000_001), ("{a.b=1},", 500_001)] {
+        assert!(errors(&format!("\nx = [{}]", item.repeat(count))).starts_with("n:2: the file exceeds"));
+    }
+}
+
+#[test]
+fn errors_after_the_first_hundred_are_counted() {
+    let errors = errors(&"a = 1\n".repeat(151));
+    assert_eq!(errors.lines().skip(100).collect::<Vec<_>>(), ["and 50 more"]);
+}
+
+#[test]
+fn quoted_keys_and_values_are_shortened_and_escaped() {
+    let long = r"a\n\u001b[2J".repeat(9999);
+    let errors = errors(&format!("[server]\nrelays = [\"{long}\"]\n\"{long}\" = 1"));
+    assert!(errors.len() < 4000 && !errors.contains('\u{1b}'), "{errors}");
+    assert!(errors.lines().all(|line| line.starts_with("n:")), "{errors}");
+}
