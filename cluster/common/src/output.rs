@@ -63,6 +63,16 @@ pub fn eprint(text: impl Display) {
     let _ = writeln!(io::stderr().lock(), "{}", brief_lines(text));
 }
 
+/// The last line of an import that rejected `count` rows and printed the reasons for `printed` of them.
+pub fn rejected_rows(count: usize, printed: usize) -> String {
+    match count.saturating_sub(printed) {
+        0 if count == 1 => "1 row was rejected".to_owned(),
+        0 => format!("{count} rows were rejected"),
+        more if count <= LISTED_MAX => format!("and {more} more; use --output json to list them all"),
+        more => format!("and {more} more"),
+    }
+}
+
 /// Like [`brief`], but keeps newlines.
 pub fn brief_lines(text: impl Display) -> String {
     text.to_string().split('\n').map(brief).collect::<Vec<_>>().join("\n")

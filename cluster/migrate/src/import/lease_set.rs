@@ -5,6 +5,7 @@ use std::fs::File;
 use std::io::Read;
 use std::path::Path;
 
+use leasehold_common::output::{self, LISTED_MAX, PRINTED_MAX};
 use leasehold_config::parser::spreadsheet_text;
 use leasehold_proto::types::{Duid, IaKind, Prefix};
 use leasehold_proto::v1;
@@ -46,7 +47,11 @@ pub(crate) struct LeaseSet {
     pub(super) sources: Vec<String>,
     /// Keyed by first address, as in both Kea and dhcpd.
     pub(super) leases: BTreeMap<u128, (Location, Lease)>,
+    /// The first unreadable rows.
     pub(super) errors: Vec<(Location, String)>,
+    pub(super) error_count: usize,
+    /// Whether the first errors are printed as they are found.
+    pub(super) prints_errors: bool,
     pub(in crate::import) server_duid: Option<Vec<u8>>,
 }
 
@@ -82,7 +87,16 @@ impl LeaseSet {
         let location = (self.sources.len() - 1, line);
         match lease {
             Ok(lease) => drop(self.leases.insert(lease.prefix.bits(), (location, lease))),
-            Err(reason) => self.errors.push((location, reason)),
+            Err(reason) => {
+                self.error_count += 1;
+                if self.error_count <= LISTED_MAX {
+                    let reason = output::brief(&reason);
+                    if self.prints_errors && self.error_count <= PRINTED_MAX {
+                        output::eprint(format_args!("{}:{line}: {reason}", self.sources[location.0]));
+                    }
+                    self.errors.push((location, reason));
+                }
+            }
         }
     }
 }

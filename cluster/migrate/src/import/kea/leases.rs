@@ -27,6 +27,8 @@ const COLUMNS: [&str; 10] = [
     "state",
     "hwaddr",
 ];
+/// How many lines and columns are searched for the header.
+const SEARCHED_MAX: usize = 100;
 
 /// Reads the leases from the backend that a Kea configuration specifies.
 pub(in crate::import) fn load_from_config(file: &Path, set: &mut LeaseSet) -> Result<(), String> {
@@ -82,46 +84,88 @@ pub(in crate::import) fn load_memfile(file: &Path, text: &str, set: &mut LeaseSe
     };
     let earlier =
         lfc_file("completed").map_or_else(|| [lfc_file("2"), lfc_file("1")], |all| [Some(all), None]);
+    let mut has_header = false;
     for path in earlier.into_iter().flatten() {
-        load_csv(&path, &read_text(&path)?, set)?;
+        has_header |= load_csv(&path, &read_text(&path)?, set)?;
     }
     set.server_duid = file.parent().and_then(server_id);
-    if file.exists() { load_csv(file, text, set) } else { Ok(()) }
+    has_header |= file.exists() && load_csv(file, text, set)?;
+    if !has_header {
+        return Err(format!("{}: the file is empty; copy it from the old server again", file.display()));
+    }
+    Ok(())
 }
 
 /// Splits a line without interpreting CSV quoting: Kea escapes commas instead, and a client's name may start with a
 /// quotation mark.
-fn cells(line: &str, separator: char) -> Vec<&str> {
-    line.split(separator)
-        .map(|cell| cell.trim_matches(|c: char| c.is_whitespace() || "\"'=".contains(c)))
-        .collect()
+fn cells(line: &str, separator: char) -> impl Iterator<Item = &str> {
+    let cells = line.split(separator).take(SEARCHED_MAX);
+    cells.map(|cell| cell.trim_matches(|c: char| c.is_whitespace() || "\"'=".contains(c)))
 }
 
-fn load_csv(file: &Path, text: &str, set: &mut LeaseSet) -> Result<(), String> {
-    set.start_source(file.display().to_string());
-    let is_row = |(_, line): &(usize, &str)| {
+/// The numbered lines that are neither blank nor comments.
+fn rows(text: &str) -> impl Iterator<Item = (usize, &str)> {
+    (1..).zip(text.lines()).filter(|(_, line)| {
         line.contains(char::is_alphanumeric)
             && !line.starts_with('#')
             && !line.trim_matches('"').starts_with("sep=")
-    };
-    let mut lines = (1..).zip(text.lines()).filter(is_row);
-    // An interrupted Kea can leave an empty kea-lfc file.
-    let Some((_, header)) = lines.next() else { return Ok(()) };
-    let separator = header.chars().find(|c| ",;\t|".contains(*c)).unwrap_or(',');
-    let titles = cells(header, separator);
-    let indexes = COLUMNS.map(|column| titles.iter().position(|title| title.eq_ignore_ascii_case(column)));
-    if let Some(at) = indexes[..COLUMNS.len() - 2].iter().position(Option::is_none) {
+    })
+}
+
+struct Header<'t> {
+    number: usize,
+    line: &'t str,
+    separator: char,
+    /// The position of each of [`COLUMNS`].
+    indexes: [Option<usize>; COLUMNS.len()],
+}
+
+impl<'t> Header<'t> {
+    /// Finds the first row with all required columns, or else the closest one. `None` if there are no rows.
+    fn find(text: &'t str) -> Option<Self> {
+        let candidates = rows(text).take(SEARCHED_MAX).map(|(number, line)| {
+            let separator = line.chars().find(|c| ",;\t|".contains(*c)).unwrap_or(',');
+            let titles: Vec<&str> = cells(line, separator).collect();
+            let indexes =
+                COLUMNS.map(|column| titles.iter().position(|title| title.eq_ignore_ascii_case(column)));
+            Self { number, line, separator, indexes }
+        });
+        candidates.min_by_key(|header| header.missing().count())
+    }
+
+    fn missing(&self) -> impl Iterator<Item = &'static str> {
+        (0..COLUMNS.len() - 2).filter(|at| self.indexes[*at].is_none()).map(|at| COLUMNS[at])
+    }
+}
+
+pub(in crate::import) fn is_memfile(text: &str) -> bool {
+    Header::find(text).is_some_and(|header| header.missing().next().is_none())
+}
+
+/// Returns `false` if the file is empty, as a kea-lfc file can be after Kea was interrupted.
+fn load_csv(file: &Path, text: &str, set: &mut LeaseSet) -> Result<bool, String> {
+    set.start_source(file.display().to_string());
+    let Some(header) = Header::find(text) else { return Ok(false) };
+    if let Some(column) = header.missing().next() {
         return Err(format!(
-            "{}: missing column `{}`; expected kea-leases6.csv, dhcpd6.leases or kea-dhcp6.conf",
-            file.display(),
-            COLUMNS[at]
+            "{}: missing column `{column}`; expected kea-leases6.csv, dhcpd6.leases or kea-dhcp6.conf",
+            file.display()
         ));
     }
-    for (number, line) in lines.filter(|(_, line)| *line != header) {
-        let cells = cells(line, separator);
-        set.add(number, parse_lease(indexes.map(|at| at.map_or("0", |at| cells.get(at).unwrap_or(&"")))));
+    for (number, line) in rows(text).filter(|(_, line)| *line != header.line) {
+        let cells: Vec<&str> = cells(line, header.separator).collect();
+        let lease = parse_lease(header.indexes.map(|at| at.map_or("0", |at| cells.get(at).unwrap_or(&""))));
+        if number > header.number {
+            set.add(number, lease);
+        } else if lease.is_ok() {
+            // The order of the rows decides who holds an address.
+            return Err(format!(
+                "{}:{number}: found a lease above the header; use the file as Kea wrote it, without sorting",
+                file.display()
+            ));
+        }
     }
-    Ok(())
+    Ok(true)
 }
 
 fn load_database(database: &Database<'_>, set: &mut LeaseSet) -> Result<(), String> {
@@ -145,11 +189,7 @@ fn load_database(database: &Database<'_>, set: &mut LeaseSet) -> Result<(), Stri
 fn parse_lease(cells: [&str; COLUMNS.len()]) -> Result<Lease, String> {
     let invalid = |at: usize| match cells[at] {
         "" => format!("missing `{}`; the row may be truncated", COLUMNS[at]),
-        cell => format!(
-            "invalid value `{}` for {}; use the file exactly as Kea wrote it",
-            cell.chars().take(60).collect::<String>(),
-            COLUMNS[at]
-        ),
+        cell => format!("invalid value `{cell}` for {}; use the file exactly as Kea wrote it", COLUMNS[at]),
     };
     let number =
         |at: usize| cells[at].strip_suffix(".0").unwrap_or(cells[at]).parse::<i64>().map_err(|_| invalid(at));

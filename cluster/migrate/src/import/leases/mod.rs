@@ -23,7 +23,7 @@ use super::lease_set::{LeaseSet, Location, State, read_text};
 use super::{dhcpd, kea};
 
 /// Maximum number of refused leases printed per reason in text output.
-const PRINTED_MAX: usize = 10;
+const PER_REASON_MAX: usize = 10;
 
 #[derive(Args, Debug)]
 pub(super) struct Arguments {
@@ -58,6 +58,8 @@ struct Summary {
     withdrawn: u64,
     not_leased: u64,
     refused: Vec<Refusal>,
+    /// Includes the unreadable rows that `refused` omits.
+    refused_count: usize,
 }
 
 #[derive(Serialize)]
@@ -74,7 +76,7 @@ pub(super) fn server_duid(text: &str) -> Result<Duid, String> {
             .map_err(|reason| format!("neither an existing file nor a valid DUID: {reason}"));
     }
     parse_duid(&read_text(Path::new(text))?).or_else(|_| {
-        let duid = read_leases(Path::new(text)).ok().and_then(|set| Duid::new(&set.server_duid?).ok());
+        let duid = read_leases(Path::new(text), false).ok().and_then(|set| Duid::new(&set.server_duid?).ok());
         duid.ok_or_else(|| {
             "no server DUID found in the file; specify kea-dhcp6-serverid or dhcpd6.leases".to_owned()
         })
@@ -84,7 +86,13 @@ pub(super) fn server_duid(text: &str) -> Result<Duid, String> {
 pub(super) fn run(arguments: &Arguments) -> Result<(), Failure> {
     let access = arguments.store.access()?.sticky();
     arguments.store.print_context();
-    let set = read_leases(&arguments.file).map_err(|reason| Failure::new(ExitKind::Configuration, reason))?;
+    let set =
+        read_leases(&arguments.file, true).map_err(|reason| Failure::new(ExitKind::Configuration, reason))?;
+    if set.leases.is_empty() && set.error_count == 0 {
+        output::eprint(
+            "warning: no leases found; if you copied Kea's lease file, also copy its .1 and .2 files",
+        );
+    }
     let summary = runtime()?.block_on(send(arguments, &access, &set))?;
     output::print(arguments.output.render(&summary, Summary::text)?)?;
     if summary.refused.is_empty() {
@@ -155,6 +163,7 @@ async fn send(arguments: &Arguments, access: &StoreAccess, set: &LeaseSet) -> Re
             }
         }
         if origins.len() < HOSTS_PER_COMMAND {
+            summary.refused_count = summary.refused.len() + set.error_count - set.errors.len();
             return Ok(summary);
         }
     }
@@ -172,7 +181,7 @@ impl Summary {
             (self.ended, "expired or released"),
             (self.withdrawn, "ended since an earlier import"),
             (self.not_leased, "skipped (temporary or registered)"),
-            (self.refused.len() as u64, "rejected"),
+            (self.refused_count as u64, "rejected"),
         ];
         let others: String = others
             .iter()
@@ -188,30 +197,30 @@ impl Summary {
         let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
         let mut lines = Vec::new();
         for Refusal { place, lease, reason } in &self.refused {
-            // Unparsable rows share one limit.
-            let count = counts.entry(if lease.is_some() { reason } else { "" }).or_default();
+            // Unreadable rows were printed while reading.
+            let Some(lease) = lease else { continue };
+            let count = counts.entry(reason).or_default();
             *count += 1;
-            if *count <= PRINTED_MAX {
-                let lease = lease.as_ref().map(|lease| format!("{lease}: ")).unwrap_or_default();
-                lines.push(output::sanitize(&format!("{place}: {lease}{reason}")));
+            if *count <= PER_REASON_MAX && lines.len() < output::PRINTED_MAX {
+                lines.push(format!("{place}: {lease}: {reason}"));
             }
         }
-        if lines.len() < self.refused.len() {
-            lines.push(format!(
-                "and {} more; use --output json to list them all",
-                self.refused.len() - lines.len()
-            ));
-        }
+        let unreadable = self.refused_count - counts.values().sum::<usize>();
+        lines.push(output::rejected_rows(
+            self.refused_count,
+            lines.len() + unreadable.min(output::PRINTED_MAX),
+        ));
         lines.join("\n")
     }
 }
 
-/// Reads a Kea configuration, Kea lease file or dhcpd lease file, detecting the format from the first line.
-fn read_leases(file: &Path) -> Result<LeaseSet, String> {
+/// Reads a Kea configuration, Kea lease file or dhcpd lease file, detecting the format from the first lines.
+fn read_leases(file: &Path, prints_errors: bool) -> Result<LeaseSet, String> {
     let text = kea::leases::read_memfile_text(file)?;
-    let mut set = LeaseSet::default();
+    let mut set = LeaseSet { prints_errors, ..LeaseSet::default() };
     let first = text.lines().map(str::trim).find(|line| !line.is_empty() && !line.starts_with('#'));
-    match first {
+    // A title row may start like either of the other formats.
+    match first.filter(|_| !kea::leases::is_memfile(&text)) {
         Some(line) if line.starts_with(['{', '[', '/', '<']) => {
             kea::leases::load_from_config(file, &mut set)?
         }

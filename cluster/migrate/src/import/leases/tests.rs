@@ -9,7 +9,7 @@ const HEADER: &str = "address,duid,valid_lifetime,expire,subnet_id,pref_lifetime
 fn read(files: &[(&str, &[u8])]) -> Result<LeaseSet, String> {
     let dir = tempfile::tempdir().unwrap();
     files.iter().for_each(|(name, bytes)| std::fs::write(dir.path().join(name), bytes).unwrap());
-    read_leases(&dir.path().join(files[0].0))
+    read_leases(&dir.path().join(files[0].0), false)
 }
 
 /// The leases that would be sent to the store at Unix time 1000.
@@ -89,4 +89,31 @@ ia-na "\002\001\000\000\000\003\005" { iaaddr ::3 { binding sta"#;
     assert_eq!((set.server_duid.as_deref(), set.errors.len()), (Some(&b"\0\x01\0\x01a\"\\"[..]), 1));
     let big = read(&[("l", text.replace("little", "big").as_bytes())]).unwrap();
     assert_eq!(sent(&big)[0], "::1 000323 33619968 200");
+}
+
+#[test]
+fn empty_file_is_an_error_unless_kea_lfc_files_have_the_leases() {
+    for empty in ["", "\u{feff}", " \r\n,,\n", "# The format of this file\n"] {
+        assert!(read(&[("l", empty.as_bytes()), ("l.1", b"")]).unwrap_err().contains("the file is empty"));
+    }
+    let earlier = HEADER.to_owned() + &row("::1", 1, 900, 0);
+    assert_eq!(read(&[("l", b""), ("l.2", earlier.as_bytes())]).unwrap().leases.len(), 1);
+    assert!(read(&[("l", HEADER.as_bytes())]).is_ok());
+}
+
+#[test]
+fn title_rows_are_skipped_but_leases_above_the_header_are_not() {
+    let lease = row("::1", 1, 900, 0);
+    let below = |title: &str| read(&[("l", format!("{title}\n{HEADER}{lease}").as_bytes())]);
+    for title in ["Leases; March,,\n\naddress", "lease export", "[site 1]", "/var/lib/kea/kea-leases6.csv"] {
+        let set = below(title).unwrap();
+        assert_eq!((set.leases.len(), set.error_count), (1, 0), "{title}");
+    }
+    assert!(below(&lease).unwrap_err().contains(":1: found a lease above the header"));
+}
+
+#[test]
+fn many_bad_rows_are_counted_but_not_kept() {
+    let set = read(&[("l", (HEADER.to_owned() + &"x\n".repeat(10_005)).as_bytes())]).unwrap();
+    assert_eq!((set.errors.len(), set.error_count), (output::LISTED_MAX, 10_005));
 }
