@@ -68,8 +68,10 @@ pub fn rejected_rows(count: usize, printed: usize) -> String {
     match count.saturating_sub(printed) {
         0 if count == 1 => "1 row was rejected".to_owned(),
         0 => format!("{count} rows were rejected"),
-        more if count <= LISTED_MAX => format!("and {more} more; use --output json to list them all"),
-        more => format!("and {more} more"),
+        more if count <= LISTED_MAX => {
+            format!("{more} more rows were rejected; use --output json to list them")
+        }
+        more => format!("{more} more rows were rejected"),
     }
 }
 

@@ -61,9 +61,29 @@ fn hosts_are_added_imported_exported_and_removed() {
         let rows: Vec<String> =
             (0..2100).map(|n| format!("h{n};{n:012x};2001:db8::1:{:x}", n + shift)).collect();
         write("h.csv", &format!("Name;MAC;IPv6\nfar;525400000001;2001:db9::1\n{}", rows.join("\n")));
+        let preview = data("hosts import h.csv --dry-run", 3);
         let report = data("hosts import h.csv", 3);
+        assert_eq!((&preview[outcome], &preview["refused"]), (&report[outcome], &report["refused"]));
         assert_eq!((&report[outcome], &report["refused"][0]["line"]), (&json!(2100), &json!(2)), "{outcome}");
     }
+    write(
+        "h.csv",
+        "name,mac,ip\nprinter,525400123456,2001:db8::b\ntv,525400000002,\npc,525400000003,2001:db8::8",
+    );
+    let (preview, refused) = run("hosts import h.csv --dry-run", 3);
+    assert_eq!(
+        Vec::from_iter(preview.lines()),
+        [
+            "change printer: addresses 2001:db8::a → 2001:db8::b, options { sol_max_rt = 3600 } → none",
+            "add tv: link_layer 52:54:00:00:00:02",
+            "Hosts: 1 added, 1 changed, 1 refused. Nothing was changed (--dry-run)."
+        ]
+    );
+    assert!(refused.starts_with("h.csv:4: pc: ") && refused.contains("host `nas`"), "{refused}");
+    write("h.csv", &format!("mac\n{}", "\u{1b}[2J\n".repeat(10_001)));
+    let (report, refused) = run("hosts import h.csv --output json", 3);
+    assert!(report.contains("\"refused_count\": 10001") && report.matches("reason").count() == 10_000);
+    assert!(refused.lines().count() == 101 && !refused.contains('\u{1b}'), "{refused}");
     write("all.csv", &run("hosts export", 0).0);
     assert_eq!(data("hosts import all.csv", 0)["unchanged"], 2101);
     for (filter, count) in [("list", 2102), ("--limit 7", 7), ("--address 2001:db8::/120", 2)] {

@@ -1,36 +1,30 @@
-//! Adds, removes and imports hosts in chunks, and reports the results.
+//! Adds and removes hosts, and reports the results.
 
-use std::path::Path;
-
-use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 use leasehold_common::exit::{ExitKind, Failure};
 use leasehold_common::format::Output;
 use leasehold_common::output;
 use leasehold_common::progress::Counter;
 use leasehold_proto::v1::{self, HostChange};
 use leasehold_store_core::machine::HOSTS_PER_COMMAND;
-use prost::Message;
 use serde::Serialize;
 
-use super::csv_file::{self, HostReader, Row, notation};
+use super::row::duid_warning;
 use super::waits::{self, WaitView};
-use crate::client::{AdminError, StoreAccess};
+use crate::client::StoreAccess;
 use crate::options::GlobalOptions;
 use crate::view::non_empty;
 
-/// A chunk ends once it reaches this size. Overshooting by one row stays within the store's limit.
-const CHUNK_BYTES: usize = 512 << 10;
-/// At most this many refusals are printed as text.
-const PRINTED_MAX: usize = 100;
-
 /// The accumulated results of a command.
 #[derive(Default, Serialize)]
-struct Changes {
+pub(super) struct Changes {
     added: u64,
-    changed: u64,
+    pub(super) changed: u64,
     unchanged: u64,
     removed: u64,
-    refused: Vec<Refusal>,
+    pub(super) skipped: u64,
+    pub(super) refused: Vec<Refusal>,
+    /// Includes the rows that `refused` omits in a very large import.
+    pub(super) refused_count: usize,
     /// `None` if the store could not be queried.
     waits: Option<Vec<WaitView>>,
     #[serde(skip)]
@@ -38,21 +32,25 @@ struct Changes {
 }
 
 #[derive(Serialize)]
-struct Refusal {
-    line: Option<usize>,
+pub(super) struct Refusal {
+    pub(super) line: Option<usize>,
     name: Option<String>,
     reason: String,
 }
 
 impl Refusal {
-    fn new((row, reason): (Row, String)) -> Self {
-        Self { line: row.line, name: non_empty(&row.host.name), reason }
+    pub(super) fn new(line: Option<usize>, name: &str, reason: &str) -> Self {
+        Self { line, name: non_empty(&output::brief(name)), reason: output::brief(reason) }
+    }
+
+    pub(super) fn text(&self) -> String {
+        self.name.as_ref().map_or_else(|| self.reason.clone(), |name| format!("{name}: {}", self.reason))
     }
 }
 
 impl Changes {
     /// Counts the results, and returns the items that were refused, each with the reason.
-    fn count<T>(
+    pub(super) fn count<T>(
         &mut self,
         items: impl IntoIterator<Item = T>,
         response: v1::ChangeHostsAnswer,
@@ -71,46 +69,29 @@ impl Changes {
         refused
     }
 
-    /// Sends rows to the store. Returns those that it refused.
-    async fn put(
-        &mut self,
-        access: &StoreAccess,
-        rows: impl IntoIterator<Item = Row>,
-        replace: bool,
-        bar: &ProgressBar,
-    ) -> Result<Vec<(Row, String)>, AdminError> {
-        let (mut rows, mut refused) = (rows.into_iter().fuse(), Vec::new());
-        loop {
-            let (mut chunk, mut bytes) = (Vec::new(), 0);
-            while chunk.len() < HOSTS_PER_COMMAND
-                && bytes < CHUNK_BYTES
-                && let Some(row) = rows.next()
-            {
-                bytes += row.host.encoded_len();
-                chunk.push(row);
-            }
-            if chunk.is_empty() {
-                return Ok(refused);
-            }
-            let request =
-                || v1::PutHostsRequest { hosts: chunk.iter().map(|row| row.host.clone()).collect(), replace };
-            let response = access.call(async |mut store| store.put_hosts(request()).await).await?;
-            bar.inc(chunk.len() as u64);
-            refused.extend(self.count(chunk, response));
+    fn record(&mut self, names: &[String], response: v1::ChangeHostsAnswer) {
+        for (name, reason) in self.count(names, response) {
+            self.refused.push(Refusal::new(None, name, &reason));
+            self.refused_count += 1;
         }
     }
 
-    fn accepted(&self) -> u64 {
+    pub(super) async fn fetch_waits(&mut self, access: &StoreAccess) {
+        self.waits = waits::after_change(access, std::mem::take(&mut self.waiting)).await;
+    }
+
+    pub(super) fn accepted(&self) -> u64 {
         self.added + self.changed + self.unchanged + self.removed
     }
 
-    fn summary(&self) -> String {
+    pub(super) fn summary(&self) -> String {
         let counts = [
             (self.added, "added"),
             (self.changed, "changed"),
             (self.unchanged, "unchanged"),
             (self.removed, "removed"),
-            (self.refused.len() as u64, "refused"),
+            (self.skipped, "skipped"),
+            (self.refused_count as u64, "refused"),
         ];
         let counts: Vec<String> = counts
             .iter()
@@ -127,38 +108,17 @@ impl Changes {
     }
 
     /// Returns the text to print. If a host was refused, prints the text here and fails with the reasons.
-    async fn finish(
-        mut self,
-        global: &GlobalOptions,
-        access: &StoreAccess,
-        file: Option<&Path>,
-    ) -> Result<String, Failure> {
-        self.waits = waits::after_change(access, std::mem::take(&mut self.waiting)).await;
-        self.refused.sort_by_key(|refusal| refusal.line);
+    async fn finish(mut self, global: &GlobalOptions, access: &StoreAccess) -> Result<String, Failure> {
+        self.fetch_waits(access).await;
         let text = global.render(&self, Self::summary)?;
         if self.refused.is_empty() {
             return Ok(text);
         }
-        if file.is_some() || self.accepted() > 0 || global.output != Output::Table {
+        if self.accepted() > 0 || global.output != Output::Table {
             output::print(text)?;
         }
-        let line = |refusal: &Refusal| {
-            let place = file.zip(refusal.line).map(|(file, line)| format!("{}:{line}", file.display()));
-            let parts: Vec<&str> =
-                place.iter().chain(&refusal.name).chain([&refusal.reason]).map(String::as_str).collect();
-            output::sanitize(&parts.join(": "))
-        };
-        let mut lines: Vec<String> = self.refused.iter().take(PRINTED_MAX).map(line).collect();
-        if self.refused.len() > PRINTED_MAX {
-            lines.push(format!(
-                "and {} more; use --output json to list them all",
-                self.refused.len() - PRINTED_MAX
-            ));
-        }
-        Err(Failure::new(
-            if file.is_some() { ExitKind::Configuration } else { ExitKind::Refused },
-            lines.join("\n"),
-        ))
+        let lines: Vec<String> = self.refused.iter().map(Refusal::text).collect();
+        Err(Failure::new(ExitKind::Refused, lines.join("\n")))
     }
 }
 
@@ -168,13 +128,14 @@ pub(super) async fn add(
     host: v1::Host,
     replace: bool,
 ) -> Result<String, Failure> {
-    if let Some(warning) = csv_file::duid_warning(&host) {
+    if let Some(warning) = duid_warning(&host) {
         output::eprint(format_args!("warning: {warning}"));
     }
     let mut changes = Changes::default();
-    let refused = changes.put(access, [Row { line: None, host }], replace, &ProgressBar::hidden()).await?;
-    changes.refused.extend(refused.into_iter().map(Refusal::new));
-    changes.finish(global, access, None).await
+    let request = || v1::PutHostsRequest { hosts: vec![host.clone()], replace };
+    let response = access.call(async |mut store| store.put_hosts(request()).await).await?;
+    changes.record(&[host.name], response);
+    changes.finish(global, access).await
 }
 
 pub(super) async fn remove(
@@ -191,68 +152,8 @@ pub(super) async fn remove(
                 store.remove_hosts(v1::RemoveHostsRequest { names: names.to_vec() }).await
             })
             .await?;
-        let refused = changes.count(names, response);
-        changes.refused.extend(refused.into_iter().map(|(name, reason)| Refusal {
-            line: None,
-            name: non_empty(name),
-            reason,
-        }));
+        changes.record(names, response);
     }
     drop(counter);
-    changes.finish(global, access, None).await
-}
-
-pub(super) async fn import(
-    global: &GlobalOptions,
-    access: &StoreAccess,
-    file: &Path,
-) -> Result<String, Failure> {
-    let file_error = |why| Failure::new(ExitKind::Configuration, format!("{}: {why}", file.display()));
-    let (text, is_guessed) = csv_file::read(file).map_err(file_error)?;
-    let mut reader = HostReader::new(&text, is_guessed).map_err(file_error)?;
-    let mut notation = notation(access, false).await?;
-    let bar = ProgressBar::new(text.lines().count() as u64).with_finish(ProgressFinish::AndClear);
-    if let Ok(style) = ProgressStyle::with_template("{bar:24} {human_pos} of {human_len} rows, {eta} left") {
-        bar.set_style(style);
-    }
-    let (mut changes, mut invalid) = (Changes::default(), Vec::new());
-    let rows = std::iter::from_fn(|| reader.next_row(&mut notation));
-    let rows = rows.filter_map(|(row, error)| match error {
-        None => Some(row),
-        Some(why) => {
-            invalid.push(Refusal::new((row, why)));
-            None
-        }
-    });
-    let sent = put_with_retries(&mut changes, access, rows, &bar).await;
-    drop(bar);
-    for warning in reader.warnings() {
-        output::eprint(format_args!("{}:{warning}", file.display()));
-    }
-    if sent.is_err() && changes.accepted() > 0 {
-        output::eprint(format_args!(
-            "{} host reservations were imported. Run the import again to add the rest.",
-            changes.accepted()
-        ));
-    }
-    changes.refused = sent?.into_iter().map(Refusal::new).chain(invalid).collect();
-    changes.finish(global, access, Some(file)).await
-}
-
-/// Retries refused rows as long as hosts keep changing, since a row may need an address that a later row frees.
-async fn put_with_retries(
-    changes: &mut Changes,
-    access: &StoreAccess,
-    rows: impl Iterator<Item = Row>,
-    bar: &ProgressBar,
-) -> Result<Vec<(Row, String)>, AdminError> {
-    let mut refused = changes.put(access, rows, true, bar).await?;
-    let mut changed = 0;
-    while changed < changes.changed {
-        changed = changes.changed;
-        bar.inc_length(refused.len() as u64);
-        // In reverse order: if each host moves to the address of the next one, one pass is enough.
-        refused = changes.put(access, refused.into_iter().rev().map(|(row, _)| row), true, bar).await?;
-    }
-    Ok(refused)
+    changes.finish(global, access).await
 }

@@ -1,24 +1,29 @@
 //! Detects the header row, separator and column meanings of a host CSV file.
 
+use std::collections::BTreeMap;
+
+use csv::StringRecord;
 use leasehold_config::IDENTIFIER_KEYS;
 use leasehold_proto::types::did_you_mean;
+
+use super::records::Records;
 
 /// Host keys in export order, each with its accepted titles (see [`normalize`]). If two columns match one key, the
 /// title listed first wins.
 pub(super) const COLUMNS: [(&str, &str); 15] = [
     ("name", "name host devicename device computername computer clientname"),
     ("link", "link linkname"),
-    ("duid", "duid clientduid dhcpv6duid clientid clientidentifier"),
+    ("duid", "duid clientduid dhcpv6duid clientid clientidentifier uniqueid"),
     (
         "link_layer",
-        "linklayer linklayeraddress macaddress mac macaddr macadresse hardwareaddress hwaddress hwaddr physicaladdress ethernetaddress ethernet lladdr",
+        "linklayer linklayeraddress macaddress mac macaddr macadresse hardwareaddress hwaddress hwaddr physicaladdress ethernetaddress ethernet lladdr primarymacaddress primarymac macaddresses",
     ),
     ("interface_id", "interfaceid"),
     ("remote_id", "remoteid"),
     ("subscriber_id", "subscriberid"),
     (
         "addresses",
-        "addresses ipv6addresses ipv6address ipv6addr ipv6adresse ipv6 ip6 fixedaddress6 fixedaddress ipaddresses ipaddress ipaddr ipadresse ip address",
+        "addresses ipv6addresses ipv6address ipv6addr ipv6adresse ipv6 ip6 clientipv6address primaryipv6 primaryip6 fixedaddress6 fixedaddress ipaddresses ipaddress ipaddr ipadresse ip address",
     ),
     ("prefixes", "prefixes delegatedprefixes delegatedprefix fixedprefix6 ipv6prefixes ipv6prefix prefix pd"),
     ("hostname", "hostname fqdn dnsname"),
@@ -29,6 +34,65 @@ pub(super) const COLUMNS: [(&str, &str); 15] = [
     ("iaid", "iaid"),
 ];
 
+/// Columns that determine how the rest of a row is read.
+const QUALIFIERS: [(&str, &str); 4] = [
+    ("disabled", "disabled disable"),
+    ("enabled", "enabled configurefordhcp"),
+    ("status", "status ipstate state"),
+    ("prefix_length", "ipv6prefixbits prefixlength prefixlen"),
+];
+
+/// Titles that mean something else in some files, so using one produces a warning.
+const AMBIGUOUS: &str =
+    "host devicename device clientid clientidentifier uniqueid ipv6prefix prefix leasetime class";
+
+/// A program whose exports list all known addresses, one per row, instead of only DHCPv6 reservations.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Tool {
+    PhpIpam,
+    Infoblox,
+    NetBox,
+    Windows,
+}
+
+/// Sets of titles that identify a tool.
+const SIGNATURES: [(Tool, &[&str]); 4] = [
+    (Tool::Infoblox, &["headeripv6fixedaddress", "headeripv6hostaddress"]),
+    (Tool::Windows, &["clientduid iaid ipaddress", "clientduid addressstate", "uniqueid iaid"]),
+    (
+        Tool::PhpIpam,
+        &["ipstate", "ipaddress hostname section", "ipaddress hostname device", "ipaddr subnetid"],
+    ),
+    (
+        Tool::NetBox,
+        &[
+            "status vrf",
+            "status dnsname",
+            "status tenant role",
+            "name device ipaddresses",
+            "name virtualmachine ipaddresses",
+        ],
+    ),
+];
+
+impl Tool {
+    /// Columns that only this tool has, or that have a different meaning in it.
+    fn columns(self) -> &'static [(&'static str, &'static str)] {
+        match self {
+            Self::Infoblox => &[
+                ("type", "headeripv6fixedaddress headeripv6hostaddress"),
+                ("parent", "parent"),
+                ("address_type", "addresstype"),
+                ("match_option", "matchoption"),
+                ("in_dns", "configurefordns"),
+                ("dns_servers", "domainnameservers"),
+            ],
+            Self::NetBox => &[("machine", "device virtualmachine devicevm parent")],
+            Self::PhpIpam | Self::Windows => &[],
+        }
+    }
+}
+
 /// Words in the titles of columns whose addresses are not the host's.
 const NON_HOST_WORDS: [&str; 9] =
     ["subnet", "network", "scope", "gateway", "router", "relay", "dns", "nameserver", "dhcpserver"];
@@ -37,27 +101,38 @@ const HOST_WORDS: [&str; 6] = ["routed", "delegated", "fixed", "static", "reserv
 
 /// How many lines are searched for the header.
 const LINES_MAX: usize = 100;
+/// Longer rows are not headers.
+pub(super) const HEADER_BYTES_MAX: usize = 64 << 10;
 
 pub(super) struct Header {
-    /// Byte offset of the header row.
-    pub(super) at: usize,
-    pub(super) separator: u8,
     pub(super) titles: Vec<String>,
-    /// The host key of each column; `None` if the column is ignored.
+    /// The host key or qualifier of each column; `None` if the column is ignored.
     pub(super) keys: Vec<Option<&'static str>>,
+    /// The keys that were guessed from an ambiguous title.
+    pub(super) guesses: Vec<&'static str>,
+    pub(super) tool: Option<Tool>,
+    /// The ignored columns whose addresses may be the host's.
+    unexplained: Vec<usize>,
 }
 
-/// A CSV reader that accepts rows of any length.
-pub(super) fn reader(text: &str, separator: u8) -> csv::Reader<&[u8]> {
-    csv::ReaderBuilder::new()
-        .delimiter(separator)
-        .has_headers(false)
-        .flexible(true)
-        .from_reader(text.as_bytes())
+/// Each of the first lines split by each possible separator, as (offset, separator, cells).
+pub(super) fn first_rows(text: &str) -> impl Iterator<Item = (usize, u8, StringRecord)> {
+    let named = text.trim_start_matches('"').as_bytes().get(..5);
+    let named = named.filter(|start| start[..4].eq_ignore_ascii_case(b"sep=") && start[4].is_ascii());
+    let separators = named.map_or(&b",;\t|"[..], |start| &start[4..]);
+    let starts = std::iter::once(0).chain(text.match_indices('\n').map(|(at, _)| at + 1)).take(LINES_MAX);
+    starts.flat_map(move |at| {
+        let window = &text[at..text.floor_char_boundary(at + 2 * HEADER_BYTES_MAX)];
+        separators.iter().filter_map(move |separator| {
+            let mut record = StringRecord::new();
+            let raw = Records::new(window, 0, *separator).read(&mut record)?.ok()?;
+            (raw.len() <= HEADER_BYTES_MAX).then_some((at, *separator, record))
+        })
+    })
 }
 
 /// Lowercases a title and strips spaces, punctuation and any bracketed suffix.
-fn normalize(title: &str) -> String {
+pub(super) fn normalize(title: &str) -> String {
     title
         .chars()
         .take_while(|c| !"([".contains(*c))
@@ -66,71 +141,81 @@ fn normalize(title: &str) -> String {
         .collect()
 }
 
+/// The key for a normalised title, and the title's rank among those of the key.
+fn meaning(title: &str, tool: Option<Tool>) -> Option<(&'static str, usize)> {
+    let find = |title: &str| {
+        let mut columns = tool.map_or(&[][..], Tool::columns).iter().chain(&COLUMNS).chain(&QUALIFIERS);
+        columns.find_map(|(key, titles)| Some((*key, titles.split(' ').position(|known| known == title)?)))
+    };
+    // NetBox and phpIPAM keep DUIDs in custom fields.
+    let custom = || {
+        let (key, _) = find(title.strip_prefix("cf").or(title.strip_prefix("custom"))?)?;
+        matches!(key, "duid" | "link_layer" | "iaid").then_some((key, usize::MAX))
+    };
+    if title.is_empty() { None } else { find(title).or_else(custom) }
+}
+
 impl Header {
-    /// Finds the header: the line and separator that give the most known titles. In a tie, the first wins.
-    pub(super) fn find(text: &str) -> Result<Self, String> {
-        let first = text.lines().next().unwrap_or_default().to_ascii_lowercase();
-        let named = first.trim_start_matches('"').strip_prefix("sep=").and_then(|rest| rest.bytes().next());
-        let separators = named.filter(u8::is_ascii).map_or_else(|| b",;\t|".to_vec(), |named| vec![named]);
-        let starts = std::iter::once(0).chain(text.match_indices('\n').map(|(at, _)| at + 1)).take(LINES_MAX);
-        let candidates = starts
-            .flat_map(|at| separators.iter().filter_map(move |separator| Self::read(text, at, *separator)));
-        let header =
-            candidates.min_by_key(|header| std::cmp::Reverse(header.keys.iter().flatten().count())).ok_or(
+    /// Finds the header, with its offset and separator: the row with the most known titles. In a tie, the first wins.
+    pub(super) fn find(text: &str) -> Result<(usize, u8, Self), String> {
+        let (at, separator, header) = first_rows(text)
+            .map(|(at, separator, record)| (at, separator, Self::new(&record)))
+            .filter(|(.., header)| header.keys.iter().flatten().any(|key| IDENTIFIER_KEYS.contains(key)))
+            .min_by_key(|(.., header)| std::cmp::Reverse(header.keys.iter().flatten().count()))
+            .ok_or(
                 "no header found; expected a row of column names near the top, such as `name,mac,address`, \
                  that includes `duid`, `mac`, `interface_id`, `remote_id` or `subscriber_id`",
             )?;
-        let is_duplicate = |key: &&str| header.keys.iter().filter(|other| **other == Some(*key)).count() > 1;
-        match header.keys.iter().flatten().copied().find(is_duplicate) {
-            Some(key) => Err(format!("found two columns for `{key}`; merge them or rename one")),
-            None => Ok(header),
+        let is_duplicate = |key: &str| header.keys.iter().filter(|other| **other == Some(key)).count() > 1;
+        match COLUMNS.iter().find(|(key, _)| is_duplicate(key)) {
+            Some((key, _)) => Err(format!("found two columns for `{key}`; merge them or rename one")),
+            None => Ok((at, separator, header)),
         }
     }
 
-    fn read(text: &str, at: usize, separator: u8) -> Option<Self> {
-        let record = reader(&text[at..], separator).into_records().next()?.ok()?;
-        let meaning = |title: &str| {
-            let title = normalize(title);
-            COLUMNS
-                .iter()
-                .find_map(|(key, titles)| Some((*key, titles.split(' ').position(|known| known == title)?)))
-        };
-        let meanings: Vec<_> = record.iter().map(meaning).collect();
-        let is_best = |(key, rank): &(&str, usize)| {
-            meanings.iter().flatten().all(|other| other.0 != *key || other.1 >= *rank)
-        };
-        let keys: Vec<_> =
-            meanings.iter().map(|meaning| meaning.filter(is_best).map(|(key, _)| key)).collect();
-        let titles = record.iter().map(str::to_owned).collect();
-        keys.iter().flatten().any(|key| IDENTIFIER_KEYS.contains(key)).then_some(Self {
-            at,
-            separator,
-            titles,
-            keys,
-        })
+    pub(super) fn new(record: &StringRecord) -> Self {
+        let titles: Vec<String> = record.iter().map(normalize).collect();
+        let has = |title: &str| titles.iter().any(|other| other == title);
+        let tool = SIGNATURES.iter().find(|(_, sets)| sets.iter().any(|set| set.split(' ').all(has)));
+        let tool = tool.map(|(tool, _)| *tool);
+        // phpIPAM's `device` is the switch to which the host is connected.
+        let is_switch = |title: &str| tool == Some(Tool::PhpIpam) && title == "device";
+        let meanings: Vec<_> =
+            titles.iter().map(|title| meaning(title, tool).filter(|_| !is_switch(title))).collect();
+        let mut best = BTreeMap::new();
+        for &(key, rank) in meanings.iter().flatten() {
+            best.entry(key).and_modify(|best| *best = rank.min(*best)).or_insert(rank);
+        }
+        let keys: Vec<_> = meanings
+            .iter()
+            .map(|meaning| meaning.filter(|(key, rank)| best[key] == *rank).map(|(key, _)| key))
+            .collect();
+        let is_guess =
+            |title: &str| tool != Some(Tool::Infoblox) && AMBIGUOUS.split(' ').any(|known| known == title);
+        let guesses =
+            keys.iter().zip(&titles).filter_map(|(key, title)| key.filter(|_| is_guess(title))).collect();
+        let has_address_column = best.contains_key("addresses") || best.contains_key("prefixes");
+        let has_word = |at: usize, words: &[&str]| words.iter().any(|word| titles[at].contains(word));
+        let is_non_host =
+            |at| has_address_column && has_word(at, &NON_HOST_WORDS) && !has_word(at, &HOST_WORDS);
+        let unexplained = (0..keys.len()).filter(|at| keys[*at].is_none() && !is_non_host(*at)).collect();
+        Self { titles: record.iter().map(str::to_owned).collect(), keys, guesses, tool, unexplained }
     }
 
     /// The title of an ignored column whose cell in this row may be an address or prefix of the host.
-    pub(super) fn ignored_address_column(&self, row: &csv::StringRecord) -> Option<&str> {
+    pub(super) fn ignored_address_column(&self, row: &StringRecord) -> Option<&str> {
         let is_address = |cell: &str| {
             let first = cell.trim().split([' ', ',', ';', '\n', '/']).next().unwrap_or_default();
             first.parse::<std::net::Ipv6Addr>().is_ok_and(|address| !address.is_unicast_link_local())
         };
-        let has_address_column = ["addresses", "prefixes"].iter().any(|key| self.keys.contains(&Some(key)));
-        let has = |title: &str, words: &[&str]| words.iter().any(|word| normalize(title).contains(word));
-        let is_non_host =
-            |title: &str| has_address_column && has(title, &NON_HOST_WORDS) && !has(title, &HOST_WORDS);
-        let ignored = self.titles.iter().zip(row).zip(&self.keys).filter(|(_, key)| key.is_none());
-        ignored
-            .map(|(column, _)| column)
-            .find(|(title, cell)| is_address(cell) && !is_non_host(title))
-            .map(|(title, _)| title.trim())
+        let mut columns = self.unexplained.iter().take_while(|at| **at < row.len());
+        columns.find(|at| is_address(&row[**at])).map(|at| self.titles[*at].trim())
     }
 
     /// A warning if a line above the header looks like a host, as when the header was sorted with the rows.
-    pub(super) fn hosts_above(&self, text: &str) -> Option<String> {
+    pub(super) fn hosts_above(&self, above: &str, separator: u8) -> Option<String> {
         let is_host = |line: &str| {
-            let cells: Vec<&str> = line.split(char::from(self.separator)).collect();
+            let cells: Vec<&str> = line.split(char::from(separator)).take(self.keys.len() + 1).collect();
             let identifies_client = |(key, cell): (&Option<&str>, &&str)| {
                 key.is_some_and(|key| IDENTIFIER_KEYS.contains(&key))
                     && cell.contains(|c: char| c.is_ascii_digit())
@@ -140,7 +225,7 @@ impl Header {
                 && cells.len() > 1
                 && self.keys.iter().zip(&cells).any(identifies_client)
         };
-        let line = text[..self.at].lines().position(is_host)? + 1;
+        let line = above.lines().position(is_host)? + 1;
         Some(format!(
             "ignoring line {line} above the header; if it is a reservation, move the header to the top"
         ))

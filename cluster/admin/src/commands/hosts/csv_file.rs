@@ -7,30 +7,21 @@ use std::path::Path;
 
 use csv::StringRecord;
 use leasehold_common::exit::Failure;
+use leasehold_common::output::brief;
 use leasehold_config::parser::spreadsheet_text;
-use leasehold_config::{HostNotation, IDENTIFIER_KEYS, host_cell};
-use leasehold_proto::types::Duid;
+use leasehold_config::{HostNotation, host_cell};
+use leasehold_proto::network::Network;
 use leasehold_proto::v1;
-use prost::Message;
 
-use super::columns::{COLUMNS, Header, reader};
-use super::names;
-use super::units::with_unit;
+use super::columns::{COLUMNS, Header};
+use super::merge::{self, Merger};
+use super::records::{Records, trimmed};
+use super::row::{Omission, Row, RowReader};
+use super::{infoblox, names};
 use crate::client::StoreAccess;
 
 /// Maximum file size: 256 bytes for each host that a store can hold.
 const BYTES_MAX: u64 = 1 << 30;
-/// Larger hosts are not sent, because the store would refuse the whole chunk.
-const HOST_BYTES_MAX: usize = 64 << 10;
-/// Cell contents that mean "no value".
-const PLACEHOLDERS: [&str; 9] = ["-", "--", "\u{2013}", "\u{2014}", "n/a", "#n/a", "na", "none", "null"];
-
-/// A host and the line on which its row starts.
-#[derive(Debug)]
-pub(super) struct Row {
-    pub(super) line: Option<usize>,
-    pub(super) host: v1::Host,
-}
 
 /// Returns the file's text and whether its encoding was guessed.
 pub(super) fn read(path: &Path) -> Result<(String, bool), String> {
@@ -42,176 +33,150 @@ pub(super) fn read(path: &Path) -> Result<(String, bool), String> {
     spreadsheet_text(&bytes)
 }
 
+enum Layout {
+    Table(Header),
+    /// The current header of each type of row.
+    Infoblox(BTreeMap<String, Header>),
+}
+
 /// Reads hosts from CSV text, row by row.
 pub(super) struct HostReader<'t> {
-    text: &'t str,
-    header: Header,
-    reader: csv::Reader<&'t [u8]>,
-    /// The offset and the line of the last row.
-    at: usize,
-    line: usize,
+    records: Records<'t>,
+    record: StringRecord,
+    separator: u8,
+    layout: Layout,
+    rows: RowReader<'t>,
+    /// Holds the valid rows of another tool's export until the end of the file.
+    merger: Option<Merger>,
     /// The line on which each name first appeared.
     names: HashMap<String, usize>,
-    file_warnings: Vec<String>,
-    /// For each kind of warning: the first one, and how many more rows have it.
-    row_warnings: BTreeMap<&'static str, (String, usize)>,
+    /// The number of rows that are not reservations.
+    pub(super) skipped: u64,
 }
 
 impl<'t> HostReader<'t> {
     /// The arguments are the result of [`read`].
     pub(super) fn new(text: &'t str, is_guessed: bool) -> Result<Self, String> {
-        let header = Header::find(text)?;
+        let mut rows = RowReader::default();
         let guess =
             is_guessed.then(|| "the file is not valid Unicode; reading it as Windows-1252".to_owned());
+        rows.warnings.about_file(guess);
+        let (at, separator, layout) = if let Some((at, separator)) = infoblox::find(text) {
+            rows.disabled_hosts = infoblox::disabled_hosts(Records::new(text, at, separator));
+            (at, separator, Layout::Infoblox(BTreeMap::new()))
+        } else {
+            let (at, separator, header) = Header::find(text)?;
+            rows.warnings.about_file(header.hosts_above(&text[..at], separator));
+            rows.warnings.about_file(header.ignored());
+            (at, separator, Layout::Table(header))
+        };
         Ok(Self {
-            text,
-            reader: reader(&text[header.at..], header.separator),
-            at: 0,
-            line: 1,
+            records: Records::new(text, at, separator),
+            record: StringRecord::new(),
+            separator,
+            merger: (!matches!(layout, Layout::Table(Header { tool: None, .. }))).then(Merger::default),
+            layout,
+            rows,
             names: HashMap::new(),
-            file_warnings: header.ignored().chain(header.hosts_above(text)).chain(guess).collect(),
-            row_warnings: BTreeMap::new(),
-            header,
+            skipped: 0,
         })
+    }
+
+    /// Without a network, all rows of a client in another tool's export are assumed to be on one link.
+    pub(super) fn set_network(&mut self, network: &'t Network) {
+        self.rows.network = Some(network);
     }
 
     /// The warnings so far, each to be printed after `FILE:`.
     pub(super) fn warnings(&self) -> impl Iterator<Item = String> {
-        let row_warnings = self.row_warnings.values().map(|(first, more)| match more {
-            0 => first.clone(),
-            1 => format!("{first} (and 1 similar row)"),
-            _ => format!("{first} (and {more} similar rows)"),
-        });
-        self.file_warnings.iter().map(|warning| format!(" warning: {warning}")).chain(row_warnings)
-    }
-
-    fn warn(&mut self, kind: &'static str, message: impl std::fmt::Display) {
-        let first = || (format!("{}: warning: {message}", self.line), 0);
-        self.row_warnings.entry(kind).and_modify(|(_, more)| *more += 1).or_insert_with(first);
-    }
-
-    fn offset(&self) -> usize {
-        usize::try_from(self.reader.position().byte()).map_or(self.text.len(), |read| self.header.at + read)
+        self.rows.warnings.lines()
     }
 
     /// The next row, with the reason if it cannot be imported.
     pub(super) fn next_row(&mut self, notation: &mut HostNotation) -> Option<(Row, Option<String>)> {
-        let mut record = StringRecord::with_capacity(256, self.header.keys.len());
-        loop {
-            let from = self.offset();
-            // The text is in memory and is UTF-8, so reading cannot fail.
-            self.reader.read_record(&mut record).ok().filter(|has_more| *has_more)?;
-            // The CSV reader's line numbers are wrong after empty lines and with CRLF.
-            let raw = self.text[from..self.offset()].trim_start_matches(['\r', '\n']);
-            let start = self.offset() - raw.len();
-            self.line += self.text[self.at..start].matches('\n').count();
-            self.at = start;
-            let filled = record.iter().filter(|cell| !trimmed(cell).is_empty()).count();
-            let is_comment = raw.starts_with('#');
-            if filled == 0 || record == self.header.titles || is_comment && filled == 1 {
-                continue;
-            }
-            let mut host = v1::Host::default();
-            let lines = raw.lines().count();
-            let error = if lines > 1 && !has_closed_quotes(raw, self.header.separator) {
-                Some(format!("unclosed quotation mark; {lines} lines were skipped"))
-            } else if is_comment {
-                self.warn("comment", "skipping a row that starts with `#`");
-                continue;
-            } else {
-                if lines > 1 && self.looks_like_multiple_rows(raw) {
-                    self.warn(
-                        "rows",
-                        format_args!(
-                            "quotation marks join {lines} lines into one row; remove them if these are \
-                             separate reservations"
-                        ),
-                    );
+        while let Some(raw) = self.records.read(&mut self.record) {
+            self.rows.warnings.line = self.records.line;
+            let mut row = Row { line: Some(self.records.line), host: Box::default() };
+            let read = raw.map_err(Omission::Invalid).and_then(|raw| self.fill(&mut row.host, raw, notation));
+            match (read, &mut self.merger) {
+                (Ok(false), _) => {}
+                (Ok(true), None) => return Some(self.named(row)),
+                (Ok(true), Some(merger)) => {
+                    if let Some(first) = merger.add(row, self.rows.network) {
+                        let message =
+                            format_args!("merging this row into line {first}, which has the same client");
+                        self.rows.warnings.about_row("merged", message);
+                    }
                 }
-                self.fill(&mut host, &record, notation).and_then(|()| self.assign_name(&mut host)).err()
-            };
-            return Some((Row { line: Some(self.line), host }, error));
+                (Err(Omission::Invalid(why)), _) => return Some((row, Some(why))),
+                (Err(Omission::Skipped(why)), _) => {
+                    self.skipped += 1;
+                    self.rows.warnings.about_row(why, format_args!("skipping a row that {why}"));
+                }
+            }
         }
+        let row = self.merger.as_mut()?.rows.pop_front()?;
+        Some(self.named(row))
     }
 
-    /// Whether each line has as many separators as a whole row.
-    fn looks_like_multiple_rows(&self, lines: &str) -> bool {
-        lines
-            .lines()
-            .all(|line| line.split(char::from(self.header.separator)).count() >= self.header.keys.len())
-    }
-
+    /// Reads the current record, whose text is `raw`. Returns `false` for a blank row, a comment or a header.
     fn fill(
         &mut self,
         host: &mut v1::Host,
-        record: &StringRecord,
+        raw: &str,
         notation: &mut HostNotation,
-    ) -> Result<(), String> {
-        if record.iter().skip(self.header.keys.len()).any(|cell| !trimmed(cell).is_empty()) {
-            return Err("the row has more cells than the header; quote any cell that contains the separator"
-                .to_owned());
+    ) -> Result<bool, Omission> {
+        let record = &self.record;
+        let filled = record.iter().filter(|cell| !trimmed(cell).is_empty()).take(2).count();
+        let is_comment = raw.starts_with('#');
+        let is_header = matches!(&self.layout, Layout::Table(header) if *record == header.titles);
+        if filled == 0 || is_header || is_comment && filled == 1 {
+            return Ok(false);
         }
-        let mut cells = Vec::new();
-        for ((key, title), cell) in self.header.keys.iter().zip(&self.header.titles).zip(record) {
-            if let Some((key, text)) = key.and_then(|key| Some((key, value(key, cell)?))) {
-                cells.push((key, with_unit(key, title, text)?));
-            }
+        let lines = raw.lines().count();
+        if lines > 1 && !has_closed_quotes(raw, self.separator) {
+            return Err(format!("unclosed quotation mark; {lines} lines were skipped").into());
         }
-        if ["duid", "link_layer"].iter().all(|wanted| cells.iter().any(|(key, _)| key == wanted)) {
-            cells.retain(|(key, _)| *key != "link_layer");
-            self.warn("both", "the row has both a DUID and a hardware address; using the DUID");
+        if is_comment {
+            return Err(Omission::Skipped("starts with `#`"));
         }
-        let errors: Vec<String> =
-            cells.iter().filter_map(|(key, text)| notation.set(host, key, text).err()).collect();
-        if !errors.is_empty() {
-            return Err(errors.join("; "));
-        }
-        if !cells.iter().any(|(key, _)| IDENTIFIER_KEYS.contains(key)) {
-            return Err(
-                "missing client identifier; add a DUID, hardware address, Interface-Id, Remote-Id or \
-                 Subscriber-Id"
-                    .to_owned(),
+        let header = match &mut self.layout {
+            Layout::Table(header) => &*header,
+            Layout::Infoblox(headers) => match infoblox::row_type(record) {
+                (name, true) => {
+                    if infoblox::is_reservation(&name) {
+                        let header = Header::new(record);
+                        self.rows.warnings.about_file(header.ignored());
+                        headers.insert(name, header);
+                    }
+                    return Ok(false);
+                }
+                (name, false) if infoblox::is_reservation(&name) => {
+                    headers.get(&name).ok_or_else(|| format!("missing `header-{name}` above this row"))?
+                }
+                _ => return Err(Omission::Skipped("is not an IPv6 fixed address or host address")),
+            },
+        };
+        let is_whole_row = |line: &str| line.split(char::from(self.separator)).count() >= header.keys.len();
+        if lines > 1 && raw.lines().all(is_whole_row) {
+            self.rows.warnings.about_row(
+                "rows",
+                format_args!(
+                    "quotation marks join {lines} lines into one row; remove them if these are separate \
+                     reservations"
+                ),
             );
         }
-        if cells.iter().all(|(key, _)| key.ends_with("_id") || key.ends_with("_lifetime")) {
-            return Err(
-                "the row has no name, link, address or option and looks like a total or a comment; if \
-                 it is a reservation, add a name"
-                    .to_owned(),
-            );
-        }
-        if let Some((_, text)) =
-            cells.iter().find(|(key, text)| key.ends_with("_id") && has_float_suffix(text))
-        {
-            let message = format!(
-                "`{text}` may be a number to which a spreadsheet added `.0`; the relay must send exactly \
-                 this value to match"
-            );
-            self.warn("point", message);
-        }
-        // Otherwise the row would replace a host that has these addresses with one that has none.
-        if host.fixed.is_empty()
-            && let Some(title) = self.header.ignored_address_column(record)
-        {
-            return Err(format!(
-                "ignored column `{title}` contains an IPv6 address; rename the column to `addresses` or \
-                 `prefixes` to reserve the address, or else remove the column"
-            ));
-        }
-        if host.encoded_len() > HOST_BYTES_MAX {
-            return Err("the reservation is too large; move its options into a class".to_owned());
-        }
-        if let Some(warning) = duid_warning(host) {
-            self.warn("duid", warning);
-        }
-        Ok(())
+        self.rows.fill(host, header, record, notation).map(|()| true)
     }
 
     /// Derives a name if necessary, and rejects duplicates.
-    fn assign_name(&mut self, host: &mut v1::Host) -> Result<(), String> {
+    fn named(&mut self, mut row: Row) -> (Row, Option<String>) {
+        let (host, line, warnings) = (&mut row.host, row.line.unwrap_or(0), &mut self.rows.warnings);
+        warnings.line = line;
         if let Some(name) = names::derived(host) {
-            self.warn(
-                "name",
+            warnings.about_row(
+                "derived",
                 format_args!(
                     "missing or invalid name, using `{name}`; names may contain only lowercase letters, \
                      digits, `-` and `.`"
@@ -219,10 +184,17 @@ impl<'t> HostReader<'t> {
             );
             host.name = name;
         }
-        match *self.names.entry(host.name.clone()).or_insert(self.line) {
-            first if first == self.line => Ok(()),
-            first => Err(format!("line {first} already uses this name; merge the two rows or rename one")),
+        // Other tools do not require unique names.
+        if self.merger.is_some()
+            && let Some(first) = self.names.get(&host.name)
+        {
+            host.name = names::qualified(&host.name, &merge::client(host, self.rows.network));
+            warnings
+                .about_row("repeated", format_args!("line {first} has the same name, using `{}`", host.name));
         }
+        let first = *self.names.entry(host.name.clone()).or_insert(line);
+        let duplicate = || format!("line {first} already uses this name; merge the two rows or rename one");
+        (row, (first != line).then(duplicate))
     }
 }
 
@@ -233,38 +205,6 @@ fn has_closed_quotes(row: &str, separator: u8) -> bool {
         && after_closing.all(|part| {
             part.bytes().next().is_none_or(|next| next == separator || next.is_ascii_whitespace())
         })
-}
-
-fn has_float_suffix(text: &str) -> bool {
-    text.strip_suffix(".0").is_some_and(|whole| whole.bytes().all(|byte| byte.is_ascii_digit()))
-}
-
-fn trimmed(cell: &str) -> &str {
-    cell.trim_matches(|c: char| c.is_whitespace() || matches!(c, '\u{feff}' | '\u{200b}' | '\u{1a}'))
-}
-
-/// The value of a cell, without padding and without the marks that make a spreadsheet treat it as text.
-fn value<'c>(key: &str, cell: &'c str) -> Option<&'c str> {
-    let cell = trimmed(cell);
-    let quoted =
-        cell.strip_prefix('=').unwrap_or(cell).strip_prefix('"').and_then(|rest| rest.strip_suffix('"'));
-    let text = quoted.filter(|inside| !inside.contains('"')).or(cell.strip_prefix('\'')).unwrap_or(cell);
-    // In a column of names, a word like `none` may be a real value.
-    let is_text_column = key.ends_with("name") || key.ends_with("_id") || key == "link" || key == "classes";
-    let is_placeholder = PLACEHOLDERS.iter().any(|word| cell.eq_ignore_ascii_case(word))
-        && !(is_text_column && cell.starts_with(char::is_alphabetic));
-    (!text.is_empty() && !is_placeholder).then_some(text)
-}
-
-/// A warning if the host's DUID does not look like one that a client would send.
-pub(super) fn duid_warning(host: &v1::Host) -> Option<String> {
-    let duid = Duid::new(&host.duid).ok()?;
-    if duid.looks_like_link_layer() {
-        return Some(format!(
-            "DUID `{duid}` looks like a hardware address; use --mac or the `mac` column instead"
-        ));
-    }
-    duid.format_warning().map(|warning| format!("DUID `{duid}` {warning}"))
 }
 
 /// Formats a host for export. Cells are escaped so that spreadsheets do not treat them as formulas.
@@ -295,8 +235,8 @@ pub fn read_hosts(file: &Path, definitions: &[v1::OptionDefinition]) -> Result<V
     let (mut reader, mut notation) =
         (HostReader::new(&text, is_guessed).map_err(file_error)?, HostNotation::new(definitions));
     let host = |(row, error): (Row, Option<String>)| match error {
-        None => Ok(row.host),
-        Some(why) => Err(format!("{}:{}: {why}", file.display(), row.line.unwrap_or(0))),
+        None => Ok(*row.host),
+        Some(why) => Err(format!("{}:{}: {}", file.display(), row.line.unwrap_or(0), brief(&why))),
     };
     std::iter::from_fn(|| reader.next_row(&mut notation)).map(host).collect()
 }

@@ -1,15 +1,22 @@
 //! `leasehold admin hosts`: manages the host reservations kept in the store, outside the network file
 //! (docs/guides/reservations.md).
 //!
-//! Only the syntax is checked here. The store validates each host.
+//! An imported file passes through `records`, `columns`, `row` and `merge`, driven by `csv_file`.
 
 mod change;
 mod columns;
 mod csv_file;
+mod import;
+mod infoblox;
 mod list;
+mod merge;
 mod names;
+mod preview;
+mod records;
+mod row;
 mod units;
 pub(super) mod waits;
+mod warnings;
 
 #[cfg(test)]
 mod tests;
@@ -69,7 +76,12 @@ enum HostsAction {
     /// some rows are invalid, the others are still imported and the exit code is 3.
     Import {
         /// CSV file with a header row, such as `name,mac,address`.
+        ///
+        /// CSV exports from phpIPAM, Infoblox, NetBox and Windows DHCP Server are also accepted.
         file: PathBuf,
+        /// List the changes without making them.
+        #[arg(long)]
+        dry_run: bool,
     },
     /// Print the store's host reservations as CSV.
     ///
@@ -173,6 +185,6 @@ pub(super) async fn run(
             change::add(global, access, host, new.replace).await
         }
         Some(HostsAction::Remove { names }) => change::remove(global, access, names).await,
-        Some(HostsAction::Import { file }) => change::import(global, access, file).await,
+        Some(HostsAction::Import { file, dry_run }) => import::run(global, access, file, *dry_run).await,
     }
 }

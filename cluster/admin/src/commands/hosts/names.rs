@@ -30,6 +30,11 @@ pub(super) fn derived(host: &v1::Host) -> Option<String> {
     Some(name.to_owned())
 }
 
+/// Distinguishes another interface of a machine whose name is already used.
+pub(super) fn qualified(name: &str, client: &[u8]) -> String {
+    format!("{name:.STEM_MAX$}-{:016x}", hash(&hex(client)))
+}
+
 /// Removes accents, both precomposed and combining (as on macOS).
 fn without_accents(name: &str) -> String {
     const LETTERS: &str =

@@ -15,7 +15,7 @@ fn read(bytes: impl AsRef<[u8]>) -> (Vec<v1::Host>, Vec<String>, Vec<String>) {
     let (mut hosts, mut refused) = (Vec::new(), Vec::new());
     while let Some((row, error)) = reader.next_row(&mut notation) {
         match error {
-            None => hosts.push(row.host),
+            None => hosts.push(*row.host),
             Some(why) => refused.push(format!("{}: {why}", row.line.unwrap())),
         }
     }
@@ -125,7 +125,7 @@ fn an_export_reads_back_and_has_no_formula() {
         out.write_record(row).unwrap();
         let text = String::from_utf8(out.into_inner().unwrap()).unwrap();
         let (row, error) = HostReader::new(&text, false).unwrap().next_row(&mut notation).unwrap();
-        assert_eq!((error, row.host), (None, host));
+        assert_eq!((error, *row.host), (None, host));
     }
 }
 
@@ -227,4 +227,103 @@ fn warns_about_host_above_header() {
     let (hosts, _, warnings) = read("Printers 2026,\na,525400000001\nname,mac\nz,525400000002\n");
     assert_eq!((hosts.len(), warnings.len()), (1, 1));
     assert!(warnings[0].contains("ignoring line 2 above the header"), "{warnings:?}");
+}
+
+/// Imports a valid file on a network with two links. Returns each host's non-empty cells, and the warnings.
+fn imported(text: &str) -> (Vec<String>, String) {
+    let network =
+        "link = [{ name = 'a', prefixes = ['fd00:a::/64'] }, { name = 'b', prefixes = ['fd00:b::/64'] }]
+        pool = [{ name = 'p', link = 'a', addresses = 'fd00:a::1000/116' }]
+        relationship = [{ name = 'r', primary = 'fe-a', pools = ['p'] }]";
+    let network = NetworkConfig::check_text("n", network).unwrap().config.network;
+    let (mut reader, mut notation) = (HostReader::new(text, false).unwrap(), HostNotation::new(&[]));
+    reader.set_network(&network);
+    let mut hosts = Vec::new();
+    while let Some((row, error)) = reader.next_row(&mut notation) {
+        assert_eq!(error, None, "line {:?}", row.line);
+        hosts.push(Vec::from_iter(cells(&notation, *row.host).join(" ").split_whitespace()).join(" "));
+    }
+    (hosts, reader.warnings().collect())
+}
+
+#[test]
+fn phpipam_device_is_the_switch_and_other_rows_are_skipped() {
+    let (hosts, warnings) = imported(
+        "Office\nfd00:a::/64\n\nip address,ip state,hostname,mac,device,port,custom_DUID
+        fd00:a::1,Used,gateway,,sw1,1,
+        fd00:a::2,Offline,My_PC,525400000002,sw1,2,
+        192.0.2.2,Used,My_PC,525400000002,sw1,2,
+        fd00:a::3,,,,sw1,3,000903",
+    );
+    assert_eq!(hosts, ["my-pc 52:54:00:00:00:02 fd00:a::2 My_PC", "host-000903 00:09:03 fd00:a::3"]);
+    assert!(
+        warnings.contains("5: warning: skipping") && warnings.contains("7: warning: skipping"),
+        "{warnings}"
+    );
+}
+
+#[test]
+fn infoblox_rows_use_the_header_of_their_type() {
+    let (hosts, _) = imported(
+        "header-fixedaddress,ip_address*,mac_address*,name
+        header-hostrecord,fqdn*,disabled
+        Header-IPv6FixedAddress,address_type,parent,ip_address,ipv6_prefix,ipv6_prefix_bits,duid*,name,disabled
+        header-ipv6hostaddress,parent*,address*,duid,configure_for_dhcp,domain_name_servers
+        fixedaddress,192.0.2.1,525400000001,v4
+        IPv6FixedAddress,PREFIX,fd00:b::/64,,fd00:f::,56,000901,cpe,False
+        ipv6fixedaddress,ADDRESS,,fd00:b::1,,,000901,cpe,False
+        ipv6fixedaddress,ADDRESS,,fd00:b::2,,,000902,old,TRUE
+        ipv6hostaddress,nas.example,fd00:a::3,000903,True,fd00::53
+        ipv6hostaddress,static.example,fd00:a::4,000904,False
+        ipv6hostaddress,off.example,fd00:a::5,000905,True
+        hostrecord,off.example,True
+        header-ipv6fixedaddress,name,match_option,duid,mac_address,ip_address
+        ipv6fixedaddress,tv,MAC_ADDRESS,000906,525400000006,fd00:a::6",
+    );
+    assert_eq!(
+        hosts,
+        [
+            "cpe b 00:09:01 fd00:b::1 fd00:f::/56",
+            "nas.example 00:09:03 fd00:a::3 nas.example { dns_servers = [\"fd00::53\"] }",
+            "tv 52:54:00:00:00:06 fd00:a::6"
+        ]
+    );
+}
+
+#[test]
+fn netbox_addresses_are_merged_per_client_and_link() {
+    let (hosts, _) = imported(
+        "IP Address,VRF,Status,Parent,DNS Name,cf_duid
+        fd00:a::1/64,,Active,web,,000901
+        fd00:b::1/64,,DHCP,web,,000901
+        fd00:a::2/64,,Active,web,,000901
+        fd00:a::3/64,,Deprecated,web,,000901",
+    );
+    assert_eq!(hosts, ["web 00:09:01 fd00:a::1 fd00:a::2", "web-47713d8c0c184dec 00:09:01 fd00:b::1"]);
+    let (hosts, _) = imported(
+        "Name,Device,Enabled,MAC Address,IP Addresses
+        eth0,web,True,525400000001,\"192.0.2.1/24,fd00:a::1/64,fe80::1/64\"
+        eth1,web,False,525400000002,fd00:a::2/64
+        eth2,web,True,525400000003,",
+    );
+    assert_eq!(hosts, ["web-eth0 52:54:00:00:00:01 fd00:a::1"]);
+    assert!(read("mac,address\n525400000001,fd00:f::/56").1[0].contains("use `prefixes`"));
+}
+
+#[test]
+fn ambiguous_titles_are_reported_as_guesses() {
+    let (hosts, warnings) = imported("Device,DUID,IP,Prefix\ncpe,000901,fd00:a::1,fd00:f::/56");
+    assert_eq!(hosts, ["cpe 00:09:01 fd00:a::1 fd00:f::/56"]);
+    assert!(warnings.contains("`Device` means `name`") && warnings.contains("`Prefix` means"), "{warnings}");
+    assert_eq!(imported("name,mac,address\na,525400000001,fd00:a::1").1, "");
+}
+
+#[test]
+fn oversized_rows_and_titles_are_refused_briefly() {
+    let commas = ",".repeat(17 << 20);
+    let (hosts, refused, warnings) =
+        read(format!("mac,\"\u{1b}\n{}\"\n525400000001\n{commas}\n525400000002", "x".repeat(9999)));
+    assert!(hosts.len() == 1 && refused.len() == 1 && refused[0].starts_with("4: the row exceeds"));
+    assert!(warnings[0].len() < 200 && !warnings[0].contains(char::is_control));
+    assert!(HostReader::new(&format!("mac{commas}"), false).is_err());
 }

@@ -1,0 +1,187 @@
+//! `hosts import`: sends a file's rows to the store in chunks, and prints errors as they are found.
+
+use std::path::Path;
+
+use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
+use leasehold_common::exit::{ExitKind, Failure};
+use leasehold_common::output::{self, LISTED_MAX, PRINTED_MAX};
+use leasehold_config::HostNotation;
+use leasehold_proto::network::Network;
+use leasehold_proto::v1;
+use leasehold_store_core::machine::HOSTS_PER_COMMAND;
+use prost::Message;
+use serde::Serialize;
+
+use super::change::{Changes, Refusal};
+use super::csv_file::{self, HostReader};
+use super::preview::{Difference, Preview};
+use super::row::Row;
+use crate::client::{AdminError, StoreAccess};
+use crate::options::GlobalOptions;
+
+/// A chunk ends once it reaches this size. Overshooting by one row stays within the store's limit.
+const CHUNK_BYTES: usize = 512 << 10;
+
+#[derive(Serialize)]
+struct ImportView {
+    #[serde(flatten)]
+    totals: Changes,
+    dry_run: bool,
+    /// `None` except in a dry run.
+    changes: Option<Vec<Difference>>,
+}
+
+impl ImportView {
+    fn text(&self) -> String {
+        let changes: String = self.changes.iter().flatten().map(|change| change.text() + "\n").collect();
+        let note = if self.dry_run { " Nothing was changed (--dry-run)." } else { "" };
+        format!("{changes}{}{note}", self.totals.summary())
+    }
+}
+
+struct Import<'a> {
+    access: &'a StoreAccess,
+    file: &'a Path,
+    network: &'a Network,
+    /// Replaces the store in a dry run.
+    preview: Option<Preview>,
+    bar: ProgressBar,
+    totals: Changes,
+    /// Valid rows that conflict with another host, each with the reason.
+    conflicts: Vec<(Row, String)>,
+}
+
+pub(super) async fn run(
+    global: &GlobalOptions,
+    access: &StoreAccess,
+    file: &Path,
+    dry_run: bool,
+) -> Result<String, Failure> {
+    let file_error = |why| Failure::new(ExitKind::Configuration, format!("{}: {why}", file.display()));
+    let (text, is_guessed) = csv_file::read(file).map_err(file_error)?;
+    let mut reader = HostReader::new(&text, is_guessed).map_err(file_error)?;
+    let wire =
+        access.call(async |mut store| store.show_network(v1::ShowNetworkRequest::default()).await).await?;
+    let network = Network::from_wire(&wire).map_err(|_| {
+        Failure::other("cannot read the network configuration; use the same Leasehold release as the store")
+    })?;
+    reader.set_network(&network);
+    let mut notation = HostNotation::new(&wire.definitions);
+    let preview = if dry_run { Some(Preview::load(access, wire).await?) } else { None };
+    let lines = text.bytes().filter(|byte| *byte == b'\n').count();
+    let bar = ProgressBar::new(lines as u64).with_finish(ProgressFinish::AndClear);
+    if let Ok(style) = ProgressStyle::with_template("{bar:24} {human_pos} of {human_len} rows, {eta} left") {
+        bar.set_style(style);
+    }
+    let mut import = Import {
+        access,
+        file,
+        network: &network,
+        preview,
+        bar,
+        totals: Changes::default(),
+        conflicts: Vec::new(),
+    };
+    let sent = import.put_with_retries(std::iter::from_fn(|| reader.next_row(&mut notation))).await;
+    let Import { mut totals, preview, bar, .. } = import;
+    drop(bar);
+    for warning in reader.warnings() {
+        output::eprint(format_args!("{}:{warning}", file.display()));
+    }
+    if sent.is_err() && totals.accepted() > 0 {
+        output::eprint(format_args!(
+            "{} host reservations were imported. Run the import again to add the rest.",
+            totals.accepted()
+        ));
+    }
+    sent?;
+    totals.skipped = reader.skipped;
+    totals.refused.sort_by_key(|refusal| refusal.line);
+    let mut changes = preview.map(|preview| preview.differences);
+    match &mut changes {
+        Some(changes) => changes.sort_by_key(|change| change.line),
+        None => totals.fetch_waits(access).await,
+    }
+    let refused = totals.refused_count;
+    let text = global.render(&ImportView { totals, dry_run, changes }, ImportView::text)?;
+    if refused == 0 {
+        return Ok(text);
+    }
+    output::print(text)?;
+    Err(Failure::new(ExitKind::Configuration, output::rejected_rows(refused, PRINTED_MAX)))
+}
+
+impl Import<'_> {
+    fn refuse(&mut self, row: &Row, reason: &str) {
+        self.totals.refused_count += 1;
+        if self.totals.refused_count > LISTED_MAX {
+            return;
+        }
+        let refusal = Refusal::new(row.line, &row.host.name, reason);
+        if self.totals.refused_count <= PRINTED_MAX {
+            let (file, line) = (self.file.display(), row.line.unwrap_or(0));
+            self.bar.suspend(|| output::eprint(format_args!("{file}:{line}: {}", refusal.text())));
+        }
+        self.totals.refused.push(refusal);
+    }
+
+    /// Retries conflicting rows as long as hosts keep changing, since a row may need an address that a later row frees.
+    async fn put_with_retries(
+        &mut self,
+        rows: impl Iterator<Item = (Row, Option<String>)>,
+    ) -> Result<(), AdminError> {
+        self.put(rows).await?;
+        let mut changed = 0;
+        while changed < self.totals.changed {
+            changed = self.totals.changed;
+            let conflicts = std::mem::take(&mut self.conflicts);
+            self.bar.inc_length(conflicts.len() as u64);
+            // In reverse order: if each host moves to the address of the next one, one pass is enough.
+            self.put(conflicts.into_iter().rev().map(|(row, _)| (row, None))).await?;
+        }
+        self.conflicts.sort_by_key(|(row, _)| row.line);
+        for (row, reason) in std::mem::take(&mut self.conflicts) {
+            self.refuse(&row, &reason);
+        }
+        Ok(())
+    }
+
+    async fn put(&mut self, rows: impl Iterator<Item = (Row, Option<String>)>) -> Result<(), AdminError> {
+        let (mut chunk, mut bytes) = (Vec::new(), 0);
+        for (row, error) in rows {
+            if let Some(reason) = error {
+                self.refuse(&row, &reason);
+                continue;
+            }
+            bytes += row.host.encoded_len();
+            chunk.push(row);
+            if chunk.len() == HOSTS_PER_COMMAND || bytes >= CHUNK_BYTES {
+                self.put_chunk(std::mem::take(&mut chunk)).await?;
+                bytes = 0;
+            }
+        }
+        self.put_chunk(chunk).await
+    }
+
+    /// Validates rows first, so that invalid ones are neither written to the Raft log nor kept for a retry.
+    async fn put_chunk(&mut self, chunk: Vec<Row>) -> Result<(), AdminError> {
+        self.bar.inc(chunk.len() as u64);
+        let mut valid = Vec::new();
+        for (checked, row) in self.network.check_hosts(&Row::hosts(&chunk)).into_iter().zip(chunk) {
+            match checked {
+                Ok(_) => valid.push(row),
+                Err(errors) => {
+                    self.refuse(&row, &Vec::from_iter(errors.iter().map(ToString::to_string)).join("; "))
+                }
+            }
+        }
+        let request = || v1::PutHostsRequest { hosts: Row::hosts(&valid), replace: true };
+        let response = match &mut self.preview {
+            _ if valid.is_empty() => return Ok(()),
+            Some(preview) => preview.put(&valid),
+            None => self.access.call(async |mut store| store.put_hosts(request()).await).await?,
+        };
+        self.conflicts.extend(self.totals.count(valid, response));
+        Ok(())
+    }
+}

@@ -1,0 +1,60 @@
+//! Combines the rows of an export that has one row per address into one host per client and link.
+
+use std::collections::{HashMap, VecDeque};
+
+use leasehold_proto::network::Network;
+use leasehold_proto::{convert, v1};
+use prost::Message;
+
+use super::row::Row;
+
+/// More addresses than a valid host can have.
+const COMPARED_MAX: usize = 64;
+
+#[derive(Default)]
+pub(super) struct Merger {
+    /// In file order. Take them only after the last [`Self::add`].
+    pub(super) rows: VecDeque<Row>,
+    by_client: HashMap<Vec<u8>, usize>,
+}
+
+impl Merger {
+    /// Returns the line of the earlier row with which `row` was merged. That row's settings take precedence.
+    pub(super) fn add(&mut self, row: Row, network: Option<&Network>) -> Option<usize> {
+        let at = *self.by_client.entry(client(&row.host, network)).or_insert(self.rows.len());
+        let Some(Row { line, host }) = self.rows.get_mut(at) else {
+            self.rows.push_back(row);
+            return None;
+        };
+        let later = *row.host;
+        for fixed in later.fixed {
+            if !host.fixed.iter().take(COMPARED_MAX).any(|known| *known == fixed) {
+                host.fixed.push(fixed);
+            }
+        }
+        for (text, later) in [(&mut host.name, later.name), (&mut host.hostname, later.hostname)] {
+            if text.is_empty() {
+                *text = later;
+            }
+        }
+        host.options = host.options.take().or(later.options);
+        *line
+    }
+}
+
+/// Bytes that identify a host's client and link.
+pub(super) fn client(host: &v1::Host, network: Option<&Network>) -> Vec<u8> {
+    let link = network.filter(|_| host.link.is_empty()).and_then(|network| {
+        let pool_link = |prefix| network.link(network.pools_at(prefix).next()?.link);
+        let mut fixed = host.fixed.iter().flat_map(convert::prefix);
+        fixed.find_map(|prefix| {
+            // An off-link address stays separate, so that only its own row is refused.
+            let only = network.links.first().filter(|_| network.links.len() == 1 && !prefix.is_address());
+            pool_link(prefix).or(network.link_at(prefix)).or(only)
+        })
+    });
+    let link = link.map_or(&host.link, |link| &link.name).clone();
+    let v1::Host { duid, link_layer, interface_id, remote_id, subscriber_id, .. } = host.clone();
+    v1::Host { link, duid, link_layer, interface_id, remote_id, subscriber_id, ..Default::default() }
+        .encode_to_vec()
+}
