@@ -11,6 +11,7 @@ use leasehold_common::output::brief;
 use leasehold_config::parser::spreadsheet_text;
 use leasehold_config::{HostNotation, host_cell};
 use leasehold_proto::network::Network;
+use leasehold_proto::network::names::{check_hostname, correct_hostname};
 use leasehold_proto::v1;
 
 use super::columns::{COLUMNS, Header};
@@ -170,7 +171,7 @@ impl<'t> HostReader<'t> {
         self.rows.fill(host, header, record, notation).map(|()| true)
     }
 
-    /// Derives a name if necessary, and rejects duplicates.
+    /// Derives or corrects names if necessary, and rejects duplicates.
     fn named(&mut self, mut row: Row) -> (Row, Option<String>) {
         let (host, line, warnings) = (&mut row.host, row.line.unwrap_or(0), &mut self.rows.warnings);
         warnings.line = line;
@@ -183,6 +184,15 @@ impl<'t> HostReader<'t> {
                 ),
             );
             host.name = name;
+        }
+        if let Some(corrected) = correct_hostname(&host.hostname).filter(|name| *name != host.hostname) {
+            let message = format_args!("`{}` is not a valid DNS name, using `{corrected}`", host.hostname);
+            warnings.about_row("corrected", message);
+            host.hostname = corrected;
+        }
+        // The store would refuse the whole chunk.
+        if let Err(why) = check_hostname(&host.hostname) {
+            return (row, Some(format!("hostname: {why}")));
         }
         // Other tools do not require unique names.
         if self.merger.is_some()
@@ -216,7 +226,11 @@ pub(super) fn cells(notation: &HostNotation, host: v1::Host) -> [String; COLUMNS
             .find(|(known, _)| *known == key)
             .map(|(_, value)| host_cell(key, value))
             .unwrap_or_default();
-        if cell.starts_with(|c: char| !c.is_alphanumeric() && c != '{') { format!("'{cell}") } else { cell }
+        if cell.starts_with(|c: char| !c.is_alphanumeric() && !"{:".contains(c)) {
+            format!("'{cell}")
+        } else {
+            cell
+        }
     })
 }
 

@@ -32,6 +32,7 @@ impl Merger {
                 host.fixed.push(fixed);
             }
         }
+        host.suffixes.extend(later.suffixes);
         for (text, later) in [(&mut host.name, later.name), (&mut host.hostname, later.hostname)] {
             if text.is_empty() {
                 *text = later;
@@ -54,7 +55,7 @@ pub(super) fn client(host: &v1::Host, network: Option<&Network>) -> Vec<u8> {
         })
     });
     let link = link.map_or(&host.link, |link| &link.name).clone();
-    let v1::Host { duid, link_layer, interface_id, remote_id, subscriber_id, .. } = host.clone();
-    v1::Host { link, duid, link_layer, interface_id, remote_id, subscriber_id, ..Default::default() }
+    let v1::Host { duid, link_layer, interface_id, remote_id, subscriber_id, iaid, .. } = host.clone();
+    v1::Host { link, duid, link_layer, interface_id, remote_id, subscriber_id, iaid, ..Default::default() }
         .encode_to_vec()
 }

@@ -17,7 +17,8 @@ pub(super) fn derived(host: &v1::Host) -> Option<String> {
     }
     let given = [&host.name, &host.hostname].into_iter().find(|name| name.contains(char::is_alphanumeric));
     let Some(given) = given.map(|name| without_accents(&name.to_lowercase())) else {
-        return Some(from_identifiers(host));
+        let iaid = host.iaid.map(|iaid| format!("-{iaid}")).unwrap_or_default();
+        return Some(from_identifiers(host) + &iaid);
     };
     let words = given.split(|c: char| !c.is_ascii_alphanumeric() && c != '.').filter(|word| !word.is_empty());
     let words = words.collect::<Vec<_>>().join("-");

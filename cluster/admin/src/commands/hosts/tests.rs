@@ -111,7 +111,7 @@ fn an_export_reads_back_and_has_no_formula() {
         let host = v1::Host {
             interface_id: id.into(),
             remote_id: [&[0, 0, 0, 9], id.as_bytes()].concat(),
-            hostname: "-a".into(),
+            hostname: "a".into(),
             options: wire.options.clone(),
             ..wire.hosts[1].clone()
         };
@@ -255,7 +255,7 @@ fn phpipam_device_is_the_switch_and_other_rows_are_skipped() {
         192.0.2.2,Used,My_PC,525400000002,sw1,2,
         fd00:a::3,,,,sw1,3,000903",
     );
-    assert_eq!(hosts, ["my-pc 52:54:00:00:00:02 fd00:a::2 My_PC", "host-000903 00:09:03 fd00:a::3"]);
+    assert_eq!(hosts, ["my-pc 52:54:00:00:00:02 fd00:a::2 My-PC", "host-000903 00:09:03 fd00:a::3"]);
     assert!(
         warnings.contains("5: warning: skipping") && warnings.contains("7: warning: skipping"),
         "{warnings}"
@@ -308,6 +308,17 @@ fn netbox_addresses_are_merged_per_client_and_link() {
     );
     assert_eq!(hosts, ["web-eth0 52:54:00:00:00:01 fd00:a::1"]);
     assert!(read("mac,address\n525400000001,fd00:f::/56").1[0].contains("use `prefixes`"));
+}
+
+#[test]
+fn windows_prefix_is_the_scope_and_each_iaid_is_a_host() {
+    let (hosts, _) = imported(
+        "#TYPE Microsoft.Management.Infrastructure.CimInstance
+        IPAddress,Prefix,AddressState,ClientDuid,Iaid,Name,PSComputerName
+        fd00:a::1,fd00:a::,ActiveReservation,00-09-01,7,pc,dhcp1
+        fd00:a::2,fd00:a::,InactiveReservation,00-09-01,8,,dhcp1",
+    );
+    assert_eq!(hosts, ["pc 00:09:01 fd00:a::1 7", "host-000901-8 00:09:01 fd00:a::2 8"]);
 }
 
 #[test]
