@@ -5,5 +5,6 @@
 #![expect(clippy::unwrap_used, reason = "a panic fails the test")]
 
 mod admin_hosts;
+mod import;
 mod unread_output;
 mod warnings;

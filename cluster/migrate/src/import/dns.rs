@@ -31,6 +31,14 @@ pub(super) fn zone(
         return parameter.refuse("wildcards are not supported; add a [[zone]] for each zone");
     }
     parameter.mark_converted();
+    let is_loopback = |server: &String| {
+        server == "::1" || ["127.", "[::1]", "localhost"].iter().any(|start| server.starts_with(start))
+    };
+    if servers.iter().any(is_loopback) {
+        parameter.mark_changed(
+            "updates come from the store leader; replace the loopback address unless DNS runs there",
+        );
+    }
     let mut table = Table::new("[[zone]]");
     table.set("name", name);
     table.set("servers", servers);

@@ -183,20 +183,24 @@ pub(super) fn comment(texts: &[String]) -> String {
         .collect()
 }
 
-/// Cuts off a commented-out secret or password, because network files are not confidential.
-fn without_secret(line: &str) -> &str {
+/// Cuts off a secret or password, because network files and reports are not confidential.
+pub(super) fn without_secret(line: &str) -> &str {
     let lower = line.to_ascii_lowercase();
-    let end = ["secret", "password"].iter().filter_map(|word| Some(lower.find(word)? + word.len())).min();
+    let ends = ["secret", "password"]
+        .into_iter()
+        .flat_map(|word| lower.match_indices(word))
+        .map(|(at, word)| at + word.len());
+    let end = ends.filter(|end| !line[*end..].starts_with(char::is_alphabetic)).min();
     end.filter(|end| line[*end..].contains(['"', ':', ';', '='])).map_or(line, |end| &line[..end])
 }
 
 /// Allocates unique names for one kind of item. Maps each name to the number of times it was requested.
 #[derive(Debug, Default)]
-pub(super) struct NameAllocator(BTreeMap<String, usize>);
+pub(crate) struct NameAllocator(BTreeMap<String, usize>);
 
 impl NameAllocator {
     /// Returns a valid, unique name that is as close as possible to `preferred`.
-    pub(super) fn allocate(&mut self, preferred: &str) -> String {
+    pub(crate) fn allocate(&mut self, preferred: &str) -> String {
         let sanitise =
             |c: char| if c.is_ascii_alphanumeric() || c == '.' { c.to_ascii_lowercase() } else { '-' };
         let sanitised: String = preferred

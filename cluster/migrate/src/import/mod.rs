@@ -10,7 +10,7 @@ mod lease_set;
 mod leases;
 mod repair;
 mod report;
-mod values;
+pub(crate) mod values;
 
 #[cfg(test)]
 mod tests;
@@ -23,6 +23,7 @@ use clap::{Args, Subcommand};
 use leasehold_common::exit::{ExitKind, Failure};
 use leasehold_common::output;
 use leasehold_config::NetworkConfig;
+use leasehold_config::parser::BYTES_MAX;
 use leasehold_proto::types::{Duid, FrontendId};
 
 use finish::{Imported, Settings};
@@ -114,6 +115,12 @@ fn convert(
     let invalid = |reason: String| Failure::new(ExitKind::Configuration, reason);
     let Imported { text, hosts, keys, report } = import(&settings).map_err(invalid)?;
     output::eprint(report.text(arguments.all));
+    if text.len() as u64 > BYTES_MAX {
+        return Err(invalid(format!(
+            "the network file would exceed {} MiB; try --hosts FILE",
+            BYTES_MAX >> 20
+        )));
+    }
     if let Err(errors) = NetworkConfig::from_text(&arguments.file, &text) {
         let reason = match errors.0.iter().find(|error| !error.is_warning) {
             Some(error) if error.field == "network" => format!("it {}; try --hosts FILE", error.message),

@@ -38,9 +38,11 @@ enum Part<'t> {
 }
 
 impl<'t> Part<'t> {
-    /// `None` if the error is not about the table, which contains `line`.
+    /// `None` if the error is not the fault of the table, which contains `line`.
     fn of(error: &ConfigError, table: &Table, line: &'t str) -> Option<Self> {
-        if error.field.split(['[', '.']).next() != table.kind().split('.').next() {
+        // These names are generated, so the error is about the number of items.
+        let is_limit = ["link", "pool", "class"].contains(&table.kind()) && error.field.ends_with("].name");
+        if is_limit || error.field.split(['[', '.']).next() != table.kind().split('.').next() {
             return None;
         }
         Some(match line.split_once(" = ").map(|(key, _)| key) {

@@ -4,7 +4,7 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
-use leasehold_common::output::sanitize;
+use leasehold_common::output::brief;
 
 /// Number of entries with the same reason that are listed without `--all`.
 const REPEATS_MAX: usize = 100;
@@ -121,7 +121,7 @@ impl Report {
             counts[part] += 1;
             let seen = *repeats.entry(verdict).and_modify(|seen| *seen += 1).or_insert(1);
             if list_all || *verdict != Verdict::Converted && seen <= REPEATS_MAX {
-                parts[part].push(sanitize(&format!("{location}: {parameter}{reason}").replace('\n', " ")));
+                parts[part].push(brief(&format!("{location}: {parameter}{reason}").replace('\n', " ")));
             }
         }
         let mut text = String::new();

@@ -3,11 +3,12 @@
 use std::collections::BTreeSet;
 use std::net::{Ipv4Addr, Ipv6Addr};
 
+use leasehold_common::bytes::hex;
 use leasehold_proto::options::{Dictionary, Value, encode_name, parse_bytes};
 use leasehold_proto::types::Prefix;
 
 /// Parses Kea's binary notation: hex digits, optionally separated by colons or spaces, or a single-quoted string.
-pub(super) fn parse_binary(text: &str) -> Option<Vec<u8>> {
+pub(crate) fn parse_binary(text: &str) -> Option<Vec<u8>> {
     let text = text.trim();
     if let Some(quoted) = text.strip_prefix('\'').and_then(|text| text.strip_suffix('\'')) {
         return Some(quoted.into());
@@ -15,6 +16,10 @@ pub(super) fn parse_binary(text: &str) -> Option<Vec<u8>> {
     let digits = text.strip_prefix("0x").or_else(|| text.strip_prefix("0X")).unwrap_or(text);
     let padded = digits.split([':', ' ']).map(|group| format!("{}{group}", &"0"[..group.len() % 2]));
     parse_bytes(&format!("0x{}", padded.collect::<String>())).ok()
+}
+
+pub(crate) fn colon_hex(bytes: &[u8]) -> String {
+    bytes.chunks(1).map(hex).collect::<Vec<_>>().join(":")
 }
 
 /// Splits at commas. A backslash escapes a comma or another backslash.
@@ -134,6 +139,9 @@ pub(super) fn native_type(types: &[&str], is_array: bool) -> Option<String> {
             "uint8" => "u8",
             "uint16" => "u16",
             "uint32" => "u32",
+            "int8" => "i8",
+            "int16" => "i16",
+            "int32" => "i32",
             "ipv4-address" => "ipv4",
             "ipv6-address" => "address",
             "ipv6-prefix" => "prefix",
@@ -165,6 +173,26 @@ pub(super) fn subtract(prefix: Prefix, delegated: &BTreeSet<Prefix>) -> Vec<Pref
             }
         }
     }
+    parts
+}
+
+/// The first and the last address.
+pub(super) type Span = (u128, u128);
+
+/// The bits that vary within a prefix of this length.
+pub(super) fn host_mask(length: u8) -> u128 {
+    u128::MAX.checked_shr(length.into()).unwrap_or(0)
+}
+
+/// The parts of `span` that remain without the prefixes of `length` that overlap `holes`, which are sorted.
+pub(super) fn without(span: Span, length: u8, holes: &[Span]) -> Vec<Span> {
+    let (mut parts, mut next, mask) = (Vec::new(), Some(span.0), host_mask(length));
+    for (first, last) in holes.iter().map(|(first, last)| (first & !mask, last | mask)) {
+        let Some(from) = next.filter(|from| *from <= last && first <= span.1) else { continue };
+        parts.extend((from < first).then(|| (from, first - 1)));
+        next = last.checked_add(1);
+    }
+    parts.extend(next.filter(|from| *from <= span.1).map(|from| (from, span.1)));
     parts
 }
 

@@ -6,14 +6,15 @@ use leasehold_common::bytes::hex;
 
 use super::conversion::Conversion;
 use super::expression;
+use super::options::is_dhcpv4;
 use super::scope::Scope;
 use super::syntax::{Statement, Token};
 use crate::import::draft::Table;
 use crate::import::report::HasVerdict;
 
 const CLIENT_ID: &str = "option[1].hex";
-/// Maximum length of a combined test expression.
-const TEST_LEN_MAX: usize = 1 << 18;
+/// A longer precondition becomes a class, so that a chain of branches does not repeat all earlier tests.
+const PRECONDITION_LEN_MAX: usize = 160;
 
 /// The membership criteria of a class.
 #[derive(Default)]
@@ -47,6 +48,14 @@ impl Members {
         let parts = self.test.iter().cloned().chain(Some(duids.join(" or ")).filter(|test| !test.is_empty()));
         parts.map(|part| format!("({part})")).reduce(|all, part| format!("{all} and {part}"))
     }
+}
+
+/// A class that only names a test.
+pub(super) fn test_class(name: &str, test: String) -> Table {
+    let mut table = Table::new("[[class]]");
+    table.set("name", name);
+    table.set("test", test);
+    table
 }
 
 fn warn_if_uses_known(test: &Statement) {
@@ -104,6 +113,9 @@ impl<'s> Conversion<'s> {
                     |reason| statement.refuse(format!("{reason}; as a result, the class has no members")),
                     Some,
                 );
+                if !self.budget.spend(statement, || condition.iter().chain(&text).map(String::len).sum()) {
+                    return;
+                }
                 is_complete &= text.is_some();
                 warn_if_uses_known(statement);
                 statement.mark_converted();
@@ -132,6 +144,12 @@ impl<'s> Conversion<'s> {
                 false => Members::default(),
             };
             for (keys, subclass) in subclasses.iter().filter(|_| value.is_some()) {
+                if !self
+                    .budget
+                    .spend(subclass, || condition.iter().chain(&value).map(|text| 4 * text.len()).sum())
+                {
+                    return;
+                }
                 subclass.mark_converted();
                 if !subclass.children().is_empty() {
                     let name = self.class_names.allocate(&format!("{name}-{}", subclass.joined(2)));
@@ -145,6 +163,9 @@ impl<'s> Conversion<'s> {
     }
 
     fn class(&mut self, name: &str, block: &'s Statement, members: Members, parent: &Scope<'s>) {
+        if !self.budget.spend_class(block, || parent.size()) {
+            return;
+        }
         if let Some(test) = members.to_test() {
             let mut inner = self.conditions(block, Some(&test), parent);
             inner.reverse();
@@ -159,12 +180,11 @@ impl<'s> Conversion<'s> {
 
     fn class_table(&mut self, name: &str, block: &'s Statement, parent: &Scope<'s>) -> Table {
         let mut scope = parent.without_lifetimes().child(block, &self.definitions);
-        let mut table = Table::new("[[class]]");
+        let mut table = self.origins.table("[[class]]", block);
         table.comments = block.comments.take();
         table.set("name", name);
         self.class_lifetimes.extend(scope.write_own_lifetimes(parent, &mut table));
         scope.preference.into_iter().for_each(|value| table.set("preference", value));
-        self.block_vendors.push((block, scope.vendors()));
         scope.write_options(&self.definitions, &mut table);
         table
     }
@@ -178,17 +198,23 @@ impl<'s> Conversion<'s> {
         parent: &Scope<'s>,
     ) -> Vec<Table> {
         let (mut tables, mut preconditions): (_, Option<Vec<String>>) = (Vec::new(), None);
+        let has_branches = block.children().iter().any(|inner| inner.is("if"));
+        let within =
+            within.filter(|_| has_branches).map(|test| self.abbreviate(vec![test.to_owned()], block));
         for branch in block.children() {
             let words = branch.words();
             let from = match &words.iter().map(String::as_str).collect::<Vec<_>>()[..] {
                 ["if", ..] => {
-                    preconditions = Some(within.into_iter().map(str::to_owned).collect());
+                    preconditions = Some(within.clone().unwrap_or_default());
                     1
                 }
                 ["else", "if", ..] => 2,
                 ["elsif", ..] | ["else"] => 1,
                 _ => continue,
             };
+            if !self.budget.spend_class(branch, || parent.size()) {
+                break;
+            }
             let own = match &branch.tokens[from..] {
                 [] if branch.is("else") => Ok("member('ALL')".to_owned()),
                 tokens => expression::test(tokens, &self.definitions),
@@ -196,14 +222,12 @@ impl<'s> Conversion<'s> {
             // A test that requires a DHCPv4 option never matches, so it does not affect later branches.
             let is_negated = words.iter().any(|word| ["not", "or", "!"].contains(&word.as_str()));
             let is_v4 =
-                |pair: &[String]| ["option", "exists"].contains(&pair[0].as_str()) && !pair[1].contains('.');
+                |pair: &[String]| ["option", "exists"].contains(&pair[0].as_str()) && is_dhcpv4(&pair[1]);
             if !is_negated && words.windows(2).any(is_v4) {
-                branch.mark_skipped("tests a DHCPv4 option, so it never matches");
+                branch.mark_unneeded("tests a DHCPv4 option, so it never matches");
                 continue;
             }
-            let before = preconditions
-                .take()
-                .filter(|tests| tests.iter().map(String::len).sum::<usize>() < TEST_LEN_MAX);
+            let before = preconditions.take().map(|tests| self.abbreviate(tests, branch));
             let (Some(mut before), Some(own)) = (
                 before.or_else(|| branch.refuse("an earlier branch was not converted")),
                 own.map_or_else(|reason| branch.refuse(reason), Some),
@@ -229,6 +253,18 @@ impl<'s> Conversion<'s> {
             preconditions = Some(before);
         }
         tables
+    }
+
+    /// Returns tests that are equivalent to `tests`, but short.
+    fn abbreviate(&mut self, tests: Vec<String>, statement: &Statement) -> Vec<String> {
+        let test = tests.join(" and ");
+        if test.len() <= PRECONDITION_LEN_MAX {
+            return tests;
+        }
+        self.budget.spend_class(statement, || test.len());
+        let name = self.class_names.allocate(&format!("reaches-line-{}", statement.line));
+        self.abbreviations.push(test_class(&name, test));
+        vec![format!("member('{name}')")]
     }
 
     /// Returns a pool's `classes`, or `None` if no client is permitted or the permit list cannot be converted.

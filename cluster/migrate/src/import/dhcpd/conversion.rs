@@ -4,14 +4,23 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use leasehold_proto::types::Prefix;
 
+use super::budget::Budget;
+use super::layout::Layout;
+use super::names::Updates;
 use super::options::Definitions;
 use super::scope::Scope;
 use super::syntax::Statement;
 use crate::import::draft::{NameAllocator, Origins, Table};
 
+#[derive(Default)]
 pub(super) struct Conversion<'s> {
     pub(super) definitions: Definitions,
     pub(super) global: Scope<'s>,
+    pub(super) budget: Budget,
+    pub(super) layout: Layout,
+    pub(super) updates: Updates<'s>,
+    /// Classes that abbreviate long conditions. They precede the classes that refer to them.
+    pub(super) abbreviations: Vec<Table>,
     pub(super) classes: Vec<Table>,
     /// Classes generated from conditionals. Later ones override earlier ones.
     pub(super) condition_classes: Vec<Table>,
@@ -32,41 +41,14 @@ pub(super) struct Conversion<'s> {
     pub(super) subnets: BTreeMap<Prefix, (Scope<'s>, String)>,
     /// Maps the first address of each `prefix6` to its last address and subnet.
     pub(super) delegated: BTreeMap<u128, (u128, Prefix)>,
-    /// Vendors with options on a link or pool. `block_vendors` lists those of each class and host.
-    pub(super) link_vendors: BTreeSet<u32>,
-    pub(super) block_vendors: Vec<(&'s Statement, Vec<u32>)>,
+    /// The preferred and valid lifetimes of all links and pools.
+    pub(super) link_lifetimes: BTreeSet<[u32; 2]>,
+    /// The index in `tables` of each host that is identified by hardware address, keyed by its settings.
+    pub(super) machines: BTreeMap<String, usize>,
     pub(super) class_names: NameAllocator,
     pub(super) link_names: NameAllocator,
     pub(super) pool_names: NameAllocator,
     pub(super) host_names: NameAllocator,
-}
-
-impl<'s> Conversion<'s> {
-    pub(super) fn new(definitions: Definitions, global: Scope<'s>) -> Self {
-        Self {
-            definitions,
-            global,
-            classes: Vec::new(),
-            condition_classes: Vec::new(),
-            class_by_name: BTreeMap::new(),
-            guards: BTreeMap::new(),
-            class_lifetimes: Vec::new(),
-            subnet_classes: BTreeMap::new(),
-            tables: Vec::new(),
-            links: BTreeMap::new(),
-            pools: Vec::new(),
-            origins: Origins::default(),
-            declared_hosts: Vec::new(),
-            subnets: BTreeMap::new(),
-            delegated: BTreeMap::new(),
-            link_vendors: BTreeSet::new(),
-            block_vendors: Vec::new(),
-            class_names: NameAllocator::default(),
-            link_names: NameAllocator::default(),
-            pool_names: NameAllocator::default(),
-            host_names: NameAllocator::default(),
-        }
-    }
 }
 
 /// The link settings needed to convert hosts.

@@ -9,6 +9,8 @@ use super::syntax::{Token, number};
 const DEPTH_MAX: usize = 24;
 /// Maximum length of a translated value. `pick-first-value` duplicates its arguments, so the output can grow quickly.
 const VALUE_LEN_MAX: usize = 1 << 14;
+const TEST_LEN_MAX: usize = 1 << 18;
+const TOO_LARGE: &str = "the expression is too long or too deeply nested";
 /// A `v6relay` level of this or higher selects the relay closest to the server.
 const LAST_RELAY: u32 = 33;
 
@@ -25,7 +27,7 @@ pub(super) fn test(tokens: &[Token], definitions: &Definitions) -> Result<String
     let test = parse_all(tokens, definitions, Parser::test)?;
     Expression::parse(&test, &[])
         .map(|_| test.clone())
-        .map_err(|error| format!("the converted expression `{test}` is invalid: {error}"))
+        .map_err(|error| format!("the converted expression is invalid: {error}"))
 }
 
 /// Translates a data expression.
@@ -87,8 +89,7 @@ impl Parser<'_> {
         self.depth += 1;
         let text = if self.depth > DEPTH_MAX { None } else { Some(read(self)?) };
         self.depth -= 1;
-        text.filter(|text| text.len() <= VALUE_LEN_MAX)
-            .ok_or_else(|| "the expression is too long or too deeply nested".to_owned())
+        text.filter(|text| text.len() <= VALUE_LEN_MAX).ok_or_else(|| TOO_LARGE.to_owned())
     }
 
     fn test(&mut self) -> Result<String, String> {
@@ -102,6 +103,9 @@ impl Parser<'_> {
                 );
             }
             text += &format!(" {next} {}", self.comparison()?);
+            if text.len() > TEST_LEN_MAX {
+                return Err(TOO_LARGE.to_owned());
+            }
         }
         Ok(text)
     }
@@ -165,6 +169,9 @@ impl Parser<'_> {
     fn list(&mut self, join: fn(String, String) -> String) -> Result<String, String> {
         let mut values = vec![self.nested(Self::value)?];
         while self.eat(",") {
+            if values.len() > DEPTH_MAX {
+                return Err(TOO_LARGE.to_owned());
+            }
             values.push(self.nested(Self::value)?);
         }
         Ok(values.into_iter().rev().reduce(|rest, first| join(first, rest)).unwrap_or_default())

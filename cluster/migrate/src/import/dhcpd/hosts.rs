@@ -1,22 +1,16 @@
 //! Converts dhcpd's `host` declarations to host reservations.
 
 use std::net::Ipv6Addr;
-use std::ops::Bound::Included;
 
-use leasehold_common::bytes::hex;
 use leasehold_proto::options::format_bytes;
 use leasehold_proto::types::Prefix;
 
 use super::conversion::Conversion;
 use super::scope::Scope;
-use super::syntax::{Statement, Token};
+use super::syntax::Statement;
 use crate::import::draft::Table;
 use crate::import::report::HasVerdict;
-use crate::import::values;
-
-fn colon_hex(bytes: &[u8]) -> String {
-    bytes.chunks(1).map(hex).collect::<Vec<_>>().join(":")
-}
+use crate::import::values::{self, colon_hex};
 
 impl<'s> Conversion<'s> {
     /// In dhcpd a host applies on all links, wherever it is declared. `link` only determines where its prefixes
@@ -60,6 +54,16 @@ impl<'s> Conversion<'s> {
             );
         }
         let subnet = self.subnet_of(addresses.first(), prefixes.first(), parent);
+        let inherited_size = || {
+            let subnet = subnet.and_then(|subnet| self.subnets.get(&subnet));
+            subnet.map_or(0, |(subnet, _)| {
+                subnet.size() + parent.outside(subnet).iter().map(|outer| outer.size()).sum::<usize>()
+            })
+        };
+        if !self.budget.spend(block, inherited_size) {
+            return;
+        }
+        let hostname = self.updates.hostname(block, &parent.naming);
         let has_fixed = !addresses.is_empty() || !prefixes.is_empty();
         // A pool lease already carries the subnet's options.
         let class = subnet.filter(|_| has_fixed).and_then(|subnet| self.class_of_subnet(subnet));
@@ -69,22 +73,15 @@ impl<'s> Conversion<'s> {
             &subnet.map_or_else(|| parent.clone(), |(subnet, _)| subnet.overlay(parent, &self.definitions));
         let inherited = subnet.map_or(&self.global, |(subnet, _)| subnet).lifetimes();
         let link = subnet.map(|(_, link)| link.as_str()).or(link);
-        let links = link.map_or(self.links.range::<str, _>(..), |link| {
-            self.links.range::<str, _>((Included(link), Included(link)))
-        });
-        let mut pool_lifetimes = links.flat_map(|(_, link)| &link.lifetimes);
+        let mut pool_lifetimes = link
+            .and_then(|link| self.links.get(link))
+            .map_or(&self.link_lifetimes, |link| &link.lifetimes)
+            .iter();
         let has_all_fixed = !addresses.is_empty() && !prefixes.is_empty();
-        table.set(key, value);
+        table.set(key, value.as_str());
         table.set("addresses", addresses);
         table.set("prefixes", prefixes);
-        if let Some(name) =
-            statements("ddns-hostname").find(|name| matches!(name.tokens[1..], [Token::Text(_)]))
-        {
-            name.mark_changed(
-                "the name is sent to the client; to enable DNS updates, set `update` in [names]",
-            );
-            table.set("hostname", name.joined(1));
-        }
+        hostname.into_iter().for_each(|name| table.set("hostname", name));
         let mut scope = parent.without_lifetimes().child(block, &self.definitions);
         let has_own = scope.valid.or(scope.preferred).is_some() || parent.lifetimes() != inherited;
         // Without explicit lifetimes, the host would use those of its link's first pool.
@@ -105,10 +102,33 @@ impl<'s> Conversion<'s> {
                  sets them",
             );
         }
-        self.block_vendors.push((block, scope.vendors()));
         scope.write_options(&self.definitions, &mut table);
         table.comments = block.take_comments();
-        self.tables.push(table);
+        if key == "link_layer" && has_fixed {
+            self.add_interface(block, table, value);
+        } else {
+            self.tables.push(table);
+        }
+    }
+
+    /// dhcpd needs a host for each interface of a machine. Those that differ only in the hardware address are merged.
+    fn add_interface(&mut self, block: &Statement, table: Table, address: String) {
+        let settings =
+            ["link", "addresses", "prefixes", "hostname", "preferred_lifetime", "valid_lifetime", "options"];
+        let at =
+            *self.machines.entry(settings.map(|key| table.cell(key)).join("\n")).or_insert(self.tables.len());
+        let Some(machine) = self.tables.get_mut(at) else { return self.tables.push(table) };
+        let mut addresses = match machine.remove("link_layer") {
+            Some(toml::Value::Array(addresses)) => addresses,
+            only => Vec::from_iter(only),
+        };
+        let address = address.into();
+        if self.budget.spend(block, || size_of_val(&addresses[..])) && !addresses.contains(&address) {
+            addresses.push(address);
+        }
+        machine.set("link_layer", addresses);
+        machine.comments.extend(table.comments);
+        block.mark_changed(format!("merged into host {}, which has the same addresses", machine.name()));
     }
 
     /// Finds the subnet that a host inherits from: the one containing its address or prefix, else the one it is

@@ -3,12 +3,15 @@
 //! `syntax` parses the file into statements, and each converter records a verdict on those it handles. `verdicts`
 //! then visits every statement, so that none is silently ignored.
 
+mod budget;
 mod classes;
 mod conversion;
 mod expression;
 mod hosts;
+mod layout;
 pub(super) mod leases;
 mod links;
+mod names;
 mod options;
 mod scope;
 mod syntax;
@@ -21,6 +24,8 @@ use super::draft::{Table, comment, write_bounds};
 use super::finish::{self, Imported, Settings};
 use super::report::{HasVerdict, Report};
 use conversion::Conversion;
+use layout::Layout;
+use names::Updates;
 use options::Definitions;
 use scope::Scope;
 use syntax::{Statement, Token};
@@ -33,20 +38,24 @@ pub(super) fn import(settings: &Settings) -> Result<Imported, String> {
     let (mut lifetimes, mut options) = (Table::new("[lifetimes]"), Table::new("[options]"));
     global.write_times(["preferred", "valid"], &mut lifetimes);
     global.write_options(&definitions, &mut options);
-    let mut conversion = Conversion::new(definitions, global.clone());
+    let mut conversion = Conversion {
+        definitions,
+        global: global.clone(),
+        updates: Updates::new(&global.naming),
+        ..Conversion::default()
+    };
+    let (zones, keys) = conversion.updates.zones_and_keys(&root);
+    let names = conversion.updates.table("[names]", &global.naming, &conversion.definitions);
+    conversion.layout = Layout::new(&root, &mut conversion.budget);
     conversion.classes(&root, &global);
     conversion.condition_classes = conversion.conditions(&root, None, &global);
-    conversion.declarations(&root, &global, None);
+    conversion.declarations(&root, &global, None, None);
+    conversion.link_lifetimes = conversion.links.values().flat_map(|link| &link.lifetimes).copied().collect();
     for (host, scope, link) in std::mem::take(&mut conversion.declared_hosts) {
         conversion.host(host, &scope, link.as_deref());
     }
-    for (block, vendors) in &conversion.block_vendors {
-        if let Some(vendor) = vendors.iter().find(|vendor| conversion.link_vendors.contains(vendor)) {
-            block.mark_changed(format!(
-                "its options for vendor {vendor} replace all link and pool options for that vendor, whereas \
-                 dhcpd merges them; add any that are missing"
-            ));
-        }
+    if let Some(error) = conversion.budget.error {
+        return Err(error);
     }
     let Conversion {
         classes,
@@ -55,30 +64,28 @@ pub(super) fn import(settings: &Settings) -> Result<Imported, String> {
         class_lifetimes,
         subnet_classes,
         mut tables,
-        links,
+        link_lifetimes,
+        abbreviations,
+        updates,
         pools,
         origins,
         ..
     } = conversion;
     if !class_lifetimes.is_empty() {
-        let pool_lifetimes = links.values().flat_map(|link| link.lifetimes.iter().copied());
-        let all = [class_lifetimes, pool_lifetimes.collect(), vec![global.lifetimes()]].concat();
+        let all = [class_lifetimes, Vec::from_iter(link_lifetimes), vec![global.lifetimes()]].concat();
         let [preferred, valid] = [0, 1].map(|at| all.iter().map(|both| both[at]).collect::<Vec<_>>());
         write_bounds(&preferred, &valid, &mut lifetimes);
     }
     head.extend(
-        [lifetimes, names_table(&root), options]
+        [lifetimes, names, options]
             .into_iter()
+            .chain(zones)
+            .chain(abbreviations)
             .chain(classes)
             .chain(condition_classes.into_iter().rev()),
     );
     head.extend(subnet_classes.into_values().map(|(_, class)| class));
-    head.extend(guards.into_iter().map(|(test, name)| {
-        let mut table = Table::new("[[class]]");
-        table.set("name", name);
-        table.set("test", test);
-        table
-    }));
+    head.extend(guards.into_iter().map(|(test, name)| classes::test_class(&name, test)));
     let configured_duid =
         root.children().iter().rfind(|statement| statement.is("server-duid")).and_then(server_duid);
     let duid = settings
@@ -90,13 +97,9 @@ pub(super) fn import(settings: &Settings) -> Result<Imported, String> {
     if duid.is_none() {
         report.notes.push(finish::missing_duid_note("dhcpd", "/var/lib/dhcp/dhcpd6.leases"));
     }
-    if !links.is_empty() {
-        report.notes.push(
-            "set `link` for each interface in each frontend's node file; unlike dhcpd, Leasehold does not \
-             infer the link from the interface's addresses"
-                .to_owned(),
-        );
-    }
+    report.notes.push(
+        "in each frontend's node file, set `link = \"*\"` for the interfaces, to select links by address as dhcpd does".to_owned(),
+    );
     if tables.iter().any(Table::is_host) {
         report.notes.push(
             "dhcpd does not record fixed leases; after the migration, wait until a host has renewed before \
@@ -105,27 +108,40 @@ pub(super) fn import(settings: &Settings) -> Result<Imported, String> {
         );
     }
     head.append(&mut tables);
+    if head.iter().filter(|table| table.options.contains_key("vendor_options")).count() > 1 {
+        head.insert(0, Table::new("[server]"));
+        head[0].set("merge_vendor_options", true);
+    }
     head.push(finish::relationship("dhcpd", settings, pools, global.preference, duid.as_deref()));
     let rest = Some(comment(&root.take_comments())).filter(|rest| !rest.is_empty());
     let rest = rest
         .map(|rest| format!("# Other comments from the dhcpd configuration:\n#\n{rest}"))
         .unwrap_or_default();
-    let (text, hosts) = finish::render(settings, ["", &rest], head, &origins, &mut report);
-    verdicts::collect(&root, &mut report.entries);
-    Ok(Imported { text, hosts, keys: Default::default(), report })
+    let (text, hosts) = finish::render(settings, [&leasequery(&root), &rest], head, &origins, &mut report);
+    verdicts::collect(&root, updates.style.is_some(), &mut report.entries);
+    Ok(Imported { text, hosts, keys, report })
 }
 
-fn names_table(root: &Statement) -> Table {
-    let mut table = Table::new("[names]");
-    let is_domain = |statement: &&Statement| {
-        statement.is("ddns-domainname") && matches!(statement.tokens[1..], [Token::Text(_)])
-    };
-    if let Some(statement) = root.children().iter().rfind(is_domain) {
-        statement
-            .mark_changed("clients receive names in this domain; to enable DNS updates, also set `update`");
-        table.set_with_comments("domain", statement.joined(1).trim_matches('.'), statement.take_comments());
+/// Leasequery is a setting of the node files, so it is converted to a comment with the lines for them.
+fn leasequery(root: &Statement) -> String {
+    let (mut statements, mut text) = (Vec::new(), String::new());
+    ["allow", "deny", "ignore", "leasequery"]
+        .iter()
+        .for_each(|keyword| root.find_all(keyword, &mut statements));
+    for statement in statements {
+        match statement.words().join(" ").as_str() {
+            "allow leasequery" | "leasequery on" | "leasequery true" => {
+                let advice = "add to each frontend's node file, with your requestors' prefixes:\n[leasequery]\nallow = [\"::/0\"]";
+                statement.mark_changed(advice);
+                text = comment(&[format!("To answer leasequeries, {advice}")]);
+            }
+            "deny leasequery" | "ignore leasequery" | "leasequery off" | "leasequery false" => {
+                statement.mark_converted()
+            }
+            _ => {}
+        }
     }
-    table
+    text
 }
 
 /// Returns the DUID (RFC 9915 §11) if the statement specifies all of it.

@@ -13,6 +13,8 @@ use crate::import::values;
 const DHCP6_SPACE: &str = "dhcp6";
 /// Maximum number of option definitions in a file.
 const DEFINITIONS_MAX: usize = 1024;
+/// Maximum number of fields in an option type.
+const FIELDS_MAX: usize = 64;
 
 /// Built-in options, grouped by type. A `+` suffix denotes an array.
 const BUILT_IN: &[(&str, &str)] = &[
@@ -58,6 +60,7 @@ pub(super) struct Definition {
     repeated: usize,
 }
 
+#[derive(Default)]
 pub(super) struct Definitions {
     /// Keyed by qualified name, such as `dhcp6.name-servers`.
     all: BTreeMap<String, Definition>,
@@ -97,12 +100,12 @@ fn types(words: &[&str]) -> Option<(Vec<&'static str>, usize)> {
         rest = &rest[len..];
     }
     let repeated = array_from.map_or(0, |from| types.len() - from);
-    (!types.is_empty()).then_some((types, repeated))
+    (1..=FIELDS_MAX).contains(&types.len()).then_some((types, repeated))
 }
 
-fn collect_options<'s>(statement: &'s Statement, found: &mut Vec<&'s Statement>) {
-    found.extend(statement.is("option").then_some(statement));
-    statement.children().iter().for_each(|inner| collect_options(inner, found));
+/// Whether the option is in dhcpd's default space. A mistyped `dhcp6.` does not count.
+pub(super) fn is_dhcpv4(name: &str) -> bool {
+    !name.contains('.') && !name.starts_with("dhcp6") || name.starts_with("dhcp.")
 }
 
 impl Definitions {
@@ -121,7 +124,7 @@ impl Definitions {
             }
         }
         let (mut statements, mut vendors, mut converted) = (Vec::new(), BTreeMap::new(), Vec::new());
-        collect_options(root, &mut statements);
+        root.find_all("option", &mut statements);
         let statements: Vec<_> =
             statements.into_iter().map(|statement| (statement, statement.words())).collect();
         for (statement, words) in &statements {
@@ -134,16 +137,21 @@ impl Definitions {
                 _ => {}
             }
         }
+        let mut count = 0;
         for (statement, words) in statements.iter().filter(|(statement, _)| statement.verdict().is_none()) {
             let words: Vec<&str> = words.iter().map(String::as_str).collect();
             let [_, name, "code", code, "=", kind @ ..] = &words[..] else { continue };
+            if is_dhcpv4(name) {
+                continue;
+            }
+            count += 1;
             let (space, short) = name.split_once('.').unwrap_or(("dhcp", name));
             let enterprise = vendors.get(space).copied();
             let Some((code, (types, repeated))) = code.parse().ok().zip(types(kind)) else {
                 statement.mark_skipped("unsupported code or type; add an [[option]] definition manually");
                 continue;
             };
-            if space != DHCP6_SPACE && enterprise.is_none() || all.len() > DEFINITIONS_MAX {
+            if space != DHCP6_SPACE && enterprise.is_none() || count > DEFINITIONS_MAX {
                 statement.mark_skipped(
                     "only options in the dhcp6 space or in a space encapsulated by vsio are supported, up \
                      to 1024 definitions",

@@ -7,7 +7,9 @@ use leasehold_proto::options::{catalogue, is_requestable};
 use leasehold_proto::types::Prefix;
 use leasehold_proto::v1::{DhcpOption, DhcpOptions};
 
-use super::options::Definitions;
+use super::budget::ITEM_BYTES;
+use super::names::Naming;
+use super::options::{Definitions, is_dhcpv4};
 use super::syntax::{Statement, number};
 use crate::import::draft::{Table, lifetime};
 use crate::import::report::{HasVerdict, Verdict};
@@ -37,11 +39,11 @@ pub(super) struct Scope<'s> {
     statements: Vec<&'s Statement>,
     /// Options not yet written to an enclosing table, by code.
     options: BTreeMap<u16, Vec<u8>>,
-    /// All vendor options, by enterprise and code. In Leasehold, a vendor's options are overridden as a unit.
+    /// Likewise for vendor options, by enterprise and code.
     vendor_options: BTreeMap<(u32, u16), Vec<u8>>,
-    /// Vendors with an option not yet written to an enclosing table.
-    vendors: BTreeSet<u32>,
-    comments: Vec<String>,
+    /// The statements that set them, for their comments.
+    option_statements: Vec<&'s Statement>,
+    pub(super) naming: Naming<'s>,
     /// The enclosing subnet.
     pub(super) subnet: Option<Prefix>,
     pub(super) valid: Setting<'s>,
@@ -56,7 +58,7 @@ pub(super) struct Scope<'s> {
 impl<'s> Scope<'s> {
     /// Returns the scope of a nested block. Statement order does not matter.
     pub(super) fn child(&self, block: &'s Statement, definitions: &Definitions) -> Self {
-        let mut scope = self.clone();
+        let mut scope = Self { naming: self.naming.child(block), ..self.clone() };
         let kind = match block.tokens.first() {
             None => BlockKind::Top,
             _ if block.is("class") || block.is("subclass") => BlockKind::Class,
@@ -80,12 +82,12 @@ impl<'s> Scope<'s> {
             ["option", "dhcp-renewal-time", secs] => (&mut self.timers[0], *secs),
             ["option", "dhcp-rebinding-time", secs] => (&mut self.timers[1], *secs),
             ["dhcp-cache-threshold", percent] => (&mut self.cache_percent, *percent),
-            ["option" | "supersede", name, ..] => {
+            ["option" | "supersede", name, ..] if !is_dhcpv4(name) => {
                 match self.option(statement, name, definitions, kind) {
                     Ok(()) => statement.mark_converted(),
                     Err(reason) => statement.mark_skipped(reason),
                 }
-                return self.comments.extend(statement.take_comments());
+                return self.option_statements.push(statement);
             }
             _ => return,
         };
@@ -110,7 +112,6 @@ impl<'s> Scope<'s> {
         let (option, is_global) = (definitions.by_name(name)?, kind == BlockKind::Top);
         let (code, data) = (option.code, option.encode(&statement.tokens[2..])?);
         if let Some(vendor) = option.enterprise {
-            self.vendors.insert(vendor);
             self.vendor_options.insert((vendor, code), data);
             return Ok(());
         }
@@ -147,34 +148,36 @@ impl<'s> Scope<'s> {
         Ok(())
     }
 
-    /// The vendors for which this scope sets options.
-    pub(super) fn vendors(&self) -> Vec<u32> {
-        self.vendors.iter().copied().collect()
+    /// The approximate memory for a copy of this scope and for its options as text.
+    pub(super) fn size(&self) -> usize {
+        let values = self.options.values().chain(self.vendor_options.values()).chain(&self.server_id);
+        size_of::<Self>()
+            + size_of::<&Statement>() * (self.statements.len() + self.option_statements.len())
+            + values.map(|data| ITEM_BYTES + 4 * data.len()).sum::<usize>()
     }
 
     pub(super) fn in_subnet(&self, subnet: Option<Prefix>) -> Self {
         Self { subnet: subnet.or(self.subnet), ..self.clone() }
     }
 
-    /// Returns this subnet scope without its options, overlaid with the parameters of the blocks that enclose a host
-    /// but not the subnet.
+    /// The parameters of the blocks that enclose this scope but not `subnet`.
+    pub(super) fn outside(&self, subnet: &Self) -> &[&'s Statement] {
+        let pairs = self.statements.iter().zip(&subnet.statements);
+        &self.statements[pairs.take_while(|(one, other)| std::ptr::eq(**one, **other)).count()..]
+    }
+
+    /// Returns this subnet scope without its options, overlaid with the parameters of a host's groups.
     pub(super) fn overlay(&self, groups: &Self, definitions: &Definitions) -> Self {
-        let shared = self
-            .statements
-            .iter()
-            .zip(&groups.statements)
-            .take_while(|(one, other)| std::ptr::eq(**one, **other))
-            .count();
-        let (options, vendors, comments) = (BTreeMap::new(), BTreeSet::new(), groups.comments.clone());
-        let mut merged = Self { options, vendors, comments, ..self.clone() };
-        groups.statements[shared..]
-            .iter()
-            .for_each(|statement| merged.apply(statement, BlockKind::Other, definitions));
+        let (options, vendor_options, option_statements) = Default::default();
+        let mut merged = Self { options, vendor_options, option_statements, ..self.clone() };
+        for statement in groups.outside(self) {
+            merged.apply(statement, BlockKind::Other, definitions);
+        }
         merged
     }
 
     pub(super) fn has_options(&self) -> bool {
-        !self.options.is_empty() || !self.vendors.is_empty()
+        !self.options.is_empty() || !self.vendor_options.is_empty()
     }
 
     /// Moves the options into `table`, so that nested tables do not repeat them.
@@ -188,9 +191,10 @@ impl<'s> Scope<'s> {
             .into_iter()
             .map(|(code, data)| option(code.into(), data))
             .collect();
-        for vendor in std::mem::take(&mut self.vendors) {
+        let vendor_options = std::mem::take(&mut self.vendor_options);
+        for vendor in vendor_options.keys().map(|(vendor, _)| *vendor).collect::<BTreeSet<_>>() {
             let suboptions =
-                self.vendor_options.range((vendor, 0)..=(vendor, u16::MAX)).flat_map(|((_, code), data)| {
+                vendor_options.range((vendor, 0)..=(vendor, u16::MAX)).flat_map(|((_, code), data)| {
                     [
                         &code.to_be_bytes()[..],
                         &u16::try_from(data.len()).unwrap_or(u16::MAX).to_be_bytes(),
@@ -202,7 +206,7 @@ impl<'s> Scope<'s> {
         }
         table.options =
             options_table(&definitions.dictionary, &DhcpOptions { options, ..DhcpOptions::default() });
-        table.option_comments = std::mem::take(&mut self.comments);
+        table.option_comments = self.option_statements.drain(..).flat_map(Statement::take_comments).collect();
     }
 
     /// The base scope for a class or host, which inherits no lifetimes.

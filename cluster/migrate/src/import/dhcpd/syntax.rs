@@ -14,6 +14,11 @@ const DEPTH_MAX: usize = 32;
 /// Maximum total size of all files. Each file counts as at least [`FILE_LEN_MIN`] bytes.
 const BYTES_MAX: usize = 64 << 20;
 const FILE_LEN_MIN: usize = 1 << 10;
+/// Bounds the memory for a configuration, or for one entry of a lease file. Enough for about 300,000 hosts.
+const ITEMS_MAX: usize = 6_000_000;
+/// A token or comment counts as one item, and a statement as this many more.
+const STATEMENT_ITEMS: usize = 4;
+const TOO_MANY: &str = "too many statements, words or comments";
 const PUNCTUATION: &str = ";{},()=!~";
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -92,6 +97,22 @@ impl Statement {
         self.tokens.first().is_some_and(|token| token.word().eq_ignore_ascii_case(keyword))
     }
 
+    pub(super) fn location(&self) -> String {
+        format!("{}:{}", self.file, self.line)
+    }
+
+    /// The approximate memory of the tokens, in bytes.
+    pub(super) fn size(&self) -> usize {
+        let len = |token: &Token| if let Token::Text(text) = token { text.len() } else { token.word().len() };
+        self.tokens.iter().map(|token| size_of::<Token>() + len(token)).sum()
+    }
+
+    /// Appends the statements with this keyword, at any depth.
+    pub(super) fn find_all<'s>(&'s self, keyword: &str, found: &mut Vec<&'s Self>) {
+        found.extend(self.is(keyword).then_some(self));
+        self.children().iter().for_each(|inner| inner.find_all(keyword, found));
+    }
+
     pub(super) fn children(&self) -> &[Self] {
         self.block.as_deref().unwrap_or_default()
     }
@@ -112,11 +133,13 @@ pub(super) struct Parser<'t> {
     rest: &'t str,
     pub(super) line: usize,
     comments: Vec<String>,
+    /// The size of the current top-level statement.
+    items: usize,
 }
 
 impl<'t> Parser<'t> {
     pub(super) fn new(file: &Path, text: &'t str) -> Self {
-        Self { file: file.display().to_string().into(), rest: text, line: 1, comments: Vec::new() }
+        Self { file: file.display().to_string().into(), rest: text, line: 1, comments: Vec::new(), items: 0 }
     }
 
     fn advance(&mut self, len: usize) -> &'t str {
@@ -127,18 +150,20 @@ impl<'t> Parser<'t> {
 
     fn comment(&mut self) {
         let text = self.advance(self.rest.find('\n').unwrap_or(self.rest.len())).trim_start_matches('#');
+        self.items += 1;
         self.comments.push(text.strip_prefix(' ').unwrap_or(text).to_owned());
     }
 
     /// Skips whitespace and comments, and returns the next character.
-    fn peek(&mut self) -> Option<char> {
-        loop {
+    fn peek(&mut self) -> Result<Option<char>, &'static str> {
+        while self.items <= ITEMS_MAX {
             self.advance(self.rest.len() - self.rest.trim_start().len());
             if !self.rest.starts_with('#') {
-                return self.rest.chars().next();
+                return Ok(self.rest.chars().next());
             }
             self.comment();
         }
+        Err(TOO_MANY)
     }
 
     fn text(&mut self) -> Result<Token, &'static str> {
@@ -149,21 +174,23 @@ impl<'t> Parser<'t> {
 
     /// The next statement. `None` at the end of the block or of the file.
     pub(super) fn statement(&mut self, depth: usize) -> Result<Option<Statement>, &'static str> {
-        while self.peek() == Some(';') {
+        self.items = if depth == 0 { 0 } else { self.items };
+        while self.peek()? == Some(';') {
             self.advance(1);
         }
-        match (self.peek(), depth) {
+        match (self.peek()?, depth) {
             (None, 0) | (Some('}'), 1..) => return Ok(None),
             (_, DEPTH_MAX..) => return Err("too many nested blocks"),
             _ => {}
         }
         let mut statement =
             Statement { file: Rc::clone(&self.file), line: self.line, ..Statement::default() };
+        self.items += STATEMENT_ITEMS;
         let comments = loop {
             // The type of an option may be a record in braces.
             let is_type =
                 statement.is("option") && statement.tokens.get(2).is_some_and(|token| token.word() == "code");
-            let token = match self.peek().ok_or("unexpected end of file; check for a missing `;` or `}`")? {
+            let token = match self.peek()?.ok_or("unexpected end of file; check for a missing `;` or `}`")? {
                 ';' => break Vec::new(),
                 '{' if !is_type => {
                     self.advance(1);
@@ -187,6 +214,7 @@ impl<'t> Parser<'t> {
                 }
             };
             statement.tokens.push(token);
+            self.items += 1;
         };
         self.advance(1);
         self.rest = self.rest.trim_start_matches([' ', '\t']);
@@ -201,13 +229,20 @@ impl<'t> Parser<'t> {
 /// Parses a configuration and its includes. The returned root holds the top-level statements and any trailing
 /// comments.
 pub(super) fn read(path: &Path) -> Result<Statement, String> {
-    read_file(path, 0, &mut 0)
+    read_file(path, 0, &mut Totals::default())
 }
 
-fn read_file(path: &Path, depth: usize, bytes: &mut usize) -> Result<Statement, String> {
+/// The size of all files so far.
+#[derive(Default)]
+struct Totals {
+    bytes: usize,
+    items: usize,
+}
+
+fn read_file(path: &Path, depth: usize, totals: &mut Totals) -> Result<Statement, String> {
     let source = Source::read(path).map_err(|errors| errors.to_string())?;
-    *bytes += source.text.len().max(FILE_LEN_MIN);
-    if depth > DEPTH_MAX || *bytes > BYTES_MAX {
+    totals.bytes += source.text.len().max(FILE_LEN_MIN);
+    if depth > DEPTH_MAX || totals.bytes > BYTES_MAX {
         return Err(format!(
             "{}: includes are circular or exceed {} MiB in total",
             path.display(),
@@ -215,12 +250,16 @@ fn read_file(path: &Path, depth: usize, bytes: &mut usize) -> Result<Statement, 
         ));
     }
     let (mut parser, mut block) = (Parser::new(path, &source.text), Vec::new());
-    while let Some(statement) =
-        parser.statement(0).map_err(|reason| format!("{}:{}: {reason}", path.display(), parser.line))?
-    {
-        block.push(statement);
+    loop {
+        let next = parser.statement(0);
+        totals.items += parser.items;
+        match if totals.items > ITEMS_MAX { Err(TOO_MANY) } else { next } {
+            Ok(Some(statement)) => block.push(statement),
+            Ok(None) => break,
+            Err(reason) => return Err(format!("{}:{}: {reason}", path.display(), parser.line)),
+        }
     }
-    let block = Some(expand_includes(block, &source, depth, bytes)?);
+    let block = Some(expand_includes(block, &source, depth, totals)?);
     Ok(Statement { block, comments: RefCell::new(parser.comments), ..Statement::default() })
 }
 
@@ -228,12 +267,12 @@ fn expand_includes(
     block: Vec<Statement>,
     source: &Source,
     depth: usize,
-    bytes: &mut usize,
+    totals: &mut Totals,
 ) -> Result<Vec<Statement>, String> {
     let mut all = Vec::new();
     for mut statement in block {
         if let Some(inner) = statement.block.take() {
-            statement.block = Some(expand_includes(inner, source, depth + 1, bytes)?);
+            statement.block = Some(expand_includes(inner, source, depth + 1, totals)?);
         }
         let mut included = Vec::new();
         if statement.is("include") {
@@ -241,9 +280,9 @@ fn expand_includes(
             let specified = source.resolve(&statement.joined(1));
             let sibling = specified.file_name().map(|name| source.resolve(&name.to_string_lossy()));
             let path = sibling.filter(|path| !specified.exists() && path.exists()).unwrap_or(specified);
-            let file = read_file(&path, depth + 1, bytes);
+            let file = read_file(&path, depth + 1, totals);
             let file = file.map_err(|reason| {
-                if depth == 0 { format!("{}:{}: {reason}", statement.file, statement.line) } else { reason }
+                if depth == 0 { format!("{}: {reason}", statement.location()) } else { reason }
             })?;
             statement.comments.borrow_mut().append(&mut file.comments.take());
             statement.mark_converted();

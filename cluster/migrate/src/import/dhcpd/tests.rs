@@ -56,8 +56,7 @@ fn blocks_become_links_pools_classes_and_hosts() {
     );
     let modem_options = &network.classes[0].options.as_ref().unwrap().options[0].data;
     assert!(
-        modem_options.starts_with(&[0, 0, 0x11, 0x8b, 0, 32, 0, 16])
-            && modem_options.ends_with(b"\0\x21\0\x09modem.cfg")
+        modem_options == b"\0\0\x11\x8b\0\x21\0\x09modem.cfg" && network.merge_vendor_options == Some(true)
     );
     let relationship = &network.relationships[0];
     assert_eq!(
@@ -69,7 +68,7 @@ fn blocks_become_links_pools_classes_and_hosts() {
     for comment in CAMPUS.lines().filter_map(|line| line.split_once('#')) {
         assert!(imported.text.contains(comment.1), "{comment:?}");
     }
-    let skipped = imported.report.entries.iter().filter(|entry| matches!(entry.verdict, Verdict::Skipped(_)));
+    let skipped = imported.report.entries.iter().filter(|entry| entry.verdict.is_omitted());
     let skipped: Vec<_> = skipped.map(|entry| entry.parameter.as_str()).collect();
     assert_eq!(skipped, ["max-lease-time 7200", "range6 2001:db8:1::/64 temporary"]);
 }
@@ -176,4 +175,120 @@ fn prefix_only_host_inherits_lifetimes_of_delegating_subnet() {
         host b { hardware ethernet 2:0:0:0:0:2; fixed-prefix6 2001:db8:700:500::/56; }";
     let network = network(&convert(text, None).unwrap());
     assert_eq!((network.hosts[0].valid_lifetime_secs, network.pools[0].valid_lifetime_secs), (0, 800));
+}
+
+/// The parameters whose omission affects clients.
+fn left_out(imported: &Imported) -> Vec<&str> {
+    let skipped = imported.report.entries.iter().filter(|entry| matches!(entry.verdict, Verdict::Skipped(_)));
+    skipped.map(|entry| entry.parameter.as_str()).collect()
+}
+
+#[test]
+fn mistyped_ranges_affect_clients_but_dhcpv4_settings_do_not() {
+    for range in [
+        "range6 2001:db8::1 2001:db8::g",
+        "range6 2001:db8::9 2001:db8::1",
+        "range6 2001:db9::1 2001:db9::9",
+        "range 2001:db8::1 2001:db8::9",
+        "authoritative range6 2001:db8::/112",
+    ] {
+        let text =
+            format!("option routers 192.0.2.1; ddns-update-style none; subnet6 2001:db8::/64 {{ {range}; }}");
+        let imported = convert(&text, None).unwrap();
+        assert_eq!((network(&imported).pools.len(), left_out(&imported)), (0, vec![range]));
+    }
+}
+
+#[test]
+fn invalid_items_are_left_out_with_their_dependants() {
+    let text = r#"subnet6 2001:db8::/64 { range6 2001:db8::/112; range6 2001:db8::/120; }
+        subnet6 ff02::/64 { default-lease-time 60; range6 ff02::/112; if known { } }
+        host h { hardware ethernet 2:0:0:0:0:1; fixed-address6 2001:db9::1; }"#;
+    for hosts in [None, Some("hosts.csv")] {
+        let imported = convert(text, hosts).unwrap();
+        let v1::Network { links, pools, .. } = network(&imported);
+        assert_eq!((links.len(), pools.len(), pools[0].valid_lifetime_secs), (1, 1, 43_200));
+        assert_eq!(left_out(&imported)[1..], ["range6 2001:db8::/120", "subnet6 ff02::/64", "host h"]);
+    }
+}
+
+#[test]
+fn server_without_subnets_serves_options() {
+    let text = "option dhcp6.offset code 300 = signed integer 16; option dhcp6.offset -2;";
+    let v1::Network { links, definitions, options, .. } = network(&convert(text, None).unwrap());
+    assert_eq!((links.len(), &*definitions[0].r#type), (1, "i16"));
+    assert_eq!(options.unwrap().options[0].data, [0xff, 0xfe]);
+}
+
+#[test]
+fn overlapping_subnets_and_prefix_ranges_are_separated() {
+    let text =
+        "subnet6 2001:db8:1::/48 { range6 2001:db8:1:100::/112; prefix6 2001:db8:1:: 2001:db8:1:ff00:: /56; }
+        subnet6 2001:db8:2::/64 { prefix6 2001:db8:2:: 2001:db8:2:f:: /64; }
+        subnet6 2001:db8:2:5::/64 { }
+        subnet6 2001:db8::/32 { }
+        shared-network n { subnet6 fd00::/64 { } subnet6 fd01::/48 { prefix6 fd01:: fd01:0:0:ff00:: /56; } }";
+    let imported = convert(text, None).unwrap();
+    assert_eq!((network(&imported).pools.len(), left_out(&imported)), (5, vec![]));
+    for range in [":1:200::-2001:db8:1:ff00::", ":2:1::-2001:db8:2:4::", ":2:6::-2001:db8:2:f::", "fd01::-"] {
+        assert!(imported.text.contains(range), "{range}\n{}", imported.text);
+    }
+}
+
+#[test]
+fn hosts_for_the_interfaces_of_one_machine_are_merged() {
+    let text = "subnet6 2001:db8::/64 { }
+        host wired { hardware ethernet 2:0:0:0:0:1; fixed-address6 2001:db8::5; }
+        host wireless { hardware ethernet 2:0:0:0:0:2; fixed-address6 2001:db8::5; }";
+    let hosts = network(&convert(text, None).unwrap()).hosts;
+    assert_eq!((hosts.len(), hosts[0].other_link_layers.len()), (1, 1));
+}
+
+#[test]
+fn converts_dns_updates_and_leasequery_without_revealing_secrets() {
+    let text = r#"ddns-update-style interim; ignore client-updates; ddns-ttl 300; update-conflict-detection off;
+        option domain-name "dyn.example.org"; allow leasequery;
+        key Dhcp. { algorithm HMAC-SHA256; secret c2VjcmV0MQ==; # secret "c2VjcmV0Mg==";
+        };
+        key old { algorithm hmac-md5; secret "c2VjcmV0Mw=="; }
+        zone Example.org. { primary 192.0.2.1, 192.0.2.2; secondary6 2001:db8::53; key dhcp; }
+        zone 8.b.d.0.1.0.0.2.ip6.arpa. { primary ns.example.org.; key "old"; }
+        zone 2.0.192.in-addr.arpa. { primary 192.0.2.1; }
+        subnet6 2001:db8::/64 { }
+        subnet6 2001:db8:1::/64 { ddns-updates off; }
+        group { ddns-hostname = host-decl-name; ddns-domainname "lab.example.org";
+            host my_pc { hardware ethernet 2:0:0:0:0:1; fixed-address6 2001:db8::5; } }"#;
+    let imported = convert(text, None).unwrap();
+    let v1::Network { names, zones, links, hosts, .. } = network(&imported);
+    let names = names.unwrap();
+    assert_eq!(
+        (names.update(), &*names.domain, names.ttl_max_secs),
+        (v1::NameUpdates::Always, "dyn.example.org", 300)
+    );
+    assert_eq!(
+        (zones.len(), &*zones[1].name, zones[1].servers.len(), &*zones[1].key),
+        (2, "example.org", 3, "dhcp")
+    );
+    assert_eq!((&links[0].names, links[1].names.as_ref().unwrap().update), (&None, 0));
+    assert_eq!((&*hosts[0].hostname, left_out(&imported)), ("my-pc.lab.example.org", vec!["key old"]));
+    let shown = imported.report.text(true) + &imported.text;
+    assert!(
+        shown.contains("no-check-with-dhcid") && shown.contains("# [leasequery]") && !shown.contains("c2Vj")
+    );
+    assert!(imported.keys.file().unwrap().contains("secret \"c2VjcmV0MQ==\";"));
+}
+
+#[test]
+fn output_is_linear_or_the_file_is_refused() {
+    let chain = |count| {
+        let branches = (0..count).map(|n| format!("elsif option dhcp6.client-id = \"{n}\" {{ }}\n"));
+        format!("subnet6 2001:db8::/64 {{ }} if known {{ }} {}", branches.collect::<String>())
+    };
+    let imported = convert(&chain(500), None).unwrap();
+    assert!(network(&imported).classes.len() > 500 && left_out(&imported).is_empty());
+    assert!(convert(&chain(10_000), None).is_err_and(|error| error.contains("more than 1024 classes")));
+    let options: String =
+        (300..500).map(|code| format!("option dhcp6.unknown-{code} \"{code:999}\";")).collect();
+    let inherited = format!("group {{ {options} {} }}", "host h { }".repeat(1000));
+    assert!(convert(&inherited, None).is_err_and(|error| error.contains("too large")));
 }

@@ -1,16 +1,24 @@
 //! Collects the verdicts on dhcpd's statements and explains those with no equivalent in a network file.
 
+use std::net::Ipv6Addr;
+
+use super::options::is_dhcpv4;
 use super::syntax::Statement;
+use crate::import::dns;
+use crate::import::draft::without_secret;
 use crate::import::report::{Entry, Verdict};
 
 /// Maximum number of characters of a statement shown in the report.
-const SHOWN_MAX: usize = 70;
+const SHOWN_MAX: usize = 100;
+const DHCPV4: &str = "applies only to DHCPv4";
+const DNS_KEYWORDS: &str =
+    "ddns-* update-* do-forward-updates do-reverse-updates client-updates zone key fqdn-reply";
 
-/// Keywords and the reason they are skipped. A trailing `*` matches any suffix.
-const SKIP_REASONS: &[(&str, &str)] = &[
+/// Keywords that do not affect clients, and why they are omitted. A trailing `*` matches any suffix.
+const UNNEEDED: &[(&str, &str)] = &[
     (
         "subnet pool range fixed-address filename next-server server-name server-identifier bootp dynamic-bootp*",
-        "DHCPv4 is not supported",
+        DHCPV4,
     ),
     (
         "max-lease-time min-lease-time authoritative not booting duplicates declines unknown-clients ping-* min-secs",
@@ -20,11 +28,6 @@ const SKIP_REASONS: &[(&str, &str)] = &[
         "one-lease-per-client always-* use-host-decl-names get-lease-hostnames abandon-lease-time adaptive-*",
         "has no effect on DHCPv6 in dhcpd either",
     ),
-    (
-        "ddns-* update-* do-forward-updates do-reverse-updates client-updates zone key fqdn-reply",
-        "to enable DNS updates, set `update` in [names] and add a [[zone]] for each zone",
-    ),
-    ("leasequery", "configure [leasequery] in each frontend's node file"),
     ("failover", "failover between the relationship's two frontends is built in"),
     ("omapi-*", "use `leasehold admin` instead"),
     ("log log-facility", "configure [log] in each node file; use `admin trace` to trace a client"),
@@ -40,6 +43,14 @@ const SKIP_REASONS: &[(&str, &str)] = &[
         "pid-file-name dhcpv6-pid-file-name local-port remote-port local-address* bind-local-address6 interface",
         "configure addresses, ports and interfaces in each frontend's node file",
     ),
+    ("dhcpv6-set-tee-times", "T1 and T2 are always sent"),
+    ("ddns-rev-domainname", DHCPV4),
+    ("update-optimization", "failed updates are retried; `admin names repeat` repeats all"),
+];
+
+/// Likewise for keywords that may affect clients.
+const SKIPPED: &[(&str, &str)] = &[
+    (DNS_KEYWORDS, "not supported here; DNS settings apply to a whole link that has a domain"),
     (
         "on execute set unset eval",
         "executable statements are not supported; to record lease changes, configure [history] on the store \
@@ -56,7 +67,6 @@ const SKIP_REASONS: &[(&str, &str)] = &[
         "addresses are allocated sequentially or by a keyed hash of the client's identity",
     ),
     ("release-on-roam", "when a client moves to another link, its old lease is left to expire"),
-    ("dhcpv6-set-tee-times", "T1 and T2 are always sent"),
     ("class", "only top-level classes are converted; move this class to the top level"),
     ("switch", "not supported; define a class for each case"),
     (
@@ -68,33 +78,64 @@ const SKIP_REASONS: &[(&str, &str)] = &[
 ];
 
 /// Appends the verdict on each statement of a block.
-pub(super) fn collect(block: &Statement, entries: &mut Vec<Entry>) {
+pub(super) fn collect(block: &Statement, updates_dns: bool, entries: &mut Vec<Entry>) {
     for statement in block.children() {
-        let verdict =
-            statement.verdict.take().unwrap_or_else(|| Verdict::Skipped(reason(statement).to_owned()));
-        let is_skipped = matches!(verdict, Verdict::Skipped(_));
-        // Keep the password out of the report.
-        let shown = if statement.is("ldap-password") { 1 } else { SHOWN_MAX };
-        let text = statement.tokens.iter().take(shown).map(ToString::to_string).collect::<Vec<_>>().join(" ");
+        let verdict = statement.verdict.take().unwrap_or_else(|| omission(statement, updates_dns));
+        let is_opaque = verdict.is_omitted() || statement.is("key");
+        let text =
+            statement.tokens.iter().take(SHOWN_MAX).map(ToString::to_string).collect::<Vec<_>>().join(" ")
+                + ";";
+        let text = without_secret(&text).trim_end_matches(';');
         let ellipsis = if text.chars().count() > SHOWN_MAX { "…" } else { "" };
         let parameter = text.chars().take(SHOWN_MAX).collect::<String>() + ellipsis;
-        entries.push(Entry {
-            location: format!("{}:{}", statement.file, statement.line),
-            parameter,
-            verdict,
-        });
-        if !is_skipped {
-            collect(statement, entries);
+        entries.push(Entry { location: statement.location(), parameter, verdict });
+        if !is_opaque {
+            collect(statement, updates_dns, entries);
         }
     }
 }
 
-fn reason(statement: &Statement) -> &'static str {
+fn omission(statement: &Statement, updates_dns: bool) -> Verdict {
     let words = statement.words();
     let is_switch = ["allow", "deny", "ignore"].iter().any(|word| statement.is(word));
     let key = words.get(usize::from(is_switch)).map_or("", String::as_str);
-    let matches_key =
-        |name: &str| name.strip_suffix('*').map_or(name == key, |prefix| key.starts_with(prefix));
-    let known = SKIP_REASONS.iter().find(|(names, _)| names.split(' ').any(matches_key));
-    known.map_or("unknown statement, or not supported in this scope", |(_, why)| why)
+    let has_key = |names: &str| {
+        names
+            .split(' ')
+            .any(|name| name.strip_suffix('*').map_or(name == key, |prefix| key.starts_with(prefix)))
+    };
+    let find =
+        |list: &[(&str, &'static str)]| list.iter().find(|(names, _)| has_key(names)).map(|(_, why)| *why);
+    match find(UNNEEDED) {
+        Some(reason) => unneeded(statement, reason),
+        None if key == "option" && words.get(1).is_some_and(|name| is_dhcpv4(name)) => {
+            unneeded(statement, DHCPV4)
+        }
+        None if !updates_dns && has_key(DNS_KEYWORDS) => unneeded(statement, dns::DISABLED),
+        None => Verdict::Skipped(
+            find(SKIPPED).unwrap_or("unknown statement, or not supported in this scope").to_owned(),
+        ),
+    }
+}
+
+/// A statement with DHCPv6 content is not harmless: it may be `range` for `range6`, or lack its semicolon.
+pub(super) fn unneeded(statement: &Statement, reason: &str) -> Verdict {
+    if has_dhcpv6(statement) {
+        Verdict::Skipped(format!(
+            "{reason}, but has DHCPv6 settings; check for a typing error or a missing `;`"
+        ))
+    } else {
+        Verdict::Unneeded(reason.to_owned())
+    }
+}
+
+fn has_dhcpv6(statement: &Statement) -> bool {
+    let is_dhcpv6 = |word: &String| {
+        word.contains("::")
+            || word.parse::<Ipv6Addr>().is_ok()
+            || word == "subnet6"
+            || word.starts_with("dhcp6.")
+    };
+    !["zone", "log", "local-address6"].iter().any(|keyword| statement.is(keyword))
+        && (statement.words().iter().any(is_dhcpv6) || statement.children().iter().any(has_dhcpv6))
 }
