@@ -1,22 +1,31 @@
-//! `leasehold export kea`: writes the leases and the server DUID in Kea's format.
+//! `leasehold export kea`: writes the leases, host reservations and server DUID in Kea's format.
 
-use std::collections::BTreeSet;
+mod reservations;
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
-use std::io::Write as _;
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
 use leasehold_admin::client::{StoreAccess, StoreArguments};
+use leasehold_admin::commands::hosts;
 use leasehold_common::bytes::hex;
 use leasehold_common::exit::{ExitKind, Failure};
 use leasehold_common::{output, runtime};
 use leasehold_proto::lease::{Lease, LeaseState};
+use leasehold_proto::network::names::{FLAG_N, FLAG_S};
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::types::IaKind;
 use leasehold_proto::v1;
 
 use crate::import::kea::database::{Dialect, has_binary_address};
 use crate::import::kea::subnet_ids::Subnets;
+use crate::import::values::colon_hex;
+use crate::import::write_new;
+use reservations::Reservations;
 
 /// The columns supported by the lease files and tables of Kea 2.2 and later.
 const COLUMNS: &str = "address,duid,valid_lifetime,expire,subnet_id,pref_lifetime,lease_type,iaid,prefix_len,fqdn_fwd,\
@@ -24,6 +33,7 @@ const COLUMNS: &str = "address,duid,valid_lifetime,expire,subnet_id,pref_lifetim
 /// Kea's triggers update a shared counter for each row, which is slow in a long transaction.
 const ROWS_PER_INSERT: usize = 1000;
 const EXAMPLES_MAX: usize = 10;
+const CONFIGURATION: &str = "kea-dhcp6-with-hosts.conf";
 
 /// Arguments of `leasehold export`.
 #[derive(Args, Debug)]
@@ -34,11 +44,12 @@ pub struct ExportCommand {
 
 #[derive(Subcommand, Debug)]
 enum Server {
-    /// Export the leases and server DUID in Kea's format.
+    /// Export the leases, host reservations and server DUID in Kea's format.
     ///
-    /// Writes kea-leases6.csv and kea-dhcp6-serverid, plus kea-leases6.sql if Kea uses a lease database.
+    /// Writes kea-leases6.csv, kea-dhcp6-serverid and kea-dhcp6-with-hosts.conf, plus kea-leases6.sql if Kea
+    /// uses a lease database.
     Kea {
-        /// Kea configuration file to read the subnet IDs from.
+        /// Kea configuration file to read the subnets and other settings from.
         file: PathBuf,
         /// Output directory; existing files are never overwritten.
         #[arg(long, value_name = "DIR")]
@@ -51,47 +62,61 @@ enum Server {
 /// A row of Kea's lease table.
 struct Row {
     lease: Lease,
+    name: Option<v1::NameState>,
     subnet: u32,
     valid_secs: u32,
     expire_unix: u64,
 }
 
-/// Runs `leasehold export`. Fails on store or file errors, or if some leases have no Kea subnet.
+/// Runs `leasehold export`. Fails on store or file errors, or if some leases or hosts cannot be exported.
 pub fn run(command: &ExportCommand) -> Result<(), Failure> {
     let Server::Kea { file, out, store } = &command.to;
     let subnets = Subnets::read(file).map_err(|why| Failure::new(ExitKind::Configuration, why))?;
-    let (network, leases) = runtime()?.block_on(fetch(&store.access()?.sticky()))?;
+    let (network, leases, hosts) = runtime()?.block_on(fetch(&store.access()?.sticky()))?;
     let now_unix = jiff::Timestamp::now().as_second().cast_unsigned();
     let (mut rows, mut unmatched, mut pools) = (Vec::new(), Vec::new(), BTreeSet::new());
+    let links: BTreeMap<&str, _> =
+        network.links.iter().map(|link| (&*link.name, subnets.ids_for_link(link))).collect();
+    let mut clients = BTreeMap::new();
     for info in leases {
         let Some(lease) = info.lease.as_ref().and_then(|lease| Lease::try_from(lease).ok()) else { continue };
         let Some((valid_secs, left_secs)) = lifetime(&lease, &info, &network) else { continue };
         // A prefix reserved in Kea's host database belongs to a subnet on the host's link.
-        let link_subnet = || {
-            let link = network.links.iter().find(|link| info.fixed && link.name == info.link_name)?;
-            link.prefixes
-                .iter()
-                .flat_map(leasehold_proto::convert::prefix)
-                .find_map(|on_link| subnets.id_for_address(on_link))
-        };
+        let link_subnet = || links.get(&*info.link_name).filter(|_| info.fixed)?.first().copied();
+        if !info.host.is_empty() && lease.state == LeaseState::Active {
+            clients.insert(info.host, lease.binding.duid.as_bytes().to_vec());
+        }
+        let name = info.lease.and_then(|lease| lease.name);
         let subnet = match lease.binding.kind {
             IaKind::Na => subnets.id_for_address(lease.prefix),
             IaKind::Pd => subnets.id_for_delegated(lease.prefix).or_else(link_subnet),
         };
         pools.insert(info.pool_name);
         match subnet {
-            Some(subnet) => rows.push(Row { lease, subnet, valid_secs, expire_unix: now_unix + left_secs }),
+            Some(subnet) => {
+                rows.push(Row { lease, name, subnet, valid_secs, expire_unix: now_unix + left_secs })
+            }
             None => unmatched.push(lease.prefix.to_string()),
         }
     }
-    let mut files = vec![("kea-leases6.csv", csv(&rows))];
+    let mut reservations = Reservations::new(&subnets, &links);
+    let omitted = hosts.iter().filter(|host| !reservations.add(host, clients.get(&host.name))).count();
+    let (configuration, warnings) = reservations.finish();
+    let mut files = vec![("kea-leases6.csv", csv(&rows)), (CONFIGURATION, configuration)];
     let busiest =
         network.relationships.iter().rev().max_by_key(|relationship| {
             relationship.pools.iter().filter(|pool| pools.contains(*pool)).count()
         });
     files.extend(busiest.map(|relationship| ("kea-dhcp6-serverid", colon_hex(&relationship.server_duid))));
     files.extend(subnets.database.map(|dialect| ("kea-leases6.sql", sql(&rows, dialect))));
-    write(out, &files)?;
+    // The configuration may contain passwords, so its copy is no more readable than the original.
+    write(out, &files, file.metadata().map_or(0o600, |original| original.permissions().mode() & 0o666))?;
+    for (warning, items) in warnings {
+        let more = Some(items.len().saturating_sub(EXAMPLES_MAX)).filter(|more| *more > 0);
+        let more = more.map(|more| format!(" and {more} more")).unwrap_or_default();
+        let examples: Vec<String> = items.into_iter().take(EXAMPLES_MAX).collect();
+        output::eprint(format_args!("warning: {}{more}: {warning}", examples.join(", ")));
+    }
     if let Some(advice) = busiest.and_then(|relationship| server_id_advice(&relationship.server_duid)) {
         output::eprint(format_args!("warning: {advice}"));
     }
@@ -102,9 +127,16 @@ pub fn run(command: &ExportCommand) -> Result<(), Failure> {
         );
     }
     let names: Vec<&str> = files.iter().map(|(name, _)| *name).collect();
-    output::print(format_args!("Wrote {} leases to {}: {}", rows.len(), out.display(), names.join(", ")))?;
+    output::print(format_args!(
+        "Wrote {} leases and {} hosts to {}: {}",
+        rows.len(),
+        hosts.len() - omitted,
+        out.display(),
+        names.join(", ")
+    ))?;
     if unmatched.is_empty() {
-        return Ok(());
+        let why = format!("{omitted} hosts were not exported; add them to {CONFIGURATION}");
+        return if omitted == 0 { Ok(()) } else { Err(Failure::new(ExitKind::Configuration, why)) };
     }
     let examples = unmatched[..unmatched.len().min(EXAMPLES_MAX)].join(", ");
     let why = format!(
@@ -116,7 +148,7 @@ pub fn run(command: &ExportCommand) -> Result<(), Failure> {
     Err(Failure::new(ExitKind::Configuration, why))
 }
 
-async fn fetch(access: &StoreAccess) -> Result<(v1::Network, Vec<v1::LeaseInfo>), Failure> {
+async fn fetch(access: &StoreAccess) -> Result<(v1::Network, Vec<v1::LeaseInfo>, Vec<v1::Host>), Failure> {
     let network =
         access.call(async |mut store| store.show_network(v1::ShowNetworkRequest::default()).await).await?;
     let frontends = access
@@ -130,7 +162,13 @@ async fn fetch(access: &StoreAccess) -> Result<(v1::Network, Vec<v1::LeaseInfo>)
         };
         output::eprint(format_args!("warning: {} {problem}", frontend.name));
     }
-    Ok((network, access.leases(&v1::ListLeasesRequest::default()).await?))
+    let mut all = Vec::new();
+    hosts::for_each(access, v1::ListHostsRequest::default(), |info| {
+        all.extend(info.host);
+        true
+    })
+    .await?;
+    Ok((network, access.leases(&v1::ListLeasesRequest::default()).await?, all))
 }
 
 /// Returns the valid lifetime and the remaining seconds, or `None` once expired. For a declined address, uses the
@@ -176,10 +214,6 @@ fn server_id_advice(duid: &[u8]) -> Option<String> {
     ))
 }
 
-fn colon_hex(bytes: &[u8]) -> String {
-    bytes.chunks(1).map(hex).collect::<Vec<_>>().join(":")
-}
-
 impl Row {
     fn is_declined(&self) -> bool {
         self.lease.state == LeaseState::Abandoned
@@ -187,6 +221,17 @@ impl Row {
 
     fn duid(&self) -> &[u8] {
         if self.is_declined() { &[0; 3] } else { self.lease.binding.duid.as_bytes() }
+    }
+
+    /// The columns `fqdn_fwd`, `fqdn_rev` and `hostname`, with which Kea removes the records when the lease ends.
+    fn name(&self) -> (bool, bool, String) {
+        let Some(name) = self.name.as_ref().filter(|name| !name.is_cleared() && !self.is_declined()) else {
+            return Default::default();
+        };
+        let [is_skipped, is_forward] = [FLAG_N, FLAG_S].map(|flag| name.flags & u32::from(flag) != 0);
+        // The remaining characters need no quoting in CSV or SQL.
+        let text = name.fqdn.replace(|c: char| !c.is_ascii_alphanumeric() && !"-_.".contains(c), "-");
+        (is_forward && !is_skipped, !is_skipped, if is_skipped { text } else { text + "." })
     }
 
     /// The columns from `subnet_id` to `prefix_len`.
@@ -207,13 +252,16 @@ fn csv(rows: &[Row]) -> String {
     rows.iter().fold(format!("{COLUMNS}\n"), |mut text, row| {
         let (address, duid, state) =
             (row.lease.prefix.ip(), colon_hex(row.duid()), u8::from(row.is_declined()));
+        let (forward, reverse, name) = row.name();
         // Writing into a String cannot fail.
         let _ = writeln!(
             text,
-            "{address},{duid},{},{},{},0,0,,,{state},,,",
+            "{address},{duid},{},{},{},{},{},{name},,{state},,,",
             row.valid_secs,
             row.expire_unix,
-            row.numbers()
+            row.numbers(),
+            u8::from(forward),
+            u8::from(reverse)
         );
         text
     })
@@ -240,10 +288,11 @@ fn sql(rows: &[Row], dialect: Dialect) -> String {
         // For an infinite lease, `expire` holds the time of assignment.
         let expire = if valid == u32::MAX { row.expire_unix - u64::from(valid) } else { row.expire_unix };
         let (mut numbers, iaid) = (row.numbers(), row.lease.binding.iaid.0);
+        let (forward, reverse, name) = row.name();
         if dialect == Dialect::MySql {
             let address = format!("IF(@binary,INET6_ATON('{address}'),'{address}')");
             return format!(
-                "({address},x'{duid}',{valid},FROM_UNIXTIME({expire}),{numbers},0,0,'',NULL,NULL,NULL,{state})"
+                "({address},x'{duid}',{valid},FROM_UNIXTIME({expire}),{numbers},{forward},{reverse},'{name}',NULL,NULL,NULL,{state})"
             );
         }
         if let Some((before, after)) =
@@ -253,7 +302,7 @@ fn sql(rows: &[Row], dialect: Dialect) -> String {
                 format!("{before},CASE WHEN :'signed' THEN {} ELSE {iaid} END,{after}", iaid.cast_signed());
         }
         format!(
-            "('{address}',decode('{duid}','hex'),{valid},to_timestamp({expire}),{numbers},false,false,'','',0,0,{state})"
+            "('{address}',decode('{duid}','hex'),{valid},to_timestamp({expire}),{numbers},{forward},{reverse},'{name}','',0,0,{state})"
         )
     };
     for chunk in rows.chunks(ROWS_PER_INSERT) {
@@ -266,7 +315,7 @@ fn sql(rows: &[Row], dialect: Dialect) -> String {
     text
 }
 
-fn write(dir: &Path, files: &[(&str, String)]) -> Result<(), Failure> {
+fn write(dir: &Path, files: &[(&str, String)], configuration_mode: u32) -> Result<(), Failure> {
     let write_error =
         |path: &Path, why: String| Failure::other(format!("cannot write {}: {why}", path.display()));
     if let Some(existing) = files.iter().map(|(name, _)| dir.join(name)).find(|path| path.exists()) {
@@ -277,9 +326,6 @@ fn write(dir: &Path, files: &[(&str, String)]) -> Result<(), Failure> {
     }
     std::fs::create_dir_all(dir).map_err(|error| write_error(dir, error.to_string()))?;
     files.iter().try_for_each(|(name, text)| {
-        let path = dir.join(name);
-        let written = std::fs::File::create_new(&path)
-            .and_then(|mut file| file.write_all(text.as_bytes()).and_then(|()| file.sync_all()));
-        written.map_err(|error| write_error(&path, error.to_string()))
+        write_new(&dir.join(name), text, if *name == CONFIGURATION { configuration_mode } else { 0o666 })
     })
 }

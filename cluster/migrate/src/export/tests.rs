@@ -1,0 +1,58 @@
+//! Tests that hosts become the equivalent reservations in Kea's configuration.
+
+use leasehold_config::NetworkConfig;
+use serde_json::{Value, json};
+
+use super::*;
+
+const KEA: &str = r#"{ "Dhcp6": { "reservation-mode": "disabled", "client-classes": [{ "name": "VoIP" }],
+    "host-reservation-identifiers": ["flex-id"], "comment": "\u00ff",
+    "hooks-libraries": [{ "parameters": { "identifier-expression": "relay6[0].option[18].hex" } }],
+    "subnet6": [{ "subnet": "2001:db8::/64", "reservations": [{ "duid": "00:03:00:01:99", "hostname": "removed" }] }] } }"#;
+const NETWORK: &str = r#"
+    link = [{ name = "lan", prefixes = ["2001:db8::/64"] }, { name = "new", prefixes = ["2001:db8:1::/64"] }]
+    class = [{ name = "voip" }]
+    relationship = [{ name = "r", primary = "a" }]
+    host = [
+        { name = "laptop", link_layer = ["02:00:00:00:00:01", "02:00:00:00:00:02"], addresses = ["2001:db8::5"] },
+        { name = "phone", duid = "00:03:00:01:07", classes = ["voip"], hostname = "phone.example.org" },
+        { name = "port", interface_id = "7", link = "lan", prefixes = ["2001:db8:7::/48"] },
+        { name = "line", subscriber_id = "8", addresses = ["2001:db8::8"] },
+        { name = "elsewhere", duid = "00:03:00:01:09", addresses = ["2001:db8:1::9"] },
+    ]"#;
+
+#[test]
+fn hosts_replace_the_old_reservations() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, KEA).unwrap();
+    let subnets = Subnets::read(file.path()).unwrap();
+    let network = NetworkConfig::from_text(Path::new("n.toml"), NETWORK).unwrap().to_wire();
+    let links = network.links.iter().map(|link| (&*link.name, subnets.ids_for_link(link))).collect();
+    let mut reservations = Reservations::new(&subnets, &links);
+    let added: Vec<bool> =
+        network.hosts.iter().map(|host| reservations.add(host, Some(&vec![0, 4, 8]))).collect();
+    let (text, warnings) = reservations.finish();
+    assert_eq!(added, [true, true, true, true, false]);
+    assert_eq!(warnings.values().flatten().collect::<Vec<_>>(), ["elsewhere", "line"]);
+    let server = &serde_json::from_str::<Value>(&text).unwrap()["Dhcp6"];
+    assert_eq!(
+        server["subnet6"][0]["reservations"],
+        json!([
+            { "duid": "00:04:08", "ip-addresses": ["2001:db8::8"] },
+            { "flex-id": "37", "prefixes": ["2001:db8:7::/48"] },
+            { "hw-address": "02:00:00:00:00:01", "ip-addresses": ["2001:db8::5"] },
+            { "hw-address": "02:00:00:00:00:02", "ip-addresses": ["2001:db8::5"] },
+        ])
+    );
+    assert_eq!(
+        server["reservations"],
+        json!([{ "duid": "00:03:00:01:07", "client-classes": ["VoIP"], "hostname": "phone.example.org." }])
+    );
+    let keys =
+        ["reservation-mode", "reservations-global", "ip-reservations-unique", "host-reservation-identifiers"];
+    assert_eq!(
+        json!(keys.map(|key| &server[key])),
+        json!([null, true, false, ["flex-id", "duid", "hw-address"]])
+    );
+    assert!(text.contains(r"\u00ff"));
+}
