@@ -16,6 +16,8 @@ use crate::netns::{Lab, Node, Side};
 
 /// The DUID of `perfdhcp`'s first client. Later clients increment it.
 const FIRST: u128 = 0x0001_0001_0000_0001_000c_0102_0304;
+/// The DUID of the first client of [`Clients::add_clients`].
+pub(super) const FIRST_ADDED: &str = "0001000100000001000c01820304";
 /// The relay's address on the servers' link.
 const RELAY: Ipv6Addr = Ipv6Addr::new(0x2001, 0xdb8, 1, 0, 0, 0, 0, 9);
 /// Maximum messages in flight.
@@ -80,7 +82,8 @@ fn message(kind: u8, number: usize, state: &ClientState) -> Vec<u8> {
     let head =
         [&[kind], &number.to_be_bytes()[5..], &duid, &server, &option(8, &[0, 0]), &option(6, &[0, 23])]
             .concat();
-    [head, ia(3, addresses.collect()), ia(25, prefixes.collect())].concat()
+    let name = if iaid == 1 { Vec::new() } else { option(39, b"\x01\x02pc") };
+    [head, name, ia(3, addresses.collect()), ia(25, prefixes.collect())].concat()
 }
 
 /// Sends a message for each client, up to four times, and returns the contents of the responses.

@@ -61,6 +61,7 @@ pub fn migrate<'lab>(lab: &'lab Lab, old: &OldServer<'_>) -> Result<(Deployment<
         "network.toml",
         "--hosts",
         "hosts.csv",
+        "--strict",
     ];
     leasehold(lab, &import)?;
     let network = Some(fs::read_to_string(lab.dir().join("network.toml"))?);
@@ -70,6 +71,18 @@ pub fn migrate<'lab>(lab: &'lab Lab, old: &OldServer<'_>) -> Result<(Deployment<
         cluster.stop_node(Node::Frontend(side))?;
     }
     print!("{}", leasehold(lab, &["admin", "hosts", "import", "hosts.csv", "-c", "leasehold/admin.toml"])?);
+    // This address is outside the pool, so after a rollback Kea renews it only if the host was exported.
+    cluster.admin(&[
+        "hosts",
+        "add",
+        "late",
+        "--duid",
+        clients::FIRST_ADDED,
+        "--address",
+        "2001:db8:1::8888",
+        "--hostname",
+        "late",
+    ])?;
     print!("{}", leasehold(lab, &["import", "leases", old.lease_file, "-c", "leasehold/admin.toml"])?);
     for side in [Side::A, Side::B] {
         cluster.run(Node::Frontend(side))?;
@@ -105,11 +118,17 @@ pub fn round_trip(lab: &Lab, database: Option<&database::Database<'_>>) -> Resul
         leasehold(lab, &["export", "kea", kea.file, "--out", "back", "-c", "leasehold/admin.toml"])?
     );
     // Kea would reassign a free address to a renewing client, hiding a missing lease.
-    let exported = fs::read_to_string(lab.dir().join("back/kea-leases6.csv"))?.lines().count() - 1;
+    let leases = fs::read_to_string(lab.dir().join("back/kea-leases6.csv"))?;
+    ensure!(
+        leases.contains("::8888,") && leases.contains(",0,0,pc,"),
+        "the fixed lease or the names are missing"
+    );
+    let exported = leases.lines().count() - 1;
     ensure!(exported >= 2 * (client_count() + 200), "only {exported} leases are exported");
     for name in ["kea-leases6.csv", "kea-dhcp6-serverid"] {
         fs::copy(lab.dir().join("back").join(name), lab.dir().join(name))?;
     }
+    fs::copy(lab.dir().join("back/kea-dhcp6-with-hosts.conf"), lab.dir().join(kea.file))?;
     if let Some(database) = database {
         let started = Instant::now();
         database.run(&fs::read_to_string(lab.dir().join("back/kea-leases6.sql"))?)?;

@@ -51,12 +51,12 @@ fn include(list: &mut Value, item: Value) {
 
 impl<'e> Reservations<'e> {
     pub(super) fn new(subnets: &'e Subnets, links: &'e BTreeMap<&'e str, BTreeSet<u32>>) -> Self {
-        let (server, mut old) = (&subnets.server, BTreeMap::new());
+        let (server, mut old) = (&subnets.server, BTreeMap::<_, &Value>::new());
         let scopes =
             list(server, "shared-networks").iter().chain([server]).flat_map(|scope| list(scope, "subnet6"));
         for (id, scope) in subnets.ids.iter().copied().zip(scopes).chain([(GLOBAL, server)]) {
             for reservation in list(scope, "reservations") {
-                let identifier = |key| Some((key, parse_binary(reservation[key].as_str()?)?));
+                let identifier = |key: &'static str| Some((key, parse_binary(reservation[key].as_str()?)?));
                 let identifier = ["duid", "hw-address", "flex-id"].into_iter().find_map(identifier);
                 old.extend(identifier.map(|identifier| ((id, identifier), reservation)));
             }
@@ -162,7 +162,9 @@ impl<'e> Reservations<'e> {
         let hooks = list(&self.subnets.server, "hooks-libraries").iter();
         hooks.filter_map(|hook| hook["parameters"]["identifier-expression"].as_str()).any(|expression| {
             let expression = expression.replace(' ', "");
-            let level = expression
+            let whole = expression.strip_prefix("substring(").and_then(|rest| rest.strip_suffix(",0,all)"));
+            let level = whole
+                .unwrap_or(&expression)
                 .strip_prefix("relay6[")
                 .and_then(|rest| rest.strip_suffix(&format!("].option[{code}].hex")));
             level.is_some_and(|level| level.parse::<i8>().is_ok())
@@ -207,7 +209,7 @@ impl<'e> Reservations<'e> {
     /// Returns the text of the configuration.
     pub(super) fn finish(mut self) -> (String, Warnings) {
         let mut server = self.subnets.server.as_object().cloned().unwrap_or_default();
-        if let Some(enabled) = server.get_mut(IDENTIFIER_LIST) {
+        if let Some(enabled) = server.get_mut(IDENTIFIER_LIST).filter(|list| list[0] != "auto") {
             self.by_subnet
                 .values()
                 .flat_map(BTreeMap::keys)
