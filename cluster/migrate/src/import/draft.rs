@@ -2,22 +2,16 @@
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
-use std::net::Ipv6Addr;
 
 use leasehold_common::output::sanitize;
 use leasehold_config::{host_cell, lifetime_text};
 use leasehold_proto::time::Lifetime;
-use leasehold_proto::types::Prefix;
 use leasehold_proto::v1;
 
 use super::report::{HasVerdict, Verdict};
-use super::values;
 
 /// Maximum name length, leaving room for a numeric suffix.
 const NAME_LEN_MAX: usize = 54;
-
-/// 100::, the start of an unrouted block.
-const UNROUTED: u128 = 0x100 << 112;
 
 /// A TOML table in the network file.
 #[derive(Debug, Default)]
@@ -60,27 +54,6 @@ impl Table {
         option.enterprise.into_iter().for_each(|number| table.set("enterprise", number));
         table.set("code", option.code);
         table.set("type", option.r#type.as_str());
-        table
-    }
-
-    /// A pool that assigns no leases, needed because only links with a pool are served.
-    pub(super) fn placeholder_pool(name: &str, link: &str, on_link: Prefix, link_index: usize) -> Self {
-        let mut table = Self::new("[[pool]]");
-        table.comments = vec![
-            "Placeholder pool that assigns no leases. A link is served only if it has a pool.".to_owned(),
-        ];
-        table.set("name", name);
-        table.set("link", link);
-        if values::is_link_local(on_link) {
-            table.set("prefixes", format!("{}/64", Ipv6Addr::from(UNROUTED | (link_index as u128) << 64)));
-            table.set("delegated_length", 64);
-        } else {
-            table.set(
-                "addresses",
-                format!("{}/128", Ipv6Addr::from(on_link.last_bits().min(on_link.bits() | 1))),
-            );
-        }
-        table.set("renew_only", true);
         table
     }
 
