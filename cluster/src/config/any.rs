@@ -129,7 +129,8 @@ fn lint(source: &Source, config: &AnyConfig) {
             check_secrets(&mut root, store);
         }
         if let AnyConfig::Frontend(frontend) = config {
-            check_reachable(&mut root, frontend);
+            // Reading a key consumes it, and other checks need the same tables.
+            check_reachable(&mut Table::root(&document, &problems), frontend);
             check_relays(&mut root, frontend);
         }
         for key in ["frontend", "admin"] {

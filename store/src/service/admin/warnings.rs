@@ -202,6 +202,12 @@ pub(super) fn unknown_links(replica: &Replica, links: &BTreeSet<&str>) -> Vec<St
         .filter(|(_, interface)| is_unknown(interface));
     let mut unknown: Vec<String> = unknown
         .map(|(frontend, InterfaceHealth { name, link, .. })| {
+            if link == "*" {
+                return format!(
+                    "{frontend}: interface {name} has no address on any link, so its clients are not served. \
+                     Add an address, or specify its `link` in the frontend's file"
+                );
+            }
             format!(
                 "{frontend}: interface {name} has `link = \"{link}\"`, but the network has no link of \
                  this name, so its clients are not served. Correct the frontend's file or the network \

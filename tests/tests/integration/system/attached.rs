@@ -110,7 +110,10 @@ fn pattern_serves_a_new_interface_on_the_link_of_its_address() -> Result<()> {
         let _cluster =
             Deployment::start_with(lab, Setup { network: Some(NETWORK.into()), extra, ..Setup::default() })?;
         lab.plug(Node::Frontend(Side::A), "v7", "far")?;
-        lab.configure(Node::Frontend(Side::A), "address add 2001:db8:2::a/64 dev v7 nodad")?;
+        lab.configure(
+            Node::Frontend(Side::A),
+            "address add fe80::a/64 dev v7; address add 2001:db8:2::a/64 dev v7",
+        )?;
         assert!(Client::new(lab, "far", 9)?.obtain()?.starts_with("2001:db8:2:"));
         Ok(())
     })
