@@ -179,6 +179,9 @@ impl Leases {
             let by_deadline = self.session.time().deadline(pool).map(|at| (at + mclt).saturating_since(now));
             let by_ack = (known.acked_until + mclt).saturating_since(now_at_most);
             left = left.min(by_ack.max(by_deadline.unwrap_or_default()));
+        } else if !self.session.is_connected() {
+            // The pool was removed, so its MCLT and autonomy are unknown.
+            left = left.min(known.acked_until.saturating_since(now_at_most));
         }
         let left = Lifetime::from_duration_floor(left);
         if left == Lifetime::ZERO {
