@@ -228,7 +228,9 @@ impl Row {
         let Some(name) = self.name.as_ref().filter(|name| !name.is_cleared() && !self.is_declined()) else {
             return Default::default();
         };
-        let [is_skipped, is_forward] = [FLAG_N, FLAG_S].map(|flag| name.flags & u32::from(flag) != 0);
+        let is_forward = name.flags & u32::from(FLAG_S) != 0;
+        // Delegated prefixes have no records.
+        let is_skipped = name.flags & u32::from(FLAG_N) != 0 || self.lease.binding.kind == IaKind::Pd;
         // The remaining characters need no quoting in CSV or SQL.
         let text = name.fqdn.replace(|c: char| !c.is_ascii_alphanumeric() && !"-_.".contains(c), "-");
         (is_forward && !is_skipped, !is_skipped, if is_skipped { text } else { text + "." })

@@ -90,9 +90,9 @@ pub(super) fn render(
         && tables.iter().any(|table| !table.options.is_empty())
     {
         tables.push(stateless_link(&tables));
-        report
-            .notes
-            .push("the configuration has no subnet; added link `lan`, which serves only options".to_owned());
+        report.notes.push(
+            "the configuration has no usable subnet; added link `lan`, which serves only options".to_owned(),
+        );
     }
     let is_for_csv =
         |table: &mut Table| settings.hosts.is_some() && table.is_host() && !table.is_commented_out;

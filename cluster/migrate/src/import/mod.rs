@@ -27,6 +27,7 @@ use leasehold_config::parser::BYTES_MAX;
 use leasehold_proto::types::{Duid, FrontendId};
 
 use finish::{Imported, Settings};
+use report::Report;
 
 /// Arguments of `leasehold import`.
 #[derive(Args, Debug)]
@@ -112,16 +113,27 @@ fn convert(
         hosts: arguments.hosts.clone(),
         ddns,
     };
-    let invalid = |reason: String| Failure::new(ExitKind::Configuration, reason);
-    let Imported { text, hosts, keys, report } = import(&settings).map_err(invalid)?;
+    let Imported { text, hosts, keys, mut report } = import(&settings).map_err(invalid)?;
+    let result = check(arguments, &text, &report)
+        .and_then(|()| write_files(arguments, &text, hosts.as_deref(), keys.file().as_deref(), &mut report));
+    // Printed last, so that the network file does not scroll it off a terminal.
     output::eprint(report.text(arguments.all));
+    result
+}
+
+fn invalid(reason: String) -> Failure {
+    Failure::new(ExitKind::Configuration, reason)
+}
+
+/// Decides whether the network file may be written.
+fn check(arguments: &Arguments, text: &str, report: &Report) -> Result<(), Failure> {
     if text.len() as u64 > BYTES_MAX {
         return Err(invalid(format!(
             "the network file would exceed {} MiB; try --hosts FILE",
             BYTES_MAX >> 20
         )));
     }
-    if let Err(errors) = NetworkConfig::from_text(&arguments.file, &text) {
+    if let Err(errors) = NetworkConfig::from_text(&arguments.file, text) {
         let reason = match errors.0.iter().find(|error| !error.is_warning) {
             Some(error) if error.field == "network" => format!("it {}; try --hosts FILE", error.message),
             Some(error) if error.field != "link" => format!("{}: {}", error.field, error.message),
@@ -137,7 +149,7 @@ fn convert(
             "parameters that affect clients were left out, so nothing was written; correct them or omit --strict".to_owned(),
         ));
     }
-    write_files(arguments, &text, hosts.as_deref(), keys.file().as_deref())
+    Ok(())
 }
 
 fn write_files(
@@ -145,6 +157,7 @@ fn write_files(
     network: &str,
     hosts: Option<&str>,
     keys: Option<&str>,
+    report: &mut Report,
 ) -> Result<(), Failure> {
     let key_file = arguments.keys.clone().or_else(|| Some(arguments.out.as_ref()?.with_extension("keys")));
     let files =
@@ -157,14 +170,12 @@ fn write_files(
         )));
     }
     files.try_for_each(|(path, text, mode)| write_new(path, text, mode))?;
-    match (keys, &key_file) {
-        (None, _) => {}
-        (_, None) => output::eprint("warning: the zones need TSIG keys; pass --keys FILE to convert them"),
-        (_, Some(path)) => output::eprint(format_args!(
-            "Wrote the TSIG keys to {}; copy it to each store node and set `keys` in [dns]",
-            path.display()
-        )),
-    }
+    report.notes.extend(keys.map(|_| match &key_file {
+        Some(path) => {
+            format!("copy the TSIG keys in {} to each store node, and set `keys` in [dns]", path.display())
+        }
+        None => "the zones need TSIG keys; pass --keys FILE to convert them".to_owned(),
+    }));
     if arguments.out.is_none() {
         output::print(network.trim_end())?;
     }

@@ -51,6 +51,9 @@ impl<'t> Part<'t> {
             }
             Some(key) if OPTIONAL.contains(&key) || !table.header.starts_with("[[") => Self::Key(key),
             Some(key) if CONDITIONS.contains(&key) && table.kind() == "class" => Self::Conditions,
+            Some(key @ "prefixes") if table.is_host() && !table.cell("addresses").is_empty() => {
+                Self::Key(key)
+            }
             _ => Self::Whole,
         })
     }

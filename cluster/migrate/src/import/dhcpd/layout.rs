@@ -73,7 +73,8 @@ impl Layout {
             let holes = layout.holes(range.span, place);
             let parts = values::without(range.span, range.length, &holes);
             let mut blocks = parts.iter().copied().flat_map(prefixes);
-            let is_affordable = budget.spend(statement, || holes.len() * ITEM_BYTES)
+            let is_affordable = budget
+                .spend(statement, || holes.len() * ITEM_BYTES + parts.len() * TABLE_BYTES)
                 && blocks
                     .all(|block| !layout.delegated.insert(block) || budget.spend(statement, || TABLE_BYTES));
             if !is_affordable {
@@ -83,7 +84,7 @@ impl Layout {
             } else if parts != [range.span] {
                 statement.mark_changed("prefixes that contain a subnet or its addresses are not delegated");
             }
-            layout.parts.insert(statement, parts.clone());
+            layout.parts.insert(statement, parts);
         }
         layout
     }

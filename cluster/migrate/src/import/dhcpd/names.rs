@@ -166,6 +166,9 @@ impl<'s> Updates<'s> {
         let (mut table, domain) = (Table::new(header), self.domain(naming));
         let is_on = naming.flag("ddns-updates") != Some(false);
         let [by_client, for_hosts] = ["client-updates", "update-static-leases"].map(|key| naming.flag(key));
+        let conflicts =
+            ["update-conflict-detection", "ddns-guard-id-must-match", "ddns-dual-stack-mixed-mode"]
+                .map(|key| self.global.flag(key));
         let Some((domain, statement)) = domain else { return table };
         table.set("domain", domain.as_str());
         let Some(style) = self.style.filter(|_| is_on) else { return table };
@@ -194,9 +197,7 @@ impl<'s> Updates<'s> {
                 None => ttl.mark_skipped("only a constant is supported; set `ttl_min` and `ttl_max`"),
             }
         }
-        match ["update-conflict-detection", "ddns-guard-id-must-match", "ddns-dual-stack-mixed-mode"]
-            .map(|key| self.global.flag(key))
-        {
+        match conflicts {
             [Some(false), ..] => table.set("conflict_resolution", "no-check-with-dhcid"),
             [_, Some(false), _] => table.set("conflict_resolution", "check-exists-with-dhcid"),
             [.., Some(true)] => {

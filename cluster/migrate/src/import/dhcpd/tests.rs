@@ -213,6 +213,14 @@ fn invalid_items_are_left_out_with_their_dependants() {
 }
 
 #[test]
+fn host_keeps_its_address_if_its_prefix_is_invalid() {
+    let text = "subnet6 2001:db8::/64 { }
+        host h { hardware ethernet 2:0:0:0:0:1; fixed-address6 2001:db8::1; fixed-prefix6 2001:db8::/64; }";
+    let imported = convert(text, None).unwrap();
+    assert_eq!((network(&imported).hosts[0].fixed.len(), left_out(&imported).len()), (1, 1));
+}
+
+#[test]
 fn server_without_subnets_serves_options() {
     let text = "option dhcp6.offset code 300 = signed integer 16; option dhcp6.offset -2;";
     let v1::Network { links, definitions, options, .. } = network(&convert(text, None).unwrap());
