@@ -95,11 +95,11 @@ fn option_bytes_and_class_order_match_kea() {
             "staff-and-known: member('staff') and member('known')",
         ]
     );
-    assert_eq!((wire.classes[2].preference, wire.classes[4].drop), (Some(255), true));
+    assert_eq!((wire.classes[1].preference, wire.classes[4].drop), (Some(255), true));
     assert_eq!(option(wire.options.as_ref(), 252), "687474703a2f2f70726f78792f612c62");
     assert_eq!(option(wire.links[0].options.as_ref(), 23), "20010db8000000000000000000000099");
-    assert_eq!(option(wire.classes[3].options.as_ref(), 23), "20010db800000000000000000000000c");
-    assert_eq!(option(wire.classes[2].options.as_ref(), 17), "0000118b00210006636d2e636667");
+    assert_eq!(option(wire.classes[2].options.as_ref(), 23), "20010db800000000000000000000000c");
+    assert_eq!(option(wire.classes[1].options.as_ref(), 17), "0000118b00210006636d2e636667");
     assert_eq!(
         option(wire.pools[2].options.as_ref(), 94),
         "00590018010018c00002004020010db800010000005d000400043000005a001020010db800000000000000000000000b"
@@ -182,7 +182,7 @@ fn input_is_escaped_and_corrupt_input_does_not_panic() {
     let network = network(&import(&format!("{{ \"Dhcp6\": {{ {odd}, {SUBNET} }} }}")));
     assert_eq!(
         network.classes.iter().map(|class| class.name.as_str()).collect::<Vec<_>>(),
-        ["unnamed", "unnamed-2"]
+        ["unnamed-2", "unnamed"]
     );
     assert!(network.to_wire().auto.is_none() && network.options.is_empty());
     for at in (0..CAMPUS.len() - 3).step_by(7) {
@@ -469,4 +469,17 @@ fn names_are_qualified_with_the_suffix_of_their_subnet() {
               "reservations": [{ "duid": "00030001", "hostname": "pc.lab" }] }]"#,
     );
     assert_eq!(column(&file, "host", "hostname"), ["my-pc.lab.example.org", "pc.lab", "roaming"]);
+}
+
+#[test]
+fn subnet_options_in_a_shared_network_reach_stateless_clients_and_yield_to_pools() {
+    let (file, _) = import_completely(
+        r#""shared-networks": [{ "name": "n", "subnet6": [
+            { "subnet": "3fff:1::/64", "option-data": [{ "code": 23, "data": "::1" }], "pools": [{ "pool": "3fff:1::/80" }],
+              "pd-pools": [{ "prefix": "3fff:9::", "prefix-len": 48, "delegated-len": 56,
+                             "option-data": [{ "code": 23, "data": "::9" }] }] },
+            { "subnet": "3fff:2::/64", "option-data": [{ "code": 23, "data": "::2" }] }] }]"#,
+    );
+    assert_eq!(column(&file, "link", "options.dns_servers"), ["[::1]"]);
+    assert_eq!(column(&file, "pool", "options.dns_servers"), ["[::9]", "[::1]"]);
 }

@@ -9,6 +9,7 @@ use super::layout::{self, Space};
 use super::lifetimes::Lifetimes;
 use super::names;
 use super::node::{Node, inherited};
+use super::options::Setting;
 use super::selection::LinkSelection;
 use super::subnet::{Selector, Subnet};
 use super::subnet_ids;
@@ -115,6 +116,23 @@ impl<'k> Conversion<'k> {
         }
     }
 
+    /// The first subnet's values of the options that every subnet sets in its innermost `scope_count` scopes. Pools
+    /// override them, so they reach only clients without a lease.
+    fn options_in_all(&self, subnets: &[Subnet<'k>], scope_count: usize) -> Vec<Setting<'k>> {
+        let all = subnets.iter().map(|subnet| {
+            self.definitions.options(&subnet.scopes, scope_count.min(subnet.local_scopes().len()))
+        });
+        let common = all.reduce(|mut common, others| {
+            common.retain_mut(|option| {
+                let other = others.iter().find(|other| other.key == option.key);
+                option.is_forced &= other.is_some_and(|other| other.is_forced);
+                other.is_some()
+            });
+            common
+        });
+        common.unwrap_or_default()
+    }
+
     fn link(
         &mut self,
         at: usize,
@@ -177,7 +195,10 @@ impl<'k> Conversion<'k> {
             );
         }
         table.set("classes", classes);
-        let options = self.definitions.options(&[common, &[self.server]].concat(), common.len());
+        let mut options = self.definitions.options(&[common, &[self.server]].concat(), common.len());
+        let defaults = self.options_in_all(subnets, pool_scope_count);
+        options.retain(|option| defaults.iter().all(|default| default.key != option.key));
+        options.extend(defaults);
         self.classes.record_scope(&format!("link('{name}')"), common, &options);
         self.definitions.write(options, common, &mut table);
         let table_index = self.tables.len();
@@ -222,7 +243,8 @@ fn report_combined(link: &str, subnets: &[Subnet<'_>], is_shared_network: bool) 
     if is_shared_network {
         subnets[0].scopes[1].mark_changed(
             "pools are tried in subnet ID order, whereas Kea starts with the subnet that it selected or last \
-             used; a client can get options, timers and a reservation from different subnets",
+             used; a client can get options, timers and a reservation from different subnets, whereas Kea uses \
+             a single subnet, not always that of the lease",
         );
     }
     for subnet in subnets {

@@ -14,6 +14,7 @@ use crate::import::values;
 
 const PREFERENCE: u16 = 7;
 const VENDOR_OPTS: u16 = 17;
+const INFO_REFRESH_TIME: u16 = 32;
 const NTP_SERVER: u16 = 56;
 /// Maximum number of entries in one list.
 const ENTRIES_MAX: usize = 1024;
@@ -197,6 +198,12 @@ impl<'k> Definitions<'k> {
             if entry.is_cancelled {
                 settings.push(Setting { node, key, data: None, is_forced });
                 continue;
+            }
+            if code == INFO_REFRESH_TIME && is_forced {
+                node.mark_key_changed(
+                    "always-send",
+                    "the option is sent only in response to an Information-request",
+                );
             }
             let budget = &mut (DATA_LEN_MAX + 1);
             let instances = match key {

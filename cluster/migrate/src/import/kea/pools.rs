@@ -27,6 +27,7 @@ impl<'k> Conversion<'k> {
         let cache_threshold = lifetimes.cache_threshold(&subnet.scopes);
         let quarantine =
             self.server.number("decline-probation-period").filter(|secs| *secs != DEFAULT_QUARANTINE_SECS);
+        let (mut with_options, mut others) = (Vec::new(), Vec::new());
         for range in ranges {
             let pool = range.node;
             let (list, source, key, allocator) = match range.delegated_length {
@@ -67,16 +68,19 @@ impl<'k> Conversion<'k> {
             self.classes.record_scope(&format!("pool('{name}')"), own, &options);
             self.definitions.write(options, own, &mut table);
             table.comments.extend(pool.take_comments());
-            self.tables.push(table);
+            if pool.list("option-data").is_empty() { others.push(table) } else { with_options.push(table) }
         }
         for scope in
             subnet.scopes[..inherited_len].iter().filter(|scope| !scope.list("option-data").is_empty())
         {
-            scope.mark_changed(
-                "the link has several subnets, so this subnet's options are sent only to its reserved hosts \
-                 and to clients with a lease from its pools",
-            );
+            scope.mark_changed("the link has several subnets, so this subnet's options are copied to its pools and reservations; \
+                 clients without a lease get the link's options");
+            if with_options.len() > 1 {
+                scope.mark_changed("the copy in one of a client's pools can override an option of another");
+            }
         }
+        // The first pool in the file wins, so a pool's own options must precede copies of the subnet's.
+        self.tables.extend(with_options.into_iter().chain(others));
     }
 }
 

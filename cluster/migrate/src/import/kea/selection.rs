@@ -82,7 +82,7 @@ impl<'k> LinkSelection<'k> {
         for (selector, node) in subnets.iter().flat_map(|subnet| &subnet.selectors) {
             let description = match *selector {
                 _ if self.selectors[selector] != at => {
-                    "a subnet with a lower ID has the same value and takes precedence".to_owned()
+                    "this value alone selects another subnet, which has a lower ID".to_owned()
                 }
                 Selector::Interface(_) => {
                     format!("set link = \"{}\" for this interface in each frontend's node file", table.name())
