@@ -16,7 +16,7 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 const STORE: &str = "insecure_loopback = true\n[store]\nname = \"store-1\"\ncluster = \"lab\"\n\
     data = \"store-1.data\"\nlisten = \"[::1]:7547\"\n[[store.node]]\nname = \"store-1\"\naddress = \"[::1]:7547\"\n";
 const FRONTEND: &str = "insecure_loopback = true\n[frontend]\nname = \"fe-a\"\ncluster = \"lab\"\n\
-    store = [\"[::1]:7547\"]\n[[interface]]\nname = \"eth0\"\nrelays = true\n";
+    store = [\"[::1]:7547\"]\nlock_file = \"fe-a.lock\"\n[[interface]]\nname = \"eth0\"\nrelays = true\n";
 const ADMIN: &str = "insecure_loopback = true\n[admin]\nstore = [\"[::1]:7547\"]\n";
 
 /// Starts both processes, applies the network and waits until the frontend owns a range of every pool. `link` is
@@ -27,7 +27,7 @@ const ADMIN: &str = "insecure_loopback = true\n[admin]\nstore = [\"[::1]:7547\"]
 /// On timeout. The error includes the store's last response.
 pub(super) fn start(lab: &Lab, dir: &Path, network: &str, link: Option<&str>) -> Result<Vec<Proc>> {
     let frontend = FRONTEND.to_owned() + &link.map(|link| format!("link = {link:?}\n")).unwrap_or_default();
-    let pool_count = network.matches("\n[[pool]]").count() - network.matches("renew_only").count();
+    let pool_count = network.matches("\n[[pool]]").count();
     let files = [("store", STORE), ("frontend", &frontend), ("admin", ADMIN), ("network", network)];
     for (name, text) in files {
         let path = dir.join(format!("{name}.toml"));
@@ -38,10 +38,11 @@ pub(super) fn start(lab: &Lab, dir: &Path, network: &str, link: Option<&str>) ->
         let args = [binary().into_os_string(), kind.into(), "-c".into(), file.into()];
         lab.spawn(Node::Frontend(Side::A), &args)
     };
-    let processes = vec![run("store")?, run("frontend")?];
+    let mut store = run("store")?;
+    store.wait_output("event=\"leading\"", TIMEOUT)?;
+    let processes = vec![store, run("frontend")?];
     let mut last = String::new();
     let network = dir.join("network.toml").display().to_string();
-    // The store refuses this until a leader is elected.
     let applied = wait_until("the network configuration to be applied", TIMEOUT, || {
         let applied = admin(lab, dir, &["network", "apply", &network]);
         Ok(applied.map_err(|error| last = format!("{error:#}")).ok())

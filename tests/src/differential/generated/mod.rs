@@ -12,6 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::ops::Range;
 use std::process::Command;
+use std::thread;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
@@ -26,7 +27,9 @@ use client::Client;
 use reported::Difference;
 
 /// How long to wait for a response. An exchange with an unreported difference is repeated with the next timeout.
-const TIMEOUTS_MS: [u64; 3] = [60, 500, 5000];
+const TIMEOUTS_MS: [u64; 3] = [150, 500, 5000];
+/// A configuration spends most of its time waiting for the store to bootstrap.
+const WORKERS: usize = 3;
 
 #[derive(Debug, Default)]
 pub struct Totals {
@@ -35,19 +38,40 @@ pub struct Totals {
     pub identical: usize,
     /// The number of differences that each statement of the report accounts for.
     pub reported: BTreeMap<&'static str, usize>,
+    pub unreported: Vec<String>,
 }
 
-/// Compares the servers for each seed, and returns the totals and the unreported differences. With a single seed,
-/// also prints the configurations and the report.
+/// Compares the servers for each seed. With a single seed, also prints the configurations and the report.
 ///
 /// # Errors
 ///
 /// If a server cannot be started.
-pub fn compare(our_lab: &Lab, kea_lab: &Lab, seeds: Range<u64>) -> Result<(Totals, Vec<String>)> {
+pub fn compare(seeds: &Range<u64>) -> Result<Totals> {
+    let is_verbose = seeds.clone().count() == 1;
+    thread::scope(|scope| {
+        let spawn =
+            |first| scope.spawn(move || compare_in_labs((first..seeds.end).step_by(WORKERS), is_verbose));
+        let mut sum = Totals::default();
+        for worker in Vec::from_iter(seeds.clone().take(WORKERS).map(spawn)) {
+            let totals = worker.join().ok().context("a worker panicked")??;
+            sum.configurations += totals.configurations;
+            sum.exchanges += totals.exchanges;
+            sum.identical += totals.identical;
+            sum.unreported.extend(totals.unreported);
+            for (statement, count) in totals.reported {
+                *sum.reported.entry(statement).or_default() += count;
+            }
+        }
+        Ok(sum)
+    })
+}
+
+fn compare_in_labs(seeds: impl Iterator<Item = u64>, is_verbose: bool) -> Result<Totals> {
+    let (our_lab, kea_lab) = (&Lab::build()?, &Lab::build()?);
     let sockets = [Sockets::open(our_lab)?, Sockets::open(kea_lab)?];
     let mut run = Run { sockets, transaction_id: 0, report: String::new(), totals: Totals::default() };
     let mut unreported = Vec::new();
-    for seed in seeds.clone() {
+    for seed in seeds {
         let site = site::generate(seed, &kea_lab.near_address(Side::A).to_string());
         let mut kea = kea::start(kea_lab, &site.text)?;
         let dir = tempfile::tempdir_in(our_lab.dir())?;
@@ -58,7 +82,7 @@ pub fn compare(our_lab: &Lab, kea_lab: &Lab, seeds: Range<u64>) -> Result<(Total
             .output()?;
         let network = String::from_utf8(import.stdout)?;
         run.report = String::from_utf8(import.stderr)?;
-        if seeds.end - seeds.start == 1 {
+        if is_verbose {
             println!("{}\n{network}\n{}", site.text, run.report);
         }
         kea.wait_output("DHCP6_STARTED", TIMEOUT).with_context(|| format!("seed {seed}"))?;
@@ -75,7 +99,7 @@ pub fn compare(our_lab: &Lab, kea_lab: &Lab, seeds: Range<u64>) -> Result<(Total
         }
         ensure!(kea.status()?.is_none(), "seed {seed}: Kea exited: {}", kea.output());
     }
-    Ok((run.totals, unreported))
+    Ok(Totals { unreported, ..run.totals })
 }
 
 struct Run {

@@ -22,6 +22,9 @@ type Explains = fn(&Difference<'_>) -> bool;
 /// Phrases of the report, and the differences that they explain. The narrowest come first.
 const STATEMENTS: &[(&str, Explains)] = &[
     ("sent in every Advertise", |d| d.aspect == "option 7"),
+    ("only in response to an Information-request", |d| {
+        d.aspect == "option 32" && d.message_kind != kind::INFORMATION_REQUEST
+    }),
     ("clients that do not identify the vendor", |d| d.is("option 17.") && d.kea.is_none()),
     ("vendor's own option request", |d| d.is("option 17.") && d.kea.is_none() && d.client.vendor.is_some()),
     ("add `force` there", |d| d.is("option") && d.ours.is_none() && !d.client.requests_options),
@@ -51,14 +54,16 @@ const STATEMENTS: &[(&str, Explains)] = &[
     ("inside pools are assigned too", |d| d.is("leases|pools") && !d.client.reservations.is_empty()),
     ("other clients get no response", |d| d.is("type") && d.ours.is_none()),
     ("pools are tried in subnet ID order", |d| d.is("pools")),
-    ("this subnet's options are sent only", |d| d.is("option") && d.subnets.is_empty()),
+    ("clients without a lease get the link's options", |d| d.is("option") && d.subnets.is_empty()),
     ("only for clients with a lease in this one", |d| d.is("option") && d.subnets.is_empty()),
     ("pools also apply to its Information-requests", |d| {
         d.is("option") && d.message_kind == kind::INFORMATION_REQUEST && d.client.is_reserved_in_pool
     }),
-    ("so they override pool options", |d| d.is("option")),
+    ("so they override pool options", |d| d.is_other_value()),
+    ("can override an option of another", |d| d.is_other_value() && d.subnets.len() > 1),
+    ("not always that of the lease", |d| d.message_kind == kind::REQUEST && !d.is("type|leases")),
     ("from different subnets", |d| d.is("option|timers|name") && d.mixes_subnets()),
-    ("one order for all subnets and pools", |d| d.is("option") && d.ours.is_some() && d.kea.is_some()),
+    ("one order for all subnets and pools", |d| d.is_other_value()),
     ("Kea applies these first", |d| d.is("option|lifetimes|timers")),
     ("Kea selects one subnet", |d| {
         d.mixes_subnets() || d.kea.is_none() || d.is("leases|pools") && d.client.is_on_link()
@@ -66,6 +71,7 @@ const STATEMENTS: &[(&str, Explains)] = &[
     ("even if Kea selects no subnet", |d| d.subnets.is_empty() || d.is("type|leases|pools")),
     ("Kea tries the Interface-Id first", |d| {
         d.client.link_address.as_ref().is_some_and(|address| !address.contains(":ee:"))
+            && !d.client.is_on_link()
     }),
     ("matches several reservations", |d| d.client.reservations.len() > 1),
     // These change which reservation, classes or subnet a client has.
@@ -97,6 +103,10 @@ impl Difference<'_> {
 
     fn is(&self, aspects: &str) -> bool {
         aspects.split('|').any(|aspect| self.aspect.starts_with(aspect))
+    }
+
+    fn is_other_value(&self) -> bool {
+        self.is("option") && self.ours.is_some() && self.kea.is_some()
     }
 
     fn has_unserved_ia(&self) -> bool {

@@ -366,6 +366,10 @@ impl Generator {
             }
         }
         self.options(&mut host);
+        // Kea rejects a reservation that has only an identifier.
+        if host.as_object().is_some_and(|keys| keys.len() == 1) {
+            host["hostname"] = format!("h{n}").into();
+        }
         host
     }
 

@@ -40,19 +40,11 @@ fn every_difference_to_kea_has_a_verdict() {
 /// `LEASEHOLD_KEA_SEEDS=100..400` runs other configurations. A range of one seed prints its files.
 #[test]
 #[ignore = "needs root"]
-fn imported_configurations_differ_from_kea_only_as_reported() {
-    let seeds = std::env::var("LEASEHOLD_KEA_SEEDS").unwrap_or("0..40".to_owned());
-    let result = in_lab("imported_configurations_differ_from_kea_only_as_reported", |lab| {
-        let (first, end) = seeds.split_once("..").context("LEASEHOLD_KEA_SEEDS: expected FIRST..END")?;
-        let (totals, unreported) = generated::compare(lab, &Lab::build()?, first.parse()?..end.parse()?)?;
-        println!("{totals:#?}");
-        assert!(
-            unreported.is_empty(),
-            "{} unreported differences:\n{}",
-            unreported.len(),
-            unreported.join("\n")
-        );
-        Ok(())
-    });
-    result.unwrap_or_else(|error| panic!("{error:?}"));
+fn imported_configurations_differ_from_kea_only_as_reported() -> anyhow::Result<()> {
+    let seeds = std::env::var("LEASEHOLD_KEA_SEEDS").unwrap_or("0..50".to_owned());
+    let (first, end) = seeds.split_once("..").context("LEASEHOLD_KEA_SEEDS: expected FIRST..END")?;
+    let totals = generated::compare(&(first.parse()?..end.parse()?))?;
+    println!("{totals:#?}");
+    ensure!(totals.unreported.is_empty(), "unreported differences:\n{}", totals.unreported.join("\n"));
+    Ok(())
 }
