@@ -21,6 +21,9 @@ const KINDS: [(&str, &str); 4] = [
     ("link", "a network file"),
 ];
 
+/// Maximum entries in an array of tables. Each takes several KiB to validate, and a valid network has fewer.
+const ENTRIES_MAX: usize = 500_000;
+
 /// A value and its position in the file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Located<T> {
@@ -341,6 +344,10 @@ impl<'d> Table<'d> {
             self.wrong_type(at, key, &expected, value.get_ref());
             return Vec::new();
         };
+        if array.len() > ENTRIES_MAX {
+            self.problem(at, key, format!("has {} entries; the limit is {ENTRIES_MAX}", array.len()));
+            return Vec::new();
+        }
         let mut out = Vec::new();
         for (i, item) in array.iter().enumerate() {
             let at = item.span().start;

@@ -7,10 +7,11 @@ fn errors(text: &str) -> String {
 }
 
 #[test]
-fn huge_documents_are_refused_before_they_are_parsed() {
+fn huge_documents_are_refused() {
     for (item, count) in [("1,", 5_000_001), ("{a.b=1},", 500_001)] {
         assert!(errors(&format!("\nx = [{}]", item.repeat(count))).starts_with("n:2: the file exceeds"));
     }
+    assert!(errors(&format!("host = [{}]", "{},".repeat(500_001))).contains("host: has 500001 entries"));
 }
 
 #[test]

@@ -117,3 +117,9 @@ fn many_bad_rows_are_counted_but_not_kept() {
     let set = read(&[("l", (HEADER.to_owned() + &"x\n".repeat(10_005)).as_bytes())]).unwrap();
     assert_eq!((set.errors.len(), set.error_count), (output::LISTED_MAX, 10_005));
 }
+
+#[test]
+fn huge_list_in_a_kea_configuration_is_refused() {
+    let text = format!("{{\"Dhcp6\": {{\"x\": [{}]}}}}", "1,".repeat(100_001));
+    assert!(read(&[("kea.conf", text.as_bytes())]).unwrap_err().contains(":1: the list or object exceeds"));
+}
