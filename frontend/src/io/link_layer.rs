@@ -9,6 +9,7 @@ use std::io::{self, Read};
 use std::net::{Ipv6Addr, SocketAddrV6};
 use std::time::Duration;
 
+use leasehold_frontend_core::codec::wire::msg;
 use leasehold_frontend_core::engine::Packet;
 use leasehold_frontend_core::engine::overload::is_too_old;
 use leasehold_proto::time::LocalTime;
@@ -18,7 +19,7 @@ const DISCARD_PORT: u16 = 9;
 /// Allows for one lost Neighbor Solicitation, which the kernel repeats after a second.
 const DELAY_MAX: Duration = Duration::from_millis(1200);
 const POLL_INTERVAL_MIN: Duration = Duration::from_millis(1);
-/// Maximum delayed messages, because source addresses can be spoofed. Further ones proceed without a MAC address.
+/// Maximum delayed messages, because source addresses can be spoofed.
 const DELAYED_MAX: usize = 1024;
 /// A probe occupies the send buffer until its neighbour responds.
 const PROBE_BUFFER_LEN: usize = 4 << 20;
@@ -38,6 +39,12 @@ enum Entry {
 impl Entry {
     fn address(self) -> Option<[u8; 6]> {
         if let Self::Complete(address) = self { address } else { None }
+    }
+
+    /// Whether a message that cannot wait any longer may proceed. An unrecognised host would lose its leases and name,
+    /// so it has to retransmit the messages that could change them.
+    fn suffices_for(self, message: &[u8]) -> bool {
+        matches!(self, Self::Complete(_)) || !matches!(message, [msg::REQUEST | msg::RENEW | msg::REBIND, ..])
     }
 }
 
@@ -79,7 +86,7 @@ impl LinkLayerResolver {
         Ok(Self { netlink, probes, discoveries: BTreeMap::new(), delayed: 0 })
     }
 
-    /// Adds the sender's MAC address if it is available. Returns `None` if the message was delayed instead.
+    /// Adds the sender's MAC address if it is available. Returns `None` if the message was delayed or dropped.
     pub(crate) fn resolve<'p>(&mut self, now: LocalTime, packet: Packet<'p>) -> Option<Packet<'p>> {
         let neighbour = (packet.interface_index, packet.source);
         let mut entry = lookup(&self.netlink, neighbour);
@@ -92,7 +99,8 @@ impl LinkLayerResolver {
         }
         let must_wait = entry == Entry::Incomplete || self.discoveries.contains_key(&neighbour);
         if !must_wait || self.delayed >= DELAYED_MAX {
-            return Some(Packet { link_layer: entry.address(), ..packet });
+            let may_proceed = !must_wait || entry.suffices_for(packet.bytes);
+            return may_proceed.then_some(Packet { link_layer: entry.address(), ..packet });
         }
         let discovery = self.discoveries.entry(neighbour).or_insert(Discovery {
             since: now,
@@ -121,6 +129,7 @@ impl LinkLayerResolver {
             self.delayed -= discovery.messages.len();
             // After a process stall, these messages are as outdated as those in the socket buffer.
             if !is_too_old(waited) {
+                discovery.messages.retain(|message| entry.suffices_for(&message.bytes));
                 discovery
                     .messages
                     .iter_mut()

@@ -11,7 +11,6 @@
 use std::sync::{Arc, mpsc as std_mpsc};
 use std::time::Duration;
 
-use leasehold_frontend_core::codec::wire::msg;
 use leasehold_frontend_core::engine::budget::{StoreReachability, SurvivalBudget};
 use leasehold_frontend_core::engine::leases::Notification;
 use leasehold_frontend_core::engine::{Counters, Engine, EngineStatus, Packet, ReplySink, ReplyTo};
@@ -386,9 +385,7 @@ impl PacketHandler for EngineHandler {
             link_layer: None,
         };
         if let Some(resolver) = &mut self.parts.link_layers
-            && packet.destination.is_multicast()
-            && packet.bytes.first() != Some(&msg::RELAY_FORWARD)
-            && self.parts.engine.needs_link_layer()
+            && self.parts.engine.needs_link_layer(&datagram)
         {
             let Some(resolved) = resolver.resolve(now, datagram) else { return };
             datagram = resolved;

@@ -34,7 +34,8 @@ pub use relays::{IgnoreReason, IgnoredRelay, RelayRefusal};
 pub use settings::{Limits, Settings};
 pub use status::{EngineStatus, UnservedInterface};
 
-use crate::codec::Discard;
+use crate::codec::wire::msg;
+use crate::codec::{Discard, decode, validate, validate_sender};
 use budget::{ReachabilityTracker, StoreReachability, SurvivalBudget};
 use exchange::{Exchange, Handler, LocalNetwork};
 use leasehold_proto::network::Network;
@@ -88,12 +89,19 @@ impl Engine {
         self.local.set_interfaces(interfaces);
     }
 
-    /// Whether a host, class or trace may depend on [`Packet::link_layer`]. If not, the shell can skip the lookup.
+    /// Whether a host, class or trace may depend on [`Packet::link_layer`]. If not, the shell skips the lookup, so
+    /// that invalid messages create no neighbour entries.
     #[must_use]
-    pub fn needs_link_layer(&self) -> bool {
-        self.leases.fixed().hosts().is_some_and(|hosts| !hosts.is_empty())
-            || self.local.has_link_layer_class
-            || self.trace.is_enabled()
+    pub fn needs_link_layer(&self, packet: &Packet<'_>) -> bool {
+        packet.destination.is_multicast()
+            && packet.bytes.first() != Some(&msg::RELAY_FORWARD)
+            && (self.leases.fixed().hosts().is_some_and(|hosts| !hosts.is_empty())
+                || self.local.has_link_layer_class
+                || self.trace.is_enabled())
+            && self.local.link_of(packet.interface_index).is_some()
+            && decode(packet.bytes).is_ok_and(|decoded| {
+                validate(&decoded.message).is_ok() && validate_sender(&decoded.message, packet.source).is_ok()
+            })
     }
 
     /// Answers, holds or discards a datagram, and counts the outcome.

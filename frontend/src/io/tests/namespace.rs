@@ -263,11 +263,13 @@ fn messages_wait_in_order_for_neighbour_discovery() {
         assert!(resolver.resolve(at(6), packet(7, &[3])).is_none());
         assert_eq!(ready(&mut resolver, 10), [(1, Some([2; 6])), (3, Some([2; 6]))]);
         assert_eq!(resolver.resolve(at(11), packet(7, &[4])).unwrap().link_layer, Some([2; 6]));
-        assert_eq!(ready(&mut resolver, 1500), [(2, None)]);
+        assert!(resolver.resolve(at(12), packet(8, &[5])).is_none());
+        assert_eq!(ready(&mut resolver, 1500), [(2, None)], "the Renew is dropped");
         assert!(
-            (0..2000).any(|_| resolver.resolve(at(2000), packet(8, &[5])).is_some()),
+            (0..2000).any(|_| resolver.resolve(at(2000), packet(8, &[1])).is_some()),
             "the queue is bounded"
         );
+        assert!(resolver.resolve(at(2000), packet(8, &[5])).is_none());
         assert_eq!(ready(&mut resolver, 60_000), [], "outdated after a stall");
         assert_eq!(resolver.next_deadline(), None);
     });

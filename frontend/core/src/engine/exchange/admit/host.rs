@@ -3,8 +3,8 @@
 //! If several relays supply a field, the one nearest the client wins. See RFC 9915 §11, RFC 6939 and RFC 4291
 //! appendix A.
 
-use crate::codec::{Discard, RelayChain, RelayLevel};
-use crate::engine::exchange::message::Sender;
+use crate::codec::{ClientMessage, Discard, RelayChain, RelayLevel};
+use crate::engine::exchange::message::{Sender, listed_prefixes};
 use crate::engine::leases::Leases;
 use leasehold_proto::host::Host;
 use leasehold_proto::network::Link;
@@ -52,6 +52,19 @@ pub(crate) fn find(
         .cloned())
 }
 
+/// The MAC address recorded in a fixed lease that the client holds and lists. It stands in for a failed lookup.
+pub(crate) fn recorded_mac(leases: &Leases, message: &ClientMessage<'_>) -> Option<[u8; 6]> {
+    leases.fixed().hosts().filter(|hosts| !hosts.is_empty())?;
+    message.ias.iter().find_map(|ia| {
+        listed_prefixes(ia)
+            .filter_map(|prefix| leases.fixed().holder(leases.records(), prefix))
+            .filter(|(holder, _)| {
+                Some(holder.duid.as_bytes()) == message.client_id && holder.iaid.0 == ia.iaid
+            })
+            .find_map(|(_, interface)| ClientInterface(interface).mac())
+    })
+}
+
 /// Identifies one of a client's interfaces: by the modified EUI-64 of its MAC address, or else by the last 64 bits of
 /// its link-local address, which are often the same.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -80,8 +93,13 @@ impl ClientInterface {
         Self(u64::from_be_bytes([a ^ 2, b, c, 0xff, 0xfe, d, e, f]))
     }
 
+    fn mac(self) -> Option<[u8; 6]> {
+        let [a, b, c, 0xff, 0xfe, d, e, f] = self.0.to_be_bytes() else { return None };
+        Some([a ^ 2, b, c, d, e, f])
+    }
+
     pub(crate) fn is_mac(self) -> bool {
-        matches!(self.0.to_be_bytes(), [_, _, _, 0xff, 0xfe, ..])
+        self.mac().is_some()
     }
 
     /// Falls back on the MAC address in the client's DUID.

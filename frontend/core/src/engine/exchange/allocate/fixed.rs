@@ -105,8 +105,10 @@ fn answer_host(
         return discard.map(|reason| omit(answer, reason));
     }
     if renews {
-        // The old leases are released only when the client shows that it has the new ones (R9).
+        // The old leases are released only when the client shows that it has the new ones (R9). If the host has
+        // several interfaces, another one may be using them under the same IAID.
         if !cx.was_held
+            && !host.key.has_several_link_layers()
             && answer.entries.iter().any(|entry| listed.contains(&entry.prefix))
             && !has_fresh_lease(cx, leases, ia)
         {

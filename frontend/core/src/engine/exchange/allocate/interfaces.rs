@@ -27,7 +27,14 @@ pub(super) fn is_on_another(
             && first() != Some(own.or_from_duid(cx.duid));
     };
     let other = ClientInterface(interface);
+    let is_listed =
+        |one| host.key.link_layers().any(|mac| ClientInterface::from_link_layer(mac) == Some(one));
+    // An interface that the reservation lists outranks one that was replaced, or that matched only through its DUID.
+    if is_listed(own) && other.is_mac() {
+        return own != other && is_listed(other);
+    }
     if holder.duid.as_bytes() == cx.duid {
+        // The same IA may return with a new random MAC address.
         if cx.message.ias_of(ia.kind).any(|ia| ia.iaid == holder.iaid.0) {
             return false;
         }
@@ -39,6 +46,10 @@ pub(super) fn is_on_another(
         // An opaque link-local address cannot be compared with a MAC address.
         if own.is_mac() == other.is_mac() {
             return own != other;
+        }
+        // An IA that a reboot replaced would not renew.
+        if cx.message.kind == MessageKind::Renew {
+            return true;
         }
     }
     host.key.has_several_link_layers()

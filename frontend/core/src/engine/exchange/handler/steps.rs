@@ -54,6 +54,10 @@ impl<'e> Handler<'e> {
             self.counters.record_received(&decoded);
         }
         let (message, relay) = (&decoded.message, decoded.relay.as_ref());
+        let packet = match (relay, packet.link_layer) {
+            (None, None) => &Packet { link_layer: host::recorded_mac(self.leases, message), ..*packet },
+            _ => packet,
+        };
         let sender = Sender { message, relay, packet };
         if relay.is_none() && !packet.destination.is_multicast() {
             return self.answer_unicast(sender);

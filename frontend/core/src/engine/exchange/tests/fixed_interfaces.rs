@@ -16,6 +16,7 @@ use leasehold_proto::v1;
 const FIXED: &str = "2001:db8:1::5";
 const WIRED: &[u8] = &[0, 1, 2, 0, 0, 0, 0, 0xa];
 const WIRELESS: &[u8] = &[0, 1, 2, 0, 0, 0, 0, 0xb];
+const WIRED_DUID: &[u8] = &[0, 3, 0, 1, 2, 0, 0, 0, 0, 0xa];
 const WIRED_EUI: &str = "fe80::ff:fe00:a";
 
 /// DUID, IAID, link-local address, and the MAC address that the relay reports.
@@ -29,6 +30,11 @@ fn gets_fixed(fx: &mut Fixture, (duid, iaid, peer, mac): Client) -> Option<bool>
     Some(fx.send_relayed(&packet)?.na().one() == prefix(FIXED))
 }
 
+fn direct(bytes: &[u8]) -> Packet<'_> {
+    let (source, destination) = (ip("fe80::1"), ip("ff02::1:2"));
+    Packet { bytes, source, source_port: 546, destination, interface_index: 1, link_layer: None }
+}
+
 fn by_mac(others: &[&[u8]]) -> v1::Host {
     let other_link_layers = others.iter().map(|mac| mac.to_vec()).collect();
     v1::Host { link_layer: WIRED.to_vec(), other_link_layers, ..host(&[], &[FIXED]) }
@@ -38,7 +44,12 @@ fn by_mac(others: &[&[u8]]) -> v1::Host {
 fn r10_a_fixed_lease_follows_reboots_but_stays_on_its_interface() {
     let (duid, mac, macs) = (host(DUID, &[FIXED]), by_mac(&[]), by_mac(&[WIRELESS]));
     let (opaque, firmware) = ((DUID, 1, "fe80::1", None), (DUID, 1, WIRED_EUI, None));
-    let cases: [(&v1::Host, Client, Client, bool); 10] = [
+    let (wired, wireless) = ((WIRED_DUID, 1, WIRED_EUI, None), (WIRED_DUID, 2, "fe80::ff:fe00:b", None));
+    let cases: [(&v1::Host, Client, Client, bool); 14] = [
+        (&duid, firmware, (DUID, 1, "fe80::2", Some(WIRELESS)), true),
+        (&macs, firmware, (DUID, 1, "fe80::2", Some(WIRELESS)), false),
+        (&mac, wireless, wired, true),
+        (&mac, wired, wireless, false),
         (&duid, opaque, (DUID, 2, "fe80::2", None), false),
         (&duid, opaque, (DUID, 2, "fe80::1", None), true),
         (&duid, opaque, (DUID, 1, "fe80::2", None), true),
@@ -118,17 +129,43 @@ fn r10_a_direct_clients_interface_is_its_mac_address() {
     for (mac, is_same) in [(WIRED, true), (WIRELESS, false)] {
         let (mut fx, request) = (Fixture::new(), Msg::request().na(1, &[]));
         reserve(&mut fx, &host(DUID, &[FIXED]), &Access::Open);
-        let packet = Packet {
-            bytes: request.as_ref(),
-            source: ip("fe80::1"),
-            source_port: 546,
-            destination: ip("ff02::1:2"),
-            interface_index: 1,
-            link_layer: mac[2..].try_into().ok(),
-        };
+        let packet = Packet { link_layer: mac[2..].try_into().ok(), ..direct(request.as_ref()) };
         fx.engine.begin_batch(fx.now);
         fx.engine.handle(fx.now, &packet, &mut Sink::default());
         fx.engine.disconnected(fx.now);
         assert_eq!(gets_fixed(&mut fx, (DUID, 2, WIRED_EUI, None)), Some(is_same));
     }
+}
+
+#[test]
+fn a_failed_mac_lookup_does_not_withdraw_a_fixed_lease() {
+    let mut fx = Fixture::new();
+    reserve(&mut fx, &by_mac(&[]), &Access::Open);
+    assert_eq!(gets_fixed(&mut fx, (DUID, 1, "fe80::1", Some(WIRED))), Some(true));
+    for _ in 0..2 {
+        assert_eq!(fx.send(Msg::renew().na(1, &[FIXED])).unwrap().na().one(), prefix(FIXED));
+    }
+    let stranger = Msg::bare(msg::REQUEST).client(OTHER_DUID).server(SERVER_DUID).na(1, &[FIXED]);
+    assert_ne!(fx.send(stranger).unwrap().na().one(), prefix(FIXED));
+}
+
+#[test]
+fn only_valid_messages_on_served_links_need_a_mac_lookup() {
+    let (mut fx, valid) = (Fixture::new(), Msg::solicit().na(1, &[]));
+    reserve(&mut fx, &by_mac(&[]), &Access::Open);
+    assert!(fx.engine.needs_link_layer(&direct(valid.as_ref())));
+    let unserved = Packet { interface_index: 99, ..direct(valid.as_ref()) };
+    for packet in [direct(b"junk"), direct(&[msg::SOLICIT, 0, 0, 1]), unserved] {
+        assert!(!fx.engine.needs_link_layer(&packet));
+    }
+}
+
+#[test]
+fn r10_a_renewal_reveals_a_second_interface_whose_mac_address_is_unknown() {
+    let (mut fx, other) = (Fixture::new(), "2001:db8:1::1006");
+    fx.lease(other, DUID, 2, LeaseState::Active);
+    reserve(&mut fx, &host(DUID, &[FIXED]), &Access::Open);
+    assert_eq!(gets_fixed(&mut fx, (DUID, 1, WIRED_EUI, None)), Some(true));
+    fx.engine.disconnected(fx.now);
+    assert_eq!(fx.send(Msg::renew().na(2, &[other])).unwrap().na().one(), prefix(other));
 }

@@ -148,7 +148,12 @@ fn claim(
     let duid = update.binding.duid.clone();
     let is_in_use =
         record.shared.lease.as_ref().is_some_and(|lease| cluster.time < fixed_lease_expiry(cluster, lease));
-    let is_others = record.shared.lease.as_ref().is_some_and(|lease| lease.binding != update.binding);
+    let may_share_binding = record.shared.host.as_ref().is_some_and(|key| key.has_several_link_layers());
+    let is_others = record
+        .shared
+        .lease
+        .as_ref()
+        .is_some_and(|lease| may_share_binding || lease.binding != update.binding);
     match record.is_port().then(|| record.shared.access.clone()) {
         Some(Access::Open) => record.allow(Access::Only(duid), cluster.applied),
         Some(Access::Paused(last)) if last == duid => record.allow(Access::Only(duid), cluster.applied),
