@@ -71,6 +71,7 @@ impl Network {
 
     fn needs_third_release(&self) -> bool {
         self.hosts.iter().any(|host| host.frontend_level() >= FrontendLevel::THIRD)
+            || self.wire.merge_vendor_options == Some(true)
             || self.has_unset_or_signed_options()
     }
 
@@ -142,11 +143,12 @@ impl Network {
     }
 
     /// The smallest prefix that covers the link's first prefix pool. Pools that delegate this length take precedence,
-    /// and among them those that accept new clients.
+    /// then those that accept new clients, then those without classes.
     fn delegated_block(&self, link: LinkId, length_bits: u8) -> Option<Prefix> {
         let pools = || self.pools_on(link).filter(|pool| pool.kind == IaKind::Pd);
-        let pool =
-            pools().min_by_key(|pool| (pool.geometry.length_bits() != length_bits, pool.renew_only))?;
+        let pool = pools().min_by_key(|pool| {
+            (pool.geometry.length_bits() != length_bits, pool.renew_only, !pool.classes.is_empty())
+        })?;
         let shards = || pools().filter(|shard| configured_name(&shard.name) == configured_name(&pool.name));
         let first = shards().map(|shard| shard.geometry.first_bits()).min()?;
         let last = shards().map(|shard| shard.geometry.last_bits()).max()?;

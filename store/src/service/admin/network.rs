@@ -3,10 +3,12 @@
 //! A configuration is validated before it is proposed. The machine rechecks whatever may have changed meanwhile.
 
 use leasehold_proto::frontend_level::FrontendLevel;
+use leasehold_proto::host::Host;
 use leasehold_proto::network::{Network, complete};
 use leasehold_proto::v1;
 use leasehold_proto_grpc::identity::Caller;
 use leasehold_store_core::machine::{Command, NetworkRefusal, Outcome};
+use std::sync::Arc;
 use tonic::Status;
 
 use super::{AdminService, errors, warnings};
@@ -20,6 +22,8 @@ const NOTE_LEN_MAX: usize = 1000;
 const REFUSAL_LEN: usize = 3000;
 /// Maximum characters per line of a refusal.
 const REFUSAL_LINE_LEN: usize = 400;
+/// Maximum renumbered hosts that are listed by name.
+const MOVES_MAX: usize = 20;
 
 /// Builds a status with one line per error, truncated to fit in the response headers.
 fn refusal(refused: NetworkRefusal) -> Status {
@@ -37,6 +41,15 @@ fn refusal(refused: NetworkRefusal) -> Status {
         text += &format!("\nand {more} more");
     }
     Status::invalid_argument(text)
+}
+
+fn describe_moves(moves: &[[Arc<Host>; 2]]) -> Vec<String> {
+    let list = |host: &Host| host.fixed.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
+    let lines = moves.iter().take(MOVES_MAX).map(|[before, after]| {
+        format!("host {}: will be renumbered from {} to {}", after.name, list(before), list(after))
+    });
+    let more = moves.len().saturating_sub(MOVES_MAX);
+    lines.chain((more > 0).then(|| format!("and {more} more hosts will be renumbered"))).collect()
 }
 
 impl AdminService {
@@ -99,6 +112,7 @@ impl AdminService {
         super::hosts::require_frontend_level(&replica, || {
             checked.as_ref().map_or(FrontendLevel::CURRENT, Network::frontend_level)
         })?;
+        let renumbered = describe_moves(&machine.renumbered_hosts(&network));
         let changes = machine.consequences(&network);
         let links = network.links.iter().map(|link| link.name.as_str()).collect();
         let mut warnings = warnings::unknown_links(&replica, &links);
@@ -106,8 +120,13 @@ impl AdminService {
             warnings.extend(warnings::unselectable_links(&replica, checked));
             warnings.extend(checked.host_warnings(machine.hosts_after("")));
         }
-        let response =
-            v1::ApplyNetworkAnswer { version: current + 1, changes, warnings, counts_changes: true };
+        let response = v1::ApplyNetworkAnswer {
+            version: current + 1,
+            changes,
+            warnings,
+            counts_changes: true,
+            renumbered,
+        };
         Ok((network, response))
     }
 

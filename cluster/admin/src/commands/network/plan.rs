@@ -125,6 +125,7 @@ impl Plan {
             warnings.push(OLD_LEADER_WARNING.to_owned());
             is_disruptive = true;
         }
+        is_disruptive |= !planned.renumbered.is_empty();
         warnings.extend(planned.warnings);
         let file_warnings = [file.warnings.clone(), unseen_frontends(access, file).await].concat();
         let based_on = active.map_or(0, |network| network.version);

@@ -17,6 +17,8 @@ pub struct AppliedView {
     pub(super) dry_run: bool,
     /// Existing pools whose clients are affected.
     pub(super) changes: Vec<PoolChangeView>,
+    /// The hosts whose suffixes resolve differently, a line each.
+    pub(super) renumbered: Vec<String>,
     /// One line per change. `None` for the first configuration.
     pub differences: Option<Vec<String>>,
     /// The relationships with leases that no running frontend would serve, a line each.
@@ -53,6 +55,7 @@ impl AppliedView {
             version: response.version,
             dry_run,
             changes,
+            renumbered: response.renumbered.clone(),
             differences: None,
             unserved: Vec::new(),
             left_out: Vec::new(),
@@ -104,7 +107,7 @@ pub(super) fn changes(view: &AppliedView) -> impl Iterator<Item = String> {
 
 /// Describes the effects on clients, one per line.
 pub fn effects(view: &AppliedView) -> impl Iterator<Item = String> {
-    pool_changes(view).chain(view.unserved.iter().cloned())
+    pool_changes(view).chain(view.renumbered.iter().chain(&view.unserved).cloned())
 }
 
 /// Formats a diff, truncated to `max` lines.

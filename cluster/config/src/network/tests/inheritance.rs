@@ -69,9 +69,10 @@ fn warns_where_merging_changes_vendor_options() {
 }
 
 #[test]
-fn unset_and_signed_types_need_upgraded_frontends() {
+fn merging_unset_and_signed_types_need_upgraded_frontends() {
     for (text, level) in [
         ("server.merge_vendor_options = false", FrontendLevel::FIRST),
+        ("server.merge_vendor_options = true", FrontendLevel::THIRD),
         ("option = [{ name = 'a', code = 250, type = 'u8, i8*' }]", FrontendLevel::THIRD),
         ("class = [{ name = 'c', options.unset = ['23'] }]", FrontendLevel::THIRD),
         ("host = [{ name = 'h', interface_id = 'a', options.unset = ['23'] }]", FrontendLevel::THIRD),

@@ -9,6 +9,7 @@ use crate::machine::rules::network::versions::{self, clear_ids};
 use crate::machine::rules::network::{cleanup, install, rebalance};
 use crate::machine::rules::sessions::former_partners;
 use crate::machine::tables::RowKey;
+use leasehold_proto::host::Host;
 use leasehold_proto::network::Network;
 use leasehold_proto::session::StoreEvent;
 use leasehold_proto::types::FrontendId;
@@ -143,6 +144,21 @@ impl Machine {
         }
         former_partners::settle_former_partners(&mut self.session_writer(), &mut budget, out);
         self.pools.more_to_settle = budget == 0;
+    }
+
+    /// The hosts, in the store or the file, whose suffixes resolve differently under a valid configuration. Each is
+    /// given before and after the change.
+    #[must_use]
+    pub fn renumbered_hosts(&self, written: &v1::Network) -> Vec<[Arc<Host>; 2]> {
+        let has_suffixes = self.hosts.with_suffixes().next().is_some()
+            || written.hosts.iter().any(|host| !host.suffixes.is_empty());
+        let preview = |old| {
+            let mut concrete =
+                rebalance::expand_network(&self.cluster, &self.sessions, &self.pools, written).ok()?;
+            clear_ids(&mut concrete);
+            Some(renumber::preview(&self.hosts, old, &Network::from_wire(&concrete).ok()?))
+        };
+        self.cluster.network.as_deref().filter(|_| has_suffixes).and_then(preview).unwrap_or_default()
     }
 
     /// Checks whether a configuration may be proposed, ignoring its version. It must have its defaults filled in,

@@ -436,6 +436,7 @@ impl Machine {
             &self.leases,
             &self.reservations,
             written,
+            &self.renumbered_hosts(written),
         )
     }
 

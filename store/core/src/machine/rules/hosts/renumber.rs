@@ -47,3 +47,15 @@ pub(crate) fn plan(
     }))?;
     Ok(renumbered)
 }
+
+/// The hosts that move although their suffixes are unchanged, before and after.
+pub(crate) fn preview(hosts: &HostTable, old: &Network, new: &Network) -> Vec<[Arc<Host>; 2]> {
+    let stored = plan(hosts, Some(old), new).unwrap_or_default();
+    let moved = stored.values().chain(&new.hosts).filter_map(|after| {
+        let before = hosts.named(&after.name).or_else(|| old.host_named(&after.name))?;
+        let suffixes = &after.settings().suffixes;
+        (!suffixes.is_empty() && *suffixes == before.settings().suffixes && before.fixed != after.fixed)
+            .then(|| [before, after].map(Arc::clone))
+    });
+    moved.collect()
+}

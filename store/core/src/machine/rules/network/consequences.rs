@@ -7,11 +7,13 @@
 
 use super::rebalance::expand_network;
 use crate::machine::tables::{Cluster, LeaseTable, PoolState, PoolTable, ReservationTable, SessionTable};
+use leasehold_proto::host::Host;
 use leasehold_proto::lease::LeaseState;
 use leasehold_proto::network::resolved_hosts;
 use leasehold_proto::types::{PoolId, Prefix};
 use leasehold_proto::{convert, v1};
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 /// The addresses of a pool in the new configuration, and its server's DUID if that is known already.
 struct NewPool<'w> {
@@ -33,12 +35,13 @@ pub(crate) fn preview(
     leases: &LeaseTable,
     reservations: &ReservationTable,
     written: &v1::Network,
+    renumbered: &[[Arc<Host>; 2]],
 ) -> Vec<v1::PoolChange> {
     let Ok(concrete) = expand_network(cluster, sessions, pools, written) else { return Vec::new() };
     let active = pools.values().filter(|state| state.retired.is_none());
     let offers = new_pools(cluster, &concrete);
     let (same_classes, reserved) =
-        (same_classes(cluster, &concrete), newly_reserved(leases, reservations, &concrete));
+        (same_classes(cluster, &concrete), newly_reserved(leases, reservations, &concrete, renumbered));
     let (open_before, open) =
         (open_pools(active.clone().map(|state| &state.wire)), open_pools(&concrete.pools));
     let all = active.map(|state| {
@@ -68,15 +71,19 @@ fn same_classes<'w>(cluster: &Cluster, new: &'w v1::Network) -> BTreeSet<&'w str
     same.map(|class| class.name.as_str()).collect()
 }
 
-/// For each pool, the number of active leases on addresses that the file's hosts newly reserve. A lease of a client
+/// For each pool, the number of active leases on addresses that hosts newly reserve. A lease of a client
 /// with the host's DUID does not count.
 fn newly_reserved(
     leases: &LeaseTable,
     reservations: &ReservationTable,
     new: &v1::Network,
+    renumbered: &[[Arc<Host>; 2]],
 ) -> BTreeMap<PoolId, u64> {
     let mut counts = BTreeMap::new();
-    for host in resolved_hosts(new).iter() {
+    let in_file = resolved_hosts(new);
+    let moved: Vec<v1::Host> = renumbered.iter().map(|[_, after]| after.as_ref().into()).collect();
+    let by_name: BTreeMap<_, _> = in_file.iter().chain(&moved).map(|host| (&host.name, host)).collect();
+    for host in by_name.values() {
         let fixed = host.fixed.iter().chain(&host.resolved).filter_map(|raw| convert::prefix(raw).ok());
         for prefix in fixed.filter(|prefix| reservations.shared(*prefix).is_none()) {
             let around = leases.covering(prefix.bits());
