@@ -11,7 +11,7 @@ use leasehold_store_core::machine::NameJob;
 use std::time::Duration;
 
 use super::keys::Keys;
-use super::updates::{Server, Update, Verdict, dhcid, execute};
+use super::updates::{Guard, Server, Update, Verdict, dhcid, execute, guard};
 use super::zone::Zone;
 
 #[test]
@@ -117,4 +117,13 @@ fn updates_return_to_the_first_server() {
         assert_eq!(zone.server(&servers, now).unwrap(), expected);
         zone.record_response("b", false, now);
     }
+}
+
+#[test]
+fn interim_guard_matches_the_one_that_dhcpd_wrote() {
+    let text = TXT::new(vec!["024bb7ff008fcf7c71ea30b83547bc2976".into()]);
+    let row = |iaid| NameRow { duid: vec![0, 3, 0, 1, 2, 0, 0, 0, 0, 7], iaid, ..NameRow::default() };
+    assert_eq!(guard(&text, &row(0x0102_0304)), Some(Guard::ThisClient));
+    assert_eq!(guard(&text, &row(1)), Some(Guard::OtherV6));
+    assert_eq!(guard(&TXT::new(vec!["v=spf1 -all".into()]), &row(1)), None);
 }

@@ -50,13 +50,13 @@ pub(super) fn dhcid(duid: &[u8], fqdn: &str) -> Vec<u8> {
 
 /// The owner that a TXT record identifies, if ISC dhcpd added it with `ddns-update-style interim`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Guard {
+pub(super) enum Guard {
     ThisClient,
     OtherV6,
     V4,
 }
 
-fn guard(text: &TXT, row: &NameRow) -> Option<Guard> {
+pub(super) fn guard(text: &TXT, row: &NameRow) -> Option<Guard> {
     let bytes = HEXLOWER.decode(text.to_string().as_bytes()).ok()?;
     let (kind, digest) = bytes.split_first().filter(|(_, digest)| digest.len() == 16)?;
     // dhcpd hashes the IAID in the byte order of its machine.

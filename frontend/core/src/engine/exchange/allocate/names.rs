@@ -157,7 +157,6 @@ pub(super) fn updates_enabled(cx: &Context<'_, '_>) -> bool {
 /// [`record_name`] updates the name afterwards.
 #[inline]
 pub(super) fn preserve_name(
-    _: &Context<'_, '_>,
     leases: &Leases,
     (ia, prefix): (IaRef<'_>, Prefix),
     extra: Option<LeaseExtra>,

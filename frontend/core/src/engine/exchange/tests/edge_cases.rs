@@ -319,8 +319,13 @@ fn sv_106_sec_09_client_and_relay_strings_are_never_printed_raw() {
         let mut outputs = vec![
             format!("{:?} {:?}", fx.engine.status(now), fx.engine.survival_budget(now)),
             format!("{:?} {:?}", fx.engine.notifications(), fx.engine.counters()),
-            format!("{:?}", fx.to_store),
         ];
+        // The store receives the letters and digits of the name.
+        let reported = format!("{:?}", fx.to_store);
+        let (before, rest) = reported.split_once("fqdn: \"").unwrap_or((&reported, "\""));
+        let after = rest.trim_start_matches(|c: char| c.is_ascii_alphanumeric() || "-.".contains(c));
+        assert!(after.starts_with('"'), "{text:?} got into {reported}");
+        outputs.push([before, after].concat());
         let duid = Duid::new(text).expect("valid length");
         outputs.push(format!("{duid} {duid:?}"));
         for output in &outputs {
