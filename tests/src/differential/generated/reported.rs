@@ -29,6 +29,10 @@ const STATEMENTS: &[(&str, Explains)] = &[
     ("vendor's own option request", |d| d.is("option 17.") && d.kea.is_none() && d.client.vendor.is_some()),
     ("add `force` there", |d| d.is("option") && d.ours.is_none() && !d.client.requests_options),
     ("of the preferred lifetime (about", |d| d.is("timers")),
+    ("T1 is limited to T2", |d| {
+        d.is("timers") && d.kea.as_ref().is_some_and(|timers| timers.starts_with("0/"))
+    }),
+    ("reserved prefixes outside it", |d| d.is("exclusion") && !d.client.reservations.is_empty()),
     ("T1 and T2 are always sent", |d| d.is("timers")),
     ("shortened if an IA cannot be served", |d| d.is("timers") && d.has_unserved_ia()),
     ("follow the class's lifetimes", |d| {
@@ -39,11 +43,7 @@ const STATEMENTS: &[(&str, Explains)] = &[
     ("a partial name stays partial", |d| {
         d.is("name") && d.ours.as_ref().map(|name| format!(r"{name}\x00")) == d.kea
     }),
-    ("also generated for a Solicit", |d| {
-        d.is("name")
-            && d.message_kind == kind::SOLICIT
-            && d.kea.as_ref().is_some_and(|name| name.ends_with(' '))
-    }),
+    ("never with an empty name", |d| d.is("name") && d.kea.as_ref().is_some_and(|name| name.ends_with(' '))),
     ("with a single label", |d| d.is("name") && d.client.name == Some("pc.")),
     ("removed from client names", |d| d.is("name") && d.client.name == Some("My_PC")),
     ("still appends the suffix", |d| d.is("name")),
@@ -73,11 +73,15 @@ const STATEMENTS: &[(&str, Explains)] = &[
         d.client.link_address.as_ref().is_some_and(|address| !address.contains(":ee:"))
             && !d.client.is_on_link()
     }),
+    ("this value alone selects another subnet", |d| {
+        d.client.is_on_link() && d.client.interface_id.as_ref().is_some_and(|id| id.starts_with("port"))
+    }),
     ("matches several reservations", |d| d.client.reservations.len() > 1),
     // These change which reservation, classes or subnet a client has.
     ("commented out in the network file", |d| !d.client.reservations.is_empty()),
     ("Kea assigns them afterwards", |_| true),
     ("only on the link that contains its address", |d| d.mixes_subnets()),
+    ("even if Kea selects another on the link", |_| true),
     ("have global reservations disabled", |_| true),
     ("even if the client is not in the subnet's classes", |_| true),
     ("looks up only after selecting a subnet", |_| true),

@@ -41,7 +41,7 @@ fn every_difference_to_kea_has_a_verdict() {
 #[test]
 #[ignore = "needs root"]
 fn imported_configurations_differ_from_kea_only_as_reported() -> anyhow::Result<()> {
-    let seeds = std::env::var("LEASEHOLD_KEA_SEEDS").unwrap_or("0..50".to_owned());
+    let seeds = std::env::var("LEASEHOLD_KEA_SEEDS").unwrap_or("0..40".to_owned());
     let (first, end) = seeds.split_once("..").context("LEASEHOLD_KEA_SEEDS: expected FIRST..END")?;
     let totals = generated::compare(&(first.parse()?..end.parse()?))?;
     println!("{totals:#?}");

@@ -95,6 +95,11 @@ impl<'k> Conversion<'k> {
             if !context.is_only_subnet {
                 global[at].mark_changed("the reservation applies only on the link that contains its address");
             }
+            if context.inherited_len > 0 {
+                global[at].mark_changed(
+                    "it uses the settings of that subnet, even if Kea selects another on the link",
+                );
+            }
         }
     }
 

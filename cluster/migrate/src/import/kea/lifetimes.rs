@@ -63,11 +63,14 @@ impl Lifetimes {
             fraction
         };
         let t2 = fraction("rebind-timer", "t2-percent", 0.8, 1.0);
-        Self {
-            preferred_secs,
-            valid_secs,
-            timer_fractions: [fraction("renew-timer", "t1-percent", 0.5, t2), t2],
+        let t1 = fraction("renew-timer", "t1-percent", 0.5, t2);
+        if t1 >= t2
+            && let Some(timer) =
+                scopes.iter().find_map(|scope| scope.get("rebind-timer").or(scope.get("renew-timer")))
+        {
+            timer.mark_changed("T1 is limited to T2, whereas Kea sends 0 if T1 is not below T2");
         }
+        Self { preferred_secs, valid_secs, timer_fractions: [t1, t2] }
     }
 
     /// The fraction of the valid lifetime during which a renewal does not extend the lease, if configured.

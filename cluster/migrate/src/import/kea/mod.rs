@@ -54,8 +54,8 @@ const PREFERRED_NOTE: &str =
     "without `preferred-lifetime`, 5/8 of the valid lifetime is used, whereas Kea 2.2 uses 3600 s";
 const LEASES_NOTE: &str = "unlike in Kea, a first lease can be limited to the pool's `mclt`, T1 and T2 are shortened if an IA cannot \
      be served, and a client's pools also apply to its Information-requests";
-const PROTOCOL_NOTE: &str = "unlike in Kea, Client FQDN is returned only on request, a partial name stays partial if no domain is set, and \
-     names are also generated for a Solicit; see \"Differences from Kea\" in the manual for the rest of the protocol";
+const PROTOCOL_NOTE: &str = "unlike in Kea, Client FQDN is returned only on request and never with an empty name, and a partial name stays \
+     partial if no domain is set; see \"Differences from Kea\" in the manual for the rest of the protocol";
 
 pub(super) fn import(settings: &Settings) -> Result<Imported, String> {
     let mut root = json::read(&settings.file)?;

@@ -97,7 +97,8 @@ fn write_delegation(pool: &Node, length: u32, table: &mut Table) -> Result<(), &
         table.set("exclude_subnet", number);
         pool.mark_key_changed(
             "excluded-prefix",
-            "only clients that request option 67 get prefixes from this pool",
+            "only clients that request option 67 get prefixes from this pool; unlike in Kea 2.2, the \
+             exclusion never applies to reserved prefixes outside it",
         );
     }
     Ok(())
