@@ -20,6 +20,7 @@ use leasehold_proto::network::names::{FLAG_N, FLAG_S};
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::types::IaKind;
 use leasehold_proto::v1;
+use serde_json::{Value, json};
 
 use crate::import::kea::database::{Dialect, has_binary_address};
 use crate::import::kea::subnet_ids::Subnets;
@@ -71,7 +72,7 @@ struct Row {
 /// Runs `leasehold export`. Fails on store or file errors, or if some leases or hosts cannot be exported.
 pub fn run(command: &ExportCommand) -> Result<(), Failure> {
     let Server::Kea { file, out, store } = &command.to;
-    let subnets = Subnets::read(file).map_err(|why| Failure::new(ExitKind::Configuration, why))?;
+    let mut subnets = Subnets::read(file).map_err(|why| Failure::new(ExitKind::Configuration, why))?;
     let (network, leases, hosts) = runtime()?.block_on(fetch(&store.access()?.sticky()))?;
     let now_unix = jiff::Timestamp::now().as_second().cast_unsigned();
     let (mut rows, mut unmatched, mut pools) = (Vec::new(), Vec::new(), BTreeSet::new());
@@ -99,14 +100,16 @@ pub fn run(command: &ExportCommand) -> Result<(), Failure> {
             None => unmatched.push(lease.prefix.to_string()),
         }
     }
-    let mut reservations = Reservations::new(&subnets, &links);
-    let omitted = hosts.iter().filter(|host| !reservations.add(host, clients.get(&host.name))).count();
-    let (configuration, warnings) = reservations.finish();
-    let mut files = vec![("kea-leases6.csv", csv(&rows)), (CONFIGURATION, configuration)];
     let busiest =
         network.relationships.iter().rev().max_by_key(|relationship| {
             relationship.pools.iter().filter(|pool| pools.contains(*pool)).count()
         });
+    let keeps_duid =
+        busiest.is_none_or(|relationship| set_server_id(&mut subnets.server, &relationship.server_duid));
+    let mut reservations = Reservations::new(&subnets, &links);
+    let omitted = hosts.iter().filter(|host| !reservations.add(host, clients.get(&host.name))).count();
+    let (configuration, warnings) = reservations.finish();
+    let mut files = vec![("kea-leases6.csv", csv(&rows)), (CONFIGURATION, configuration)];
     files.extend(busiest.map(|relationship| ("kea-dhcp6-serverid", colon_hex(&relationship.server_duid))));
     files.extend(subnets.database.map(|dialect| ("kea-leases6.sql", sql(&rows, dialect))));
     // The configuration may contain passwords, so its copy is no more readable than the original.
@@ -117,8 +120,10 @@ pub fn run(command: &ExportCommand) -> Result<(), Failure> {
         let examples: Vec<String> = items.into_iter().take(EXAMPLES_MAX).collect();
         output::eprint(format_args!("warning: {}{more}: {warning}", examples.join(", ")));
     }
-    if let Some(advice) = busiest.and_then(|relationship| server_id_advice(&relationship.server_duid)) {
-        output::eprint(format_args!("warning: {advice}"));
+    if !keeps_duid {
+        output::eprint(
+            "warning: Kea does not support this server DUID type; clients will reach Kea when they rebind",
+        );
     }
     if network.relationships.len() != 1 {
         output::eprint(
@@ -194,24 +199,23 @@ fn lifetime(lease: &Lease, info: &v1::LeaseInfo, network: &v1::Network) -> Optio
     Some((u32::try_from(valid).unwrap_or(u32::MAX).min(u32::MAX - 1), left)).filter(|_| left > 0)
 }
 
-/// Returns advice on Kea's `server-id` setting. Kea replaces a stored DUID whose type differs from the configured one
-/// (LLT by default).
-fn server_id_advice(duid: &[u8]) -> Option<String> {
-    let (kind, key, number, rest) = match *duid {
-        [0, 1, ..] => return None,
-        [0, 2, a, b, c, d, ref rest @ ..] => ("EN", "enterprise-id", u32::from_be_bytes([a, b, c, d]), rest),
-        [0, 3, a, b, ref rest @ ..] => ("LL", "htype", u16::from_be_bytes([a, b]).into(), rest),
-        _ => {
-            return Some(
-                "Kea does not support this server DUID type; clients will reach Kea when they rebind"
-                    .to_owned(),
-            );
+/// Returns whether Kea supports the DUID. The DUID file is not enough, because Kea replaces a stored DUID that differs
+/// from `server-id`, whose default type is LLT.
+fn set_server_id(server: &mut Value, duid: &[u8]) -> bool {
+    let (mut id, rest) = match *duid {
+        [0, 1, a, b, c, d, e, f, ref rest @ ..] => {
+            let (htype, time) = (u16::from_be_bytes([a, b]), u32::from_be_bytes([c, d, e, f]));
+            (json!({ "type": "LLT", "htype": htype, "time": time }), rest)
         }
+        [0, 2, a, b, c, d, ref rest @ ..] => {
+            (json!({ "type": "EN", "enterprise-id": u32::from_be_bytes([a, b, c, d]) }), rest)
+        }
+        [0, 3, a, b, ref rest @ ..] => (json!({ "type": "LL", "htype": u16::from_be_bytes([a, b]) }), rest),
+        _ => return false,
     };
-    Some(format!(
-        r#"Kea keeps this DUID only if its configuration contains "server-id": {{ "type": "{kind}", "{key}": {number}, "identifier": "{}" }}"#,
-        hex(rest)
-    ))
+    id["identifier"] = hex(rest).into();
+    id["persist"] = (server["server-id"]["persist"] != false).into();
+    server.as_object_mut().map(|server| server.insert("server-id".to_owned(), id)).is_some()
 }
 
 impl Row {

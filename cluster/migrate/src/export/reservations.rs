@@ -14,6 +14,7 @@ use crate::import::values::{colon_hex, parse_binary};
 /// Kea's subnet ID for global reservations.
 const GLOBAL: u32 = 0;
 const VENDOR_OPTS: u32 = 17;
+const CABLELABS: u32 = 4491;
 const IDENTIFIER_LIST: &str = "host-reservation-identifiers";
 
 /// A reservation's identifying key and its value.
@@ -83,11 +84,16 @@ impl<'e> Reservations<'e> {
 
     /// Returns whether the host could be exported. `client` is the DUID that has its fixed lease.
     pub(super) fn add(&mut self, host: &v1::Host, client: Option<&Vec<u8>>) -> bool {
-        let Some(placed) = self.place(host) else {
+        let Some(mut placed) = self.place(host) else {
             self.warn(host, "not exported, because Kea has no subnet for the link or address");
             return false;
         };
         let identifiers = self.identifiers(host, client);
+        // In a shared network, Kea prefers the subnet that has the reservation, so copies could move the client.
+        let was_in = |id: &u32| identifiers.iter().any(|one| self.old.contains_key(&(*id, one.clone())));
+        if placed.keys().any(was_in) {
+            placed.retain(|id, fixed| !fixed.is_empty() || was_in(id));
+        }
         self.shares_addresses |= identifiers.len() > 1;
         if host.iaid.is_some() {
             self.warn(host, "Kea ignores the IAID, so any IA of the client can get the reserved lease");
@@ -283,12 +289,13 @@ fn option_data(option: &v1::DhcpOption) -> Vec<Value> {
         return vec![entry("dhcp6", option.code, &option.data, option.forced)];
     };
     let space = format!("vendor-{}", u32::from_be_bytes(*vendor));
-    let mut entries = vec![entry("dhcp6", VENDOR_OPTS, vendor, option.forced)];
+    // Only cable modems request individual sub-options. Kea 2.2 ignores their request if option 17 itself is set.
+    let sends_all = option.forced || *vendor != CABLELABS.to_be_bytes();
+    let mut entries = Vec::from_iter(sends_all.then(|| entry("dhcp6", VENDOR_OPTS, vendor, option.forced)));
     while let [a, b, c, d, ref tail @ ..] = *rest
         && let Some((data, after)) = tail.split_at_checked(u16::from_be_bytes([c, d]).into())
     {
-        // Only cable modems can request individual sub-options.
-        entries.push(entry(&space, u16::from_be_bytes([a, b]).into(), data, true));
+        entries.push(entry(&space, u16::from_be_bytes([a, b]).into(), data, sends_all));
         rest = after;
     }
     entries

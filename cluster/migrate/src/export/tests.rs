@@ -1,7 +1,6 @@
 //! Tests that hosts become the equivalent reservations in Kea's configuration.
 
 use leasehold_config::NetworkConfig;
-use serde_json::{Value, json};
 
 use super::*;
 
@@ -21,17 +20,50 @@ const NETWORK: &str = r#"
         { name = "elsewhere", duid = "00:03:00:01:09", addresses = ["2001:db8:1::9"] },
     ]"#;
 
-#[test]
-fn hosts_replace_the_old_reservations() {
+/// Returns whether each host was added, the configuration and the warnings.
+fn export(kea: &str, network: &str) -> (Vec<bool>, String, reservations::Warnings) {
     let file = tempfile::NamedTempFile::new().unwrap();
-    std::fs::write(&file, KEA).unwrap();
+    std::fs::write(&file, kea).unwrap();
     let subnets = Subnets::read(file.path()).unwrap();
-    let network = NetworkConfig::from_text(Path::new("n.toml"), NETWORK).unwrap().to_wire();
+    let network = NetworkConfig::from_text(Path::new("n.toml"), network).unwrap().to_wire();
     let links = network.links.iter().map(|link| (&*link.name, subnets.ids_for_link(link))).collect();
     let mut reservations = Reservations::new(&subnets, &links);
     let added: Vec<bool> =
         network.hosts.iter().map(|host| reservations.add(host, Some(&vec![0, 4, 8]))).collect();
     let (text, warnings) = reservations.finish();
+    (added, text, warnings)
+}
+
+#[test]
+fn a_cable_modem_keeps_its_subnet_and_inherited_sub_options() {
+    let kea = r#"{ "Dhcp6": { "shared-networks": [{ "subnet6": [{ "subnet": "2001:db8::/64" },
+        { "subnet": "2001:db8:1::/64", "reservations": [{ "duid": "00:03:00:01:07" }] }] }] } }"#;
+    let network = r#"link = [{ name = "cmts", prefixes = ["2001:db8::/64", "2001:db8:1::/64"] }]
+        relationship = [{ name = "r", primary = "a" }]
+        host = [{ name = "m", duid = "00:03:00:01:07", link = "cmts", options.vendor_options.4491.33 = "a" }]"#;
+    let root: Value = serde_json::from_str(&export(kea, network).1).unwrap();
+    let subnets = &root["Dhcp6"]["shared-networks"][0]["subnet6"];
+    assert!(subnets[0]["reservations"].is_null());
+    assert_eq!(
+        subnets[1]["reservations"][0]["option-data"],
+        json!([{ "space": "vendor-4491", "code": 33, "csv-format": false, "data": "61", "always-send": false }])
+    );
+}
+
+#[test]
+fn the_server_duid_replaces_the_configured_one() {
+    let mut server = json!({ "server-id": { "type": "EN", "enterprise-id": 9, "persist": false } });
+    assert!(set_server_id(&mut server, &[0, 1, 0, 1, 0, 0, 1, 0, 0xab]));
+    assert!(!set_server_id(&mut server, &[0, 4, 1]));
+    assert_eq!(
+        server["server-id"],
+        json!({ "type": "LLT", "htype": 1, "time": 256, "identifier": "ab", "persist": false })
+    );
+}
+
+#[test]
+fn hosts_replace_the_old_reservations() {
+    let (added, text, warnings) = export(KEA, NETWORK);
     assert_eq!(added, [true, true, true, true, false]);
     assert_eq!(warnings.values().flatten().collect::<Vec<_>>(), ["elsewhere", "line"]);
     let server = &serde_json::from_str::<Value>(&text).unwrap()["Dhcp6"];
