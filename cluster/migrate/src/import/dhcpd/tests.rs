@@ -191,12 +191,27 @@ fn mistyped_ranges_affect_clients_but_dhcpv4_settings_do_not() {
         "range6 2001:db9::1 2001:db9::9",
         "range 2001:db8::1 2001:db8::9",
         "authoritative range6 2001:db8::/112",
+        "option dhcp-renewal-time 60 allow leasequery",
+        "log-facility local7 default-lease-time 600",
     ] {
         let text =
             format!("option routers 192.0.2.1; ddns-update-style none; subnet6 2001:db8::/64 {{ {range}; }}");
         let imported = convert(&text, None).unwrap();
         assert_eq!((network(&imported).pools.len(), left_out(&imported)), (0, vec![range]));
     }
+}
+
+#[test]
+fn prefix_only_hosts_are_placed_on_the_only_link_with_pools() {
+    let mut text =
+        "subnet6 2001:db8::/64 { } subnet6 2001:db8:1::/64 { range6 2001:db8:1::/112; }".to_owned();
+    text.extend((1..9).map(|n| {
+        format!("host h{n} {{ hardware ethernet 2:0:0:0:0:{n}; fixed-prefix6 2001:db8:f{n}::/48; }}")
+    }));
+    let imported = convert(&text, None).unwrap();
+    assert_eq!(network(&imported).hosts.iter().filter(|host| host.link == "2001-db8-1-64").count(), 8);
+    text += "subnet6 2001:db8:2::/64 { range6 2001:db8:2::/112; }";
+    assert_eq!(left_out(&convert(&text, None).unwrap()).len(), 8);
 }
 
 #[test]

@@ -80,7 +80,13 @@ const SKIPPED: &[(&str, &str)] = &[
 /// Appends the verdict on each statement of a block.
 pub(super) fn collect(block: &Statement, updates_dns: bool, entries: &mut Vec<Entry>) {
     for statement in block.children() {
-        let verdict = statement.verdict.take().unwrap_or_else(|| omission(statement, updates_dns));
+        let mut verdict = statement.verdict.take().unwrap_or_else(|| omission(statement, updates_dns));
+        // These statements accept any words, so they would hide the next one.
+        let is_lenient = matches!(verdict, Verdict::Unneeded(_))
+            || ["option", "primary", "secondary"].iter().any(|keyword| statement.is(keyword));
+        if is_lenient && let Some(keyword) = next_keyword(statement) {
+            verdict = Verdict::Skipped(format!("missing `;` before `{keyword}`"));
+        }
         let is_opaque = verdict.is_omitted() || statement.is("key");
         let text =
             statement.tokens.iter().take(SHOWN_MAX).map(ToString::to_string).collect::<Vec<_>>().join(" ")
@@ -127,6 +133,15 @@ pub(super) fn unneeded(statement: &Statement, reason: &str) -> Verdict {
     } else {
         Verdict::Unneeded(reason.to_owned())
     }
+}
+
+/// A word that normally starts a statement, in the middle of this one.
+fn next_keyword(statement: &Statement) -> Option<String> {
+    let keywords = "default-lease-time preferred-lifetime option include allow deny ignore hardware key server-duid \
+                    ddns-update-style ddns-updates ddns-domainname ddns-hostname update-conflict-detection";
+    let before_expression = statement.words().into_iter().take_while(|word| word != "=" && word != "(");
+    let mut arguments = before_expression.skip(1).filter(|_| statement.block.is_none());
+    arguments.find(|word| keywords.split(' ').any(|keyword| keyword == word))
 }
 
 fn has_dhcpv6(statement: &Statement) -> bool {
