@@ -16,11 +16,11 @@ use super::{confusables, duplicates};
 /// 400,000 minimal hosts, stays below these limits.
 const TOKENS_MAX: usize = 10_000_000;
 const TABLES_MAX: usize = 1_000_000;
-/// In larger files only the first syntax error is reported, because the parser would keep them all in memory.
-const RECOVERY_TOKENS_MAX: usize = 1_000_000;
+/// In larger files only the first syntax error is reported, because the parser may store one for every byte.
+const RECOVERY_BYTES_MAX: usize = 2 << 20;
 
 /// Counts tokens without storing them. Fails with the offset at which a limit is exceeded.
-fn count_tokens(text: &str) -> Result<usize, (usize, String)> {
+fn check_size(text: &str) -> Result<(), (usize, String)> {
     let (mut tokens, mut tables, mut previous) = (0, 0, TokenKind::Newline);
     for token in toml_parser::Source::new(text).lex() {
         tokens += 1;
@@ -39,14 +39,14 @@ fn count_tokens(text: &str) -> Result<usize, (usize, String)> {
         }
         previous = token.kind();
     }
-    Ok(tokens)
+    Ok(())
 }
 
 /// Parses the source and records syntax errors.
 pub fn parse<'s>(problems: &Problems<'s>) -> Option<Spanned<DeTable<'s>>> {
     let source = problems.source;
-    let tokens = count_tokens(&source.text).map_err(|(at, message)| problems.add(at, "", message)).ok()?;
-    let (table, errors) = if tokens <= RECOVERY_TOKENS_MAX {
+    check_size(&source.text).map_err(|(at, message)| problems.add(at, "", message)).ok()?;
+    let (table, errors) = if source.text.len() <= RECOVERY_BYTES_MAX {
         let (table, errors) = DeTable::parse_recoverable(&source.text);
         (errors.is_empty().then_some(table), errors)
     } else {

@@ -21,6 +21,11 @@ fn errors_after_the_first_hundred_are_counted() {
 }
 
 #[test]
+fn only_the_first_syntax_error_of_a_large_file_is_kept() {
+    assert_eq!(errors(&format!("$ = 1\n% = 1\n#{}", " ".repeat(2 << 20))).lines().count(), 1);
+}
+
+#[test]
 fn quoted_keys_and_values_are_shortened_and_escaped() {
     let long = r"a\n\u001b[2J".repeat(9999);
     let errors = errors(&format!("[server]\nrelays = [\"{long}\"]\n\"{long}\" = 1"));
