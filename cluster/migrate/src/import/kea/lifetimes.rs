@@ -2,6 +2,7 @@
 
 use super::node::{Node, Scopes, inherited};
 use crate::import::draft::{self, Table, lifetime};
+use crate::import::report::HasVerdict;
 
 const DEFAULT_VALID_SECS: u32 = 7200;
 
