@@ -29,9 +29,14 @@ pub(super) fn is_on_another(
     let other = ClientInterface(interface);
     let is_listed =
         |one| host.key.link_layers().any(|mac| ClientInterface::from_link_layer(mac) == Some(one));
-    // An interface that the reservation lists outranks one that was replaced, or that matched only through its DUID.
     if is_listed(own) && other.is_mac() {
-        return own != other && is_listed(other);
+        if is_listed(other) {
+            return own != other;
+        }
+        // The holder does not match the reservation, even through its DUID, so its hardware was replaced.
+        if !is_listed(ClientInterface::UNKNOWN.or_from_duid(holder.duid.as_bytes())) {
+            return false;
+        }
     }
     if holder.duid.as_bytes() == cx.duid {
         // The same IA may return with a new random MAC address.

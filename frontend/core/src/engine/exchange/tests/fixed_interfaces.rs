@@ -48,7 +48,7 @@ fn r10_a_fixed_lease_follows_reboots_but_stays_on_its_interface() {
     let cases: [(&v1::Host, Client, Client, bool); 14] = [
         (&duid, firmware, (DUID, 1, "fe80::2", Some(WIRELESS)), true),
         (&macs, firmware, (DUID, 1, "fe80::2", Some(WIRELESS)), false),
-        (&mac, wireless, wired, true),
+        (&mac, wireless, wired, false),
         (&mac, wired, wireless, false),
         (&duid, opaque, (DUID, 2, "fe80::2", None), false),
         (&duid, opaque, (DUID, 2, "fe80::1", None), true),
