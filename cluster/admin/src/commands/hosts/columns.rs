@@ -35,7 +35,8 @@ pub(super) const COLUMNS: [(&str, &str); 15] = [
 ];
 
 /// Columns that determine how the rest of a row is read.
-const QUALIFIERS: [(&str, &str); 4] = [
+const QUALIFIERS: [(&str, &str); 5] = [
+    ("kind", "type"),
     ("disabled", "disabled disable"),
     ("enabled", "enabled configurefordhcp"),
     ("status", "status ipstate state"),
@@ -57,7 +58,7 @@ pub(super) enum Tool {
 
 /// Sets of titles that identify a tool.
 const SIGNATURES: [(Tool, &[&str]); 4] = [
-    (Tool::Infoblox, &["headeripv6fixedaddress", "headeripv6hostaddress"]),
+    (Tool::Infoblox, &["headeripv6fixedaddress", "headeripv6hostaddress", "status type usage"]),
     (Tool::Windows, &["clientduid iaid ipaddress", "clientduid addressstate", "uniqueid iaid"]),
     (
         Tool::PhpIpam,
@@ -231,16 +232,22 @@ impl Header {
         ))
     }
 
-    /// Returns a warning for each titled column that is ignored.
-    pub(super) fn ignored(&self) -> impl Iterator<Item = String> {
-        let ignored = self
-            .titles
-            .iter()
-            .zip(&self.keys)
-            .filter(|(title, key)| key.is_none() && !title.trim().is_empty());
-        ignored.map(|(title, _)| {
-            let missing = COLUMNS.iter().map(|(key, _)| *key).filter(|key| !self.keys.contains(&Some(key)));
-            format!("ignoring column `{}`{}", title.trim(), did_you_mean(&normalize(title), missing))
-        })
+    /// A warning for each ignored column that may be misspelt, and one for all the others.
+    pub(super) fn ignored(&self) -> Vec<String> {
+        let missing = COLUMNS.iter().map(|(key, _)| *key).filter(|key| !self.keys.contains(&Some(key)));
+        let missing: Vec<&str> = missing.collect();
+        let (mut warnings, mut others) = (Vec::new(), Vec::new());
+        let columns = self.titles.iter().map(|title| title.trim()).zip(&self.keys);
+        for (title, _) in columns.filter(|(title, key)| key.is_none() && !title.is_empty()) {
+            match did_you_mean(&normalize(title), missing.iter().copied()).as_str() {
+                "" => others.push(title),
+                hint => warnings.push(format!("ignoring column `{title}`{hint}")),
+            }
+        }
+        if !others.is_empty() {
+            let noun = if others.len() == 1 { "column" } else { "columns" };
+            warnings.push(format!("ignoring {noun} `{}`", others.join("`, `")));
+        }
+        warnings
     }
 }

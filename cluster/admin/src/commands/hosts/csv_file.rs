@@ -176,13 +176,16 @@ impl<'t> HostReader<'t> {
         let (host, line, warnings) = (&mut row.host, row.line.unwrap_or(0), &mut self.rows.warnings);
         warnings.line = line;
         if let Some(name) = names::derived(host) {
-            warnings.about_row(
-                "derived",
-                format_args!(
-                    "missing or invalid name, using `{name}`; names may contain only lowercase letters, \
+            let given = if host.name.is_empty() { &host.hostname } else { &host.name };
+            if !given.eq_ignore_ascii_case(&name) {
+                warnings.about_row(
+                    "derived",
+                    format_args!(
+                        "missing or invalid name, using `{name}`; names may contain only lowercase letters, \
                      digits, `-` and `.`"
-                ),
-            );
+                    ),
+                );
+            }
             host.name = name;
         }
         if let Some(corrected) = correct_hostname(&host.hostname).filter(|name| *name != host.hostname) {

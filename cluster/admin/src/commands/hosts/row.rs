@@ -134,9 +134,13 @@ impl RowReader<'_> {
         if RETIRED.iter().any(|state| cells.is("status", state)) {
             return Err(Omission::Skipped("has the status disabled, deprecated, retired or SLAAC"));
         }
+        if cells.is("kind", "lease") {
+            return Err(Omission::Skipped("is a dynamic lease"));
+        }
         match header.tool {
             Some(Tool::Infoblox) => self.adapt_infoblox(&mut cells)?,
             Some(Tool::NetBox) => adapt_netbox(&mut cells),
+            Some(Tool::Windows) => self.adapt_windows(&mut cells),
             _ => {}
         }
         self.adapt_addresses(&mut cells, header);
@@ -201,6 +205,16 @@ impl RowReader<'_> {
             cells.set("link", link.name.clone());
         }
         Ok(())
+    }
+
+    /// `Name` is either the client's DNS name or free text.
+    fn adapt_windows(&mut self, cells: &mut Cells<'_>) {
+        let name = cells.get("name").filter(|name| name.contains('.') && !name.contains(' '));
+        if let Some(name) = name.filter(|_| cells.get("hostname").is_none()).map(str::to_owned) {
+            self.warnings
+                .about_row("fqdn", format_args!("guessing that `{name}` is also the host's DNS name"));
+            cells.set("hostname", name);
+        }
     }
 
     /// Separates the host's addresses and prefixes from information about its subnet.

@@ -291,6 +291,16 @@ fn infoblox_rows_use_the_header_of_their_type() {
 }
 
 #[test]
+fn dynamic_leases_do_not_become_reservations() {
+    let (hosts, _) = imported(
+        "IP Address,Name,DUID,Status,Type,Usage
+        fd00:a::1,a,000901,Used,IPv6 Fixed Address,DHCP
+        fd00:a::2,b,000902,Used,Lease,DHCP",
+    );
+    assert_eq!(hosts, ["a 00:09:01 fd00:a::1"]);
+}
+
+#[test]
 fn netbox_addresses_are_merged_per_client_and_link() {
     let (hosts, _) = imported(
         "IP Address,VRF,Status,Parent,DNS Name,cf_duid
@@ -315,10 +325,10 @@ fn windows_prefix_is_the_scope_and_each_iaid_is_a_host() {
     let (hosts, _) = imported(
         "#TYPE Microsoft.Management.Infrastructure.CimInstance
         IPAddress,Prefix,AddressState,ClientDuid,Iaid,Name,PSComputerName
-        fd00:a::1,fd00:a::,ActiveReservation,00-09-01,7,pc,dhcp1
+        fd00:a::1,fd00:a::,ActiveReservation,00-09-01,7,PC.example,dhcp1
         fd00:a::2,fd00:a::,InactiveReservation,00-09-01,8,,dhcp1",
     );
-    assert_eq!(hosts, ["pc 00:09:01 fd00:a::1 7", "host-000901-8 00:09:01 fd00:a::2 8"]);
+    assert_eq!(hosts, ["pc.example 00:09:01 fd00:a::1 PC.example 7", "host-000901-8 00:09:01 fd00:a::2 8"]);
 }
 
 #[test]

@@ -89,9 +89,7 @@ pub(super) fn run(arguments: &Arguments) -> Result<(), Failure> {
     let set =
         read_leases(&arguments.file, true).map_err(|reason| Failure::new(ExitKind::Configuration, reason))?;
     if set.leases.is_empty() && set.error_count == 0 {
-        output::eprint(
-            "warning: no leases found; if you copied Kea's lease file, also copy its .1 and .2 files",
-        );
+        output::eprint("warning: no leases found; check that you copied all of the old server's lease files");
     }
     let summary = runtime()?.block_on(send(arguments, &access, &set))?;
     output::print(arguments.output.render(&summary, Summary::text)?)?;
@@ -216,11 +214,20 @@ impl Summary {
 
 /// Reads a Kea configuration, Kea lease file or dhcpd lease file, detecting the format from the first lines.
 fn read_leases(file: &Path, prints_errors: bool) -> Result<LeaseSet, String> {
-    let text = kea::leases::read_memfile_text(file)?;
+    let mut text = kea::leases::read_memfile_text(file)?;
+    let is_memfile = kea::leases::is_memfile(&text);
+    // Blank any title above dhcpd's first statement, keeping the line numbers.
+    let head = text.split('{').next().filter(|_| !is_memfile).unwrap_or_default();
+    let statements = ["authoring-byte-order ", "server-duid ", "ia-na ", "ia-pd "];
+    let start = statements.iter().filter_map(|statement| head.find(statement)).min();
+    if let Some(start) = start.filter(|start| head[..*start].ends_with('\n')) {
+        let blank = "\n".repeat(head[..start].lines().count());
+        text.replace_range(..start, &blank);
+    }
     let mut set = LeaseSet { prints_errors, ..LeaseSet::default() };
     let first = text.lines().map(str::trim).find(|line| !line.is_empty() && !line.starts_with('#'));
     // A title row may start like either of the other formats.
-    match first.filter(|_| !kea::leases::is_memfile(&text)) {
+    match first.filter(|_| !is_memfile) {
         Some(line) if line.starts_with(['{', '[', '/', '<']) => {
             kea::leases::load_from_config(file, &mut set)?
         }
