@@ -152,6 +152,7 @@ impl NameWriter<'_> {
     ///
     /// Among the leases of one IA on any link, and those of one host under different DUIDs, only the most recently
     /// assigned or extended keep the name. The client has left the others, although they remain until they expire.
+    /// However, a fixed lease outranks the pool leases of other DUIDs on its link, such as a second device on a port.
     fn stale_addresses(&self, lease: &Lease, row: &NameRow) -> Option<Vec<u128>> {
         let siblings = self.dns.siblings(row).take(ROWS_PER_NAME_MAX).filter(|(_, other)| !other.removing);
         let same_ia = siblings
@@ -163,13 +164,23 @@ impl NameWriter<'_> {
             .partition(|(_, other)| other.claim() == NameClaim::Host);
         let mut stale: Vec<_> = outranked.into_iter().map(|(at, _)| at).collect();
         for other in same_ia.chain(same_host.into_iter().filter_map(|(at, _)| self.held(at))) {
-            match other.client_last_contact.cmp(&lease.client_last_contact) {
+            let is_neighbour =
+                other.binding.duid != lease.binding.duid && other.binding.link == lease.binding.link;
+            let rank =
+                |lease: &Lease| (is_neighbour && self.is_settled_fixed(lease), lease.client_last_contact);
+            match rank(other).cmp(&rank(lease)) {
                 Ordering::Greater => return None,
                 Ordering::Less => stale.push(other.prefix.bits()),
                 Ordering::Equal => {}
             }
         }
         Some(stale)
+    }
+
+    /// Whether this is a fixed lease whose reservation is not passing to another client.
+    fn is_settled_fixed(&self, lease: &Lease) -> bool {
+        let record = self.reservations.get(&lease.prefix);
+        record.is_some_and(|record| record.wait.is_none() && record.shared.lease.as_deref() == Some(lease))
     }
 
     pub(crate) fn sync(&mut self, change: &HeldChange) {

@@ -332,3 +332,25 @@ fn format_3_entry_leaves_the_name_of_a_removed_host() {
     fx.apply_as(3, vec![Command::RemoveHosts(vec!["h".into()])]);
     assert_eq!(fx.published(), "db.lab 99");
 }
+
+#[test]
+fn hostname_stays_on_the_fixed_address_until_the_host_is_replaced() {
+    let (mut fx, a) = serving();
+    fx.set_host(false, Some(("db", &[0x99])));
+    fx.acknowledge(a);
+    fx.assign_to_host(a, 0x10, 2);
+    for (at, client) in [(0x99, 1), (0x10, 2), (0x11, 3)] {
+        fx.assign_to_host(a, at, client);
+        assert_eq!(fx.published(), "db.lab 99");
+    }
+    let host = v1::Host {
+        name: "h".into(),
+        link_layer: vec![0, 1, 2, 0, 0, 0, 0, 2],
+        hostname: "db".into(),
+        fixed: vec![address(0x99).into()],
+        ..Default::default()
+    };
+    fx.apply(vec![Command::PutHosts { hosts: vec![host], replace: true }]);
+    fx.assign_to_host(a, 0x12, 4);
+    assert_eq!(fx.published(), "db.lab 12");
+}
