@@ -19,7 +19,13 @@ pub(super) fn is_on_another(
     (host, prefix): (&Host, Prefix),
     own: ClientInterface,
 ) -> bool {
-    let Some((holder, interface)) = leases.fixed().holder(leases.records(), prefix) else {
+    let holder_of = |prefix| Some((prefix, leases.fixed().holder(leases.records(), prefix)?));
+    // When a link gains a prefix, a suffix's new address belongs on the interface that has its other addresses.
+    let mut same_suffix = host.fixed.iter().copied().filter(|other| {
+        prefix.is_address() && other.is_address() && other.bits() << 64 == prefix.bits() << 64
+    });
+    let Some((prefix, (holder, interface))) = holder_of(prefix).or_else(|| same_suffix.find_map(holder_of))
+    else {
         // Disconnected partners cannot see each other's choice, so both choose the first hardware address.
         let first = || host.key.link_layers().next().and_then(ClientInterface::from_link_layer);
         return host.key.has_several_link_layers()

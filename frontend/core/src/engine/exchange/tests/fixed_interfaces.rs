@@ -169,3 +169,15 @@ fn r10_a_renewal_reveals_a_second_interface_whose_mac_address_is_unknown() {
     fx.engine.disconnected(fx.now);
     assert_eq!(fx.send(Msg::renew().na(2, &[other])).unwrap().na().one(), prefix(other));
 }
+
+#[test]
+fn r10_a_suffix_in_a_new_prefix_goes_to_the_interface_that_has_the_suffix() {
+    let (mut fx, added) = (Fixture::new(), "2001:db8:11::5");
+    reserve(&mut fx, &host(DUID, &[FIXED]), &Access::Open);
+    assert_eq!(gets_fixed(&mut fx, (DUID, 1, WIRED_EUI, None)), Some(true));
+    let other = "2001:db8:1::1006";
+    fx.lease(other, DUID, 2, LeaseState::Active);
+    reserve(&mut fx, &host(DUID, &[FIXED, added]), &Access::Open);
+    fx.engine.disconnected(fx.now);
+    assert_eq!(fx.send(Msg::renew().na(2, &[other])).unwrap().na().one(), prefix(other));
+}
