@@ -85,3 +85,23 @@ async fn fixed_lease_shadows_the_pool_record() {
     assert_eq!(listed(active).await, ["pool"]);
     cluster.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn a_lease_under_another_iaid_is_not_reported_as_the_hosts() {
+    let cluster = Cluster::start(None).await;
+    cluster.apply_network(network()).await;
+    let mut a = Frontend::new("fe-a");
+    a.ready(&cluster).await;
+    let own = a.promise(1);
+    a.send(|batch| batch.updates = vec![own.clone()]).await;
+    a.until(&cluster, "the lease", Frontend::is_acknowledged).await;
+    let mut admin = cluster.admin_at(&cluster.leader().await);
+    for (iaid, is_host) in [(own.binding.iaid.0, true), (own.binding.iaid.0 + 1, false)] {
+        let hosts = vec![v1::Host { iaid: Some(iaid), ..host("h", own.binding.duid.as_bytes(), own.prefix) }];
+        admin.put_hosts(v1::PutHostsRequest { hosts, replace: true }).await.unwrap();
+        let request = v1::ListReservationWaitsRequest::default();
+        let waits = admin.list_reservation_waits(request).await.unwrap().into_inner().waits;
+        assert_eq!(waits[0].holder_is_host, is_host, "{waits:?}");
+    }
+    cluster.stop().await;
+}

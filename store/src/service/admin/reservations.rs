@@ -54,8 +54,11 @@ fn wait_info(replica: &Replica, reservation: &Reservation) -> v1::WaitInfo {
             .then(|| until.as_millis().saturating_sub(replica.time().as_millis()));
         v1::ObstacleInfo { kind: kind.to_owned(), who, heard, at_most_ms }
     };
+    let is_in_another_ia = |iaid| {
+        obstacles.iter().any(|(o, _)| matches!(o, Obstacle::Lease(lease) if lease.binding.iaid.0 != iaid))
+    };
     let owner = match (&reservation.access, &reservation.host) {
-        (Access::Only(duid), Some(key)) => {
+        (Access::Only(duid), Some(key)) if !key.iaid().is_some_and(is_in_another_ia) => {
             Some((duid, key.matches(duid, &[]))).filter(|(_, fits)| *fits != Some(false))
         }
         _ => None,
