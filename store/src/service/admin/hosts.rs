@@ -92,7 +92,9 @@ impl AdminService {
         by: &str,
     ) -> Result<v1::ChangeHostsAnswer, Status> {
         check_size(request.hosts.len(), &request)?;
-        for host in &request.hosts {
+        let has_zones =
+            lock(&self.replica).machine.network().is_some_and(|network| !network.to_wire().zones.is_empty());
+        for host in request.hosts.iter().filter(|_| has_zones) {
             check_hostname(&host.hostname)
                 .map_err(|why| Status::invalid_argument(format!("hostname: {why}")))?;
         }
