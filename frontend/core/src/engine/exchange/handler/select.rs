@@ -12,6 +12,7 @@ use crate::engine::exchange::responder::offers::offered_by;
 use crate::engine::exchange::responder::rule::{Deferral, Hold, Rule, Verdict};
 use crate::engine::exchange::responder::selection::{Claim, ClientIdentity, Selection, choose_server};
 use crate::engine::packet::Packet;
+use leasehold_proto::host::Host;
 
 impl Handler<'_> {
     /// Decides whether to answer a message now. Returns `None` if it is held instead.
@@ -20,6 +21,7 @@ impl Handler<'_> {
         Location { topology, link }: Location<'t>,
         Sender { message, relay, packet }: Sender<'_, '_>,
         identity: &ClientIdentity<'_>,
+        host: Option<&Host>,
         trigger: Trigger<'_>,
     ) -> Result<Option<Claim<'t>>, Discard> {
         let (now, is_new) = (self.now, trigger == Trigger::Arrived);
@@ -43,9 +45,12 @@ impl Handler<'_> {
             _ => return Ok(Some(claim)),
         };
 
+        // A host's interfaces share a bucket, so that one partner decides which of them gets its addresses (R10).
+        let client = host
+            .filter(|host| host.key.has_several_link_layers())
+            .map_or(identity.bytes(), |host| host.key.as_bytes());
         let leases = &*self.leases;
-        let mut selection =
-            Selection::new(leases, at, identity.bytes(), relay.map(|_| packet.source.to_bits()));
+        let mut selection = Selection::new(leases, at, client, relay.map(|_| packet.source.to_bits()));
         selection.attempt = attempt;
         selection.offered = offered_by(leases, at, selection.partner, message);
         selection.offered_while_interrupted = self.exchange.partner_offers.is_offered_while_interrupted(
@@ -69,7 +74,7 @@ impl Handler<'_> {
 
         if let Some(hold) = hold {
             if hold == Hold::Standby {
-                let bucket = || topology.bucket_key(server).bucket(identity.bytes());
+                let bucket = || topology.bucket_key(server).bucket(client);
                 self.trace.note(|| format!("bucket {}: the partner is preferred and is up", bucket()));
             }
             // Neither a further copy nor a status change prolongs a hold.

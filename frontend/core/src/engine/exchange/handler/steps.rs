@@ -69,7 +69,7 @@ impl<'e> Handler<'e> {
             self.leases.records().client_hash(location.link().id, client)
         });
         let profile = self.admit(location, sender, &identity, trigger)?;
-        let outcome = match self.select(location, sender, &identity, trigger) {
+        let outcome = match self.select(location, sender, &identity, profile.host.as_deref(), trigger) {
             Ok(Some(claim)) => self.answer(claim, sender, &profile, trigger),
             Ok(None) => Ok(Disposition::MessageHeld),
             Err(reason) => Err(reason),

@@ -1,7 +1,7 @@
 //! Hosts with several interfaces or IAs (R10).
 
 use super::fixed::{host, reserve};
-use super::fixture::{SERVER_DUID, Sink, ip, prefix};
+use super::fixture::{SERVER_DUID, Sink, ip, network, prefix};
 use super::message::{DUID, OTHER_DUID, relayed};
 use super::{Fixture, Msg};
 use crate::codec::IaKind;
@@ -180,4 +180,21 @@ fn r10_a_suffix_in_a_new_prefix_goes_to_the_interface_that_has_the_suffix() {
     reserve(&mut fx, &host(DUID, &[FIXED, added]), &Access::Open);
     fx.engine.disconnected(fx.now);
     assert_eq!(fx.send(Msg::renew().na(2, &[other])).unwrap().na().one(), prefix(other));
+}
+
+#[test]
+fn r10_one_load_balancing_partner_answers_all_interfaces_of_a_host() {
+    let mut wire = network();
+    wire.relationships[0].buckets = v1::BucketMode::LoadBalancing.into();
+    let mut answered = ["fe-a", "fe-b"].map(|name| {
+        let mut fx = Fixture::with(name, wire.clone());
+        reserve(&mut fx, &by_mac(&[WIRELESS]), &Access::Open);
+        let answers = (0..16).zip([WIRED, WIRELESS].repeat(8)).filter_map(|(n, mac)| {
+            let solicit = Msg::bare(msg::SOLICIT).client(&[0, 4, 9, 9, 9, n]).na(1, &[]);
+            fx.send_relayed(&relayed("2001:db8:1::1", &[(79, mac)], solicit))
+        });
+        answers.count()
+    });
+    answered.sort_unstable();
+    assert_eq!(answered, [0, 16]);
 }
