@@ -219,8 +219,9 @@ fn read_leases(file: &Path, prints_errors: bool) -> Result<LeaseSet, String> {
     // Blank any title above dhcpd's first statement, keeping the line numbers.
     let head = text.split('{').next().filter(|_| !is_memfile).unwrap_or_default();
     let statements = ["authoring-byte-order ", "server-duid ", "ia-na ", "ia-pd "];
-    let start = statements.iter().filter_map(|statement| head.find(statement)).min();
-    if let Some(start) = start.filter(|start| head[..*start].ends_with('\n')) {
+    let found = statements.iter().flat_map(|statement| head.match_indices(*statement)).map(|(at, _)| at);
+    let start = found.filter(|at| *at == 0 || head[..*at].ends_with('\n')).min();
+    if let Some(start) = start {
         let blank = "\n".repeat(head[..start].lines().count());
         text.replace_range(..start, &blank);
     }

@@ -87,7 +87,13 @@ ia-na "\002\001\000\000\000\003\005" { iaaddr ::3 { binding sta"#;
     let set = read(&[("dhcpd6.leases", text.as_bytes())]).unwrap();
     assert_eq!(sent(&set), ["::1 000323 258 200", "2001:db8::/56 000309 258 100"]);
     assert_eq!((set.server_duid.as_deref(), set.errors.len()), (Some(&b"\0\x01\0\x01a\"\\"[..]), 1));
-    assert_eq!(sent(&read(&[("l", format!("Leases, March\n{text}").as_bytes())]).unwrap()), sent(&set));
+    assert_eq!(
+        sent(
+            &read(&[("l", format!("Leases, March\n# authoring-byte-order entry\n{text}").as_bytes())])
+                .unwrap()
+        ),
+        sent(&set)
+    );
     let big = read(&[("l", text.replace("little", "big").as_bytes())]).unwrap();
     assert_eq!(sent(&big)[0], "::1 000323 33619968 200");
 }
