@@ -105,3 +105,30 @@ async fn a_lease_under_another_iaid_is_not_reported_as_the_hosts() {
     }
     cluster.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn invalid_hostnames_are_reported_per_host_once_there_are_zones() {
+    use v1::HostChange::{Added, Refused};
+    let cluster = Cluster::start(None).await;
+    cluster.apply_network(network()).await;
+    let mut admin = cluster.admin_at(&cluster.leader().await);
+    let put = |hosts: &[(u8, &str)]| {
+        let hosts = hosts.iter().map(|&(id, hostname)| v1::Host {
+            name: format!("h{id}"),
+            duid: vec![0, 3, id],
+            hostname: hostname.into(),
+            ..Default::default()
+        });
+        v1::PutHostsRequest { hosts: hosts.collect(), replace: false }
+    };
+    admin.put_hosts(put(&[(1, "db_1")])).await.unwrap();
+    let zones = vec![v1::Zone { name: "lab".into(), servers: vec!["[::1]:53".into()], key: String::new() }];
+    let apply =
+        v1::ApplyNetworkRequest { network: Some(v1::Network { zones, ..network() }), ..Default::default() };
+    let warnings = admin.apply_network(apply).await.unwrap().into_inner().warnings.concat();
+    assert!(warnings.contains("host h1") && warnings.contains("use `db-1`"), "{warnings}");
+    let answer = admin.put_hosts(put(&[(2, "db_2"), (3, "db3"), (4, "db_4")])).await.unwrap().into_inner();
+    let changes: Vec<_> = answer.results.iter().map(v1::HostResult::change).collect();
+    assert_eq!(changes, [Refused, Added, Refused]);
+    cluster.stop().await;
+}

@@ -153,6 +153,7 @@ impl Network {
             self.merge_warnings(),
             expressions::warnings(self),
             unusable::warnings(self),
+            names::warnings(self),
         ]
         .concat()
     }

@@ -2,7 +2,9 @@
 
 use super::checker::Checker;
 use crate::expression::ValueExpression;
-use crate::network::error::Item;
+use crate::host::Host;
+use crate::network::error::{Item, NetworkError};
+use crate::network::model::{Link, Network};
 use crate::network::names::{NAME_LEN_MAX, Names, check_hostname};
 use crate::options::encode_name;
 use crate::v1;
@@ -17,6 +19,8 @@ const DOMAIN_LEN_MAX: usize = NAME_LEN_MAX - 2 - 64;
 const RULE_SIZE_MAX: usize = 200;
 /// RFC 2181 §8.
 const TTL_SECS_MAX: u32 = i32::MAX.cast_unsigned();
+/// Maximum hosts named in warnings.
+const HOSTS_SHOWN: usize = 5;
 
 pub(super) fn check_names(
     c: &mut Checker,
@@ -81,6 +85,55 @@ pub(super) fn check_hostnames(c: &mut Checker, wire: &v1::Network) {
         if let Err(reason) = check_hostname(&host.hostname) {
             c.fail(Item::Host(i), "hostname", reason);
         }
+    }
+}
+
+/// Warns about domains and hostnames that cannot get address records although updates are enabled.
+pub(super) fn warnings(network: &Network) -> Vec<NetworkError> {
+    let warning = |item, field, message| NetworkError { item, field, option: None, message };
+    let links = network.wire.links.iter().enumerate().map(|(i, link)| (Item::Link(i), &link.names));
+    let domains =
+        [(Item::Global, &network.wire.names)].into_iter().chain(links).filter_map(|(item, names)| {
+            let names = names.as_ref().filter(|names| names.update() != v1::NameUpdates::Unspecified)?;
+            Some(warning(item, "names.domain", outside_zones(network, &names.domain)?))
+        });
+    let check = hostname_checker(network);
+    let hosts = network.hosts.iter().enumerate();
+    let hosts = hosts.filter_map(|(i, host)| Some(warning(Item::Host(i), "hostname", check(host)?)));
+    domains.chain(hosts.take(HOSTS_SHOWN)).collect()
+}
+
+fn outside_zones(network: &Network, name: &str) -> Option<String> {
+    let name = name.trim_end_matches('.').to_ascii_lowercase();
+    (!name.is_empty() && network.forward_zone(&name).is_none()).then(|| {
+        format!("`{name}` is in no forward zone, so no AAAA records are added; correct it or add a [[zone]]")
+    })
+}
+
+/// Returns a function that explains why a host's name cannot get an address record.
+fn hostname_checker(network: &Network) -> impl Fn(&Host) -> Option<String> {
+    let updates = |link: &Link| link.names.as_ref().is_some_and(|names| names.updates());
+    let any_updates = network.links.iter().any(updates);
+    move |host: &Host| {
+        let name = host.settings().hostname.as_str();
+        if network.wire.zones.is_empty() || name.is_empty() {
+            return None;
+        }
+        // A partial name gets the link's domain, which has its own warning.
+        let needs_zone =
+            name.contains('.') && network.link_named(host.key.link()).map_or(any_updates, updates);
+        check_hostname(name).err().or_else(|| outside_zones(network, needs_zone.then_some(name)?))
+    }
+}
+
+impl Network {
+    /// Warns about the first few store-managed hosts whose hostnames cannot get address records.
+    pub fn hostname_warnings<'h>(&self, hosts: impl Iterator<Item = &'h Arc<Host>>) -> Vec<String> {
+        let check = hostname_checker(self);
+        let mut all = hosts.filter_map(|host| Some(format!("warning: host {}: {}", host.name, check(host)?)));
+        let mut shown: Vec<String> = all.by_ref().take(HOSTS_SHOWN).collect();
+        shown.extend(all.next().map(|_| "warning: more hosts have unusable hostnames".to_owned()));
+        shown
     }
 }
 

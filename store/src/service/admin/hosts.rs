@@ -94,13 +94,20 @@ impl AdminService {
         check_size(request.hosts.len(), &request)?;
         let has_zones =
             lock(&self.replica).machine.network().is_some_and(|network| !network.to_wire().zones.is_empty());
-        for host in request.hosts.iter().filter(|_| has_zones) {
-            check_hostname(&host.hostname)
-                .map_err(|why| Status::invalid_argument(format!("hostname: {why}")))?;
+        let (mut hosts, mut refused) = (Vec::new(), Vec::new());
+        for (at, host) in request.hosts.into_iter().enumerate() {
+            match check_hostname(&host.hostname) {
+                Err(why) if has_zones => refused.push((at, format!("hostname: {why}"))),
+                _ => hosts.push(host),
+            }
         }
-        let names: Vec<String> = request.hosts.iter().map(|host| host.name.clone()).collect();
-        self.change_hosts(&names, Command::PutHosts { hosts: request.hosts, replace: request.replace }, by)
-            .await
+        let names: Vec<String> = hosts.iter().map(|host| host.name.clone()).collect();
+        let mut answer =
+            self.change_hosts(&names, Command::PutHosts { hosts, replace: request.replace }, by).await?;
+        for (at, refusal) in refused {
+            answer.results.insert(at, v1::HostResult { change: HostChange::Refused.into(), refusal });
+        }
+        Ok(answer)
     }
 
     pub(super) async fn handle_remove_hosts(

@@ -119,6 +119,7 @@ impl AdminService {
         if let Some(checked) = &checked {
             warnings.extend(warnings::unselectable_links(&replica, checked));
             warnings.extend(checked.host_warnings(machine.hosts_after("")));
+            warnings.extend(checked.hostname_warnings(machine.hosts_after("")));
         }
         let response = v1::ApplyNetworkAnswer {
             version: current + 1,

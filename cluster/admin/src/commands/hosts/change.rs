@@ -4,9 +4,12 @@ use leasehold_common::exit::{ExitKind, Failure};
 use leasehold_common::format::Output;
 use leasehold_common::output;
 use leasehold_common::progress::Counter;
+use leasehold_proto::host::Host;
+use leasehold_proto::network::Network;
 use leasehold_proto::v1::{self, HostChange};
 use leasehold_store_core::machine::HOSTS_PER_COMMAND;
 use serde::Serialize;
+use std::sync::Arc;
 
 use super::row::duid_warning;
 use super::waits::{self, WaitView};
@@ -134,7 +137,15 @@ pub(super) async fn add(
     let mut changes = Changes::default();
     let request = || v1::PutHostsRequest { hosts: vec![host.clone()], replace };
     let response = access.call(async |mut store| store.put_hosts(request()).await).await?;
-    changes.record(&[host.name], response);
+    changes.record(std::slice::from_ref(&host.name), response);
+    if changes.accepted() > 0
+        && host.hostname.contains('.')
+        && let Ok(wire) =
+            access.call(async |mut store| store.show_network(v1::ShowNetworkRequest::default()).await).await
+        && let (Ok(network), Ok(host)) = (Network::from_wire(&wire), Host::try_from(&host))
+    {
+        network.hostname_warnings([Arc::new(host)].iter()).iter().for_each(output::eprint);
+    }
     changes.finish(global, access).await
 }
 

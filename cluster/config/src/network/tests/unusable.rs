@@ -52,3 +52,21 @@ fn items_with_nothing_to_offer() {
     expect(["[[link]]\nname = 'guests'", "", ""], "no [[pool]] and no options");
     expect([&format!("{idle}\noptions.nis_domain = 'a'\n[[link]]\nname = 'guests'"), "", ""], "");
 }
+
+#[test]
+fn names_outside_all_forward_zones() {
+    for (domain, hostname, expected) in [
+        ("Sub.Lab.", "db", ""),
+        ("lab", "DB.Lab.", ""),
+        ("org", "db", "`org` is in no forward zone"),
+        ("lab", "db.org", "`db.org` is in no forward zone"),
+    ] {
+        let top = format!(
+            "[[zone]]\nname = 'lab'\nservers = ['[::1]:53']\n[[host]]\nname = 'h'\n\
+             duid = '00030001020000000001'\nhostname = '{hostname}'\n[names]\ndomain = '{domain}'\n"
+        );
+        assert!(!warnings(&format!("{top}{MINIMAL}")).contains("forward zone"));
+        let found = warnings(&format!("{top}update = 'both'\n{MINIMAL}"));
+        assert!(found.contains(expected) && found.contains("forward zone") != expected.is_empty(), "{found}");
+    }
+}

@@ -184,10 +184,12 @@ pub(crate) fn record_name(cx: &Context<'_, '_>, leases: &mut Leases, plan: &Plan
     let chosen = cx.name.as_ref().map(|name| (name.text.clone(), name.flags));
     let name = chosen.or_else(|| Some((sent_name(cx)?, FLAG_N)));
     let name = name.map(|(fqdn, flags)| NameState { fqdn, flags: flags.into(), dns_state });
-    // A client need not repeat its name when it renews, but its reservation may have changed.
+    let has_records = name.as_ref().is_some_and(|name| !name.has_flag(FLAG_N));
+    // A client need not repeat its name when it renews, but its reservation or the link's settings may have changed.
     let is_kept = |old: &NameState| {
         matches!(cx.message.kind, MessageKind::Renew | MessageKind::Rebind)
             && !cx.message.has_fqdn
+            && !(has_records && old.has_flag(FLAG_N))
             && if has_hostname { name.is_none() } else { old.dns_state != NameState::FROM_HOST }
     };
     for ia in &cx.message.ias {

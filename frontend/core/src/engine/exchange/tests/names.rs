@@ -180,3 +180,11 @@ fn address_loses_its_name_when_withdrawn_from_its_own_ia() {
         assert_eq!(recorded_name(&fx).unwrap().0, expected);
     }
 }
+
+#[test]
+fn a_name_without_records_does_not_block_unasked_updates() {
+    let mut fx = with_dns_updates(NameUpdates::Both, |_, names| names.unasked = true);
+    fx.send(with_fqdn(Msg::request(), 4, PC)).unwrap();
+    fx.send(Msg::renew().na(1, &[ADDRESS])).unwrap();
+    assert_eq!(recorded_name(&fx).unwrap().0, "host-2001-db8-1--1001.lab");
+}
