@@ -118,7 +118,9 @@ impl Fixture {
             source: Ipv6Addr::new(0xfe80, 0, 0, 0, 0, 0, 0, 0xc),
             source_port: 546,
             destination: Ipv6Addr::new(0xff02, 0, 0, 0, 0, 0, 1, 2),
-            interface_index: 1, link_layer: None };
+            interface_index: 1,
+            link_layer: None,
+        };
         self.engine.handle(self.now, &packet, &mut Sink::default());
         self.packets += 1;
         self.baseline_bytes += live_bytes().saturating_sub(before);

@@ -212,7 +212,15 @@ pub(super) fn extend_recorded(
         // The client holds it, but nothing more may be promised and no time is left. The client follows its own timers
         // (SV-333).
         Some(LeaseState::Active) => ListedLease::Unknown(Discard::AutonomyEnded),
-        Some(LeaseState::Abandoned | LeaseState::PendingFree | LeaseState::Reset) => ListedLease::NotTheirs,
+        // Past its autonomy, this frontend may have missed that the client received the address again.
+        Some(LeaseState::Abandoned | LeaseState::PendingFree | LeaseState::Reset)
+            if leases
+                .own_network()
+                .pool_of(prefix)
+                .is_none_or(|pool| leases.is_autonomous(cx.now, pool.id)) =>
+        {
+            ListedLease::NotTheirs
+        }
         // Another IA of this message may have changed the record since it was classified.
         Some(LeaseState::Free) | None => classify_unrecorded(cx, leases, ia, prefix),
         // Expired in the store, but not freed. A session may have extended it (R5) and terminated before reporting

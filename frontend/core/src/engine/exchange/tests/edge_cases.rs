@@ -41,6 +41,17 @@ fn apply_network(fx: &mut Fixture, mut wire: v1::Network, version: u64) {
 }
 
 #[test]
+fn r7_quarantined_lease_is_withdrawn_only_within_autonomy() {
+    let (mut fx, address) = (unlimited_fixture(), "2001:db8:1::1010");
+    fx.lease(address, DUID, 1, LeaseState::Abandoned);
+    let reply = fx.send(message_for(msg::RENEW, DUID, address)).expect("a Reply");
+    assert!(reply.na().leases.contains(&(prefix(address), 0, 0)));
+    fx.wait(30 * 86_400_000);
+    let reply = fx.send_and_wait(message_for(msg::RENEW, DUID, address).xid([9, 9, 9]));
+    assert!(reply.is_none(), "{reply:?}");
+}
+
+#[test]
 fn sv_371_declined_address_is_never_assigned() {
     for state in [None, Some(LeaseState::Abandoned), Some(LeaseState::Reset)] {
         for committed in [false, true] {
