@@ -152,6 +152,7 @@ fn serve(network: Network) {
                     .parse()
                     .expect("an address"),
                 interface_index: interface.index,
+                link_layer: None,
             };
             engine.begin_batch(now);
             engine.handle(now, &packet, &mut sink);

@@ -298,6 +298,8 @@ impl<'a, 'lab> Run<'a, 'lab> {
 
     /// Makes each client release its leases, which the server's records must show.
     fn release_all(&mut self) -> Result<()> {
+        // Both partners may have answered the last message, and an extension reported after the Release wins (R2).
+        std::thread::sleep(Duration::from_secs(1));
         for (subject, outcome) in self.subjects.iter_mut().zip(&self.held) {
             let start = uptime()?;
             subject.client.release().with_context(|| format!("{subject:?} could not release"))?;
