@@ -43,5 +43,6 @@ page docs/guides/reservations.md desk
 block csv 1 >"$WORK/desk/home/hosts.csv"
 run 'add printer'
 run 'add flat-7'
+run '--dry-run' router
 run 'import'
 run 'admin hosts' router
