@@ -66,6 +66,20 @@ pub enum Mechanism {
     ReservationEnds,
     /// R10: a port reservation is assigned to one DUID at a time.
     OneClientPerPort,
+    /// R11: a store grants nothing that a frontend has served for another cluster.
+    OtherCluster,
+    /// R11: a store that is behind one of its own sessions stops serving.
+    RolledBack,
+    /// R11: a node whose log lacks entries known to be committed is not elected.
+    CommittedFloor,
+    /// R11: a restored lease is not given out until it is confirmed.
+    UnconfirmedLeases,
+    /// R11: a renewal confirms a restored lease only if that cannot have expired.
+    BackupAge,
+    /// R11: a restored reservation is not given out until it is confirmed.
+    UnconfirmedHosts,
+    /// R11: only an autonomous session of the lost cluster proves that addresses are free.
+    HandoverProof,
 }
 
 #[cfg(sabotage)]
@@ -75,7 +89,7 @@ mod switch {
 
     thread_local! {
         /// One bit for each mechanism that is off.
-        static OFF: Cell<u32> = const { Cell::new(0) };
+        static OFF: Cell<u64> = const { Cell::new(0) };
     }
 
     /// Switches these mechanisms off for this thread, and all others on.
@@ -88,7 +102,7 @@ mod switch {
         OFF.get() & bit(mechanism) != 0
     }
 
-    fn bit(mechanism: Mechanism) -> u32 {
+    fn bit(mechanism: Mechanism) -> u64 {
         1 << mechanism as u32
     }
 }
