@@ -117,7 +117,7 @@ async fn restore_export(
     let without_waiting = from.without_waiting;
     let ahead_seed =
         if from.same_network { NonZeroU64::new(u64::from_be_bytes(random_bytes()?) | 1) } else { None };
-    let restored = Some(RestoreOptions { without_waiting, ahead_seed });
+    let restored = Some(RestoreOptions { without_waiting, ahead_seed, ..RestoreOptions::default() });
     let params = Bootstrap { cluster: cluster.to_owned(), incarnation, server_duid_seed, restored };
     if propose(node, Command::Bootstrap(params)).await != Some(Outcome::Bootstrapped) {
         return Err(BootstrapError::Retry);

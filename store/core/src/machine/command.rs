@@ -9,6 +9,7 @@ use leasehold_proto::types::{BindingKey, Epoch, FrontendId, Prefix};
 use leasehold_proto::v1;
 use std::num::NonZeroU64;
 use std::sync::Arc;
+use std::time::Duration;
 
 /// The content of one log entry.
 #[derive(Debug, Clone, PartialEq)]
@@ -127,7 +128,7 @@ pub struct Bootstrap {
 }
 
 /// Options for a restore.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct RestoreOptions {
     /// Operator override: grant ranges immediately, although the old cluster's promises may still be valid.
     pub without_waiting: bool,
@@ -135,6 +136,10 @@ pub struct RestoreOptions {
     /// immediately grant ranges that the old cluster cannot have reached (`ranges/ahead`), chosen with this random
     /// seed.
     pub ahead_seed: Option<NonZeroU64>,
+    /// The time since the rows were saved, if it is known.
+    pub age: Option<Duration>,
+    /// Operator override: a renewal confirms a restored lease even if that may have expired since the rows were saved.
+    pub trust_renewals: bool,
 }
 
 /// An entry that this binary cannot apply. The node must stop, or it would diverge from the other replicas.
@@ -195,6 +200,8 @@ impl Command {
                 restored: f.restored.map(|r| RestoreOptions {
                     without_waiting: r.without_waiting,
                     ahead_seed: NonZeroU64::new(r.ahead_seed),
+                    age: r.age_ms.map(Duration::from_millis),
+                    trust_renewals: r.trust_renewals,
                 }),
             }),
             Body::Open(o) => Self::OpenSession {
@@ -253,9 +260,11 @@ impl Command {
                 cluster: f.cluster.clone(),
                 incarnation: u32::from(f.incarnation),
                 server_duid_seed: f.server_duid_seed.to_vec(),
-                restored: f.restored.map(|r| v1::Restored {
+                restored: f.restored.as_ref().map(|r| v1::Restored {
                     without_waiting: r.without_waiting,
                     ahead_seed: r.ahead_seed.map_or(0, NonZeroU64::get),
+                    age_ms: r.age.map(|age| u64::try_from(age.as_millis()).unwrap_or(u64::MAX)),
+                    trust_renewals: r.trust_renewals,
                 }),
             }),
             Self::OpenSession { frontend, host } => Body::Open(v1::OpenSession {

@@ -37,7 +37,7 @@ impl Machine {
             incarnation: params.incarnation,
             server_duid_seed: params.server_duid_seed,
         });
-        if let Some(restored) = params.restored {
+        if let Some(restored) = &params.restored {
             self.finish_restore(restored);
         }
         Outcome::Bootstrapped
@@ -126,7 +126,7 @@ impl Machine {
     ///
     /// Limitation: two clusters restored from one export share an incarnation. A frontend that used the first may
     /// mistake the second for a lagging node, and must be restarted.
-    fn finish_restore(&mut self, options: RestoreOptions) {
+    fn finish_restore(&mut self, options: &RestoreOptions) {
         self.cluster.restoring = false;
         self.cluster.margins.detach();
         // The lost cluster may itself have been restored, and still have been waiting for its predecessor's promises.

@@ -43,8 +43,10 @@ fn first_renewal_after_restore_is_recorded() {
     let a = fx.open("a");
     fx.grant(a, 4);
     fx.promise(a, address(0x10), 1).unwrap();
-    let mut new =
-        super::restore::restore_with(&fx, RestoreOptions { without_waiting: true, ahead_seed: None });
+    let mut new = super::restore::restore_with(
+        &fx,
+        RestoreOptions { without_waiting: true, ..RestoreOptions::default() },
+    );
     let a = new.open("a");
     for _ in 0..2 {
         let mut renewal = new.update(UpdateKind::Promise, address(0x10), 1);

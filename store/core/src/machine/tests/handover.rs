@@ -19,7 +19,7 @@ fn restored(is_same_network: bool) -> (Fixture, [Epoch; 2]) {
 fn restore_from(old: &Fixture, is_same_network: bool) -> Fixture {
     restore_with(
         old,
-        RestoreOptions { without_waiting: false, ahead_seed: NonZeroU64::new(is_same_network.into()) },
+        RestoreOptions { ahead_seed: NonZeroU64::new(is_same_network.into()), ..RestoreOptions::default() },
     )
 }
 

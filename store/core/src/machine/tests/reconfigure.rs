@@ -111,7 +111,7 @@ fn sv_405_restored_cluster_keeps_secret_and_uses_higher_replay_values() {
         cluster: "test".into(),
         incarnation: 2,
         server_duid_seed: [7; 16],
-        restored: Some(RestoreOptions { without_waiting: true, ahead_seed: None }),
+        restored: Some(RestoreOptions { without_waiting: true, ..RestoreOptions::default() }),
     };
     assert_eq!(new.apply(vec![Command::Bootstrap(bootstrap)]).outcomes, [Outcome::Bootstrapped]);
     assert_eq!(new.machine.reconfigure_secret(), Some(&secret(1)), "clients' keys remain valid");

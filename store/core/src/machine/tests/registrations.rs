@@ -348,8 +348,10 @@ fn history_records_shortened_moved_and_restored_registrations() {
     assert_eq!(fx.take_changes(), [Registered, Renewed, Renewed]);
     assert_eq!(fx.machine.registration(moved.address).unwrap().extra, moved.extra);
 
-    let mut new =
-        super::restore::restore_with(&fx, RestoreOptions { without_waiting: true, ahead_seed: None });
+    let mut new = super::restore::restore_with(
+        &fx,
+        RestoreOptions { without_waiting: true, ..RestoreOptions::default() },
+    );
     let a = new.open("a");
     report_update(&mut new, a, moved.clone());
     report_update(&mut new, a, moved);

@@ -39,7 +39,7 @@ fn stage_all(fx: &Fixture) -> Command {
 }
 
 fn bootstrap(without_waiting: bool) -> Command {
-    bootstrap_with(RestoreOptions { without_waiting, ahead_seed: None })
+    bootstrap_with(RestoreOptions { without_waiting, ..RestoreOptions::default() })
 }
 
 fn bootstrap_with(options: RestoreOptions) -> Command {
@@ -52,7 +52,7 @@ fn bootstrap_with(options: RestoreOptions) -> Command {
 }
 
 fn restore(old: &Fixture, without_waiting: bool) -> Fixture {
-    restore_with(old, RestoreOptions { without_waiting, ahead_seed: None })
+    restore_with(old, RestoreOptions { without_waiting, ..RestoreOptions::default() })
 }
 
 /// Restores a cluster from an old one's rows, in chunks of three.
@@ -155,7 +155,7 @@ fn whole_link() -> Fixture {
 }
 
 fn same_network(seed: u64) -> RestoreOptions {
-    RestoreOptions { without_waiting: false, ahead_seed: NonZeroU64::new(seed) }
+    RestoreOptions { ahead_seed: NonZeroU64::new(seed), ..RestoreOptions::default() }
 }
 
 /// Clients may have leases of the first cluster.

@@ -56,7 +56,7 @@ impl World {
             cluster,
             incarnation,
             server_duid_seed: old.server_duid_seed().unwrap_or_default(),
-            restored: Some(RestoreOptions { without_waiting: false, ahead_seed }),
+            restored: Some(RestoreOptions { ahead_seed, ..RestoreOptions::default() }),
         }));
         let delay = self.rng.random_range(secs(1)..secs(60));
         self.request_election(delay);

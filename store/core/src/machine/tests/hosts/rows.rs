@@ -45,7 +45,7 @@ fn r10_restore_keeps_reservations_and_defers_changes_until_promises_run_out() {
     old.put(host("camera", 2, 6)).unwrap();
     let mut fx = Fixture::empty(old.now());
     fx.apply(vec![Command::RestoreRows { first: true, rows: OldRows(old.machine.rows().collect()) }]);
-    let restored = Some(RestoreOptions { without_waiting: false, ahead_seed: None });
+    let restored = Some(RestoreOptions::default());
     let bootstrap = Bootstrap { cluster: "test".into(), incarnation: 2, server_duid_seed: [7; 16], restored };
     fx.apply(vec![Command::Bootstrap(bootstrap)]);
     fx.put(host("camera", 2, 7)).unwrap();
