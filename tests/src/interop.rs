@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::fs;
 use std::path::PathBuf;
-use std::process::ExitStatus;
+use std::process::{Command, ExitStatus};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
@@ -18,6 +18,7 @@ use nix::sys::signal::Signal;
 use serde_json::Value;
 
 use crate::cluster::binary;
+use crate::disasters::Stores;
 use crate::netns::scenario::{ServerConfig, ServerUnderTest};
 use crate::netns::{Lab, Node, Prefix, Proc, Side, wait_until};
 pub(crate) use layout::name_of;
@@ -237,6 +238,25 @@ pub fn load_report(mut load: Proc, timeout: Duration) -> Result<Value> {
     let json = output.find('{').and_then(|at| output.get(at..)).unwrap_or_default();
     let report = serde_json::Deserializer::from_str(json).into_iter().next();
     report.context("no report")?.with_context(|| format!("leasehold load printed:\n{output}"))
+}
+
+impl Stores for Deployment<'_> {
+    fn dir(&self) -> PathBuf {
+        self.dir.clone()
+    }
+
+    fn set_running(&mut self, node: u8, running: bool) -> Result<()> {
+        let node = Node::Store(node);
+        match (self.running.contains_key(&node), running) {
+            (false, true) => self.run(node),
+            (true, false) => self.kill_node(node),
+            _ => Ok(()),
+        }
+    }
+
+    fn command(&self) -> Command {
+        self.lab.command(Node::Core, binary())
+    }
 }
 
 impl ServerUnderTest for Deployment<'_> {

@@ -4,6 +4,7 @@
 //! - [`netns`] and [`debian`]: third-party clients and relays in network namespaces, unpacked without installing.
 //! - [`interop`]: a Leasehold cluster in those namespaces.
 //! - [`failures`]: fault injection on that cluster, checked against captured traffic.
+//! - [`disasters`]: lost or reverted store data, on either kind of cluster.
 //! - [`disks`]: hanging or full disks.
 //! - [`clients`]: every client program in every case it supports, also checked against captured traffic.
 //! - [`table`]: result tables for `failures` and `clients`.
@@ -16,6 +17,7 @@ pub mod clients;
 pub mod cluster;
 pub mod debian;
 pub mod differential;
+pub mod disasters;
 pub mod disks;
 pub mod failures;
 pub mod interop;
