@@ -8,6 +8,7 @@ use std::num::NonZeroU64;
 use std::path::{Path, PathBuf};
 
 use leasehold_proto::time::ClusterTime;
+use leasehold_proto::types::ClusterId;
 use leasehold_store_core::machine::{Bootstrap, Command, CommandBatch, OldRows, Outcome, RestoreOptions};
 use leasehold_store_formats::export::{self, Export, ExportError};
 use leasehold_store_raft::RaftNode;
@@ -77,7 +78,13 @@ fn unusable(why: &dyn std::fmt::Display) -> BootstrapError {
 
 async fn bootstrap_empty(node: &RaftNode<Replica>, cluster: &str) -> Result<(), BootstrapError> {
     let server_duid_seed = random_bytes()?;
-    let params = Bootstrap { cluster: cluster.to_owned(), incarnation: 1, server_duid_seed, restored: None };
+    let params = Bootstrap {
+        id: ClusterId::from_random(random_bytes()?),
+        cluster: cluster.to_owned(),
+        incarnation: 1,
+        server_duid_seed,
+        restored: None,
+    };
     if propose(node, Command::Bootstrap(params)).await != Some(Outcome::Bootstrapped) {
         return Err(BootstrapError::Retry);
     }
@@ -118,7 +125,13 @@ async fn restore_export(
     let ahead_seed =
         if from.same_network { NonZeroU64::new(u64::from_be_bytes(random_bytes()?) | 1) } else { None };
     let restored = Some(RestoreOptions { without_waiting, ahead_seed, ..RestoreOptions::default() });
-    let params = Bootstrap { cluster: cluster.to_owned(), incarnation, server_duid_seed, restored };
+    let params = Bootstrap {
+        id: ClusterId::from_random(random_bytes()?),
+        cluster: cluster.to_owned(),
+        incarnation,
+        server_duid_seed,
+        restored,
+    };
     if propose(node, Command::Bootstrap(params)).await != Some(Outcome::Bootstrapped) {
         return Err(BootstrapError::Retry);
     }

@@ -38,6 +38,7 @@ pub fn export(data_dir: &Path, limits: &DiskLimits, to: &Path) -> Result<ExportR
         return Err(OfflineError::NotBootstrapped(data_dir.to_owned()));
     };
     let header = v1::ExportHeader {
+        cluster_id: machine.cluster_id().0,
         cluster,
         incarnation: u32::from(incarnation),
         applied_index: machine.applied().0,

@@ -4,6 +4,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use leasehold_proto::time::ClusterTime;
+use leasehold_proto::types::ClusterId;
 use leasehold_proto::v1;
 use leasehold_proto_grpc::tls::{Security, SecurityConfig};
 use leasehold_store_core::machine::{Bootstrap, Command, CommandBatch, FORMAT_VERSION};
@@ -27,8 +28,13 @@ fn replica() -> Replica {
 }
 
 fn bootstrap_entry() -> Vec<u8> {
-    let params =
-        Bootstrap { cluster: "berlin".into(), incarnation: 1, server_duid_seed: [3; 16], restored: None };
+    let params = Bootstrap {
+        id: ClusterId(1),
+        cluster: "berlin".into(),
+        incarnation: 1,
+        server_duid_seed: [3; 16],
+        restored: None,
+    };
     let open = Command::OpenSession {
         frontend: leasehold_proto::types::FrontendId::new("fe-a").unwrap(),
         host: None,

@@ -7,7 +7,9 @@ use criterion::{BatchSize, Criterion, Throughput, criterion_group, criterion_mai
 use leasehold_proto::lease::{LeaseUpdate, UpdateKind};
 use leasehold_proto::session::{RangeRequest, SessionBatch};
 use leasehold_proto::time::{ClusterTime, Lifetime};
-use leasehold_proto::types::{BindingKey, Duid, Epoch, FrontendId, IaKind, Iaid, LogIndex, UpdateSeq};
+use leasehold_proto::types::{
+    BindingKey, ClusterId, Duid, Epoch, FrontendId, IaKind, Iaid, LogIndex, UpdateSeq,
+};
 use leasehold_proto::v1;
 use leasehold_store_core::machine::{Bootstrap, Command, CommandBatch, Machine, Outcome};
 use std::hint::black_box;
@@ -56,8 +58,13 @@ impl World {
             ..Default::default()
         };
         leasehold_proto::network::fill_defaults(&mut network);
-        let bootstrap =
-            Bootstrap { cluster: "berlin".into(), incarnation: 1, server_duid_seed: [1; 16], restored: None };
+        let bootstrap = Bootstrap {
+            id: ClusterId(1),
+            cluster: "berlin".into(),
+            incarnation: 1,
+            server_duid_seed: [1; 16],
+            restored: None,
+        };
         let frontend = FrontendId::new("fe-a").unwrap();
         let outcomes = world.apply(vec![
             Command::Bootstrap(bootstrap),

@@ -14,7 +14,7 @@ use leasehold_proto::session::{
     BatchOutcome, FromStore, LoadChunk, RangeRecord, StoreEvent, StreamEntry, ToStore, Welcome,
 };
 use leasehold_proto::time::{ClusterTime, LocalTime};
-use leasehold_proto::types::{Epoch, FrontendId, LogIndex, PoolId, Prefix, RangeId, UpdateSeq};
+use leasehold_proto::types::{ClusterId, Epoch, FrontendId, LogIndex, PoolId, Prefix, RangeId, UpdateSeq};
 use leasehold_proto::v1;
 use std::hint::black_box;
 use std::net::Ipv6Addr;
@@ -108,6 +108,7 @@ fn engine_with(classes: Vec<v1::Class>) -> Engine {
     engine.connected(NOW);
     engine.drain(NOW, &mut sent);
     let welcome = Welcome {
+        cluster: ClusterId(1),
         epoch: Epoch(7),
         index: LogIndex(10),
         resumed: false,

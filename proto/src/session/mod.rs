@@ -3,7 +3,10 @@
 //! The frontend sends batches, numbered within the session's epoch. A batch never changes once numbered. The store
 //! sends a stream in log order, plus out-of-band responses. `convert` translates to and from `session.proto`.
 
+mod previous;
 mod wire;
+
+pub use previous::PreviousSession;
 
 use crate::frontend_level::FrontendLevel;
 use crate::host::HostEvent;
@@ -14,7 +17,7 @@ use crate::registration::{Registration, RegistrationUpdate};
 use crate::time::ClusterTime;
 use crate::trace::{TraceFilter, TraceReport};
 use crate::types::{
-    BindingKey, Duid, Epoch, FrontendId, LinkId, LogIndex, PoolId, Prefix, RangeId, UpdateSeq,
+    BindingKey, ClusterId, Duid, Epoch, FrontendId, LinkId, LogIndex, PoolId, Prefix, RangeId, UpdateSeq,
 };
 use std::sync::Arc;
 
@@ -74,6 +77,23 @@ pub struct Hello {
     pub level: FrontendLevel,
     /// Identifies the frontend's machine, if possible (R6).
     pub host: Option<HostProof>,
+    /// The latest session of this process, whether or not it is being resumed (R11).
+    pub previous: Option<Box<PreviousSession>>,
+}
+
+impl Hello {
+    /// `previous`, or as much of it as a frontend of release 0.2.0 or earlier reveals. Its pools could be anywhere.
+    #[must_use]
+    pub fn evidence(&self) -> Option<PreviousSession> {
+        self.previous.as_deref().cloned().or_else(|| {
+            (!self.resume_epoch.is_none()).then(|| PreviousSession {
+                epoch: self.resume_epoch,
+                index: self.resume_index,
+                spans: vec![(0, u128::MAX)],
+                ..PreviousSession::default()
+            })
+        })
+    }
 }
 
 /// Identifies a machine's boot and the exclusive lock that a frontend process holds until it exits (R6). The same
@@ -227,6 +247,7 @@ pub struct Liveness {
 /// A session was opened or resumed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Welcome {
+    pub cluster: ClusterId,
     pub epoch: Epoch,
     /// The stream starts after this index.
     pub index: LogIndex,

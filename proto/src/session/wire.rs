@@ -8,12 +8,12 @@ use crate::network::Network;
 use crate::registration::{Registration, RegistrationUpdate};
 use crate::session::{
     BatchOutcome, FromStore, Handover, Heartbeat, Hello, HostProof, Inquiry, LinkReport, Liveness, LoadChunk,
-    PROTOCOL_VERSION, RangeRecord, RangeRequest, RefusalReason, Refused, SessionBatch, StoreEvent,
-    StreamEntry, ToStore, UpdateOutcome, UpdateRefusal, Welcome,
+    PROTOCOL_VERSION, PreviousSession, RangeRecord, RangeRequest, RefusalReason, Refused, SessionBatch,
+    StoreEvent, StreamEntry, ToStore, UpdateOutcome, UpdateRefusal, Welcome,
 };
 use crate::time::ClusterTime;
 use crate::trace::TraceFilter;
-use crate::types::{Duid, Epoch, FrontendId, LinkId, LogIndex, PoolId, RangeId, UpdateSeq};
+use crate::types::{ClusterId, Duid, Epoch, FrontendId, LinkId, LogIndex, PoolId, RangeId, UpdateSeq};
 use crate::v1;
 use crate::v1::{frontend_message, store_event, store_message};
 use std::sync::Arc;
@@ -90,6 +90,7 @@ impl From<&ToStore> for v1::FrontendMessage {
                 knows_hosts: h.level >= FrontendLevel::SECOND,
                 level: h.level.0,
                 host: h.host.as_ref().map(Into::into),
+                previous: h.previous.as_deref().map(Into::into),
             }),
             ToStore::Batch(b) => frontend_message::Body::Batch(b.as_ref().into()),
             ToStore::Heartbeat(h) => frontend_message::Body::Heartbeat(v1::Heartbeat {
@@ -188,6 +189,7 @@ impl TryFrom<&v1::FrontendMessage> for ToStore {
                     loaded: h.loaded,
                     level: FrontendLevel(h.level.max(h.knows_hosts.into())),
                     host: h.host.as_ref().map(HostProof::try_from).transpose()?,
+                    previous: h.previous.as_ref().map(PreviousSession::try_from).transpose()?.map(Box::new),
                 })
             }
             frontend_message::Body::Batch(b) => Self::Batch(Arc::new(b.try_into()?)),
@@ -332,6 +334,7 @@ impl From<&FromStore> for v1::StoreMessage {
     fn from(message: &FromStore) -> Self {
         let body = match message {
             FromStore::Welcome(w) => store_message::Body::Welcome(v1::Welcome {
+                cluster_id: w.cluster.0,
                 epoch: w.epoch.0,
                 index: w.index.0,
                 resumed: w.resumed,
@@ -408,6 +411,7 @@ impl TryFrom<&v1::StoreMessage> for FromStore {
     fn try_from(raw: &v1::StoreMessage) -> Result<Self, ConvertError> {
         Ok(match required(raw.body.as_ref(), "store message")? {
             store_message::Body::Welcome(w) => Self::Welcome(Welcome {
+                cluster: ClusterId(w.cluster_id),
                 epoch: Epoch(w.epoch),
                 index: LogIndex(w.index),
                 resumed: w.resumed,

@@ -80,6 +80,52 @@ impl UpdateSeq {
     }
 }
 
+/// Identifies a cluster. It is random, and new at every bootstrap and restore (R11).
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
+pub struct ClusterId(pub u64);
+
+impl ClusterId {
+    /// No cluster, or a peer of release 0.2.0 or earlier, which sends no ID.
+    pub const NONE: Self = Self(0);
+
+    /// Makes an ID from random bytes. It is never `NONE`.
+    #[must_use]
+    pub fn from_random(bytes: [u8; 8]) -> Self {
+        Self(u64::from_be_bytes(bytes).max(1))
+    }
+
+    /// This ID, or if there is none, the ID of a cluster that was bootstrapped by release 0.2.0 or earlier.
+    #[must_use]
+    pub fn or_derived(self, server_duid_seed: &[u8], incarnation: u32) -> Self {
+        if !self.is_none() {
+            return self;
+        }
+        // FNV-1a. The result must be the same in every release.
+        let bytes = incarnation.to_be_bytes().into_iter().chain(server_duid_seed.iter().copied());
+        let step = |hash: u64, byte: u8| (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3);
+        Self(bytes.fold(0xcbf2_9ce4_8422_2325, step).max(1))
+    }
+
+    #[must_use]
+    pub fn is_none(self) -> bool {
+        self.0 == 0
+    }
+}
+
+impl fmt::Display for ClusterId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:016x}", self.0)
+    }
+}
+
+impl crate::v1::ExportHeader {
+    /// The ID of the exported cluster, whichever release wrote the file.
+    #[must_use]
+    pub fn id(&self) -> ClusterId {
+        ClusterId(self.cluster_id).or_derived(&self.server_duid_seed, self.incarnation)
+    }
+}
+
 /// Identifies a range, the unit in which sessions own parts of a pool.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RangeId {

@@ -11,7 +11,8 @@ mod suggest;
 pub use binding::{BindingKey, IaKind};
 pub use duid::{Duid, DuidError, parse_hex};
 pub use ids::{
-    Epoch, FrontendId, Iaid, InvalidName, LinkId, LogIndex, PoolId, RangeId, RelationshipId, UpdateSeq,
+    ClusterId, Epoch, FrontendId, Iaid, InvalidName, LinkId, LogIndex, PoolId, RangeId, RelationshipId,
+    UpdateSeq,
 };
 pub use prefix::{Prefix, PrefixError};
 pub use suggest::{did_you_mean, nearest};

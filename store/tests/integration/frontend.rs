@@ -122,6 +122,7 @@ impl Frontend {
             loaded: self.loaded,
             host: None,
             level: self.level,
+            previous: None,
         })
     }
 

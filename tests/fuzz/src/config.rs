@@ -8,7 +8,7 @@ use leasehold_proto::network::auto::{self, Candidates};
 use leasehold_proto::network::{Network, check_complete, fill_defaults};
 use leasehold_proto::session::{FromStore, LoadChunk, Welcome};
 use leasehold_proto::time::LocalTime;
-use leasehold_proto::types::{Epoch, FrontendId, LogIndex, UpdateSeq};
+use leasehold_proto::types::{ClusterId, Epoch, FrontendId, LogIndex, UpdateSeq};
 use leasehold_proto::v1;
 use prost::Message;
 use std::collections::BTreeSet;
@@ -118,7 +118,7 @@ fn serve(network: Network) {
     engine.drain(now, &mut to_store);
     engine.apply(
         now,
-        FromStore::Welcome(Welcome {
+        FromStore::Welcome(Welcome { cluster: ClusterId(1),
             epoch: Epoch(1),
             index: LogIndex(1),
             resumed: false,

@@ -13,7 +13,7 @@ use leasehold_proto::session::{
     UpdateOutcome, UpdateRefusal, Welcome,
 };
 use leasehold_proto::time::{ClusterTime, Lifetime, LocalTime};
-use leasehold_proto::types::{
+use leasehold_proto::types::{ClusterId, 
     BindingKey, Duid, Epoch, FrontendId, IaKind, Iaid, LinkId, LogIndex, PoolId, Prefix, RangeId, UpdateSeq,
 };
 use std::collections::VecDeque;
@@ -408,7 +408,7 @@ impl Fixture {
         let before = live_bytes();
         let network = network.map(|which| networks::validated(which, self.network_version));
         self.baseline_bytes += live_bytes().saturating_sub(before);
-        let welcome = Welcome {
+        let welcome = Welcome { cluster: ClusterId(1),
             epoch: Epoch(self.epoch),
             index: LogIndex(self.index),
             resumed,

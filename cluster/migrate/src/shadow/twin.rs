@@ -10,7 +10,7 @@ use leasehold_proto::network::Network;
 use leasehold_proto::session::ToStore;
 use leasehold_proto::time::{ClusterTime, LocalTime};
 use leasehold_proto::trace::{TraceFilter, TracedClient};
-use leasehold_proto::types::{FrontendId, LogIndex};
+use leasehold_proto::types::{ClusterId, FrontendId, LogIndex};
 use leasehold_proto::v1;
 use leasehold_store_core::machine::{Bootstrap, Command, CommandBatch, HOSTS_PER_COMMAND, Machine, Outcome};
 use leasehold_store_core::manager::{ConnectionId, ManagerOutput, ManagerSettings, SessionManager};
@@ -95,6 +95,7 @@ impl Twin {
             event: None,
         };
         twin.apply(Command::Bootstrap(Bootstrap {
+            id: ClusterId(1),
             cluster: NAME.into(),
             incarnation: 1,
             server_duid_seed: key,

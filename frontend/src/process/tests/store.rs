@@ -10,7 +10,7 @@ use leasehold_proto::session::{
     StreamEntry, ToStore, Welcome,
 };
 use leasehold_proto::time::ClusterTime;
-use leasehold_proto::types::{Epoch, FrontendId, LogIndex, RangeId, UpdateSeq};
+use leasehold_proto::types::{ClusterId, Epoch, FrontendId, LogIndex, RangeId, UpdateSeq};
 use leasehold_proto::v1;
 use tokio::sync::{Mutex, mpsc};
 use tokio::task::JoinHandle;
@@ -203,6 +203,7 @@ impl Ledger {
 
     fn welcome(&self, resumed: bool, resume_index: LogIndex) -> FromStore {
         FromStore::Welcome(Welcome {
+            cluster: ClusterId(1),
             epoch: self.epoch,
             index: if resumed { resume_index } else { self.index },
             resumed,

@@ -9,7 +9,7 @@ use leasehold_proto::frontend_level::FrontendLevel;
 use std::time::Duration;
 
 use leasehold_proto::session::{FromStore, Hello, ToStore, Welcome};
-use leasehold_proto::types::{Epoch, FrontendId, LogIndex, UpdateSeq};
+use leasehold_proto::types::{ClusterId, Epoch, FrontendId, LogIndex, UpdateSeq};
 use leasehold_proto_grpc::tls::Security;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
@@ -88,11 +88,13 @@ fn hello() -> ToStore {
         loaded: false,
         host: None,
         level: FrontendLevel::CURRENT,
+        previous: None,
     })
 }
 
 fn welcome(epoch: u64) -> FromStore {
     FromStore::Welcome(Welcome {
+        cluster: ClusterId(1),
         epoch: Epoch(epoch),
         index: LogIndex(1),
         resumed: false,

@@ -5,7 +5,7 @@ use leasehold_proto::convert::{self, ConvertError};
 use leasehold_proto::reconfigure::{ReconfigureMessage, ReconfigureScope, ReconfigureSecret};
 use leasehold_proto::session::{HostProof, SessionBatch};
 use leasehold_proto::time::ClusterTime;
-use leasehold_proto::types::{BindingKey, Epoch, FrontendId, Prefix};
+use leasehold_proto::types::{BindingKey, ClusterId, Epoch, FrontendId, Prefix};
 use leasehold_proto::v1;
 use std::num::NonZeroU64;
 use std::sync::Arc;
@@ -117,6 +117,8 @@ impl std::fmt::Debug for OldRows {
 /// Parameters for bootstrapping a cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Bootstrap {
+    /// `ClusterId::NONE` in entries of release 0.2.0 or earlier.
+    pub id: ClusterId,
     /// The cluster name, as used in certificates.
     pub cluster: String,
     /// 1 for a new cluster. After a restore, greater than the old cluster's.
@@ -193,6 +195,7 @@ impl Command {
         use v1::command::Body;
         Ok(match raw.body.ok_or(ConvertError::Missing("command"))? {
             Body::Found(f) => Self::Bootstrap(Bootstrap {
+                id: ClusterId(f.cluster_id),
                 cluster: f.cluster,
                 incarnation: u16::try_from(f.incarnation)
                     .map_err(|_| ConvertError::Unknown("incarnation", i64::from(f.incarnation)))?,
@@ -257,6 +260,7 @@ impl Command {
         use v1::command::Body;
         let body = match self {
             Self::Bootstrap(f) => Body::Found(v1::Found {
+                cluster_id: f.id.0,
                 cluster: f.cluster.clone(),
                 incarnation: u32::from(f.incarnation),
                 server_duid_seed: f.server_duid_seed.to_vec(),

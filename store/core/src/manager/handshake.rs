@@ -147,6 +147,7 @@ impl SessionManager {
                 let supersedes = Epoch::NONE;
                 let draining = self.was_draining(index, &session.frontend, machine);
                 let welcome = Welcome {
+                    cluster: machine.cluster_id(),
                     epoch,
                     index,
                     resumed: true,
@@ -189,6 +190,7 @@ impl SessionManager {
             None => applied,
         };
         let welcome = Welcome {
+            cluster: machine.cluster_id(),
             epoch,
             index,
             resumed: false,

@@ -1,6 +1,7 @@
 //! The export file format: magic, format number, length-delimited Protobuf messages (a header, then the rows in key
 //! order), and a CRC-32 of everything before it.
 
+use leasehold_proto::types::ClusterId;
 use leasehold_proto::v1;
 use prost::Message;
 
@@ -62,6 +63,7 @@ impl Encoder {
 pub fn header_of(first_row: &[u8]) -> Option<v1::ExportHeader> {
     let row = v1::ClusterRow::decode(first_row).ok().filter(|row| !row.cluster.is_empty())?;
     Some(v1::ExportHeader {
+        cluster_id: ClusterId(row.cluster_id).or_derived(&row.server_duid_seed, row.incarnation).0,
         cluster: row.cluster,
         incarnation: row.incarnation,
         applied_index: row.applied_index,

@@ -210,6 +210,7 @@ mod tests {
 
     fn sample() -> Export {
         let header = v1::ExportHeader {
+            cluster_id: 1,
             cluster: "berlin".into(),
             incarnation: 1,
             applied_index: 7,

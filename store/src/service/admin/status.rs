@@ -18,6 +18,8 @@ impl AdminService {
         let (cluster, incarnation) = replica.machine.cluster().unwrap_or((&self.cluster, 0));
         v1::StatusAnswer {
             cluster: cluster.to_owned(),
+            cluster_id: replica.machine.cluster_id().0,
+            data_loss: Vec::new(),
             node: self.name.clone(),
             leader: metrics.leader.map(|l| l.name).unwrap_or_default(),
             term: metrics.term,

@@ -15,7 +15,7 @@ use leasehold_frontend_core::engine::{Engine, Interface, Limits, Packet, ReplySi
 use leasehold_proto::lease::{Lease, LeaseState};
 use leasehold_proto::session::{FromStore, HostProof, InterfaceHealth, ToStore};
 use leasehold_proto::time::LocalTime;
-use leasehold_proto::types::{FrontendId, LogIndex, Prefix};
+use leasehold_proto::types::{ClusterId, FrontendId, LogIndex, Prefix};
 use leasehold_proto::v1;
 use leasehold_store_core::machine::{Applied, Bootstrap, Command, CommandBatch, Machine, Outcome};
 use leasehold_store_core::manager::{
@@ -110,6 +110,7 @@ impl Pair {
             entries_per_check: 1,
         };
         let bootstrap = Bootstrap {
+            id: ClusterId(1),
             cluster: "pair".to_owned(),
             incarnation: 1,
             server_duid_seed: [7; 16],

@@ -4,7 +4,7 @@ use leasehold_common::exit::Failure;
 use leasehold_common::output::sanitize;
 use leasehold_config::{HostNotation, host_cell};
 use leasehold_proto::time::ClusterTime;
-use leasehold_proto::types::LogIndex;
+use leasehold_proto::types::{ClusterId, LogIndex};
 use leasehold_proto::v1::{self, HostChange};
 use leasehold_store_core::machine::{Bootstrap, Command, CommandBatch, HOSTS_PER_COMMAND, Machine, Outcome};
 use serde::Serialize;
@@ -53,6 +53,7 @@ impl Preview {
         let mut preview = Self { machine: Machine::default(), notation, differences: Vec::new() };
         let cluster = "preview".into();
         preview.apply(Command::Bootstrap(Bootstrap {
+            id: ClusterId(1),
             cluster,
             incarnation: 1,
             server_duid_seed: [0; 16],

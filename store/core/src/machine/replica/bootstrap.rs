@@ -33,6 +33,7 @@ impl Machine {
             return Outcome::RestoreIncomplete;
         }
         self.cluster.identity = Some(Identity {
+            id: params.id,
             name: params.cluster.clone(),
             incarnation: params.incarnation,
             server_duid_seed: params.server_duid_seed,

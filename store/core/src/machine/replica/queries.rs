@@ -23,7 +23,7 @@ use leasehold_proto::registration::Registration;
 use leasehold_proto::session::{Inquiry, RangeRecord};
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::types::{
-    Duid, Epoch, FrontendId, LinkId, LogIndex, PoolId, Prefix, RangeId, RelationshipId, UpdateSeq,
+    ClusterId, Duid, Epoch, FrontendId, LinkId, LogIndex, PoolId, Prefix, RangeId, RelationshipId, UpdateSeq,
 };
 use leasehold_proto::v1::{self, AuditRecord, EventRow, NameRow};
 use prost::Message;
@@ -110,6 +110,12 @@ impl Machine {
     #[must_use]
     pub fn cluster(&self) -> Option<(&str, u16)> {
         self.cluster.identity.as_ref().map(|c| (c.name.as_str(), c.incarnation))
+    }
+
+    /// `ClusterId::NONE` until the cluster is bootstrapped.
+    #[must_use]
+    pub fn cluster_id(&self) -> ClusterId {
+        self.cluster.id()
     }
 
     /// The seed for server DUIDs, once bootstrapped.

@@ -19,7 +19,7 @@ use leasehold_proto::network::Network;
 use leasehold_proto::reconfigure::ReconfigureSecret;
 use leasehold_proto::registration::Registration;
 use leasehold_proto::time::ClusterTime;
-use leasehold_proto::types::{FrontendId, LogIndex, Prefix};
+use leasehold_proto::types::{ClusterId, FrontendId, LogIndex, Prefix};
 use leasehold_proto::v1;
 use prost::Message;
 use std::sync::Arc;
@@ -137,6 +137,7 @@ impl Machine {
         v1::ClusterRow {
             format_version: self.format(),
             cluster,
+            cluster_id: self.cluster.identity.as_ref().map_or(0, |c| c.id.0),
             incarnation,
             time_ms: self.cluster.time.as_millis(),
             epoch_counter: self.sessions.epoch_counter,
@@ -251,6 +252,7 @@ impl Machine {
         self.cluster.format = row.format_version;
         if !row.cluster.is_empty() {
             self.cluster.identity = Some(Identity {
+                id: ClusterId(row.cluster_id),
                 name: row.cluster.clone(),
                 incarnation: u16::try_from(row.incarnation).map_err(|_| "`incarnation` is out of bounds")?,
                 server_duid_seed: row

@@ -11,7 +11,7 @@ use leasehold_proto::network::Network;
 use leasehold_proto::reconfigure::ReconfigureSecret;
 use leasehold_proto::sabotage::{Mechanism, is_off};
 use leasehold_proto::time::ClusterTime;
-use leasehold_proto::types::{FrontendId, LogIndex};
+use leasehold_proto::types::{ClusterId, FrontendId, LogIndex};
 use leasehold_proto::v1;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -48,6 +48,8 @@ pub(crate) struct Cluster {
 /// The cluster's identity, set once at bootstrap.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Identity {
+    /// As in the bootstrap command. Use [`Cluster::id`].
+    pub(crate) id: ClusterId,
     pub(crate) name: String,
     pub(crate) incarnation: u16,
     pub(crate) server_duid_seed: [u8; 16],
@@ -61,6 +63,12 @@ pub(crate) struct Reconfigure {
 }
 
 impl Cluster {
+    /// `ClusterId::NONE` until the cluster is bootstrapped.
+    pub(crate) fn id(&self) -> ClusterId {
+        let id = |c: &Identity| c.id.or_derived(&c.server_duid_seed, c.incarnation.into());
+        self.identity.as_ref().map_or(ClusterId::NONE, id)
+    }
+
     /// Whether grants are suspended because the old cluster's promises are unknown.
     pub(crate) fn grants_are_held(&self) -> bool {
         self.old_promises_may_hold() && !self.old_frontends.is_complete()

@@ -4,6 +4,7 @@ use super::fixture::{Fixture, address, network, network_command};
 use crate::machine::{Bootstrap, Command, FORMAT_FIRST, NetworkRefusal, Outcome};
 use leasehold_proto::lease::LeaseState;
 use leasehold_proto::session::StoreEvent;
+use leasehold_proto::types::ClusterId;
 
 #[test]
 fn fo_113_configuration_is_versioned_and_broadcast() {
@@ -43,8 +44,13 @@ fn sv_105_server_duid_is_type_ll_except_in_first_release_entries() {
     assert_eq!((generated.len(), &generated[..4]), (10, &[0, 3, 0, 1][..]));
     assert_eq!(generated[4] & 3, 2, "a locally administered unicast address");
     let mut old = Fixture::empty(fx.now());
-    let bootstrap =
-        Bootstrap { cluster: "test".into(), incarnation: 1, server_duid_seed: [7; 16], restored: None };
+    let bootstrap = Bootstrap {
+        id: ClusterId(1),
+        cluster: "test".into(),
+        incarnation: 1,
+        server_duid_seed: [7; 16],
+        restored: None,
+    };
     old.apply_as(FORMAT_FIRST, vec![Command::Bootstrap(bootstrap)]);
     old.apply_as(FORMAT_FIRST, vec![network_command(network())]);
     assert_eq!((duid(&old).len(), &duid(&old)[..2]), (18, &[0, 4][..]));

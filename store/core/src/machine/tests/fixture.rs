@@ -9,7 +9,8 @@ use leasehold_proto::session::{
 };
 use leasehold_proto::time::{ClusterTime, Lifetime};
 use leasehold_proto::types::{
-    BindingKey, Duid, Epoch, FrontendId, IaKind, Iaid, LogIndex, PoolId, Prefix, RangeId, UpdateSeq,
+    BindingKey, ClusterId, Duid, Epoch, FrontendId, IaKind, Iaid, LogIndex, PoolId, Prefix, RangeId,
+    UpdateSeq,
 };
 use leasehold_proto::v1;
 use std::collections::BTreeMap;
@@ -95,8 +96,13 @@ impl Fixture {
     /// A bootstrapped cluster with the default network applied.
     pub(super) fn new() -> Self {
         let mut fx = Self::empty(ClusterTime::from_millis(1000));
-        let bootstrap =
-            Bootstrap { cluster: "test".into(), incarnation: 1, server_duid_seed: [7; 16], restored: None };
+        let bootstrap = Bootstrap {
+            id: ClusterId(1),
+            cluster: "test".into(),
+            incarnation: 1,
+            server_duid_seed: [7; 16],
+            restored: None,
+        };
         fx.apply(vec![Command::Bootstrap(bootstrap)]);
         let applied = fx.configure(&network());
         assert_eq!(applied.outcomes, [Outcome::NetworkApplied { version: 1 }]);

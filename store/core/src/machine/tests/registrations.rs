@@ -8,7 +8,7 @@ use leasehold_proto::lease::{LeaseExtra, LeaseState, RelayData, UpdateKind};
 use leasehold_proto::registration::{LEGACY_LIFETIME_MAX, Registration, RegistrationUpdate};
 use leasehold_proto::session::StoreEvent;
 use leasehold_proto::time::ClusterTime;
-use leasehold_proto::types::{Duid, Epoch, IaKind, LinkId, Prefix};
+use leasehold_proto::types::{ClusterId, Duid, Epoch, IaKind, LinkId, Prefix};
 use leasehold_proto::v1;
 use std::sync::Arc;
 use std::time::Duration;
@@ -285,7 +285,13 @@ fn sv_381_registrations_survive_restart_and_restore() {
         rows: crate::machine::OldRows(fx.machine.rows().collect()),
     }]);
     let restored = Some(RestoreOptions::default());
-    let bootstrap = Bootstrap { cluster: "test".into(), incarnation: 2, server_duid_seed: [7; 16], restored };
+    let bootstrap = Bootstrap {
+        id: ClusterId(2),
+        cluster: "test".into(),
+        incarnation: 2,
+        server_duid_seed: [7; 16],
+        restored,
+    };
     assert_eq!(new.apply(vec![Command::Bootstrap(bootstrap)]).outcomes, [Outcome::Bootstrapped]);
     assert!(is_registered(&new, 0x99));
     new.advance(50);

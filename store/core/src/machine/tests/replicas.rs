@@ -5,7 +5,9 @@ use crate::machine::{Bootstrap, Command, CommandBatch, Machine, invariants};
 use leasehold_proto::lease::{LeaseUpdate, UpdateKind};
 use leasehold_proto::session::{HostProof, RangeRequest, SessionBatch};
 use leasehold_proto::time::{ClusterTime, Lifetime};
-use leasehold_proto::types::{BindingKey, Duid, FrontendId, IaKind, Iaid, LogIndex, RangeId, UpdateSeq};
+use leasehold_proto::types::{
+    BindingKey, ClusterId, Duid, FrontendId, IaKind, Iaid, LogIndex, RangeId, UpdateSeq,
+};
 use proptest::prelude::*;
 use std::sync::Arc;
 use std::time::Duration;
@@ -174,7 +176,7 @@ proptest! {
         let mut restored: Option<Machine> = None;
         let mut copy = std::collections::BTreeMap::new();
         let mut now = 1000u64;
-        let bootstrap = Bootstrap { cluster: "test".into(), incarnation: 1, server_duid_seed: [7; 16], restored: None };
+        let bootstrap = Bootstrap { id: ClusterId(1), cluster: "test".into(), incarnation: 1, server_duid_seed: [7; 16], restored: None };
         let mut script = [vec![Command::Bootstrap(bootstrap)], vec![network_command(network())]];
         for (n, step) in std::iter::repeat_n(&Step::Advance(0), 2).chain(&steps).enumerate() {
             if let Step::Advance(secs) = step { now += secs * 1000 }

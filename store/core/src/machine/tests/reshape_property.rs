@@ -13,7 +13,7 @@ use leasehold_proto::pool::Pool;
 use leasehold_proto::session::{RangeRequest, SessionBatch, StoreEvent};
 use leasehold_proto::time::{ClusterTime, Lifetime};
 use leasehold_proto::types::{
-    BindingKey, Duid, Epoch, FrontendId, IaKind, Iaid, LogIndex, Prefix, RangeId, UpdateSeq,
+    BindingKey, ClusterId, Duid, Epoch, FrontendId, IaKind, Iaid, LogIndex, Prefix, RangeId, UpdateSeq,
 };
 use proptest::prelude::*;
 use std::collections::{BTreeMap, BTreeSet};
@@ -283,8 +283,13 @@ fn run(steps: Vec<Step>) -> Result<(), TestCaseError> {
         promised: BTreeMap::new(),
         history: BTreeSet::new(),
     };
-    let bootstrap =
-        Bootstrap { cluster: "test".into(), incarnation: 1, server_duid_seed: [7; 16], restored: None };
+    let bootstrap = Bootstrap {
+        id: ClusterId(1),
+        cluster: "test".into(),
+        incarnation: 1,
+        server_duid_seed: [7; 16],
+        restored: None,
+    };
     model.apply(vec![Command::Bootstrap(bootstrap), network_command(network())])?;
     for step in steps {
         match step {

@@ -8,7 +8,7 @@ use crate::machine::{
 use leasehold_proto::lease::{LeaseState, UpdateKind};
 use leasehold_proto::session::{RangeRequest, StoreEvent, UpdateRefusal};
 use leasehold_proto::time::ClusterTime;
-use leasehold_proto::types::{Epoch, LogIndex};
+use leasehold_proto::types::{ClusterId, Epoch, LogIndex};
 use leasehold_proto::v1;
 use std::num::NonZeroU64;
 use std::ops::Bound;
@@ -44,6 +44,7 @@ fn bootstrap(without_waiting: bool) -> Command {
 
 fn bootstrap_with(options: RestoreOptions) -> Command {
     Command::Bootstrap(Bootstrap {
+        id: ClusterId(2),
         cluster: "test".into(),
         incarnation: 2,
         server_duid_seed: [7; 16],

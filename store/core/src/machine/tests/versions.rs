@@ -4,6 +4,7 @@ use super::fixture::{Fixture, network, network_command};
 use crate::machine::{
     Bootstrap, Command, FORMAT_FIRST, Machine, NetworkRefusal, OldRows, Outcome, RestoreOptions,
 };
+use leasehold_proto::types::ClusterId;
 use leasehold_proto::v1;
 
 fn about(note: &str) -> v1::VersionNote {
@@ -108,7 +109,13 @@ fn fo_907_versions_survive_restore() {
     let mut fx = Fixture::empty(old.now());
     fx.apply(vec![Command::RestoreRows { first: true, rows: OldRows(old.machine.rows().collect()) }]);
     let restored = Some(RestoreOptions::default());
-    let bootstrap = Bootstrap { cluster: "test".into(), incarnation: 2, server_duid_seed: [7; 16], restored };
+    let bootstrap = Bootstrap {
+        id: ClusterId(2),
+        cluster: "test".into(),
+        incarnation: 2,
+        server_duid_seed: [7; 16],
+        restored,
+    };
     assert_eq!(fx.apply(vec![Command::Bootstrap(bootstrap.clone())]).outcomes, [Outcome::Bootstrapped]);
     assert!(fx.machine.versions().eq(old.machine.versions()));
     fx.configure(&network());
@@ -126,8 +133,13 @@ fn fo_907_versions_survive_restore() {
 #[test]
 fn upgrade_from_first_release_saves_active_configuration() {
     let mut fx = Fixture::empty(Fixture::new().now());
-    let bootstrap =
-        Bootstrap { cluster: "test".into(), incarnation: 1, server_duid_seed: [7; 16], restored: None };
+    let bootstrap = Bootstrap {
+        id: ClusterId(1),
+        cluster: "test".into(),
+        incarnation: 1,
+        server_duid_seed: [7; 16],
+        restored: None,
+    };
     fx.apply_as(FORMAT_FIRST, vec![Command::Bootstrap(bootstrap)]);
     fx.apply_as(FORMAT_FIRST, vec![network_command(network())]);
     fx.apply_as(FORMAT_FIRST, vec![network_command(with_lifetime(1200))]);

@@ -26,8 +26,15 @@ fn remove(w: &mut World, n: u8) {
 fn legacy_hello(w: &mut World, connection: u64, resume: Option<(Epoch, LogIndex)>) {
     let (resume_epoch, resume_index) = resume.unwrap_or_default();
     let (frontend, loaded) = (name("fe-a"), resume.is_some());
-    let hello =
-        Hello { frontend, resume_epoch, resume_index, loaded, host: None, level: FrontendLevel::FIRST };
+    let hello = Hello {
+        frontend,
+        resume_epoch,
+        resume_index,
+        loaded,
+        host: None,
+        level: FrontendLevel::FIRST,
+        previous: None,
+    };
     w.send(id(connection), ToStore::Hello(hello));
 }
 

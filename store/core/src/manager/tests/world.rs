@@ -9,7 +9,8 @@ use leasehold_proto::session::{
 };
 use leasehold_proto::time::{ClusterTime, Lifetime, LocalTime};
 use leasehold_proto::types::{
-    BindingKey, Duid, Epoch, FrontendId, IaKind, Iaid, LinkId, LogIndex, PoolId, Prefix, RangeId, UpdateSeq,
+    BindingKey, ClusterId, Duid, Epoch, FrontendId, IaKind, Iaid, LinkId, LogIndex, PoolId, Prefix, RangeId,
+    UpdateSeq,
 };
 use leasehold_proto::v1;
 use std::collections::{BTreeMap, BTreeSet};
@@ -108,6 +109,7 @@ impl World {
             closed: BTreeSet::new(),
         };
         world.apply(vec![Command::Bootstrap(Bootstrap {
+            id: ClusterId(1),
             cluster: "berlin".into(),
             incarnation: 1,
             server_duid_seed: [7; 16],
@@ -199,6 +201,7 @@ impl World {
                 loaded: resume.is_some(),
                 host: None,
                 level: FrontendLevel::CURRENT,
+                previous: None,
             }),
         );
     }

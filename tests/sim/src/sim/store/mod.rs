@@ -16,6 +16,7 @@ use super::clock::{DriftClock, ms};
 use super::plan::Plan;
 use super::world::World;
 use leasehold_proto::time::ClusterTime;
+use leasehold_proto::types::ClusterId;
 use leasehold_store_core::machine::{Bootstrap, Command, CommandBatch, Machine};
 use leasehold_store_core::manager::{LeaderClock, ManagerSettings, SessionManager, Token};
 use leasehold_store_core::row::Rows;
@@ -123,6 +124,7 @@ impl World {
     pub(super) fn bootstrap_store(&mut self) {
         let mut commands = vec![
             Command::Bootstrap(Bootstrap {
+                id: ClusterId(1),
                 cluster: "sim".to_owned(),
                 incarnation: 1,
                 server_duid_seed: [7; 16],

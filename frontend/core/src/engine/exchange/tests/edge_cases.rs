@@ -12,7 +12,7 @@ use leasehold_proto::lease::LeaseState;
 use leasehold_proto::network::{Network, fill_defaults};
 use leasehold_proto::session::{BatchOutcome, FromStore, StoreEvent, ToStore, Welcome};
 use leasehold_proto::time::{ClusterTime, LocalTime};
-use leasehold_proto::types::{Duid, Epoch, LogIndex, UpdateSeq};
+use leasehold_proto::types::{ClusterId, Duid, Epoch, LogIndex, UpdateSeq};
 use leasehold_proto::v1;
 use std::sync::Arc;
 use std::time::Duration;
@@ -234,6 +234,7 @@ fn fo_909_clocks_and_indexes_near_maximum_do_not_wrap() {
         engine.apply(
             now,
             FromStore::Welcome(Welcome {
+                cluster: ClusterId(1),
                 epoch: Epoch(u64::MAX - 1),
                 index: LogIndex(u64::MAX - 100),
                 resumed: false,

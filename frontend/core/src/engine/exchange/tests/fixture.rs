@@ -9,7 +9,8 @@ use leasehold_proto::session::{
 };
 use leasehold_proto::time::{ClusterTime, Lifetime, LocalTime};
 use leasehold_proto::types::{
-    BindingKey, Duid, Epoch, FrontendId, IaKind, Iaid, LinkId, LogIndex, PoolId, Prefix, RangeId, UpdateSeq,
+    BindingKey, ClusterId, Duid, Epoch, FrontendId, IaKind, Iaid, LinkId, LogIndex, PoolId, Prefix, RangeId,
+    UpdateSeq,
 };
 use leasehold_proto::v1;
 use std::net::Ipv6Addr;
@@ -216,6 +217,7 @@ impl Fixture {
     /// A Welcome that starts a load, without a network or hosts.
     pub(super) fn welcome(&self) -> Welcome {
         Welcome {
+            cluster: ClusterId(1),
             epoch: Epoch(EPOCH),
             index: LogIndex(self.index),
             resumed: false,

@@ -14,7 +14,7 @@ use leasehold_proto::reconfigure::{
     ReconfigureCommand, ReconfigureMessage, ReconfigureScope, ReconfigureSecret, replay_for_command,
 };
 use leasehold_proto::session::{FromStore, StoreEvent, ToStore, Welcome};
-use leasehold_proto::types::{Duid, Epoch, IaKind, LogIndex, PoolId, UpdateSeq};
+use leasehold_proto::types::{ClusterId, Duid, Epoch, IaKind, LogIndex, PoolId, UpdateSeq};
 use leasehold_proto::v1;
 use md5::Md5;
 use std::collections::BTreeSet;
@@ -509,6 +509,7 @@ fn sv_405_replay_value_continues_from_welcome() {
     let mut fx = fixture();
     let (_, key) = bind_client(&mut fx);
     fx.apply(FromStore::Welcome(Welcome {
+        cluster: ClusterId(1),
         epoch: Epoch::new(0, EPOCH),
         index: LogIndex(fx.index),
         resumed: true,
@@ -542,6 +543,7 @@ fn sv_407_remaining_clients_are_reconfigured_after_reordered_reload() {
     fx.engine.connected(fx.now);
     fx.drain();
     fx.apply(FromStore::Welcome(Welcome {
+        cluster: ClusterId(1),
         epoch: Epoch(EPOCH + 1),
         index: LogIndex(fx.index),
         resumed: false,

@@ -12,7 +12,7 @@ use leasehold_proto::lease::LeaseState;
 use leasehold_proto::registration::{Registration, RegistrationUpdate};
 use leasehold_proto::session::{FromStore, RangeRecord, StoreEvent, ToStore, Welcome};
 use leasehold_proto::time::ClusterTime;
-use leasehold_proto::types::{Duid, Epoch, LinkId, LogIndex, RangeId, UpdateSeq};
+use leasehold_proto::types::{ClusterId, Duid, Epoch, LinkId, LogIndex, RangeId, UpdateSeq};
 use leasehold_proto::v1;
 use std::sync::Arc;
 use std::time::Duration;
@@ -76,6 +76,7 @@ fn start_new_session(fx: &mut Fixture) {
     fx.engine.connected(fx.now);
     fx.drain();
     fx.apply(FromStore::Welcome(Welcome {
+        cluster: ClusterId(1),
         epoch: Epoch(EPOCH + 1),
         index: LogIndex(fx.index),
         resumed: false,

@@ -28,6 +28,7 @@ impl Session {
                 loaded: self.is_loaded(),
                 level: FrontendLevel::CURRENT,
                 host: self.host,
+                previous: None,
             }));
         }
         if self.connection.take_resend() {

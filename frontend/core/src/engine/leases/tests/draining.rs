@@ -2,6 +2,7 @@
 
 use super::ranges::requests;
 use super::*;
+use leasehold_proto::types::ClusterId;
 
 fn set_draining(fx: &mut Fixture, on: bool) {
     fx.entry(vec![StoreEvent::Draining { on }]);
@@ -83,6 +84,7 @@ fn welcome_sets_draining_state() {
     let mut fx = Fixture::new();
     fx.connect();
     fx.apply(FromStore::Welcome(Welcome {
+        cluster: ClusterId(1),
         epoch: ME,
         index: LogIndex(fx.index),
         resumed: false,

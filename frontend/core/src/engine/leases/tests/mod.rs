@@ -28,7 +28,8 @@ use leasehold_proto::session::{
 };
 use leasehold_proto::time::{ClusterTime, Lifetime, LocalTime};
 use leasehold_proto::types::{
-    BindingKey, Duid, Epoch, FrontendId, IaKind, Iaid, LinkId, LogIndex, PoolId, Prefix, RangeId, UpdateSeq,
+    BindingKey, ClusterId, Duid, Epoch, FrontendId, IaKind, Iaid, LinkId, LogIndex, PoolId, Prefix, RangeId,
+    UpdateSeq,
 };
 use leasehold_proto::v1;
 use std::sync::Arc;
@@ -200,6 +201,7 @@ impl Fixture {
     pub(super) fn welcome_with(&mut self, epoch: Epoch, resumed: bool, applied: u64, network: &Arc<Network>) {
         self.connect();
         let welcome = Welcome {
+            cluster: ClusterId(1),
             epoch,
             index: LogIndex(self.index),
             resumed,

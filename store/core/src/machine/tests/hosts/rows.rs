@@ -5,6 +5,7 @@ use super::{OUTSIDE, duid, host, port, serving};
 use crate::machine::tests::fixture::{Fixture, address};
 use crate::machine::{Bootstrap, Command, HOSTS_PER_COMMAND, OldRows, RestoreOptions, STEP_MAX};
 use leasehold_proto::host::Access::{Nobody, Only, Open};
+use leasehold_proto::types::ClusterId;
 use leasehold_proto::v1;
 
 #[test]
@@ -46,7 +47,13 @@ fn r10_restore_keeps_reservations_and_defers_changes_until_promises_run_out() {
     let mut fx = Fixture::empty(old.now());
     fx.apply(vec![Command::RestoreRows { first: true, rows: OldRows(old.machine.rows().collect()) }]);
     let restored = Some(RestoreOptions::default());
-    let bootstrap = Bootstrap { cluster: "test".into(), incarnation: 2, server_duid_seed: [7; 16], restored };
+    let bootstrap = Bootstrap {
+        id: ClusterId(2),
+        cluster: "test".into(),
+        incarnation: 2,
+        server_duid_seed: [7; 16],
+        restored,
+    };
     fx.apply(vec![Command::Bootstrap(bootstrap)]);
     fx.put(host("camera", 2, 7)).unwrap();
     assert_eq!([OUTSIDE, 5, 6, 7].map(|at| fx.access(at)), [Open, Nobody, Nobody, Nobody].map(Some));
