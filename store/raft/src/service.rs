@@ -351,6 +351,8 @@ impl<R: Replicated> RaftApi for RaftService<R> {
             name: self.inner.config.name.clone(),
             raft_id: self.inner.raft_id,
             blank: !initialized,
+            plan: String::new(),
+            lineage: None,
             membership: Some(codec::membership_to(&membership)),
             leader,
             address: self.inner.channels.inner.address.clone(),
