@@ -1,17 +1,19 @@
-//! Background tasks of the lease history: backfill from other nodes, line output and retention.
+//! Background tasks of the lease history: backfill from other nodes and backups, line output and retention.
 
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use leasehold_proto::v1::{ListChangesRequest, TimeSpan};
+use leasehold_proto::v1::{HistoryPage, ListChangesRequest, TimeSpan};
 use leasehold_proto_grpc::services::admin_client::AdminClient;
+use leasehold_store_formats::export::Reader;
 use leasehold_store_raft::{Connector, MAX_MESSAGE_BYTES, NodeAddress, RaftNode};
 use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};
 
 use crate::clock;
 use crate::history::History;
-use crate::history::spans::{span, without};
+use crate::history::spans::{take_completed, without};
 use crate::replica::Replica;
 
 /// Interval between checks for new gaps and queued lines.
@@ -58,24 +60,18 @@ async fn fetch(
     let mut request = ListChangesRequest { stale: true, during: Some(gap), after: Vec::new() };
     // Use the gaps reported with the first page, since the node may be filling its own gaps meanwhile.
     let mut peer_gaps = None;
-    let mut fetched = 0;
+    let (mut fetched, mut rest) = (0, gap);
     loop {
         let page = timeout(RESPONSE_TIMEOUT, client.list_changes(request.clone())).await??.into_inner();
         let peer_gaps: &Vec<TimeSpan> = peer_gaps.get_or_insert(page.missing);
         if without(gap, peer_gaps).is_empty() {
             return Ok(());
         }
-        // The next page may have more changes from the same millisecond.
-        let last = page.changes.last().filter(|_| !page.next.is_empty());
-        let reached = last.map_or(gap.until_unix_ms, |change| change.at_unix_ms.saturating_sub(1));
-        let complete = without(span(gap.from_unix_ms, reached), peer_gaps);
+        let complete = without(take_completed(&mut rest, &page.changes, page.next.is_empty()), peer_gaps);
         fetched += page.changes.len();
-        let history = Arc::clone(history);
-        spawn_blocking(move || {
-            history.merge_outages(&page.outages);
-            history.backfill(page.changes, &complete)
-        })
-        .await??;
+        let (history, records) =
+            (Arc::clone(history), HistoryPage { changes: page.changes, complete, outages: page.outages });
+        spawn_blocking(move || history.backfill(records)).await??;
         if page.next.is_empty() {
             tracing::info!(
                 event = "history_fetched",
@@ -87,6 +83,33 @@ async fn fetch(
         }
         request.after = page.next;
         sleep(PAGE_PAUSE).await;
+    }
+}
+
+/// Merges the lease history of the backup that the node was started with. Service does not wait for this.
+pub(crate) async fn restore(history: Option<Arc<History>>, backup: PathBuf) {
+    let merge = move || -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
+        // An unusable state is reported by the restore itself.
+        let Some(mut reader) = Reader::open(&backup, drop).ok().filter(Reader::has_history) else {
+            return Ok(());
+        };
+        let history = history.ok_or("`keep` is not set under [history] in the node file")?;
+        let mut changes = 0;
+        while let Some(page) = reader.next_page()? {
+            changes += page.changes.len();
+            history.backfill(page)?;
+            std::thread::sleep(PAGE_PAUSE);
+        }
+        tracing::info!(event = "history_restored", changes, "restored the lease history from the backup");
+        Ok(())
+    };
+    if let Ok(Err(error)) = spawn_blocking(merge).await {
+        // Log reference: The lease history in the backup was not fully restored on this node. Correct the cause, then
+        // run `leasehold admin backup --merge-history FILE`.
+        tracing::warn!(
+            event = "history_not_restored",
+            "cannot restore the lease history: {error}. To retry, run `leasehold admin backup --merge-history FILE`"
+        );
     }
 }
 

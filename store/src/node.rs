@@ -193,6 +193,9 @@ impl StoreProcess {
             tokio::spawn(report_health(health, leading.clone())),
             tokio::spawn(watch_failures(node.stopped(), fatal_error, ended)),
         ];
+        if let Some(restore) = &config.restore {
+            tasks.push(tokio::spawn(history_tasks::restore(history.clone(), restore.file.clone())));
+        }
         if let Some(history) = history {
             tasks.push(tokio::spawn(history_tasks::fill_gaps(Arc::clone(&history), node.clone(), connector)));
             tasks.push(tokio::spawn(history_tasks::write_lines(Arc::clone(&history))));

@@ -1,6 +1,6 @@
 //! Sorted lists of disjoint time intervals, which track the history's coverage and gaps.
 
-use leasehold_proto::v1::TimeSpan;
+use leasehold_proto::v1::{Change, TimeSpan};
 
 pub(crate) fn span(from_unix_ms: u64, until_unix_ms: u64) -> TimeSpan {
     TimeSpan { from_unix_ms, until_unix_ms }
@@ -33,6 +33,15 @@ pub(crate) fn without(whole: TimeSpan, spans: &[TimeSpan]) -> Vec<TimeSpan> {
     gaps.push(span(from, whole.until_unix_ms));
     gaps.retain(|part| part.from_unix_ms < part.until_unix_ms);
     gaps
+}
+
+/// Removes the period that a page of `changes` completes from the start of `rest`, and returns it.
+pub(crate) fn take_completed(rest: &mut TimeSpan, changes: &[Change], is_last: bool) -> TimeSpan {
+    // The next page may have more changes from the same millisecond.
+    let last = changes.last().filter(|_| !is_last);
+    let reached = last.map_or(rest.until_unix_ms, |change| change.at_unix_ms.saturating_sub(1));
+    let reached = reached.max(rest.from_unix_ms);
+    span(std::mem::replace(&mut rest.from_unix_ms, reached), reached)
 }
 
 #[cfg(test)]

@@ -1,18 +1,24 @@
 //! `leasehold admin backup FILE`: saves a running cluster's state for a later restore.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Args;
 use indicatif::{ProgressBar, ProgressStyle};
 use leasehold_common::exit::{ExitKind, Failure};
 use leasehold_proto::v1;
-use leasehold_store_formats::export::{self, Draft, ExportReport};
+use leasehold_store_formats::export::{self, Draft, ExportReport, HistoryReport, Reader};
+use leasehold_store_formats::history::format_timestamp;
+use prost::Message;
 use serde::Serialize;
 
 use crate::client::StoreAccess;
+use crate::options::GlobalOptions;
+use crate::view::JsonRecord;
 
 const CHUNK_TIMEOUT: Duration = Duration::from_secs(60);
+/// Approximate size of one request when merging history. Each adds a record to the audit log.
+const MERGE_BYTES: usize = 2 << 20;
 
 /// Arguments of `leasehold admin backup`.
 #[derive(Args, Debug)]
@@ -24,6 +30,17 @@ pub(crate) struct BackupArguments {
     /// Verify the backup in FILE instead of taking one (works offline).
     #[arg(long)]
     pub(crate) check: bool,
+    /// Include the lease history.
+    ///
+    /// With --check, fail unless the backup includes it.
+    #[arg(long)]
+    history: bool,
+    /// Add the lease history in FILE to the cluster instead of taking a backup.
+    ///
+    /// A restore does this automatically. Use this option if that was interrupted, or if the history is in
+    /// another backup. Existing records are kept.
+    #[arg(long, conflicts_with_all = ["check", "history"])]
+    merge_history: bool,
 }
 
 /// Summary of a backup. Field names are stable.
@@ -36,27 +53,67 @@ pub(crate) struct BackupView {
     applied_index: u64,
     network_version: u64,
     lease_records: u64,
+    history: Option<HistoryView>,
+}
+
+#[derive(Debug, Serialize)]
+struct HistoryView {
+    changes: u64,
+    from: Option<String>,
+    until: Option<String>,
+    gaps: usize,
+}
+
+impl From<HistoryReport> for HistoryView {
+    fn from(HistoryReport { changes, recorded }: HistoryReport) -> Self {
+        Self {
+            changes,
+            from: recorded.first().and_then(|span| format_timestamp(span.from_unix_ms)),
+            until: recorded.last().and_then(|span| format_timestamp(span.until_unix_ms)),
+            gaps: recorded.len().saturating_sub(1),
+        }
+    }
 }
 
 impl BackupArguments {
     pub(crate) fn check(&self) -> Result<BackupView, Failure> {
-        Ok(self.view(export::check(&self.file).map_err(Failure::other)?))
+        let report = export::check(&self.file).map_err(Failure::other)?;
+        if self.history && report.history.is_none() {
+            return Err(self.no_history());
+        }
+        Ok(self.view(report))
+    }
+
+    pub(super) async fn run(&self, global: &GlobalOptions, access: &StoreAccess) -> Result<String, Failure> {
+        if !self.merge_history {
+            let message =
+                |view: &BackupView| format!("Wrote and verified the backup {} {}", view.file, contents(view));
+            return global.render(&self.take(access, global.stale).await?, message);
+        }
+        let changes = merge_history(access, &self.file).await?.ok_or_else(|| self.no_history())?;
+        global.render(&JsonRecord(vec![("changes", changes.into())]), |_| {
+            format!("Merged {changes} changes from {} into the lease history", self.file.display())
+        })
+    }
+
+    fn no_history(&self) -> Failure {
+        Failure::other(format!(
+            "{} has no lease history: it was not taken with --history",
+            self.file.display()
+        ))
     }
 
     /// Takes a backup from the first node that has applied everything committed so far.
-    pub(crate) async fn take(&self, access: &StoreAccess, stale: bool) -> Result<BackupView, Failure> {
+    async fn take(&self, access: &StoreAccess, stale: bool) -> Result<BackupView, Failure> {
         let mut draft = Draft::for_backup(&self.file).map_err(Failure::other)?;
-        let mut request = v1::BackupRequest::default();
+        let mut request = v1::BackupRequest { at_least_index: 0, history: self.history };
         if !stale {
             let status =
                 access.call(async |mut store| store.status(v1::StatusRequest { stale }).await).await?;
             request.at_least_index = status.applied_index;
         }
         let mut chunks = access.call(async |mut store| store.backup(request).await).await?;
-        let style = ProgressStyle::with_template("{spinner} {bytes} {msg}")
-            .unwrap_or_else(|_| ProgressStyle::default_spinner());
-        let progress =
-            ProgressBar::new_spinner().with_style(style).with_finish(indicatif::ProgressFinish::AndClear);
+        let progress = progress();
         let interrupted = |why: &str| {
             Failure::new(
                 ExitKind::Unreachable,
@@ -71,7 +128,7 @@ impl BackupArguments {
             progress.inc(chunk.octets.len() as u64);
         }
         progress.set_message("received, verifying");
-        Ok(self.view(draft.verify_and_persist().map_err(Failure::other)?))
+        Ok(self.view(draft.verify_and_persist(self.history).map_err(Failure::other)?))
     }
 
     fn view(&self, report: ExportReport) -> BackupView {
@@ -83,12 +140,50 @@ impl BackupArguments {
             applied_index: report.applied_index,
             network_version: report.network_version,
             lease_records: report.leases,
+            history: report.history.map(Into::into),
         }
     }
 }
 
-pub(super) fn written_message(view: &BackupView) -> String {
-    format!("Wrote and verified the backup {} {}", view.file, contents(view))
+fn progress() -> ProgressBar {
+    let style = ProgressStyle::with_template("{spinner} {bytes} {msg}")
+        .unwrap_or_else(|_| ProgressStyle::default_spinner());
+    ProgressBar::new_spinner().with_style(style).with_finish(indicatif::ProgressFinish::AndClear)
+}
+
+/// Sends a backup's lease history to the leader. Returns the number of changes, or `None` if it has no history.
+pub(crate) async fn merge_history(access: &StoreAccess, file: &Path) -> Result<Option<usize>, Failure> {
+    let mut reader = Reader::open(file, drop).map_err(Failure::other)?;
+    if !reader.has_history() {
+        return Ok(None);
+    }
+    let access = access.sticky();
+    let status =
+        access.call(async |mut store| store.status(v1::StatusRequest { stale: false }).await).await?;
+    if status.cluster != reader.header.cluster {
+        let (file, other) = (file.display(), reader.header.cluster);
+        return Err(Failure::other(format!("{file} is from cluster `{other}`, not `{}`", status.cluster)));
+    }
+    let (progress, mut changes, mut first_node) = (progress().with_message("of lease history sent"), 0, None);
+    while reader.has_history() {
+        let (mut request, mut bytes) = (v1::MergeHistoryRequest::default(), 0);
+        while bytes < MERGE_BYTES
+            && let Some(page) = reader.next_page().map_err(Failure::other)?
+        {
+            bytes += page.encoded_len();
+            changes += page.changes.len();
+            request.pages.push(page);
+        }
+        let node = access.call(async |mut store| store.merge_history(request.clone()).await).await?.node;
+        if *first_node.get_or_insert_with(|| node.clone()) != node {
+            return Err(Failure::new(
+                ExitKind::Unreachable,
+                "the store's leader changed during the merge: try again",
+            ));
+        }
+        progress.inc(bytes as u64);
+    }
+    Ok(Some(changes))
 }
 
 pub(crate) fn valid_message(view: &BackupView) -> String {
@@ -97,9 +192,17 @@ pub(crate) fn valid_message(view: &BackupView) -> String {
 
 fn contents(view: &BackupView) -> String {
     let BackupView { bytes, cluster, incarnation, applied_index, network_version, lease_records, .. } = view;
+    let history = match &view.history {
+        None => String::new(),
+        Some(HistoryView { changes, from: Some(from), until: Some(until), gaps }) => {
+            let gaps = if *gaps > 0 { ", with gaps" } else { "" };
+            format!(", lease history from {from} to {until} ({changes} changes{gaps})")
+        }
+        Some(HistoryView { changes, .. }) => format!(", lease history ({changes} changes)"),
+    };
     format!(
         "({}): cluster {cluster}, incarnation {incarnation}, as of log index \
-         {applied_index}, network version {network_version}, {lease_records} lease records",
+         {applied_index}, network version {network_version}, {lease_records} lease records{history}",
         indicatif::HumanBytes(*bytes)
     )
 }

@@ -237,9 +237,7 @@ pub(crate) async fn execute(
 ) -> Result<String, Failure> {
     match action {
         Action::History(arguments) => history::run(global, access, arguments).await,
-        Action::Backup(backup) => {
-            global.render(&backup.take(access, global.stale).await?, backup::written_message)
-        }
+        Action::Backup(backup) => backup.run(global, access).await,
         Action::Status { check } => status::run(global, access, *check).await,
         Action::Leases(filter) => leases::run(global, access, filter).await,
         Action::Lease { action: Some(LeaseAction::Free { address, i_made_sure }), .. } => {

@@ -401,6 +401,13 @@ impl Admin for Node {
         Err(Status::unimplemented(""))
     }
 
+    async fn merge_history(
+        &self,
+        _: Request<v1::MergeHistoryRequest>,
+    ) -> Result<Response<v1::MergeHistoryAnswer>, Status> {
+        Err(Status::unimplemented(""))
+    }
+
     type BackupStream = Iter<std::vec::IntoIter<Result<v1::BackupPiece, Status>>>;
 
     /// Sends a silently truncated backup.

@@ -1,13 +1,24 @@
 //! The export file format: magic, format number, length-delimited Protobuf messages (a header, then the rows in key
 //! order), and a CRC-32 of everything before it.
+//!
+//! In a backup with lease history, an empty message ends the rows. Pages of history follow the checksum, up to another
+//! empty message. Each is followed by a checksum too, so the state and every page can be used without reading the rest.
 
-use leasehold_proto::types::ClusterId;
+use std::collections::VecDeque;
+use std::io::{self, Read};
+
 use leasehold_proto::v1;
 use prost::Message;
 
 pub(super) const MAGIC: &[u8; 8] = b"LHSTORE\n";
-/// The version of the file's format.
-const FORMAT: u32 = 1;
+/// The format without lease history, which every release reads.
+const FORMAT_STATE: u32 = 1;
+const FORMAT_HISTORY: u32 = 2;
+const EMPTY_MESSAGE: u8 = 0;
+const SUM_LEN: usize = 4;
+const READ_BYTES: u64 = 64 << 10;
+/// Limits the memory that a damaged length can claim.
+const MESSAGE_BYTES_MAX: usize = 256 << 20;
 
 /// The contents of an export. One row holds the secret from which clients' Reconfigure keys are derived, so the file
 /// is readable only by its owner and `Debug` omits the rows (SEC-07).
@@ -19,6 +30,17 @@ pub struct Export {
     pub rows: Vec<(Vec<u8>, Vec<u8>)>,
 }
 
+impl Export {
+    /// The state as a file without lease history.
+    #[must_use]
+    pub fn encode(&self) -> Vec<u8> {
+        let mut encoder = Encoder::new(&self.header, false);
+        self.rows.iter().for_each(|(key, value)| encoder.push(key.clone(), value.clone()));
+        encoder.end_section();
+        encoder.bytes
+    }
+}
+
 impl std::fmt::Debug for Export {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "Export({:?}, {} rows)", self.header, self.rows.len())
@@ -28,34 +50,53 @@ impl std::fmt::Debug for Export {
 /// Encodes an export incrementally.
 pub struct Encoder {
     bytes: Vec<u8>,
-    /// Checksum of the chunks returned so far.
+    /// Covers everything but the checksums themselves, which would reset it.
     sum: crc32fast::Hasher,
+    has_history: bool,
 }
 
 impl Encoder {
-    pub fn new(header: &v1::ExportHeader) -> Self {
-        let bytes = [&MAGIC[..], &FORMAT.to_be_bytes(), &header.encode_length_delimited_to_vec()].concat();
-        Self { bytes, sum: crc32fast::Hasher::new() }
+    pub fn new(header: &v1::ExportHeader, has_history: bool) -> Self {
+        let mut encoder = Self { bytes: Vec::new(), sum: crc32fast::Hasher::new(), has_history };
+        let format = if has_history { FORMAT_HISTORY } else { FORMAT_STATE };
+        encoder
+            .append(&[&MAGIC[..], &format.to_be_bytes(), &header.encode_length_delimited_to_vec()].concat());
+        encoder
     }
 
     /// Adds the next row.
     pub fn push(&mut self, key: Vec<u8>, value: Vec<u8>) {
-        self.bytes.extend(v1::OldRow { key, value }.encode_length_delimited_to_vec());
+        self.append(&v1::OldRow { key, value }.encode_length_delimited_to_vec());
+    }
+
+    /// Adds the next page of history, after the rows have been ended.
+    pub fn push_page(&mut self, page: &v1::HistoryPage) {
+        if page.encoded_len() > 0 {
+            self.append(&page.encode_length_delimited_to_vec());
+            self.append_sum();
+        }
+    }
+
+    /// Ends the rows or the history.
+    pub fn end_section(&mut self) {
+        if self.has_history {
+            self.append(&[EMPTY_MESSAGE]);
+        }
+        self.append_sum();
     }
 
     /// Returns the buffered bytes if there are at least `len_min`.
     pub fn take(&mut self, len_min: usize) -> Option<Vec<u8>> {
-        (self.bytes.len() >= len_min).then(|| {
-            self.sum.update(&self.bytes);
-            std::mem::take(&mut self.bytes)
-        })
+        (self.bytes.len() >= len_min).then(|| std::mem::take(&mut self.bytes))
     }
 
-    /// Returns the last chunk, including the checksum.
-    pub fn finish(mut self) -> Vec<u8> {
-        self.sum.update(&self.bytes);
-        self.bytes.extend(self.sum.finalize().to_be_bytes());
-        self.bytes
+    fn append(&mut self, bytes: &[u8]) {
+        self.sum.update(bytes);
+        self.bytes.extend(bytes);
+    }
+
+    fn append_sum(&mut self) {
+        self.bytes.extend(self.sum.clone().finalize().to_be_bytes());
     }
 }
 
@@ -72,26 +113,105 @@ pub fn header_of(first_row: &[u8]) -> Option<v1::ExportHeader> {
     })
 }
 
-pub(super) fn parse(bytes: &[u8]) -> Result<Export, String> {
-    let rest = bytes.strip_prefix(MAGIC).ok_or(
-        "not a backup or export: use a file written by `leasehold admin backup` or `leasehold \
-         store-export`",
-    )?;
-    let (format, _) = rest.split_first_chunk::<4>().ok_or("the file is truncated")?;
-    let format = u32::from_be_bytes(*format);
-    if format != FORMAT {
-        return Err(format!("unsupported format version {format}: this release reads version {FORMAT}"));
+/// Decodes an export incrementally: first the state, then any history.
+pub(super) struct Decoder<R> {
+    input: R,
+    /// Bytes that have been read ahead, because only the end of the file ends the rows of the first format.
+    ahead: VecDeque<u8>,
+    sum: crc32fast::Hasher,
+    /// Whether pages of history remain to be read.
+    pub(super) has_history: bool,
+}
+
+fn damaged() -> io::Error {
+    io::Error::other("checksum mismatch: the file is damaged or incomplete")
+}
+
+fn decode<M: Message + Default>(bytes: &[u8]) -> io::Result<M> {
+    M::decode(bytes).map_err(|_| damaged())
+}
+
+impl<R: Read> Decoder<R> {
+    pub(super) fn new(input: R) -> io::Result<Self> {
+        let mut decoder =
+            Self { input, ahead: VecDeque::new(), sum: crc32fast::Hasher::new(), has_history: false };
+        if !decoder.has(MAGIC.len())? || decoder.array()? != *MAGIC {
+            return Err(io::Error::other(
+                "not a backup or export: use a file written by `leasehold admin backup` or `leasehold \
+                 store-export`",
+            ));
+        }
+        match u32::from_be_bytes(decoder.array()?) {
+            FORMAT_STATE => Ok(decoder),
+            FORMAT_HISTORY => Ok(Self { has_history: true, ..decoder }),
+            format => Err(io::Error::other(format!(
+                "unsupported format version {format}: this release reads versions up to {FORMAT_HISTORY}"
+            ))),
+        }
     }
-    let (content, sum) = bytes.split_last_chunk::<4>().ok_or("the file is truncated")?;
-    if crc32fast::hash(content) != u32::from_be_bytes(*sum) {
-        return Err("checksum mismatch: the file is damaged or incomplete".to_owned());
+
+    /// Reads the state. The rows are valid only if this succeeds.
+    pub(super) fn state(&mut self, mut each_row: impl FnMut(v1::OldRow)) -> io::Result<v1::ExportHeader> {
+        let header = decode(&self.message()?)?;
+        while self.has(SUM_LEN + 1)? {
+            let row = self.message()?;
+            if row.is_empty() && self.has_history {
+                break;
+            }
+            each_row(decode(&row)?);
+        }
+        self.verify().map(|()| header)
     }
-    let mut rest = content.get(MAGIC.len() + 4..).ok_or("the file is truncated")?;
-    let header = v1::ExportHeader::decode_length_delimited(&mut rest).map_err(|e| e.to_string())?;
-    let mut rows = Vec::new();
-    while !rest.is_empty() {
-        let row = v1::OldRow::decode_length_delimited(&mut rest).map_err(|e| e.to_string())?;
-        rows.push((row.key, row.value));
+
+    pub(super) fn page(&mut self) -> io::Result<Option<v1::HistoryPage>> {
+        if !self.has_history {
+            return Ok(None);
+        }
+        let page = self.message()?;
+        self.verify()?;
+        self.has_history = !page.is_empty();
+        self.has_history.then(|| decode(&page)).transpose()
     }
-    Ok(Export { header, rows })
+
+    fn verify(&mut self) -> io::Result<()> {
+        let sum = self.sum.clone();
+        let stored = u32::from_be_bytes(self.array()?);
+        self.sum = sum.clone();
+        if sum.finalize() == stored { Ok(()) } else { Err(damaged()) }
+    }
+
+    fn message(&mut self) -> io::Result<Vec<u8>> {
+        let mut len = 0;
+        for shift in (0..MESSAGE_BYTES_MAX.ilog2()).step_by(7) {
+            let [byte] = self.array()?;
+            len |= usize::from(byte & 0x7f) << shift;
+            if byte < 0x80 {
+                let mut bytes = vec![0; len];
+                return self.fill(&mut bytes).map(|()| bytes);
+            }
+        }
+        Err(damaged())
+    }
+
+    fn array<const N: usize>(&mut self) -> io::Result<[u8; N]> {
+        let mut bytes = [0; N];
+        self.fill(&mut bytes).map(|()| bytes)
+    }
+
+    /// Whether at least `len` bytes remain.
+    fn has(&mut self, len: usize) -> io::Result<bool> {
+        while self.ahead.len() < len
+            && io::copy(&mut (&mut self.input).take(READ_BYTES), &mut self.ahead)? > 0
+        {}
+        Ok(self.ahead.len() >= len)
+    }
+
+    fn fill(&mut self, bytes: &mut [u8]) -> io::Result<()> {
+        if !self.has(bytes.len())? {
+            return Err(damaged());
+        }
+        self.ahead.read_exact(bytes)?;
+        self.sum.update(bytes);
+        Ok(())
+    }
 }

@@ -5,7 +5,7 @@ mod format;
 
 pub use format::{Encoder, Export, header_of};
 
-use format::{MAGIC, parse};
+use format::{Decoder, MAGIC};
 use leasehold_proto::v1;
 use leasehold_store_core::machine::{CommandError, Machine};
 use leasehold_store_core::row::RowError;
@@ -20,10 +20,10 @@ pub enum ExportError {
     /// A row or log entry cannot be decoded.
     #[error("cannot decode the node's data: {0}")]
     Content(String),
-    /// The file cannot be written or read.
+    /// The file cannot be written or read, or is damaged.
     #[error("{}: {source}", path.display())]
     File { path: PathBuf, source: io::Error },
-    /// It is not an export, or it is damaged.
+    /// It is not the expected kind of file.
     #[error("{}: {detail}", path.display())]
     Damaged { path: PathBuf, detail: String },
     /// The target file is a newer export, which would be lost.
@@ -66,6 +66,30 @@ pub struct ExportReport {
     pub leases: u64,
     /// The error that prevented reading the rest of the log.
     pub log_error: Option<String>,
+    /// The lease history, if the file includes it.
+    pub history: Option<HistoryReport>,
+}
+
+/// A summary of the lease history in a backup.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct HistoryReport {
+    pub changes: u64,
+    /// The periods without gaps, oldest first.
+    pub recorded: Vec<v1::TimeSpan>,
+}
+
+impl HistoryReport {
+    fn add(&mut self, page: v1::HistoryPage) {
+        self.changes += page.changes.len() as u64;
+        for span in page.complete {
+            match self.recorded.last_mut() {
+                Some(last) if last.until_unix_ms == span.from_unix_ms => {
+                    last.until_unix_ms = span.until_unix_ms
+                }
+                _ => self.recorded.push(span),
+            }
+        }
+    }
 }
 
 impl ExportReport {
@@ -77,14 +101,15 @@ impl ExportReport {
             network_version: machine.network().map_or(0, |network| network.version),
             leases: machine.leases_from(std::ops::Bound::Unbounded).count() as u64,
             log_error: None,
+            history: None,
         }
     }
 }
 
 /// Refuses to overwrite a newer export of the same cluster.
 pub fn refuse_older(header: &v1::ExportHeader, to: &Path) -> Result<(), ExportError> {
-    match read(to) {
-        Ok(Export { header: existing, .. })
+    match Reader::open(to, drop) {
+        Ok(Reader { header: existing, .. })
             if existing.cluster == header.cluster
                 && (existing.incarnation, existing.applied_index)
                     > (header.incarnation, header.applied_index) =>
@@ -101,35 +126,61 @@ pub fn refuse_older(header: &v1::ExportHeader, to: &Path) -> Result<(), ExportEr
 
 /// Writes an export. A failure leaves no partial file at `to`.
 pub fn write(export: &Export, to: &Path) -> Result<(), ExportError> {
-    let mut encoder = Encoder::new(&export.header);
-    export.rows.iter().for_each(|(key, value)| encoder.push(key.clone(), value.clone()));
     let mut draft = Draft::create(to)?;
-    draft.append(&encoder.finish())?;
+    draft.append(&export.encode())?;
     draft.persist()
 }
 
-/// Verifies a file's checksum and loads its rows, as a restore would.
+/// Verifies a file's checksums and loads its rows, as a restore would.
 pub fn check(file: &Path) -> Result<ExportReport, ExportError> {
     verify(file).map(|(_, report)| report)
 }
 
 fn verify(file: &Path) -> Result<(v1::ExportHeader, ExportReport), ExportError> {
-    let Export { header, rows } = read(file)?;
-    let machine = Machine::from_rows(&mut rows.into_iter())?;
-    Ok((header.clone(), ExportReport::of(header, &machine)))
+    let mut rows = Vec::new();
+    let mut reader = Reader::open(file, |row| rows.push((row.key, row.value)))?;
+    let mut report = ExportReport::of(reader.header.clone(), &Machine::from_rows(&mut rows.into_iter())?);
+    if reader.has_history() {
+        let history = report.history.insert(HistoryReport::default());
+        while let Some(page) = reader.next_page()? {
+            history.add(page);
+        }
+    }
+    Ok((reader.header, report))
 }
 
-/// Reads an export. Fails if the file is missing, damaged or from a newer release.
+/// Reads the state in an export. Fails if the file is missing, damaged or from a newer release.
 pub fn read(from: &Path) -> Result<Export, ExportError> {
-    let fail = |source| ExportError::File { path: from.to_owned(), source };
-    let mut bytes = Vec::new();
-    let mut file = File::open(from).map_err(fail)?;
-    // Check the magic first, because an unrelated file may be arbitrarily large.
-    (&mut file).take(MAGIC.len() as u64).read_to_end(&mut bytes).map_err(fail)?;
-    if bytes == MAGIC {
-        file.read_to_end(&mut bytes).map_err(fail)?;
+    let mut rows = Vec::new();
+    let Reader { header, .. } = Reader::open(from, |row| rows.push((row.key, row.value)))?;
+    Ok(Export { header, rows })
+}
+
+/// An open export whose state has been verified. Yields the lease history one page at a time.
+pub struct Reader {
+    pub header: v1::ExportHeader,
+    decoder: Decoder<File>,
+    path: PathBuf,
+}
+
+impl Reader {
+    /// Opens a file and passes its rows to `each_row`.
+    pub fn open(path: &Path, each_row: impl FnMut(v1::OldRow)) -> Result<Self, ExportError> {
+        let fail = |source| ExportError::File { path: path.to_owned(), source };
+        let mut decoder = File::open(path).and_then(Decoder::new).map_err(fail)?;
+        Ok(Self { header: decoder.state(each_row).map_err(fail)?, decoder, path: path.to_owned() })
     }
-    parse(&bytes).map_err(|detail| ExportError::Damaged { path: from.to_owned(), detail })
+
+    /// Whether there is lease history left to read.
+    #[must_use]
+    pub fn has_history(&self) -> bool {
+        self.decoder.has_history
+    }
+
+    /// Reads and verifies the next page of lease history.
+    pub fn next_page(&mut self) -> Result<Option<v1::HistoryPage>, ExportError> {
+        self.decoder.page().map_err(|source| ExportError::File { path: self.path.clone(), source })
+    }
 }
 
 /// A temporary file next to the target that only its owner can read. It is renamed when complete, or removed on drop.
@@ -180,8 +231,13 @@ impl Draft {
     }
 
     /// Verifies the file as a restore would and renames it to the target. On error, an existing target is kept.
-    pub fn verify_and_persist(self) -> Result<ExportReport, ExportError> {
+    pub fn verify_and_persist(self, needs_history: bool) -> Result<ExportReport, ExportError> {
         let (header, report) = verify(&self.path)?;
+        if needs_history && report.history.is_none() {
+            let detail =
+                "the store node's release cannot back up the lease history: upgrade it first".to_owned();
+            return Err(ExportError::Damaged { path: self.target.clone(), detail });
+        }
         refuse_older(&header, &self.target)?;
         self.persist().map(|()| report)
     }
@@ -232,13 +288,47 @@ mod tests {
         assert!(!path.with_extension("part").exists());
         let mode = std::fs::metadata(&path).unwrap().permissions().mode();
         assert_eq!(mode & 0o077, 0, "SEC-07: it holds a secret");
-        let bytes = std::fs::read(&path).unwrap();
+        expect_damage_detected(&std::fs::read(&path).unwrap());
+    }
+
+    fn pages(bytes: &[u8]) -> io::Result<Vec<v1::HistoryPage>> {
+        let mut decoder = Decoder::new(bytes)?;
+        decoder.state(drop)?;
+        std::iter::from_fn(|| decoder.page().transpose()).collect()
+    }
+
+    fn expect_damage_detected(bytes: &[u8]) {
         for at in 0..bytes.len() {
-            let mut damaged = bytes.clone();
+            let mut damaged = bytes.to_vec();
             damaged[at] ^= 1;
-            assert!(parse(&damaged).is_err(), "byte {at}");
-            assert!(parse(&bytes[..at]).is_err(), "truncated at {at}");
+            assert!(pages(&damaged).is_err(), "byte {at}");
+            assert!(pages(&bytes[..at]).is_err(), "truncated at {at}");
         }
+    }
+
+    #[test]
+    fn history_round_trips_and_its_damage_leaves_the_state_usable() {
+        let mut encoder = Encoder::new(&sample().header, true);
+        sample().rows.into_iter().for_each(|(key, value)| encoder.push(key, value));
+        encoder.end_section();
+        let state = encoder.take(0).unwrap();
+        let change = |index| v1::Change { index, ..Default::default() };
+        let written =
+            [1, 2].map(|index| v1::HistoryPage { changes: vec![change(index)], ..Default::default() });
+        let [first, empty, second] = [&written[0], &v1::HistoryPage::default(), &written[1]].map(|page| {
+            encoder.push_page(page);
+            encoder.take(0).unwrap()
+        });
+        encoder.end_section();
+        let end = encoder.take(0).unwrap();
+        let whole = [&state[..], &first, &empty, &second, &end].concat();
+        assert_eq!(pages(&whole).unwrap(), written);
+        expect_damage_detected(&whole);
+        assert!(pages(&[&state[..], &second, &end].concat()).is_err(), "a page is missing");
+
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, state).unwrap();
+        assert_eq!(read(file.path()).unwrap(), sample());
     }
 
     #[test]

@@ -122,30 +122,26 @@ impl History {
         locked(&self.queue).items.push(Unsaved::Loaded(position));
     }
 
-    /// Stores changes fetched from another node, whose history fully covers the periods in `complete`. Blocks.
-    pub(crate) fn backfill(&self, changes: Vec<v1::Change>, complete: &[TimeSpan]) -> Result<(), String> {
+    /// Stores a page of history from another node or a backup. Idempotent. Blocks.
+    pub(crate) fn backfill(&self, page: v1::HistoryPage) -> Result<(), String> {
         let _guard = locked(&self.write_lock);
         let mut summary = locked(&self.summary).clone();
         let db = self.db().map_err(|error| error.to_string())?;
-        let mut outgoing = Vec::new();
-        // A new node writes no lines for changes that predate it.
-        let lines_from = self.lines.as_ref().map_or(u64::MAX, |_| summary.mark.lines_from_unix_ms);
-        for change in changes.iter().filter(|change| change.at_unix_ms >= lines_from) {
-            if !db.contains(change).map_err(|error| error.to_string())? {
-                outgoing.push(change.clone());
+        let mut changes = Vec::new();
+        for change in page.changes {
+            if !db.contains(&change).map_err(|error| error.to_string())? {
+                changes.push(change);
             }
         }
-        complete.iter().for_each(|span| spans::add(&mut summary.mark.recorded, *span));
+        // A new node writes no lines for changes that predate it.
+        let lines_from = self.lines.as_ref().map_or(0, |_| summary.mark.lines_from_unix_ms);
+        let outgoing = changes.iter().filter(|change| (1..=change.at_unix_ms).contains(&lines_from));
+        let outgoing = outgoing.cloned().collect();
+        page.complete.into_iter().for_each(|span| spans::add(&mut summary.mark.recorded, span));
+        page.outages.into_iter().for_each(|span| spans::add(&mut summary.mark.outages, span));
         self.write(changes, outgoing, &mut summary)?;
         *locked(&self.summary) = summary;
         Ok(())
-    }
-
-    /// Merges the outages reported by another node. They are saved with the next write. Blocks.
-    pub(crate) fn merge_outages(&self, outages: &[TimeSpan]) {
-        let _guard = locked(&self.write_lock);
-        let merged = &mut locked(&self.summary).mark.outages;
-        outages.iter().for_each(|outage| spans::add(merged, *outage));
     }
 
     fn write(
@@ -207,7 +203,12 @@ impl Summary {
             if is_next && at_unix_ms.saturating_sub(mark.at_unix_ms) >= elapsed_ms + OUTAGE_MIN_MS {
                 spans::add(&mut mark.outages, span(mark.at_unix_ms, at_unix_ms));
             }
-            let last = if self.is_contiguous && is_same_log { mark.at_unix_ms } else { at_unix_ms };
+            // Clusters can share an incarnation, but within one log the index always increases.
+            let last = if self.is_contiguous && is_same_log && index > mark.index {
+                mark.at_unix_ms
+            } else {
+                at_unix_ms
+            };
             spans::add(&mut mark.recorded, span(last.min(at_unix_ms), at_unix_ms));
             (mark.incarnation, mark.index, mark.at_unix_ms) = (incarnation, index, at_unix_ms);
         }

@@ -121,6 +121,23 @@ impl History {
         })?;
         Ok((changes, next))
     }
+
+    /// The whole saved history, for a backup. Reading a page blocks.
+    pub(crate) fn pages(&self, now_unix_ms: u64) -> impl Iterator<Item = Result<v1::HistoryPage, DiskError>> {
+        let last = locked(&self.summary).mark.at_unix_ms;
+        let mut rest = span(self.retained_from(now_unix_ms), last);
+        // Compute the gaps first, so that no period counts as covered unless its changes are included.
+        let (gaps, mut outages) = (self.missing(Some(rest), last, false), self.outages(&[rest]));
+        let mut from = Some(Vec::new());
+        std::iter::from_fn(move || {
+            Some(self.changes(rest, &from.take()?, last.min(now_unix_ms)).map(|(changes, next)| {
+                let complete =
+                    spans::without(spans::take_completed(&mut rest, &changes, next.is_empty()), &gaps);
+                from = Some(next).filter(|next| !next.is_empty());
+                v1::HistoryPage { changes, complete, outages: std::mem::take(&mut outages) }
+            }))
+        })
+    }
 }
 
 fn prefix(change: &v1::Change) -> Option<&v1::Prefix> {

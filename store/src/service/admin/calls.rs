@@ -193,8 +193,18 @@ impl Admin for AdminService {
     }
 
     async fn backup(&self, request: Request<BackupRequest>) -> RpcResult<Self::BackupStream> {
-        let call = self.audited(&request, &[Role::Admin], "")?;
-        call.end(self.send_backup(request.get_ref().at_least_index, &call.by).await)
+        let call = self.audited(
+            &request,
+            &[Role::Admin],
+            if request.get_ref().history { "with history" } else { "" },
+        )?;
+        call.end(self.send_backup(request.into_inner(), &call.by).await)
+    }
+
+    async fn merge_history(&self, request: Request<MergeHistoryRequest>) -> RpcResult<MergeHistoryAnswer> {
+        let changes: usize = request.get_ref().pages.iter().map(|page| page.changes.len()).sum();
+        let call = self.audited(&request, &[Role::Admin], &format!("{changes} changes"))?;
+        call.end(self.merge_pages(request.into_inner().pages).await)
     }
 
     async fn list_hosts(&self, request: Request<ListHostsRequest>) -> RpcResult<ListHostsAnswer> {

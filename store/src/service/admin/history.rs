@@ -1,4 +1,4 @@
-//! The RPCs that read this node's lease history.
+//! The RPCs for this node's lease history.
 
 use std::sync::{Arc, Mutex};
 
@@ -12,7 +12,7 @@ use leasehold_store_raft::SideRecord;
 use leasehold_store_raft::rocks::DiskError;
 use tonic::Status;
 
-use super::AdminService;
+use super::{AdminService, errors};
 use crate::clock;
 use crate::history::spans::{self, span};
 use crate::history::{self, Clocks, History, HistoryQuery};
@@ -86,12 +86,23 @@ impl AdminService {
         .await
     }
 
-    async fn with_history<T: Send + 'static>(
+    pub(super) async fn merge_pages(
         &self,
-        stale: bool,
-        read: impl FnOnce(&History) -> Result<T, DiskError> + Send + 'static,
-    ) -> Result<T, Status> {
-        let Some(history) = lock(&self.replica).history.clone() else {
+        pages: Vec<v1::HistoryPage>,
+    ) -> Result<v1::MergeHistoryAnswer, Status> {
+        // Only the leader can write the audit log.
+        self.require_leader(errors::no_quorum).await?;
+        for span in pages.iter().flat_map(|page| page.complete.iter().chain(&page.outages)) {
+            during(Some(*span))?;
+        }
+        let merged = self
+            .with_history(false, |history| Ok(pages.into_iter().try_for_each(|page| history.backfill(page))));
+        merged.await?.map_err(Status::failed_precondition)?;
+        Ok(v1::MergeHistoryAnswer { node: self.name.clone() })
+    }
+
+    pub(super) fn history(&self, stale: bool) -> Result<Arc<History>, Status> {
+        lock(&self.replica).history.clone().ok_or_else(|| {
             // The console recognises "keeps no history", also from released nodes.
             let message = format!(
                 "{} keeps no history: set `keep` under [history] in each store node's file and restart \
@@ -99,12 +110,16 @@ impl AdminService {
                 self.name
             );
             // Another node may answer a stale read.
-            return Err(if stale {
-                Status::unavailable(message)
-            } else {
-                Status::failed_precondition(message)
-            });
-        };
+            if stale { Status::unavailable(message) } else { Status::failed_precondition(message) }
+        })
+    }
+
+    async fn with_history<T: Send + 'static>(
+        &self,
+        stale: bool,
+        read: impl FnOnce(&History) -> Result<T, DiskError> + Send + 'static,
+    ) -> Result<T, Status> {
+        let history = self.history(stale)?;
         let permit = Arc::clone(&self.history_reads).acquire_owned().await;
         let reading = tokio::task::spawn_blocking(move || {
             let _permit = permit;
