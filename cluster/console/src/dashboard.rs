@@ -48,10 +48,15 @@ pub(crate) struct Rates {
 }
 
 impl Snapshot {
-    /// `cursor` is the incarnation and newest event number, from [`Dashboard::cursor`].
+    /// Identifies the cluster. Older releases report only the incarnation.
+    pub(crate) fn cluster(status: &v1::StatusAnswer) -> u64 {
+        status.cluster_id.max(status.incarnation.into())
+    }
+
+    /// `cursor` is the cluster and newest event number, from [`Dashboard::cursor`].
     pub(crate) async fn fetch(
         access: &StoreAccess,
-        cursor: (u32, u64),
+        cursor: (u64, u64),
         stale: bool,
     ) -> Result<Self, AdminError> {
         let status = access.call(async |mut store| store.status(v1::StatusRequest { stale }).await).await?;
@@ -60,8 +65,7 @@ impl Snapshot {
             .await?;
         let pools =
             access.call(async |mut store| store.list_pools(v1::ListPoolsRequest { stale }).await).await?;
-        // Event numbers may restart after a restore.
-        let after = if status.incarnation == cursor.0 { cursor.1 } else { 0 };
+        let after = if Self::cluster(&status) == cursor.0 { cursor.1 } else { 0 };
         let request = v1::ListEventsRequest { after, stale };
         let events = access.call(async |mut store| store.list_events(request).await).await?;
         Ok(Self { status, frontends: frontends.frontends, pools: pools.pools, events: events.events })
@@ -69,12 +73,12 @@ impl Snapshot {
 }
 
 impl Dashboard {
-    pub(crate) fn cursor(&self) -> (u32, u64) {
-        (self.snapshot.status.incarnation, self.events.front().map_or(0, |event| event.number))
+    pub(crate) fn cursor(&self) -> (u64, u64) {
+        (Snapshot::cluster(&self.snapshot.status), self.events.front().map_or(0, |event| event.number))
     }
 
     pub(crate) fn add(&mut self, mut snapshot: Snapshot) {
-        if snapshot.status.incarnation != self.snapshot.status.incarnation {
+        if Snapshot::cluster(&snapshot.status) != Snapshot::cluster(&self.snapshot.status) {
             *self = Self::default();
         }
         snapshot.events.drain(..).for_each(|event| self.events.push_front(event));

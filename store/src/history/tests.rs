@@ -11,7 +11,7 @@ use leasehold_proto::time::{ClusterTime, Lifetime};
 use leasehold_proto::types::{
     BindingKey, Duid, Epoch, FrontendId, IaKind, Iaid, LinkId, LogIndex, PoolId, Prefix,
 };
-use leasehold_proto::v1::{ChangeKind, TimeSpan};
+use leasehold_proto::v1::{ChangeKind, HistoryPage, TimeSpan};
 use leasehold_store_core::machine::{Change, ChangedRecord};
 use leasehold_store_formats::history::ChangeView;
 use leasehold_store_formats::relay_path;
@@ -148,11 +148,35 @@ fn replay_is_idempotent_and_snapshot_gap_is_missing_until_fetched() {
     assert_eq!(behind.missing(None, now, false), [hours(2, 5), hours(5, 6)]);
     assert_eq!(behind.gaps_to_backfill(now).last(), Some(&hours(2, 5)));
 
-    behind.backfill(whole.changes(hours(2, 5), &[], now).unwrap().0, &[hours(2, 5)]).unwrap();
+    whole.pages(now).for_each(|page| behind.backfill(page.unwrap()).unwrap());
     assert_eq!(behind.missing(None, now, true), []);
     assert_eq!(behind.changes(ALWAYS, &[], now).unwrap(), whole.changes(ALWAYS, &[], now).unwrap());
     while behind.write_lines() {}
     assert_eq!(std::fs::read_to_string(file).unwrap().lines().count(), script.len());
+}
+
+#[test]
+fn a_backup_merges_with_surviving_history_and_the_rest_is_a_gap() {
+    let dirs = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    let (lost, survivor) = (open(dirs[0].path(), None), open(dirs[1].path(), None));
+    for hour in 1..=3 {
+        let entry = || entry(hour, Renewed, 1, b"a");
+        lost.applied(AppliedChanges { changes: (0..900).flat_map(|_| entry().changes).collect(), ..entry() });
+    }
+    lost.save();
+    (5..=6).for_each(|hour| apply(&survivor, hour, Renewed, 1, b"a"));
+    // The survivor joins another cluster with the same incarnation.
+    survivor.loaded((1, 2));
+    survivor.applied(AppliedChanges { position: (1, 3), ..entry(8, Renewed, 1, b"a") });
+    survivor.save();
+
+    let now = START + 9 * HOUR;
+    let pages: Vec<_> = lost.pages(now).map(Result::unwrap).collect();
+    survivor.backfill(pages[0].clone()).unwrap();
+    assert!(survivor.missing(None, now, true)[0].from_unix_ms < START + 3 * HOUR, "interrupted");
+    pages.into_iter().for_each(|page| survivor.backfill(page).unwrap());
+    assert_eq!(survivor.missing(None, now, true), [hours(3, 5), hours(6, 8)]);
+    assert_eq!(survivor.pages(now).map(|page| page.unwrap().changes.len()).sum::<usize>(), 2703);
 }
 
 #[test]
@@ -168,7 +192,12 @@ fn a_fetch_writes_each_missed_line_once_and_none_from_before_the_node() {
     // Chunks overlap, and one ends in the same millisecond as a change that is only in the next.
     for (sent, complete) in [((1, 1), (0, 1)), ((2, 3), (1, 4)), ((4, 6), (4, 6)), ((4, 6), (4, 6))] {
         let changes = whole.changes(hours(sent.0, sent.1), &[], START).unwrap().0;
-        late.backfill(changes, &[hours(complete.0, complete.1)]).unwrap();
+        late.backfill(HistoryPage {
+            changes,
+            complete: vec![hours(complete.0, complete.1)],
+            outages: Vec::new(),
+        })
+        .unwrap();
     }
     while late.write_lines() {}
     let hour = |line: &str| line.split_once("2026-03-01T").unwrap().1[..2].to_owned();

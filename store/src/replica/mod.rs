@@ -18,7 +18,7 @@ use std::time::Duration;
 use leasehold_proto::time::{ClusterTime, LocalTime};
 use leasehold_proto::types::{FrontendId, Prefix};
 use leasehold_proto::v1;
-use leasehold_store_core::machine::{Command, Machine};
+use leasehold_store_core::machine::{Command, FORMAT_SECOND, Machine};
 use leasehold_store_core::manager::{
     ConnectionId, FullPools, LeaderClock, ManagerOutput, ManagerSettings, RelationshipStates, SessionManager,
     Token, TraceOutput,
@@ -151,14 +151,27 @@ impl Replica {
         (self.machine.cluster().map_or(0, |(_, incarnation)| incarnation.into()), self.machine.applied().0)
     }
 
+    /// Identifies the cluster in the positions that callers resume from. It takes the place of the incarnation, which
+    /// clusters can share, so that existing callers return it. It too increases with each restore.
+    fn label(&self) -> u32 {
+        let [.., high, middle, low] = self.machine.cluster_id().0.to_be_bytes();
+        self.position().0.min(127) << 24 | u32::from_be_bytes([0, high, middle, low])
+    }
+
+    /// Whether a caller's position refers to this cluster. Older releases issue the plain incarnation.
+    pub(crate) fn is_own_label(&self, label: u32) -> bool {
+        label == self.label() || label == self.position().0
+    }
+
     /// The last entry applied.
     pub(crate) fn revision(&self) -> v1::Revision {
-        let (incarnation, index) = self.position();
-        v1::Revision { incarnation, index }
+        self.entry_stamp().revision()
     }
 
     fn entry_stamp(&self) -> EntryStamp {
         let (incarnation, index) = self.position();
-        EntryStamp { incarnation, index, time: self.machine.time(), unix_ms: self.last_unix_ms }
+        // Nodes of older releases would not recognise the label.
+        let label = if self.machine.format() > FORMAT_SECOND { self.label() } else { incarnation };
+        EntryStamp { incarnation, label, index, time: self.machine.time(), unix_ms: self.last_unix_ms }
     }
 }

@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use leasehold_proto::time::ClusterTime;
+use leasehold_proto::v1;
 use leasehold_store_core::machine::HeldChange;
 use tokio::sync::watch;
 
@@ -14,10 +15,18 @@ const CHANGES_MAX: usize = 1 << 17;
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct EntryStamp {
     pub(crate) incarnation: u32,
+    /// Identifies the cluster to callers.
+    pub(crate) label: u32,
     pub(crate) index: u64,
     pub(crate) time: ClusterTime,
     /// 0 if unknown.
     pub(crate) unix_ms: u64,
+}
+
+impl EntryStamp {
+    pub(crate) fn revision(self) -> v1::Revision {
+        v1::Revision { incarnation: self.label, index: self.index }
+    }
 }
 
 /// The changes of one entry.

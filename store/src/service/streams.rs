@@ -26,6 +26,12 @@ pub(super) async fn send<P>(chunks: &mpsc::Sender<P>, chunk: P) -> bool {
     matches!(timeout(READ_TIMEOUT, chunks.send(chunk)).await, Ok(Ok(())))
 }
 
+/// Fails if a caller's position is from another cluster.
+pub(super) fn require_own_label(replica: &Replica, label: u32) -> Result<(), Status> {
+    let error = || Status::out_of_range("the cluster has been restored or replaced: restart the watch");
+    replica.is_own_label(label).then_some(()).ok_or_else(error)
+}
+
 /// Fails if this node may be far behind, unless stale data is acceptable.
 pub(super) fn require_current(node: &RaftNode<Replica>, stale: bool) -> Result<(), Status> {
     let raft = node.metrics_now();

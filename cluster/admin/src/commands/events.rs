@@ -20,8 +20,8 @@ pub(super) async fn run(global: &GlobalOptions, access: &StoreAccess, after: u64
         let request = v1::ListEventsRequest { after: after - 1, stale: global.stale };
         let inclusive = access.call(async |mut store| store.list_events(request).await).await?;
         let hint = format!(
-            "there is no event {after}; numbering may have restarted, for example after a \
-             restore. Omit --after to list all events"
+            "there is no event {after}; the cluster may have been restored or \
+             replaced. Omit --after to list all events"
         );
         hint_if(inclusive.events.is_empty(), Some(hint));
     }

@@ -68,7 +68,7 @@ async fn fetch(overview: &RefCell<Overview>, access: &StoreAccess, stale: bool) 
     let request = v1::ListStoreNodesRequest { stale };
     let nodes = access.call(async |mut store| store.list_store_nodes(request).await).await?.nodes;
     let active_version = snapshot.status.network_version;
-    if active_version > 0 && (active_version, snapshot.status.incarnation) != (version, cursor.0) {
+    if active_version > 0 && (active_version, Snapshot::cluster(&snapshot.status)) != (version, cursor.0) {
         let v1::Network { pools, relationships, auto, .. } = fetch_version(access, 0, stale).await?;
         overview.borrow_mut().network =
             v1::Network { version: active_version, pools, relationships, auto, ..Default::default() };

@@ -13,7 +13,7 @@ use tonic::Status;
 use super::{AdminService, errors, pools};
 use crate::replica::journal::event_info;
 use crate::replica::{Replica, lock};
-use crate::service::streams::{acquire_permit, require_current, send};
+use crate::service::streams::{acquire_permit, require_current, require_own_label, send};
 
 /// Maximum number of events per chunk.
 const CHUNK_EVENTS: usize = 1000;
@@ -29,25 +29,17 @@ impl AdminService {
         require_current(&self.node, false)?;
         let after = {
             let replica = lock(&self.replica);
-            let current = v1::EventPosition {
-                incarnation: replica.revision().incarnation,
-                number: replica.machine.last_event(),
-            };
-            match after {
-                None => current,
-                Some(v1::EventPosition { incarnation: 0, number }) => v1::EventPosition { number, ..current },
-                Some(after) => after,
+            if let Some(after) = after.filter(|after| after.incarnation > 0) {
+                require_own_label(&replica, after.incarnation)?;
             }
+            after.map_or(replica.machine.last_event(), |after| after.number)
         };
-        let is_ahead = || lock(&self.replica).machine.last_event() < after.number;
+        let is_ahead = || lock(&self.replica).machine.last_event() < after;
         if is_ahead() {
             // Only the leader can distinguish an event that is still being replicated from one that does not exist.
             self.require_leader(errors::no_quorum).await?;
             if is_ahead() {
-                return Err(Status::out_of_range(format!(
-                    "there is no event {}: the numbering may have restarted after a restore",
-                    after.number
-                )));
+                return Err(no_event(after));
             }
         }
         self.watch(move |node, chunks| send_events(node, after, chunks))
@@ -58,9 +50,12 @@ impl AdminService {
         after: Option<v1::Revision>,
     ) -> Result<Watch<v1::PoolPiece>, Status> {
         require_current(&self.node, false)?;
-        let current = lock(&self.replica).revision();
-        if after.is_some_and(|after| (after.incarnation, after.index) > (current.incarnation, current.index))
-        {
+        // A caller that comes from another cluster can continue, because the stream starts with all pools.
+        let is_ahead = |after: v1::Revision| {
+            let replica = lock(&self.replica);
+            replica.is_own_label(after.incarnation) && after.index > replica.revision().index
+        };
+        if after.is_some_and(is_ahead) {
             return Err(Status::unavailable(
                 "this node has not reached that revision: try another node, or omit `after`",
             ));
@@ -84,26 +79,32 @@ impl AdminService {
     }
 }
 
-fn events_after(replica: &Replica, after: v1::EventPosition) -> Result<v1::EventPiece, Status> {
-    if after.incarnation != replica.revision().incarnation {
-        return Err(Status::out_of_range("the cluster has been restored: restart the watch"));
+fn no_event(number: u64) -> Status {
+    Status::out_of_range(format!(
+        "there is no event {number}: the cluster may have been restored or replaced"
+    ))
+}
+
+fn events_after(replica: &Replica, after: u64) -> Result<v1::EventPiece, Status> {
+    let next = |number| replica.machine.events_after(number).next().map_or(0, |(next, _)| next);
+    // Numbers jump at a restore, and those in between belong to the old cluster.
+    if after > 0 && next(after - 1) > after && next(0) - 1 != after {
+        return Err(match next(0) {
+            oldest if oldest < after => no_event(after),
+            oldest => {
+                Status::out_of_range(format!("the oldest retained event is {oldest}: restart the watch"))
+            }
+        });
     }
-    let events: Vec<_> =
-        replica.machine.events_after(after.number).take(CHUNK_EVENTS).map(event_info).collect();
-    if let Some(first) = events.first().filter(|first| after.number > 0 && first.number - 1 > after.number) {
-        return Err(Status::out_of_range(format!(
-            "the oldest retained event is {}: restart the watch",
-            first.number
-        )));
-    }
-    let number = events.last().map_or(after.number, |event| event.number);
-    let position = Some(v1::EventPosition { number, ..after });
+    let events: Vec<_> = replica.machine.events_after(after).take(CHUNK_EVENTS).map(event_info).collect();
+    let number = events.last().map_or(after, |event| event.number);
+    let position = Some(v1::EventPosition { incarnation: replica.revision().incarnation, number });
     Ok(v1::EventPiece { events, position, cluster_time_ms: replica.machine.time().as_millis() })
 }
 
 async fn send_events(
     node: RaftNode<Replica>,
-    mut after: v1::EventPosition,
+    mut after: u64,
     chunks: ChunkSender<v1::EventPiece>,
 ) -> Result<(), Status> {
     let mut updates = lock(node.replica()).recent.updates();
@@ -116,7 +117,7 @@ async fn send_events(
             continue;
         }
         require_current(&node, false)?;
-        after = chunk.position.unwrap_or(after);
+        after = chunk.position.map_or(after, |position| position.number);
         if !send(&chunks, Ok(chunk)).await {
             return Ok(());
         }

@@ -22,7 +22,7 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
 
-use super::streams::{acquire_permit, require_current_leases, send};
+use super::streams::{acquire_permit, require_current_leases, require_own_label, send};
 use crate::replica::recent::EntryStamp;
 use crate::replica::{Replica, lock};
 use index::{Change, Index, client_of};
@@ -115,18 +115,19 @@ impl LeasesService {
     ) -> Result<(), Status> {
         let not_retained = || Status::out_of_range("changes since that revision are no longer retained");
         let (mut updates, incarnation, mut index, since_ms) = {
-            let recent = &lock(self.node.replica()).recent;
-            let latest = recent.latest();
-            match from {
-                None => (recent.updates(), latest.incarnation, latest.index, 0),
-                Some(From::After(after)) => (recent.updates(), after.incarnation, after.index, 0),
-                Some(From::SinceUnixMs(since)) => (
-                    recent.updates(),
-                    latest.incarnation,
-                    recent.index_before(since).ok_or_else(not_retained)?,
-                    since,
-                ),
-            }
+            let replica = lock(self.node.replica());
+            let (recent, latest) = (&replica.recent, replica.recent.latest());
+            let (index, since_ms) = match from {
+                None => (latest.index, 0),
+                Some(From::After(after)) => {
+                    require_own_label(&replica, after.incarnation)?;
+                    (after.index, 0)
+                }
+                Some(From::SinceUnixMs(since)) => {
+                    (recent.index_before(since).ok_or_else(not_retained)?, since)
+                }
+            };
+            (recent.updates(), latest.incarnation, index, since_ms)
         };
         // A revision beyond the end of the log belongs to an earlier cluster.
         let is_ahead = || lock(self.node.replica()).recent.latest().index < index;

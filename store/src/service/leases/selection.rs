@@ -126,8 +126,7 @@ impl Selection {
 }
 
 pub(super) fn chunk(at: EntryStamp, leases: Vec<v1::HeldLease>, is_latest: bool) -> v1::LeasePiece {
-    let revision = Some(v1::Revision { incarnation: at.incarnation, index: at.index });
-    v1::LeasePiece { revision, unix_ms: at.unix_ms, leases, is_latest }
+    v1::LeasePiece { revision: Some(at.revision()), unix_ms: at.unix_ms, leases, is_latest }
 }
 
 /// Converts a lease with its remaining lifetimes at `now`, which are zero if it has `ended`.

@@ -6,7 +6,7 @@ use std::process::{Command, Stdio};
 use leasehold_load::local::LocalCluster;
 use leasehold_tests::cluster::{KillOnDrop, NETWORK, binary, lay_out};
 
-use crate::site::{append_config, check_contains, obtain_leases, until};
+use crate::site::{admin_json, append_config, check_contains, obtain_leases, until};
 
 /// Maps each RPC in the first column of a Markdown table to the row's other cells.
 fn rows(page: &str) -> BTreeMap<&str, Vec<&str>> {
@@ -44,6 +44,7 @@ fn every_rpc_has_a_command_that_sends_it() {
     cluster.wait_serving(&["fe-a", "fe-b"]).unwrap();
     obtain_leases(&mut cluster, 1, 1);
     std::fs::write(dir.path().join("kea-leases6.csv"), KEA_LEASES).unwrap();
+    admin_json(&cluster, &["backup", "--history", dir.path().join("history.backup").to_str().unwrap()]);
 
     for (call, cells) in &commands {
         let word = |word| match word {

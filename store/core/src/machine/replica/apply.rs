@@ -37,6 +37,9 @@ impl Machine {
         if self.cluster.format != batch.format {
             self.change_format(batch.format);
         }
+        if self.cluster.successor_since_unix_ms == Some(0) {
+            self.cluster.successor_since_unix_ms = Some(batch.unix_ms);
+        }
         let mut out = Applied::default();
         for command in &batch.commands {
             let outcome = self.dispatch(command, &mut out);
@@ -125,8 +128,10 @@ impl Machine {
             Command::ImportLeases(import) => self.import_leases(import, out),
             Command::NameResults(results) => self.name_writer().apply_results(results),
             Command::RetryNames(request) => self.name_writer().retry(request),
-            Command::RecordEvents(events) => self.journal.record(events),
-            Command::RecordCalls(records) => self.audit.record(records),
+            Command::RecordEvents(events) => {
+                self.journal.record(events, self.cluster.successor_since_unix_ms)
+            }
+            Command::RecordCalls(records) => self.audit.record(records, self.cluster.successor_since_unix_ms),
             Command::Quarantine(request) => quarantine::apply_request(&mut self.lease_writer(), request, out),
             Command::Rebalance => self.rebalance(out),
             Command::Drain { frontend, on } => self.drain(frontend, *on, out),

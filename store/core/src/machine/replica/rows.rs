@@ -147,6 +147,7 @@ impl Machine {
             applied_index: self.cluster.applied.0,
             grants_held_until_ms: self.cluster.old_promises_until.as_millis(),
             restoring: self.cluster.restoring,
+            successor_since_unix_ms: self.cluster.successor_since_unix_ms,
             timing_max,
             timing_lowering,
             reservations: self.reservations.to_row(),
@@ -269,6 +270,7 @@ impl Machine {
         self.cluster.applied = LogIndex(row.applied_index);
         self.cluster.old_promises_until = ClusterTime::from_millis(row.grants_held_until_ms);
         self.cluster.restoring = row.restoring;
+        self.cluster.successor_since_unix_ms = row.successor_since_unix_ms;
         self.cluster.margins = Margins::from_row(row);
         if let Some(state) = &row.reservations {
             self.reservations.load_state(state).map_err(text)?;

@@ -1,7 +1,9 @@
 //! The journal of recent leader and operator events, and the audit log. Neither affects other state.
 //!
-//! Events are replicated because operators need them most just after a leader fails. After a restore, numbering
-//! continues from the backup, so a reader that resumes from a later number skips events.
+//! Events are replicated because operators need them most just after a leader fails.
+//!
+//! A cluster that replaces another cannot know the last numbers that readers have seen. It continues from the Unix
+//! time in milliseconds, which is above all of them.
 
 use super::records::Records;
 use crate::machine::outcome::Outcome;
@@ -17,9 +19,9 @@ pub(crate) type AuditLog = Records<u64, AuditRecord>;
 pub const EVENTS_MAX: usize = 10_000;
 
 impl Journal {
-    pub(crate) fn record(&mut self, events: &[EventRow]) -> Outcome {
+    pub(crate) fn record(&mut self, events: &[EventRow], number_min: Option<u64>) -> Outcome {
         for event in events {
-            self.insert(self.last_number() + 1, event.clone());
+            self.insert((self.last_number() + 1).max(number_min.unwrap_or(0)), event.clone());
             if self.len() > EVENTS_MAX
                 && let Some(oldest) = self.keys().next().copied()
             {
@@ -41,11 +43,11 @@ pub(crate) const RECORDS_MAX: usize = 100_000;
 const MATCH_WINDOW: usize = 1024;
 
 impl AuditLog {
-    pub(crate) fn record(&mut self, records: &[AuditRecord]) -> Outcome {
+    pub(crate) fn record(&mut self, records: &[AuditRecord], number_min: Option<u64>) -> Outcome {
         for record in records {
             let mut latest = self.iter().rev().take(MATCH_WINDOW);
             let existing = latest.find(|(_, existing)| existing.id == record.id).map(|(number, _)| *number);
-            let next = self.last_key_value().map_or(1, |(number, _)| number + 1);
+            let next = self.last_key_value().map_or(1, |(number, _)| number + 1).max(number_min.unwrap_or(0));
             self.insert(existing.unwrap_or(next), record.clone());
             if self.len() > RECORDS_MAX
                 && let Some(oldest) = self.keys().next().copied()
