@@ -24,13 +24,9 @@ use tokio::sync::{Notify, mpsc, oneshot, watch};
 use crate::bootstrap::{BootstrapError, RestoreFrom, bootstrap};
 use crate::clock;
 use crate::config::StoreConfig;
-use crate::proposal::{AdminCommand, size};
+use crate::proposal::{AdminCommand, EntrySize};
 use crate::replica::{Replica, STATES_INTERVAL, SharedReplica, lock};
 
-/// Maximum number of updates per entry. A single batch may exceed it.
-const ENTRY_UPDATES: usize = 2048;
-/// Approximate size limit of an entry. A single batch may exceed it.
-const ENTRY_BYTES: usize = 8 << 20;
 /// Maximum number of entries in flight.
 const IN_FLIGHT_MAX: usize = 4;
 /// Minimum interval between entries that only advance time.
@@ -63,6 +59,8 @@ pub(crate) struct Leader {
     wake: Arc<Notify>,
     commands: mpsc::Receiver<AdminCommand>,
     waiting: VecDeque<AdminCommand>,
+    /// The last entry had no room for a waiting command, so sessions skip the next one.
+    is_admin_turn: bool,
     in_flight: FuturesOrdered<BoxFuture<'static, ProposalResult>>,
     last_tick: LocalTime,
     /// When the `[auto]` relationships were last checked.
@@ -91,6 +89,7 @@ impl Leader {
             wake,
             commands,
             waiting: VecDeque::new(),
+            is_admin_turn: false,
             in_flight: FuturesOrdered::new(),
             last_tick: LocalTime::ZERO,
             last_spread: LocalTime::ZERO,
@@ -128,6 +127,9 @@ impl Leader {
                 leader_term = Some(status.term);
                 self.leading.send_replace(true);
             }
+            // Drop commands whose caller has given up. They would take effect unnoticed, perhaps hours later, and
+            // without an audit record.
+            self.waiting.retain(|waiting| !waiting.reply.is_closed());
             let pause = match leader_term {
                 Some(_) => self.propose_waiting().await,
                 None if is_leader => RETRY_PAUSE,
@@ -213,16 +215,10 @@ impl Leader {
         let now = clock::now();
         let stamp = replica.clock?.stamp(now);
         let (mut origins, mut commands) = (Vec::new(), Vec::new());
-        let (mut updates, mut bytes) = (0usize, 0usize);
-        while let Some((token, command)) = replica.proposals.pop_front() {
-            let (more_updates, more_bytes) = size(&command);
-            let fits = updates + more_updates <= ENTRY_UPDATES && bytes + more_bytes <= ENTRY_BYTES;
-            if !commands.is_empty() && !fits {
-                replica.proposals.push_front((token, command));
-                break;
-            }
-            updates += more_updates;
-            bytes += more_bytes;
+        let mut size = EntrySize::default();
+        let is_admin_turn = self.is_admin_turn && !self.waiting.is_empty();
+        while !is_admin_turn && let Some((token, command)) = size.take(&mut replica.proposals, |next| &next.1)
+        {
             origins.push(Origin::Manager(token));
             commands.push(command);
         }
@@ -246,14 +242,11 @@ impl Leader {
         if spreads {
             self.last_spread = now;
         }
-        // Skip commands whose caller has given up. They would take effect unnoticed, perhaps hours later, and without
-        // an audit record.
-        for AdminCommand { command, reply } in
-            self.waiting.drain(..).filter(|waiting| !waiting.reply.is_closed())
-        {
+        while let Some(AdminCommand { command, reply }) = size.take(&mut self.waiting, |next| &next.command) {
             origins.push(Origin::Admin(reply));
             commands.push(command);
         }
+        self.is_admin_turn = !is_admin_turn && !self.waiting.is_empty();
         if commands.is_empty() {
             let ticks = due && self.in_flight.is_empty() && self.last_tick + TICK_PAUSE <= now;
             if !ticks {

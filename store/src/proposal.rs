@@ -1,10 +1,16 @@
 //! Commands on their way to the leader task, and the size estimate that bounds its queue and its entries.
 
+use std::collections::VecDeque;
+
 use leasehold_proto::lease::LeaseExtra;
 use leasehold_store_core::machine::{Command, Outcome};
 use leasehold_store_raft::ProposeError;
 use tokio::sync::oneshot;
 
+/// Maximum number of updates per entry. A single command may exceed it.
+const ENTRY_UPDATES: usize = 2048;
+/// Approximate size limit of an entry. A single command may exceed it.
+const ENTRY_BYTES: usize = 8 << 20;
 /// Approximate size of an update, excluding relay data.
 const UPDATE_BYTES: usize = 160;
 
@@ -12,6 +18,26 @@ const UPDATE_BYTES: usize = 160;
 pub(crate) struct AdminCommand {
     pub(crate) command: Command,
     pub(crate) reply: oneshot::Sender<Result<Outcome, ProposeError>>,
+}
+
+/// The size of the entry being built.
+#[derive(Default)]
+pub(crate) struct EntrySize {
+    updates: usize,
+    bytes: usize,
+}
+
+impl EntrySize {
+    /// Removes the first item of a queue if its command fits into the entry. An empty entry accepts any command.
+    pub(crate) fn take<T>(&mut self, queue: &mut VecDeque<T>, command: fn(&T) -> &Command) -> Option<T> {
+        let (updates, bytes) = size(command(queue.front()?));
+        let (updates, bytes) = (self.updates + updates, self.bytes + bytes);
+        if self.bytes > 0 && (updates > ENTRY_UPDATES || bytes > ENTRY_BYTES) {
+            return None;
+        }
+        *self = Self { updates, bytes };
+        queue.pop_front()
+    }
 }
 
 /// Estimates a command's number of updates and size in bytes.
@@ -22,7 +48,10 @@ pub(crate) fn size(command: &Command) -> (usize, usize) {
     if let Command::ImportLeases(import) = command {
         return (import.leases.len(), prost::Message::encoded_len(import));
     }
-    let Command::Session(batch) = command else { return (1, UPDATE_BYTES) };
+    if let Command::RemoveHosts(names) = command {
+        return (names.len(), command.encoded_len());
+    }
+    let Command::Session(batch) = command else { return (1, UPDATE_BYTES + command.encoded_len()) };
     let (old_leases, old_ranges) =
         batch.handover.as_ref().map_or((&[][..], 0), |h| (&h.leases, h.ranges.len()));
     let all = batch.updates.iter().chain(&batch.fixed).chain(old_leases);

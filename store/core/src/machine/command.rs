@@ -191,6 +191,12 @@ impl CommandBatch {
 }
 
 impl Command {
+    /// The command's size in a log entry. Computing it copies the command.
+    #[must_use]
+    pub fn encoded_len(&self) -> usize {
+        prost::Message::encoded_len(&self.to_wire())
+    }
+
     fn from_wire(raw: v1::Command) -> Result<Self, CommandError> {
         use v1::command::Body;
         Ok(match raw.body.ok_or(ConvertError::Missing("command"))? {
