@@ -156,7 +156,7 @@ impl StoreProcess {
         };
         let reflection_error =
             |error: tonic_reflection::server::Error| StartError::Descriptors(error.to_string());
-        let session = FrontendSessionServer::new(SessionService::new(Arc::clone(&replica), node.metrics()))
+        let session = FrontendSessionServer::new(SessionService::new(node.clone()))
             .max_decoding_message_size(MESSAGE_BYTES_MAX)
             .max_encoding_message_size(MAX_MESSAGE_BYTES);
         let router = tls::server()

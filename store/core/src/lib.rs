@@ -3,9 +3,11 @@
 //! - [`machine`]: the replicated state machine, which turns commands into outcomes, events and rows. Start here.
 //! - [`row`]: the representation of its state on disk and in snapshots.
 //! - [`manager`]: the leader's session manager, which streams events to frontends and tracks their liveness.
+//! - [`election`]: which logs a leader may be elected with.
 
 #![deny(clippy::disallowed_macros, clippy::disallowed_methods, clippy::disallowed_types)]
 
+pub mod election;
 pub mod machine;
 pub mod manager;
 pub mod row;

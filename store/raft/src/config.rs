@@ -114,7 +114,8 @@ pub struct NodeConfig {
     /// Number of entries kept before the last snapshot, for lagging followers. Under steady load each renewal is one
     /// entry, and the log must cover the restart of a node with millions of leases.
     pub keep_entries: u64,
-    /// Limits the kept entries by size. The log is purged when it reaches twice this size.
+    /// Limits the kept entries by size. The log is purged when it reaches twice this size, or eight times if
+    /// a follower still needs it.
     pub keep_bytes: usize,
     pub limits: DiskLimits,
 }
@@ -162,6 +163,8 @@ impl NodeConfig {
             enable_pre_vote: Some(true),
             // The state database lags behind the log, so a restarted leader must be re-elected.
             enable_leader_restore: Some(false),
+            // A follower that returns with older data catches up. Until then, `election` restricts its vote.
+            allow_log_reversion: Some(true),
             // Only an upper bound: `log` limits requests by size.
             max_payload_entries: 4_096,
             max_append_entries: Some(4_096),

@@ -10,6 +10,7 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
 use crate::config::NodeConfig;
+use crate::election::BlockedElection;
 use crate::log::disk_speed::DiskSpeed;
 use crate::log::store::LogStore;
 use crate::metrics::NodeMetrics;
@@ -52,6 +53,11 @@ pub(crate) struct Inner<R: Replicated> {
 }
 
 impl<R: Replicated> Inner<R> {
+    pub(crate) fn blocked_election(&self) -> Option<BlockedElection> {
+        let last = self.log.last();
+        self.channels.election().blocked(last)
+    }
+
     /// Marks the data directory as unsafe to vote with, and stops the node.
     pub(crate) fn condemn(&self, reason: &str) {
         self.mark_unusable(reason);

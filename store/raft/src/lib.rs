@@ -9,10 +9,12 @@
 //! - An entry is on this node's disk before the node acknowledges it.
 //! - The log is purged only as far as the state database is durable.
 //! - A node with a damaged log does not vote.
+//! - A log without an entry that is known to be committed wins no election while a voter is missing (`election`).
 
 mod clock;
 mod codec;
 mod config;
+mod election;
 mod error;
 mod inner;
 mod log;
@@ -34,6 +36,7 @@ mod types;
 mod suite;
 
 pub use config::{ConnectError, Connector, NodeAddress, NodeConfig, OnDamage, Timing, connector};
+pub use election::BlockedElection;
 pub use error::{ProposeError, ReadError, StartError};
 pub use log::check::LogDamage;
 pub use log::disk_speed::DiskMetrics;

@@ -8,6 +8,7 @@ use openraft::async_runtime::watch::WatchReceiver;
 use openraft::{Instant, Raft, RaftMetrics, ServerState};
 
 use crate::config::{NodeAddress, Timing};
+use crate::election::BlockedElection;
 use crate::replicated::Replicated;
 use crate::state::apply::ReplicatedStateMachine;
 use crate::types::{Membership, Types};
@@ -86,6 +87,8 @@ pub struct NodeMetrics {
     /// Non-leaders only: names of the nodes to which a recent RPC failed. A non-leader calls other nodes when it has
     /// no leader.
     pub unreached: BTreeSet<String>,
+    /// Why a connected quorum is not electing a leader. Set only by `RaftNode::metrics_now`.
+    pub blocked: Option<BlockedElection>,
 }
 
 impl NodeMetrics {
@@ -161,6 +164,7 @@ impl NodeMetrics {
             purged: raft.purged.map(|id| id.index),
             members,
             unreached: BTreeSet::new(),
+            blocked: None,
         }
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! The disk is checked before openraft starts, so a node with an untrustworthy log never votes.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -108,6 +108,7 @@ impl<R: Replicated> RaftNode<R> {
             metrics,
             tasks: Mutex::new(vec![publishing]),
         });
+        maintenance::update_election(&inner, &metrics::current(&inner.raft));
         let forming = tokio::spawn(formation::run(Arc::clone(&inner)));
         let maintaining = tokio::spawn(maintenance::run(Arc::clone(&inner)));
         let trimming = tokio::spawn(trim::run(Arc::clone(&inner)));
@@ -197,9 +198,16 @@ impl<R: Replicated> RaftNode<R> {
             status.unreached = self.inner.channels.failures().into_keys().collect();
             if self.inner.leader_lost.load(Ordering::Relaxed) {
                 (status.leader_id, status.leader) = (None, None);
+                status.blocked = self.inner.blocked_election();
             }
         }
         self.inner.channels.resolve_all(status)
+    }
+
+    /// Records that a frontend has seen this cluster's log committed up to an index. A node that has just started
+    /// waits briefly for `all` frontends before it takes part in an election without every voter.
+    pub fn record_witness(&self, name: &str, committed: u64, all: BTreeSet<String>) {
+        self.inner.channels.election().record_witness(name, committed, all);
     }
 
     /// Subscribes to the node's metrics.

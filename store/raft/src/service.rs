@@ -14,9 +14,10 @@ use leasehold_proto::v1;
 use leasehold_proto::v1::raft_append_answer::Result as AppendResult;
 use leasehold_proto_grpc::identity::{Caller, Role, require_role};
 use leasehold_proto_grpc::services::raft_server::Raft as RaftApi;
+use openraft::async_runtime::watch::WatchReceiver;
 use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, StreamAppendError, StreamAppendResult,
-    TransferLeaderRequest, VoteRequest,
+    TransferLeaderRequest, VoteRequest, VoteResponse,
 };
 use openraft::storage::Snapshot;
 use tonic::{Request, Response, Status, Streaming};
@@ -29,7 +30,10 @@ use crate::network::slots::{Slot, StreamKind};
 use crate::network::transfer;
 use crate::replicated::Replicated;
 use crate::state::snapshot::{Received, SnapshotData};
-use crate::types::{LogId, Types};
+use crate::types::Types;
+
+const OVERWRITTEN: &str = "it has committed entries that the leader has lost, because other nodes were started \
+    from older data. Addresses may be assigned twice: see \"Reverted nodes\" in docs/guides/maintenance.md";
 
 /// Created by `RaftNode::service`.
 pub struct RaftService<R: Replicated> {
@@ -87,6 +91,31 @@ impl<R: Replicated> Gate<R> {
         Ok(())
     }
 
+    /// Authorises and decodes an append request. Raft assumes that no node loses data, and would let the replicas
+    /// diverge if the request contradicts this node's log.
+    fn check_append(&self, message: v1::RaftAppendRequest) -> Result<AppendEntriesRequest<Types>, Status> {
+        self.check_call(message.call.as_ref())?;
+        let request = append_request(message).map_err(malformed)?;
+        let (term, committed) = {
+            let receiver = self.inner.raft.metrics();
+            let metrics = receiver.borrow_watched();
+            (metrics.current_term, metrics.local_committed)
+        };
+        // Raft rejects a deposed leader, whose log may legitimately differ.
+        if request.vote.leader_id.term < term {
+            return Ok(request);
+        }
+        for id in request.entries.iter().map(|entry| entry.log_id).chain(request.prev_log_id) {
+            self.inner.channels.inner.peers.check_remembered(id)?;
+            if committed.is_some_and(|own| id.index <= own.index && id.leader_id.term > own.leader_id.term) {
+                self.inner.condemn(OVERWRITTEN);
+                return Err(Status::data_loss(OVERWRITTEN));
+            }
+        }
+        self.inner.channels.election().record_leader(request.leader_commit.map_or(0, |id| id.index));
+        Ok(request)
+    }
+
     /// Whether a node is listed or a member. Either is enough: this node may not know about a new member yet, and an
     /// unlisted node votes until it leaves the membership.
     fn is_participant(&self, name: &str) -> bool {
@@ -131,7 +160,14 @@ fn append_response<R: Replicated>(
         Err(StreamAppendError::HigherVote(vote)) => AppendResult::Higher(codec::vote_to(&vote)),
     };
     let process = Some(v1::ProcessInfo::clone(&inner.process.load()));
-    v1::RaftAppendAnswer { result: Some(result), write_ms: inner.scaler.own_ms(), format: R::FORMAT, process }
+    let last = inner.log.last().as_ref().map(codec::log_id_to);
+    v1::RaftAppendAnswer {
+        result: Some(result),
+        write_ms: inner.scaler.own_ms(),
+        format: R::FORMAT,
+        process,
+        last,
+    }
 }
 
 /// Decodes append requests until one is refused, and stores the reason in `refused`.
@@ -141,13 +177,7 @@ fn appends<R: Replicated>(
     refused: Arc<Mutex<Option<Status>>>,
 ) -> impl Stream<Item = AppendEntriesRequest<Types>> + Send + 'static {
     stream::unfold((messages, gate, refused), |(mut messages, gate, refused)| async move {
-        let checked = match messages.next().await? {
-            Ok(message) => gate
-                .check_call(message.call.as_ref())
-                .and_then(|()| append_request(message).map_err(malformed)),
-            Err(error) => Err(error),
-        };
-        match checked {
+        match messages.next().await?.and_then(|message| gate.check_append(message)) {
             Ok(request) => Some((request, (messages, gate, refused))),
             Err(status) => {
                 *refused.lock().unwrap_or_else(PoisonError::into_inner) = Some(status);
@@ -186,8 +216,7 @@ async fn heartbeat<R: Replicated>(
     gate: Gate<R>,
     message: v1::RaftAppendRequest,
 ) -> Result<v1::RaftAppendAnswer, Status> {
-    gate.check_call(message.call.as_ref())?;
-    let request = append_request(message).map_err(malformed)?;
+    let request = gate.check_append(message)?;
     let (vote, previous) = (request.vote, request.prev_log_id);
     let mut pending = Box::pin(inner.raft.append_entries(request));
     // Poll once, so that openraft processes the heartbeat before the state query.
@@ -211,17 +240,12 @@ async fn heartbeat<R: Replicated>(
             Ok(previous)
         }
         AppendEntriesResponse::HigherVote(vote) => Err(StreamAppendError::HigherVote(vote)),
-        AppendEntriesResponse::Conflict => return Err(handle_rollback(&inner, previous)),
+        // This node was reverted to older data. The leader resends the missing entries.
+        AppendEntriesResponse::Conflict => {
+            previous.map_or(Ok(None), |id| Err(StreamAppendError::Conflict(id)))
+        }
     };
     Ok(append_response(&inner, result))
-}
-
-/// Stops this node because it has lost an entry that it acknowledged to the leader. It must not vote with such a log.
-fn handle_rollback<R: Replicated>(inner: &Inner<R>, acknowledged: Option<LogId>) -> Status {
-    let upto = acknowledged.map_or(0, |id| id.index);
-    let what = format!("it is an older copy and is missing acknowledged entries up to {upto}");
-    inner.condemn(&what);
-    Status::data_loss(format!("`{}` has lost entries that it had acknowledged", inner.config.name))
 }
 
 type AppendResponses = Pin<Box<dyn Stream<Item = Result<v1::RaftAppendAnswer, Status>> + Send>>;
@@ -274,7 +298,18 @@ impl<R: Replicated> RaftApi for RaftService<R> {
             message.last.as_ref().map(codec::log_id_from),
         );
         vote.leadership_transfer = message.leadership_transfer;
+        let is_allowed = {
+            let mut election = self.inner.channels.election();
+            let candidate = message.call.as_ref().map_or(0, |call| call.from_raft_id);
+            election.record_peer(candidate, vote.last_log_id, message.committed);
+            election.allows(vote.last_log_id)
+        };
         let response = match message.pre_vote {
+            _ if !is_allowed => {
+                let own =
+                    self.inner.raft.with_raft_state(|state| *state.vote_ref()).await.map_err(stopped)?;
+                Ok(VoteResponse::new(own, self.inner.log.last(), false))
+            }
             true => self.inner.raft.pre_vote(vote).await,
             false => self.inner.raft.vote(vote).await,
         }
@@ -284,6 +319,7 @@ impl<R: Replicated> RaftApi for RaftService<R> {
             granted: response.vote_granted,
             last: response.last_log_id.as_ref().map(codec::log_id_to),
             write_ms: self.inner.scaler.own_ms(),
+            committed: self.inner.channels.election().committed(),
         }))
     }
 

@@ -17,14 +17,14 @@ use leasehold_proto_grpc::identity::{Caller, PeerInfo, Role, require_role};
 use leasehold_proto_grpc::services::frontend_session_server::FrontendSession;
 use leasehold_store_core::machine::SessionView;
 use leasehold_store_core::manager::ConnectionId;
-use leasehold_store_raft::NodeMetrics;
+use leasehold_store_raft::{NodeMetrics, RaftNode};
 use prost::Message;
 use tokio::sync::watch;
 use tonic::{Request, Response, Status, Streaming};
 
 use super::in_flight::{InFlight, StreamPermit};
 use crate::replica::outbound::{Outbound, QueueState, outbound};
-use crate::replica::{SharedReplica, lock};
+use crate::replica::{Replica, SharedReplica, lock};
 
 /// Maximum size of a frontend's message.
 pub(crate) const MESSAGE_BYTES_MAX: usize = 16 << 20;
@@ -40,12 +40,12 @@ const OPENED_WITHIN: Duration = Duration::from_secs(600);
 pub(crate) struct SessionService {
     replica: SharedReplica,
     in_flight: Arc<InFlight>,
-    metrics: watch::Receiver<NodeMetrics>,
+    node: RaftNode<Replica>,
 }
 
 impl SessionService {
-    pub(crate) fn new(replica: SharedReplica, metrics: watch::Receiver<NodeMetrics>) -> Self {
-        Self { replica, in_flight: Arc::default(), metrics }
+    pub(crate) fn new(node: RaftNode<Replica>) -> Self {
+        Self { replica: Arc::clone(node.replica()), in_flight: Arc::default(), node }
     }
 }
 
@@ -82,6 +82,7 @@ impl FrontendSession for SessionService {
             }
         });
         let (replica, in_flight) = (Arc::clone(&self.replica), Arc::clone(&self.in_flight));
+        let node = self.node.clone();
         tokio::spawn(async move {
             let mut messages = request.into_inner();
             match read_hello(&mut messages, &caller).await {
@@ -96,6 +97,7 @@ impl FrontendSession for SessionService {
                     send_refusal(&outbound, &peer, refused(RefusalReason::Protocol, &detail));
                 }
                 Ok(hello) => {
+                    record_witness(&node, &hello);
                     let permit = in_flight.enter(&hello.frontend);
                     let connection = lock(&replica).connect(outbound);
                     // This is the only place that sets it.
@@ -110,10 +112,26 @@ impl FrontendSession for SessionService {
                 Err(None) => {}
             }
         });
-        let (metrics, mut last_sent) = (self.metrics.clone(), Vec::new());
+        let (metrics, mut last_sent) = (self.node.metrics(), Vec::new());
         let responses = responses
             .map(move |response| response.map(|message| with_nodes(message, &metrics, &mut last_sent)));
         Ok(Response::new(Box::pin(responses)))
+    }
+}
+
+/// Reports to Raft how much of this cluster's log a frontend has seen (R11).
+fn record_witness(node: &RaftNode<Replica>, hello: &Hello) {
+    let Some(session) = hello.evidence() else { return };
+    let machine = &lock(node.replica()).machine;
+    // After a crash, a young cluster's identity may be only in the log, which is not applied without a leader.
+    let may_be_own = machine.cluster().is_none_or(|(_, incarnation)| {
+        session.epoch.incarnation() == incarnation
+            && (session.cluster.is_none() || session.cluster == machine.cluster_id())
+    });
+    if may_be_own {
+        let open = machine.sessions().filter(|other| other.current && !other.closed);
+        let frontends = open.map(|other| other.frontend.to_string()).collect();
+        node.record_witness(hello.frontend.as_str(), session.index.0, frontends);
     }
 }
 

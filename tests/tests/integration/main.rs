@@ -23,6 +23,7 @@ mod process;
 mod reference;
 mod released;
 mod restore;
+mod reverted;
 mod rotation;
 mod site;
 mod slow_followers;

@@ -27,6 +27,10 @@ fn classify(code: WarningCode) -> Option<(Check, &'static str)> {
             Check::Versions,
             "install the latest package on those machines and restart one process at a time, store nodes first",
         ),
+        WarningCode::ElectionBlocked => (
+            Check::Warnings,
+            "start the missing store nodes, or run `leasehold recover` if their data is lost",
+        ),
         WarningCode::PoolFull => (Check::Pools, ENLARGE),
         WarningCode::LinkDown => (
             Check::Frontends,

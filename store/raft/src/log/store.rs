@@ -4,7 +4,7 @@
 //! An entry is readable as soon as `append` returns, but is acknowledged or evicted from the cache only after it is
 //! synced. It is purged only once its effect is durable in the state database.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::fmt::Debug;
 use std::io;
 use std::ops::{Bound, RangeBounds};
@@ -35,6 +35,9 @@ const READ_BYTES: usize = 2 << 20;
 const READ_ENTRIES: usize = 4_096;
 /// An entry's size in memory besides its payload.
 const ENTRY_OVERHEAD: usize = 128;
+
+/// The log is full when it has this many segments of `keep_bytes`.
+const SEGMENTS_MAX: usize = 8;
 
 /// The index below which the state database is durable. Shared with the state writer.
 #[derive(Clone, Debug, Default)]
@@ -125,6 +128,16 @@ impl LogStore {
     /// The last index that the size limit allows to be purged.
     pub(crate) fn purgeable(&self) -> Option<u64> {
         self.memory().segments.purgeable()
+    }
+
+    /// Whether the log must be purged even if a follower still needs it.
+    pub(crate) fn is_full(&self) -> bool {
+        let memory = self.memory();
+        memory.purged.map(|id| id.index) < memory.segments.ends.get(SEGMENTS_MAX - 1).copied()
+    }
+
+    pub(crate) fn last(&self) -> Option<LogId> {
+        self.memory().last
     }
 
     /// Reads the whole log, checks it, and starts the flusher.
@@ -401,12 +414,12 @@ impl RaftLogStorage<Types> for LogStore {
     }
 }
 
-/// Tracks where the last two segments of `keep_bytes` end, for `tasks::trim`.
+/// Tracks where the last segments of `keep_bytes` end, for `tasks::trim`.
 #[derive(Debug, Default)]
 struct Segments {
     bytes_since_end: usize,
-    last_end: Option<u64>,
-    previous_end: Option<u64>,
+    /// Newest first.
+    ends: VecDeque<u64>,
 }
 
 impl Segments {
@@ -414,12 +427,13 @@ impl Segments {
         self.bytes_since_end += bytes;
         if self.bytes_since_end >= segment_bytes {
             self.bytes_since_end = 0;
-            self.previous_end = self.last_end.replace(index);
+            self.ends.push_front(index);
+            self.ends.truncate(SEGMENTS_MAX);
         }
     }
 
     /// The last index that need not be kept.
     fn purgeable(&self) -> Option<u64> {
-        self.previous_end
+        self.ends.get(1).copied()
     }
 }

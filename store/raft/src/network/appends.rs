@@ -1,7 +1,6 @@
 //! An append stream to another node: encodes requests, decodes responses and enforces the response timeout.
 
 use std::collections::VecDeque;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -12,7 +11,6 @@ use openraft::raft::{AppendEntriesRequest, StreamAppendError, StreamAppendResult
 use prost::Message;
 use tonic::Status;
 
-use super::peers::Peers;
 use super::scaling::TimeoutScaler;
 use crate::codec;
 use crate::types::Types;
@@ -29,8 +27,6 @@ const MIN_BANDWIDTH: u64 = 1_000_000 / 8;
 pub(crate) struct InFlight {
     /// Size of each request in bytes, oldest first.
     sizes: Mutex<VecDeque<u64>>,
-    /// The term of the last request.
-    term: AtomicU64,
 }
 
 impl InFlight {
@@ -75,11 +71,6 @@ impl InFlight {
     fn sizes(&self) -> MutexGuard<'_, VecDeque<u64>> {
         self.sizes.lock().unwrap_or_else(PoisonError::into_inner)
     }
-
-    /// The term of the last request.
-    pub(crate) fn term(&self) -> u64 {
-        self.term.load(Ordering::Relaxed)
-    }
 }
 
 /// Encodes requests. Each message carries the current disk latency, because a stream lasts as long as the leadership.
@@ -91,7 +82,6 @@ pub(crate) fn messages(
     in_flight: Arc<InFlight>,
 ) -> impl Stream<Item = v1::RaftAppendRequest> {
     requests.map(move |request| {
-        in_flight.term.store(request.vote.leader_id.term, Ordering::Relaxed);
         let message = v1::RaftAppendRequest {
             call: Some(v1::RaftCall { slowest_write_ms: scaler.slowest_ms(), ..call.clone() }),
             ballot: Some(codec::vote_to(&request.vote)),
@@ -105,29 +95,7 @@ pub(crate) fn messages(
     })
 }
 
-/// Converts a response for openraft. Fails if the node has lost entries that it acknowledged: openraft considers that
-/// impossible and would stop this node, the leader.
-pub(crate) fn result_of(
-    response: v1::RaftAppendAnswer,
-    peers: &Peers,
-    raft_id: u64,
-    term: u64,
-) -> Result<StreamAppendResult<Types>, Status> {
-    let result = decode(response)?;
-    match &result {
-        Ok(matched) => peers.acknowledged(raft_id, term, matched.as_ref()),
-        Err(StreamAppendError::Conflict(missing)) if peers.was_rolled_back(raft_id, term, missing) => {
-            return Err(Status::data_loss(
-                "the node is missing entries that it had acknowledged; its data directory may have been \
-                 replaced with an older copy. Restart it with --rejoin",
-            ));
-        }
-        Err(_) => {}
-    }
-    Ok(result)
-}
-
-fn decode(response: v1::RaftAppendAnswer) -> Result<StreamAppendResult<Types>, Status> {
+pub(crate) fn decode(response: v1::RaftAppendAnswer) -> Result<StreamAppendResult<Types>, Status> {
     let invalid = |error: codec::CodecError| Status::internal(format!("invalid response: {error}"));
     match response.result.ok_or_else(|| Status::internal("empty response"))? {
         AppendResult::Matched(matched) => Ok(Ok(matched.log_id.as_ref().map(codec::log_id_from))),
@@ -169,7 +137,7 @@ mod tests {
         assert_eq!(latency_ms(sent.next().await), 0);
         scaler.record_response("store-2", 300);
         assert_eq!(latency_ms(sent.next().await), 300);
-        assert_eq!((in_flight.sizes().len(), in_flight.term()), (2, 3));
+        assert_eq!(in_flight.sizes().len(), 2);
     }
 
     #[tokio::test]

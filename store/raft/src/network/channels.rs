@@ -3,7 +3,7 @@
 //! Heartbeats use a separate connection, so that snapshots and large batches cannot delay them.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use leasehold_proto_grpc::services::raft_client::RaftClient;
@@ -14,6 +14,7 @@ use super::peers::Peers;
 use super::roster::Roster;
 use super::scaling::TimeoutScaler;
 use crate::config::{Connector, NodeAddress, NodeConfig};
+use crate::election::Election;
 use crate::metrics::NodeMetrics;
 use crate::state::fetches::Fetches;
 
@@ -47,6 +48,7 @@ pub(crate) struct Shared {
     channels: Mutex<Channels>,
     pub(crate) scaler: Arc<TimeoutScaler>,
     pub(crate) peers: Peers,
+    election: Mutex<Election>,
     pub(crate) fetches: Arc<Fetches>,
 }
 
@@ -68,6 +70,7 @@ impl NodeChannels {
                 channels: Mutex::default(),
                 scaler,
                 peers: Peers::default(),
+                election: Mutex::new(Election::new(raft_id, config.timing)),
                 fetches: Arc::default(),
             }),
         }
@@ -81,6 +84,10 @@ impl NodeChannels {
     /// Recent RPC errors, by node name.
     pub(crate) fn failures(&self) -> BTreeMap<String, String> {
         self.inner.peers.failures()
+    }
+
+    pub(crate) fn election(&self) -> MutexGuard<'_, Election> {
+        self.inner.election.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(crate) fn roster(&self) -> &Roster {

@@ -3,6 +3,7 @@
 //! Every RPC names its target cluster and incarnation. Appends are pipelined on one stream and answered in order. The
 //! stream ends when its responses are dropped.
 
+use std::collections::BTreeSet;
 use std::future::Future;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -19,6 +20,7 @@ use openraft::raft::{
 };
 use openraft::storage::Snapshot;
 use openraft::{OptionalSend, StorageError};
+use tokio::sync::watch;
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
 use tonic::Status;
@@ -88,6 +90,15 @@ impl Peer {
         Unreachable::from_string(text)
     }
 
+    async fn until_too_slow(&self, mut too_slow: watch::Receiver<BTreeSet<u64>>) -> Status {
+        while too_slow.changed().await.is_ok() {
+            if too_slow.borrow().contains(&self.target) {
+                break;
+            }
+        }
+        Status::aborted("the node is too far behind")
+    }
+
     async fn request_vote(
         &self,
         request: &VoteRequest<Types>,
@@ -100,6 +111,7 @@ impl Peer {
             last: request.last_log_id.as_ref().map(codec::log_id_to),
             leadership_transfer: request.leadership_transfer,
             pre_vote,
+            committed: self.channels.election().committed(),
         };
         let work = async {
             let mut client = self.client()?;
@@ -107,7 +119,10 @@ impl Peer {
             self.channels.inner.scaler.record_response(&self.node.name, response.write_ms);
             let vote = codec::vote_from(response.ballot.as_ref())
                 .map_err(|error| Status::internal(format!("invalid response: {error}")))?;
-            Ok(VoteResponse::new(vote, response.last.as_ref().map(codec::log_id_from), response.granted))
+            let last = response.last.as_ref().map(codec::log_id_from);
+            let mut election = self.channels.election();
+            election.record_peer(self.target, last, response.committed);
+            Ok(VoteResponse::new(vote, last, response.granted && election.allows(request.last_log_id)))
         };
         work.await.map_err(|error: Status| self.unreachable(&error).into())
     }
@@ -142,6 +157,12 @@ impl RaftNetworkV2<Types> for Peer {
         let in_flight = Arc::new(InFlight::default());
         let scaler = Arc::clone(&self.channels.inner.scaler);
         let heartbeat = self.purpose == Purpose::Heartbeat;
+        let shared = Arc::clone(&self.channels.inner);
+        let too_slow = shared.peers.too_slow.subscribe();
+        let input = input.inspect(move |request| {
+            let last = request.entries.last().map(|entry| entry.log_id).or(request.prev_log_id);
+            shared.peers.record_sent(request.vote.leader_id.term, last);
+        });
         let requests = appends::messages(input, self.call(), scaler, heartbeat, Arc::clone(&in_flight));
         // End the request stream when the responses are dropped. Otherwise the connection would keep sending entries.
         let cancel = CancellationToken::new();
@@ -161,16 +182,22 @@ impl RaftNetworkV2<Types> for Peer {
             };
             let peer: &'s Self = self;
             let stream = stream::unfold(Some((responses, cancel)), move |state| {
-                let in_flight = Arc::clone(&in_flight);
+                let (in_flight, too_slow) = (Arc::clone(&in_flight), too_slow.clone());
                 async move {
                     let (mut responses, cancel) = state?;
-                    let response = in_flight.next_response(&mut responses, RESPONSE_TIMEOUT).await?;
+                    let response = tokio::select! {
+                        response = in_flight.next_response(&mut responses, RESPONSE_TIMEOUT) => response?,
+                        error = peer.until_too_slow(too_slow), if !heartbeat => Err(error),
+                    };
                     let result = response.and_then(|response| {
                         let shared = &peer.channels.inner;
                         shared.scaler.record_response(&peer.node.name, response.write_ms);
                         shared.peers.set_format(peer.target, response.format);
                         shared.peers.set_process(&peer.node.name, response.process.as_ref());
-                        appends::result_of(response, &shared.peers, peer.target, in_flight.term())
+                        if let Some(last) = &response.last {
+                            shared.peers.check_remembered(codec::log_id_from(last))?;
+                        }
+                        appends::decode(response)
                     });
                     match result {
                         Ok(Ok(matched)) => Some((Ok(Ok(matched)), Some((responses, cancel)))),
@@ -211,7 +238,7 @@ impl RaftNetworkV2<Types> for Peer {
             return Err(NetworkError::from_string("only a local checkpoint can be sent").into());
         };
         let fetch = Arc::new(OnceLock::new());
-        let last = checkpoint.meta.last_log_id;
+        self.channels.inner.peers.record_sent(vote.leader_id.term, checkpoint.meta.last_log_id);
         let outgoing = transfer::send(checkpoint, self.call(), &vote);
         let (started, fetches) = (Arc::clone(&fetch), Arc::clone(&self.channels.inner.fetches));
         let chunks = ReceiverStream::new(outgoing.chunks).inspect(move |_| {
@@ -238,7 +265,6 @@ impl RaftNetworkV2<Types> for Peer {
             Ok(peer_vote) => {
                 if peer_vote == vote {
                     fetch.get().inspect(|fetch: &&Fetch| fetch.complete());
-                    self.channels.inner.peers.acknowledged(self.target, vote.leader_id.term, last.as_ref());
                 }
                 Ok(SnapshotResponse::new(peer_vote))
             }

@@ -1,10 +1,12 @@
-//! Tracks each peer's acknowledged log position, supported payload format, process information and latest RPC error.
+//! Tracks what was sent to peers, and each one's payload format, process information and latest RPC error.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use leasehold_proto::v1::ProcessInfo;
+use tokio::sync::watch;
 use tonic::Status;
 
 use crate::clock;
@@ -15,8 +17,11 @@ const ERROR_TTL: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Default)]
 pub(crate) struct Peers {
-    /// By Raft ID: a term in which this node was leader, and the last index that the peer acknowledged in it.
-    acknowledged: Mutex<BTreeMap<u64, (u64, u64)>>,
+    /// The last term in which this process was the leader, and the highest index that it sent in that term.
+    sent: Mutex<Option<(u64, u64)>>,
+    is_reverted: AtomicBool,
+    /// Sending Raft IDs here ends the current append streams to those nodes.
+    pub(crate) too_slow: watch::Sender<BTreeSet<u64>>,
     /// By Raft ID: the newest supported payload format.
     formats: Mutex<BTreeMap<u64, u32>>,
     /// By name: the last reported process information.
@@ -26,19 +31,30 @@ pub(crate) struct Peers {
 }
 
 impl Peers {
-    /// Records that a node acknowledged all entries up to `id`.
-    pub(crate) fn acknowledged(&self, raft_id: u64, term: u64, id: Option<&LogId>) {
-        let Some(id) = id else { return };
-        let mut acknowledged = self.acknowledged.lock().unwrap_or_else(PoisonError::into_inner);
-        let known = acknowledged.entry(raft_id).or_insert((term, id.index));
-        *known = if known.0 == term { (term, known.1.max(id.index)) } else { (term, id.index) };
+    /// Records that this node, as the leader of `term`, is sending its log up to `last`.
+    pub(crate) fn record_sent(&self, term: u64, last: Option<LogId>) {
+        let mut sent = self.sent.lock().unwrap_or_else(PoisonError::into_inner);
+        *sent = (*sent).max(Some((term, last.map_or(0, |id| id.index))));
     }
 
-    /// Whether a node is missing an entry that it acknowledged in this term, which means that its disk was rolled
-    /// back.
-    pub(crate) fn was_rolled_back(&self, raft_id: u64, term: u64, missing: &LogId) -> bool {
-        let acknowledged = self.acknowledged.lock().unwrap_or_else(PoisonError::into_inner);
-        acknowledged.get(&raft_id).is_some_and(|known| known.0 == term && missing.index <= known.1)
+    /// Checks an entry of a peer's log. If it is from this node's term but was never sent, this machine was reverted
+    /// together with its memory. It may since have written other entries with the same terms and indexes, which Raft
+    /// would treat as identical.
+    pub(crate) fn check_remembered(&self, id: LogId) -> Result<(), Status> {
+        let sent = *self.sent.lock().unwrap_or_else(PoisonError::into_inner);
+        if sent.is_some_and(|(term, index)| id.leader_id.term == term && id.index > index) {
+            self.is_reverted.store(true, Ordering::Relaxed);
+        }
+        if self.is_reverted() {
+            Err(Status::data_loss("a leader was reverted to older data"))
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Whether [`Self::check_remembered`] has failed.
+    pub(crate) fn is_reverted(&self) -> bool {
+        self.is_reverted.load(Ordering::Relaxed)
     }
 
     pub(crate) fn set_format(&self, raft_id: u64, format: u32) {
@@ -86,25 +102,4 @@ pub(crate) fn reason_of(error: &Status) -> String {
         cause = source.source();
     }
     text
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::types::CommittedLeaderId;
-
-    #[test]
-    fn acknowledgements_apply_only_to_their_term() {
-        let peers = Peers::default();
-        let id = |index| LogId::new(CommittedLeaderId::new(1), index);
-        assert!(!peers.was_rolled_back(7, 3, &id(5)));
-        peers.acknowledged(7, 3, Some(&id(9)));
-        peers.acknowledged(7, 3, Some(&id(4)));
-        assert!(peers.was_rolled_back(7, 3, &id(9)) && peers.was_rolled_back(7, 3, &id(5)));
-        assert!(!peers.was_rolled_back(7, 3, &id(10)) && !peers.was_rolled_back(8, 3, &id(5)));
-        // Another leader may have made the node drop entries that were not committed.
-        assert!(!peers.was_rolled_back(7, 5, &id(5)));
-        peers.acknowledged(7, 5, Some(&id(4)));
-        assert!(!peers.was_rolled_back(7, 5, &id(5)));
-    }
 }

@@ -4,11 +4,7 @@
 //! cluster, that node would otherwise receive one snapshot after another.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, Instant};
-
-/// Maximum time to postpone a snapshot, since the log grows meanwhile. It allows ten minutes for a transfer and ten
-/// more for catching up.
-const MAX_DELAY: Duration = Duration::from_secs(30 * 60);
+use std::time::Instant;
 
 /// Tracks outgoing snapshot transfers.
 #[derive(Debug, Default)]
@@ -19,8 +15,7 @@ struct State {
     in_flight: usize,
     /// Deadline for the recipients of a snapshot to catch up.
     catch_up_until: Option<Instant>,
-    /// When the postponed snapshot became due.
-    due_since: Option<Instant>,
+    is_log_full: bool,
 }
 
 /// Guard for one transfer, which ends when this is dropped.
@@ -40,14 +35,14 @@ impl Fetches {
 
     /// Whether this node may make a snapshot now.
     pub(crate) fn allow_new(&self, now: Instant) -> bool {
-        let mut state = self.state();
+        let state = self.state();
         let is_log_needed = state.in_flight > 0 || state.catch_up_until.is_some_and(|until| now < until);
-        let due_since = *state.due_since.get_or_insert(now);
-        let is_allowed = !is_log_needed || now.saturating_duration_since(due_since) >= MAX_DELAY;
-        if is_allowed {
-            state.due_since = None;
-        }
-        is_allowed
+        !is_log_needed || state.is_log_full
+    }
+
+    /// Nothing is postponed while the log is full.
+    pub(crate) fn set_log_full(&self, is_full: bool) {
+        self.state().is_log_full = is_full;
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -73,18 +68,20 @@ impl Drop for Fetch {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use super::*;
 
     #[test]
-    fn transfers_postpone_snapshots_for_a_limited_time() {
+    fn transfers_postpone_snapshots_until_the_log_is_full() {
         let fetches = Arc::new(Fetches::default());
         let now = Instant::now();
         assert!(fetches.allow_new(now));
         let fetch = fetches.start();
         assert!(!fetches.allow_new(now));
-        assert!(!fetches.allow_new(now + MAX_DELAY / 2));
-        assert!(fetches.allow_new(now + MAX_DELAY), "the log must not fill the disk");
-        assert!(!fetches.allow_new(now + MAX_DELAY), "the next one waits again");
+        fetches.set_log_full(true);
+        assert!(fetches.allow_new(now), "the log must not fill the disk");
+        fetches.set_log_full(false);
         drop(fetch);
         assert!(fetches.allow_new(now), "the transfer was aborted");
         let fetch = fetches.start();

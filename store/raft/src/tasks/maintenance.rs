@@ -1,8 +1,8 @@
 //! Periodic Raft maintenance.
 //!
-//! Every node keeps its roster current. The leader also transfers leadership when its disk hangs, completes
-//! membership changes left by a previous leader, and logs unreachable nodes. Membership changes, including those of
-//! `join`, run one at a time, and the next leader may repeat any step.
+//! Every node keeps its roster and election evidence current. The leader also transfers leadership when its disk
+//! hangs, completes membership changes left by a previous leader, and logs unreachable nodes. Membership changes,
+//! including those of `join`, run one at a time, and the next leader may repeat any step.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -37,18 +37,23 @@ pub(crate) async fn run<R: Replicated>(inner: Arc<Inner<R>>) {
     let mut transferred_at: Option<Instant> = None;
     loop {
         tokio::time::sleep(CHECK_INTERVAL).await;
+        if inner.channels.inner.peers.is_reverted() {
+            return inner.condemn("this machine was reverted to a snapshot taken while it was the leader");
+        }
         let hung_for = inner.disk_speed.check();
         log_disk_status(&inner, &mut hung_since, hung_for);
         inner.scaler.adapt(&inner.disk_speed);
         update_roster(&inner);
         // Use Raft's own view: the published metrics report a leader with a hung disk as a follower.
         let status = metrics::current(&inner.raft);
+        update_election(&inner, &status);
         if status.role != NodeRole::Leader {
             peer_monitor = PeerMonitor::default();
             stale_learners = StaleLearners::default();
             if status.is_voter() && hung_for.is_none() {
                 let has_contact = inner.leader_seen.swap(false, Ordering::Relaxed);
                 leader_monitor.check(Instant::now(), has_contact, &inner.channels);
+                leader_monitor.log_blocked(Instant::now(), inner.blocked_election());
                 inner.leader_lost.store(leader_monitor.is_lost(Instant::now()), Ordering::Relaxed);
             }
             continue;
@@ -65,6 +70,16 @@ pub(crate) async fn run<R: Replicated>(inner: Arc<Inner<R>>) {
         peer_monitor.check(Instant::now(), &status, &inner.channels);
         let stale = stale_learners.check(Instant::now(), &status);
         settle_members(&inner, &status, stale).await;
+    }
+}
+
+pub(crate) fn update_election<R: Replicated>(inner: &Inner<R>, status: &NodeMetrics) {
+    let voters = status.members.iter().filter(|member| member.voter);
+    let committed = status.committed.max(status.applied).unwrap_or(0);
+    let mut election = inner.channels.election();
+    election.record_own(voters.map(|voter| (voter.raft_id, voter.node.name.clone())).collect(), committed);
+    if status.role == NodeRole::Leader {
+        election.record_leader(committed);
     }
 }
 

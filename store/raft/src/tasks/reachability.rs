@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use crate::clock;
 use crate::config::NodeAddress;
+use crate::election::BlockedElection;
 use crate::metrics::NodeMetrics;
 use crate::network::channels::NodeChannels;
 
@@ -122,6 +123,7 @@ impl PeerMonitor {
 pub(crate) struct LeaderMonitor {
     last_seen: Option<Instant>,
     logged_at: Option<Instant>,
+    blocked_logged_at: Option<Instant>,
 }
 
 impl LeaderMonitor {
@@ -147,6 +149,19 @@ impl LeaderMonitor {
                 // nodes are reachable, check disk latency and the Raft timing settings.
                 tracing::warn!(event = "no_leader", "no store leader for {silent} s: {why}");
             }
+        }
+    }
+
+    /// Logs a blocked election every minute.
+    pub(crate) fn log_blocked(&mut self, at: Instant, blocked: Option<BlockedElection>) {
+        let is_due =
+            self.blocked_logged_at.is_none_or(|last| at.saturating_duration_since(last) >= LOG_INTERVAL);
+        if let Some(blocked) = blocked.filter(|_| is_due && self.is_lost(at)) {
+            self.blocked_logged_at = Some(at);
+            // Log reference: A store node was reverted to older data, and the reachable nodes are missing committed
+            // entries. **Do not restart the frontends.** Start the nodes listed in the message, or run
+            // `leasehold recover` if their data is lost.
+            tracing::error!(event = "election_blocked", "{blocked}");
         }
     }
 

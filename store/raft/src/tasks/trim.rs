@@ -3,12 +3,14 @@
 //! The log is divided into segments of [`NodeConfig::keep_bytes`](crate::NodeConfig). The last full segment is kept
 //! for lagging followers, up to `keep_entries` before the snapshot. The rest is purged, after a snapshot if
 //! necessary. openraft's own purging is disabled, because it expects that the purge index never decreases.
+//!
+//! A follower that is still receiving older entries or a snapshot delays the purge, but only until the log is full.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use crate::inner::Inner;
-use crate::metrics;
+use crate::metrics::{self, NodeMetrics, NodeRole};
 use crate::replicated::Replicated;
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
@@ -16,11 +18,13 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// Runs until the node stops. A snapshot may be postponed while another node is fetching one.
 pub(crate) async fn run<R: Replicated>(inner: Arc<Inner<R>>) {
     let trigger = inner.raft.trigger();
-    let mut requested = None;
+    let (mut requested, mut logged) = (None, None);
     // These calls fail only when Raft has stopped, which is reported elsewhere.
     loop {
         tokio::time::sleep(CHECK_INTERVAL).await;
         let (status, by_size) = (metrics::current(&inner.raft), inner.log.purgeable());
+        let is_full = inner.log.is_full();
+        inner.channels.inner.fetches.set_log_full(is_full);
         if status.snapshot < by_size && by_size <= status.applied {
             let _ = trigger.snapshot().await;
         }
@@ -28,15 +32,31 @@ pub(crate) async fn run<R: Replicated>(inner: Arc<Inner<R>>) {
         if let Some(upto) = next_purge(by_size.min(status.snapshot).max(by_count), requested, status.purged) {
             requested = Some(upto);
             let _ = trigger.purge_log(upto).await;
+            if is_full && status.role == NodeRole::Leader {
+                drop_slow_followers(&inner, &status, upto, logged.replace(upto) != Some(upto));
+            }
         }
+    }
+}
+
+/// Ends the append streams that hold up a purge. Raft then sends those followers a snapshot.
+fn drop_slow_followers<R: Replicated>(inner: &Inner<R>, status: &NodeMetrics, upto: u64, should_log: bool) {
+    let slow = status.members.iter().filter(|member| member.matched < Some(upto));
+    inner.channels.inner.peers.too_slow.send_replace(slow.clone().map(|member| member.raft_id).collect());
+    for member in slow.filter(|member| should_log && member.is_reachable()) {
+        // Log reference: The Raft log reached its size limit while a follower still needed the oldest entries. The
+        // follower receives a snapshot instead. If this recurs, check its disk and network bandwidth.
+        tracing::warn!(
+            event = "follower_too_slow",
+            "{} cannot keep up with the log and will be sent a snapshot",
+            member.node.name
+        );
     }
 }
 
 /// A leader purges nothing until all replication streams have passed the last requested index. That index is
 /// therefore kept until it is purged, since a slow follower would never reach a moving target. A leader deposed
 /// meanwhile purges with its next snapshot.
-///
-/// Limitation: the log grows without bound while a follower keeps responding but falls further behind.
 fn next_purge(wanted: Option<u64>, requested: Option<u64>, purged: Option<u64>) -> Option<u64> {
     [requested, wanted].into_iter().find(|upto| purged < *upto).flatten()
 }

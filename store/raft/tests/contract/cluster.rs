@@ -175,6 +175,42 @@ async fn a_log_of_few_large_entries_is_purged_by_its_size() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn the_log_stays_bounded_behind_a_slow_follower() {
+    const ENTRY_BYTES: usize = 64 << 10;
+    const SEGMENT_ENTRIES: usize = 8;
+    let mut cluster = Cluster::start(&["a", "b", "c"]).await;
+    for name in ["a", "b", "c"] {
+        cluster.halt(name).await;
+        let mut config = cluster.config(name);
+        config.keep_bytes = SEGMENT_ENTRIES * ENTRY_BYTES;
+        cluster.launch_as(config).await;
+    }
+    cluster.propose(0).await;
+    let leader = cluster.leader().await;
+    let slow = cluster.follower(&leader);
+    cluster.network.set_slow(Some(&slow));
+    let length = || {
+        let metrics = cluster.nodes[&leader].metrics();
+        metrics.last_log.unwrap() - metrics.purged.unwrap_or(0)
+    };
+    let entry = bytes::Bytes::from([super::counter::BULK, &[0; ENTRY_BYTES]].concat());
+    let mut longest = 0;
+    for _ in 0..300 {
+        cluster.commit(entry.clone()).await;
+        longest = longest.max(length());
+        // Purging is periodic. If it waited for the follower, this would slow the test down to that node's pace.
+        cluster.nodes[&leader].until("the log is purged", |_| length() < 9 * SEGMENT_ENTRIES as u64).await;
+    }
+    let received = cluster.nodes[&slow].counter.lock().unwrap().bulk.len();
+    println!("the log had up to {longest} entries, and the follower received {received} of 300");
+    assert!(received < 300 - 10 * SEGMENT_ENTRIES, "the leader waited for the follower");
+    cluster.network.set_slow(None);
+    cluster.propose(1).await;
+    cluster.converged(2).await;
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn unreadable_snapshot_stops_the_node_with_a_reason() {
     let mut cluster = Cluster::start(&["a", "b", "c"]).await;
     cluster.propose(0).await;

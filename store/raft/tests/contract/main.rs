@@ -10,4 +10,5 @@ mod interrupted;
 mod joining;
 mod members;
 mod network;
+mod reverted;
 mod support;

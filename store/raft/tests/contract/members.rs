@@ -1,4 +1,4 @@
-//! Membership under leader failure, partial partitions and disk rollback.
+//! Membership under leader failure, partial partitions and disk replacement.
 
 use std::fs;
 use std::sync::atomic::Ordering;
@@ -11,7 +11,7 @@ use tonic::Code;
 use tonic::transport::Channel;
 
 use super::counter::LOAD_DELAY_MS;
-use super::support::{Cluster, addresses, copy_dir, until};
+use super::support::{Cluster, addresses, until};
 
 fn voters(metrics: &NodeMetrics) -> usize {
     metrics.members.iter().filter(|member| member.voter).count()
@@ -75,47 +75,6 @@ async fn three_of_five_elect_a_leader_while_one_still_reaches_the_old() {
         [bridge, one, two].into_iter().find(|name| cluster.nodes[*name].metrics().role == NodeRole::Leader);
     let new = &cluster.nodes[new.unwrap()].node;
     assert!(new.linearizable().await.is_ok());
-    cluster.stop().await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn rolled_back_node_stops_and_the_leader_continues() {
-    let mut cluster = Cluster::start(&["a", "b", "c"]).await;
-    for n in 0..30 {
-        cluster.propose(n).await;
-    }
-    let leader = cluster.leader().await;
-    let restored = cluster.follower(&leader);
-    let (data, backup) = (cluster.data_dir(&restored), cluster.dir.path().join("backup"));
-    cluster.halt(&restored).await;
-    copy_dir(&data, &backup);
-    cluster.launch(&restored).await;
-    for n in 30..80 {
-        cluster.propose(n).await;
-    }
-    cluster.converged(80).await;
-    assert_eq!(cluster.leader().await, leader);
-    cluster.halt(&restored).await;
-    fs::remove_dir_all(&data).unwrap();
-    copy_dir(&backup, &data);
-    cluster.launch(&restored).await;
-    let old_id = cluster.nodes[&restored].node.raft_id();
-    let stopped = cluster.nodes[&restored].node.stopped();
-    until("the node stops", || stopped.borrow().is_some()).await;
-    let reason = stopped.borrow().clone().unwrap();
-    assert!(reason.contains("an older copy") && reason.contains("--rejoin"), "{reason}");
-    cluster.nodes.remove(&restored).unwrap().stop().await;
-    assert_eq!(cluster.leader().await, leader);
-    cluster.propose(80).await;
-    // The node refuses to start with that log, except to rejoin as a new member.
-    let mut config = cluster.config(&restored);
-    let error = super::support::start(config.clone()).await.err().expect("it must not start").to_string();
-    assert!(error.contains("an older copy"), "{error}");
-    config.on_damage = OnDamage::Rejoin;
-    cluster.launch_as(config).await;
-    assert_ne!(cluster.nodes[&restored].node.raft_id(), old_id);
-    cluster.nodes[&restored].until("it votes again", |node| node.metrics().is_voter()).await;
-    cluster.converged(81).await;
     cluster.stop().await;
 }
 
@@ -269,7 +228,7 @@ async fn entries_written_during_a_snapshot_transfer_are_retained() {
     cluster.stop().await;
 }
 
-async fn until_connected(address: &str) -> RaftClient<Channel> {
+pub(crate) async fn until_connected(address: &str) -> RaftClient<Channel> {
     loop {
         match RaftClient::connect(format!("http://{address}")).await {
             Ok(client) => return client,
@@ -278,7 +237,7 @@ async fn until_connected(address: &str) -> RaftClient<Channel> {
     }
 }
 
-fn call(to_raft_id: u64, name: &str) -> v1::RaftCall {
+pub(crate) fn call(to_raft_id: u64, name: &str) -> v1::RaftCall {
     let cluster = "berlin".to_owned();
     v1::RaftCall { cluster, to_raft_id, from_raft_id: 7, from_name: name.to_owned(), ..Default::default() }
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use hyper_util::rt::TokioIo;
 use leasehold_store_raft::{ConnectError, Connector, NodeAddress};
-use tokio::io::AsyncReadExt;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::sync::watch;
 use tonic::transport::Endpoint;
@@ -21,6 +21,8 @@ pub(crate) struct TestNetwork {
     cut: Arc<watch::Sender<BTreeSet<Route>>>,
     /// Bytes after which a connection breaks, by the name of the called node.
     limits: Arc<Mutex<BTreeMap<String, u64>>>,
+    /// The node to which connections are slow.
+    slow: Arc<Mutex<Option<String>>>,
     /// How many connections broke at their limit.
     exhausted: Arc<AtomicU64>,
 }
@@ -44,6 +46,11 @@ impl TestNetwork {
         self.limits.lock().unwrap().insert(to.to_owned(), bytes);
     }
 
+    /// Limits each connection to this node to about 400 kB/s, or lifts that limit.
+    pub(crate) fn set_slow(&self, to: Option<&str>) {
+        *self.slow.lock().unwrap() = to.map(str::to_owned);
+    }
+
     pub(crate) fn exhausted(&self) -> u64 {
         self.exhausted.load(Ordering::Relaxed)
     }
@@ -58,7 +65,7 @@ impl TestNetwork {
             let connect = tower::service_fn(move |_| {
                 let (mut cut, address, route) = (network.cut.subscribe(), address.clone(), route.clone());
                 let limit = network.limits.lock().unwrap().get(&route.1).copied().unwrap_or(u64::MAX);
-                let exhausted = Arc::clone(&network.exhausted);
+                let (exhausted, slow) = (Arc::clone(&network.exhausted), Arc::clone(&network.slow));
                 async move {
                     if cut.borrow().contains(&route) {
                         return Err(std::io::Error::from(std::io::ErrorKind::HostUnreachable));
@@ -67,13 +74,24 @@ impl TestNetwork {
                     far.set_nodelay(true)?;
                     let (near, middle) = tokio::io::duplex(1 << 16);
                     tokio::spawn(async move {
-                        let (sent, responses) = tokio::io::split(middle);
-                        let mut middle = tokio::io::join(sent.take(limit), responses);
+                        let (sent, mut responses) = tokio::io::split(middle);
+                        let (mut sent, (mut from_far, mut to_far)) = (sent.take(limit), far.split());
+                        let forward = async {
+                            let mut buffer = [0; 8192];
+                            while let Ok(length @ 1..) = sent.read(&mut buffer).await
+                                && to_far.write_all(&buffer[..length]).await.is_ok()
+                            {
+                                if slow.lock().unwrap().as_ref() == Some(&route.1) {
+                                    tokio::time::sleep(Duration::from_nanos(2_500 * length as u64)).await;
+                                }
+                            }
+                        };
                         tokio::select! {
-                            _ = tokio::io::copy_bidirectional(&mut middle, &mut far) => {}
+                            () = forward => {}
+                            _ = tokio::io::copy(&mut from_far, &mut responses) => {}
                             _ = cut.wait_for(|cut| cut.contains(&route)) => {}
                         }
-                        exhausted.fetch_add(u64::from(middle.reader().limit() == 0), Ordering::Relaxed);
+                        exhausted.fetch_add(u64::from(sent.limit() == 0), Ordering::Relaxed);
                     });
                     Ok(TokioIo::new(near))
                 }

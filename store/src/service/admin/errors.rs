@@ -15,6 +15,9 @@ use crate::service::redirect::not_leader;
 
 /// There is no leader, or it has no quorum. Lists the nodes known to be unreachable.
 pub(super) fn no_quorum(metrics: &NodeMetrics) -> Status {
+    if let Some(blocked) = &metrics.blocked {
+        return Status::unavailable(blocked.to_string());
+    }
     let own = |m: &MemberMetrics| m.raft_id == metrics.raft_id;
     let voters: Vec<&MemberMetrics> = metrics.members.iter().filter(|m| m.voter).collect();
     let needed = voters.len() / 2 + 1;

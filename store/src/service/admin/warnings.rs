@@ -27,6 +27,7 @@ pub(crate) fn all(
     older: &[String],
 ) -> Vec<Warning> {
     let mut warnings = coded(WarningCode::NodesUnreachable, unreachable_nodes(metrics));
+    warnings.extend(coded(WarningCode::ElectionBlocked, metrics.blocked.as_ref().map(ToString::to_string)));
     if replica.manager.is_leading() {
         let is_draining = |name: &str| replica.machine.draining().any(|frontend| frontend.as_str() == name);
         let unserved = relationships(replica).into_iter().filter(|r| !r.primary_live && !r.secondary_live);

@@ -1,0 +1,196 @@
+//! Nodes that return with an older copy of their data (R11).
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::time::Duration;
+
+use leasehold_proto::v1;
+use leasehold_store_raft::NodeRole;
+
+use super::members::{call, until_connected};
+use super::support::{Cluster, copy_dir, until};
+
+async fn take_copy(cluster: &mut Cluster, name: &str) {
+    cluster.halt(name).await;
+    copy_dir(&cluster.data_dir(name), &cluster.data_dir(name).with_extension("copy"));
+    cluster.launch(name).await;
+}
+
+fn put_back(cluster: &Cluster, name: &str) {
+    let data = cluster.data_dir(name);
+    fs::remove_dir_all(&data).unwrap();
+    fs::rename(data.with_extension("copy"), data).unwrap();
+}
+
+/// Returns a stopped cluster and its commit index. `a` has all 20 payloads, `b` is reverted and `c` was down.
+async fn only_a_is_current() -> (Cluster, u64) {
+    let mut cluster = Cluster::start(&["a", "b", "c"]).await;
+    cluster.propose(0).await;
+    cluster.converged(1).await;
+    take_copy(&mut cluster, "a").await;
+    take_copy(&mut cluster, "b").await;
+    cluster.propose(1).await;
+    cluster.converged(2).await;
+    cluster.halt("c").await;
+    for n in 2..20 {
+        cluster.propose(n).await;
+    }
+    cluster.converged(20).await;
+    let committed = cluster.nodes["a"].metrics().committed.unwrap();
+    cluster.halt("a").await;
+    cluster.halt("b").await;
+    put_back(&cluster, "b");
+    (cluster, committed)
+}
+
+/// Starts `b` and `c`, and reports the commit index only to `b`.
+async fn block(cluster: &mut Cluster, committed: u64) {
+    cluster.launch("b").await;
+    cluster.nodes["b"].node.record_witness("fe-a", committed, BTreeSet::new());
+    cluster.launch("c").await;
+    cluster.nodes["c"].node.record_witness("fe-b", 0, BTreeSet::new());
+    for running in cluster.nodes.values() {
+        running
+            .until("a blocked election", |running| {
+                let blocked = running.node.metrics_now().blocked;
+                blocked.is_some_and(|blocked| blocked.committed == committed && blocked.missing == ["a"])
+            })
+            .await;
+    }
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    assert!(cluster.nodes.values().all(|node| node.metrics().role != NodeRole::Leader));
+}
+
+async fn expect_stop(cluster: &Cluster, name: &str, expected: &str) {
+    let stopped = cluster.nodes[name].node.stopped();
+    until("the node stops", || stopped.borrow().is_some()).await;
+    let reason = stopped.borrow().clone().unwrap();
+    assert!(reason.contains(expected) && reason.contains("--rejoin"), "{reason}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn r11_the_election_waits_for_the_node_with_the_committed_entries() {
+    let (mut cluster, committed) = only_a_is_current().await;
+    block(&mut cluster, committed).await;
+    cluster.launch("a").await;
+    cluster.propose(20).await;
+    cluster.converged(21).await;
+    assert!(cluster.nodes.values().all(|running| running.node.metrics_now().blocked.is_none()));
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn r11_a_peer_that_cannot_win_still_blocks_an_outdated_candidate() {
+    let (mut cluster, _) = only_a_is_current().await;
+    // `a` is too slow to stand, and only the reverted node can reach it.
+    let mut config = cluster.config("a");
+    config.timing.silence = Duration::from_secs(3600);
+    cluster.network.cut("a", "c");
+    cluster.launch_as(config).await;
+    cluster.launch("b").await;
+    cluster.launch("c").await;
+    cluster.nodes["c"].until("a blocked election", |c| c.node.metrics_now().blocked.is_some()).await;
+    cluster.halt("a").await;
+    cluster.network.heal();
+    cluster.launch("a").await;
+    cluster.converged(20).await;
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn r11_entries_that_no_node_has_do_not_block_elections() {
+    let (mut cluster, committed) = only_a_is_current().await;
+    block(&mut cluster, committed).await;
+    put_back(&cluster, "a");
+    cluster.launch("a").await;
+    cluster.propose(2).await;
+    cluster.converged(3).await;
+    let leader = cluster.leader().await;
+    cluster.halt(&leader).await;
+    cluster.propose(3).await;
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn r11_a_node_stops_if_the_others_have_overwritten_its_committed_entries() {
+    let (mut cluster, _) = only_a_is_current().await;
+    // Without a witness, nothing reveals the loss. Elect until the term is above that of `a`.
+    cluster.launch("a").await;
+    let term = cluster.nodes["a"].metrics().term;
+    cluster.halt("a").await;
+    cluster.launch("b").await;
+    cluster.launch("c").await;
+    for _ in 0..100 {
+        let leader = cluster.leader().await;
+        if cluster.nodes[&leader].metrics().term > term {
+            break;
+        }
+        let _ = cluster.nodes[&leader].node.transfer_leader(&cluster.follower(&leader)).await;
+        tokio::time::sleep(Duration::from_millis(200)).await;
+    }
+    cluster.propose(2).await;
+    cluster.launch("a").await;
+    expect_stop(&cluster, "a", "the leader has lost").await;
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn r11_a_reverted_follower_catches_up_from_the_log_or_a_snapshot() {
+    let mut cluster = Cluster::start(&["a", "b", "c"]).await;
+    for payloads in [0..30, 30..300] {
+        let reverted = cluster.follower(&cluster.leader().await);
+        take_copy(&mut cluster, &reverted).await;
+        for n in payloads.clone() {
+            cluster.propose(n).await;
+        }
+        cluster.converged(payloads.end).await;
+        cluster.halt(&reverted).await;
+        put_back(&cluster, &reverted);
+        cluster.launch(&reverted).await;
+        cluster.converged(payloads.end).await;
+        assert_eq!(*cluster.nodes[&reverted].node.stopped().borrow(), None);
+    }
+    cluster.stop().await;
+}
+
+/// A process cannot be rewound here, so the test gives a follower the entry that the leader has "forgotten".
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn r11_a_leader_reverted_with_its_memory_stops() {
+    for is_deposed in [false, true] {
+        let mut cluster = Cluster::start(&["a", "b", "c"]).await;
+        cluster.propose(0).await;
+        cluster.converged(1).await;
+        let leader = cluster.leader().await;
+        let own = cluster.nodes[&leader].metrics();
+        let (term, index) = (own.term, own.last_log.unwrap());
+        let mut entry = v1::RaftEntry {
+            format: 1,
+            term,
+            index: index + 1,
+            kind: Some(v1::raft_entry::Kind::Blank(v1::RaftBlank {})),
+            checksum: 0,
+        };
+        entry.checksum = crc32fast::hash(&prost::Message::encode_to_vec(&entry));
+        let follower = own.members.iter().find(|member| member.node.name != leader).unwrap();
+        // A successor would send the entry to the old leader instead.
+        let old = own.members.iter().find(|member| member.node.name == leader).unwrap();
+        let (from, to) = if is_deposed { (follower, old) } else { (old, follower) };
+        let request = v1::RaftAppendRequest {
+            call: Some(call(to.raft_id, &from.node.name)),
+            ballot: Some(v1::RaftBallot {
+                term: term + u64::from(is_deposed),
+                raft_id: from.raft_id,
+                committed: true,
+            }),
+            previous: Some(v1::RaftLogId { term, index }),
+            entries: vec![entry],
+            ..Default::default()
+        };
+        let mut client = until_connected(&to.node.address).await;
+        let _responses = client.append(futures::stream::iter([request])).await;
+        expect_stop(&cluster, &leader, "while it was the leader").await;
+        cluster.halt(&leader).await;
+        cluster.propose(1).await;
+        cluster.stop().await;
+    }
+}
