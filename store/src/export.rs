@@ -43,6 +43,7 @@ pub fn export(data_dir: &Path, limits: &DiskLimits, to: &Path) -> Result<ExportR
         incarnation: u32::from(incarnation),
         applied_index: machine.applied().0,
         cluster_time_ms: machine.time().as_millis(),
+        unix_ms: machine.unix_ms(),
         server_duid_seed: machine.server_duid_seed().unwrap_or_default().to_vec(),
     };
     refuse_older(&header, to)?;

@@ -251,8 +251,15 @@ fn with_hosts(c: &mut Criterion) {
         let raw = v1::Host { name: n.to_string(), link, duid: duid(n).to_vec(), fixed, ..Default::default() };
         let host = Host::try_from(&raw).expect("a valid host");
         let (key, bounds) = (Some(host.key.clone()), FixedBounds::from_wire(86_400_000, 172_800));
-        let reservation =
-            Reservation { prefix, host: key, access: Access::Open, since: LogIndex(12), bounds, lease: None };
+        let reservation = Reservation {
+            prefix,
+            host: key,
+            access: Access::Open,
+            confirmation: Default::default(),
+            since: LogIndex(12),
+            bounds,
+            lease: None,
+        };
         [HostEvent::Host(host.into()), HostEvent::Reservation(reservation.into())].map(StoreEvent::Host)
     };
     let mut engine = engine();

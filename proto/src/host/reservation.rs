@@ -3,7 +3,7 @@
 use super::key::HostKey;
 use super::record::Host;
 use crate::convert::{self, ConvertError, required};
-use crate::lease::Lease;
+use crate::lease::{Confirmation, Lease};
 use crate::time::Lifetime;
 use crate::types::{Duid, LogIndex, Prefix};
 use crate::v1::{self, host_event, reservation};
@@ -17,12 +17,23 @@ pub struct Reservation {
     /// `None` while the reservation is being removed.
     pub host: Option<HostKey>,
     pub access: Access,
+    pub confirmation: Confirmation,
     /// The log index at which a client's access was last revoked. Promises carry it as their `base_version`.
     pub since: LogIndex,
     pub bounds: FixedBounds,
     /// The most recently promised fixed lease. Its pool is 0, and `created` is the latest `since` under which it was
     /// promised. Plain renewals are not sent to frontends.
     pub lease: Option<Arc<Lease>>,
+}
+
+impl Reservation {
+    /// R11: the unconfirmed fixed lease about which a claim by the client with this DUID starts a dispute.
+    #[must_use]
+    pub fn lease_disputed_by(&self, duid: &[u8]) -> Option<&Lease> {
+        self.lease
+            .as_deref()
+            .filter(|lease| self.confirmation.is_disputed_by(duid, (&lease.binding, lease.state)))
+    }
 }
 
 /// Which clients may be assigned a reserved address or prefix. They must also match the host's key.
@@ -107,6 +118,7 @@ impl From<&Reservation> for v1::Reservation {
                 Access::Only(duid) => Some(reservation::Access::OnlyDuid(duid.as_bytes().to_vec())),
                 Access::Paused(duid) => Some(reservation::Access::PausedDuid(duid.as_bytes().to_vec())),
             },
+            confirmation: v1::Confirmation::from(reservation.confirmation).into(),
             since: reservation.since.0,
             autonomy_ms,
             valid_secs_max,
@@ -128,6 +140,7 @@ impl TryFrom<&v1::Reservation> for Reservation {
                 Some(reservation::Access::OnlyDuid(duid)) => Access::Only(Duid::new(duid)?),
                 Some(reservation::Access::PausedDuid(duid)) => Access::Paused(Duid::new(duid)?),
             },
+            confirmation: raw.confirmation.try_into()?,
             since: LogIndex(raw.since),
             bounds: FixedBounds::from_wire(raw.autonomy_ms, raw.valid_secs_max),
             lease: raw.lease.as_ref().map(Lease::try_from).transpose()?.map(Arc::new),

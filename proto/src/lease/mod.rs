@@ -9,4 +9,4 @@ pub(crate) mod wire;
 
 pub use direct::TYPICAL_LEASE_LEN;
 pub use extra::{LeaseExtra, RelayData};
-pub use record::{Lease, LeaseState, LeaseUpdate, UpdateKind};
+pub use record::{Confirmation, Lease, LeaseState, LeaseUpdate, UpdateKind};

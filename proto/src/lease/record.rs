@@ -75,6 +75,48 @@ impl LeaseState {
     }
 }
 
+/// R11: whether a lease or reservation from before a restore is known to be current, in order of increasing doubt.
+///
+/// An unconfirmed record blocks its address, but is not given out, because the address may since have passed to
+/// another client. A running frontend's proof confirms it, and so does the end of the wait after the restore.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Confirmation {
+    #[default]
+    Confirmed,
+    /// Unexpired according to a frontend that could not prove it. A complete handover confirms it.
+    HandedOver,
+    /// Cannot have expired since it was saved.
+    Restored,
+    /// Had ended when it was saved, or may have expired since.
+    Outdated,
+    /// Claimed by another client.
+    Disputed,
+}
+
+impl Confirmation {
+    #[must_use]
+    #[inline]
+    pub fn is_confirmed(self) -> bool {
+        self == Self::Confirmed
+    }
+
+    /// Whether a Renew or Rebind that lists the address confirms it. The lease can have ended only if its client gave
+    /// it up, and the client would then not list it.
+    #[must_use]
+    #[inline]
+    pub fn awaits_renewal(self) -> bool {
+        matches!(self, Self::HandedOver | Self::Restored)
+    }
+
+    /// Whether a claim by the client with this DUID starts a dispute about a lease with this binding and state.
+    #[must_use]
+    pub fn is_disputed_by(self, duid: &[u8], (holder, state): (&BindingKey, LeaseState)) -> bool {
+        !matches!(self, Self::Confirmed | Self::Disputed)
+            && state == LeaseState::Active
+            && holder.duid.as_bytes() != duid
+    }
+}
+
 /// One record of the lease store.
 ///
 /// A store node uses about 160 bytes for the record, 80 or more for relay data and 150 for indexes. Saving much
@@ -112,6 +154,8 @@ pub struct Lease {
     /// This is the index of its creation or, if a superseded session created it, the index at which that session was
     /// superseded. 0 means that any session may know of it, as with adopted leases (R7).
     pub created: LogIndex,
+    /// For a fixed lease, that of its reservation applies instead.
+    pub confirmation: Confirmation,
     pub extra: Option<LeaseExtra>,
 }
 

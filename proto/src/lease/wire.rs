@@ -1,7 +1,7 @@
 //! Conversions of leases and updates to and from the generated Protobuf types.
 
 use super::extra::{LeaseExtra, RelayData};
-use super::record::{Lease, LeaseState, LeaseUpdate, UpdateKind};
+use super::record::{Confirmation, Lease, LeaseState, LeaseUpdate, UpdateKind};
 use crate::convert::{ConvertError, address, convert_enum, prefix, required};
 use crate::time::{ClusterTime, Lifetime};
 use crate::types::{BindingKey, Epoch, LogIndex, PoolId};
@@ -9,6 +9,7 @@ use crate::v1;
 use std::net::Ipv6Addr;
 
 convert_enum!(LeaseState: Active, Expired, Released, PendingFree, Free, FreeBackup, Abandoned, Reset);
+convert_enum!(Confirmation: Confirmed, HandedOver, Restored, Outdated, Disputed);
 convert_enum!(UpdateKind: Promise, Release, Decline, Adopt);
 
 pub(crate) fn extra_from_wire(
@@ -72,6 +73,7 @@ impl From<&Lease> for v1::Lease {
             version: lease.version.0,
             others_version: lease.others_version.0,
             born: lease.created.0,
+            confirmation: v1::Confirmation::from(lease.confirmation).into(),
             relay,
             reconfigure,
             name,
@@ -98,6 +100,7 @@ impl TryFrom<&v1::Lease> for Lease {
             version: LogIndex(raw.version),
             others_version: LogIndex(raw.others_version),
             created: LogIndex(raw.born),
+            confirmation: raw.confirmation.try_into()?,
             extra: LeaseExtra::with_interface(
                 extra_from_wire(raw.relay.as_ref(), raw.reconfigure, raw.name.as_ref())?,
                 raw.client_interface,

@@ -124,6 +124,12 @@ impl crate::v1::ExportHeader {
     pub fn id(&self) -> ClusterId {
         ClusterId(self.cluster_id).or_derived(&self.server_duid_seed, self.incarnation)
     }
+
+    /// The time since the exported cluster's last entry. `None` if its release did not record that.
+    #[must_use]
+    pub fn age(&self, now_unix_ms: u64) -> Option<std::time::Duration> {
+        (self.unix_ms > 0).then(|| std::time::Duration::from_millis(now_unix_ms.saturating_sub(self.unix_ms)))
+    }
 }
 
 /// Identifies a range, the unit in which sessions own parts of a pool.

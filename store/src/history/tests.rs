@@ -71,6 +71,7 @@ fn entry(hour: u64, kind: ChangeKind, client: u8, port: &[u8]) -> AppliedChanges
         epoch: Epoch::NONE,
         version: LogIndex(hour),
         others_version: LogIndex(0),
+        confirmation: Default::default(),
         created: LogIndex(0),
         extra: Some(via_relays(port)),
     };

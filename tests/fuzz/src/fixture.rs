@@ -352,6 +352,7 @@ impl Fixture {
             epoch: Epoch(if own { self.epoch } else { 5 }),
             version: LogIndex(self.index + 1),
             others_version: LogIndex(0),
+confirmation: Default::default(),
             created: LogIndex(0),
             extra: None,
         }

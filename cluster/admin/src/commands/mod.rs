@@ -151,7 +151,9 @@ pub(crate) enum Action {
     /// List lease conflicts.
     ///
     /// The kind `two-clients` means that one address was assigned to two clients. The kind `two-addresses`
-    /// means that one client IA was assigned two addresses.
+    /// means that one client IA was assigned two addresses. The kind `disputed` means that, after a restore, a client
+    /// renewed an address that the restored data lists for another. Neither lease is extended until a frontend
+    /// confirms one.
     Conflicts {
         /// Show only conflicts numbered higher than N.
         #[arg(long, value_name = "N", default_value_t = 0, hide_default_value = true)]

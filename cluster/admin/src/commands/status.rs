@@ -35,6 +35,9 @@ pub struct StatusView {
     pub fixed_leases: u64,
     pub reservations: u64,
     pub reservations_waiting: u64,
+    /// Restored active leases that may since have passed to other clients.
+    pub unconfirmed_leases: u64,
+    pub unconfirmed_reservations: u64,
     pub relationships: Vec<RelationshipView>,
     /// Problems that do not stop service, one sentence each.
     pub warnings: Vec<String>,
@@ -70,6 +73,8 @@ impl StatusView {
             fixed_leases: response.fixed_leases,
             reservations: response.reservations,
             reservations_waiting: response.reservations_waiting,
+            unconfirmed_leases: response.unconfirmed_leases,
+            unconfirmed_reservations: response.unconfirmed_reservations,
             relationships: relationships.collect(),
             warnings: response.warnings.clone(),
         }
@@ -160,6 +165,15 @@ pub(crate) fn format_table(view: &StatusView) -> String {
         fields.add_row([
             "reservations".to_owned(),
             format!("{reservations} ({fixed_leases} in use, {reservations_waiting} pending)"),
+        ]);
+    }
+    if view.unconfirmed_leases > 0 || view.unconfirmed_reservations > 0 {
+        let StatusView { unconfirmed_leases: leases, unconfirmed_reservations: reservations, .. } = view;
+        fields.add_row([
+            "unconfirmed".to_owned(),
+            format!(
+                "leases: {leases}, reservations: {reservations} (restored; awaiting a renewal or handover)"
+            ),
         ]);
     }
     if let Some(until) = view.grants_held_until_ms {

@@ -11,7 +11,7 @@ mod tests;
 
 use super::extra::LeaseExtra;
 use crate::convert::ConvertError;
-use crate::lease::record::{Lease, LeaseUpdate};
+use crate::lease::record::{Confirmation, Lease, LeaseUpdate};
 use crate::time::{ClusterTime, Lifetime};
 use crate::types::{Epoch, LogIndex, PoolId};
 use crate::v1;
@@ -42,6 +42,7 @@ impl Lease {
         out.number(16, self.others_version.0);
         out.number(17, self.created.0);
         out.number(30, LeaseExtra::interface(self.extra.as_ref()));
+        out.number(55, v1::Confirmation::from(self.confirmation) as u64);
     }
 
     /// Returns the [`v1::Lease`] encoding.
@@ -76,9 +77,11 @@ impl Lease {
             extra: reader.extra(13)?,
             others_version: LogIndex(reader.number(16)?),
             created: LogIndex(reader.number(17)?),
+            confirmation: Confirmation::Confirmed,
         };
         let extra = LeaseExtra::with_interface(lease.extra, reader.number(30)?);
-        reader.end(Self { extra, ..lease })
+        let confirmation = reader.number::<i32>(55)?.try_into().ok()?;
+        reader.end(Self { confirmation, extra, ..lease })
     }
 }
 

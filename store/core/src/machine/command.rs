@@ -18,7 +18,7 @@ pub struct CommandBatch {
     pub format: u32,
     /// The leader's cluster time when it made the batch.
     pub stamp: ClusterTime,
-    /// The leader's wall-clock time in Unix milliseconds, or 0 if unknown. For display only.
+    /// The leader's wall-clock time in Unix milliseconds, or 0 if unknown. Never determines an expiry.
     pub unix_ms: u64,
     /// Applied in order. An empty batch only advances time.
     pub commands: Vec<Command>,

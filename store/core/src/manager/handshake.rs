@@ -237,6 +237,9 @@ impl SessionManager {
         let sent = stream.catching_up.unwrap_or(machine.applied());
         match message {
             ToStore::Batch(batch) if batch.epoch == epoch => {
+                if self.refuse_if_unconfirmed(id, &batch, machine) {
+                    return;
+                }
                 let proposal = Proposal::Batch { closing: batch.closing };
                 self.propose(now, id, proposal, Command::Session(batch));
             }

@@ -8,8 +8,8 @@ use super::state::SessionManager;
 use crate::machine::{Event, Machine};
 use leasehold_proto::frontend_level::FrontendLevel;
 use leasehold_proto::host::HostEvent;
-use leasehold_proto::session::{LoadChunk, RefusalReason, StoreEvent};
-use leasehold_proto::types::{FrontendId, Prefix};
+use leasehold_proto::session::{LoadChunk, RefusalReason, SessionBatch, StoreEvent};
+use leasehold_proto::types::{FrontendId, Prefix, UpdateSeq};
 use std::sync::Arc;
 
 impl Load {
@@ -67,6 +67,26 @@ impl SessionManager {
         });
         if refuses {
             self.refuse_outdated(id);
+        }
+        refuses
+    }
+
+    /// R11: older frontends would give out unconfirmed records. One that stayed up corrects them with the handover in
+    /// its first batch. Any other is refused that batch, without which it cannot serve. Returns whether it was.
+    pub(super) fn refuse_if_unconfirmed(
+        &mut self,
+        id: ConnectionId,
+        batch: &SessionBatch,
+        machine: &Machine,
+    ) -> bool {
+        let refuses = batch.sequence == UpdateSeq(1)
+            && batch.handover.is_none()
+            && machine.unconfirmed() != (0, 0)
+            && self.connections.get(&id).is_some_and(|connection| connection.level < FrontendLevel::THIRD);
+        if refuses {
+            let detail = "the cluster was restored and has unconfirmed leases or reservations, which this frontend's \
+                 release could assign twice: upgrade the frontend";
+            self.refuse(id, RefusalReason::Forbidden, detail);
         }
         refuses
     }

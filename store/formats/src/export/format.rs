@@ -109,6 +109,7 @@ pub fn header_of(first_row: &[u8]) -> Option<v1::ExportHeader> {
         incarnation: row.incarnation,
         applied_index: row.applied_index,
         cluster_time_ms: row.time_ms,
+        unix_ms: row.unix_ms,
         server_duid_seed: row.server_duid_seed,
     })
 }

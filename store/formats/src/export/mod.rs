@@ -271,6 +271,7 @@ mod tests {
             incarnation: 1,
             applied_index: 7,
             cluster_time_ms: 5,
+            unix_ms: 9,
             server_duid_seed: vec![3; 16],
         };
         Export { header, rows: vec![(vec![1], vec![2, 3]), (vec![4, 5], Vec::new())] }

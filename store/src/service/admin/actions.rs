@@ -146,6 +146,10 @@ impl AdminService {
                 ConflictKind::TwoClients { lost, valid_until } => {
                     ("two-clients", None, lost.duid.as_bytes().to_vec(), valid_until.as_millis())
                 }
+                // The claimant's lifetime is unknown.
+                ConflictKind::Disputed { claimant } => {
+                    ("disputed", None, claimant.duid.as_bytes().to_vec(), u64::MAX)
+                }
                 ConflictKind::TwoAddresses { earlier } => {
                     ("two-addresses", Some((*earlier).into()), Vec::new(), 0)
                 }

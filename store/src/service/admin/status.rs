@@ -16,6 +16,7 @@ impl AdminService {
         replica.refresh_states();
         let warnings = warnings::all(&replica, &metrics, &processes, &self.older_members(&replica.machine));
         let (cluster, incarnation) = replica.machine.cluster().unwrap_or((&self.cluster, 0));
+        let (unconfirmed_leases, unconfirmed_reservations) = replica.machine.unconfirmed();
         v1::StatusAnswer {
             cluster: cluster.to_owned(),
             cluster_id: replica.machine.cluster_id().0,
@@ -37,6 +38,8 @@ impl AdminService {
             reservations: reserved.all,
             reservations_waiting: reserved.waiting,
             fixed_leases: reserved.leased,
+            unconfirmed_leases,
+            unconfirmed_reservations,
             processes: processes::reachable(&replica, processes, &self.name),
         }
     }

@@ -147,6 +147,7 @@ impl World {
             match conflict.kind {
                 ConflictKind::TwoClients { .. } => self.counts.conflicts_two_clients += 1,
                 ConflictKind::TwoAddresses { .. } => self.counts.conflicts_two_addresses += 1,
+                ConflictKind::Disputed { .. } => {}
             }
         }
     }

@@ -1,7 +1,7 @@
 //! Argument and result types of the lease operations.
 
 use crate::codec::Ia;
-use leasehold_proto::lease::{LeaseExtra, LeaseState, RelayData};
+use leasehold_proto::lease::{Confirmation, LeaseExtra, LeaseState, RelayData};
 use leasehold_proto::lifetimes::LifetimeHint;
 use leasehold_proto::lifetimes::Timers;
 use leasehold_proto::reconfigure::{ReconfigureCommand, ReconfigureSecret};
@@ -51,6 +51,7 @@ pub struct KnownLease {
     pub acked_until: ClusterTime,
     /// Reserved for a host after it was assigned, so it cannot be extended (R10). Set only by `leases_of`.
     pub is_reserved: bool,
+    pub confirmation: Confirmation,
 }
 
 /// Parameters for assigning a new lease to an IA.

@@ -4,7 +4,7 @@
 
 use super::Machine;
 use crate::machine::command::{Command, CommandBatch};
-use crate::machine::format::{FORMAT_BOUNDED_WAITS, FORMAT_LEASES_FOLLOW};
+use crate::machine::format::{FORMAT_BOUNDED_WAITS, FORMAT_LEASES_FOLLOW, FORMAT_RECOVERY};
 use crate::machine::outcome::{Applied, Audience, Change, Outcome};
 use crate::machine::rules::hosts::{edit, fixed_leases};
 use crate::machine::rules::import::{self, Import, import_result};
@@ -12,7 +12,7 @@ use crate::machine::rules::leases::{quarantine, update};
 use crate::machine::rules::network::{cleanup, margins, reshape, successors, versions};
 use crate::machine::rules::ranges::{grants, ownership};
 use crate::machine::rules::sessions::{opening, termination};
-use crate::machine::rules::{changes, held, reconfigure};
+use crate::machine::rules::{changes, held, reconfigure, unconfirmed};
 use crate::machine::tables::RowKey;
 use leasehold_proto::lease::{Lease, LeaseState};
 use leasehold_proto::sabotage::{Mechanism, is_off};
@@ -34,6 +34,9 @@ impl Machine {
         let network_before = self.cluster.network.clone();
         self.cluster.applied = index;
         self.cluster.time = self.cluster.time.max(batch.stamp);
+        if batch.format >= FORMAT_RECOVERY {
+            self.cluster.unix_ms = batch.unix_ms;
+        }
         if self.cluster.format != batch.format {
             self.change_format(batch.format);
         }
@@ -56,6 +59,8 @@ impl Machine {
         }
         self.session_writer().defer_blocked_leases();
         self.run_due(&mut out);
+        unconfirmed::settle_leases(&mut self.lease_writer(), &mut out);
+        unconfirmed::settle_reservations(&self.cluster, &mut self.reservations, &mut out);
         self.session_writer().defer_blocked_leases();
         self.reclaimer().free_acknowledged(&mut out);
         self.settle(&mut out);
@@ -173,6 +178,7 @@ impl Machine {
         if let Some(part) = &batch.handover {
             self.apply_handover(epoch, part, out);
         }
+        unconfirmed::record_fixed_disputes(&mut self.lease_writer(), epoch, &batch.fixed);
         fixed_leases::apply_fixed(&mut self.host_writer(), epoch, &batch.fixed, out);
         self.registrar().apply_updates(epoch, &batch.registrations, out);
         ownership::free_returned(&self.pools, &mut self.ranges, epoch, &batch.returned, out);

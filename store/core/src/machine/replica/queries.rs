@@ -351,6 +351,18 @@ impl Machine {
         hosts.chain(self.network().map(|network| network.frontend_level())).fold(least, Ord::max)
     }
 
+    /// The wall-clock time of the last applied entry, in Unix milliseconds; 0 if unknown.
+    #[must_use]
+    pub fn unix_ms(&self) -> u64 {
+        self.cluster.unix_ms
+    }
+
+    /// The numbers of active leases and of reservations that are unconfirmed after a restore (R11).
+    #[must_use]
+    pub fn unconfirmed(&self) -> (u64, u64) {
+        (self.leases.unconfirmed_active(), self.reservations.unconfirmed().len() as u64)
+    }
+
     /// The number of the latest event; 0 if there is none.
     #[must_use]
     pub fn last_event(&self) -> u64 {

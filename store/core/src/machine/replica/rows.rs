@@ -140,6 +140,7 @@ impl Machine {
             cluster_id: self.cluster.identity.as_ref().map_or(0, |c| c.id.0),
             incarnation,
             time_ms: self.cluster.time.as_millis(),
+            unix_ms: self.cluster.unix_ms,
             epoch_counter: self.sessions.epoch_counter,
             server_duid_seed: seed,
             next_id: self.cluster.next_id,
@@ -264,6 +265,7 @@ impl Machine {
             });
         }
         self.cluster.time = ClusterTime::from_millis(row.time_ms);
+        self.cluster.unix_ms = row.unix_ms;
         self.sessions.epoch_counter = row.epoch_counter;
         self.cluster.next_id = row.next_id;
         self.leases.load_acked_until_max(ClusterTime::from_millis(row.acked_until_max_ms));

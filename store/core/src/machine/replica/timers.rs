@@ -5,7 +5,7 @@ use crate::machine::format::STEP_MAX;
 use crate::machine::outcome::Applied;
 use crate::machine::rules::deadlines::leases::{free_deadline, lease_deadline};
 use crate::machine::rules::leases::writer;
-use crate::machine::rules::registrations;
+use crate::machine::rules::{registrations, unconfirmed};
 use crate::machine::tables::{Timer, Timers};
 use leasehold_proto::time::ClusterTime;
 
@@ -21,6 +21,7 @@ impl Machine {
         deadline
             .into_iter()
             .chain(self.reservations.next_due(self.cluster.time).filter(|_| !self.cluster.restoring))
+            .chain(unconfirmed::next_due(&self.cluster, &self.leases, &self.reservations))
             .min()
     }
 

@@ -7,7 +7,7 @@ use super::leases::writer::stamp;
 use crate::machine::tables::{Cluster, LeaseTable, PoolTable, ReservationTable, SessionTable};
 use leasehold_proto::convert::{self, ConvertError};
 use leasehold_proto::host::{Access, Reservation};
-use leasehold_proto::lease::{Lease, LeaseState};
+use leasehold_proto::lease::{Confirmation, Lease, LeaseState};
 use leasehold_proto::pool::Pool;
 use leasehold_proto::time::{ClusterTime, Lifetime};
 use leasehold_proto::types::{
@@ -296,6 +296,7 @@ impl ImportChecker<'_> {
             epoch: Epoch::NONE,
             version: self.cluster.applied,
             others_version: LogIndex(0),
+            confirmation: Confirmation::Confirmed,
             created: self.cluster.applied,
             extra: None,
         }

@@ -21,3 +21,4 @@ pub(crate) mod ranges;
 pub(crate) mod reconfigure;
 pub(crate) mod registrations;
 pub(crate) mod sessions;
+pub(crate) mod unconfirmed;

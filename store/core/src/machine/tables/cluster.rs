@@ -23,6 +23,8 @@ pub(crate) struct Cluster {
     /// The index of the entry that is being applied, or was applied last.
     pub(crate) applied: LogIndex,
     pub(crate) time: ClusterTime,
+    /// The wall-clock time of that entry, from which a restore computes the age of a backup. 0 if unknown.
+    pub(crate) unix_ms: u64,
     /// The format of the entry that is being applied, or was applied last. 0: there was none yet.
     pub(crate) format: u32,
     pub(crate) network: Option<Arc<Network>>,

@@ -6,7 +6,7 @@ use crate::machine::format::STEP_MAX;
 use crate::machine::outcome::{Applied, Audience};
 use leasehold_proto::convert::{self, ConvertError};
 use leasehold_proto::host::{Access, FixedBounds, HostEvent, PrefixLengths, Reservation};
-use leasehold_proto::lease::Lease;
+use leasehold_proto::lease::{Confirmation, Lease};
 use leasehold_proto::session::StoreEvent;
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::types::{Epoch, LogIndex, Prefix};
@@ -25,6 +25,7 @@ pub(crate) struct ReservationTable {
     records: Records<Prefix, ReservationRecord>,
     lengths: PrefixLengths,
     waiting: BTreeSet<Prefix>,
+    unconfirmed: BTreeSet<(Confirmation, Prefix)>,
     /// Fixed leases ordered by expiry.
     by_expiry: BTreeSet<(ClusterTime, Prefix)>,
     previous: PreviousLeases,
@@ -71,9 +72,13 @@ impl ReservationTable {
         }
     }
 
-    /// Saves the fixed lease of a record that is about to change.
+    /// Saves the fixed lease of a record that is about to change, and drops the index entries that depend on it.
     fn save_previous(&mut self, prefix: Prefix) {
-        let lease = self.records.get(&prefix).and_then(|record| record.shared.lease.clone());
+        let record = self.records.get(&prefix);
+        if let Some(record) = record {
+            self.unconfirmed.remove(&(record.shared.confirmation, prefix));
+        }
+        let lease = record.and_then(|record| record.shared.lease.clone());
         if let Some(lease) = &lease {
             self.by_expiry.remove(&(lease.valid_until, prefix));
         }
@@ -103,6 +108,9 @@ impl ReservationTable {
         if !self.records.contains_key(&prefix) {
             self.lengths.add(prefix);
         }
+        if !record.shared.confirmation.is_confirmed() {
+            self.unconfirmed.insert((record.shared.confirmation, prefix));
+        }
         if record.is_waiting() {
             self.waiting.insert(prefix);
         } else {
@@ -128,6 +136,11 @@ impl ReservationTable {
     pub(crate) fn blocks(&self, prefix: Prefix) -> bool {
         self.overlapping(prefix)
             .any(|record| record.wait.as_ref().is_none_or(|wait| wait.taken_from_pools.is_none()))
+    }
+
+    /// The unconfirmed reservations, least doubtful first.
+    pub(crate) fn unconfirmed(&self) -> &BTreeSet<(Confirmation, Prefix)> {
+        &self.unconfirmed
     }
 
     pub(crate) fn bounds_max(&self) -> Option<FixedBounds> {

@@ -107,21 +107,19 @@ pub(crate) fn held<'k>(
     known.iter().filter(|k| is_held(cx, k)).map(|k| k.prefix)
 }
 
-/// Whether the client holds this lease and may use it here: it is neither off-link (SV-311, SV-332) nor reserved
-/// (R10).
+/// Whether the client holds this lease and may use it here: it is not off-link (SV-311, SV-332), reserved (R10) or
+/// unconfirmed (R11).
 pub(crate) fn is_held(cx: &Context<'_, '_>, lease: &KnownLease) -> bool {
-    lease.state == LeaseState::Active
-        && cx.answers_for(lease)
-        && !cx.is_off_link(lease.kind, lease.prefix)
-        && !lease.is_reserved
+    lease.state == LeaseState::Active && cx.answers_for(lease) && is_usable(cx, lease)
+}
+
+fn is_usable(cx: &Context<'_, '_>, lease: &KnownLease) -> bool {
+    !cx.is_off_link(lease.kind, lease.prefix) && !lease.is_reserved && lease.confirmation.is_confirmed()
 }
 
 /// Counts the binding's Active leases that cannot be used here. New leases replace them.
 pub(super) fn count_unusable(cx: &Context<'_, '_>, known: &[KnownLease]) -> usize {
-    let is_unusable = |lease: &&KnownLease| {
-        lease.state == LeaseState::Active && (cx.is_off_link(lease.kind, lease.prefix) || lease.is_reserved)
-    };
-    known.iter().filter(is_unusable).count()
+    known.iter().filter(|lease| lease.state == LeaseState::Active && !is_usable(cx, lease)).count()
 }
 
 /// The entry for a newly assigned or extended lease.

@@ -66,7 +66,8 @@ fn answer_host(
     let mut is_claimed = false;
     let interface = ClientInterface::of(cx.sender());
     for prefix in prefixes_for(cx, leases, host, ia) {
-        let mut terms = leases.offer_fixed(cx.now, ia_ref, host, prefix, cx.lifetimes);
+        let is_renewed = renews && listed.contains(&prefix);
+        let mut terms = leases.offer_fixed(cx.now, ia_ref, host, prefix, cx.lifetimes, is_renewed);
         if terms.is_ok() && is_on_another(cx, leases, ia, (host, prefix), interface) {
             terms = Err(NoFixed::OtherClient);
         }

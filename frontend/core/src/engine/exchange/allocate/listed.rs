@@ -5,6 +5,7 @@
 //! - One that only another server could know is ignored (SV-344).
 //! - An unrecorded one that a frontend may have promised causes an inquiry to that frontend, or an adoption if it is
 //!   down (R7).
+//! - One whose restored record is unconfirmed is neither extended nor withdrawn (R11).
 //!
 //! Limitation: withdrawing a lease in a Reply does not end its record. It keeps its route, its leasequery entry and
 //! possibly its DNS name until it expires.
@@ -41,6 +42,8 @@ pub(super) enum ListedLease {
     OtherIa,
     /// Ownership cannot be determined. The response omits it, and the client has or gets another lease.
     Skipped,
+    /// Its restored lease or reservation may be out of date, and this message does not confirm it (R11).
+    Unconfirmed,
     /// Ignored for this reason: another frontend may have promised it (R7), it belongs to another server, or it
     /// cannot be decided now.
     Unknown(Discard),
@@ -69,8 +72,12 @@ pub(super) fn classify(
         return ListedLease::NotTheirs;
     }
     // Treat a free lease as unrecorded. If its pool was removed, no frontend can have promised it.
-    if record.is_some_and(|record| record.state != LeaseState::Free) {
-        return ListedLease::Recorded;
+    if let Some(record) = record.filter(|record| record.state != LeaseState::Free) {
+        return if record.confirmation.is_confirmed() {
+            ListedLease::Recorded
+        } else {
+            ListedLease::Unconfirmed
+        };
     }
     if cx.is_off_link(ia.kind, prefix) {
         let has_another = known.iter().any(|lease| is_held(cx, lease));
@@ -105,6 +112,7 @@ pub(super) fn classify(
         Some((binding, LeaseState::Active)) if is_listed_by_owner(cx, binding, prefix) => {
             ListedLease::OtherIa
         }
+        Some(_) if !leases.records().confirmation_of(prefix).is_confirmed() => ListedLease::Unconfirmed,
         // Another client holds it. It cannot become free before this session has acknowledged its end (R2), so it is
         // certainly not this client's.
         Some((_, LeaseState::Active | LeaseState::Abandoned))
@@ -130,6 +138,8 @@ fn classify_reserved(
         |record: &KnownLease| record.state == LeaseState::Active && leases.is_autonomous(cx.now, record.pool);
     if first.is_some_and(|first| first.iaid != ia.iaid) {
         ListedLease::OtherIa
+    } else if !leases.records().confirmation_of(prefix).is_confirmed() && !cx.is_off_link(ia.kind, prefix) {
+        ListedLease::Unconfirmed
     } else if is_up_to_date(leases) || record.is_some_and(is_held) {
         ListedLease::NotTheirs
     } else {

@@ -15,7 +15,7 @@ use super::context::{Context, defer_first_copy};
 use super::fixed::{self, AssignMode};
 use super::listed::{ListedLease, classify, extend_recorded};
 use super::plan::{IaAnswer, IaOutcome, LeaseEntry, Plan, Status};
-use crate::codec::{Discard, Ia};
+use crate::codec::{Discard, Ia, MessageKind};
 use crate::engine::exchange::message::{Prefixes, distinct_prefixes};
 use crate::engine::leases::{IaRef, KnownLease, LeaseRequest, Leases, NoLease};
 use leasehold_proto::lease::LeaseState;
@@ -90,7 +90,13 @@ fn extend_ia(cx: &Context<'_, '_>, leases: &mut Leases, ia: &Ia<'_>, policy: Ren
     }
     let ia_ref = cx.ia_ref(ia);
     let listed = distinct_prefixes(ia);
-    let known = known_leases(leases, ia_ref);
+    let mut known = known_leases(leases, ia_ref);
+    if known.iter().any(|lease| lease.confirmation.awaits_renewal()) {
+        for lease in known.iter().filter(|lease| listed.contains(&lease.prefix)) {
+            leases.confirm_renewed(cx.now, lease.prefix);
+        }
+        known = known_leases(leases, ia_ref);
+    }
     if let Some(answer) = move_between_classes(cx, leases, ia, (&known, &listed)) {
         return answer;
     }
@@ -99,6 +105,7 @@ fn extend_ia(cx: &Context<'_, '_>, leases: &mut Leases, ia: &Ia<'_>, policy: Ren
     let mut adoptable = Prefixes::new();
     let mut inquirable = Prefixes::new();
     let mut discard = None;
+    let mut has_unconfirmed = false;
     for prefix in &listed {
         let mut verdict = classify(cx, leases, ia, &known, *prefix);
         if verdict == ListedLease::Recorded {
@@ -114,6 +121,14 @@ fn extend_ia(cx: &Context<'_, '_>, leases: &mut Leases, ia: &Ia<'_>, policy: Ren
                 NotFound::Skip => {}
                 NotFound::Defer => discard = Some(Discard::AnothersLease),
             },
+            ListedLease::Unconfirmed => {
+                has_unconfirmed = true;
+                dispute(cx, leases, ia_ref, *prefix);
+                // A handover may be about to confirm it, so the client is not moved at its first attempt.
+                if cx.message.kind == MessageKind::Renew && !cx.is_retransmission {
+                    discard = Some(Discard::UnrecordedLease);
+                }
+            }
             ListedLease::Inquirable => {
                 discard = Some(Discard::UnrecordedLease);
                 inquirable.push(*prefix);
@@ -148,6 +163,10 @@ fn extend_ia(cx: &Context<'_, '_>, leases: &mut Leases, ia: &Ia<'_>, policy: Ren
         }
         if !answer.has_live() {
             create_binding(cx, leases, ia, (&known, &unclaimed), policy.when_unknown, &mut answer);
+        }
+        // A refusal would make the client drop a lease that may be valid.
+        if has_unconfirmed && !answer.has_live() {
+            return omit(answer, Discard::UnrecordedLease);
         }
     }
     if let Some(old) = find_orphaned(leases, &answer) {
@@ -268,6 +287,18 @@ fn replace(
         Err(NoLease::Unavailable) => answer.outcome = IaOutcome::Unavailable,
         // The client keeps the old lease until it expires.
         Err(NoLease::Exhausted | NoLease::NoPool | NoLease::TooMany) => {}
+    }
+}
+
+/// R11: reports a claim to another client's unconfirmed lease, so that no renewal confirms that lease.
+fn dispute(cx: &Context<'_, '_>, leases: &mut Leases, ia: IaRef<'_>, prefix: Prefix) {
+    if !leases.records().is_disputed_by(cx.duid, prefix) || !cx.try_claim(false) {
+        return;
+    }
+    if leases.records().is_reserved(prefix) {
+        leases.claim_fixed(cx.now, ia, prefix);
+    } else {
+        leases.adopt(cx.now, ia, prefix, cx.lifetimes, None);
     }
 }
 

@@ -120,7 +120,9 @@ impl IaLeases {
             list.push(lease.prefix);
         }
         existing.replaces = existing.orphaned.len() + existing.disallowed.len() + count_unusable(cx, &known);
-        let mut ended = known.iter().filter(|k| k.state.is_revivable() && cx.pools.contains(k.pool));
+        let mut ended = known
+            .iter()
+            .filter(|k| k.state.is_revivable() && k.confirmation.is_confirmed() && cx.pools.contains(k.pool));
         existing.revivable =
             ended.find(|k| leases.own_network().pool_contains(k.pool, k.prefix)).map(|k| k.prefix);
         match existing.revivable {

@@ -70,6 +70,7 @@ fn record(fx: &Fixture, update: &LeaseUpdate, index: LogIndex) -> Lease {
         epoch: Epoch(super::fixture::EPOCH),
         version: index,
         others_version: LogIndex(0),
+        confirmation: Default::default(),
         created: index,
         extra: None,
     }

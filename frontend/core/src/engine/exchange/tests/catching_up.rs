@@ -127,6 +127,7 @@ fn the_renewal_of_a_fixed_lease_does_not_wait() {
         prefix: prefix(OWN),
         host: Some(Host::try_from(&host).unwrap().key),
         access: Access::Open,
+        confirmation: Default::default(),
         since: LogIndex(5),
         bounds: FixedBounds::from_wire(100_000, 4000),
         lease: Some(fx.lease_record(prefix(OWN), PoolId(0), IaKind::Na, DUID, 1, LeaseState::Active).into()),

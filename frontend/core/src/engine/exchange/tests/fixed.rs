@@ -30,6 +30,7 @@ pub(super) fn reserve(fx: &mut Fixture, host: &v1::Host, access: &Access) -> Vec
         prefix: *prefix,
         host: Some(host.key.clone()),
         access: access.clone(),
+        confirmation: Default::default(),
         since: LogIndex(5),
         bounds,
         lease: None,

@@ -80,6 +80,7 @@ fn r10_the_store_decides_whether_the_other_interfaces_lease_has_ended() {
             prefix: prefix(FIXED),
             host: Some(Host::try_from(&host).unwrap().key),
             access: Access::Open,
+            confirmation: Default::default(),
             since: LogIndex(5),
             bounds: FixedBounds::from_wire(100_000, 4000),
             lease: Some(Lease { extra: LeaseExtra::with_interface(None, 1), ..lease }.into()),

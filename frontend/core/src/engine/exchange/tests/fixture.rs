@@ -359,6 +359,7 @@ impl Fixture {
             epoch: Epoch(5),
             version: LogIndex(self.index + 1),
             others_version: LogIndex(0),
+            confirmation: Default::default(),
             created: LogIndex(0),
             extra: None,
         }

@@ -117,8 +117,10 @@ impl Adoptions {
         let pool = table.network().pool_of(prefix).filter(|p| p.kind == ia.kind && p.link == ia.link)?;
         let may_be_promised = matches!(table.owner_of(session, prefix), Owner::Closed | Owner::Partner(_))
             && table.records().of(prefix).is_none();
-        let is_eligible =
-            may_be_promised || table.records().has_ended(ia, prefix) || is_off(Mechanism::AdoptionConditions);
+        let is_eligible = may_be_promised
+            || table.records().has_ended(ia, prefix)
+            || table.records().is_disputed_by(ia.duid, prefix)
+            || is_off(Mechanism::AdoptionConditions);
         if !is_eligible
             || table.records().is_reserved(prefix)
             || !session.is_autonomous(table.network(), now, pool.id)
@@ -174,7 +176,8 @@ impl Adoptions {
         for _ in 0..self.queue.len() {
             let Some(update) = self.queue.pop_front() else { break };
             let is_reassigned = records.of(update.prefix).is_some()
-                && !records.has_ended(IaRef::of(&update.binding), update.prefix);
+                && !records.has_ended(IaRef::of(&update.binding), update.prefix)
+                && !records.is_disputed_by(update.binding.duid.as_bytes(), update.prefix);
             let is_unreported = records.of(update.prefix).is_some_and(|record| record.dirty_at() != 0)
                 || batched.contains(&update.prefix);
             if is_reassigned && !is_off(Mechanism::AdoptionConditions) {

@@ -27,12 +27,13 @@ pub(crate) struct Claims {
 }
 
 impl Claims {
-    /// R7: requests adoption of a lease that this IA claims, in either of two cases:
+    /// R7: requests adoption of a lease that this IA claims, in any of these cases:
     ///
     /// - The lease has no record, and its range is closed or owned by another session, which may have promised the
     ///   lease without reporting it.
     /// - This IA's lease has ended but is not free yet. Either it expired, and another session may have extended it
     ///   before seeing the expiry, or the client released it and has come back.
+    /// - It is another client's unconfirmed lease. The store refuses, but records the dispute (R11).
     ///
     /// Returns whether a request for this IA is now outstanding. The result arrives as [`Notification::Decided`].
     pub(super) fn adopt(

@@ -164,11 +164,7 @@ impl Leases {
             return None;
         }
         let at = self.table.records().find(prefix).filter(|at| self.table.records().belongs(*at, ia))?;
-        let record = self
-            .table
-            .records()
-            .get(at)
-            .filter(|r| r.state() == LeaseState::Active && self.blocks_reuse(r))?;
+        let record = self.table.records().get(at).filter(|r| self.is_certainly_held(r))?;
         let now_at_most = self.session.cluster_time_at_most(now)?;
         let known = record.known(ia.kind);
         let mut left = known.valid_until.saturating_since(now_at_most);
@@ -209,11 +205,7 @@ impl Leases {
             return None;
         }
         let at = self.table.records().find(prefix).filter(|at| self.table.records().belongs(*at, ia))?;
-        let record = self
-            .table
-            .records()
-            .get(at)
-            .filter(|r| r.state() == LeaseState::Active && self.blocks_reuse(r))?;
+        let record = self.table.records().get(at).filter(|r| self.is_certainly_held(r))?;
         // A lease that the store has ended is extended only if it expired and a pending promise of this session will
         // revive it. The store applies that promise first, making the record Active, and its next end is acknowledged
         // only after the new promise (R2). A lease ended by the client or the partner is not extended.
@@ -236,6 +228,23 @@ impl Leases {
     /// created after this session was superseded.
     pub(crate) fn blocks_reuse_of(&self, prefix: Prefix) -> bool {
         self.table.records().of(prefix).is_some_and(|record| self.blocks_reuse(record))
+    }
+
+    /// Whether no other client can have been assigned the address (R2, R11).
+    fn is_certainly_held(&self, record: &Record) -> bool {
+        record.state() == LeaseState::Active
+            && record.confirmation().is_confirmed()
+            && self.blocks_reuse(record)
+    }
+
+    /// R11: confirms a restored lease that its client lists in a Renew or Rebind, if that is sufficient.
+    pub(crate) fn confirm_renewed(&mut self, now: LocalTime, prefix: Prefix) {
+        let records = self.table.records();
+        let is_sufficient = |r: &Record| r.state() == LeaseState::Active && r.confirmation().awaits_renewal();
+        let at = records.find(prefix).filter(|at| records.get(*at).is_some_and(is_sufficient));
+        if let Some(at) = at.filter(|_| self.session.may_extend(now)) {
+            self.table.confirm_restored(at);
+        }
     }
 
     /// R2: whether the store waits for this session before reassigning the lease.
@@ -385,8 +394,9 @@ impl Leases {
         host: &Host,
         prefix: Prefix,
         lifetimes: LifetimeHint,
+        is_renewed: bool,
     ) -> Result<LeaseTerms, NoFixed> {
-        self.fixed.offer_fixed(&self.session, &self.table, now, ia, (host, prefix), lifetimes)
+        self.fixed.offer_fixed(&self.session, &self.table, now, ia, (host, prefix, is_renewed), lifetimes)
     }
 
     /// See `Fixed::promise_fixed`.

@@ -25,6 +25,7 @@ fn matches_ia(binding: &BindingKey, ia: IaRef<'_>) -> bool {
 
 impl Fixed {
     /// Computes the lease that a host may be promised for one of its addresses or prefixes. Records nothing.
+    /// `is_renewed` means that a Renew or Rebind lists it, which may confirm a restored reservation (R11).
     ///
     /// # Errors
     /// See [`NoFixed`].
@@ -34,7 +35,7 @@ impl Fixed {
         table: &LeaseTable,
         now: LocalTime,
         ia: IaRef<'_>,
-        (host, prefix): (&Host, Prefix),
+        (host, prefix, is_renewed): (&Host, Prefix, bool),
         lifetimes: LifetimeHint,
     ) -> Result<LeaseTerms, NoFixed> {
         // During a load, the host may be newer than the reservation.
@@ -42,6 +43,11 @@ impl Fixed {
             table.records().reservations.get(prefix).filter(|r| r.host.as_ref() == Some(&host.key));
         let reservation =
             reservation.filter(|r| !self.has_declined(session, now, ia, r)).ok_or(NoFixed::Withheld)?;
+        if !(reservation.confirmation.is_confirmed()
+            || is_renewed && reservation.confirmation.awaits_renewal())
+        {
+            return Err(NoFixed::Withheld);
+        }
         let is_port = host.key.is_port() && !is_off(Mechanism::OneClientPerPort);
         match &reservation.access {
             Access::Only(duid) if duid.as_bytes() == ia.duid => {}

@@ -6,7 +6,7 @@ use super::Records;
 use super::counts::LeaseUse;
 use super::record::{NewAssignment, Record};
 use super::slab::NONE;
-use leasehold_proto::lease::{Lease, LeaseExtra, LeaseState, LeaseUpdate, UpdateKind};
+use leasehold_proto::lease::{Confirmation, Lease, LeaseExtra, LeaseState, LeaseUpdate, UpdateKind};
 use leasehold_proto::sabotage::{Mechanism, is_off};
 use leasehold_proto::time::{ClusterTime, Lifetime};
 use leasehold_proto::types::{BindingKey, LogIndex, PoolId, Prefix};
@@ -99,6 +99,7 @@ impl Records {
         record.store_state = lease.state;
         record.since = lease.state_since;
         record.load = load;
+        self.set_confirmation(at, lease.confirmation);
         if lease.is_renewed() {
             self.set_usage(at, LeaseUse::Renewed);
         }
@@ -140,6 +141,7 @@ impl Records {
 
     /// Merges the store's lease into a record with an unacknowledged Release or Decline.
     pub(in crate::engine::leases) fn merge_keeping_end(&mut self, at: u32, lease: &Lease) {
+        self.set_confirmation(at, lease.confirmation);
         if let Some(record) = self.slab.get_mut(at) {
             record.pool = lease.pool;
             record.version = lease.version;
@@ -330,10 +332,27 @@ impl Records {
         }
     }
 
+    /// Does nothing to an unconfirmed lease.
     pub(in crate::engine::leases) fn set_usage(&mut self, at: u32, usage: LeaseUse) {
-        if self.slab.get(at).is_none_or(|record| record.usage == usage) {
-            return;
+        if self
+            .slab
+            .get(at)
+            .is_some_and(|record| record.usage != usage && record.confirmation().is_confirmed())
+        {
+            self.replace_usage(at, usage);
         }
+    }
+
+    pub(in crate::engine::leases) fn set_confirmation(&mut self, at: u32, new: Confirmation) {
+        if self.slab.get(at).is_some_and(|record| record.confirmation() != new) {
+            self.replace_usage(
+                at,
+                if new.is_confirmed() { LeaseUse::New } else { LeaseUse::Unconfirmed(new) },
+            );
+        }
+    }
+
+    fn replace_usage(&mut self, at: u32, usage: LeaseUse) {
         self.uncount(at);
         if let Some(record) = self.slab.get_mut(at) {
             record.usage = usage;

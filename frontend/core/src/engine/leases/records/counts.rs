@@ -2,7 +2,7 @@
 //! are counted separately and have higher limits.
 
 use hashbrown::HashTable;
-use leasehold_proto::lease::LeaseState;
+use leasehold_proto::lease::{Confirmation, LeaseState};
 use leasehold_proto::types::{IaKind, LinkId};
 
 /// The limit on ended but not yet free leases, as a multiple of the lease limit. It is generous because a fault
@@ -18,6 +18,8 @@ pub(in crate::engine::leases) enum LeaseUse {
     Renewed,
     /// Declined by a client that had reached its quarantine limit. The address is not assigned to that client again.
     Refused,
+    /// Unknown after a restore (R11). Never holds [`Confirmation::Confirmed`].
+    Unconfirmed(Confirmation),
 }
 
 /// The properties that determine how a lease is counted.

@@ -3,7 +3,7 @@
 use super::Records;
 use crate::engine::leases::api::{IaRef, KnownLease};
 use leasehold_proto::host::Access;
-use leasehold_proto::lease::LeaseState;
+use leasehold_proto::lease::{Confirmation, LeaseState};
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::types::{BindingKey, Duid, LinkId, LogIndex, Prefix};
 use smallvec::SmallVec;
@@ -77,10 +77,27 @@ impl Records {
         self.held(ia).any(|record| record.state() == LeaseState::Active)
     }
 
-    /// Whether a lease of this IA has ended, and the store has not freed it.
+    /// Whether a lease of this IA has ended, and the store may revive it.
     pub(crate) fn has_ended(&self, ia: IaRef<'_>, prefix: Prefix) -> bool {
         let at = self.find(prefix).filter(|at| self.belongs(*at, ia));
-        at.and_then(|at| self.get(at)).is_some_and(|r| r.state().is_revivable())
+        at.and_then(|at| self.get(at))
+            .is_some_and(|r| r.state().is_revivable() && r.confirmation().is_confirmed())
+    }
+
+    /// R11: the confirmation of the reservation of this address or prefix, or else of its lease.
+    pub(crate) fn confirmation_of(&self, prefix: Prefix) -> Confirmation {
+        let reserved = self.reservations.get(prefix).map(|reservation| reservation.confirmation);
+        reserved.or_else(|| Some(self.of(prefix)?.confirmation())).unwrap_or_default()
+    }
+
+    /// R11: whether this client's claim starts a dispute about another client's unconfirmed lease.
+    pub(crate) fn is_disputed_by(&self, duid: &[u8], prefix: Prefix) -> bool {
+        match self.reservations.get(prefix) {
+            Some(reservation) => reservation.lease_disputed_by(duid).is_some(),
+            None => self
+                .binding_and_state(prefix)
+                .is_some_and(|lease| self.confirmation_of(prefix).is_disputed_by(duid, lease)),
+        }
     }
 
     /// When the client was last seen. `None` unless it is an Active lease of this IA.

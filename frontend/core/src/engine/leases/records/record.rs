@@ -5,7 +5,7 @@
 
 use super::counts::{LeaseCounts, LeaseUse};
 use crate::engine::leases::api::KnownLease;
-use leasehold_proto::lease::{LeaseExtra, LeaseState, LeaseUpdate, UpdateKind};
+use leasehold_proto::lease::{Confirmation, LeaseExtra, LeaseState, LeaseUpdate, UpdateKind};
 use leasehold_proto::lifetimes::Promise;
 use leasehold_proto::time::{ClusterTime, Lifetime};
 use leasehold_proto::types::{BindingKey, IaKind, LogIndex, PoolId, Prefix};
@@ -71,6 +71,13 @@ impl Record {
         self.usage
     }
 
+    pub(in crate::engine::leases) fn confirmation(&self) -> Confirmation {
+        match self.usage {
+            LeaseUse::Unconfirmed(confirmation) => confirmation,
+            _ => Confirmation::Confirmed,
+        }
+    }
+
     pub(in crate::engine::leases) fn extra(&self) -> Option<&LeaseExtra> {
         self.extra.as_ref()
     }
@@ -111,6 +118,7 @@ impl Record {
             valid: self.valid,
             acked_until: self.acked_until,
             is_reserved: false,
+            confirmation: self.confirmation(),
         }
     }
 

@@ -3,7 +3,7 @@
 use super::LeaseTable;
 use crate::engine::leases::ranges::Vacancy;
 use crate::engine::leases::records::NewAssignment;
-use leasehold_proto::lease::{LeaseExtra, LeaseUpdate, UpdateKind};
+use leasehold_proto::lease::{Confirmation, LeaseExtra, LeaseUpdate, UpdateKind};
 use leasehold_proto::lifetimes::Promise;
 use leasehold_proto::time::{ClusterTime, LocalTime};
 use leasehold_proto::types::{BindingKey, Prefix};
@@ -48,6 +48,12 @@ impl LeaseTable {
         }
         self.dirty.enqueue(&mut self.records, at, UpdateKind::Promise, promise.ack_until, with_extra);
         Some(())
+    }
+
+    /// R11: confirms a restored lease, and reports that by repeating its last promise.
+    pub(in crate::engine::leases) fn confirm_restored(&mut self, at: u32) {
+        self.records.set_confirmation(at, Confirmation::Confirmed);
+        self.dirty.enqueue(&mut self.records, at, UpdateKind::Promise, ClusterTime::ZERO, false);
     }
 
     pub(in crate::engine::leases) fn replace_extra(&mut self, at: u32, extra: Option<LeaseExtra>) {

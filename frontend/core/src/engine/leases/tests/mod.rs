@@ -344,6 +344,7 @@ impl Fixture {
             epoch: PARTNER,
             version: LogIndex(self.index),
             others_version: LogIndex(0),
+            confirmation: Default::default(),
             created: LogIndex(0),
             extra: None,
         }

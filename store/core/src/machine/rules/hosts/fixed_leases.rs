@@ -11,7 +11,7 @@ use crate::machine::rules::changes::record_lease_change;
 use crate::machine::rules::deadlines::fixed::{fixed_lease_expiry, max_fixed_expiry_from_now};
 use crate::machine::tables::{Cluster, ReservationRecord};
 use leasehold_proto::host::{Access, Reservation};
-use leasehold_proto::lease::{Lease, LeaseExtra, LeaseState, LeaseUpdate, UpdateKind};
+use leasehold_proto::lease::{Confirmation, Lease, LeaseExtra, LeaseState, LeaseUpdate, UpdateKind};
 use leasehold_proto::lifetimes::LifetimeHint;
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::types::{Duid, Epoch, LogIndex, PoolId, Prefix};
@@ -80,6 +80,7 @@ fn promise_fixed(
         epoch,
         version: writer.cluster.applied,
         others_version: LogIndex(0),
+        confirmation: Confirmation::Confirmed,
         created: update.base_version,
         extra: update.extra.clone(),
     };
@@ -110,6 +111,8 @@ fn promise_fixed(
     let shared = record.shared_mut();
     shared.bounds = terms.map_or(shared.bounds, |terms| terms.bounds.at_least(shared.bounds));
     shared.lease = Some(Arc::new(lease));
+    // A frontend serves an unconfirmed reservation only for a renewal that confirms it (R11).
+    shared.confirmation = Confirmation::Confirmed;
     Some(record)
 }
 
@@ -136,12 +139,18 @@ fn release_fixed(
     Some(record)
 }
 
-/// Applies a claim of a port reservation, or of a fixed lease that another interface of the host had last.
+/// Applies a claim of a port reservation, or of a fixed lease that another interface of the host had last. An
+/// unconfirmed reservation can only be disputed (R11).
 fn claim(
     cluster: &Cluster,
     update: &LeaseUpdate,
     mut record: ReservationRecord,
 ) -> Option<ReservationRecord> {
+    if !record.shared.confirmation.is_confirmed() {
+        record.shared.lease_disputed_by(update.binding.duid.as_bytes())?;
+        record.shared_mut().confirmation = Confirmation::Disputed;
+        return Some(record);
+    }
     if update.base_version != record.shared.since {
         return None;
     }
@@ -245,8 +254,9 @@ pub(crate) fn force_free_fixed(writer: &mut HostWriter<'_>, prefix: Prefix, out:
 /// A reservation's lease as shown to operators. Expiry is computed here, because no log entry records it.
 pub(crate) fn fixed_lease(cluster: &Cluster, reservation: &Reservation) -> Option<Arc<Lease>> {
     let mut lease = reservation.lease.clone()?;
-    if lease.acked_until > ClusterTime::ZERO {
-        Arc::make_mut(&mut lease).acked_until = ClusterTime::ZERO;
+    if lease.acked_until > ClusterTime::ZERO || lease.confirmation != reservation.confirmation {
+        let lease = Arc::make_mut(&mut lease);
+        (lease.acked_until, lease.confirmation) = (ClusterTime::ZERO, reservation.confirmation);
     }
     let expiry = fixed_lease_expiry(cluster, &lease);
     if lease.state == LeaseState::Active && expiry <= cluster.time {
@@ -267,7 +277,7 @@ fn is_plain_renewal(old: &Reservation, new: &Reservation) -> bool {
         (&old.binding, old.state, old.state_since, &old.extra)
             == (&new.binding, new.state, new.state_since, &new.extra)
     };
-    (&old.access, old.bounds) == (&new.access, new.bounds)
+    (&old.access, old.bounds, old.confirmation) == (&new.access, new.bounds, new.confirmation)
         && old.lease.as_deref().zip(new.lease.as_deref()).is_some_and(is_same)
 }
 

@@ -7,7 +7,7 @@ use crate::machine::tables::{
     SessionTable, Wait,
 };
 use leasehold_proto::host::{Access, FixedBounds, Host, Reservation};
-use leasehold_proto::lease::LeaseState;
+use leasehold_proto::lease::{Confirmation, Lease, LeaseState};
 use leasehold_proto::lifetimes::LifetimeHint;
 use leasehold_proto::types::{Duid, Prefix};
 use std::sync::Arc;
@@ -32,8 +32,15 @@ impl HostWriter<'_> {
         for &prefix in &host.fixed {
             let mut record = self.reservations.get(&prefix).cloned().unwrap_or_else(|| {
                 let (since, bounds) = (self.cluster.applied, FixedBounds::ZERO);
-                let shared =
-                    Reservation { prefix, host: None, access: Access::Nobody, since, bounds, lease: None };
+                let shared = Reservation {
+                    prefix,
+                    host: None,
+                    access: Access::Nobody,
+                    confirmation: Confirmation::Confirmed,
+                    since,
+                    bounds,
+                    lease: None,
+                };
                 let wait = Wait { taken_from_pools: Some(since), ..Wait::default() };
                 ReservationRecord {
                     shared: Arc::new(shared),
@@ -148,7 +155,7 @@ impl HostWriter<'_> {
     /// longer or shorter.
     fn sole_blocking_client<'m>(&'m self, record: &'m ReservationRecord) -> Option<&'m Duid> {
         let mut clients = self.obstacles().of(record).map(|(obstacle, _)| match obstacle {
-            Obstacle::Lease(lease) if lease.state == LeaseState::Active => Some(&lease.binding.duid),
+            Obstacle::Lease(lease) if is_certainly_held(lease) => Some(&lease.binding.duid),
             Obstacle::Reservation(other) => self.current_client(&self.reservations.get(&other)?.shared),
             _ => None,
         });
@@ -158,13 +165,17 @@ impl HostWriter<'_> {
 
     /// The only client that may hold a promise for a reserved address.
     fn current_client<'m>(&'m self, reservation: &'m Reservation) -> Option<&'m Duid> {
-        let pool_lease =
-            |prefix: Prefix| self.leases.get(&prefix).filter(|lease| lease.state == LeaseState::Active);
-        reservation.lease.as_ref().or_else(|| pool_lease(reservation.prefix)).map(|lease| &lease.binding.duid)
+        let pool_lease = |prefix: Prefix| self.leases.get(&prefix).filter(|lease| is_certainly_held(lease));
+        let lease = reservation.lease.as_ref().or_else(|| pool_lease(reservation.prefix));
+        lease.filter(|_| reservation.confirmation.is_confirmed()).map(|lease| &lease.binding.duid)
     }
 
     fn obstacles(&self) -> Obstacles<'_> {
         let Self { cluster, sessions, pools, ranges, leases, reservations, .. } = self;
         Obstacles { cluster, sessions, pools, ranges, leases, reservations }
     }
+}
+
+fn is_certainly_held(lease: &Lease) -> bool {
+    lease.state == LeaseState::Active && lease.confirmation.is_confirmed()
 }

@@ -7,13 +7,13 @@
 //!
 //! If the range has no owner or a serving one, frontends send an inquiry instead; see [`promiser_of`].
 
-use super::conflicts::record_two_addresses;
+use super::conflicts::{record_dispute, record_two_addresses};
 use super::promise::{LeasePool, fresh_lease, is_same_assignment, promise_existing};
 use super::writer::LeaseWriter;
 use crate::machine::outcome::{Applied, Audience};
 use crate::machine::rules::ranges::selection::held_by_others;
 use crate::machine::tables::{Cluster, LeaseTable, PoolTable, RangeTable, RangeUse, ReservationTable};
-use leasehold_proto::lease::{Lease, LeaseState, LeaseUpdate};
+use leasehold_proto::lease::{Confirmation, Lease, LeaseState, LeaseUpdate};
 use leasehold_proto::sabotage::{Mechanism, is_off};
 use leasehold_proto::session::{Inquiry, UpdateRefusal};
 use leasehold_proto::types::{Epoch, LogIndex};
@@ -44,6 +44,17 @@ pub(super) fn adopt(
         _ if is_off(Mechanism::AdoptionConditions) => {}
         // It may be a fixed lease that the requesting frontend has not seen.
         _ if writer.reservations.at(update.prefix).next().is_some() => {
+            return Err(UpdateRefusal::NotAdopted);
+        }
+        // R11: the store cannot tell who holds an unconfirmed lease, so it extends it for neither client.
+        Some(record) if !record.confirmation.is_confirmed() => {
+            if record
+                .confirmation
+                .is_disputed_by(update.binding.duid.as_bytes(), (&record.binding, record.state))
+            {
+                record_dispute(writer, epoch, update, &record.binding);
+                writer.publish(Lease { confirmation: Confirmation::Disputed, ..record.clone() }, out);
+            }
             return Err(UpdateRefusal::NotAdopted);
         }
         // A freed address is not adopted: the range owner may have reassigned it without reporting that yet.
@@ -88,8 +99,8 @@ pub(crate) fn promiser_of(
     }
     if let Some(lease) = leases.get(&inquiry.prefix).filter(|l| l.state != LeaseState::Free) {
         // The address cannot be reassigned until this lease is free (R2).
-        let same_binding = lease.binding == inquiry.binding;
-        return if same_binding { Promiser::Unknown } else { Promiser::Nobody };
+        let may_be_theirs = lease.binding == inquiry.binding || !lease.confirmation.is_confirmed();
+        return if may_be_theirs { Promiser::Unknown } else { Promiser::Nobody };
     }
     let range = pool.pool.range_of(inquiry.prefix).and_then(|range| ranges.get(&range));
     match range.map(|range| range.used) {

@@ -24,6 +24,17 @@ pub(super) fn record_two_clients(
     record_conflict(writer, epoch, update.prefix, record.binding.clone(), kind);
 }
 
+/// R11: records that a client claimed the unconfirmed lease of `holder`.
+pub(crate) fn record_dispute(
+    writer: &mut LeaseWriter<'_>,
+    epoch: Epoch,
+    claim: &LeaseUpdate,
+    holder: &BindingKey,
+) {
+    let kind = ConflictKind::Disputed { claimant: claim.binding.clone() };
+    record_conflict(writer, epoch, claim.prefix, holder.clone(), kind);
+}
+
 /// R9: records a conflict if the binding still has another address from another session, unless that address's
 /// pool was removed.
 pub(super) fn record_two_addresses(writer: &mut LeaseWriter<'_>, epoch: Epoch, lease: &Lease) {
@@ -35,6 +46,7 @@ pub(super) fn record_two_addresses(writer: &mut LeaseWriter<'_>, epoch: Epoch, l
     let earlier = writer
         .leases
         .of_binding(&lease.binding)
+        .filter(|l| l.confirmation.is_confirmed())
         .find(|l| {
             l.prefix != lease.prefix && l.state == LeaseState::Active && l.epoch != epoch && is_offered(l)
         })
@@ -61,6 +73,7 @@ fn record_conflict(
     match kind {
         ConflictKind::TwoClients { .. } => writer.activity.counters.conflicts_two_clients += 1,
         ConflictKind::TwoAddresses { .. } => writer.activity.counters.conflicts_two_addresses += 1,
+        ConflictKind::Disputed { .. } => {}
     }
     let number = writer.leases.conflicts.last_key_value().map_or(1, |(last, _)| last + 1);
     let conflict = Conflict { at: writer.cluster.time, prefix, kept, frontend, epoch, kind };

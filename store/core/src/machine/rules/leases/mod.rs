@@ -8,7 +8,7 @@
 
 pub(crate) mod adoption;
 mod clamp;
-mod conflicts;
+pub(super) mod conflicts;
 pub(crate) mod handed_over;
 mod promise;
 pub(crate) mod quarantine;

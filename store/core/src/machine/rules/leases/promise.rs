@@ -6,7 +6,7 @@ use crate::machine::format::{FORMAT_LEASES_FOLLOW, FORMAT_QUARANTINE_RESUMES};
 use crate::machine::outcome::{Applied, Audience};
 use crate::machine::rules::membership::left_at;
 use crate::machine::tables::{Cluster, PoolState, PoolTable};
-use leasehold_proto::lease::{Lease, LeaseState, LeaseUpdate};
+use leasehold_proto::lease::{Confirmation, Lease, LeaseState, LeaseUpdate};
 use leasehold_proto::sabotage::{Mechanism, is_off};
 use leasehold_proto::session::UpdateRefusal;
 use leasehold_proto::types::{Epoch, LogIndex, PoolId, RelationshipId};
@@ -102,6 +102,7 @@ pub(super) fn fresh_lease(
         epoch,
         version: writer.cluster.applied,
         others_version: LogIndex(0),
+        confirmation: Confirmation::Confirmed,
         created: creation_index(writer, epoch, home),
         extra: update.extra.clone(),
     }
@@ -162,6 +163,8 @@ pub(super) fn promise_existing(
 /// The store's part of R3: within one assignment, `acked_until` and the expiry never decrease (R2).
 fn acknowledge(record: &Lease, update: &LeaseUpdate) -> Lease {
     let mut lease = record.clone();
+    // A frontend extends an unconfirmed lease only for a renewal that confirms it (R11).
+    lease.confirmation = Confirmation::Confirmed;
     let lowers = is_off(Mechanism::MaxMerge);
     if lowers || update.valid_until >= record.valid_until {
         lease.valid_until = update.valid_until;

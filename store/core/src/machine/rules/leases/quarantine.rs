@@ -13,8 +13,7 @@ pub(crate) fn apply_request(
     out: &mut Applied,
 ) -> Outcome {
     let lease = writer.leases.get(&request.prefix).filter(|lease| lease.binding == request.binding).cloned();
-    let relationship = lease.as_ref().and_then(|l| writer.pools.get(&l.pool)).map(|p| p.pool.relationship);
-    let (Some(lease), Some(relationship)) = (lease, relationship) else {
+    let Some(lease) = lease.filter(|lease| writer.pools.contains_key(&lease.pool)) else {
         return Outcome::Quarantined(false);
     };
     let for_ms = match (request.action, lease.state) {
@@ -36,7 +35,7 @@ pub(crate) fn apply_request(
         // Only the timer changes.
         writer.put(lease);
     } else {
-        writer.end_as(LeaseState::Abandoned, lease, relationship, out);
+        writer.end_as(LeaseState::Abandoned, lease, out);
     }
     Outcome::Quarantined(true)
 }

@@ -15,7 +15,7 @@ use crate::machine::tables::{
     Activity, Cluster, LeaseTable, PoolTable, RangeTable, RegistrationTable, ReservationTable, SessionTable,
     Timer, Timers,
 };
-use leasehold_proto::lease::{Lease, LeaseState};
+use leasehold_proto::lease::{Confirmation, Lease, LeaseState};
 use leasehold_proto::sabotage::{Mechanism, is_off};
 use leasehold_proto::session::StoreEvent;
 use leasehold_proto::time::ClusterTime;
@@ -96,6 +96,7 @@ impl Reclaimer<'_> {
         let Some(lease) = self.leases.get(&prefix) else { return };
         let mut freed = lease.as_ref().clone();
         freed.state = LeaseState::Free;
+        freed.confirmation = Confirmation::Confirmed;
         freed.state_since = self.cluster.time;
         if !is_off(Mechanism::AckPerAssignment) {
             freed.acked_until = ClusterTime::ZERO;

@@ -13,7 +13,7 @@ use leasehold_proto::lease::{Lease, LeaseState, LeaseUpdate};
 use leasehold_proto::lifetimes::expires_at;
 use leasehold_proto::session::StoreEvent;
 use leasehold_proto::time::ClusterTime;
-use leasehold_proto::types::{Epoch, LinkId, PoolId, Prefix, RelationshipId};
+use leasehold_proto::types::{Epoch, LinkId, PoolId, Prefix};
 use std::sync::Arc;
 
 /// Timers checked per new timer while there are too many.
@@ -67,12 +67,12 @@ impl LeaseWriter<'_> {
             LeaseState::Abandoned => LeaseState::Reset,
             _ => return false,
         };
-        let Some(relationship) = self.pools.get(&lease.pool).map(|p| p.pool.relationship) else {
+        if !self.pools.contains_key(&lease.pool) {
             return false;
-        };
+        }
         let ended = lease.as_ref().clone();
         self.activity.counters.expired += u64::from(next == LeaseState::Expired);
-        self.end_as(next, ended, relationship, out);
+        self.end_as(next, ended, out);
         true
     }
 
@@ -81,26 +81,26 @@ impl LeaseWriter<'_> {
     pub(crate) fn force_free(&mut self, prefix: Prefix, out: &mut Applied) -> bool {
         let has_ended = [LeaseState::Free, LeaseState::PendingFree];
         let lease = self.leases.get(&prefix).filter(|lease| !has_ended.contains(&lease.state)).cloned();
-        let pool = lease.as_ref().and_then(|lease| self.pools.get(&lease.pool));
-        let relationship = pool.map(|state| state.pool.relationship);
-        let (Some(lease), Some(relationship)) = (lease, relationship) else {
+        let Some(lease) = lease.filter(|lease| self.pools.contains_key(&lease.pool)) else {
             return false;
         };
-        self.end_as(LeaseState::PendingFree, lease.as_ref().clone(), relationship, out);
+        self.end_as(LeaseState::PendingFree, lease.as_ref().clone(), out);
         true
     }
 
-    pub(super) fn end_as(
-        &mut self,
-        state: LeaseState,
-        mut lease: Lease,
-        relationship: RelationshipId,
-        out: &mut Applied,
-    ) {
-        lease.state = state;
-        lease.state_since = self.cluster.time;
+    pub(crate) fn end_as(&mut self, state: LeaseState, lease: Lease, out: &mut Applied) {
+        self.publish(Lease { state, state_since: self.cluster.time, ..lease }, out);
+    }
+
+    /// Stores a record that the store itself has changed, and sends it to its relationship.
+    pub(crate) fn publish(&mut self, mut lease: Lease, out: &mut Applied) {
         stamp(self.cluster, &mut lease, Epoch::NONE);
-        out.emit(Audience::Relationship(relationship), StoreEvent::Lease(Arc::new(lease.clone())));
+        if let Some(state) = self.pools.get(&lease.pool) {
+            out.emit(
+                Audience::Relationship(state.pool.relationship),
+                StoreEvent::Lease(Arc::new(lease.clone())),
+            );
+        }
         self.put(lease);
     }
 

@@ -1,4 +1,4 @@
-//! The record of a conflict (R8, R9), and its row.
+//! The record of a conflict (R8, R9, R11), and its row.
 
 use leasehold_proto::convert::{self, ConvertError};
 use leasehold_proto::time::ClusterTime;
@@ -19,6 +19,8 @@ pub enum ConflictKind {
         /// The address recorded first.
         earlier: Prefix,
     },
+    /// A client claimed another's unconfirmed lease (R11). Nothing was assigned twice.
+    Disputed { claimant: BindingKey },
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -41,6 +43,9 @@ impl Conflict {
         let (kind, other_prefix, lost, valid_until) = match &self.kind {
             ConflictKind::TwoClients { lost, valid_until } => {
                 (v1::ConflictKind::TwoClients, None, Some(lost.into()), *valid_until)
+            }
+            ConflictKind::Disputed { claimant } => {
+                (v1::ConflictKind::Disputed, None, Some(claimant.into()), ClusterTime::ZERO)
             }
             ConflictKind::TwoAddresses { earlier } => {
                 (v1::ConflictKind::TwoAddresses, Some((*earlier).into()), None, ClusterTime::ZERO)
@@ -69,6 +74,9 @@ impl Conflict {
             },
             Ok(v1::ConflictKind::TwoAddresses) => ConflictKind::TwoAddresses {
                 earlier: convert::prefix(row.other_prefix.as_ref().ok_or(missing("other_prefix"))?)?,
+            },
+            Ok(v1::ConflictKind::Disputed) => ConflictKind::Disputed {
+                claimant: BindingKey::try_from(row.lost.as_ref().ok_or(missing("lost"))?)?,
             },
             _ => return Err(ConvertError::Unknown("ConflictKind", i64::from(row.kind))),
         };

@@ -11,7 +11,7 @@ use super::ranges::RangeTable;
 use super::records::Records;
 use bindings::BindingIndex;
 use conflict::Conflict;
-use leasehold_proto::lease::{Lease, LeaseState};
+use leasehold_proto::lease::{Confirmation, Lease, LeaseState};
 use leasehold_proto::registration::Registration;
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::types::{BindingKey, Duid, Epoch, LinkId, LogIndex, PoolId, Prefix, RelationshipId};
@@ -59,6 +59,8 @@ struct LeaseCounts {
     free_on_link: BTreeMap<LinkId, u64>,
     /// The free records of each pool, by when they became free.
     free_by_age: BTreeSet<(PoolId, ClusterTime, Prefix)>,
+    unconfirmed: BTreeSet<Prefix>,
+    unconfirmed_active: u64,
 }
 
 /// The number of records of one pool generation.
@@ -241,6 +243,27 @@ impl LeaseTable {
         self.changed.push(LeaseChange { prefix, old: same.clone(), new: same });
     }
 
+    /// Sets the confirmation of every restored record. Must be followed by [`LeaseTable::rebuild_indexes`].
+    pub(crate) fn set_confirmations(&mut self, confirmation_of: impl Fn(&Lease) -> Confirmation) {
+        for (&prefix, record) in &mut self.records {
+            let confirmation = confirmation_of(record);
+            if record.confirmation != confirmation {
+                Arc::make_mut(record).confirmation = confirmation;
+                let same = Some(Arc::clone(record));
+                self.changed.push(LeaseChange { prefix, old: same.clone(), new: same });
+            }
+        }
+    }
+
+    /// The unconfirmed records, in any state.
+    pub(crate) fn unconfirmed(&self) -> &BTreeSet<Prefix> {
+        &self.counts.unconfirmed
+    }
+
+    pub(crate) fn unconfirmed_active(&self) -> u64 {
+        self.counts.unconfirmed_active
+    }
+
     /// Rebuilds the tree with full nodes. Inserting keys one at a time in order leaves them half empty.
     pub(crate) fn compact(&mut self) {
         self.records = std::mem::take(&mut self.records).into_iter().collect();
@@ -309,8 +332,8 @@ impl LeaseTable {
         if !self.by_binding.contains_exactly(self.bindings()) {
             return Err("the index of bindings does not match the records".to_owned());
         }
-        if self.counts.free_by_age != counts.free_by_age {
-            return Err("the index of free leases does not match the records".to_owned());
+        if self.counts.free_by_age != counts.free_by_age || self.counts.unconfirmed != counts.unconfirmed {
+            return Err("the index of free or unconfirmed leases does not match the records".to_owned());
         }
         if self.queues.len() != ended {
             return Err(format!("{} leases are queued for freeing, {ended} ended", self.queues.len()));
@@ -349,6 +372,16 @@ impl LeaseCounts {
                 self.free_by_age.insert(key);
             } else {
                 self.free_by_age.remove(&key);
+            }
+        }
+        if !lease.confirmation.is_confirmed() {
+            if added {
+                self.unconfirmed.insert(lease.prefix);
+            } else {
+                self.unconfirmed.remove(&lease.prefix);
+            }
+            if lease.state == LeaseState::Active {
+                change(&mut self.unconfirmed_active);
             }
         }
         let pool_counts = self.by_pool.entry(lease.pool).or_default();

@@ -1,0 +1,164 @@
+//! R11: restored leases and reservations are unconfirmed, because their addresses may have passed to other clients
+//! since the rows were saved. See [`Confirmation`].
+//!
+//! This module marks them, and settles those that neither a renewal nor a handover has confirmed.
+
+use super::leases::conflicts::record_dispute;
+use super::leases::writer::LeaseWriter;
+use crate::machine::format::{FORMAT_RECOVERY, STEP_MAX};
+use crate::machine::outcome::Applied;
+use crate::machine::tables::{Cluster, LeaseTable, ReservationTable};
+use leasehold_proto::lease::{Confirmation, Lease, LeaseState, LeaseUpdate, UpdateKind};
+use leasehold_proto::lifetimes::expires_at;
+use leasehold_proto::sabotage::{Mechanism, is_off};
+use leasehold_proto::time::ClusterTime;
+use leasehold_proto::types::{Epoch, Prefix};
+use std::time::Duration;
+
+/// What is known about the time since the rows were saved.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Evidence {
+    /// `None` for files of releases that did not record the time.
+    pub(crate) age: Option<Duration>,
+    /// Operator override: renewals confirm leases however old the rows are.
+    pub(crate) trust_renewals: bool,
+    /// The operator asserts that no host has changed.
+    pub(crate) same_hosts: bool,
+}
+
+/// Marks the records of a restore. Cluster time must still be that of the rows.
+pub(crate) fn mark_restored(
+    cluster: &Cluster,
+    leases: &mut LeaseTable,
+    reservations: &mut ReservationTable,
+    evidence: Evidence,
+) {
+    if cluster.format < FORMAT_RECOVERY || !cluster.old_promises_may_hold() {
+        return;
+    }
+    let is_trusted = evidence.trust_renewals || is_off(Mechanism::BackupAge);
+    // The lost cluster's time cannot have advanced by more than the age.
+    let (latest, timing) = (cluster.time + evidence.age.unwrap_or_default(), cluster.timing());
+    let is_unexpired = |lease: &Lease| {
+        lease.state == LeaseState::Active && latest < expires_at(lease.valid_until, lease.valid, &timing)
+    };
+    // Doubts from an earlier restore remain, because the age counts only from the latest save.
+    let doubt = |before: Confirmation, lease: Option<&Lease>| match lease {
+        _ if is_trusted && before != Confirmation::Disputed => Confirmation::Restored,
+        Some(lease) if is_unexpired(lease) => before.max(Confirmation::Restored),
+        _ => before.max(Confirmation::Outdated),
+    };
+    if !is_off(Mechanism::UnconfirmedLeases) {
+        leases.set_confirmations(|lease| match lease.state {
+            LeaseState::Free => Confirmation::Confirmed,
+            _ => doubt(lease.confirmation, Some(lease)),
+        });
+    }
+    // A port reservation and a waiting one change clients without any change to the hosts.
+    let doubtful = reservations.values().filter(|record| {
+        let is_vouched_for = evidence.same_hosts && !record.is_port() && record.wait.is_none();
+        !(is_vouched_for && record.shared.confirmation.is_confirmed() || is_off(Mechanism::UnconfirmedHosts))
+    });
+    for mut record in doubtful.cloned().collect::<Vec<_>>() {
+        let shared = record.shared_mut();
+        let lease = shared.lease.as_ref().or_else(|| leases.get(&shared.prefix));
+        shared.confirmation = doubt(shared.confirmation, lease.map(AsRef::as_ref));
+        reservations.put_silently(record);
+    }
+}
+
+/// A confirmed copy of an unconfirmed lease.
+fn confirmed(leases: &LeaseTable, prefix: Prefix) -> Option<Lease> {
+    let lease = leases.get(&prefix).filter(|lease| !lease.confirmation.is_confirmed())?;
+    Some(Lease { confirmation: Confirmation::Confirmed, ..Lease::clone(lease) })
+}
+
+pub(crate) fn confirm_lease(writer: &mut LeaseWriter<'_>, prefix: Prefix, out: &mut Applied) {
+    if let Some(lease) = confirmed(writer.leases, prefix) {
+        writer.publish(lease, out);
+    }
+}
+
+/// Ends an unconfirmed lease so that its client cannot revive it. The address stays blocked for the rest of the wait.
+pub(crate) fn end_lease(writer: &mut LeaseWriter<'_>, prefix: Prefix, out: &mut Applied) {
+    let Some(lease) = confirmed(writer.leases, prefix) else { return };
+    if lease.state == LeaseState::Active || lease.state.is_revivable() {
+        writer.end_as(LeaseState::Reset, lease, out);
+    } else {
+        writer.publish(lease, out);
+    }
+}
+
+pub(crate) fn confirm_reservation(reservations: &mut ReservationTable, prefix: Prefix, out: &mut Applied) {
+    let record = reservations.get(&prefix).filter(|record| !record.shared.confirmation.is_confirmed());
+    if let Some(mut record) = record.cloned() {
+        record.shared_mut().confirmation = Confirmation::Confirmed;
+        reservations.put(record, out);
+    }
+}
+
+/// Records a conflict for each of these fixed lease updates that is about to start a dispute.
+pub(crate) fn record_fixed_disputes(writer: &mut LeaseWriter<'_>, epoch: Epoch, updates: &[LeaseUpdate]) {
+    let reservations = writer.reservations;
+    for claim in updates.iter().filter(|update| update.kind == UpdateKind::Adopt) {
+        let reservation = reservations.shared(claim.prefix);
+        if let Some(lease) = reservation.and_then(|r| r.lease_disputed_by(claim.binding.duid.as_bytes())) {
+            record_dispute(writer, epoch, claim, &lease.binding);
+        }
+    }
+}
+
+/// Whether a record needs no further evidence. After the wait, no other client can hold its address.
+fn is_proved(cluster: &Cluster, confirmation: Confirmation) -> bool {
+    !cluster.old_promises_may_hold()
+        || confirmation == Confirmation::HandedOver && cluster.old_frontends.is_complete()
+}
+
+fn lease_to_settle<'a>(cluster: &Cluster, leases: &'a LeaseTable) -> Option<&'a Lease> {
+    let lease = leases.get(leases.unconfirmed().first()?)?;
+    (!cluster.old_promises_may_hold() || cluster.old_frontends.is_complete()).then_some(lease.as_ref())
+}
+
+fn reservation_to_settle(cluster: &Cluster, reservations: &ReservationTable) -> Option<Prefix> {
+    let &(confirmation, prefix) = reservations.unconfirmed().first()?;
+    (!cluster.restoring && is_proved(cluster, confirmation)).then_some(prefix)
+}
+
+/// Confirms or ends up to [`STEP_MAX`] leases. After a complete handover, those that no frontend knew have ended.
+pub(crate) fn settle_leases(writer: &mut LeaseWriter<'_>, out: &mut Applied) {
+    for _ in 0..STEP_MAX {
+        let Some(&Lease { prefix, confirmation, .. }) = lease_to_settle(writer.cluster, writer.leases) else {
+            return;
+        };
+        if is_proved(writer.cluster, confirmation) {
+            confirm_lease(writer, prefix, out);
+        } else {
+            end_lease(writer, prefix, out);
+        }
+    }
+}
+
+/// Confirms up to [`STEP_MAX`] reservations.
+pub(crate) fn settle_reservations(cluster: &Cluster, reservations: &mut ReservationTable, out: &mut Applied) {
+    for _ in 0..STEP_MAX {
+        let Some(prefix) = reservation_to_settle(cluster, reservations) else { return };
+        confirm_reservation(reservations, prefix, out);
+    }
+}
+
+/// When there are next records to settle.
+pub(crate) fn next_due(
+    cluster: &Cluster,
+    leases: &LeaseTable,
+    reservations: &ReservationTable,
+) -> Option<ClusterTime> {
+    if cluster.restoring || leases.unconfirmed().is_empty() && reservations.unconfirmed().is_empty() {
+        None
+    } else if lease_to_settle(cluster, leases).is_some()
+        || reservation_to_settle(cluster, reservations).is_some()
+    {
+        Some(cluster.time)
+    } else {
+        Some(cluster.old_promises_until).filter(|until| *until < ClusterTime::NEVER)
+    }
+}
