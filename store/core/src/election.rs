@@ -12,7 +12,7 @@ pub struct LogEnd {
     pub index: u64,
 }
 
-/// A node cannot tell whether it was started from an older copy, so it is cautious at first.
+/// A node that has just started, or was isolated, does not know what it has missed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Phase {
     /// Frontends and other nodes have not had time to connect.

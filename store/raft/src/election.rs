@@ -45,8 +45,10 @@ impl fmt::Display for BlockedElection {
 pub(crate) struct Election {
     raft_id: u64,
     timing: Timing,
-    /// When this node started. `None` once it has had a leader.
-    started: Option<Instant>,
+    /// When another node last made contact.
+    last_contact: Option<Instant>,
+    /// The first contact after a start or a period of isolation. `None` once there is a leader.
+    connected_at: Option<Instant>,
     committed: u64,
     /// Names by Raft ID. `None` until the membership is loaded.
     voters: Option<BTreeMap<u64, String>>,
@@ -58,8 +60,16 @@ pub(crate) struct Election {
 
 impl Election {
     pub(crate) fn new(raft_id: u64, timing: Timing) -> Self {
-        let started = Some(Instant::now());
-        Self { raft_id, timing, started, committed: 0, voters: None, logs: BTreeMap::new(), awaited: None }
+        Self {
+            raft_id,
+            timing,
+            last_contact: None,
+            connected_at: None,
+            committed: 0,
+            voters: None,
+            logs: BTreeMap::new(),
+            awaited: None,
+        }
     }
 
     pub(crate) fn committed(&self) -> u64 {
@@ -74,7 +84,11 @@ impl Election {
     }
 
     pub(crate) fn record_peer(&mut self, raft_id: u64, last: Option<LogId>, committed: u64) {
-        self.logs.insert(raft_id, (log_end(last), Instant::now()));
+        let now = Instant::now();
+        if self.last_contact.replace(now).is_none_or(|at| at.elapsed() > self.window()) {
+            self.connected_at = Some(now);
+        }
+        self.logs.insert(raft_id, (log_end(last), now));
         self.committed = self.committed.max(committed);
     }
 
@@ -86,7 +100,8 @@ impl Election {
     /// Adopts a leader's commit index even if it is lower, so that entries that are lost for good do not block every
     /// later election.
     pub(crate) fn record_leader(&mut self, committed: u64) {
-        (self.started, self.committed) = (None, committed);
+        self.committed = committed;
+        (self.last_contact, self.connected_at, self.awaited) = (Some(Instant::now()), None, None);
         self.logs.clear();
     }
 
@@ -107,9 +122,9 @@ impl Election {
 
     fn evidence(&self) -> Evidence {
         let all_reported = self.awaited.as_ref().is_some_and(BTreeSet::is_empty);
-        let phase = match self.started.map(|at| at.elapsed()) {
-            Some(uptime) if uptime < self.window() && !all_reported => Phase::Listening,
-            Some(uptime) if uptime < self.window() * 2 => Phase::Starting,
+        let phase = match self.connected_at.map(|at| at.elapsed()) {
+            Some(waited) if waited < self.window() && !all_reported => Phase::Listening,
+            Some(waited) if waited < self.window() * 2 => Phase::Starting,
             _ => Phase::Running,
         };
         Evidence {
