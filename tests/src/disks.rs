@@ -116,7 +116,7 @@ impl Disks {
     }
 
     /// The path by which a process outside the namespace reaches a disk.
-    fn host_path(&self, dir: &Path) -> PathBuf {
+    pub(crate) fn host_path(&self, dir: &Path) -> PathBuf {
         let mut path = OsString::from(format!("/proc/{}/root", self.keeper.id()));
         path.push(dir);
         path.into()

@@ -103,8 +103,7 @@ impl Fault {
         }
     }
 
-    /// Whether two faults can be combined. Losing two of three data directories would need a restore, which
-    /// `integration/restore.rs` covers.
+    /// Whether two faults can be combined. Losing two of three data directories is left to `disaster`.
     fn is_compatible(self, other: Self) -> bool {
         let conflicts = matches!(
             (self, other),
@@ -112,6 +111,16 @@ impl Fault {
                 | (Self::Edited(_) | Self::RolledBack(_), Self::Edited(_) | Self::RolledBack(_))
         );
         !conflicts && self.nodes().is_disjoint(&other.nodes())
+    }
+
+    /// Whether a frontend is unaffected by all of the faults.
+    pub(super) fn spare_a_frontend(faults: &[Self]) -> bool {
+        FRONTENDS.iter().any(|node| faults.iter().all(|fault| !fault.nodes().contains(node)))
+    }
+
+    /// Whether a frontend exits, and so forgets its leases.
+    pub(super) fn ends_frontend(self) -> bool {
+        matches!(self, Self::Killed(Node::Frontend(_)) | Self::Stopped(Node::Frontend(_)))
     }
 
     /// The affected nodes.

@@ -3,8 +3,9 @@
 //! A *trial* runs one cluster in its own lab, with the clients of a [`Site`] and `visitors`, for several rounds. Each
 //! round injects one to three concurrent faults for a few seconds and then reverts them. The store must then respond,
 //! and its state is compared with the captured Replies. The seed determines the faults but not their exact timing,
-//! since the processes are real.
+//! since the processes are real. In the last round, a `disaster` also destroys store data.
 
+mod disaster;
 mod fault;
 mod network;
 mod verdict;
@@ -21,6 +22,7 @@ use rand::seq::SliceRandom as _;
 use rand::{Rng as _, SeedableRng as _};
 
 use super::site::{Site, Workload, is_generated, now, setup};
+use crate::disasters::Disaster;
 use crate::disks::Disks;
 use crate::interop::{Deployment, Setup};
 use crate::netns::{Lab, Node, Side, wait_until};
@@ -38,6 +40,10 @@ const WORKLOAD: Workload =
     Workload { renewing_clients: 40, new_clients_per_second: 10, max_duration: Duration::from_secs(900) };
 /// How long the load continues after the faults are reverted. Links fail back to their frontends during this time.
 const COOLDOWN: Duration = Duration::from_secs(8);
+/// Leases change hands for this long between a backup or snapshot and the faults.
+const BACKUP_AGE: Duration = Duration::from_secs(10);
+/// Long enough for every visitor to return.
+const AFTERMATH: Duration = Duration::from_secs(30);
 const RECOVERY_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Statistics over all rounds.
@@ -46,7 +52,7 @@ pub struct Tally {
     /// Rounds started.
     pub rounds: u64,
     time: Duration,
-    faults: BTreeMap<&'static str, u64>,
+    faults: BTreeMap<String, u64>,
     new_leases: usize,
     /// Leases that another client had before.
     reused: usize,
@@ -89,24 +95,29 @@ pub fn run_trial(lab: &Lab, seed: u64, rounds: u64, tally: &mut Tally) -> Result
     let mut rng = SmallRng::seed_from_u64(seed);
     let mut trial = Trial::start(lab, RandomNetwork::draw(&mut rng))?;
     let visitors = Visitors::start(lab, seed)?;
+    let mut is_degraded = false;
     for round in 0..rounds {
-        let faults =
-            if seed % 4 == 3 { Fault::draw_for_both_frontends(&mut rng) } else { Fault::draw_some(&mut rng) };
+        let disaster = (round + 1 == rounds).then(|| Disaster::ALL[rng.random_range(0..Disaster::ALL.len())]);
+        let draw = if seed % 4 == 3 { Fault::draw_for_both_frontends } else { Fault::draw_some };
+        let mut faults = draw(&mut rng);
+        while disaster.is_some_and(|disaster| !disaster::is_compatible(disaster, &faults)) {
+            faults = Fault::draw_some(&mut rng);
+        }
         let duration = Duration::from_millis(rng.random_range(500..9000));
-        let what = format!("seed {seed}, round {round}: {faults:?} for {duration:?}");
+        let also = disaster.map(|disaster| format!(" and {disaster:?}")).unwrap_or_default();
+        let what = format!("seed {seed}, round {round}: {faults:?}{also} for {duration:?}");
         println!("{what}");
         tally.rounds += 1;
         // A frontend that exits may lose unreported leases, which no other node can then confirm (R7).
-        let loses_promises = faults.iter().any(|fault| {
-            matches!(fault, Fault::Killed(Node::Frontend(_)) | Fault::Stopped(Node::Frontend(_)))
-        });
-        trial.round(faults, duration, &mut rng, tally).with_context(|| what.clone())?;
+        let loses_promises = faults.iter().any(|fault| fault.ends_frontend());
+        is_degraded = disaster::degrades_service(disaster, &faults);
+        trial.round(faults, disaster, duration, &mut rng, tally).with_context(|| what.clone())?;
         let skipped = visitors.take_skipped();
         ensure!(skipped == 0 || loses_promises, "{what}: {skipped} Replies omitted the renewed lease");
     }
     visitors.stop()?;
     for outcome in trial.site.stop_loads()? {
-        ensure!(outcome.report.passed, "wrong answers: {}", outcome.report);
+        ensure!(outcome.report.passed || is_degraded, "wrong answers: {}", outcome.report);
     }
     ensure!(trial.site.stop_capture()? == 0, "frames were missed, so the result is inconclusive");
     Ok(())
@@ -129,6 +140,7 @@ impl<'lab> Trial<'lab> {
     fn round(
         &mut self,
         mut faults: Vec<Fault>,
+        disaster: Option<Disaster>,
         duration: Duration,
         rng: &mut SmallRng,
         tally: &mut Tally,
@@ -137,6 +149,11 @@ impl<'lab> Trial<'lab> {
             wait_until("the store's list of leases", RECOVERY_TIMEOUT, || Ok(site.committed().ok()))
         };
         let started = now()?;
+        if let Some(disaster) = disaster {
+            *tally.faults.entry(format!("{disaster:?}")).or_default() += 1;
+            disaster.prepare(self)?;
+            self.site.run_for(BACKUP_AGE);
+        }
         let before = list(&self.site)?;
         self.version = wait_until("the network's version", RECOVERY_TIMEOUT, || {
             Ok(self
@@ -147,18 +164,24 @@ impl<'lab> Trial<'lab> {
                 .and_then(|status| status["network_version"].as_u64()))
         })?;
         for fault in &faults {
-            *tally.faults.entry(fault.kind()).or_default() += 1;
+            *tally.faults.entry(fault.kind().to_owned()).or_default() += 1;
             fault.inject(self)?;
             self.site.run_for(Duration::from_millis(rng.random_range(0..700)));
         }
+        disaster.map_or(Ok(()), |disaster| disaster.strike(self))?;
         self.site.run_for(duration);
         faults.shuffle(rng);
-        faults.sort_by_key(|fault| fault.is_command());
-        for fault in &faults {
-            fault.revert(self)?;
+        faults.iter().filter(|fault| !fault.is_command()).try_for_each(|fault| fault.revert(self))?;
+        disaster.map_or(Ok(()), |disaster| disaster::recover(disaster, self))?;
+        faults.iter().filter(|fault| fault.is_command()).try_for_each(|fault| fault.revert(self))?;
+        if disaster::degrades_service(disaster, &faults) {
+            self.site.run_for(AFTERMATH);
+            self.check_processes()?;
+            tally.time += now()?.saturating_sub(started);
+            return self.site.with_checker(verdict::check_unique);
         }
         self.site.cluster.wait_serving(&[Side::A, Side::B])?;
-        let round = Round { faults: &faults, started, ended: now()? };
+        let round = Round { faults: &faults, has_disaster: disaster.is_some(), started, ended: now()? };
         self.settle(round.ended)?;
 
         let after = list(&self.site)?;
@@ -183,16 +206,20 @@ impl<'lab> Trial<'lab> {
         result.with_context(|| format!("the round began at {hour:02}:{minute:02}:{second:05.2} UTC"))
     }
 
-    /// Waits for full recovery: all processes are running, all store nodes have caught up, and clients that were
-    /// waiting at `ended` have been served.
-    fn settle(&mut self, ended: Duration) -> Result<()> {
-        self.site.run_for(COOLDOWN);
+    /// Checks that all processes are running and that all store nodes catch up.
+    fn check_processes(&mut self) -> Result<()> {
         for node in Deployment::nodes() {
             if let Some(output) = self.site.cluster.try_reap(node)? {
                 bail!("{node} exited unexpectedly:\n{output}");
             }
         }
-        STORES.into_iter().try_for_each(|node| self.site.cluster.wait_caught_up(node))?;
+        STORES.into_iter().try_for_each(|node| self.site.cluster.wait_caught_up(node))
+    }
+
+    /// Waits for full recovery, including service for the clients that were waiting at `ended`.
+    fn settle(&mut self, ended: Duration) -> Result<()> {
+        self.site.run_for(COOLDOWN);
+        self.check_processes()?;
         wait_until("all clients to be served", RECOVERY_TIMEOUT, || {
             let is_open = self.site.with_checker(|checker| {
                 checker

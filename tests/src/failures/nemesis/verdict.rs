@@ -23,9 +23,15 @@ const RENEWAL_MAX: Duration = Duration::from_secs(13);
 /// (docs/design/failover.md). Clients in that window may get two leases.
 const TAKEOVER_WINDOW_SECS: u64 = 2;
 
+pub(super) fn check_unique(checker: &TrafficChecker) -> Result<()> {
+    ensure!(checker.duplicates() == 0, "assigned twice: {:#?}", checker.examples());
+    Ok(())
+}
+
 /// The faults and timing of a round.
 pub(super) struct Round<'a> {
     pub(super) faults: &'a [Fault],
+    pub(super) has_disaster: bool,
     pub(super) started: Duration,
     /// When service was fully restored.
     pub(super) ended: Duration,
@@ -39,7 +45,7 @@ impl Round<'_> {
         now: Duration,
         [before, after]: [&BTreeMap<Prefix, String>; 2],
     ) -> Result<()> {
-        ensure!(checker.duplicates() == 0, "assigned twice: {:#?}", checker.examples());
+        check_unique(checker)?;
         let is_due_to_reservation = |withdrawn: &Withdrawal| {
             is_reservable(withdrawn.lease)
                 || withdrawn.lease.is_address() && withdrawn.remaining.iter().copied().any(is_reservable)
@@ -73,6 +79,8 @@ impl Round<'_> {
             })
             .collect();
         let isolations = self.faults.iter().filter(|fault| self.may_isolate_frontend(**fault)).count();
+        // The frontends reach a restored cluster at different times.
+        let isolations = isolations + usize::from(self.has_disaster);
         // A killed or paused frontend may not have reported its last Reply.
         let is_halted = |fault: &&Fault| {
             matches!(fault, Fault::Killed(Node::Frontend(_)) | Fault::Paused(Node::Frontend(_)))
@@ -110,19 +118,18 @@ impl Round<'_> {
             // After a crash the reserve is small, so new clients may need the store.
             WaitKind::New | WaitKind::Offered => (NEW_MAX, self.store_faults() < 2),
         };
-        if can_serve && self.has_healthy_frontend() {
+        if can_serve && Fault::spare_a_frontend(self.faults) {
             return usual;
         }
         // With exponential backoff, the first message after an outage can come as long after it as the outage lasted.
         usual + self.ended.saturating_sub(wait.since).mul_f64(2.2)
     }
 
-    fn has_healthy_frontend(&self) -> bool {
-        FRONTENDS.iter().any(|node| self.faults.iter().all(|fault| !fault.nodes().contains(node)))
-    }
-
     /// The number of faults on store nodes. Two can break the quorum.
     fn store_faults(&self) -> usize {
+        if self.has_disaster {
+            return STORES.len();
+        }
         let real = self.faults.iter().filter(|fault| !matches!(fault, Fault::ClockStepped(..)));
         real.filter(|fault| STORES.iter().any(|node| fault.nodes().contains(node))).count()
     }
@@ -147,7 +154,7 @@ mod tests {
     fn outage_extends_allowed_wait_only_if_no_frontend_can_serve() {
         let explained = |faults: &[Fault], kind| {
             let wait = Wait { duid: Vec::new(), kind, since: Duration::ZERO, until: None };
-            Round { faults, started: Duration::ZERO, ended: Duration::from_secs(10) }
+            Round { faults, has_disaster: false, started: Duration::ZERO, ended: Duration::from_secs(10) }
                 .allowed_wait(&wait)
                 .as_secs()
         };
