@@ -37,6 +37,9 @@ fn main() -> Result<(), Box<dyn Error>> {
         .boxed(".leasehold.v1.StoreEvent.body.network")
         .boxed(".leasehold.v1.StoreEvent.body.host")
         .boxed(".leasehold.v1.StoreEvent.body.registration")
+        .boxed(".leasehold.v1.StoreEvent.unexpanded")
+        .boxed(".leasehold.v1.BatchOutcome.unseen")
+        .boxed(".leasehold.v1.SessionBatch.handover")
         .bytes(encoded.iter().map(String::as_str).chain([".leasehold.v1.RaftEntry.payload"]))
         // These may contain the cluster secret. `src/redact.rs` has their `Debug` implementations (SEC-07).
         .skip_debug([

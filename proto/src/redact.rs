@@ -62,6 +62,7 @@ mod tests {
                 "{:?}",
                 v1::StoreEvent {
                     forgotten: false,
+                    unexpanded: None,
                     body: secret().map(v1::store_event::Body::ReconfigureSecret)
                 }
             ),

@@ -100,6 +100,14 @@ impl<T> ShardedTable<T> {
         Some(entry)
     }
 
+    /// All entries, ordered by a key that must be unique.
+    #[expect(clippy::disallowed_methods, reason = "the entries are sorted")]
+    pub fn sorted_by_key<'a, K: Ord>(&'a self, key: impl Fn(&'a T) -> K) -> Vec<&'a T> {
+        let mut entries: Vec<&T> = self.shards.iter().flat_map(HashTable::iter).collect();
+        entries.sort_unstable_by_key(|entry| key(entry));
+        entries
+    }
+
     #[expect(clippy::disallowed_methods, reason = "`keep` cannot record the order")]
     pub fn retain(&mut self, keep: impl Fn(&T) -> bool) {
         self.shards.iter_mut().for_each(|shard| shard.retain(|entry| keep(entry)));

@@ -146,6 +146,7 @@ fn engine_with(classes: Vec<v1::Class>) -> Engine {
         if let ToStore::Batch(batch) = message {
             events.push(StoreEvent::Batch(BatchOutcome {
                 sequence: batch.sequence,
+                unseen: Default::default(),
                 stamp: ClusterTime::from_millis(100_000),
                 extended: true,
                 refused: vec![],

@@ -344,8 +344,13 @@ mod tests {
 
     fn outcome(sequence: u64) -> FromStore {
         let stamp = ClusterTime::ZERO;
-        let outcome =
-            BatchOutcome { sequence: UpdateSeq(sequence), stamp, extended: true, refused: Vec::new() };
+        let outcome = BatchOutcome {
+            sequence: UpdateSeq(sequence),
+            unseen: Default::default(),
+            stamp,
+            extended: true,
+            refused: Vec::new(),
+        };
         FromStore::Entry(StreamEntry { index: LogIndex(sequence), events: vec![StoreEvent::Batch(outcome)] })
     }
 

@@ -9,7 +9,7 @@ use crate::options::Options;
 use crate::pool::Pool;
 use crate::types::{Duid, FrontendId, LinkId, PoolId, Prefix, RelationshipId};
 use crate::v1::{self, Answering, BucketMode};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// A validated configuration. Links, pools and relationships are in file order.
@@ -40,6 +40,8 @@ pub struct Network {
     /// Set if the store creates the relationships, in which case unassigned pools have relationship id 0. Always
     /// `None` in the expanded network that frontends receive.
     pub auto: Option<Auto>,
+    /// What the expansion of `[auto]` replaced. Frontends keep it so that they can rebuild a lost store.
+    pub unexpanded: Option<v1::Unexpanded>,
     pub(super) indexes: Indexes,
     pub(super) wire: v1::Network,
 }
@@ -143,6 +145,26 @@ impl Network {
     #[must_use]
     pub fn to_wire(&self) -> &v1::Network {
         &self.wire
+    }
+
+    /// The configuration as it was before `[auto]` was expanded.
+    #[must_use]
+    pub fn to_unexpanded_wire(&self) -> v1::Network {
+        let mut wire = self.wire.clone();
+        if let Some(v1::Unexpanded { auto: Some(auto), pools }) = self.unexpanded.clone() {
+            wire.relationships.truncate(wire.relationships.len().saturating_sub(auto.shards as usize));
+            (wire.auto, wire.pools) = (Some(auto), pools);
+        }
+        wire
+    }
+
+    /// The frontends of an expanded network: its partners and the candidates of `[auto]`.
+    #[must_use]
+    pub fn listed_frontends(&self) -> BTreeSet<FrontendId> {
+        let partners =
+            self.relationships.iter().flat_map(|r| std::iter::once(&r.primary).chain(&r.secondary));
+        let candidates = self.unexpanded.iter().flat_map(|u| &u.auto).flat_map(|auto| &auto.frontends);
+        partners.cloned().chain(candidates.filter_map(|name| FrontendId::new(name).ok())).collect()
     }
 
     /// Whether a scope that sets vendor options also inherits the enterprise's other sub-options.

@@ -3,9 +3,11 @@
 //! The frontend sends batches, numbered within the session's epoch. A batch never changes once numbered. The store
 //! sends a stream in log order, plus out-of-band responses. `convert` translates to and from `session.proto`.
 
+mod handover;
 mod previous;
 mod wire;
 
+pub use handover::{Handover, HandoverHeader, Span, Unseen};
 pub use previous::PreviousSession;
 
 use crate::frontend_level::FrontendLevel;
@@ -131,20 +133,6 @@ pub struct SessionBatch {
     pub fixed: Vec<LeaseUpdate>,
     /// State from before a restore.
     pub handover: Option<Box<Handover>>,
-}
-
-/// One part of a frontend's state from its last session with a lost cluster (docs/design/safety.md#after-a-restore).
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Handover {
-    /// The old session.
-    pub epoch: Epoch,
-    /// The last configuration version that the old session saw.
-    pub network_version: u64,
-    /// A promise for each active lease, and a release for each lease that has ended and is not free.
-    pub leases: Vec<LeaseUpdate>,
-    /// Ranges that other sessions owned.
-    pub ranges: Vec<RangeRecord>,
-    pub is_last: bool,
 }
 
 /// A request for ranges of one pool.
@@ -387,6 +375,7 @@ pub struct BatchOutcome {
     pub extended: bool,
     /// Updates that had no effect. All others were applied, and acknowledged up to their `ack_until`.
     pub refused: Vec<UpdateOutcome>,
+    pub unseen: Unseen,
 }
 
 /// A refused update.

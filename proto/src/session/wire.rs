@@ -4,8 +4,8 @@ use crate::convert::{ConvertError, address, convert_enum, prefix, required};
 use crate::frontend_level::FrontendLevel;
 use crate::lease::direct::{decode_each, encode_each};
 use crate::lease::{Lease, LeaseUpdate};
-use crate::network::Network;
 use crate::registration::{Registration, RegistrationUpdate};
+use crate::session::handover::network;
 use crate::session::{
     BatchOutcome, FromStore, Handover, Heartbeat, Hello, HostProof, Inquiry, LinkReport, Liveness, LoadChunk,
     PROTOCOL_VERSION, PreviousSession, RangeRecord, RangeRequest, RefusalReason, Refused, SessionBatch,
@@ -44,7 +44,7 @@ impl From<&SessionBatch> for v1::SessionBatch {
             closing: b.closing,
             fixed: b.fixed.iter().map(Into::into).collect(),
             registrations: b.registrations.iter().map(Into::into).collect(),
-            handover: b.handover.as_deref().map(Into::into),
+            handover: b.handover.as_deref().map(|part| Box::new(part.into())),
         }
     }
 }
@@ -73,7 +73,7 @@ impl TryFrom<&v1::SessionBatch> for SessionBatch {
                 .iter()
                 .map(RegistrationUpdate::try_from)
                 .collect::<Result<_, _>>()?,
-            handover: raw.handover.as_ref().map(Handover::try_from).transpose()?.map(Box::new),
+            handover: raw.handover.as_deref().map(Handover::try_from).transpose()?.map(Box::new),
         })
     }
 }
@@ -248,6 +248,7 @@ impl From<&StoreEvent> for v1::StoreEvent {
     fn from(event: &StoreEvent) -> Self {
         let body = match event {
             StoreEvent::Batch(b) => store_event::Body::Batch(v1::BatchOutcome {
+                unseen: Some(Box::new(b.unseen.into())),
                 sequence: b.sequence.0,
                 stamp_ms: b.stamp.as_millis(),
                 extended: b.extended,
@@ -280,15 +281,12 @@ impl From<&StoreEvent> for v1::StoreEvent {
             StoreEvent::Host(event) => store_event::Body::Host(Box::new(event.into())),
             StoreEvent::Registration(r) => store_event::Body::Registration(Box::new(r.as_ref().into())),
         };
-        Self { body: Some(body), forgotten: matches!(event, StoreEvent::Forgotten(_)) }
+        let unexpanded = match event {
+            StoreEvent::Network(network) => network.unexpanded.clone().map(Box::new),
+            _ => None,
+        };
+        Self { body: Some(body), unexpanded, forgotten: matches!(event, StoreEvent::Forgotten(_)) }
     }
-}
-
-/// Converts a configuration that the store has already validated.
-fn network(raw: &v1::Network) -> Result<Arc<Network>, ConvertError> {
-    Network::from_wire(raw).map(Arc::new).map_err(|errors| {
-        ConvertError::Network(errors.iter().map(ToString::to_string).collect::<Vec<_>>().join("; "))
-    })
 }
 
 impl TryFrom<&v1::StoreEvent> for StoreEvent {
@@ -304,6 +302,7 @@ impl TryFrom<&v1::StoreEvent> for StoreEvent {
                     })
                 });
                 Self::Batch(BatchOutcome {
+                    unseen: b.unseen.as_deref().map(TryInto::try_into).transpose()?.unwrap_or_default(),
                     sequence: UpdateSeq(b.sequence),
                     stamp: ClusterTime::from_millis(b.stamp_ms),
                     extended: b.extended,
@@ -314,7 +313,7 @@ impl TryFrom<&v1::StoreEvent> for StoreEvent {
             store_event::Body::Lease(l) => Self::Lease(Arc::new(Lease::decode(l)?)),
             store_event::Body::Range(r) => Self::Range(r.try_into()?),
             store_event::Body::PoolDry(p) => Self::PoolExhausted { pool: PoolId(p.pool), exhausted: p.dry },
-            store_event::Body::Network(n) => Self::Network(network(n)?),
+            store_event::Body::Network(n) => Self::Network(network(n, raw.unexpanded.as_deref())?),
             store_event::Body::Superseded(s) => Self::Superseded { by: Epoch(s.by), at: LogIndex(s.at) },
             store_event::Body::GiveBack(g) => Self::ReturnRanges { pool: PoolId(g.pool), ranges: g.ranges },
             store_event::Body::Draining(d) => Self::Draining { on: d.on },
@@ -340,6 +339,7 @@ impl From<&FromStore> for v1::StoreMessage {
                 resumed: w.resumed,
                 applied_sequence: w.applied_sequence.0,
                 network: w.network.as_ref().map(|n| n.to_wire().clone()),
+                unexpanded: w.network.as_ref().and_then(|n| n.unexpanded.clone()),
                 supersedes: w.supersedes.0,
                 draining: w.draining,
                 hosts_follow: w.hosts_follow,
@@ -416,7 +416,7 @@ impl TryFrom<&v1::StoreMessage> for FromStore {
                 index: LogIndex(w.index),
                 resumed: w.resumed,
                 applied_sequence: UpdateSeq(w.applied_sequence),
-                network: w.network.as_ref().map(network).transpose()?,
+                network: w.network.as_ref().map(|n| network(n, w.unexpanded.as_ref())).transpose()?,
                 supersedes: Epoch(w.supersedes),
                 draining: w.draining,
                 hosts_follow: w.hosts_follow,
@@ -473,31 +473,6 @@ impl TryFrom<&v1::StoreMessage> for FromStore {
     }
 }
 
-impl From<&Handover> for v1::Handover {
-    fn from(part: &Handover) -> Self {
-        Self {
-            epoch: part.epoch.0,
-            network_version: part.network_version,
-            leases: part.leases.iter().map(Into::into).collect(),
-            ranges: part.ranges.iter().map(Into::into).collect(),
-            last: part.is_last,
-        }
-    }
-}
-
-impl TryFrom<&v1::Handover> for Handover {
-    type Error = ConvertError;
-
-    fn try_from(raw: &v1::Handover) -> Result<Self, ConvertError> {
-        Ok(Self {
-            epoch: Epoch(raw.epoch),
-            network_version: raw.network_version,
-            leases: raw.leases.iter().map(LeaseUpdate::try_from).collect::<Result<_, _>>()?,
-            ranges: raw.ranges.iter().map(RangeRecord::try_from).collect::<Result<_, _>>()?,
-            is_last: raw.last,
-        })
-    }
-}
 #[cfg(test)]
 mod tests {
     use super::*;

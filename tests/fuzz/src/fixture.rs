@@ -297,7 +297,7 @@ impl Fixture {
             let (sequence, refused) = (batch.sequence, refused.collect());
             self.answered = sequence;
             let stamp = self.cluster_now();
-            self.event(StoreEvent::Batch(BatchOutcome { sequence, stamp, extended, refused }));
+            self.event(StoreEvent::Batch(BatchOutcome { sequence, unseen: Default::default(), stamp, extended, refused }));
         }
     }
 

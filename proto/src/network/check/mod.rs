@@ -112,6 +112,7 @@ impl Network {
             answer_bytes,
             timing,
             auto,
+            unexpanded: None,
             wire: wire.clone(),
         };
         network.hosts = hosts::check_all(&mut c, &network);

@@ -138,6 +138,8 @@ pub struct RestoreOptions {
     /// immediately grant ranges that the old cluster cannot have reached (`ranges/ahead`), chosen with this random
     /// seed.
     pub ahead_seed: Option<NonZeroU64>,
+    /// The clusters that this one replaces, starting with the lost one. If empty, the rows determine them.
+    pub predecessors: Vec<ClusterId>,
     /// The time since the rows were saved, if it is known.
     pub age: Option<Duration>,
     /// Operator override: a renewal confirms a restored lease even if that may have expired since the rows were saved.
@@ -209,6 +211,7 @@ impl Command {
                 restored: f.restored.map(|r| RestoreOptions {
                     without_waiting: r.without_waiting,
                     ahead_seed: NonZeroU64::new(r.ahead_seed),
+                    predecessors: r.predecessors.into_iter().map(ClusterId).collect(),
                     age: r.age_ms.map(Duration::from_millis),
                     trust_renewals: r.trust_renewals,
                 }),
@@ -273,6 +276,7 @@ impl Command {
                 restored: f.restored.as_ref().map(|r| v1::Restored {
                     without_waiting: r.without_waiting,
                     ahead_seed: r.ahead_seed.map_or(0, NonZeroU64::get),
+                    predecessors: r.predecessors.iter().map(|id| id.0).collect(),
                     age_ms: r.age.map(|age| u64::try_from(age.as_millis()).unwrap_or(u64::MAX)),
                     trust_renewals: r.trust_renewals,
                 }),

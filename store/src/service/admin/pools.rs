@@ -35,6 +35,7 @@ fn info(replica: &Replica, view: &PoolView) -> v1::PoolInfo {
         shrinking: view.shrinking,
         renew_only: view.renew_only,
         waits_after_restore: view.waits_after_restore,
+        restore_hold_until_ms: view.restore_hold_until.as_millis(),
         slots: bytes(view.slots),
         granted: bytes(view.granted),
         closed: bytes(view.closed),

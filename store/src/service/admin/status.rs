@@ -32,6 +32,7 @@ impl AdminService {
             incarnation: u32::from(incarnation),
             grants_held_until_ms: replica.machine.grants_held_until().as_millis(),
             frontends_awaited: replica.machine.awaited_frontends().map(ToString::to_string).collect(),
+            frontends_handed_over: replica.machine.frontends_handed_over().map(ToString::to_string).collect(),
             pools_not_held: replica.machine.pools_ahead().map(str::to_owned).collect(),
             warnings: warnings.iter().map(|warning| warning.text.clone()).collect(),
             coded_warnings: warnings,

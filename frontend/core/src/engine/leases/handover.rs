@@ -69,6 +69,7 @@ impl PendingHandover {
             leases: old.leases[from.min(leases)..to.min(leases)].to_vec(),
             ranges: old.ranges[from.saturating_sub(leases)..to.saturating_sub(leases)].to_vec(),
             is_last: to == all,
+            ..Handover::default()
         }))
     }
 }

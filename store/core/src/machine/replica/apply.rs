@@ -189,7 +189,13 @@ impl Machine {
             self.session_writer().close(epoch, out);
         }
         grants::grant_requested(&mut self.range_allocator(), epoch, &batch.requests, out);
-        let outcome = BatchOutcome { sequence: batch.sequence, stamp: self.cluster.time, extended, refused };
+        let outcome = BatchOutcome {
+            sequence: batch.sequence,
+            unseen: Default::default(),
+            stamp: self.cluster.time,
+            extended,
+            refused,
+        };
         out.emit(Audience::Session(epoch), StoreEvent::Batch(outcome));
         Outcome::BatchApplied(batch.sequence)
     }

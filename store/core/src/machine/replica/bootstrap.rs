@@ -21,7 +21,7 @@ use crate::machine::tables::{Activity, Cluster, Identity, RowKey};
 use leasehold_proto::sabotage::{Mechanism, is_off};
 use leasehold_proto::session::Handover;
 use leasehold_proto::time::ClusterTime;
-use leasehold_proto::types::Epoch;
+use leasehold_proto::types::{ClusterId, Epoch, FrontendId};
 use std::sync::Arc;
 
 impl Machine {
@@ -161,6 +161,17 @@ impl Machine {
         } else {
             self.cluster.old_promises_until
         }
+    }
+
+    /// The clusters that this one replaces, starting with the lost one.
+    #[must_use]
+    pub fn predecessors(&self) -> &[ClusterId] {
+        &self.cluster.old_frontends.succession.predecessors
+    }
+
+    /// The frontends that have finished their handover, whether or not it proved anything.
+    pub fn frontends_handed_over(&self) -> impl Iterator<Item = &FrontendId> {
+        self.cluster.old_frontends.by_name.iter().filter(|(_, old)| old.is_finished).map(|(name, _)| name)
     }
 
     /// Whether rows have been staged for a restore that is not yet complete.

@@ -8,6 +8,7 @@
 
 use super::Machine;
 use crate::machine::rules::deadlines::sessions::full_expiry;
+use crate::machine::rules::ranges::ahead::grants_during_wait;
 use crate::machine::rules::ranges::closed::slots_within;
 use crate::machine::tables::{PoolState, RangeUse};
 use leasehold_proto::lease::LeaseState;
@@ -41,6 +42,8 @@ pub struct PoolView {
     pub renew_only: bool,
     /// Grants are suspended because the old cluster's promises may still be valid.
     pub waits_after_restore: bool,
+    /// Until when some or all ranges are withheld after a restore. Zero if none are.
+    pub restore_hold_until: ClusterTime,
     /// Slots that the pool offers.
     pub slots: u128,
     /// Slots in open ranges that have an owner.
@@ -213,6 +216,8 @@ impl Machine {
         });
         let retired = state.retired.is_some();
         let slots = if retired { 0 } else { u128::from(state.offered_last_slot) + 1 };
+        let is_held = self.cluster.grants_are_held()
+            || self.cluster.is_closed_by_old_cluster(geometry.first_bits(), geometry.last_bits());
         PoolView {
             id,
             name: state.pool.name.clone(),
@@ -220,7 +225,14 @@ impl Machine {
             retired,
             shrinking: state.truncated.is_some(),
             renew_only: state.pool.renew_only,
-            waits_after_restore: !retired && self.cluster.grants_are_held() && state.ahead_next == 0,
+            waits_after_restore: !retired
+                && self.cluster.grants_are_held()
+                && !grants_during_wait(state, &self.ranges),
+            restore_hold_until: if is_held && !retired {
+                self.cluster.old_promises_until
+            } else {
+                ClusterTime::ZERO
+            },
             slots,
             granted,
             closed,

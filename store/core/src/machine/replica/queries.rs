@@ -11,6 +11,7 @@ use crate::machine::rules::import::import_result;
 use crate::machine::rules::leases::adoption::{self, Promiser};
 use crate::machine::rules::names::{self, NameJob};
 use crate::machine::rules::network::{consequences, rebalance, versions};
+use crate::machine::rules::ranges::ahead::grants_during_wait;
 use crate::machine::rules::{held, membership};
 use crate::machine::tables::{Conflict, Counters, NameCounts, RangeUse, ZoneQueues};
 use leasehold_proto::frontend_level::FrontendLevel;
@@ -501,8 +502,10 @@ impl Machine {
 
     /// The pools that can grant ranges while old promises may be valid.
     pub fn pools_ahead(&self) -> impl Iterator<Item = &str> {
-        let ahead =
-            self.pools.values().filter(|state| state.ahead_next > 0 && self.cluster.grants_are_held());
+        let ahead = self
+            .pools
+            .values()
+            .filter(|state| self.cluster.grants_are_held() && grants_during_wait(state, &self.ranges));
         ahead.map(|state| state.pool.name.as_str())
     }
 

@@ -78,6 +78,16 @@ impl Cluster {
         self.old_promises_may_hold() && !self.old_frontends.is_complete()
     }
 
+    /// Whether this cluster was restored to replace that one.
+    pub(crate) fn is_predecessor(&self, id: ClusterId) -> bool {
+        self.old_frontends.succession.predecessors.contains(&id)
+    }
+
+    /// Whether the frontends of a predecessor may still know something that this cluster does not.
+    pub(crate) fn accepts_handover(&self) -> bool {
+        self.time < self.old_frontends.succession.accepts_until
+    }
+
     /// Whether promises of the old cluster may still be valid.
     pub(crate) fn old_promises_may_hold(&self) -> bool {
         self.time < self.old_promises_until && !is_off(Mechanism::WaitAfterRestore)

@@ -33,7 +33,7 @@ pub(super) use leases::{LeaseChange, LeaseTable, RegistrationTable};
 pub(super) use limits::PromiseLimits;
 pub(super) use margins::{Margins, PendingDecrease};
 pub(super) use names::{NameTable, ready_updates};
-pub(super) use old_frontends::{OldFrontend, OldFrontends};
+pub(super) use old_frontends::{OldFrontend, OldFrontends, UNRELATED};
 pub(super) use pools::{PoolState, PoolTable, max_lifetime};
 pub(super) use ranges::{RangeState, RangeTable, RangeUse};
 pub(super) use reservation_record::{FormerLeases, ReservationRecord, Wait};

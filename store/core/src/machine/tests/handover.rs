@@ -25,7 +25,7 @@ fn restore_from(old: &Fixture, is_same_network: bool) -> Fixture {
 
 fn empty_handover(fx: &Fixture, epoch: Epoch) -> Handover {
     let network_version = fx.machine.network().unwrap().version;
-    Handover { epoch, network_version, leases: Vec::new(), ranges: Vec::new(), is_last: true }
+    Handover { epoch, network_version, is_last: true, ..Handover::default() }
 }
 
 /// Opens a session and hands over, then restarts the node to check that the result is persisted.

@@ -49,7 +49,13 @@ pub(super) fn commit_batches(fx: &mut Fixture, batches: &[Arc<SessionBatch>], ad
             }
         }
         let (sequence, stamp) = (batch.sequence, fx.cluster_now());
-        events.push(StoreEvent::Batch(BatchOutcome { sequence, stamp, extended: true, refused }));
+        events.push(StoreEvent::Batch(BatchOutcome {
+            sequence,
+            unseen: Default::default(),
+            stamp,
+            extended: true,
+            refused,
+        }));
         answers.extend(fx.apply(FromStore::Entry(StreamEntry { index, events })));
     }
     answers

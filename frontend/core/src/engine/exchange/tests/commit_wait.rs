@@ -34,7 +34,13 @@ fn commit_batches(fx: &mut Fixture, refusal: Option<UpdateRefusal>) -> Vec<Respo
         };
         let refused = batch.updates.iter().filter_map(refuse).collect();
         let (sequence, stamp) = (batch.sequence, fx.cluster_now());
-        fx.event(StoreEvent::Batch(BatchOutcome { sequence, stamp, extended: true, refused }));
+        fx.event(StoreEvent::Batch(BatchOutcome {
+            sequence,
+            unseen: Default::default(),
+            stamp,
+            extended: true,
+            refused,
+        }));
     }
     fx.wait(0)
 }

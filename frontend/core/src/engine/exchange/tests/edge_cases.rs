@@ -263,6 +263,7 @@ fn fo_909_clocks_and_indexes_near_maximum_do_not_wrap() {
                 let ToStore::Batch(batch) = message else { continue };
                 let outcome = BatchOutcome {
                     sequence: batch.sequence,
+                    unseen: Default::default(),
                     stamp: ClusterTime::from_millis(u64::MAX - 2),
                     extended: true,
                     refused: vec![],

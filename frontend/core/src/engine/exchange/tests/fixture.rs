@@ -307,6 +307,7 @@ impl Fixture {
                 if let ToStore::Batch(batch) = message {
                     answers.extend(self.event(StoreEvent::Batch(BatchOutcome {
                         sequence: batch.sequence,
+                        unseen: Default::default(),
                         stamp: self.cluster_now(),
                         extended: true,
                         refused: vec![],

@@ -101,8 +101,13 @@ fn r7_held_renewal_is_retried_after_reconnect() {
     // The query is sent after catching up, which ends when a new batch is acknowledged.
     let Some(ToStore::Batch(batch)) = fx.to_store.get(1) else { panic!("{:?}", fx.to_store) };
     let (sequence, stamp) = (batch.sequence, fx.cluster_now());
-    let outcome =
-        leasehold_proto::session::BatchOutcome { sequence, stamp, extended: true, refused: Vec::new() };
+    let outcome = leasehold_proto::session::BatchOutcome {
+        sequence,
+        unseen: Default::default(),
+        stamp,
+        extended: true,
+        refused: Vec::new(),
+    };
     fx.event(StoreEvent::Batch(outcome));
     assert!(fx.to_store.iter().any(is_query), "{:?}", fx.to_store);
     assert!(fx.engine.status(fx.now).held_messages == 1);

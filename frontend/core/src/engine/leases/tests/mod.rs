@@ -262,6 +262,7 @@ impl Fixture {
             refused.iter().map(|(prefix, refusal)| UpdateOutcome { prefix: *prefix, refusal: *refusal });
         StoreEvent::Batch(BatchOutcome {
             sequence,
+            unseen: Default::default(),
             stamp: self.cluster(),
             extended,
             refused: refused.collect(),

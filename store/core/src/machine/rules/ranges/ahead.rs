@@ -10,7 +10,7 @@
 use super::ownership::grant_range;
 use super::selection::{GRANT_MAX, RangeAllocator, RangeSearch};
 use crate::machine::outcome::Applied;
-use crate::machine::tables::{PoolState, PoolTable};
+use crate::machine::tables::{PoolState, PoolTable, RangeTable};
 use leasehold_proto::session::RangeRequest;
 use leasehold_proto::types::{Epoch, FrontendId, PoolId, RangeId};
 use std::num::NonZeroU64;
@@ -36,6 +36,12 @@ pub(crate) fn prepare_ahead(pools: &mut PoolTable, seed: Option<NonZeroU64>) {
     for (id, next) in all {
         pools.set_ahead(id, next);
     }
+}
+
+/// Whether a pool has ranges for new clients while grants are held.
+pub(crate) fn grants_during_wait(state: &PoolState, ranges: &RangeTable) -> bool {
+    let ranges = ranges.of_pool(state.pool.id);
+    state.ahead_next > 0 || ranges.granted > 0 || !ranges.free.is_empty()
 }
 
 /// Grants ranges while old promises may be valid. Requests for a specific range are ignored.
