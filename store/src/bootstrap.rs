@@ -1,33 +1,29 @@
-//! Bootstraps a cluster, either empty or from the export of one that has permanently lost quorum.
+//! Bootstraps a cluster: from a saved plan, else from `--restore`, else empty if the node file allows it.
 //!
-//! The first leader does this once it has applied all committed entries. If a restore is interrupted, the next leader
-//! that has the export starts over. The export is also read at startup, so that an unusable file is reported
-//! immediately.
+//! [`formation`] makes the nodes agree on this before Raft starts. The first leader then calls [`bootstrap`] once it
+//! has applied all committed entries. If a restore is interrupted, the next leader starts over.
 
+use std::fmt::Display;
 use std::num::NonZeroU64;
-use std::path::{Path, PathBuf};
 
+use data_encoding::HEXLOWER;
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::types::ClusterId;
+use leasehold_proto::v1;
 use leasehold_store_core::machine::{Bootstrap, Command, CommandBatch, OldRows, Outcome, RestoreOptions};
-use leasehold_store_formats::export::{self, Export, ExportError};
-use leasehold_store_raft::RaftNode;
+use leasehold_store_formats::export::{Export, ExportError};
+use leasehold_store_raft::{Formation, NodeAddress, RaftNode};
+use prost::Message;
+use sha2::{Digest, Sha256};
 
-use crate::replica::{Replica, SharedReplica, lock};
+use crate::clock;
+use crate::config::{StartError, StoreConfig};
+use crate::plans::{Plans, export_of};
+use crate::replica::{Replica, lock};
+use crate::restore_file::{RestoreFrom, fingerprint, read_export};
 
 /// Approximate size of the rows in one log entry.
 const CHUNK_BYTES: usize = 1 << 20;
-
-/// Options for restoring a cluster from an export.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct RestoreFrom {
-    /// The export of the old cluster.
-    pub file: PathBuf,
-    /// Override: grant ranges immediately, although the old cluster's promises may not have expired.
-    pub without_waiting: bool,
-    /// The network has not changed since the export, so very large pools can grant ranges immediately.
-    pub same_network: bool,
-}
 
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum BootstrapError {
@@ -37,59 +33,100 @@ pub(crate) enum BootstrapError {
     Fatal(String),
 }
 
-/// Reads an export and checks that it belongs to `cluster`.
-pub(crate) fn read_export(file: &Path, cluster: &str) -> Result<Export, ExportError> {
-    let export = export::read(file)?;
-    if export.header.cluster != cluster {
-        let detail = format!(
-            "the file is from cluster `{}`, but this node is configured for `{cluster}`: correct the node \
-             file, or use another export",
-            export.header.cluster
-        );
-        return Err(ExportError::Damaged { path: file.to_owned(), detail });
+/// Determines the cluster that this node may bootstrap. If it has a new plan, its data is moved aside. Blocks.
+pub(crate) fn formation(config: &StoreConfig) -> Result<Formation, StartError> {
+    if let Some(plan) = Plans::new(&config.data_dir).activate(&config.limits).map_err(StartError::Plan)? {
+        let digest = HEXLOWER.encode(&Sha256::digest(plan.encode_to_vec())[..8]);
+        let members = plan.members.into_iter().map(|m| NodeAddress { name: m.name, address: m.address });
+        return Ok(Formation::Planned {
+            plan: format!("has recovery plan {digest}"),
+            incarnation: plan.incarnation,
+            members: members.collect(),
+        });
     }
-    Ok(export)
+    let advice = match config.restore.as_ref().map(|from| restore_formation(config, from)) {
+        // A node that has a log may belong to a cluster, and then needs no export.
+        Some(Err(error)) if config.data_dir.join("log").exists() => StartError::Export(error).to_string(),
+        Some(result) => return Ok(result?),
+        None if config.bootstrap => return Ok(Formation::Listed { plan: String::new() }),
+        None => "this node is empty and has found no cluster to join. At a new site, run `leasehold admin \
+                 status` with the profile from `leasehold init`. If the store's data was lost, leave the \
+                 frontends running and run `leasehold recover`"
+            .to_owned(),
+    };
+    Ok(Formation::JoinOnly { advice })
 }
 
-pub(crate) async fn bootstrap(
-    node: &RaftNode<Replica>,
-    replica: &SharedReplica,
-    cluster: &str,
-    restore: Option<&RestoreFrom>,
-) -> Result<(), BootstrapError> {
-    let is_restoring = lock(replica).machine.is_restoring();
-    match restore {
-        None if is_restoring => Err(BootstrapError::Fatal(
-            "a restore was interrupted: start this node with the same --restore FILE, or start over with \
-             empty data directories"
-                .to_owned(),
-        )),
-        None => bootstrap_empty(node, cluster).await,
-        Some(from) => {
-            let export = read_export(&from.file, cluster).map_err(|error| unusable(&error))?;
-            restore_export(node, replica, cluster, export, from).await
+fn restore_formation(config: &StoreConfig, from: &RestoreFrom) -> Result<Formation, ExportError> {
+    let fingerprint = fingerprint(&read_export(&from.file, &config.cluster)?);
+    if !config.bootstrap && from.is_used(&fingerprint)? {
+        let file = from.file.display();
+        let advice = format!(
+            "--restore ignored: {file} has already been restored. If that cluster was lost too, leave the \
+             frontends running and run `leasehold recover` with your latest backup"
+        );
+        return Ok(Formation::JoinOnly { advice });
+    }
+    Ok(Formation::Listed { plan: from.describe(&fingerprint) })
+}
+
+pub(crate) async fn bootstrap(node: &RaftNode<Replica>, config: &StoreConfig) -> Result<(), BootstrapError> {
+    let plans = Plans::new(&config.data_dir);
+    let v1::SavedPlan { plan, call } = plans.active().map_err(unusable)?.unwrap_or_default();
+    let is_restoring = lock(node.replica()).machine.is_restoring();
+    let cluster_id = ClusterId::from_random(random_bytes()?).0;
+    let empty = v1::RecoveryPlan { cluster_id, incarnation: 1, ..Default::default() };
+    let (plan, export) = match (plan, &config.restore) {
+        (Some(plan), _) => {
+            let export =
+                export_of(&plan).map(|digest| read_export(&plans.export_file(digest), &config.cluster));
+            (plan, export.transpose().map_err(unusable)?)
+        }
+        (None, Some(from)) => {
+            let export = read_export(&from.file, &config.cluster).map_err(unusable)?;
+            if !config.bootstrap {
+                from.mark_used(&fingerprint(&export)).map_err(unusable)?;
+            }
+            let RestoreFrom { same_network, without_waiting, .. } = *from;
+            let restore = Some(v1::PlanRestore { same_network, without_waiting, ..Default::default() });
+            (v1::RecoveryPlan { restore, ..empty }, Some(export))
+        }
+        (None, None) if config.bootstrap && !is_restoring => (empty, None),
+        (None, None) => {
+            return Err(BootstrapError::Fatal(
+                "a restore was interrupted: start this node with the same --restore FILE, or start it with \
+                 an empty data directory and run `leasehold recover`"
+                    .to_owned(),
+            ));
+        }
+    };
+    let params = parameters(&config.cluster, &plan, export.as_ref().map(|export| &export.header))?;
+    let incarnation = params.incarnation;
+    let rows = export.map(|Export { rows, .. }| rows).unwrap_or_default();
+    let total = rows.len();
+    for (index, rows) in chunks(rows).into_iter().enumerate() {
+        match propose(node, Command::RestoreRows { first: index == 0, rows: OldRows(rows) }).await {
+            Some(Outcome::RowsStaged) => {}
+            Some(Outcome::RowRefused(detail)) => return Err(unusable(detail)),
+            _ => return Err(BootstrapError::Retry),
         }
     }
-}
-
-fn unusable(why: &dyn std::fmt::Display) -> BootstrapError {
-    BootstrapError::Fatal(format!("cannot restore the cluster: {why}"))
-}
-
-async fn bootstrap_empty(node: &RaftNode<Replica>, cluster: &str) -> Result<(), BootstrapError> {
-    let server_duid_seed = random_bytes()?;
-    let params = Bootstrap {
-        id: ClusterId::from_random(random_bytes()?),
-        cluster: cluster.to_owned(),
-        incarnation: 1,
-        server_duid_seed,
-        restored: None,
-    };
     if propose(node, Command::Bootstrap(params)).await != Some(Outcome::Bootstrapped) {
         return Err(BootstrapError::Retry);
     }
-    tracing::info!(event = "cluster_founded", cluster = %cluster, "cluster bootstrapped");
+    let mut replica = lock(node.replica());
+    if let Some(call) = call {
+        replica.audit_queue.push_ended(&call);
+    }
+    match plan.restore {
+        Some(restore) => log_restored(&replica, total, incarnation, restore.without_waiting),
+        None => tracing::info!(event = "cluster_founded", cluster = %config.cluster, "cluster bootstrapped"),
+    }
     Ok(())
+}
+
+fn unusable(why: impl Display) -> BootstrapError {
+    BootstrapError::Fatal(format!("cannot restore the cluster: {why}"))
 }
 
 fn random_bytes<const N: usize>() -> Result<[u8; N], BootstrapError> {
@@ -100,42 +137,30 @@ fn random_bytes<const N: usize>() -> Result<[u8; N], BootstrapError> {
     Ok(bytes)
 }
 
-async fn restore_export(
-    node: &RaftNode<Replica>,
-    replica: &SharedReplica,
+fn parameters(
     cluster: &str,
-    export: Export,
-    from: &RestoreFrom,
-) -> Result<(), BootstrapError> {
-    let Export { header, rows } = export;
-    let seed = <[u8; 16]>::try_from(header.server_duid_seed.as_slice());
-    let incarnation = u16::try_from(header.incarnation.saturating_add(1));
-    let (Ok(server_duid_seed), Ok(incarnation)) = (seed, incarnation) else {
-        return Err(unusable(&"invalid header; use another node's export"));
+    plan: &v1::RecoveryPlan,
+    header: Option<&v1::ExportHeader>,
+) -> Result<Bootstrap, BootstrapError> {
+    let seed =
+        header.map_or(Ok(random_bytes()?), |old| <[u8; 16]>::try_from(old.server_duid_seed.as_slice()));
+    let incarnation = header.map_or(0, |old| old.incarnation.saturating_add(1)).max(plan.incarnation);
+    let (Ok(server_duid_seed), Ok(incarnation)) = (seed, u16::try_from(incarnation)) else {
+        return Err(unusable("invalid header; use another node's export"));
     };
-    let total = rows.len();
-    for (index, rows) in chunks(rows).into_iter().enumerate() {
-        match propose(node, Command::RestoreRows { first: index == 0, rows: OldRows(rows) }).await {
-            Some(Outcome::RowsStaged) => {}
-            Some(Outcome::RowRefused(detail)) => return Err(unusable(&detail)),
-            _ => return Err(BootstrapError::Retry),
-        }
-    }
-    let without_waiting = from.without_waiting;
-    let ahead_seed =
-        if from.same_network { NonZeroU64::new(u64::from_be_bytes(random_bytes()?) | 1) } else { None };
-    let restored = Some(RestoreOptions { without_waiting, ahead_seed, ..RestoreOptions::default() });
-    let params = Bootstrap {
-        id: ClusterId::from_random(random_bytes()?),
-        cluster: cluster.to_owned(),
-        incarnation,
-        server_duid_seed,
-        restored,
-    };
-    if propose(node, Command::Bootstrap(params)).await != Some(Outcome::Bootstrapped) {
-        return Err(BootstrapError::Retry);
-    }
-    let replica = lock(replica);
+    let ahead_seed = NonZeroU64::new(u64::from_be_bytes(random_bytes()?) | 1);
+    let restored = plan.restore.as_ref().map(|restore| RestoreOptions {
+        without_waiting: restore.without_waiting,
+        ahead_seed: ahead_seed.filter(|_| restore.same_network),
+        age: header.and_then(|old| old.age(clock::unix_ms())),
+        trust_renewals: restore.trust_renewals || restore.without_waiting,
+        predecessors: restore.predecessors.iter().copied().map(ClusterId).collect(),
+    });
+    let id = ClusterId(plan.cluster_id);
+    Ok(Bootstrap { id, cluster: cluster.to_owned(), incarnation, server_duid_seed, restored })
+}
+
+fn log_restored(replica: &Replica, total: usize, incarnation: u16, without_waiting: bool) {
     let not_held: Vec<&str> = replica.machine.pools_ahead().collect();
     let held_for = replica.machine.grants_held_until().saturating_since(replica.machine.time());
     if without_waiting {
@@ -150,7 +175,8 @@ async fn restore_export(
         );
     } else if replica.machine.grants_held_until() == ClusterTime::NEVER {
         // Log reference: The cluster was restored, and new leases are suspended indefinitely because a pool has
-        // unlimited autonomy or lifetimes. Restore again with `--same-network` or `--without-waiting`.
+        // unlimited autonomy or lifetimes. If the frontends cannot hand over their leases, see
+        // docs/guides/recovery.md#overrides.
         tracing::warn!(
             event = "restored_held_for_ever",
             rows = total,
@@ -160,19 +186,18 @@ async fn restore_export(
              autonomy or lifetimes; only the pools in `not_held` serve new clients"
         );
     } else {
-        // Log reference: The cluster was restored. New leases are suspended for `held_for_secs`, except in the
-        // pools listed in `not_held`. See docs/guides/recovery.md.
+        // Log reference: The cluster was restored. New leases are suspended for up to `held_for_secs`, except
+        // in the pools listed in `not_held`. See docs/guides/recovery.md.
         tracing::warn!(
             event = "restored",
             rows = total,
             incarnation,
             held_for_secs = held_for.as_secs(),
             ?not_held,
-            "cluster restored: known leases can be renewed, but new leases are suspended until the old \
-             cluster's leases have expired"
+            "cluster restored: known leases can be renewed, but new leases are suspended until the \
+             frontends have handed over or the old cluster's leases have expired"
         );
     }
-    Ok(())
 }
 
 fn chunks(rows: Vec<(Vec<u8>, Vec<u8>)>) -> Vec<Vec<(Vec<u8>, Vec<u8>)>> {

@@ -8,11 +8,11 @@ use leasehold_proto_grpc::identity::{Identity, IdentityError, Role};
 use leasehold_proto_grpc::tls::{Security, SecurityConfig, TlsError};
 use leasehold_store_formats::export::ExportError;
 use leasehold_store_raft::rocks::DiskLimits;
-use leasehold_store_raft::{NodeAddress, NodeConfig, OnDamage, Timing};
+use leasehold_store_raft::{Formation, NodeAddress, NodeConfig, OnDamage, Timing};
 
-use crate::bootstrap::{RestoreFrom, read_export};
 use crate::dns::{Keys, KeysError};
 use crate::history::{HistoryConfig, HistoryError};
+use crate::restore_file::RestoreFrom;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StoreConfig {
@@ -27,6 +27,8 @@ pub struct StoreConfig {
     pub advertise: String,
     /// All store nodes, including this one. The first bootstraps the cluster.
     pub nodes: Vec<NodeAddress>,
+    /// Whether empty nodes may bootstrap an empty cluster without an administrator's request.
+    pub bootstrap: bool,
     pub security: SecurityConfig,
     pub timing: Timing,
     pub on_damage: OnDamage,
@@ -59,6 +61,8 @@ pub enum StartError {
     Listen { address: SocketAddr, detail: String },
     #[error("cannot restore the cluster: {0}")]
     Export(#[from] ExportError),
+    #[error("cannot follow the recovery plan: {0}")]
+    Plan(io::Error),
     #[error(transparent)]
     DnsKeys(#[from] KeysError),
     #[error(transparent)]
@@ -93,26 +97,22 @@ impl StartError {
 
 impl StoreConfig {
     /// Builds the Raft configuration, with `advertise` as this node's address.
-    pub(crate) fn raft(&self) -> NodeConfig {
+    pub(crate) fn raft(&self, formation: Formation) -> NodeConfig {
         let members = self.nodes.iter().map(|node| {
             let own = node.name == self.name;
             let address = if own { self.advertise.clone() } else { node.address.clone() };
             NodeAddress { name: node.name.clone(), address }
         });
         let mut config = NodeConfig::new(&self.cluster, &self.name, members.collect(), self.data_dir.clone());
+        if let Formation::Planned { members, .. } = &formation {
+            let is_unlisted = |member: &&NodeAddress| self.nodes.iter().all(|node| node.name != member.name);
+            config.members.extend(members.iter().filter(is_unlisted).cloned());
+        }
+        config.formation = formation;
         config.timing = self.timing;
         config.on_damage = self.on_damage;
         config.limits = self.limits;
         config
-    }
-
-    /// Validates the export to restore from, if any, before anything starts. A node that has a log already belongs to
-    /// a cluster and needs no export.
-    pub(crate) fn check_export(&self) -> Result<(), StartError> {
-        if let Some(from) = self.restore.as_ref().filter(|_| !self.data_dir.join("log").exists()) {
-            read_export(&from.file, &self.cluster)?;
-        }
-        Ok(())
     }
 
     /// Validates the DNS key file, if one is configured.

@@ -1,4 +1,4 @@
-//! Exports the state of a stopped node from its data directory.
+//! Exports the state of a node from its data directory.
 //!
 //! The whole log is applied, although its last entries may be uncommitted. That is harmless, because a restored cluster
 //! waits until all old promises have expired.
@@ -9,7 +9,7 @@ use leasehold_proto::types::LogIndex;
 use leasehold_proto::v1;
 use leasehold_store_core::machine::{CommandBatch, Machine};
 use leasehold_store_formats::export::{Export, ExportError, ExportReport, refuse_older, write};
-use leasehold_store_raft::offline;
+use leasehold_store_raft::offline::{self, NodeData};
 use leasehold_store_raft::rocks::{DiskError, DiskLimits};
 
 /// Why a stopped node cannot be exported.
@@ -29,9 +29,21 @@ pub enum OfflineError {
 
 /// Exports a stopped node's state. A failure leaves no partial file at `to`.
 pub fn export(data_dir: &Path, limits: &DiskLimits, to: &Path) -> Result<ExportReport, OfflineError> {
-    let node = offline::read(data_dir, limits)?.ok_or_else(|| OfflineError::NoData(data_dir.to_owned()))?;
+    let (export, report) = replay(offline::read(data_dir, limits)?, data_dir)?;
+    refuse_older(&export.header, to)?;
+    write(&export, to)?;
+    Ok(report)
+}
+
+/// Applies the rest of a node's log to its rows.
+pub(crate) fn replay(
+    node: Option<NodeData>,
+    data_dir: &Path,
+) -> Result<(Export, ExportReport), OfflineError> {
+    let node = node.ok_or_else(|| OfflineError::NoData(data_dir.to_owned()))?;
     let mut machine = Machine::from_rows(&mut node.rows.into_iter()).map_err(ExportError::from)?;
-    for (index, payload) in &node.entries {
+    let applied = machine.applied().0;
+    for (index, payload) in node.entries.iter().filter(|(index, _)| *index > applied) {
         machine.apply(LogIndex(*index), &CommandBatch::decode(payload).map_err(ExportError::from)?);
     }
     let Some((cluster, incarnation)) = machine.cluster().map(|(name, n)| (name.to_owned(), n)) else {
@@ -46,9 +58,8 @@ pub fn export(data_dir: &Path, limits: &DiskLimits, to: &Path) -> Result<ExportR
         unix_ms: machine.unix_ms(),
         server_duid_seed: machine.server_duid_seed().unwrap_or_default().to_vec(),
     };
-    refuse_older(&header, to)?;
-    write(&Export { header: header.clone(), rows: machine.rows().collect() }, to)?;
-    Ok(ExportReport { log_error: node.log_error, ..ExportReport::of(header, &machine) })
+    let export = Export { header: header.clone(), rows: machine.rows().collect(), has_history: false };
+    Ok((export, ExportReport { log_error: node.log_error, ..ExportReport::of(header, &machine) }))
 }
 
 #[cfg(test)]

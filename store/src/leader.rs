@@ -21,7 +21,7 @@ use leasehold_store_core::manager::Token;
 use leasehold_store_raft::{NodeMetrics, NodeRole, ProposeError, RaftNode};
 use tokio::sync::{Notify, mpsc, oneshot, watch};
 
-use crate::bootstrap::{BootstrapError, RestoreFrom, bootstrap};
+use crate::bootstrap::{BootstrapError, bootstrap};
 use crate::clock;
 use crate::config::StoreConfig;
 use crate::proposal::{AdminCommand, EntrySize};
@@ -53,9 +53,7 @@ type ProposalResult = (Vec<Origin>, Result<Vec<Outcome>, ProposeError>);
 pub(crate) struct Leader {
     node: RaftNode<Replica>,
     replica: SharedReplica,
-    cluster: String,
-    name: String,
-    restore: Option<RestoreFrom>,
+    config: StoreConfig,
     wake: Arc<Notify>,
     commands: mpsc::Receiver<AdminCommand>,
     waiting: VecDeque<AdminCommand>,
@@ -83,9 +81,7 @@ impl Leader {
         Self {
             replica: Arc::clone(node.replica()),
             node,
-            cluster: config.cluster.clone(),
-            name: config.name.clone(),
-            restore: config.restore.clone(),
+            config: config.clone(),
             wake,
             commands,
             waiting: VecDeque::new(),
@@ -174,7 +170,7 @@ impl Leader {
         }
         let is_bootstrapped = lock(&self.replica).machine.cluster().is_some();
         if !is_bootstrapped {
-            match bootstrap(&self.node, &self.replica, &self.cluster, self.restore.as_ref()).await {
+            match bootstrap(&self.node, &self.config).await {
                 Ok(()) => {}
                 Err(BootstrapError::Retry) => return Ok(false),
                 Err(BootstrapError::Fatal(reason)) => return Err(reason),
@@ -182,7 +178,7 @@ impl Leader {
         }
         let mut replica = lock(&self.replica);
         self.format = replica.machine.format();
-        replica.lead(clock::now(), &self.name, term);
+        replica.lead(clock::now(), &self.config.name, term);
         Ok(true)
     }
 

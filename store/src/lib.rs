@@ -19,14 +19,16 @@ mod history_tasks;
 mod leader;
 mod metrics;
 mod node;
+mod plans;
 mod proposal;
 mod replica;
+mod restore_file;
 mod service;
 #[cfg(test)]
 mod tests;
 
-pub use bootstrap::RestoreFrom;
 pub use config::{StartError, StoreConfig};
 pub use dns::KeysError;
 pub use metrics::{ClusterMetrics, NodeHealth, PartnerMetrics, StoreMetrics};
 pub use node::{StopReason, StoreHandle, StoreProcess};
+pub use restore_file::RestoreFrom;

@@ -21,6 +21,7 @@ use leasehold_proto_grpc::services::admin_server::AdminServer;
 use leasehold_proto_grpc::services::frontend_session_server::FrontendSessionServer;
 use leasehold_proto_grpc::services::leases_server::LeasesServer;
 use leasehold_proto_grpc::services::members_server::MembersServer;
+use leasehold_proto_grpc::services::recovery_server::RecoveryServer;
 use leasehold_proto_grpc::tls::{self, ConnectionLimits, Incoming};
 use leasehold_store_core::manager::ManagerSettings;
 use leasehold_store_raft::rocks::DiskError;
@@ -36,6 +37,7 @@ use tonic_health::ServingStatus;
 use tower::layer::util::{Identity, Stack};
 use tower::util::MapRequestLayer;
 
+use crate::bootstrap;
 use crate::config::{StartError, StoreConfig};
 use crate::dns::Updater;
 use crate::history::{History, HistoryConfig, HistoryError};
@@ -47,6 +49,7 @@ use crate::service::admin::AdminService;
 use crate::service::audit::attach_path;
 use crate::service::leases::LeasesService;
 use crate::service::members::{self, MembersService};
+use crate::service::recovery::RecoveryService;
 use crate::service::session::{MESSAGE_BYTES_MAX, SessionService};
 
 type AttachPath = fn(http::Request<Body>) -> http::Request<Body>;
@@ -74,6 +77,8 @@ pub struct StoreProcess;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum StopReason {
     Requested,
+    /// The node has a plan for a new cluster. The caller should shut it down and start it again.
+    Restart,
     /// A fatal error. The caller should print it and exit with a failure.
     Failed(String),
 }
@@ -102,10 +107,10 @@ impl StoreProcess {
 
     async fn start_inner(config: StoreConfig) -> Result<StoreHandle, StartError> {
         let security = config.open_security()?;
-        config.check_export()?;
         config.check_dns_keys()?;
         raise_file_limit();
         let listener = bind(config.listen).await?;
+        let formation = bootstrap::formation(&config)?;
         let incoming = tls::listen(listener, &security, ConnectionLimits::default())?;
         let address = incoming.local_address();
 
@@ -118,16 +123,17 @@ impl StoreProcess {
         };
         lock(&replica).history.clone_from(&history);
         let connector = leasehold_store_raft::connector(config.cluster.clone(), security.clone());
-        let node = RaftNode::start(config.raft(), Arc::clone(&connector), Arc::clone(&replica)).await?;
+        let node =
+            RaftNode::start(config.raft(formation), Arc::clone(&connector), Arc::clone(&replica)).await?;
         node.set_process(process_info(&security));
 
         if config.restore.is_some() && lock(&replica).machine.cluster().is_some() {
-            // Log reference: `--restore` was ignored because the data directory is not empty. Remove the flag, or,
-            // to restore, empty the data directories of all nodes first.
+            // Log reference: `--restore` was ignored because the data directory is not empty. Remove the flag. To
+            // restore, run `leasehold recover`.
             tracing::warn!(
                 event = "restore_passed_over",
-                "--restore ignored: the data directory already belongs to a cluster. To restore, stop all \
-                 nodes and empty their data directories first"
+                "--restore ignored: the data directory already belongs to a cluster. To restore, run \
+                 `leasehold recover FILE`"
             );
         }
         let (commands, waiting) = mpsc::channel(ADMIN_QUEUE);
@@ -156,7 +162,9 @@ impl StoreProcess {
         };
         let reflection_error =
             |error: tonic_reflection::server::Error| StartError::Descriptors(error.to_string());
-        let session = FrontendSessionServer::new(SessionService::new(node.clone()))
+        let session = SessionService::new(node.clone());
+        let recovery = Arc::new(RecoveryService::new(node.clone(), &config, Arc::clone(&session.hellos)));
+        let session = FrontendSessionServer::new(session)
             .max_decoding_message_size(MESSAGE_BYTES_MAX)
             .max_encoding_message_size(MAX_MESSAGE_BYTES);
         let router = tls::server()
@@ -169,6 +177,7 @@ impl StoreProcess {
                     .max_encoding_message_size(MAX_MESSAGE_BYTES),
             )
             .add_service(LeasesServer::new(leases.clone()).max_encoding_message_size(CHUNK_LEN_MAX))
+            .add_service(RecoveryServer::from_arc(Arc::clone(&recovery)))
             .add_service(node.service())
             .add_service(health_service)
             .add_service(reflection().build_v1().map_err(reflection_error)?)
@@ -190,6 +199,7 @@ impl StoreProcess {
             tokio::spawn(members::record_joins(node.clone())),
             tokio::spawn(updater.run(leading.clone())),
             tokio::spawn(lead(leader, ended.clone())),
+            tokio::spawn(restart_for_plan(recovery, ended.clone())),
             tokio::spawn(report_health(health, leading.clone())),
             tokio::spawn(watch_failures(node.stopped(), fatal_error, ended)),
         ];
@@ -289,6 +299,12 @@ async fn lead(leader: Leader, ended: watch::Sender<Option<StopReason>>) {
     if let Err(reason) = leader.run().await {
         end(&ended, StopReason::Failed(reason));
     }
+}
+
+async fn restart_for_plan(recovery: Arc<RecoveryService>, ended: watch::Sender<Option<StopReason>>) {
+    let failed = |error| StopReason::Failed(StartError::Plan(error).to_string());
+    let reason = recovery.run().await.map_or_else(failed, |()| StopReason::Restart);
+    end(&ended, reason);
 }
 
 fn end(ended: &watch::Sender<Option<StopReason>>, reason: StopReason) {

@@ -18,10 +18,10 @@ use leasehold_store_raft::{
 use prost::Message;
 use tokio::sync::Notify;
 
-use crate::bootstrap::RestoreFrom;
 use crate::config::{StartError, StoreConfig};
 use crate::node::{StopReason, StoreProcess};
 use crate::replica::{Replica, lock};
+use crate::restore_file::RestoreFrom;
 
 fn replica() -> Replica {
     Replica::new(ManagerSettings::default(), Arc::new(Notify::new()))
@@ -96,6 +96,7 @@ async fn fo_907_unusable_export_fails_startup_or_stops_the_node() {
     let (data_dir, file) = (dir.path().join("data"), dir.path().join("export"));
     let config = StoreConfig {
         dns_keys: None,
+        bootstrap: true,
         cluster: "berlin".into(),
         name: "a".into(),
         data_dir: data_dir.clone(),

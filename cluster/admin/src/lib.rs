@@ -47,7 +47,7 @@ pub fn run(command: &AdminCommand) -> Result<(), Failure> {
     {
         return output::print(global.render(&backup.check()?, backup::valid_message)?);
     }
-    let access = global.store.access()?;
+    let access = global.store.access_or_bootstrap()?;
     let runtime = runtime()?;
     if let Some(interval) = global.watch {
         return runtime.block_on(watch::run(global, &access, action, interval));

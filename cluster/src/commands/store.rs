@@ -1,6 +1,8 @@
 //! `leasehold store -c FILE`.
 
+use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
+use std::process::Command;
 use std::sync::Arc;
 
 use clap::Args;
@@ -27,11 +29,12 @@ pub(crate) struct StoreCommand {
     /// Restore the cluster from a backup or export.
     ///
     /// Accepts a file written by `leasehold admin backup` or `leasehold store-export`. Use this only if
-    /// quorum is permanently lost. Start every node with this option and an empty data directory, because
-    /// whichever node is elected first bootstraps the cluster.
+    /// quorum is permanently lost, and prefer `leasehold recover`. Start every node with an empty data
+    /// directory and the same file and options. With `bootstrap = false` in the node file, an export can be
+    /// restored only once, which is recorded in EXPORT.restored.
     ///
-    /// By default, new clients must wait until any leases missing from the file have expired, which can take
-    /// days. See --same-network and docs/guides/recovery.md.
+    /// Unless running frontends hand over their leases, new clients must wait until any leases missing from
+    /// the file have expired, which can take days. See docs/guides/recovery.md.
     #[arg(long, value_name = "EXPORT")]
     restore: Option<PathBuf>,
     /// Grant ranges immediately after the restore (risks duplicate assignments).
@@ -43,8 +46,8 @@ pub(crate) struct StoreCommand {
     ///
     /// Use this only if, since the backup was taken, the network configuration and host reservations have
     /// not changed and no second instance of a running frontend has been started. Pools as large as a /64
-    /// then grant ranges immediately, and other pools do so once all frontends have handed over their
-    /// leases. Under these conditions, shortening the wait adds no risk of duplicate assignments.
+    /// then grant ranges immediately, even if frontends were lost. Under these conditions, shortening the
+    /// wait adds no risk of duplicate assignments.
     #[arg(long, requires = "restore", conflicts_with = "without_waiting")]
     same_network: bool,
 }
@@ -62,6 +65,8 @@ pub(crate) fn run(command: &StoreCommand) -> Result<(), Failure> {
         without_waiting: command.without_waiting,
         same_network: command.same_network,
     });
+    // Resolve this now, because an upgrade may replace the file.
+    let program = std::env::current_exe().unwrap_or_else(|_| "leasehold".into());
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .build()
@@ -69,17 +74,31 @@ pub(crate) fn run(command: &StoreCommand) -> Result<(), Failure> {
     runtime.block_on(async {
         let running =
             Arc::new(StoreProcess::start(process).await.map_err(|e| Failure::new(exit_kind(&e), e))?);
+        let stopped = async {
+            let reason = running.wait().await;
+            if reason == StopReason::Restart {
+                tracing::info!(event = "restarting", "restarting to join a new cluster");
+                // Shut down while signals are still handled, so that a request to stop is not lost.
+                running.shutdown().await;
+            }
+            reason
+        };
         // Bind only after startup, which waits for this node's previous process to exit.
         let reason = match monitoring::listen(file.metrics.map(|metrics| metrics.listen)) {
             Ok(metrics) => tokio::select! {
                 () = signals::serve_until_signal(Arc::clone(&running) as _, metrics) => StopReason::Requested,
-                reason = running.wait() => reason,
+                reason = stopped => reason,
             },
             Err(failure) => StopReason::Failed(failure.message),
         };
         running.shutdown().await;
         match reason {
             StopReason::Requested => Ok(()),
+            // Replacing the process releases all state and keeps the PID, so no supervisor is needed.
+            StopReason::Restart => {
+                let error = Command::new(program).args(std::env::args_os().skip(1)).exec();
+                Err(Failure::other(format!("cannot restart: {error}; start this node again to continue")))
+            }
             StopReason::Failed(message) => {
                 // Log reference: The store node has stopped because of the failure in the message. See
                 // `store_stops`.

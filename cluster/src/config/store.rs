@@ -51,6 +51,7 @@ impl StoreFile {
                 cluster: &process.cluster,
                 data: &process.data_dir,
                 listen: process.listen,
+                bootstrap: process.bootstrap,
                 node: &process.nodes,
             },
             raft: RaftText {
@@ -86,6 +87,7 @@ fn read<'d>(mut root: Table<'d>, problems: &'d Problems<'d>) -> Option<StoreFile
         "specify the address and port to listen on, such as \"[::]:7547\"",
         listen_address,
     );
+    let bootstrap = store.bool("bootstrap").is_none_or(|allowed| allowed.value);
     let (nodes, mut addresses) = read_nodes(&mut store, own_name.as_ref());
     store.finish();
 
@@ -119,6 +121,7 @@ fn read<'d>(mut root: Table<'d>, problems: &'d Problems<'d>) -> Option<StoreFile
         listen,
         advertise: advertise.unwrap_or_else(|| listen.to_string()),
         nodes,
+        bootstrap,
         security: security?,
         timing,
         on_damage: OnDamage::default(),
@@ -226,6 +229,7 @@ struct StoreTableText<'c> {
     cluster: &'c str,
     data: &'c Path,
     listen: SocketAddr,
+    bootstrap: bool,
     node: &'c [NodeAddress],
 }
 

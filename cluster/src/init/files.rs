@@ -7,6 +7,7 @@ use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
 use leasehold_admin::certs::{CertificateAuthority, DEFAULT_DAYS, Validity};
+use leasehold_admin::client::FirstStart;
 use leasehold_common::exit::Failure;
 use leasehold_config::PACKAGE_STATUS_SOCKET;
 use leasehold_proto_grpc::identity::Role;
@@ -15,10 +16,11 @@ use super::site::{Node, STORE_PORT, Site};
 use crate::config::AnyConfig;
 
 /// Every entry that may be created in the site's directory.
-pub(super) const TOP_LEVEL: [&str; 9] = [
+pub(super) const TOP_LEVEL: [&str; 10] = [
     "store.toml",
     "frontend.toml",
     "admin.toml",
+    "admin.first-start",
     "network.toml",
     "authority",
     "admin",
@@ -46,6 +48,7 @@ pub(super) fn write(site: &Site, dir: &Path, packaged: bool) -> Result<(), Failu
     for node in &site.frontends {
         write_node(&ca, &machine(node)?, (Role::Frontend, &node.name), frontend_toml(site, node, packaged))?;
     }
+    FirstStart::of(&dir.join("admin.toml")).create().map_err(|error| write_error(dir, &error))?;
     write_node(&ca, dir, (Role::Admin, "admin"), format!("[admin]\nstore = {}\n", store_list(site)))
 }
 
@@ -113,7 +116,9 @@ fn store_toml(site: &Site, this_node: &Node, packaged: bool) -> String {
         format!("\n[[store.node]]\nname = \"{}\"\naddress = \"{}\"\n", node.name, node.address())
     });
     format!(
-        "[store]\nname = \"{}\"\ncluster = \"{}\"\ndata = \"{data}\"\nlisten = \"{listen}:{STORE_PORT}\"\n{}\n\
+        "[store]\nname = \"{}\"\ncluster = \"{}\"\ndata = \"{data}\"\nlisten = \"{listen}:{STORE_PORT}\"\n\
+         # An empty node waits for its cluster or for `leasehold recover`, instead of creating another.\n\
+         bootstrap = false\n{}\n\
          # Lease history, shown by `leasehold admin history`. Remove this table to disable it.\n\
          [history]\nkeep = \"90d\"\n{}",
         this_node.name,

@@ -7,7 +7,7 @@ use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use leasehold_admin::client::StoreAccess;
+use leasehold_admin::client::{FirstStart, StoreAccess};
 use leasehold_common::exit::{ExitKind, Failure};
 use leasehold_common::{output, runtime};
 use leasehold_config::AdminProfile;
@@ -55,6 +55,9 @@ pub(super) fn start(dir: &Path) -> Result<(), Failure> {
         profile.store,
         profile.security.open().map_err(|e| Failure::new(ExitKind::Configuration, e))?,
     );
+    FirstStart::of(&dir.join("admin.toml"))
+        .run(&access)
+        .map_err(|error| failed(&format!("bootstrapping failed: {}", error.message)))?;
     let runtime = runtime()?;
     let wait_for = |what, is_ready: fn(&v1::StatusAnswer) -> bool| {
         let started = Instant::now();

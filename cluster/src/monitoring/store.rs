@@ -31,7 +31,10 @@ impl Monitored for StoreHandle {
 
     fn readiness(&self) -> Result<(), String> {
         let raft = self.metrics_now();
-        if !raft.is_voter() {
+        if raft.members.is_empty() {
+            Err("this node is empty and waiting for the other store nodes, the first `leasehold admin` command \
+                 or `leasehold recover`".to_owned())
+        } else if !raft.is_voter() {
             Err("this node is waiting for the other store nodes or receiving their data".to_owned())
         } else if raft.leader.is_none() {
             Err("no leader is known".to_owned())

@@ -60,10 +60,9 @@ part_container() {
     cp -r "$DIST" "$here/dist"
     start_podman
     page here getting-started Containers 1
-    for name in store-1 store-2 store-3; do within 60 "$name is healthy" is_healthy $name; done
-    check "fe-a is unhealthy without a network configuration" is_unhealthy fe-a
+    within 60 "fe-a is unhealthy without a network configuration" is_unhealthy fe-a
     here=$here/deploy/container page here getting-started Containers 2
-    for name in fe-a fe-b; do within 60 "$name is healthy" is_healthy $name; done
+    for name in store-1 store-2 store-3 fe-a fe-b; do within 60 "$name is healthy" is_healthy $name; done
     check "100 clients behind a relay get leases" relayed_load
     podman stop "$(container_of fe-a)" "$(container_of store-1)" >/dev/null
     check "fe-a has stopped cleanly" test "$(podman inspect --format '{{.State.ExitCode}}' "$(container_of fe-a)")" = 0

@@ -66,6 +66,27 @@ pub enum OnDamage {
     Rejoin,
 }
 
+/// The cluster that an empty node may bootstrap. All its nodes must have the same `plan`, which is a phrase that
+/// follows a node's name in messages.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Formation {
+    /// The listed nodes, unless a cluster exists. `plan` is empty for a cluster without data, as in older releases.
+    Listed { plan: String },
+    /// These members, even if a cluster with a lower incarnation exists.
+    Planned { plan: String, incarnation: u32, members: Vec<NodeAddress> },
+    /// None. The node logs `advice` while there is no cluster to join.
+    JoinOnly { advice: String },
+}
+
+impl Formation {
+    pub(crate) fn plan(&self) -> &str {
+        match self {
+            Self::Listed { plan } | Self::Planned { plan, .. } => plan,
+            Self::JoinOnly { .. } => "may only join an existing cluster",
+        }
+    }
+}
+
 /// Failure detection timing. See docs/guides/maintenance.md#tune-raft-timing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Timing {
@@ -105,6 +126,7 @@ pub struct NodeConfig {
     /// The nodes used to bootstrap or discover the cluster, including this one. The first node bootstraps it. An
     /// address here overrides the one in the membership until that node moves.
     pub members: Vec<NodeAddress>,
+    pub formation: Formation,
     /// Must not be shared with another node.
     pub data_dir: PathBuf,
     pub on_damage: OnDamage,
@@ -127,6 +149,7 @@ impl NodeConfig {
             cluster: cluster.to_owned(),
             name: name.to_owned(),
             members,
+            formation: Formation::Listed { plan: String::new() },
             data_dir,
             on_damage: OnDamage::default(),
             timing: Timing::default(),

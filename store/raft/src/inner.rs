@@ -1,7 +1,7 @@
 //! The state of a running node, shared by its handle, its gRPC service and its tasks.
 
 use std::sync::atomic::AtomicBool;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, PoisonError};
 
 use arc_swap::ArcSwap;
 use leasehold_proto::v1;
@@ -9,7 +9,7 @@ use openraft::Raft;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
-use crate::config::NodeConfig;
+use crate::config::{NodeAddress, NodeConfig};
 use crate::election::BlockedElection;
 use crate::log::disk_speed::DiskSpeed;
 use crate::log::store::LogStore;
@@ -45,6 +45,8 @@ pub(crate) struct Inner<R: Replicated> {
     pub(crate) process: ArcSwap<v1::ProcessInfo>,
     /// Name of the last node that joined automatically under this leader.
     pub(crate) joined: watch::Sender<String>,
+    /// The cluster that has replaced this node's, and one of its members.
+    pub(crate) successor: watch::Sender<Option<(v1::RaftLineage, NodeAddress)>>,
     pub(crate) metrics: watch::Receiver<NodeMetrics>,
     pub(crate) replica: Arc<Mutex<R>>,
     pub(crate) log: LogStore,
@@ -53,6 +55,10 @@ pub(crate) struct Inner<R: Replicated> {
 }
 
 impl<R: Replicated> Inner<R> {
+    pub(crate) fn lineage(&self) -> v1::RaftLineage {
+        self.replica.lock().unwrap_or_else(PoisonError::into_inner).lineage()
+    }
+
     pub(crate) fn blocked_election(&self) -> Option<BlockedElection> {
         let last = self.log.last();
         self.channels.election().blocked(last)

@@ -25,6 +25,7 @@ use crate::network::channels::{MAX_MESSAGE_BYTES, NodeChannels};
 use crate::network::roster::Roster;
 use crate::network::scaling::TimeoutScaler;
 use crate::network::slots::Slots;
+use crate::offline::{self, NodeData};
 use crate::replicated::Replicated;
 use crate::rocks::{DiskError, StateDb};
 use crate::service::RaftService;
@@ -101,6 +102,7 @@ impl<R: Replicated> RaftNode<R> {
             leader_seen: AtomicBool::new(false),
             leader_lost: AtomicBool::new(false),
             process: ArcSwap::default(),
+            successor: watch::Sender::new(None),
             joined: watch::Sender::new(String::new()),
             replica,
             log: disk.log,
@@ -256,6 +258,19 @@ impl<R: Replicated> RaftNode<R> {
     /// node has stopped. Blocks.
     pub fn state_db(&self) -> Result<Option<Arc<StateDb>>, DiskError> {
         self.inner.writer.current_db()
+    }
+
+    /// Reads the state database and the rest of the log, or returns `None` if the node has stopped. Blocks.
+    pub fn read_data(&self) -> Result<Option<NodeData>, DiskError> {
+        let databases = self.state_db()?.zip(self.inner.log.db().ok());
+        databases.map(|(state, log)| offline::read_databases(&state, &log)).transpose()
+    }
+
+    /// Waits until this node finds a cluster that has replaced its own, and returns it with one of its members.
+    pub async fn successor(&self) -> (v1::RaftLineage, NodeAddress) {
+        let mut successor = self.inner.successor.subscribe();
+        // `self` holds the sender, so waiting cannot fail.
+        successor.wait_for(Option::is_some).await.ok().and_then(|found| found.clone()).unwrap_or_default()
     }
 
     /// Receives the reason when the node must stop. The caller should print it and exit with a failure.

@@ -1,4 +1,4 @@
-//! Reads a stopped node's state database and the log entries that follow it.
+//! Reads a node's state database and the log entries that follow it, without Raft.
 //!
 //! RocksDB's lock excludes other processes. The files remain owned by the node's user, whoever reads them. A torn or
 //! damaged log is read up to the damage. Entries at the end of the log may be uncommitted.
@@ -12,11 +12,11 @@ use crate::rocks::{DataDir, DiskError, DiskLimits, LogDb, StateDb};
 use crate::state::writer::mark_of;
 use crate::types::EntryPayload;
 
-/// The contents of a stopped node's data directory.
-pub struct StoppedNode {
+/// The contents of a data directory.
+pub struct NodeData {
     /// The rows of the state database, in key order.
     pub rows: Vec<(Vec<u8>, Vec<u8>)>,
-    /// Index and payload of the log entries that the state database does not contain.
+    /// Index and payload of the later log entries. On a running node, the rows may include the first few.
     pub entries: Vec<(u64, Bytes)>,
     /// The error that prevented reading the rest of the log.
     pub log_error: Option<String>,
@@ -26,7 +26,7 @@ pub struct StoppedNode {
 ///
 /// # Errors
 /// The directory is in use by a running node, or more than the tail of the log is damaged.
-pub fn read(data_dir: &Path, limits: &DiskLimits) -> Result<Option<StoppedNode>, DiskError> {
+pub fn read(data_dir: &Path, limits: &DiskLimits) -> Result<Option<NodeData>, DiskError> {
     match std::fs::metadata(data_dir) {
         Ok(found) if found.is_dir() => {}
         Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
@@ -39,12 +39,21 @@ pub fn read(data_dir: &Path, limits: &DiskLimits) -> Result<Option<StoppedNode>,
     // Open the log first: its lock proves that no node is using the directory.
     let log = LogDb::open(&dir.log(), limits)?;
     let state = StateDb::open(&state_path, limits)?;
+    let data = read_databases(&state, &log)?;
+    // Close the databases first, since closing writes files.
+    drop((log, state));
+    dir.restore_ownership();
+    Ok(Some(data))
+}
+
+pub(crate) fn read_databases(state: &StateDb, log: &LogDb) -> Result<NodeData, DiskError> {
+    // Read the mark before the rows, so that no entry is missed on a running node.
+    let mut next = mark_of(state)?.applied.map_or(0, |id| id.index.saturating_add(1));
     let mut rows = Vec::new();
     for row in state.rows()? {
         let (key, value) = row?;
         rows.push((key.into_vec(), value.into_vec()));
     }
-    let mut next = mark_of(&state)?.applied.map_or(0, |id| id.index.saturating_add(1));
     let mut entries = Vec::new();
     let mut log_error = None;
     let scanned = log.scan(next, u64::MAX, |index, bytes| {
@@ -68,8 +77,5 @@ pub fn read(data_dir: &Path, limits: &DiskLimits) -> Result<Option<StoppedNode>,
     if let Err(error) = scanned {
         log_error = Some(error.to_string());
     }
-    // Close the databases first, since closing writes files.
-    drop((log, state));
-    dir.restore_ownership();
-    Ok(Some(StoppedNode { rows, entries, log_error }))
+    Ok(NodeData { rows, entries, log_error })
 }

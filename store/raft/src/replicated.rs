@@ -4,6 +4,7 @@
 
 use std::sync::Arc;
 
+use leasehold_proto::v1::RaftLineage;
 use leasehold_store_core::row::{Row, RowError, Rows};
 
 /// The result of applying one entry.
@@ -49,6 +50,11 @@ pub trait Replicated: Send + 'static {
 
     /// Replaces the state and returns the old one, which the caller drops in the background.
     fn replace(&mut self, state: Self::State) -> Self::State;
+
+    /// Identifies the cluster that the state belongs to.
+    fn lineage(&self) -> RaftLineage {
+        RaftLineage::default()
+    }
 
     fn side_record(&self) -> Option<Arc<dyn SideRecord>> {
         None

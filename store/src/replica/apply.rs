@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use leasehold_proto::types::LogIndex;
+use leasehold_proto::v1::RaftLineage;
 use leasehold_store_core::machine::{CommandBatch, FORMAT_VERSION, Machine, Outcome, lease_of_row};
 use leasehold_store_core::row::{Row, RowError};
 use leasehold_store_raft::{AppliedEntry, Replicated, SideRecord};
@@ -71,6 +72,14 @@ impl Replicated for Replica {
         self.subscribers.clear();
         self.dispatch_outputs();
         old
+    }
+
+    fn lineage(&self) -> RaftLineage {
+        RaftLineage {
+            cluster_id: self.machine.cluster_id().0,
+            incarnation: self.machine.cluster().map_or(0, |(_, incarnation)| incarnation.into()),
+            predecessors: self.machine.predecessors().iter().map(|id| id.0).collect(),
+        }
     }
 
     fn side_record(&self) -> Option<Arc<dyn SideRecord>> {

@@ -120,7 +120,7 @@ pub(crate) fn authorize<T>(
 /// An audited call in progress. If it is dropped, its result is left unknown.
 pub(crate) struct AuditedCall {
     replica: SharedReplica,
-    record: AuditRecord,
+    pub(super) record: AuditRecord,
     pub(crate) caller: Caller,
     /// The caller's name, for the journal.
     pub(crate) by: String,

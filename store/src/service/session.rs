@@ -22,6 +22,7 @@ use prost::Message;
 use tokio::sync::watch;
 use tonic::{Request, Response, Status, Streaming};
 
+use super::hellos::Hellos;
 use super::in_flight::{InFlight, StreamPermit};
 use crate::replica::outbound::{Outbound, QueueState, outbound};
 use crate::replica::{Replica, SharedReplica, lock};
@@ -40,12 +41,13 @@ const OPENED_WITHIN: Duration = Duration::from_secs(600);
 pub(crate) struct SessionService {
     replica: SharedReplica,
     in_flight: Arc<InFlight>,
+    pub(crate) hellos: Arc<Hellos>,
     node: RaftNode<Replica>,
 }
 
 impl SessionService {
     pub(crate) fn new(node: RaftNode<Replica>) -> Self {
-        Self { replica: Arc::clone(node.replica()), in_flight: Arc::default(), node }
+        Self { replica: Arc::clone(node.replica()), in_flight: Arc::default(), hellos: Arc::default(), node }
     }
 }
 
@@ -83,9 +85,10 @@ impl FrontendSession for SessionService {
         });
         let (replica, in_flight) = (Arc::clone(&self.replica), Arc::clone(&self.in_flight));
         let node = self.node.clone();
+        let hellos = Arc::clone(&self.hellos);
         tokio::spawn(async move {
             let mut messages = request.into_inner();
-            match read_hello(&mut messages, &caller).await {
+            match read_hello(&mut messages, &caller, &hellos).await {
                 Ok(hello) if hello.resume_epoch.is_none() && opens_too_often(&replica, &hello.frontend) => {
                     let detail = format!(
                         "frontend `{}` has opened {OPENED_MAX} sessions within {} minutes and is \
@@ -213,7 +216,11 @@ fn send_refusal(outbound: &Outbound, peer: &PeerInfo, message: FromStore) {
 }
 
 /// Reads the Hello, and checks that the caller is the frontend named in it. `Err(None)`: the connection ended.
-async fn read_hello(messages: &mut Messages, caller: &Caller) -> Result<Hello, Option<FromStore>> {
+async fn read_hello(
+    messages: &mut Messages,
+    caller: &Caller,
+    hellos: &Hellos,
+) -> Result<Hello, Option<FromStore>> {
     let protocol = |detail: &str| Some(refused(RefusalReason::Protocol, detail));
     let first = match tokio::time::timeout(HELLO_TIMEOUT, messages.message()).await {
         Ok(Ok(Some(first))) => first,
@@ -235,7 +242,10 @@ async fn read_hello(messages: &mut Messages, caller: &Caller) -> Result<Hello, O
         return Err(Some(refused(RefusalReason::Forbidden, status.message())));
     }
     match ToStore::try_from(&first) {
-        Ok(ToStore::Hello(hello)) => Ok(hello),
+        Ok(ToStore::Hello(valid)) => {
+            hellos.record(hello);
+            Ok(valid)
+        }
         Ok(_) => Err(protocol("the first message must be a Hello")),
         Err(error) => Err(protocol(&error.to_string())),
     }

@@ -51,7 +51,7 @@ impl Cluster {
         Self::start_from(ca, None).await
     }
 
-    /// Starts a cluster. With `restore`, the first listed node restores it from the export.
+    /// Starts a cluster. With `restore`, it is restored from the export.
     pub(crate) async fn start_from(ca: Option<TestCa>, restore: Option<RestoreFrom>) -> Self {
         let names = ["s1", "s2", "s3"];
         let dir = tempfile::tempdir().unwrap();
@@ -69,6 +69,7 @@ impl Cluster {
         let small = 4 << 20;
         StoreConfig {
             dns_keys: None,
+            bootstrap: true,
             cluster: "berlin".into(),
             name: name.into(),
             data_dir: self.dir.path().join(name),
@@ -91,7 +92,7 @@ impl Cluster {
                 keep: Duration::from_secs(3600),
                 lines: None,
             }),
-            restore: self.restore.clone().filter(|_| own.name == self.nodes[0].name),
+            restore: self.restore.clone(),
         }
     }
 

@@ -106,7 +106,7 @@ async fn fo_301_fo_704_a_revoked_frontend_is_disconnected_within_seconds_and_can
 async fn failure(node: &StoreHandle) -> String {
     match tokio::time::timeout(TIMEOUT, node.wait()).await.expect("the node did not stop") {
         StopReason::Failed(reason) => reason,
-        StopReason::Requested => panic!("no shutdown was requested"),
+        other => panic!("{other:?}"),
     }
 }
 

@@ -33,7 +33,6 @@ run '--store' 'Wrote the files'
 keep 'cd /etc/leasehold'
 run 'scp -r machines'
 for host in "${stores[@]}"; do run "ssh root@$host"; done
-wait_until admin status
 run 'network apply' 'version 1'
 wait_until is_healthy
 poll 'status --check' 'no problems found'

@@ -13,6 +13,7 @@ use leasehold_proto_grpc::tls::{SecurityConfig, TlsFiles};
 
 use super::access::StoreAccess;
 use super::contexts::Contexts;
+use super::first_start::FirstStart;
 
 #[derive(Args, Debug)]
 pub struct StoreArguments {
@@ -108,24 +109,41 @@ impl StoreArguments {
         }
     }
 
+    /// Like [`Self::access`], but first bootstraps the cluster of a new site. See [`FirstStart::run`].
+    pub fn access_or_bootstrap(&self) -> Result<StoreAccess, Failure> {
+        let access = self.access()?;
+        self.profile_file()?.map_or(Ok(()), |file| FirstStart::of(&file).run(&access))?;
+        Ok(access)
+    }
+
+    /// Ensures that no later command bootstraps a cluster.
+    pub(crate) fn cancel_first_start(&self) -> Result<(), Failure> {
+        self.profile_file()?.map_or(Ok(()), |file| FirstStart::of(&file).remove().map(drop))
+    }
+
+    fn profile_file(&self) -> Result<Option<PathBuf>, Failure> {
+        Ok(match self.source()? {
+            ProfileSource::File(file) => Some(file.clone()),
+            ProfileSource::Context(name) => Some(Contexts::for_user()?.profile(name)?),
+            ProfileSource::Options(_) => None,
+        })
+    }
+
     /// Resolves the store addresses and certificate paths.
     pub(crate) fn profile(&self) -> Result<AdminProfile, Failure> {
-        let usage = |message: String| Failure::usage(message);
-        let file = match self.source()? {
-            ProfileSource::File(file) => file.clone(),
-            ProfileSource::Context(name) => Contexts::for_user()?.profile(name)?,
-            ProfileSource::Options(store) if store.is_empty() => {
-                return Err(usage(
-                    "no cluster specified; pass -c FILE or --store ADDR:PORT, or select a context with \
-                     `leasehold context use NAME`"
-                        .into(),
-                ));
+        match self.profile_file()? {
+            Some(file) => {
+                AdminProfile::load(&file).map_err(|errors| Failure::new(ExitKind::Configuration, errors))
             }
-            ProfileSource::Options(store) => {
-                return Ok(AdminProfile { store: store.clone(), security: self.security().map_err(usage)? });
-            }
-        };
-        AdminProfile::load(&file).map_err(|errors| Failure::new(ExitKind::Configuration, errors))
+            None if self.store.is_empty() => Err(Failure::usage(
+                "no cluster specified; pass -c FILE or --store ADDR:PORT, or select a context with \
+                 `leasehold context use NAME`",
+            )),
+            None => Ok(AdminProfile {
+                store: self.store.clone(),
+                security: self.security().map_err(Failure::usage)?,
+            }),
+        }
     }
 
     fn security(&self) -> Result<SecurityConfig, String> {

@@ -39,7 +39,7 @@ pub struct ConsoleCommand {
 
 pub fn run(command: &ConsoleCommand) -> Result<(), Failure> {
     let console = Rc::new(Console {
-        access: command.store.access()?.sticky(),
+        access: command.store.access_or_bootstrap()?.sticky(),
         source: command.store.source()?.to_string(),
         guard: Guard::new()?,
         overview: RefCell::default(),

@@ -41,7 +41,7 @@ pub struct TopCommand {
 }
 
 pub fn run(command: &TopCommand) -> Result<(), Failure> {
-    let access = command.store.access()?.sticky();
+    let access = command.store.access_or_bootstrap()?.sticky();
     let source = command.store.source()?.to_string();
     let runtime = runtime()?;
     let mut board = Dashboard::default();

@@ -187,7 +187,7 @@ impl LogStore {
         self.inner.synced.clone()
     }
 
-    fn db(&self) -> Result<Arc<LogDb>, io::Error> {
+    pub(crate) fn db(&self) -> Result<Arc<LogDb>, io::Error> {
         let db = self.inner.db.lock().unwrap_or_else(PoisonError::into_inner);
         db.clone().ok_or_else(|| io::Error::other("the log is closed"))
     }

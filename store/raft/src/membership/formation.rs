@@ -1,11 +1,12 @@
 //! Cluster discovery and bootstrap, and detection of this node's removal or replacement.
 //!
 //! A non-voter probes all other nodes, then bootstraps the cluster, joins it or waits. A voter probes them once to
-//! announce its address, and after that only while it has no leader. `join` is the leader's side.
+//! announce its address, and after that only while the leader or a follower is missing. `join` is
+//! the leader's side.
 //!
-//! Only the first listed node bootstraps, and only if *all* other known nodes report that they are empty. A node that
-//! lists only itself first waits for a call from a leader. A node that lost its disk therefore does not bootstrap a
-//! second cluster. It also never reuses its Raft ID, but joins as a new incarnation.
+//! Only the first listed node bootstraps, and only if *all* other known nodes report that they are empty and have the
+//! same [`Formation`]. A node that lists only itself first waits for a call from a leader. A node that lost its disk
+//! never reuses its Raft ID, but joins as a new incarnation. With a recovery plan, only the plan's members count.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -16,7 +17,7 @@ use leasehold_proto::v1;
 use leasehold_proto::v1::raft_join_answer::Outcome;
 use tonic::{Code, Status};
 
-use crate::config::NodeAddress;
+use crate::config::{Formation, NodeAddress};
 use crate::error::StartError;
 use crate::inner::Inner;
 use crate::network::probe::{ProbeResults, query_all};
@@ -51,6 +52,7 @@ async fn find_cluster<R: Replicated>(inner: &Inner<R>) {
     // The cluster may have grown since the node file was written.
     let started = Instant::now();
     while started.elapsed() < BOOTSTRAP_DELAY
+        && matches!(inner.config.formation, Formation::Listed { .. })
         && inner.channels.roster().others().is_empty()
         && !metrics::current(&inner.raft).is_voter()
     {
@@ -94,15 +96,18 @@ async fn find_cluster<R: Replicated>(inner: &Inner<R>) {
 /// rejoin.
 async fn watch_membership<R: Replicated>(inner: &Inner<R>) {
     // Announce this node's current address, in case the others have an old one.
-    query_all(&inner.channels).await;
+    probe_others(inner).await;
     let mut rounds = 0;
     while metrics::current(&inner.raft).is_voter() {
         tokio::time::sleep(MAX_BACKOFF).await;
-        let responses = if inner.leader_lost.load(Ordering::Relaxed) {
-            query_all(&inner.channels).await
-        } else {
-            Vec::new()
-        };
+        let status = metrics::current(&inner.raft);
+        let (reachable, voters) = status.reachable_voters();
+        if status.role == metrics::NodeRole::Leader && reachable < voters {
+            // The missing members may have been restored as a new cluster.
+            probe_others(inner).await;
+        }
+        let responses =
+            if inner.leader_lost.load(Ordering::Relaxed) { probe_others(inner).await } else { Vec::new() };
         let received = || responses.iter().filter_map(|(_, response)| response.as_ref().ok());
         if let Some(leader) = received().find_map(|response| leader_if_removed(&inner.config.name, response))
             && let Err(reason) = request_join(inner, leader).await
@@ -117,6 +122,23 @@ async fn watch_membership<R: Replicated>(inner: &Inner<R>) {
     }
 }
 
+/// Probes all other nodes, and reports a cluster that has replaced this node's. Responses from other clusters become
+/// errors, since their memberships do not concern this node and their logs must never be mixed with its own.
+async fn probe_others<R: Replicated>(inner: &Inner<R>) -> ProbeResults {
+    let mut responses = query_all(&inner.channels).await;
+    let own = inner.lineage().cluster_id;
+    for (node, response) in &mut responses {
+        let theirs = response.as_ref().ok().and_then(|response| response.lineage.clone()).unwrap_or_default();
+        if own != 0 && ![0, own].contains(&theirs.cluster_id) {
+            *response = Err(Status::unavailable("it belongs to another cluster"));
+            if theirs.predecessors.contains(&own) {
+                inner.successor.send_replace(Some((theirs, node.clone())));
+            }
+        }
+    }
+    responses
+}
+
 /// If `response` claims that `name` was removed, returns the leader, which alone can confirm that.
 fn leader_if_removed<'a>(name: &str, response: &'a v1::RaftProbeAnswer) -> Option<&'a v1::RaftMember> {
     let is_member = response.membership.as_ref()?.members.iter().any(|member| member.name == name);
@@ -129,7 +151,7 @@ pub(crate) fn handle_stale_call<R: Replicated>(inner: &Inner<R>, call: &v1::Raft
     let status = metrics::current(&inner.raft);
     if !status.is_voter() {
         inner.channels.roster().record_caller(&call.from_name, &call.from_address);
-    } else if status.members.len() == 1 {
+    } else if status.members.len() == 1 && inner.lineage().predecessors.is_empty() {
         let caller = &call.from_name;
         // Log reference: This node bootstrapped a separate cluster, but another cluster with the same name
         // treats it as a member. Stop this node, empty its data directory, and list the existing members in
@@ -175,7 +197,7 @@ enum Round {
 }
 
 async fn probe_round<R: Replicated>(inner: &Inner<R>) -> Result<Round, String> {
-    let responses = query_all(&inner.channels).await;
+    let responses = probe_others(inner).await;
     let refused: Vec<String> = responses
         .iter()
         .filter_map(|(node, response)| match response {
@@ -193,12 +215,21 @@ async fn probe_round<R: Replicated>(inner: &Inner<R>) -> Result<Round, String> {
     {
         return Err(first.clone());
     }
+    let incarnation_of =
+        |response: &v1::RaftProbeAnswer| response.lineage.as_ref().map_or(0, |l| l.incarnation);
+    let may_join = |response: &v1::RaftProbeAnswer| match &inner.config.formation {
+        // The cluster being replaced may still be running.
+        Formation::Planned { incarnation, .. } => {
+            response.leader.is_some() && incarnation_of(response) >= *incarnation
+        }
+        _ => !response.blank,
+    };
     let formed = responses.iter().filter_map(|(node, response)| match response {
-        Ok(response) if !response.blank => Some((node, response)),
+        Ok(response) if may_join(response) => Some((node, response)),
         _ => None,
     });
     // Prefer a node that has a leader to one that is partitioned.
-    let formed = formed.max_by_key(|(_, response)| response.leader.is_some());
+    let formed = formed.max_by_key(|(_, response)| (response.leader.is_some(), incarnation_of(response)));
     match formed {
         Some((node, response)) => join_existing(inner, node, response).await,
         None => bootstrap_or_wait(inner, &responses, &refused).await,
@@ -220,7 +251,7 @@ async fn join_existing<R: Replicated>(
     let Some(leader) = &response.leader else {
         return Ok(Round::Wait(format!(
             "{node} is a member, but has no leader. Start a quorum of nodes with their existing data \
-             directories. If those are lost, restore the cluster (see docs/guides/recovery.md)"
+             directories. If those are lost, leave the frontends running and run `leasehold recover`"
         )));
     };
     if leader.name == inner.config.name {
@@ -263,7 +294,7 @@ async fn request_join<R: Replicated>(inner: &Inner<R>, leader: &v1::RaftMember) 
     }
 }
 
-/// Called when no other node reports an existing cluster.
+/// Called when no other node reports a cluster to join.
 async fn bootstrap_or_wait<R: Replicated>(
     inner: &Inner<R>,
     responses: &ProbeResults,
@@ -273,35 +304,56 @@ async fn bootstrap_or_wait<R: Replicated>(
     if initialized {
         return Ok(Round::Wait("no other member is reachable".into()));
     }
-    let first = inner.config.members.first().map_or("", |node| node.name.as_str());
-    if first != inner.config.name {
-        return Ok(Round::Wait(format!(
-            "`{first}` will bootstrap the cluster when all listed nodes are reachable"
-        )));
-    }
+    let (founders, is_planned) = match &inner.config.formation {
+        Formation::JoinOnly { advice } => return Ok(Round::Wait(advice.clone())),
+        Formation::Listed { .. } => (&inner.config.members, false),
+        Formation::Planned { members, .. } => (members, true),
+    };
+    let first = founders.first().map_or("", |node| node.name.as_str());
+    let is_first = first == inner.config.name;
     let mut members = BTreeMap::new();
     for (node, response) in responses {
+        let founder = founders.iter().find(|founder| founder.name == node.name);
+        match founder {
+            None if is_planned => continue,
+            // The address in the node file may be out of date.
+            Some(founder) if response.is_err() && founder != node => {
+                inner.channels.detect_move(&founder.name, &founder.address).await;
+            }
+            _ => {}
+        }
         let Ok(response) = response else {
             let why = refused.first().cloned().unwrap_or_else(|| {
                 format!("{node} is unreachable; bootstrapping a cluster requires all known nodes")
             });
             return Ok(Round::Wait(why));
         };
-        if !inner.config.is_listed(&node.name) {
+        if founder.is_none() {
             continue;
         }
-        if response.name != node.name {
+        if is_first && response.name != node.name {
             return Err(format!(
                 "the node at {} is `{}`, not `{}`; correct the list of store nodes",
                 node.address, response.name, node.name
             ));
         }
+        if response.plan != inner.config.formation.plan() {
+            return Ok(Round::Wait(plans_differ(&inner.config.formation, node, &response.plan)));
+        }
+        if !response.blank {
+            return Ok(Round::Wait(format!("{node} has started to bootstrap the cluster")));
+        }
         members.insert(response.raft_id, node.clone());
+    }
+    if !is_first {
+        return Ok(Round::Wait(format!(
+            "`{first}` will bootstrap the cluster when all listed nodes are reachable"
+        )));
     }
     if let Some(own) = inner.config.own_address() {
         members.insert(inner.raft_id, own.clone());
     }
-    if members.len() != inner.config.members.len() {
+    if members.len() != founders.len() {
         return Err("two entries in the list of store nodes refer to the same node; correct the list".into());
     }
     tracing::info!(event = "founding", members = members.len(), "bootstrapping the cluster");
@@ -312,4 +364,18 @@ async fn bootstrap_or_wait<R: Replicated>(
             Ok(Round::Wait("another node has already bootstrapped the cluster".into()))
         }
     }
+}
+
+fn plans_differ(own: &Formation, node: &NodeAddress, theirs: &str) -> String {
+    if matches!(own, Formation::Planned { .. }) {
+        return format!(
+            "{node} has not received the plan for the new cluster. If this persists, run `leasehold recover`"
+        );
+    }
+    let [ours, theirs] = [own.plan(), theirs]
+        .map(|plan| if plan.is_empty() { "would bootstrap an empty cluster" } else { plan });
+    format!(
+        "this node {ours}, but {node} {theirs}. Start all nodes with the same export and options, or run \
+         `leasehold recover`"
+    )
 }

@@ -14,6 +14,7 @@ use leasehold_proto::v1;
 use serde::{Deserialize, Serialize};
 
 use crate::config::{NodeAddress, NodeConfig};
+use crate::rocks::ROSTER;
 
 /// How long a caller is remembered. A leader calls several times a second.
 const CALLER_TTL: Duration = Duration::from_secs(5);
@@ -59,7 +60,7 @@ pub(crate) struct Roster {
 impl Roster {
     /// Loads the saved roster, ignoring a missing or unreadable file.
     pub(crate) fn open(config: &NodeConfig) -> Self {
-        let file = config.data_dir.join("members.json");
+        let file = config.data_dir.join(ROSTER);
         let saved = fs::read(&file).ok().and_then(|text| serde_json::from_slice(&text).ok());
         Self {
             own: config.name.clone(),

@@ -15,7 +15,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use nix::unistd::Uid;
 
 use super::error::DiskError;
+use super::log_db::LogDb;
+use super::options::DiskLimits;
 
+pub(crate) const ROSTER: &str = "members.json";
 const CURRENT: &str = "state.current";
 const CONDEMNED: &str = "condemned";
 /// RocksDB adds this to a checkpoint's name until the checkpoint is complete.
@@ -169,30 +172,46 @@ impl DataDir {
 /// `log`, which holds the identity, is moved first, so an interrupted move leaves an empty node.
 pub fn set_aside(root: &Path) -> Result<PathBuf, DiskError> {
     let fail = |error: io::Error| DiskError::system("setting damaged data aside", root, &error);
-    let mut number = 1_u32;
-    let target = loop {
-        let candidate = root.join(format!("damaged-{number}"));
-        match fs::create_dir(&candidate) {
-            Ok(()) => break candidate,
-            Err(error) if error.kind() == io::ErrorKind::AlreadyExists && number < u32::MAX => number += 1,
-            Err(error) => return Err(fail(error)),
-        }
-    };
+    let target = unused_path(root, "damaged");
+    move_databases(root, &target, &[]).map_err(fail)?;
+    Ok(target)
+}
+
+/// Moves a node's databases and roster to `replaced-N` in the data directory, and returns that path. Those of a node
+/// that was never in a cluster are deleted instead. After an interruption, it must be called again.
+pub fn leave_cluster(root: &Path, limits: &DiskLimits) -> Result<Option<PathBuf>, DiskError> {
+    let fail = |error: io::Error| DiskError::system("setting old data aside", root, &error);
+    let (log, temp) = (root.join("log"), root.join("replaced.tmp"));
+    // Every member has saved a vote. A log that cannot be read is kept.
+    let is_unused = log.exists() && matches!(LogDb::open(&log, limits).and_then(|db| db.vote()), Ok(None));
+    move_databases(root, &temp, &[ROSTER]).map_err(fail)?;
+    let target = (!is_unused).then(|| unused_path(root, "replaced"));
+    let done = target.as_ref().map_or_else(|| fs::remove_dir_all(&temp), |target| fs::rename(&temp, target));
+    done.and_then(|()| sync_dir(root)).map_err(fail)?;
+    Ok(target)
+}
+
+fn unused_path(root: &Path, prefix: &str) -> PathBuf {
+    let mut paths = (1..=u32::MAX).map(|number| root.join(format!("{prefix}-{number}")));
+    paths.find(|path| !path.exists()).unwrap_or_default()
+}
+
+fn move_databases(root: &Path, target: &Path, other_files: &[&str]) -> io::Result<()> {
+    fs::create_dir_all(target)?;
     let mut names: Vec<String> = Vec::new();
-    for entry in fs::read_dir(root).map_err(fail)? {
-        let name = entry.map_err(fail)?.file_name().to_string_lossy().into_owned();
-        let is_single = ["log", "tide", CONDEMNED].contains(&name.as_str());
+    for entry in fs::read_dir(root)? {
+        let name = entry?.file_name().to_string_lossy().into_owned();
+        let is_single = ["log", "tide", CONDEMNED].iter().chain(other_files).any(|file| *file == name);
         if is_single || name.starts_with("state") || name.starts_with("snapshot-") {
             names.push(name);
         }
     }
     names.sort();
     for name in names {
-        fs::rename(root.join(&name), target.join(&name)).map_err(fail)?;
+        fs::rename(root.join(&name), target.join(&name))?;
     }
-    sync_dir(&target).map_err(fail)?;
-    sync_dir(root).map_err(fail)?;
-    Ok(target)
+    sync_dir(target)?;
+    sync_dir(root)
 }
 
 fn chown_recursive(dir: &Path, user: u32, group: u32) -> io::Result<()> {

@@ -7,7 +7,7 @@
 //! - `state-N/`: database with the state machine's rows
 //! - `snapshot-N/`: a checkpoint of the state database
 //! - `condemned`: if present, why the data must not be used
-//! - `damaged-N/`: data that was set aside
+//! - `damaged-N/`, `replaced-N/`: data that was set aside
 //!
 //! Log writes are synced before they are acknowledged. The state database always reflects a prefix of the log.
 
@@ -21,7 +21,8 @@ mod space;
 mod state_db;
 mod synced_mark;
 
-pub use dir::{DataDir, set_aside};
+pub(crate) use dir::ROSTER;
+pub use dir::{DataDir, leave_cluster, set_aside};
 pub use error::DiskError;
 pub use history_db::{DAY_MS, HistoryDb, Subject, change_key};
 pub use log_db::{LogBatch, LogDb};
