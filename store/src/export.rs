@@ -58,7 +58,7 @@ pub(crate) fn replay(
         unix_ms: machine.unix_ms(),
         server_duid_seed: machine.server_duid_seed().unwrap_or_default().to_vec(),
     };
-    let export = Export { header: header.clone(), rows: machine.rows().collect(), has_history: false };
+    let export = Export { header: header.clone(), rows: machine.rows().collect() };
     Ok((export, ExportReport { log_error: node.log_error, ..ExportReport::of(header, &machine) }))
 }
 

@@ -9,6 +9,7 @@ mod frontend;
 mod hosts;
 mod large;
 mod open;
+mod plans;
 mod reconfigure;
 mod recovery;
 mod registrations;

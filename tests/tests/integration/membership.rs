@@ -2,6 +2,7 @@
 //!
 //! `LEASEHOLD_MEMBERSHIP_RATE` sets the renewals per second.
 
+mod bootstrap;
 mod clients;
 mod site;
 

@@ -38,9 +38,9 @@ pub(super) fn until(what: &str, mut check: impl FnMut() -> Result<(), String>) {
 }
 
 impl Site {
-    /// Starts `store-1` and `fe-a`. Their files and the admin profile list only `store-1`.
-    pub(super) fn single() -> Self {
-        let mut site = Self {
+    /// Writes the files of `store-1` and `fe-a`. They and the admin profile list only `store-1`.
+    pub(super) fn init() -> Self {
+        let site = Self {
             running: BTreeMap::new(),
             addresses: BTreeMap::from([("store-1".to_owned(), free_address())]),
             servers: (0..2).map(|_| leasehold_load::local::free_address().unwrap()).collect(),
@@ -57,6 +57,12 @@ impl Site {
             let text = text.replace("[::1]:9547", &free_address()).replace("[::1]:9548", &free_address());
             site.write(to, &text);
         }
+        site
+    }
+
+    /// As [`Self::init`], with both processes running and the network applied.
+    pub(super) fn single() -> Self {
+        let mut site = Self::init();
         site.start("store-1", &[]);
         site.start("fe-a", &[]);
         let network = site.path("network.toml");
@@ -103,14 +109,26 @@ impl Site {
     pub(super) fn write_store(&mut self, name: &str, others: &[&str]) -> String {
         let address = free_address();
         self.addresses.insert(name.to_owned(), address.clone());
+        self.write_node_file(name, &[others, &[name]].concat(), "");
+        address
+    }
+
+    /// Writes the node files and the profile of a site that starts with these store nodes.
+    pub(super) fn write_initial_stores(&mut self, names: &[&str]) {
+        self.addresses.extend(names.iter().map(|name| ((*name).to_owned(), free_address())));
+        names.iter().for_each(|name| self.write_node_file(name, names, "bootstrap = false\n"));
+        self.write_profile(names);
+    }
+
+    fn write_node_file(&self, name: &str, nodes: &[&str], more_keys: &str) {
+        let address = self.address(name);
         let mut text = format!(
-            "[store]\nname = \"{name}\"\ncluster = \"site\"\ndata = \"{name}.data\"\nlisten = \"{address}\"\n"
+            "[store]\nname = \"{name}\"\ncluster = \"site\"\ndata = \"{name}.data\"\nlisten = \"{address}\"\n{more_keys}"
         );
-        for node in others.iter().chain([&name]) {
+        for node in nodes {
             text += &format!("[[store.node]]\nname = \"{node}\"\naddress = \"{}\"\n", self.address(node));
         }
         self.write(name, &(text + &self.tls("store", name)));
-        address
     }
 
     pub(super) fn write_second_frontend(&self) {
@@ -206,7 +224,7 @@ impl Site {
         released::admin(&binary(), &self.path("admin.toml"), args)
     }
 
-    fn try_admin(&self, args: &[&str]) -> Result<Value, String> {
+    pub(super) fn try_admin(&self, args: &[&str]) -> Result<Value, String> {
         let Output { status, stdout, stderr } = self.admin(args);
         if status.success() {
             Ok(serde_json::from_slice(&stdout).unwrap())
