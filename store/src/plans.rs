@@ -116,11 +116,12 @@ impl Plans {
 
     fn read(&self, name: &str) -> io::Result<Option<SavedPlan>> {
         let path = self.dir.join(name);
-        // An inaccessible data directory is reported, with a remedy, when it is opened.
-        if !path.exists() {
-            return Ok(None);
-        }
-        let plan = SavedPlan::decode(fs::read(&path)?.as_slice()).map_err(|_| {
+        let bytes = match fs::read(&path) {
+            // This includes an inaccessible data directory, which is reported with a remedy when it is opened.
+            Err(_) if !path.exists() => return Ok(None),
+            result => result?,
+        };
+        let plan = SavedPlan::decode(bytes.as_slice()).map_err(|_| {
             let remedy = "remove it, start the node and run `leasehold recover`";
             io::Error::other(format!("{} is damaged; {remedy}", path.display()))
         })?;
