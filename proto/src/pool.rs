@@ -3,7 +3,7 @@
 //! A slot is the position of an address or prefix in its pool, starting at 0. A range has 2^`range_bits` slots, but
 //! the last range may be shorter.
 
-use crate::lifetimes::{LifetimeHint, Timers};
+use crate::lifetimes::{LifetimeHint, Timers, t1_t2};
 use crate::options::Options;
 use crate::time::Lifetime;
 use crate::types::{IaKind, LinkId, PoolId, Prefix, RangeId, RelationshipId};
@@ -235,6 +235,14 @@ impl Exclude {
 pub const LARGE_SLOTS: u64 = 1 << 24;
 
 impl Pool {
+    /// How long after losing the store a session's leases may still be valid, without the safety margin.
+    /// `Duration::MAX` means indefinitely.
+    #[must_use]
+    pub fn longest_promise(&self, autonomy: Duration, mclt: Duration) -> Duration {
+        let t1 = t1_t2(self.preferred_bounds.1, self.timers).0.as_duration();
+        [t1, self.valid_bounds.1.as_duration(), mclt].into_iter().fold(autonomy, Duration::saturating_add)
+    }
+
     /// Whether it is a pool of at least [`LARGE_SLOTS`] addresses.
     #[must_use]
     pub fn is_large(&self) -> bool {

@@ -60,6 +60,8 @@ pub struct ClusterMetrics {
     pub names: NameCounts,
     /// How many warnings `leasehold admin status` shows.
     pub warnings: usize,
+    /// Whether a frontend has shown that the store lost data.
+    pub has_lost_data: bool,
 }
 
 /// A frontend as the leader sees it.
@@ -88,6 +90,7 @@ pub(crate) fn collect(node: &RaftNode<Replica>, health: NodeHealth) -> StoreMetr
             .map(|(name, is_live)| PartnerMetrics { is_draining: machine.is_draining(&name), name, is_live })
             .collect(),
         names: machine.name_counts(),
+        has_lost_data: !machine.data_loss().is_empty(),
         warnings: warnings::all(&replica, &raft, &processes, &[]).len(),
     });
     let network_version = machine.network().map_or(0, |network| network.version);

@@ -57,6 +57,8 @@ impl Monitored for StoreHandle {
         cluster(out, metrics.cluster.as_ref().unwrap_or(&empty));
         let warnings = optional(metrics.cluster.as_ref().map(|cluster| cluster.warnings));
         out.gauges("warnings", "Number of warnings in `leasehold admin status`", [], warnings);
+        let lost = optional(metrics.cluster.as_ref().map(|cluster| cluster.has_lost_data));
+        out.gauges("store_data_lost", "1 if the store has lost data and needs `leasehold recover`", [], lost);
     }
 }
 

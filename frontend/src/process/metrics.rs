@@ -43,6 +43,19 @@ impl FrontendMetrics {
         let mut report = ProcessInfo { activity: Some(self.activity()), ..ProcessInfo::default() };
         report.add_problems(self.crowded_links().map(|text| Warning::new(WarningCode::LinkLimit, text)));
         report
+            .add_problems(self.unknown_renewals().map(|text| Warning::new(WarningCode::UnknownLeases, text)));
+        report
+    }
+
+    /// A large network always has a few confused clients, so up to 1% of its leases are ignored.
+    fn unknown_renewals(&self) -> Option<String> {
+        let LeasesStatus { unknown_renewals, known_leases, .. } = self.engine.leases;
+        (unknown_renewals > known_leases / 100).then(|| {
+            format!(
+                "clients are renewing unknown leases ({unknown_renewals} recently). If the store has lost \
+                 data, addresses may be assigned twice: run `leasehold recover BACKUP`"
+            )
+        })
     }
 
     /// Describes only the fullest link, because the store accepts few problems per process.

@@ -22,7 +22,7 @@ pub struct PreviousSession {
     pub network_version: u64,
     /// The frontends in the network's relationships.
     pub frontends: Vec<FrontendId>,
-    /// First and last addresses of spans that cover all pools of the network.
+    /// First and last addresses of spans that cover all pools and reservations of the network.
     pub spans: Vec<(u128, u128)>,
     pub leases: u64,
     pub hosts: u64,

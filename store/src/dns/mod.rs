@@ -169,6 +169,10 @@ impl Term<'_> {
         let mut jobs = Vec::new();
         {
             let machine = &lock(self.updater.node.replica()).machine;
+            // The pending updates may undo later ones that the store has lost.
+            if machine.is_rolled_back() {
+                return;
+            }
             let refused = machine.refused_names();
             for name in machine.pending_zones().chain(refused.keys().map(String::as_str)) {
                 let zone = self.zones.entry(name.to_owned()).or_default();

@@ -31,6 +31,7 @@ impl Replicated for Replica {
             }
         };
         let index = LogIndex(log_index);
+        let known_losses = self.machine.data_loss().len();
         self.last_unix_ms = batch.unix_ms;
         let mut applied = match &self.history {
             None => self.machine.apply(index, &batch),
@@ -48,6 +49,9 @@ impl Replicated for Replica {
         self.recent.applied(self.entry_stamp(), std::mem::take(&mut applied.held));
         if self.machine.pending_zones().next().is_some() {
             self.dns_wake.notify_one();
+        }
+        if self.manager.is_leading() {
+            self.report_data_loss(known_losses);
         }
         self.manager.on_applied(clock::now(), index, &applied, &self.machine);
         self.dispatch_outputs();

@@ -5,7 +5,7 @@
 
 use leasehold_proto::event::event_label;
 use leasehold_proto::v1;
-use leasehold_store_core::machine::{Command, EVENTS_MAX, FORMAT_SECOND};
+use leasehold_store_core::machine::{Command, DataLoss, EVENTS_MAX, FORMAT_SECOND};
 use leasehold_store_core::manager::JournalEvent;
 
 use super::Replica;
@@ -15,6 +15,32 @@ impl Replica {
     /// Records an operator action or other event.
     pub(crate) fn record_event(&mut self, subject: &str, what: &str, reason: &str, is_alarm: bool) {
         self.push_event(JournalEvent::new(self.time(), subject, what, reason, is_alarm));
+    }
+
+    /// Raises an alarm for each record of data loss after the first `known`.
+    pub(super) fn report_data_loss(&mut self, known: usize) {
+        let new: Vec<_> = self.machine.data_loss().iter().skip(known).cloned().collect();
+        for DataLoss { frontend, session, is_rollback } in new {
+            let reason = if is_rollback {
+                "the store was rolled back".to_owned()
+            } else {
+                // Log reference: A frontend has served another cluster, so the store has lost its data or was replaced.
+                // Leave the frontends running and run `leasehold recover`; see docs/guides/recovery.md.
+                tracing::warn!(
+                    event = "blank_cluster",
+                    %frontend,
+                    "a frontend has served another cluster, so its pools are on hold: leave the frontends \
+                     running and run `leasehold recover`"
+                );
+                format!("session {} belongs to another cluster", session.epoch)
+            };
+            self.record_event(
+                frontend.as_str(),
+                "data loss",
+                &format!("{reason}; run `leasehold recover`"),
+                true,
+            );
+        }
     }
 
     pub(crate) fn push_event(&mut self, JournalEvent { at, subject, what, reason, is_alarm }: JournalEvent) {

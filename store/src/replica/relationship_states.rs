@@ -57,7 +57,9 @@ impl Replica {
             };
             (s.frontend, status)
         });
-        status.collect()
+        let refused =
+            self.machine.data_loss().iter().filter(|loss| !self.manager.is_connected(&loss.frontend));
+        status.chain(refused.map(|loss| (loss.frontend.clone(), PartnerStatus::Refused))).collect()
     }
 
     /// Refreshes the relationship states if liveness has changed or the interval has elapsed.

@@ -171,7 +171,9 @@ fn log_if_waiting(replica: &SharedReplica, in_flight: &InFlight, hello: &Hello) 
     let replica = lock(replica);
     let (is_named, is_configured) =
         (replica.machine.is_configured(frontend), replica.machine.network().is_some());
-    let waits = replica.manager.is_leading() && !(is_named && is_configured);
+    let waits = replica.manager.is_leading()
+        && replica.machine.data_loss().is_empty()
+        && !(is_named && is_configured);
     drop(replica);
     if !waits || !in_flight.should_log(frontend, Instant::now()) {
         return;
@@ -184,17 +186,7 @@ fn log_if_waiting(replica: &SharedReplica, in_flight: &InFlight, hello: &Hello) 
             %frontend,
             "a frontend is not in the network configuration: add it to a [[relationship]] or to [auto]"
         );
-    } else if !hello.resume_epoch.is_none() {
-        // Log reference: A frontend with active clients connected to an empty cluster. **Do not apply a network
-        // configuration.** Restore the data first; see docs/guides/recovery.md.
-        tracing::warn!(
-            event = "blank_cluster",
-            %frontend,
-            "a frontend with active clients connected, but this cluster is empty. If its data was lost, \
-             restore it (docs/guides/recovery.md) before you apply a network configuration, or addresses \
-             that are in use will be assigned again"
-        );
-    } else {
+    } else if hello.evidence().is_none() {
         tracing::info!(
             event = "frontend_waits",
             %frontend,

@@ -7,6 +7,7 @@ use leasehold_common::exit::{ExitKind, Failure};
 use leasehold_common::output;
 use leasehold_common::table::{or_dash, table, text, yes_no};
 use leasehold_proto::time::format_millis;
+use leasehold_proto::types::ClusterId;
 use leasehold_proto::v1;
 use serde::Serialize;
 
@@ -17,6 +18,10 @@ use crate::view::{JsonRecord, ago, non_empty, state_name};
 #[derive(Debug, Serialize)]
 pub struct StatusView {
     pub cluster: String,
+    /// `None` if the store runs release 0.2.0 or earlier.
+    pub cluster_id: Option<String>,
+    /// The store has lost data. `warnings` has the details.
+    pub data_lost: bool,
     pub node: String,
     pub leader: Option<String>,
     pub term: u64,
@@ -58,6 +63,8 @@ impl StatusView {
         });
         Self {
             cluster: response.cluster.clone(),
+            cluster_id: (response.cluster_id != 0).then(|| ClusterId(response.cluster_id).to_string()),
+            data_lost: !response.data_loss.is_empty(),
             node: response.node.clone(),
             leader: non_empty(&response.leader),
             term: response.term,
@@ -120,6 +127,10 @@ pub(super) fn report(global: &GlobalOptions, status: &StatusView) -> Result<Stri
 }
 
 fn findings(status: &StatusView) -> Vec<String> {
+    // The other findings are consequences, and their usual remedies would destroy what the frontends know.
+    if status.data_lost && status.leader.is_some() {
+        return status.warnings.clone();
+    }
     let mut found = Vec::new();
     if status.leader.is_none() {
         found.push("the store has no leader; bring enough store nodes back to restore quorum".to_owned());
@@ -148,6 +159,7 @@ pub(crate) fn format_table(view: &StatusView) -> String {
     let leases: Vec<String> = view.leases.iter().map(|(state, count)| format!("{count} {state}")).collect();
     for (label, value) in [
         ("cluster", view.cluster.clone()),
+        ("cluster ID", or_dash(view.cluster_id.as_ref())),
         ("queried node", view.node.clone()),
         ("leader", format!("{leader} (term {})", view.term)),
         ("applied", format!("log index {}", view.applied_index)),

@@ -182,6 +182,13 @@ impl Admin for Node {
         Ok(Response::new(v1::RemoveFrontendAnswer { epochs: vec![7] }))
     }
 
+    async fn skip_recovery(
+        &self,
+        _: Request<v1::SkipRecoveryRequest>,
+    ) -> Result<Response<v1::SkipRecoveryAnswer>, Status> {
+        Ok(Response::new(v1::SkipRecoveryAnswer {}))
+    }
+
     async fn free_lease(&self, _: Request<v1::FreeLeaseRequest>) -> Result<Response<v1::LeaseInfo>, Status> {
         Ok(Response::new(info()))
     }

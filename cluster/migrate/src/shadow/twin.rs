@@ -87,7 +87,10 @@ impl Twin {
         let mut twin = Self {
             machine: Machine::default(),
             learnt: 0,
-            manager: SessionManager::new(ManagerSettings::default()),
+            manager: SessionManager::new(ManagerSettings {
+                survivor_wait: Duration::ZERO,
+                ..ManagerSettings::default()
+            }),
             engine: Engine::new(Settings { frontend, hash_key: key, limits: Limits::default() }),
             now: LocalTime::from_millis(1000),
             last_capture_at: None,

@@ -12,6 +12,10 @@ pub(super) const ENLARGE: &str =
     "enlarge the pool or add another to its link, then run `leasehold admin network apply FILE`";
 
 pub(super) fn frontends(status: &v1::StatusAnswer, sessions: &[v1::FrontendInfo]) -> Vec<Verdict> {
+    // The store's warning gives the only safe remedy.
+    if !status.data_loss.is_empty() {
+        return Vec::new();
+    }
     if status.network_version == 0 {
         return vec![finding(
             "there is no network configuration",

@@ -31,6 +31,9 @@ fn classify(code: WarningCode) -> Option<(Check, &'static str)> {
             Check::Warnings,
             "start the missing store nodes, or run `leasehold recover` if their data is lost",
         ),
+        WarningCode::DataLoss => {
+            (Check::Frontends, "run `leasehold recover`, with your latest backup if you have one")
+        }
         WarningCode::PoolFull => (Check::Pools, ENLARGE),
         WarningCode::LinkDown => (
             Check::Frontends,
@@ -53,7 +56,7 @@ fn classify(code: WarningCode) -> Option<(Check, &'static str)> {
         WarningCode::HistoryFailing => {
             (Check::Warnings, "fix the disk or file in the message, or correct [history] in that node's file")
         }
-        WarningCode::LinkLimit | WarningCode::Unspecified => {
+        WarningCode::LinkLimit | WarningCode::UnknownLeases | WarningCode::Unspecified => {
             (Check::Warnings, "see `leasehold admin events` and the log of the affected process for details")
         }
     })

@@ -25,7 +25,7 @@ pub(super) fn check(response: Option<&Result<BudgetView, QueryError>>, port: &Po
         verdicts.push(finding(
             format!("not connected to the store. {}", budget.summary),
             "do not restart the frontend: it cannot start serving without the store. Fix the `reach` \
-             problems to restore quorum",
+             problems to restore quorum, or run `leasehold recover` if the store has lost data",
         ));
     }
     if budget.superseded {

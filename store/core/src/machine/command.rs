@@ -3,9 +3,9 @@
 use super::format::{FORMAT_VERSION, FormatError, check_format};
 use leasehold_proto::convert::{self, ConvertError};
 use leasehold_proto::reconfigure::{ReconfigureMessage, ReconfigureScope, ReconfigureSecret};
-use leasehold_proto::session::{HostProof, SessionBatch};
+use leasehold_proto::session::{HostProof, PreviousSession, SessionBatch};
 use leasehold_proto::time::ClusterTime;
-use leasehold_proto::types::{BindingKey, ClusterId, Epoch, FrontendId, Prefix};
+use leasehold_proto::types::{BindingKey, ClusterId, Epoch, FrontendId, LogIndex, Prefix};
 use leasehold_proto::v1;
 use std::num::NonZeroU64;
 use std::sync::Arc;
@@ -35,6 +35,15 @@ pub enum Command {
         /// Proof of the host that the frontend runs on, if it sent one.
         host: Option<HostProof>,
     },
+    /// Records a frontend's session as evidence of data loss, unless the state accounts for it (R11).
+    ReportSession {
+        frontend: FrontendId,
+        session: Box<PreviousSession>,
+        /// The highest log index that this cluster can have sent to the frontend.
+        sent: LogIndex,
+    },
+    /// Operator override that dismisses the evidence of data loss and ends the wait after a restore.
+    SkipRecovery,
     /// A session's next batch.
     Session(Arc<SessionBatch>),
     /// A new network configuration.
@@ -224,6 +233,12 @@ impl Command {
                 let rows = r.rows.into_iter().map(|row| (row.key, row.value)).collect();
                 Self::RestoreRows { first: r.first, rows: OldRows(rows) }
             }
+            Body::ReportSession(r) => Self::ReportSession {
+                frontend: FrontendId::new(&r.frontend).map_err(ConvertError::from)?,
+                session: Box::new(r.session.as_ref().ok_or(ConvertError::Missing("session"))?.try_into()?),
+                sent: LogIndex(r.sent_index),
+            },
+            Body::SkipRecovery(v1::SkipRecovery {}) => Self::SkipRecovery,
             Body::DeclareDown(d) => {
                 let frontend = FrontendId::new(&d.frontend).map_err(ConvertError::from)?;
                 if d.withdraw {
@@ -293,6 +308,12 @@ impl Command {
                     .map(|(key, value)| v1::OldRow { key: key.clone(), value: value.clone() })
                     .collect(),
             }),
+            Self::ReportSession { frontend, session, sent } => Body::ReportSession(v1::ReportSession {
+                frontend: frontend.as_str().to_owned(),
+                session: Some(session.as_ref().into()),
+                sent_index: sent.0,
+            }),
+            Self::SkipRecovery => Body::SkipRecovery(v1::SkipRecovery {}),
             Self::DeclareDown { frontend, newest } => Body::DeclareDown(v1::DeclareDown {
                 frontend: frontend.as_str().to_owned(),
                 withdraw: false,

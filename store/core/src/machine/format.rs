@@ -64,7 +64,7 @@ pub(crate) const FORMAT_CONTENDERS: u32 = 4;
 pub(crate) const FORMAT_HOSTNAMES: u32 = 4;
 
 /// Since this format, a store that may have lost data uses only what a survivor can prove (R11).
-pub(crate) const FORMAT_RECOVERY: u32 = 4;
+pub const FORMAT_RECOVERY: u32 = 4;
 
 /// Maximum due leases handled per apply, and maximum leases freed per relationship. While work remains, the leader
 /// proposes another entry immediately.

@@ -25,7 +25,7 @@ pub use command::{
     Bootstrap, Command, CommandBatch, CommandError, OldRows, QuarantineAction, QuarantineRequest,
     RestoreOptions,
 };
-pub use format::{FORMAT_FIRST, FORMAT_SECOND, FORMAT_VERSION, FormatError, STEP_MAX};
+pub use format::{FORMAT_FIRST, FORMAT_RECOVERY, FORMAT_SECOND, FORMAT_VERSION, FormatError, STEP_MAX};
 pub use outcome::{
     Applied, Audience, Change, ChangedRecord, DeclareRefusal, Event, HeldChange, NetworkRefusal, Outcome,
     ReconfigureRefusal,
@@ -33,8 +33,11 @@ pub use outcome::{
 pub use replica::pool_view::{ClosedUntil, PoolFill, PoolShare, PoolView};
 pub use replica::queries::{RangeStatus, RangeView, SessionView};
 pub use replica::{Machine, invariants};
+pub(crate) use rules::data_loss::SessionOrigin;
 pub use rules::hosts::edit::{HOSTS_MAX, HOSTS_PER_COMMAND};
 pub use rules::hosts::obstacles::Obstacle;
 pub use rules::leases::adoption::Promiser;
 pub use rules::names::{NAMES_PER_BATCH, NameJob};
-pub use tables::{Conflict, ConflictKind, Counters, EVENTS_MAX, NameCounts, ZoneQueues, lease_of_row};
+pub use tables::{
+    Conflict, ConflictKind, Counters, DataLoss, EVENTS_MAX, NameCounts, ZoneQueues, lease_of_row,
+};

@@ -53,6 +53,11 @@ pub enum Outcome {
     },
     NetworkRefused(NetworkRefusal),
     NotBootstrapped,
+    /// The session is refused because the store has lost data (R11).
+    DataLost,
+    /// The reported session is not evidence of data loss.
+    SessionAccountedFor,
+    RecoverySkipped,
     /// These sessions were declared down, or the declaration was withdrawn.
     Declared(Vec<Epoch>),
     /// The declaration, or its withdrawal, was refused.

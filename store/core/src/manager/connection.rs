@@ -21,6 +21,8 @@ pub struct Token(pub u64);
 pub(super) enum Proposal {
     /// Opens a session.
     Open,
+    /// Reports a session that this node cannot account for.
+    Report,
     /// Applies a session's batch. `closing` marks its last batch.
     Batch { closing: bool },
 }
@@ -35,6 +37,8 @@ pub(super) enum Proposal {
 pub(super) struct Connection {
     pub(super) frontend: FrontendId,
     pub(super) level: FrontendLevel,
+    /// The process had no session before this connection.
+    pub(super) is_new_process: bool,
     /// None until the session is opened.
     pub(super) stream: Option<Stream>,
     /// Number of proposals still awaiting an outcome.

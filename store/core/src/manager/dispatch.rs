@@ -3,6 +3,7 @@
 use super::connection::{Connection, ConnectionId, Proposal, Token};
 use super::hosts;
 use super::state::{ManagerOutput, SessionManager};
+use super::survivors::Survivors;
 use crate::machine::{Applied, Event, Machine, Outcome, SessionView};
 use leasehold_proto::network::Network;
 use leasehold_proto::session::{FromStore, RefusalReason, Refused, StoreEvent, ToStore};
@@ -29,6 +30,8 @@ impl SessionManager {
     pub fn become_leader(&mut self, now: LocalTime, machine: &Machine) {
         self.leading = true;
         self.leader_address = None;
+        let wait_until = Some(now + self.settings.survivor_wait);
+        self.survivors = Survivors { wait_until, inherited: machine.applied(), ..Survivors::default() };
         self.history.init_floor(machine.applied());
         self.set_network(machine.network().cloned());
         // Do not presume a frontend live if it stopped cleanly, was declared down, is past its deadline or never had
@@ -70,6 +73,7 @@ impl SessionManager {
             (_, false) => self.refuse(id, RefusalReason::Protocol, "the first message must be a Hello"),
             (message, true) => self.handle_session_message(now, id, message, machine),
         }
+        self.release_held(now);
         self.broadcast_liveness();
     }
 
@@ -134,6 +138,8 @@ impl SessionManager {
         connection.record_outcome(now);
         match (proposal, outcome) {
             (_, Err(())) => self.close(id),
+            (_, Ok(Outcome::DataLost)) => self.refuse_after_data_loss(id, machine),
+            (Proposal::Report, Ok(_)) => self.close(id),
             (Proposal::Open, Ok(Outcome::SessionOpened(epoch))) => {
                 self.welcome(now, id, epoch, None, machine)
             }
@@ -161,6 +167,7 @@ impl SessionManager {
         if !self.leading {
             return;
         }
+        self.release_held(now);
         self.tick_detectors(now);
         let ids: Vec<ConnectionId> =
             self.connections.iter().filter(|(_, c)| c.wants_chunk()).map(|(id, _)| *id).collect();
@@ -178,9 +185,28 @@ impl SessionManager {
         if self.connections.values().any(Connection::wants_chunk) {
             return Some(LocalTime::ZERO);
         }
-        let deadlines =
-            [self.liveness.next_deadline(), self.links.next_deadline(), self.relays.next_deadline()];
+        let deadlines = [
+            self.liveness.next_deadline(),
+            self.links.next_deadline(),
+            self.relays.next_deadline(),
+            self.survivors.next_deadline(),
+        ];
         deadlines.into_iter().flatten().min()
+    }
+
+    /// Proposes the held commands, unless a frontend may yet connect with evidence of data loss.
+    fn release_held(&mut self, now: LocalTime) {
+        self.survivors.wait_until.take_if(|until| *until <= now);
+        if self.survivors.wait_until.is_some() && self.partners().any(|f| !self.survivors.seen.contains(&f)) {
+            return;
+        }
+        for (token, command) in self.survivors.held.drain(..) {
+            if self.tokens.get(&token).is_some_and(|(id, _)| self.connections.contains_key(id)) {
+                self.out.push(ManagerOutput::Propose { token, command });
+            } else {
+                self.tokens.remove(&token);
+            }
+        }
     }
 
     fn set_network(&mut self, network: Option<Arc<Network>>) {

@@ -4,7 +4,7 @@ use super::connection::{Connection, ConnectionId, Load, Progress, Proposal, Stre
 use super::eviction::has_ended;
 use super::hosts::would_misread;
 use super::state::{ManagerOutput, SessionManager};
-use crate::machine::{Command, Machine, SessionView};
+use crate::machine::{Command, FORMAT_RECOVERY, Machine, SessionOrigin, SessionView};
 use leasehold_proto::session::{FromStore, Hello, RefusalReason, StoreEvent, StreamEntry, ToStore, Welcome};
 use leasehold_proto::time::LocalTime;
 use leasehold_proto::types::{Epoch, FrontendId, LogIndex};
@@ -17,14 +17,12 @@ const RELOAD_GRACE: Duration = Duration::from_millis(300);
 impl SessionManager {
     pub(super) fn handle_hello(&mut self, now: LocalTime, id: ConnectionId, hello: Hello, machine: &Machine) {
         let frontend = hello.frontend.clone();
-        if !machine.admits(&frontend, hello.resume_epoch) {
-            self.refuse_unknown_frontend(id, &frontend);
-            return;
-        }
+        let evidence = hello.evidence();
         let inquiries = VecDeque::new();
         let connection = Connection {
             frontend: frontend.clone(),
             level: hello.level,
+            is_new_process: evidence.is_none(),
             stream: None,
             in_flight: 0,
             waiting_since: now,
@@ -32,6 +30,38 @@ impl SessionManager {
             inquiries,
         };
         self.connections.insert(id, connection);
+        if self.survivors.wait_until.is_some() {
+            self.survivors.seen.insert(frontend.clone());
+        }
+        // A rolled-back log soon reaches its old length again, so count only entries that the frontend can have seen.
+        let sent = if self.survivors.welcomed.contains(&frontend) {
+            machine.applied()
+        } else {
+            self.survivors.inherited
+        };
+        let origin = evidence
+            .as_ref()
+            .map_or(SessionOrigin::Own, |session| machine.origin_of(&frontend, session, sent));
+        if let (SessionOrigin::Unknown { .. }, Some(session)) = (origin, evidence) {
+            // Only a commit can tell data loss from a stale leader. In both cases, a Welcome would make the frontend
+            // forget acknowledgements that it has received (FO-905).
+            if machine.format() >= FORMAT_RECOVERY {
+                let report = Command::ReportSession { frontend, session: Box::new(session), sent };
+                self.propose(now, id, Proposal::Report, report);
+            } else {
+                let detail = "this node is behind the session: another node is the leader, or data was lost";
+                self.refuse(id, RefusalReason::NotLeader, detail);
+            }
+            return;
+        }
+        if origin == SessionOrigin::Lost || machine.is_rolled_back() {
+            self.refuse_after_data_loss(id, machine);
+            return;
+        }
+        if !machine.admits(&frontend, hello.resume_epoch) {
+            self.refuse_unknown_frontend(id, &frontend);
+            return;
+        }
         if self.refuse_if_outdated(id, machine) {
             return;
         }
@@ -39,19 +69,12 @@ impl SessionManager {
             self.propose(now, id, Proposal::Open, Command::OpenSession { frontend, host: hello.host });
             return;
         }
-        if hello.resume_epoch.incarnation() < machine.newest_epoch().incarnation() {
-            let detail = format!("session {} was opened before the cluster was restored", hello.resume_epoch);
-            self.refuse(id, RefusalReason::UnknownSession, &detail);
-            return;
-        }
-        if hello.resume_epoch > machine.newest_epoch() || hello.resume_index > machine.applied() {
-            // The frontend has read further in the log than this node, so this node is a stale leader. A Welcome
-            // would make the frontend forget acknowledgements that it has received since (FO-905).
-            self.refuse(
-                id,
-                RefusalReason::NotLeader,
-                "this node is behind the session: another node is the leader",
+        if origin == SessionOrigin::Replaced {
+            let detail = format!(
+                "session {} was opened before the cluster was restored or replaced",
+                hello.resume_epoch
             );
+            self.refuse(id, RefusalReason::UnknownSession, &detail);
             return;
         }
         match machine.session(hello.resume_epoch) {
@@ -66,6 +89,19 @@ impl SessionManager {
                 self.welcome(now, id, hello.resume_epoch, resume, machine);
             }
         }
+    }
+
+    /// The frontend keeps its state, continues to serve and retries.
+    pub(super) fn refuse_after_data_loss(&mut self, id: ConnectionId, machine: &Machine) {
+        let cause = if machine.is_rolled_back() {
+            "it was rolled back to an earlier state"
+        } else {
+            "it is not the cluster that this frontend has served"
+        };
+        let detail = format!(
+            "the store has lost data ({cause}): leave this frontend running and run `leasehold recover`"
+        );
+        self.refuse(id, RefusalReason::Forbidden, &detail);
     }
 
     /// Refuses a frontend that is not in the configuration, so that it receives neither the configuration nor the
@@ -93,6 +129,9 @@ impl SessionManager {
         self.tokens.insert(token, (id, proposal));
         if let Some(connection) = self.connections.get_mut(&id) {
             connection.record_proposal(now);
+            if connection.is_new_process {
+                return self.survivors.held.push((token, command));
+            }
         }
         self.out.push(ManagerOutput::Propose { token, command });
     }
@@ -122,6 +161,7 @@ impl SessionManager {
             self.close(older);
         }
         self.by_epoch.insert(epoch, id);
+        self.survivors.welcomed.insert(session.frontend.clone());
         // Most loads take milliseconds. A takeover for so short a time would make the partner answer messages that
         // this frontend has already answered.
         let served_before = session.applied_sequence.0 > 0 && self.liveness.is_live(&session.frontend);
@@ -236,6 +276,7 @@ impl SessionManager {
         let (epoch, frontend) = (stream.epoch, connection.frontend.clone());
         let sent = stream.catching_up.unwrap_or(machine.applied());
         match message {
+            _ if machine.is_rolled_back() => self.refuse_after_data_loss(id, machine),
             ToStore::Batch(batch) if batch.epoch == epoch => {
                 if self.refuse_if_unconfirmed(id, &batch, machine) {
                     return;

@@ -26,6 +26,7 @@ mod relays;
 mod stamp;
 mod state;
 mod stream;
+mod survivors;
 #[cfg(test)]
 mod tests;
 mod trace_routing;

@@ -28,6 +28,8 @@ pub enum PartnerStatus {
     DeclaredDown,
     /// Has never opened a session.
     NeverSeen,
+    /// Refused because the store has lost data. It may still be serving autonomously.
+    Refused,
 }
 
 impl PartnerStatus {
@@ -45,6 +47,7 @@ impl PartnerStatus {
             Self::Stopped => "stopped cleanly",
             Self::DeclaredDown => "was declared down",
             Self::NeverSeen => "has never connected",
+            Self::Refused => "is waiting for `leasehold recover` (leave it running)",
         }
     }
 }

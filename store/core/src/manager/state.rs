@@ -5,6 +5,7 @@ use super::history::History;
 use super::links::{LinkDown, LinkSettings, Links};
 use super::liveness::Liveness;
 use super::relays::Relays;
+use super::survivors::Survivors;
 use super::traces::Traces;
 use crate::machine::Command;
 use leasehold_proto::network::Network;
@@ -19,6 +20,9 @@ use std::time::Duration;
 pub struct ManagerSettings {
     /// Heartbeat timeout after which a frontend is marked down.
     pub heartbeat_timeout: Duration,
+    /// How long a new leader waits for running frontends before it serves newly started ones (R11). Must exceed a
+    /// frontend's pause between connection attempts, but not its timeout for the Welcome.
+    pub survivor_wait: Duration,
     /// Maximum log entries retained for reconnecting sessions.
     pub history_entries_max: usize,
     /// Maximum total events in the retained entries.
@@ -36,6 +40,7 @@ impl Default for ManagerSettings {
     fn default() -> Self {
         Self {
             heartbeat_timeout: Duration::from_secs(1),
+            survivor_wait: Duration::from_millis(2500),
             history_entries_max: 65_536,
             history_events_max: 131_072,
             load_chunk_len: 512,
@@ -80,6 +85,7 @@ pub struct SessionManager {
     pub(super) liveness: Liveness,
     pub(super) links: Links,
     pub(super) relays: Relays,
+    pub(super) survivors: Survivors,
     pub(super) traces: Traces,
     /// Number of liveness and link status changes.
     pub(super) status_changes: u64,
@@ -105,6 +111,7 @@ impl SessionManager {
             liveness: Liveness::new(settings.heartbeat_timeout),
             links: Links::new(settings.links),
             relays: Relays::default(),
+            survivors: Survivors::default(),
             traces: Traces::default(),
             status_changes: 0,
             out: Vec::new(),

@@ -111,6 +111,11 @@ impl Admin for AdminService {
         call.end(self.remove(request.get_ref(), &call.by).await)
     }
 
+    async fn skip_recovery(&self, request: Request<SkipRecoveryRequest>) -> RpcResult<SkipRecoveryAnswer> {
+        let call = self.audited(&request, &[Role::Admin], "")?;
+        call.end(self.accept_data_loss(&call.by).await)
+    }
+
     async fn free_lease(&self, request: Request<FreeLeaseRequest>) -> RpcResult<LeaseInfo> {
         let call = self.audited(&request, &[Role::Admin], &address(&request.get_ref().address))?;
         call.end(self.free(request.get_ref(), &call.by).await)

@@ -103,6 +103,10 @@ impl AdminService {
         if !older.is_empty() {
             return Err(Status::failed_precondition(errors::older_members(&older)));
         }
+        // The version number may already belong to a configuration that the store has lost.
+        if let Some(problem) = warnings::data_loss(machine, None).filter(|_| machine.is_rolled_back()) {
+            return Err(Status::failed_precondition(problem));
+        }
         machine.check_expected(request.expected_version).map_err(refusal)?;
         let current = machine.network().map_or(0, |n| n.version);
         let mut network = request.network.clone().unwrap_or_default();
@@ -116,6 +120,7 @@ impl AdminService {
         let changes = machine.consequences(&network);
         let links = network.links.iter().map(|link| link.name.as_str()).collect();
         let mut warnings = warnings::unknown_links(&replica, &links);
+        warnings.extend(warnings::data_loss(machine, checked.as_ref()));
         if let Some(checked) = &checked {
             warnings.extend(warnings::unselectable_links(&replica, checked));
             warnings.extend(checked.host_warnings(machine.hosts_after("")));

@@ -20,7 +20,7 @@ impl AdminService {
         v1::StatusAnswer {
             cluster: cluster.to_owned(),
             cluster_id: replica.machine.cluster_id().0,
-            data_loss: Vec::new(),
+            data_loss: replica.machine.data_loss().iter().map(Into::into).collect(),
             node: self.name.clone(),
             leader: metrics.leader.map(|l| l.name).unwrap_or_default(),
             term: metrics.term,

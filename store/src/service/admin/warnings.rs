@@ -8,7 +8,7 @@ use leasehold_proto::network::Network;
 use leasehold_proto::session::InterfaceHealth;
 use leasehold_proto::types::{FrontendId, LinkId};
 use leasehold_proto::v1::{Warning, WarningCode};
-use leasehold_store_core::machine::{PoolFill, SessionView};
+use leasehold_store_core::machine::{Machine, PoolFill, SessionView};
 use leasehold_store_core::manager::{NEARLY_FULL_PERCENT, PartnerStatus};
 use leasehold_store_raft::NodeMetrics;
 
@@ -16,8 +16,8 @@ use super::view::{Processes, is_reachable, relationships};
 use super::{errors, processes};
 use crate::replica::Replica;
 
-/// Maximum number of full pools listed individually.
-const FULL_SHOWN: usize = 10;
+/// Maximum number of pools or frontends listed individually.
+const NAMES_SHOWN: usize = 10;
 
 /// Returns all warnings, most important first. `older` lists the store nodes that are not upgraded yet.
 pub(crate) fn all(
@@ -26,11 +26,15 @@ pub(crate) fn all(
     nodes: &Processes,
     older: &[String],
 ) -> Vec<Warning> {
-    let mut warnings = coded(WarningCode::NodesUnreachable, unreachable_nodes(metrics));
+    let lost = data_loss(&replica.machine, replica.machine.network().map(AsRef::as_ref));
+    let mut warnings = coded(WarningCode::DataLoss, lost);
+    warnings.extend(coded(WarningCode::NodesUnreachable, unreachable_nodes(metrics)));
     warnings.extend(coded(WarningCode::ElectionBlocked, metrics.blocked.as_ref().map(ToString::to_string)));
     if replica.manager.is_leading() {
         let is_draining = |name: &str| replica.machine.draining().any(|frontend| frontend.as_str() == name);
         let unserved = relationships(replica).into_iter().filter(|r| !r.primary_live && !r.secondary_live);
+        // After data loss, frontends are refused on purpose, and must not be restarted.
+        let unserved = unserved.filter(|_| replica.machine.data_loss().is_empty());
         let statuses = replica.partner_statuses();
         let may_serve = |name: &str| {
             FrontendId::new(name).is_ok_and(|f| statuses.get(&f) == Some(&PartnerStatus::Unreachable))
@@ -74,6 +78,39 @@ pub(crate) fn all(
 
 fn coded(code: WarningCode, texts: impl IntoIterator<Item = String>) -> Vec<Warning> {
     texts.into_iter().map(|text| Warning::new(code, text)).collect()
+}
+
+/// Describes the evidence of data loss, if any, and its effect on the pools of `network`.
+pub(super) fn data_loss(machine: &Machine, network: Option<&Network>) -> Option<String> {
+    let frontends: BTreeSet<&str> = machine.data_loss().iter().map(|loss| loss.frontend.as_str()).collect();
+    if frontends.is_empty() {
+        return None;
+    }
+    let frontends = abridged(&Vec::from_iter(frontends));
+    let problem = if machine.is_rolled_back() {
+        format!(
+            "it was rolled back, and is missing changes that {frontends} received, so it refuses all frontends"
+        )
+    } else {
+        let pools = network.iter().flat_map(|network| &network.pools);
+        let held: Vec<&str> =
+            pools.filter(|pool| machine.has_lost_leases_in(pool)).map(|pool| pool.name.as_str()).collect();
+        let held = if held.is_empty() { String::new() } else { format!(" ({})", abridged(&held)) };
+        format!(
+            "{frontends} served another cluster, whose leases may still be in use, so nothing is granted from \
+             that cluster's pools{held}"
+        )
+    };
+    Some(format!(
+        "the store has lost data: {problem}. Leave the frontends running and run `leasehold recover`"
+    ))
+}
+
+fn abridged(names: &[&str]) -> String {
+    match names.split_at_checked(NAMES_SHOWN) {
+        Some((shown, rest)) if !rest.is_empty() => format!("{} and {} more", shown.join(", "), rest.len()),
+        _ => names.join(", "),
+    }
 }
 
 fn dns_failures(replica: &Replica) -> impl Iterator<Item = String> {
@@ -140,9 +177,9 @@ fn full_pools(replica: &Replica) -> Vec<Warning> {
         })
         .collect();
     full.sort_by(|a, b| a.subject.cmp(&b.subject));
-    if full.len() > FULL_SHOWN {
-        let more = full.len() - FULL_SHOWN;
-        full.truncate(FULL_SHOWN);
+    if full.len() > NAMES_SHOWN {
+        let more = full.len() - NAMES_SHOWN;
+        full.truncate(NAMES_SHOWN);
         let text = format!("{more} more pools are full or nearly full: see `leasehold admin pools`");
         full.push(Warning::new(WarningCode::PoolFull, text));
     }

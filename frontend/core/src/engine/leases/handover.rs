@@ -52,6 +52,10 @@ impl PendingHandover {
         }
     }
 
+    pub(super) fn is_pending(&self) -> bool {
+        self.0.is_some()
+    }
+
     pub(super) fn has_more(&self) -> bool {
         self.0.as_ref().is_some_and(|old| old.sent.is_some())
     }

@@ -22,6 +22,7 @@ mod handover;
 mod limits;
 mod lookup;
 mod own_network;
+mod previous;
 mod ranges;
 mod records;
 mod relays;

@@ -48,6 +48,8 @@ pub struct LeasesStatus {
     pub declines_over_limit: u64,
     /// Adoptions that are queued or awaiting a decision.
     pub adoptions_in_flight: u64,
+    /// Recent renewals of leases that no frontend has assigned (R11).
+    pub unknown_renewals: u64,
     /// Each of this frontend's pools, by id.
     pub pools: Vec<PoolStatus>,
 }
@@ -104,6 +106,7 @@ pub(super) fn status_of(
         adopted: table.counts().adopted,
         declines_over_limit: table.counts().declines_over_limit,
         adoptions_in_flight: claims.adoptions.outstanding(),
+        unknown_renewals: claims.unknown.recent(now),
         pools: pools.collect(),
     }
 }

@@ -33,7 +33,9 @@ impl Machine {
         let reported_before = held::all_reported_until(&self.cluster, &self.sessions);
         let network_before = self.cluster.network.clone();
         self.cluster.applied = index;
-        self.cluster.time = self.cluster.time.max(batch.stamp);
+        if !self.is_rolled_back() {
+            self.cluster.time = self.cluster.time.max(batch.stamp);
+        }
         if batch.format >= FORMAT_RECOVERY {
             self.cluster.unix_ms = batch.unix_ms;
         }
@@ -107,6 +109,11 @@ impl Machine {
     fn dispatch(&mut self, command: &Command, out: &mut Applied) -> Outcome {
         match command {
             Command::Bootstrap(params) => self.bootstrap(params),
+            Command::ReportSession { frontend, session, sent } => {
+                self.report_session(frontend, session, *sent, out)
+            }
+            Command::SkipRecovery => self.skip_recovery(out),
+            Command::OpenSession { .. } | Command::Session(_) if self.is_rolled_back() => Outcome::DataLost,
             Command::OpenSession { frontend, host } => {
                 opening::open(&mut self.session_writer(), frontend, *host, out)
             }

@@ -5,6 +5,7 @@
 
 mod apply;
 mod bootstrap;
+mod data_loss;
 pub mod invariants;
 mod network;
 pub(crate) mod pool_view;

@@ -8,8 +8,8 @@ use crate::machine::format::check_format;
 use crate::machine::outcome::Applied;
 use crate::machine::rules::network::cleanup;
 use crate::machine::tables::{
-    Conflict, Identity, LeaseChange, Margins, Members, OldFrontends, PoolState, RangeState, Reconfigure,
-    RowKey, Session,
+    Conflict, DataLossTable, Identity, LeaseChange, Margins, Members, OldFrontends, PoolState, RangeState,
+    Reconfigure, RowKey, Session,
 };
 use crate::row::{Row, RowError};
 use leasehold_proto::convert::{ConvertError, address};
@@ -82,7 +82,8 @@ impl Machine {
             .chain(self.journal.keys().map(|k| RowKey::Event(*k)))
             .chain(self.dns.keys().map(|k| RowKey::Name(*k)))
             .chain(self.audit.keys().map(|k| RowKey::Audit(*k)))
-            .chain(self.leases.quarantines.keys().map(|k| RowKey::Quarantine(*k)));
+            .chain(self.leases.quarantines.keys().map(|k| RowKey::Quarantine(*k)))
+            .chain([RowKey::DataLoss]);
         keys.filter_map(|k| self.row(k).map(|value| (k.encode(), value)))
     }
 
@@ -104,6 +105,7 @@ impl Machine {
                 v1::DrainingRow { frontends }.encode_to_vec()
             }
             RowKey::Conflict(number) => self.leases.conflicts.get(&number)?.to_row(number).encode_to_vec(),
+            RowKey::DataLoss => self.cluster.data_loss.to_row()?.encode_to_vec(),
             RowKey::Written => self.cluster.written.as_ref()?.encode_to_vec(),
             RowKey::Registration(address) => {
                 let registration = Some(self.registrations.get(&address)?.as_ref().into());
@@ -211,6 +213,9 @@ impl Machine {
             }
             RowKey::Conflict(number) => {
                 self.leases.conflicts.load(number, Conflict::from_row(&decode(value)?).map_err(text)?);
+            }
+            RowKey::DataLoss => {
+                self.cluster.data_loss = DataLossTable::from_row(&decode(value)?).map_err(text)?
             }
             RowKey::Written => self.cluster.written = Some(Arc::new(decode(value)?)),
             RowKey::Registration(address) => {

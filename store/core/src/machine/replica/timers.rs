@@ -23,6 +23,7 @@ impl Machine {
             .chain(self.reservations.next_due(self.cluster.time).filter(|_| !self.cluster.restoring))
             .chain(unconfirmed::next_due(&self.cluster, &self.leases, &self.reservations))
             .min()
+            .filter(|_| !self.is_rolled_back())
     }
 
     /// Fires due timers, making at most [`STEP_MAX`] changes. Stale timers do not count, so replicas with different

@@ -7,6 +7,7 @@
 //! and `network`.
 
 pub(crate) mod changes;
+pub(crate) mod data_loss;
 pub(crate) mod deadlines;
 pub(crate) mod handover;
 pub(crate) mod held;

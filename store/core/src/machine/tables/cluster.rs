@@ -1,5 +1,6 @@
 //! Cluster-wide state: the position in the log, cluster time, the configuration and the wait after a restore.
 
+use super::data_loss::DataLossTable;
 use super::margins::Margins;
 use super::old_frontends::OldFrontends;
 use super::records::Records;
@@ -37,6 +38,7 @@ pub(crate) struct Cluster {
     /// Frontends that return their ranges and are granted no new ones until draining is turned off.
     pub(crate) draining: BTreeSet<FrontendId>,
     pub(crate) reconfigure: Reconfigure,
+    pub(crate) data_loss: DataLossTable,
     /// Rows have been staged for a restore that is not yet complete.
     pub(crate) restoring: bool,
     /// After a restore, the old cluster's promises may be valid until this time.

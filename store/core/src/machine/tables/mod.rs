@@ -3,6 +3,7 @@
 mod activity;
 mod address_spans;
 mod cluster;
+mod data_loss;
 mod hosts;
 pub(super) mod journal;
 mod leases;
@@ -20,6 +21,7 @@ mod sessions;
 mod timers;
 
 pub use activity::Counters;
+pub use data_loss::DataLoss;
 pub use journal::EVENTS_MAX;
 pub use leases::conflict::{Conflict, ConflictKind};
 pub use names::{NameCounts, ZoneQueues};
@@ -27,6 +29,7 @@ pub use row_key::lease_of_row;
 
 pub(super) use activity::Activity;
 pub(super) use cluster::{Cluster, Identity, Reconfigure};
+pub(super) use data_loss::DataLossTable;
 pub(super) use hosts::HostTable;
 pub(super) use journal::{AuditLog, Journal};
 pub(super) use leases::{LeaseChange, LeaseTable, RegistrationTable};

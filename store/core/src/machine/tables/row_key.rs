@@ -25,6 +25,7 @@ pub(crate) enum RowKey {
     Name(u128),
     Audit(u64),
     Quarantine(Prefix),
+    DataLoss,
 }
 
 impl RowKey {
@@ -71,6 +72,7 @@ impl RowKey {
             }
             Self::Written => key.push(10),
             Self::Handover => key.push(16),
+            Self::DataLoss => key.push(40),
             Self::Registration(address) | Self::Name(address) => {
                 key.push(if matches!(self, Self::Name(_)) { 18 } else { 11 });
                 key.extend(address.to_be_bytes());
@@ -131,6 +133,7 @@ impl RowKey {
             18 => Self::Name(rest.try_into().map(u128::from_be_bytes).ok()?),
             19 => Self::Audit(number(rest)?),
             20 => Self::Quarantine(prefix(rest)?),
+            40 => Self::DataLoss,
             _ => return None,
         })
     }

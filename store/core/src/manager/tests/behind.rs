@@ -1,34 +1,25 @@
 //! Tests for sessions that are ahead of the node, and for the scope of lookups.
 
 use super::world::{World, id, network, with_standalone};
-use leasehold_proto::session::{FromStore, RefusalReason, ToStore};
-use leasehold_proto::types::LogIndex;
+use leasehold_proto::session::{FromStore, ToStore};
+use leasehold_proto::types::{Epoch, LogIndex};
 
-/// If a stale leader resumed the session, the frontend would forget acknowledgements from the new leader.
+/// If a stale leader resumed the session, the frontend would forget acknowledgements from the new leader, which may
+/// also have opened the session.
 #[test]
-fn fo_905_a_node_that_is_behind_a_session_refuses_to_resume_it() {
+fn fo_905_stale_leader_neither_resumes_nor_refuses_a_session_that_is_ahead() {
     let mut w = World::new();
     let a = w.open(id(1), "fe-a");
     w.disconnect(id(1));
     let ahead = LogIndex(w.machine.applied().0 + 1);
-    w.hello(id(2), "fe-a", Some((a, ahead)));
-    let sent = w.take(id(2));
-    assert!(matches!(&sent[..], [FromStore::Refused(r)] if r.reason == RefusalReason::NotLeader), "{sent:?}");
-    assert!(w.is_closed(id(2)));
+    for (n, resume) in [(2, (a, ahead)), (3, (Epoch(a.0 + 1), w.machine.applied()))] {
+        w.hello(id(n), "fe-a", Some(resume));
+        w.lose_proposals();
+        assert!(w.is_closed(id(n)) && w.take(id(n)).is_empty());
+    }
     w.apply(Vec::new());
-    w.hello(id(3), "fe-a", Some((a, ahead)));
-    assert!(w.welcome(id(3)).resumed, "resumes once the node has caught up");
-}
-
-/// A later leader may have opened the session.
-#[test]
-fn fo_905_lagging_node_does_not_report_newer_session_as_unknown() {
-    let mut w = World::new();
-    let a = w.open(id(1), "fe-a");
-    let later = leasehold_proto::types::Epoch(a.0 + 1);
-    w.hello(id(2), "fe-a", Some((later, w.machine.applied())));
-    let sent = w.take(id(2));
-    assert!(matches!(&sent[..], [FromStore::Refused(r)] if r.reason == RefusalReason::NotLeader), "{sent:?}");
+    w.hello(id(4), "fe-a", Some((a, ahead)));
+    assert!(w.welcome(id(4)).resumed, "resumes once the node has caught up");
 }
 
 /// The requester receives no updates for other relationships' leases, so they would go stale.

@@ -1,6 +1,7 @@
 //! Tests of the session manager against a real state machine.
 
 mod behind;
+mod data_loss;
 mod hosts;
 mod inquiries;
 mod links;

@@ -100,7 +100,7 @@ impl World {
         let now = LocalTime::from_millis(1_000_000);
         let mut world = Self {
             machine: Machine::default(),
-            hub: SessionManager::new(settings),
+            hub: SessionManager::new(ManagerSettings { survivor_wait: Duration::ZERO, ..settings }),
             now,
             clock: LeaderClock::start(ClusterTime::ZERO, now),
             index: 0,

@@ -114,7 +114,10 @@ fn extend_ia(cx: &Context<'_, '_>, leases: &mut Leases, ia: &Ia<'_>, policy: Ren
         match verdict {
             ListedLease::Recorded | ListedLease::OtherIa | ListedLease::Skipped => {}
             ListedLease::NotTheirs => answer.withdraw(*prefix),
-            ListedLease::Unclaimed => unclaimed.push(*prefix),
+            ListedLease::Unclaimed => {
+                leases.record_unclaimed(cx.now, *prefix);
+                unclaimed.push(*prefix);
+            }
             ListedLease::Unknown(reason) => discard = Some(reason),
             ListedLease::InNoPool => match policy.not_found {
                 NotFound::Withdraw => answer.withdraw(*prefix),

@@ -5,6 +5,7 @@
 
 mod adoption;
 mod inquiry;
+mod unknown;
 
 pub(super) use adoption::ClaimedLease;
 
@@ -19,11 +20,13 @@ use leasehold_proto::sabotage::{Mechanism, is_off};
 use leasehold_proto::session::{Inquiry, ToStore};
 use leasehold_proto::time::LocalTime;
 use leasehold_proto::types::{BindingKey, Epoch, LinkId, Prefix};
+use unknown::UnknownRenewals;
 
 #[derive(Default)]
 pub(crate) struct Claims {
     pub(super) adoptions: Adoptions,
     pub(super) inquiries: Inquiries,
+    pub(super) unknown: UnknownRenewals,
 }
 
 impl Claims {

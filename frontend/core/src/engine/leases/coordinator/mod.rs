@@ -162,6 +162,14 @@ impl Leases {
         }
     }
 
+    /// Records the renewal of an unassigned lease, unless its address is known to have been in use.
+    #[cold]
+    pub(crate) fn record_unclaimed(&mut self, now: LocalTime, prefix: Prefix) {
+        if self.table.records().find(prefix).is_none() {
+            self.claims.unknown.record(now);
+        }
+    }
+
     /// Takes the clients refused because of their limit since the last call.
     pub(crate) fn take_clients_at_limit(&mut self) -> Vec<ClientAtLimit> {
         std::mem::take(&mut self.clients_at_limit).into_values().collect()

@@ -3,6 +3,7 @@
 use super::Leases;
 use crate::engine::leases::api::Notification;
 use crate::engine::leases::handover::PendingHandover;
+use crate::engine::leases::previous;
 use crate::engine::leases::table::Decision;
 use leasehold_proto::lease::{LeaseState, LeaseUpdate, UpdateKind};
 use leasehold_proto::network::Network;
@@ -16,12 +17,28 @@ use std::sync::Arc;
 
 impl Leases {
     /// Records a new connection to a store node and queues Hello.
-    pub(crate) fn connected(&mut self, _now: LocalTime) {
+    pub(crate) fn connected(&mut self, now: LocalTime) {
+        self.remember_session(now);
         // Updates made after the session was found to have ended must be reported first.
         if self.session.is_reopening() && self.is_fully_synced() {
             self.replace_session(Epoch::NONE);
         }
         self.session.on_connect();
+    }
+
+    /// Updates the summary for the next Hello. Must run before the session's state is dropped.
+    fn remember_session(&mut self, now: LocalTime) {
+        if !self.session.epoch().is_none() {
+            let handing_over = self.session.previous.take().filter(|_| self.handover.is_pending());
+            let summary = previous::summarize(
+                &self.session,
+                &self.table,
+                &self.fixed,
+                handing_over.map(|old| *old),
+                now,
+            );
+            self.session.previous = Some(Box::new(summary));
+        }
     }
 
     /// Records the loss of the connection. In-flight batches are kept for resending.
@@ -47,7 +64,10 @@ impl Leases {
     ) {
         match message {
             FromStore::Welcome(welcome) => self.handle_welcome(now, &welcome, notifications),
-            FromStore::Refused(refused) => self.handle_refusal(&refused, notifications),
+            FromStore::Refused(refused) => {
+                self.remember_session(now);
+                self.handle_refusal(&refused, notifications);
+            }
             // A late message from a closed connection.
             _ if !self.session.is_connected() => {}
             FromStore::Load(chunk) => self.apply_chunk(now, &chunk, notifications),

@@ -27,6 +27,10 @@ impl Hosts {
         self.from_file.is_empty() && self.from_store.is_empty()
     }
 
+    pub(crate) fn len(&self) -> usize {
+        self.from_file.len() + self.from_store.len()
+    }
+
     /// Finds the best matching host, trying each of `link_layers` and `iaids` in order.
     pub(crate) fn find(
         &self,

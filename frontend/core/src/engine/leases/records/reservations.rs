@@ -41,6 +41,10 @@ impl Reservations {
         self.slab.end()
     }
 
+    pub(in crate::engine::leases) fn in_order(&self) -> &BTreeSet<Prefix> {
+        &self.in_order
+    }
+
     /// Whether any address of a lease is reserved.
     #[inline]
     pub(in crate::engine::leases) fn overlap(&self, prefix: Prefix) -> bool {

@@ -26,9 +26,9 @@ use connection::Connection;
 use cursor::EventCursor;
 use leasehold_proto::histogram::Histogram;
 use leasehold_proto::lifetimes::Timing;
-use leasehold_proto::session::HostProof;
+use leasehold_proto::session::{HostProof, PreviousSession};
 use leasehold_proto::time::{ClusterTime, LocalTime};
-use leasehold_proto::types::{Epoch, FrontendId, LinkId, LogIndex, UpdateSeq};
+use leasehold_proto::types::{ClusterId, Epoch, FrontendId, LinkId, LogIndex, UpdateSeq};
 use partners::Partners;
 use std::time::Duration;
 use time::SessionTime;
@@ -41,6 +41,8 @@ pub(crate) struct Session {
     frontend: FrontendId,
     /// Proof of holding this machine's lock, sent with each Hello (R6).
     host: Option<HostProof>,
+    /// The latest epoch as of the last connection attempt, sent with each Hello (R11).
+    pub(super) previous: Option<Box<PreviousSession>>,
     connection: Connection,
     partners: Partners,
     /// The configured packet delay, send time and clock drift (R4).
@@ -49,6 +51,7 @@ pub(crate) struct Session {
     round_trips: Histogram,
 
     // The remaining fields belong to one epoch.
+    cluster: ClusterId,
     epoch: Epoch,
     lifecycle: Lifecycle,
     stop: Stop,
@@ -127,6 +130,8 @@ impl Session {
         Self {
             frontend,
             host: None,
+            previous: None,
+            cluster: ClusterId::NONE,
             connection: Connection::default(),
             partners: Partners::default(),
             timing: Timing::default(),
@@ -152,13 +157,18 @@ impl Session {
         let new = Self::new(self.frontend.clone());
         let old = std::mem::replace(self, new);
         (self.host, self.connection, self.partners) = (old.host, old.connection, old.partners);
-        (self.timing, self.round_trips) = (old.timing, old.round_trips);
+        (self.timing, self.round_trips, self.previous) = (old.timing, old.round_trips, old.previous);
         (self.epoch, self.stop) = (epoch, old.stop.in_next_session());
     }
 
     /// `Epoch::NONE` until the store has opened the session.
     pub(crate) fn epoch(&self) -> Epoch {
         self.epoch
+    }
+
+    /// The cluster that opened the session, if its release reports an ID.
+    pub(super) fn cluster(&self) -> ClusterId {
+        self.cluster
     }
 
     /// The number of the next batch.

@@ -28,7 +28,7 @@ impl Session {
                 loaded: self.is_loaded(),
                 level: FrontendLevel::CURRENT,
                 host: self.host,
-                previous: None,
+                previous: self.previous.clone(),
             }));
         }
         if self.connection.take_resend() {
@@ -47,6 +47,10 @@ impl Session {
 
     /// Prepares for what follows Welcome: the missed events, or a load.
     pub(in crate::engine::leases) fn start_stream(&mut self, welcome: &Welcome) {
+        // During an upgrade, some leaders send no ID.
+        if !welcome.cluster.is_none() {
+            self.cluster = welcome.cluster;
+        }
         self.replay_barrier = welcome.resumed.then(|| self.next_sequence());
         if !welcome.resumed {
             self.is_loaded = false;

@@ -193,6 +193,24 @@ fn r4_an_unknown_session_is_fenced_and_another_opened() {
 }
 
 #[test]
+fn r11_hello_describes_the_latest_session_even_after_it_was_dropped() {
+    let mut fx = Fixture::ready();
+    assert_eq!(fx.hellos[0].previous, None);
+    let prefix = fx.create(1).unwrap().prefix;
+    let unanswered = fx.drain().remove(0).sequence;
+    for reason in [RefusalReason::Forbidden, RefusalReason::UnknownSession] {
+        assert!(fx.extend(1, prefix).is_some());
+        refuse(&mut fx, reason);
+        fx.disconnect();
+        fx.connect();
+        let previous = fx.hellos.last().unwrap().evidence().unwrap();
+        assert_eq!((previous.cluster.0, previous.epoch, previous.answered.next()), (1, ME, unanswered));
+        assert!(previous.is_autonomous && previous.leases == 1);
+        assert!(previous.spans.iter().any(|(first, last)| (*first..=*last).contains(&prefix.bits())));
+    }
+}
+
+#[test]
 fn r6_a_superseded_session_is_not_opened_again() {
     let mut fx = Fixture::ready();
     let prefix = fx.create(1).unwrap().prefix;

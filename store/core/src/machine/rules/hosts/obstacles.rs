@@ -15,7 +15,7 @@ use leasehold_proto::types::{FrontendId, LogIndex, Prefix, UpdateSeq};
 /// Why a reservation cannot start or end yet.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Obstacle<'m> {
-    /// Sessions of the old cluster may have promised the address before a restore.
+    /// Sessions of a lost cluster may have promised the address (R11).
     Restore,
     /// A client has the address, or had it and the lease is not free yet.
     Lease(&'m Lease),
@@ -152,7 +152,10 @@ impl<'a> Obstacles<'a> {
             });
             reported.chain(unreported).filter(|(_, until)| self.cluster.time < *until)
         });
-        restore.into_iter().chain(promises)
+        let prefix = record.shared.prefix;
+        let is_lost =
+            record.wait.is_some() && self.cluster.data_loss.holds(prefix.bits(), prefix.last_bits());
+        is_lost.then_some((Obstacle::Restore, ClusterTime::NEVER)).into_iter().chain(restore).chain(promises)
     }
 
     fn may_have_assigned(self, session: &Session, record: &ReservationRecord, former: FormerLeases) -> bool {

@@ -109,7 +109,8 @@ pub(crate) fn promiser_of(
         Some(RangeUse::Free | RangeUse::Skipped) | None => {
             let (first, last) = (inquiry.prefix.bits(), inquiry.prefix.last_bits());
             let mut budget = SCAN_MAX;
-            let is_held = held_by_others(pools, ranges, leases, inquiry.pool, first, last, &mut budget);
+            let is_held = held_by_others(pools, ranges, leases, inquiry.pool, first, last, &mut budget)
+                || cluster.data_loss.holds(first, last);
             if is_held || cluster.old_promises_may_hold() { Promiser::Unknown } else { Promiser::Nobody }
         }
     }

@@ -63,7 +63,9 @@ fn grant(
     let is_new_format = allocator.cluster.format >= FORMAT_RANGES_CHOSEN;
     let is_spare = request.is_spare && is_new_format;
     let Some(pool) = allocator.pools.get(&request.pool) else { return };
-    let refused = pool.retired.is_some() || allocator.cluster.draining.contains(&frontend);
+    let refused = pool.retired.is_some()
+        || allocator.cluster.draining.contains(&frontend)
+        || allocator.cluster.data_loss.holds_pool(&pool.pool);
     if refused || !is_partner(allocator.sessions, pool, &frontend) || request.ranges == 0 {
         return;
     }

@@ -6,7 +6,7 @@ use crate::machine::tables::{PoolState, PoolTable, RangeState, RangeTable, Range
 use leasehold_proto::session::{RangeRecord, StoreEvent};
 use leasehold_proto::types::{Epoch, FrontendId, RangeId};
 
-pub(super) fn emit_range(pools: &PoolTable, record: RangeRecord, out: &mut Applied) {
+pub(crate) fn emit_range(pools: &PoolTable, record: RangeRecord, out: &mut Applied) {
     if let Some(pool) = pools.get(&record.range.pool) {
         out.emit(Audience::Relationship(pool.pool.relationship), StoreEvent::Range(record));
     }

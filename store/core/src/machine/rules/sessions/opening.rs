@@ -19,8 +19,13 @@ pub(crate) fn open(
     out: &mut Applied,
 ) -> Outcome {
     let Some(cluster) = &writer.cluster.identity else { return Outcome::NotBootstrapped };
-    writer.sessions.epoch_counter += 1;
-    let epoch = Epoch::new(cluster.incarnation, writer.sessions.epoch_counter);
+    let epoch = loop {
+        writer.sessions.epoch_counter += 1;
+        let epoch = Epoch::new(cluster.incarnation, writer.sessions.epoch_counter);
+        if !writer.cluster.data_loss.mentions(epoch) {
+            break epoch;
+        }
+    };
     if let Some(old) = writer.sessions.open(epoch, Session::new(frontend.clone(), host, writer.cluster.time))
     {
         supersede(writer, old, epoch, out);

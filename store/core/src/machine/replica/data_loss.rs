@@ -1,0 +1,90 @@
+//! Records and dismisses evidence of data loss (R11).
+
+use super::Machine;
+use crate::machine::outcome::{Applied, Outcome};
+use crate::machine::rules::data_loss::{self, SessionOrigin};
+use crate::machine::tables::{DataLoss, RowKey};
+use leasehold_proto::pool::Pool;
+use leasehold_proto::session::PreviousSession;
+use leasehold_proto::time::ClusterTime;
+use leasehold_proto::types::{FrontendId, LogIndex};
+
+impl Machine {
+    /// The evidence of data loss that has been neither recovered from nor dismissed.
+    #[must_use]
+    pub fn data_loss(&self) -> &[DataLoss] {
+        self.cluster.data_loss.records()
+    }
+
+    /// Whether this cluster has lost committed entries. Any record may then be outdated, so sessions are refused and
+    /// cluster time stops.
+    #[must_use]
+    pub fn is_rolled_back(&self) -> bool {
+        self.cluster.data_loss.is_rolled_back()
+    }
+
+    /// Whether a pool grants nothing because the store has lost its leases.
+    #[must_use]
+    pub fn has_lost_leases_in(&self, pool: &Pool) -> bool {
+        self.cluster.data_loss.holds_pool(pool)
+    }
+
+    pub(crate) fn origin_of(
+        &self,
+        frontend: &FrontendId,
+        session: &PreviousSession,
+        sent: LogIndex,
+    ) -> SessionOrigin {
+        data_loss::origin_of(&self.cluster, &self.sessions, frontend, session, sent)
+    }
+
+    /// A stale leader cannot commit this command, so a session that is still unknown proves data loss.
+    pub(super) fn report_session(
+        &mut self,
+        frontend: &FrontendId,
+        session: &PreviousSession,
+        sent: LogIndex,
+        out: &mut Applied,
+    ) -> Outcome {
+        let is_rollback = match self.origin_of(frontend, session, sent) {
+            SessionOrigin::Own | SessionOrigin::Replaced => return Outcome::SessionAccountedFor,
+            SessionOrigin::Lost => return Outcome::DataLost,
+            SessionOrigin::Unknown { is_rollback } => is_rollback,
+        };
+        self.cluster.data_loss.add(DataLoss {
+            frontend: frontend.clone(),
+            session: session.clone(),
+            is_rollback,
+        });
+        self.cluster.touch(RowKey::DataLoss);
+        data_loss::set_held_ranges_closed(
+            &self.cluster,
+            &self.sessions,
+            &self.pools,
+            &mut self.ranges,
+            true,
+            out,
+        );
+        if !self.is_rolled_back() {
+            data_loss::suspend_reservations(&self.cluster, &mut self.reservations, &session.spans, out);
+        }
+        Outcome::DataLost
+    }
+
+    pub(super) fn skip_recovery(&mut self, out: &mut Applied) -> Outcome {
+        data_loss::set_held_ranges_closed(
+            &self.cluster,
+            &self.sessions,
+            &self.pools,
+            &mut self.ranges,
+            false,
+            out,
+        );
+        self.cluster.data_loss.dismiss_all();
+        self.cluster.touch(RowKey::DataLoss);
+        self.cluster.old_promises_until = ClusterTime::ZERO;
+        self.leases.rescan_all();
+        self.rebuild_timers();
+        Outcome::RecoverySkipped
+    }
+}

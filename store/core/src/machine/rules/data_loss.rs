@@ -1,0 +1,116 @@
+//! R11: detects data loss from the sessions that frontends report, and takes back what was granted before that.
+
+use super::ranges::ownership::emit_range;
+use crate::machine::outcome::Applied;
+use crate::machine::tables::{
+    Cluster, PoolTable, RangeState, RangeTable, RangeUse, ReservationTable, SessionTable,
+};
+use leasehold_proto::host::Access;
+use leasehold_proto::sabotage::{Mechanism, is_off};
+use leasehold_proto::session::{PreviousSession, RangeRecord};
+use leasehold_proto::types::{Epoch, FrontendId, LogIndex};
+
+/// Where a frontend's latest session comes from.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum SessionOrigin {
+    /// This cluster, whose state is consistent with the session.
+    Own,
+    /// A cluster that this one replaces. The frontend must open a new session.
+    Replaced,
+    /// A state that this node does not have: either data was lost, or this node is a stale leader.
+    Unknown { is_rollback: bool },
+    /// The session is already on record as evidence of data loss.
+    Lost,
+}
+
+/// `sent` is the highest log index that this cluster can have sent to the frontend.
+pub(crate) fn origin_of(
+    cluster: &Cluster,
+    sessions: &SessionTable,
+    frontend: &FrontendId,
+    reported: &PreviousSession,
+    sent: LogIndex,
+) -> SessionOrigin {
+    if cluster.data_loss.contains(frontend, reported) {
+        return SessionOrigin::Lost;
+    }
+    if cluster.data_loss.is_dismissed(frontend, reported) {
+        return SessionOrigin::Replaced;
+    }
+    let unknown = |is_rollback: bool| {
+        if is_off(if is_rollback { Mechanism::RolledBack } else { Mechanism::OtherCluster }) {
+            SessionOrigin::Replaced
+        } else if cluster.data_loss.has_room_for(frontend) {
+            SessionOrigin::Unknown { is_rollback }
+        } else {
+            SessionOrigin::Lost
+        }
+    };
+    let incarnation = cluster.identity.as_ref().map_or(0, |identity| identity.incarnation);
+    let known = sessions.get(&reported.epoch);
+    let is_ahead = reported.epoch > Epoch::new(incarnation, sessions.epoch_counter) || reported.index > sent;
+    if reported.cluster.is_none() {
+        // Releases up to 0.2.0 have no cluster ID.
+        if reported.epoch.incarnation() < incarnation {
+            SessionOrigin::Replaced
+        } else if is_ahead {
+            unknown(known.is_some_and(|known| known.frontend == *frontend))
+        } else {
+            SessionOrigin::Own
+        }
+    } else if reported.cluster == cluster.id() {
+        // After a rollback, the log grows again and epochs are reused, but the session's record stays behind.
+        let differs =
+            known.is_some_and(|s| s.frontend != *frontend || s.applied_sequence < reported.answered);
+        if is_ahead || differs { unknown(true) } else { SessionOrigin::Own }
+    } else if cluster.is_predecessor(reported.cluster) || reported.network_version == 0 {
+        // A cluster without a network configuration had nothing to lose.
+        SessionOrigin::Replaced
+    } else {
+        unknown(false)
+    }
+}
+
+/// Closes or reopens the ranges that running sessions own in the pools on hold.
+pub(crate) fn set_held_ranges_closed(
+    cluster: &Cluster,
+    sessions: &SessionTable,
+    pools: &PoolTable,
+    ranges: &mut RangeTable,
+    closed: bool,
+    out: &mut Applied,
+) {
+    // After a rollback it is enough to notify the connected sessions, because no other can connect. A restore would
+    // take closed ranges in these rows for those of a crashed session.
+    let changes_rows = !(closed && cluster.data_loss.is_rolled_back());
+    for (&owner, session) in sessions.iter().filter(|(_, session)| !session.is_terminated()) {
+        for range in ranges.owned_by(owner, None) {
+            let is_held =
+                pools.get(&range.pool).is_some_and(|state| cluster.data_loss.holds_pool(&state.pool));
+            let Some(state) = ranges.get(&range).copied().filter(|_| is_held) else { continue };
+            if changes_rows {
+                let used = if closed { RangeUse::Closed(owner) } else { RangeUse::Granted(owner) };
+                ranges.set(range, RangeState { used, ..state });
+            }
+            let (frontend, replaced) = (Some(session.frontend.clone()), state.replaced);
+            emit_range(pools, RangeRecord { range, owner, frontend, closed, fresh: false, replaced }, out);
+        }
+    }
+}
+
+/// Makes the reservations in `spans` wait again, unless they are already limited to one client.
+pub(crate) fn suspend_reservations(
+    cluster: &Cluster,
+    reservations: &mut ReservationTable,
+    spans: &[(u128, u128)],
+    out: &mut Applied,
+) {
+    for (first, last) in spans {
+        let open =
+            reservations.intersecting(*first, *last).filter(|record| record.shared.access == Access::Open);
+        for mut record in open.cloned().collect::<Vec<_>>() {
+            record.stop(cluster.applied, cluster.time);
+            reservations.put(record, out);
+        }
+    }
+}

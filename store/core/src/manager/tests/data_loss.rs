@@ -1,0 +1,212 @@
+//! Tests for R11: sessions that the store cannot account for.
+
+use super::world::{World, events, id, name, network};
+use crate::machine::{Command, Machine};
+use crate::manager::ManagerSettings;
+use leasehold_proto::frontend_level::FrontendLevel;
+use leasehold_proto::host::Access;
+use leasehold_proto::lease::LeaseState;
+use leasehold_proto::session::{
+    FromStore, Hello, PreviousSession, RangeRequest, RefusalReason, StoreEvent, ToStore,
+};
+use leasehold_proto::types::{ClusterId, Epoch, LogIndex, UpdateSeq};
+use leasehold_proto::v1;
+use std::time::Duration;
+
+/// A session of another cluster, whose only pool overlaps the world's.
+fn foreign() -> PreviousSession {
+    PreviousSession {
+        cluster: ClusterId(77),
+        epoch: Epoch::new(1, 1),
+        network_version: 1,
+        spans: vec![(World::address(0).bits(), World::address(99).bits())],
+        ..PreviousSession::default()
+    }
+}
+
+fn own(epoch: Epoch) -> PreviousSession {
+    PreviousSession { cluster: ClusterId(1), epoch, ..foreign() }
+}
+
+/// Tries to resume a session, and returns the reason if it is refused.
+fn resume(w: &mut World, n: u64, frontend: &str, session: &PreviousSession) -> Option<RefusalReason> {
+    let hello = Hello {
+        frontend: name(frontend),
+        resume_epoch: session.epoch,
+        resume_index: session.index,
+        loaded: true,
+        level: FrontendLevel::CURRENT,
+        host: None,
+        previous: (!session.cluster.is_none()).then(|| Box::new(session.clone())),
+    };
+    w.send(id(n), ToStore::Hello(hello));
+    w.commit();
+    w.machine = {
+        let rows: Vec<_> = w.machine.rows().collect();
+        Machine::from_rows(&mut rows.into_iter()).unwrap()
+    };
+    refusal(w, n)
+}
+
+fn refusal(w: &mut World, n: u64) -> Option<RefusalReason> {
+    w.take(id(n)).into_iter().find_map(|message| match message {
+        FromStore::Refused(refused) => Some(refused.reason),
+        _ => None,
+    })
+}
+
+/// Whether each range sent to a connection is closed.
+fn closed(w: &mut World, n: u64) -> Vec<bool> {
+    let closed = |event| if let StoreEvent::Range(range) = event { Some(range.closed) } else { None };
+    events(&w.take(id(n))).into_iter().filter_map(closed).collect()
+}
+
+fn is_granted(w: &mut World, n: u64, epoch: Epoch, sequence: u64) -> bool {
+    let pool = w.pool();
+    w.batch(id(n), epoch, sequence, |batch| batch.requests.push(RangeRequest::new(pool, 1)));
+    w.commit();
+    closed(w, n) == [false]
+}
+
+#[test]
+fn r11_pools_of_another_cluster_are_held_until_the_override() {
+    for session in [foreign(), PreviousSession { cluster: ClusterId::NONE, ..foreign() }] {
+        let mut w = World::unconfigured();
+        assert_eq!(resume(&mut w, 1, "fe-a", &session), Some(RefusalReason::Forbidden));
+        w.apply_network(network("fe-a", "fe-b"));
+        let restarted = w.open(id(2), "fe-a");
+        assert_ne!(restarted, session.epoch);
+        assert!(!is_granted(&mut w, 2, restarted, 1));
+        assert_eq!(resume(&mut w, 3, "fe-a", &session), Some(RefusalReason::Forbidden));
+        assert_eq!(w.machine.data_loss().len(), 1);
+
+        w.apply(vec![Command::SkipRecovery]);
+        assert_eq!(resume(&mut w, 4, "fe-a", &session), Some(RefusalReason::UnknownSession));
+        assert!(is_granted(&mut w, 2, restarted, 2));
+    }
+}
+
+#[test]
+fn r11_other_pools_keep_working() {
+    let mut w = World::new();
+    let unconfigured = PreviousSession { network_version: 0, spans: Vec::new(), ..foreign() };
+    assert_eq!(resume(&mut w, 1, "fe-a", &unconfigured), Some(RefusalReason::UnknownSession));
+    resume(&mut w, 2, "unlisted", &PreviousSession { spans: vec![(1, 9)], ..foreign() });
+    assert_eq!(w.machine.data_loss().len(), 1);
+    let a = w.open(id(3), "fe-a");
+    assert!(is_granted(&mut w, 3, a, 1));
+}
+
+#[test]
+fn r11_late_evidence_takes_back_ranges_and_reservations() {
+    let mut w = World::new();
+    let reserve = |w: &mut World, n: u8| {
+        let host = v1::Host {
+            name: format!("host-{n}"),
+            link: "lan".into(),
+            duid: vec![0, 3, 0, 1, n],
+            fixed: vec![World::address(n).into()],
+            ..Default::default()
+        };
+        w.apply(vec![Command::PutHosts { hosts: vec![host], replace: false }]);
+    };
+    let open = |w: &World| {
+        [50, 51, 200].map(|n| w.machine.reservation(World::address(n)).unwrap().access == Access::Open)
+    };
+    reserve(&mut w, 50);
+    let b = w.open(id(1), "fe-b");
+    assert!(is_granted(&mut w, 1, b, 1));
+    resume(&mut w, 2, "fe-a", &foreign());
+    assert_eq!(closed(&mut w, 1), [true]);
+    reserve(&mut w, 51);
+    reserve(&mut w, 200);
+    let seen = w.machine.applied();
+    w.batch(id(1), b, 2, |batch| batch.acked_index = seen);
+    w.commit();
+    assert_eq!(open(&w), [false, false, true]);
+
+    w.apply(vec![Command::SkipRecovery]);
+    assert_eq!((closed(&mut w, 1), open(&w)), (vec![false], [true; 3]));
+}
+
+#[test]
+fn r11_rollback_is_detected_after_the_log_has_grown_again() {
+    let (a, b) = (Epoch::new(1, 1), Epoch::new(1, 2));
+    for (session, is_lost) in [
+        (PreviousSession { index: LogIndex(4), ..own(a) }, false),
+        (PreviousSession { index: LogIndex(5), ..own(a) }, true),
+        (PreviousSession { index: LogIndex(5), cluster: ClusterId::NONE, ..own(a) }, true),
+        (PreviousSession { answered: UpdateSeq(1), ..own(a) }, true),
+        (own(b), true),
+        (own(Epoch::new(1, 3)), true),
+    ] {
+        let mut w = World::new();
+        assert_eq!((w.open(id(1), "fe-a"), w.open(id(2), "fe-b")), (a, b));
+        w.hub.become_follower(None);
+        w.lead();
+        for _ in 0..10 {
+            w.apply(Vec::new());
+        }
+        let is_refused = resume(&mut w, 3, "fe-a", &session).is_some();
+        assert_eq!((is_refused, w.machine.is_rolled_back()), (is_lost, is_lost), "{session:?}");
+    }
+}
+
+#[test]
+fn r11_rolled_back_store_serves_nobody_and_expires_nothing() {
+    let mut w = World::new();
+    let (a, b) = (w.open(id(1), "fe-a"), w.open(id(2), "fe-b"));
+    w.request_range(id(2), b, 1);
+    let update = w.promise(3);
+    w.batch(id(2), b, 2, |batch| batch.updates.push(update));
+    let ahead = PreviousSession { answered: UpdateSeq(9), ..own(a) };
+    resume(&mut w, 3, "fe-a", &ahead);
+    assert_eq!(closed(&mut w, 2), [true]);
+    w.heartbeat(id(2), b);
+    w.hello(id(4), "fe-b", None);
+    assert_eq!([refusal(&mut w, 2), refusal(&mut w, 4)], [Some(RefusalReason::Forbidden); 2]);
+    w.advance(Duration::from_secs(4 * 3600));
+    w.commit();
+    assert_eq!(w.machine.lease(World::address(3)).unwrap().state, LeaseState::Active);
+    assert_eq!(w.machine.next_due(), None);
+
+    w.apply(vec![Command::SkipRecovery]);
+    assert_eq!(resume(&mut w, 5, "fe-a", &ahead), Some(RefusalReason::UnknownSession));
+    assert_eq!(resume(&mut w, 6, "fe-b", &own(b)), None);
+    assert_ne!(w.machine.lease(World::address(3)).unwrap().state, LeaseState::Active);
+}
+
+#[test]
+fn r11_new_process_waits_briefly_for_its_partner() {
+    let wait = ManagerSettings::default().survivor_wait;
+    let waiting = || {
+        let mut w = World::new();
+        w.hub.settings.survivor_wait = wait;
+        w.lead();
+        w.hello(id(1), "fe-b", None);
+        assert!(w.pending.is_empty());
+        w
+    };
+    let mut w = waiting();
+    assert_eq!(w.hub.next_deadline(), Some(w.now + wait));
+    w.advance(wait);
+    assert_eq!(w.pending.len(), 1);
+
+    let mut w = waiting();
+    w.hello(id(2), "fe-a", None);
+    assert_eq!(w.pending.len(), 2);
+
+    let mut w = waiting();
+    resume(&mut w, 2, "fe-a", &own(Epoch::new(1, 1)));
+    assert_eq!((refusal(&mut w, 1), w.machine.sessions().count()), (Some(RefusalReason::Forbidden), 0));
+}
+
+#[test]
+fn r11_records_of_one_frontend_are_bounded() {
+    let mut w = World::new();
+    for n in 10..30 {
+        let session = PreviousSession { cluster: ClusterId(n), ..foreign() };
+        assert_eq!(resume(&mut w, n, "fe-a", &session), Some(RefusalReason::Forbidden));
+    }
+    assert_eq!(w.machine.data_loss().len(), 4);
+}
