@@ -4,9 +4,8 @@ use std::io;
 use std::time::Duration;
 
 use hickory_proto::op::{Message, MessageType, OpCode, Query, ResponseCode};
-use hickory_proto::rr::rdata::TXT;
 use hickory_proto::rr::rdata::tsig::TsigError;
-use hickory_proto::rr::{Name, RData, RecordType, TSigner};
+use hickory_proto::rr::{Name, RData, Record, RecordType, TSigner};
 use leasehold_proto::time::LocalTime;
 use leasehold_store_core::machine::NameJob;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -19,6 +18,7 @@ use crate::clock;
 
 /// Timeout for connecting and for each response.
 const TIMEOUT: Duration = Duration::from_secs(5);
+const TRANSFER_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// Why a zone's updates must be retried later.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -55,6 +55,10 @@ async fn connect(server: &str) -> io::Result<TcpStream> {
 async fn exchange(stream: &mut TcpStream, request: &[u8]) -> io::Result<Vec<u8>> {
     let len = u16::try_from(request.len()).map_err(io::Error::other)?;
     stream.write_all(&[&len.to_be_bytes(), request].concat()).await?;
+    receive(stream).await
+}
+
+async fn receive(stream: &mut TcpStream) -> io::Result<Vec<u8>> {
     let mut response = vec![0; stream.read_u16().await?.into()];
     stream.read_exact(&mut response).await?;
     Ok(response)
@@ -87,7 +91,46 @@ impl Connection {
         }
     }
 
-    fn problem(&self, why: impl std::fmt::Display) -> Problem {
+    /// Passes each record of the zone to `visit`. Like the results of a lookup, they are not authenticated.
+    pub(super) async fn transfer(&mut self, mut visit: impl FnMut(Record)) -> Result<(), Problem> {
+        let deadline = clock::now() + TRANSFER_TIMEOUT;
+        let mut bytes = self.query(&self.apex()?, RecordType::AXFR).await?;
+        let (mut stream, mut soa_records) = (self.stream.take(), 0);
+        while let Some(stream) = stream.as_mut().filter(|_| clock::now() < deadline) {
+            let response = Message::from_vec(&bytes).map_err(|error| self.problem(error))?;
+            if response.response_code != ResponseCode::NoError {
+                return Err(self.problem(format!(
+                    "zone transfer failed ({}): allow the store nodes to transfer the zone",
+                    response.response_code
+                )));
+            }
+            soa_records +=
+                response.answers.iter().filter(|record| record.record_type() == RecordType::SOA).count();
+            response.answers.into_iter().for_each(&mut visit);
+            if soa_records >= 2 {
+                return Ok(());
+            }
+            bytes = with_timeout(receive(stream)).await.map_err(|error| self.problem(error))?;
+        }
+        Err(self.problem("zone transfer timed out"))
+    }
+
+    fn apex(&self) -> Result<Name, Problem> {
+        Name::from_ascii(format!("{}.", self.zone)).map_err(|error| self.problem(error))
+    }
+
+    async fn query(&mut self, name: &Name, kind: RecordType) -> Result<Vec<u8>, Problem> {
+        let mut message = Message::query();
+        message.add_query(Query::query(name.clone(), kind));
+        // The key may select the server's view.
+        if let Some(signer) = &self.signer {
+            message.finalize(signer, clock::unix_ms() / 1000).map_err(|error| self.problem(error))?;
+        }
+        let request = message.to_vec().map_err(|error| self.problem(error))?;
+        self.round_trip(&request).await
+    }
+
+    pub(super) fn problem(&self, why: impl std::fmt::Display) -> Problem {
         Problem::Zone(format!("{}: {why}", self.server))
     }
 
@@ -117,27 +160,17 @@ impl Connection {
 impl Server for Connection {
     type Problem = Problem;
 
-    async fn texts(&mut self, name: &Name) -> Result<Vec<TXT>, Problem> {
-        let mut message = Message::query();
-        message.add_query(Query::query(name.clone(), RecordType::TXT));
-        // The key may select the server's view.
-        if let Some(signer) = &self.signer {
-            message.finalize(signer, clock::unix_ms() / 1000).map_err(|error| self.problem(error))?;
-        }
-        let request = message.to_vec().map_err(|error| self.problem(error))?;
-        let response = Message::from_vec(&self.round_trip(&request).await?);
+    async fn lookup(&mut self, name: &Name, kind: RecordType) -> Result<Vec<RData>, Problem> {
+        let response = Message::from_vec(&self.query(name, kind).await?);
         let answers = response.into_iter().flat_map(|response| response.answers);
-        Ok(answers
-            .filter_map(|record| if let RData::TXT(text) = record.data { Some(text) } else { None })
-            .collect())
+        Ok(answers.filter(|record| record.record_type() == kind).map(|record| record.data).collect())
     }
 
     async fn send(&mut self, Update { prerequisites, changes }: Update) -> Result<ResponseCode, Problem> {
         let mut message = Message::query();
         message.metadata.op_code = OpCode::Update;
-        let zone = Name::from_ascii(format!("{}.", self.zone)).map_err(|error| self.problem(error))?;
         message
-            .add_query(Query::query(zone, RecordType::SOA))
+            .add_query(Query::query(self.apex()?, RecordType::SOA))
             .add_answers(prerequisites)
             .add_authorities(changes);
         let signed = self.signer.as_ref().map(|signer| message.finalize(signer, clock::unix_ms() / 1000));

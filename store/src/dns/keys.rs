@@ -3,9 +3,13 @@
 use std::collections::BTreeMap;
 use std::io::Read;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use hickory_proto::rr::rdata::tsig::TsigAlgorithm;
 use hickory_proto::rr::{Name, TSigner};
+use leasehold_proto::time::LocalTime;
+
+use crate::clock;
 
 /// Allowed clock skew between a store node and a DNS server (RFC 8945 §10).
 const FUDGE_SECS: u16 = 300;
@@ -115,4 +119,36 @@ fn tokenize(text: &str) -> Vec<(usize, &str)> {
         (rest, line) = (after, line + consumed.matches('\n').count());
     }
     tokens
+}
+
+/// The key file is reloaded at this interval, so that keys can change without a restart.
+const RELOAD_INTERVAL: Duration = Duration::from_secs(5);
+
+/// The current keys in the node's key file.
+pub(super) struct KeyFile {
+    path: Option<PathBuf>,
+    keys: Option<(LocalTime, Result<Keys, String>)>,
+}
+
+impl KeyFile {
+    pub(super) fn new(path: Option<PathBuf>) -> Self {
+        Self { path, keys: None }
+    }
+
+    pub(super) fn signer(&mut self, key: &str) -> Result<Option<TSigner>, String> {
+        if key.is_empty() {
+            return Ok(None);
+        }
+        let file =
+            self.path.as_ref().ok_or("`[dns] keys` is not set on the leader: set it on all store nodes")?;
+        let now = clock::now();
+        self.keys.take_if(|(read_at, _)| *read_at + RELOAD_INTERVAL <= now);
+        let (_, keys) =
+            self.keys.get_or_insert_with(|| (now, Keys::read(file).map_err(|error| error.to_string())));
+        let signer = keys.as_ref().map_err(Clone::clone)?.get(key);
+        signer
+            .cloned()
+            .map(Some)
+            .ok_or_else(|| format!("{} on the leader has no key `{key}`", file.display()))
+    }
 }

@@ -8,6 +8,7 @@
 
 mod connection;
 mod keys;
+mod strays;
 #[cfg(test)]
 mod tests;
 mod updates;
@@ -25,26 +26,25 @@ use std::time::Duration;
 use futures::future::{BoxFuture, Fuse, FusedFuture};
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
-use hickory_proto::rr::TSigner;
 use leasehold_proto::time::LocalTime;
 use leasehold_proto::v1::{self, UpdateState};
 use leasehold_store_core::machine::{Command, NAMES_PER_BATCH, NameJob};
 use leasehold_store_raft::RaftNode;
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::sync::{mpsc, watch};
 use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
 
 use crate::clock;
 use crate::proposal::AdminCommand;
 use crate::replica::{Replica, lock};
 use connection::{Connection, Problem};
+use keys::KeyFile;
+use strays::Search;
 use updates::Verdict;
 use zone::Zone;
 
 /// How long a node may send updates after a quorum confirms its leadership. A new leader first waits this long.
 const LEADER_LEASE: Duration = Duration::from_secs(2);
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
-/// The key file is reloaded at this interval, so that keys can change without a restart.
-const KEYS_RELOAD_INTERVAL: Duration = Duration::from_secs(5);
 /// Maximum number of updates in flight across all zones.
 const IN_FLIGHT_MAX: usize = 64;
 
@@ -60,7 +60,7 @@ type JobResult = (NameJob, Connection, Result<Verdict, Problem>);
 struct Term<'u> {
     updater: &'u Updater,
     leader_until: watch::Receiver<LocalTime>,
-    keys: Option<(LocalTime, Result<Keys, String>)>,
+    keys: KeyFile,
     zones: BTreeMap<String, Zone>,
     in_flight: FuturesUnordered<BoxFuture<'static, JobResult>>,
     /// Addresses and names of the jobs that are in flight or whose results are not committed yet.
@@ -82,11 +82,19 @@ impl Updater {
         while leading.wait_for(|is_leader| *is_leader).await.is_ok() {
             let (confirmed, leader_until) = watch::channel(LocalTime::ZERO);
             let (zones, in_flight, busy, results) = Default::default();
-            let term = Term { updater: &self, leader_until, keys: None, zones, in_flight, busy, results };
+            let keys = || KeyFile::new(self.keys_file.clone());
+            let search = Search {
+                replica: self.node.replica(),
+                commands: &self.commands,
+                keys: keys(),
+                leader_until: leader_until.clone(),
+            };
+            let term = Term { updater: &self, leader_until, keys: keys(), zones, in_flight, busy, results };
             tokio::select! {
                 _ = leading.changed() => {}
                 () = self.confirm(confirmed) => {}
                 () = term.work() => {}
+                () = search.run() => {}
             }
         }
     }
@@ -127,11 +135,8 @@ impl Updater {
                 problem,
             }
         };
-        let (reply, outcome) = oneshot::channel();
         let command = Command::NameResults(results.iter().map(result).collect());
-        if self.commands.send(AdminCommand { command, reply }).await.is_ok() {
-            outcome.await.ok();
-        }
+        AdminCommand::submit(&self.commands, command).await;
         results.into_iter().map(|(job, _)| job).collect()
     }
 }
@@ -208,7 +213,7 @@ impl Term<'_> {
     }
 
     fn start_job(&mut self, name: String, configured: v1::Zone, job: NameJob) {
-        let signer = self.signer(&configured.key);
+        let signer = self.keys.signer(&configured.key);
         let zone = self.zones.entry(name.clone()).or_default();
         let server = zone.server(&configured.servers, clock::now()).cloned().unwrap_or_default();
         let stream = zone.idle.pop().filter(|(to, _)| *to == server).map(|(_, stream)| stream);
@@ -227,26 +232,6 @@ impl Term<'_> {
             };
             (job, connection, outcome)
         }));
-    }
-
-    fn signer(&mut self, key: &str) -> Result<Option<TSigner>, String> {
-        if key.is_empty() {
-            return Ok(None);
-        }
-        let file = self
-            .updater
-            .keys_file
-            .as_ref()
-            .ok_or("`[dns] keys` is not set on the leader: set it on all store nodes")?;
-        let now = clock::now();
-        self.keys.take_if(|(read_at, _)| *read_at + KEYS_RELOAD_INTERVAL <= now);
-        let (_, keys) =
-            self.keys.get_or_insert_with(|| (now, Keys::read(file).map_err(|error| error.to_string())));
-        let signer = keys.as_ref().map_err(Clone::clone)?.get(key);
-        signer
-            .cloned()
-            .map(Some)
-            .ok_or_else(|| format!("{} on the leader has no key `{key}`", file.display()))
     }
 
     fn finish(&mut self, (job, connection, outcome): JobResult) {

@@ -4,7 +4,7 @@ use data_encoding::HEXLOWER;
 use futures::FutureExt;
 use hickory_proto::op::ResponseCode::{self, NXRRSet, NoError, Refused, YXDomain, YXRRSet};
 use hickory_proto::rr::rdata::TXT;
-use hickory_proto::rr::{Name, Record};
+use hickory_proto::rr::{Name, RData, Record, RecordType};
 use leasehold_proto::time::LocalTime;
 use leasehold_proto::v1::NameRow;
 use leasehold_store_core::machine::NameJob;
@@ -47,7 +47,7 @@ struct MockServer<'a>(&'a [ResponseCode], Vec<String>);
 impl Server for MockServer<'_> {
     type Problem = ();
 
-    async fn texts(&mut self, _: &Name) -> Result<Vec<TXT>, ()> {
+    async fn lookup(&mut self, _: &Name, _: RecordType) -> Result<Vec<RData>, ()> {
         Ok(Vec::new())
     }
 
@@ -67,7 +67,14 @@ impl Server for MockServer<'_> {
 fn run_job(is_reverse: bool, removing: bool, responses: &[ResponseCode]) -> (Verdict, Vec<String>) {
     let row = NameRow { fqdn: "pc.lab".into(), duid: vec![0, 3, 1], removing, ..NameRow::default() };
     let (job, mut server) = (
-        NameJob { address: 1, row, is_reverse, addresses: vec![1], conflict_resolution: Default::default() },
+        NameJob {
+            address: 1,
+            row,
+            is_reverse,
+            addresses: vec![1],
+            conflict_resolution: Default::default(),
+            is_unconfirmed: false,
+        },
         MockServer(responses, Vec::new()),
     );
     let verdict = execute(&job, &mut server).now_or_never().unwrap().unwrap();

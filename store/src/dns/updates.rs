@@ -11,7 +11,7 @@ use leasehold_store_core::machine::NameJob;
 use md5::Md5;
 use sha2::{Digest, Sha256};
 
-const DHCID: RecordType = RecordType::Unknown(49);
+pub(super) const DHCID: RecordType = RecordType::Unknown(49);
 /// DHCID prefix: the identifier is a DUID and the digest is SHA-256.
 const DHCID_HEAD: [u8; 3] = [0, 2, 1];
 
@@ -37,8 +37,8 @@ pub(super) trait Server {
 
     async fn send(&mut self, update: Update) -> Result<ResponseCode, Self::Problem>;
 
-    /// The TXT records of a name. They are not authenticated, so an update that relies on them must require them.
-    async fn texts(&mut self, name: &Name) -> Result<Vec<TXT>, Self::Problem>;
+    /// The records of a name. They are not authenticated, so an update that relies on them must require them.
+    async fn lookup(&mut self, name: &Name, kind: RecordType) -> Result<Vec<RData>, Self::Problem>;
 }
 
 /// The data of the DHCID record, which identifies a name's owner (DN-06).
@@ -46,6 +46,10 @@ pub(super) fn dhcid(duid: &[u8], fqdn: &str) -> Vec<u8> {
     let digest =
         Sha256::new().chain_update(duid).chain_update(encode_name(fqdn).unwrap_or_default()).finalize();
     [&DHCID_HEAD[..], &digest[..]].concat()
+}
+
+pub(super) fn owner(duid: &[u8], fqdn: &str) -> RData {
+    RData::Unknown { code: DHCID, rdata: NULL::with(dhcid(duid, fqdn)) }
 }
 
 /// The owner that a TXT record identifies, if ISC dhcpd added it with `ddns-update-style interim`.
@@ -95,7 +99,7 @@ pub(super) async fn execute<S: Server>(job: &NameJob, server: &mut S) -> Result<
         // Nothing was ever added under such a name.
         return Ok(if removing { Verdict::Done } else { Verdict::Refused("invalid domain name".to_owned()) });
     };
-    let owner = RData::Unknown { code: DHCID, rdata: NULL::with(dhcid(&job.row.duid, &job.row.fqdn)) };
+    let owner = owner(&job.row.duid, &job.row.fqdn);
     let is_denied = job.row.claim() == NameClaim::Denied;
     match (job.is_reverse, removing) {
         (_, false) if is_denied => Ok(Verdict::Taken),
@@ -103,21 +107,35 @@ pub(super) async fn execute<S: Server>(job: &NameJob, server: &mut S) -> Result<
         (false, false) => add_addresses(job, &name, owner, server).await,
         (false, true) => remove_address(job, &name, owner, server).await,
         (true, false) => {
+            let pointer = RData::PTR(PTR(name));
             let changes = vec![
                 bare(&reverse, DNSClass::ANY, RecordType::PTR),
-                Record::from_rdata(reverse.clone(), job.row.ttl_secs, RData::PTR(PTR(name))),
+                Record::from_rdata(reverse.clone(), job.row.ttl_secs, pointer.clone()),
             ];
-            Ok(match server.send(Update { prerequisites: Vec::new(), changes }).await? {
-                ResponseCode::NoError => Verdict::Done,
-                code => refused(code),
-            })
+            let update = |prerequisites| Update { prerequisites, changes: changes.clone() };
+            let attempts = if job.is_unconfirmed {
+                vec![
+                    update(vec![exact(&reverse, DNSClass::IN, pointer)]),
+                    update(vec![bare(&reverse, DNSClass::NONE, RecordType::PTR)]),
+                ]
+            } else {
+                vec![update(Vec::new())]
+            };
+            try_in_order(attempts, server).await
         }
-        (true, true) => {
-            let prerequisites = vec![exact(&reverse, DNSClass::IN, RData::PTR(PTR(name)))];
-            let changes = vec![bare(&reverse, DNSClass::ANY, RecordType::PTR)];
-            Ok(removed(server.send(Update { prerequisites, changes }).await?))
-        }
+        (true, true) => remove_pointer(&reverse, name, server).await,
     }
+}
+
+/// Removes a PTR record if it points to `name`.
+pub(super) async fn remove_pointer<S: Server>(
+    reverse: &Name,
+    name: Name,
+    server: &mut S,
+) -> Result<Verdict, S::Problem> {
+    let prerequisites = vec![exact(reverse, DNSClass::IN, RData::PTR(PTR(name)))];
+    let changes = vec![bare(reverse, DNSClass::ANY, RecordType::PTR)];
+    Ok(removed(server.send(Update { prerequisites, changes }).await?))
 }
 
 /// Whether the job may take a name from another DHCP client.
@@ -134,14 +152,26 @@ async fn add_addresses<S: Server>(
 ) -> Result<Verdict, S::Problem> {
     let record = |data| Record::from_rdata(name.clone(), job.row.ttl_secs, data);
     let (any, none) = (|kind| bare(name, DNSClass::ANY, kind), |kind| bare(name, DNSClass::NONE, kind));
+    let addresses = || job.addresses.iter().map(|address| RData::AAAA(AAAA((*address).into())));
     let update = |prerequisites, guards: &[Record]| {
-        let addresses = job.addresses.iter().map(|address| record(RData::AAAA(AAAA((*address).into()))));
-        let changes = [any(RecordType::AAAA)].into_iter().chain(addresses).chain(guards.iter().cloned());
+        let changes =
+            [any(RecordType::AAAA)].into_iter().chain(addresses().map(record)).chain(guards.iter().cloned());
         Update { prerequisites, changes: changes.collect() }
     };
     let mut new_owner = vec![any(DHCID), record(owner.clone())];
     let if_unused = update(vec![none(RecordType::ANY)], &new_owner);
-    let if_ours = update(vec![exact(name, DNSClass::IN, owner)], &[]);
+    let is_ours = exact(name, DNSClass::IN, owner);
+    if job.is_unconfirmed {
+        let present = addresses().map(|address| exact(name, DNSClass::IN, address)).collect();
+        let has_dhcid = job.conflict_resolution != ConflictResolution::NoCheckWithoutDhcid;
+        let attempts = vec![
+            Update { prerequisites: present, changes: Vec::new() },
+            if has_dhcid { if_unused } else { update(vec![none(RecordType::ANY)], &[]) },
+            update(vec![is_ours, none(RecordType::AAAA)], &[]),
+        ];
+        return try_in_order(attempts, server).await;
+    }
+    let if_ours = update(vec![is_ours], &[]);
     let attempts = match job.conflict_resolution {
         // Servers silently ignore an address that is added to an alias.
         ConflictResolution::NoCheckWithDhcid => vec![update(vec![none(RecordType::CNAME)], &new_owner)],
@@ -162,7 +192,8 @@ async fn add_addresses<S: Server>(
         return Ok(verdict);
     }
     let (mut unchanged, mut is_available) = (vec![none(DHCID)], false);
-    for text in server.texts(name).await? {
+    for data in server.lookup(name, RecordType::TXT).await? {
+        let RData::TXT(text) = data else { continue };
         let guard = guard(&text, &job.row).filter(|guard| *guard == Guard::ThisClient || may_displace(job));
         is_available |= guard.is_some();
         if guard.is_some_and(|guard| guard != Guard::V4) {
@@ -199,13 +230,34 @@ async fn remove_address<S: Server>(
     server: &mut S,
 ) -> Result<Verdict, S::Problem> {
     // Without checks the name may have been created manually, so its other records are kept.
-    let (mut prerequisites, rest) = match job.conflict_resolution {
+    let (prerequisites, rest) = match job.conflict_resolution {
         ConflictResolution::NoCheckWithoutDhcid => (Vec::new(), None),
         ConflictResolution::NoCheckWithDhcid => (Vec::new(), Some(DHCID)),
         _ if may_displace(job) => (vec![bare(name, DNSClass::ANY, DHCID)], Some(RecordType::ANY)),
         _ => (vec![exact(name, DNSClass::IN, owner)], Some(RecordType::ANY)),
     };
-    let changes = vec![exact(name, DNSClass::NONE, RData::AAAA(AAAA(job.address.into())))];
+    remove_records(name, job.address, prerequisites, rest, server).await
+}
+
+/// Removes an address that has no lease, and the DHCID with the name's last address. Other records are kept.
+pub(super) async fn remove_stray<S: Server>(
+    name: &Name,
+    address: u128,
+    owner: RData,
+    server: &mut S,
+) -> Result<Verdict, S::Problem> {
+    remove_records(name, address, vec![exact(name, DNSClass::IN, owner)], Some(DHCID), server).await
+}
+
+/// Removes an address, and the records of type `rest` if it was the last one.
+async fn remove_records<S: Server>(
+    name: &Name,
+    address: u128,
+    mut prerequisites: Vec<Record>,
+    rest: Option<RecordType>,
+    server: &mut S,
+) -> Result<Verdict, S::Problem> {
+    let changes = vec![exact(name, DNSClass::NONE, RData::AAAA(AAAA(address.into())))];
     let code = server.send(Update { prerequisites: prerequisites.clone(), changes }).await?;
     let Some(rest) = rest.filter(|_| code == ResponseCode::NoError) else { return Ok(removed(code)) };
     prerequisites.extend([RecordType::A, RecordType::AAAA].map(|kind| bare(name, DNSClass::NONE, kind)));

@@ -2,15 +2,12 @@
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
-use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use leasehold_load::Run;
-use leasehold_tests::cluster::{
-    KillOnDrop, active_leases, binary, expect_clean, renewal_plan, start_serving, wait_for_renewals,
-};
+use leasehold_tests::cluster::{active_leases, expect_clean, renewal_plan, start_serving, wait_for_renewals};
 
-use crate::site::{STORES, admin, admin_json, check_contains, obtain_leases, until};
+use crate::site::{STORES, admin, admin_json, check_contains, obtain_leases, start_restoring, until};
 
 #[test]
 fn fo_907_restored_backup_has_all_committed_leases_and_clients_keep_renewing() {
@@ -34,9 +31,7 @@ fn fo_907_restored_backup_has_all_committed_leases_and_clients_keep_renewing() {
     }
     let _nodes = STORES.map(|name| {
         fs::remove_dir_all(cluster.layout().data_dir(name)).unwrap();
-        let mut command = Command::new(binary());
-        command.args(["store", "--restore", file, "-c"]).arg(cluster.layout().config_file(name));
-        KillOnDrop(command.stdin(Stdio::null()).stdout(Stdio::null()).spawn().unwrap())
+        start_restoring(&cluster, name, &path)
     });
     cluster.start("fe-a").unwrap();
     cluster.start("fe-b").unwrap();

@@ -5,9 +5,12 @@ use std::process::Command;
 
 use leasehold_load::local::LocalCluster;
 use leasehold_tests::cluster::{NETWORK, binary, configure, lay_out};
+use leasehold_tests::disasters::{Disaster, Stores};
 use serde_json::Value;
 
-use crate::site::{STORES, admin, admin_json, append_config, check_contains, obtain_leases, until};
+use crate::site::{
+    STORES, admin, admin_json, append_config, check_contains, obtain_leases, start_restoring, until,
+};
 
 /// All changes that one node has, as lines.
 fn changes_of(cluster: &LocalCluster, node: usize) -> String {
@@ -126,4 +129,37 @@ fn sec_08_history_query_warns_about_gaps() {
     until(&mut cluster, "a warning of the outage", |cluster| {
         check_contains(stderr_of(cluster, &["history", &address]), "the store was unavailable from")
     });
+}
+
+#[test]
+fn history_returns_with_a_backup_and_the_lost_period_is_a_gap() {
+    let (mut cluster, dir) = lay_out(3, &["fe-a", "fe-b"]);
+    STORES.iter().for_each(|name| append_config(&cluster, name, "[history]\nkeep = \"1d\""));
+    cluster.start_all().unwrap();
+    configure(&mut cluster);
+    let address = obtain_leases(&mut cluster, 20, 1).held[0].prefix.to_string();
+    admin_json(&cluster, &["lease", "free", &address, "--i-made-sure"]);
+    let saved = String::from_utf8(admin(&cluster, &["history", "--from", "1h"]).stdout).unwrap();
+    let written = cluster.leasehold(&["admin", "backup", "--history", "daily"]).unwrap();
+    assert!(written["history"]["changes"].as_u64() > Some(20), "{written}");
+    assert_eq!(cluster.leasehold(&["admin", "backup", "--check", "daily"]).unwrap(), written);
+    let bytes = std::fs::read(dir.path().join("daily")).unwrap();
+    std::fs::write(dir.path().join("cut"), &bytes[..bytes.len() - 5]).unwrap();
+    cluster.leasehold(&["admin", "backup", "--check", "cut"]).unwrap_err();
+    obtain_leases(&mut cluster, 1, 2);
+    cluster.leasehold(&["admin", "backup", "hourly"]).unwrap();
+    cluster.leasehold(&["admin", "backup", "--check", "--history", "hourly"]).unwrap_err();
+
+    let is_restored = |cluster: &LocalCluster| {
+        (0..3).try_for_each(|node| check_contains(changes_of(cluster, node), &saved))?;
+        let found = cluster.leasehold(&["admin", "history", &address]).map_err(|error| error.to_string())?;
+        let has_gap = found["missing"][0]["from"] == written["history"]["until"];
+        (has_gap && found["holdings"][0]["end"] == "ended").then_some(()).ok_or(found.to_string())
+    };
+    Disaster::AllLost.strike(&mut cluster).unwrap();
+    cluster.leasehold(&["recover", "--yes", "daily", "hourly"]).unwrap();
+    until(&mut cluster, "the history after `recover`", is_restored);
+    Disaster::AllLost.damage(&mut cluster).unwrap();
+    let _nodes = STORES.map(|name| start_restoring(&cluster, name, &dir.path().join("daily")));
+    until(&mut cluster, "the history after `--restore`", is_restored);
 }

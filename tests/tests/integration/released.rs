@@ -6,11 +6,11 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use leasehold_load::local::LocalCluster;
-use leasehold_tests::cluster::{KillOnDrop, binary, lay_out};
+use leasehold_tests::cluster::lay_out;
 use leasehold_tests::released::{expect_fields, strip_volatile};
 use serde_json::Value;
 
-use crate::site::{STORES, admin, admin_json, append_config, check_contains, until};
+use crate::site::{STORES, admin, admin_json, append_config, check_contains, start_restoring, until};
 
 /// The directories of all released versions.
 fn released() -> Vec<PathBuf> {
@@ -87,6 +87,12 @@ fn open(version: &Path) -> (LocalCluster, tempfile::TempDir) {
     (cluster, dir)
 }
 
+/// The ID of the cluster that an export is from.
+fn id_in(cluster: &LocalCluster, file: &Path) -> String {
+    let checked = admin_json(cluster, &["backup", "--check", file.to_str().unwrap()]);
+    checked["cluster_id"].as_str().filter(|id| id.contains(|digit| digit != '0')).unwrap().to_owned()
+}
+
 /// Selects the persistent fields of a command's output, omitting those about running processes.
 fn persistent_fields(command: &str, printed: &Value) -> Value {
     let pointers = match command {
@@ -123,6 +129,10 @@ fn data_dirs_of_released_versions_open_without_loss() {
             assert_preserved(&path, &persistent_fields(name, &old), &persistent_fields(name, &new));
             expect_fields(&path, &old, &new);
         }
+        assert_eq!(
+            admin_json(&cluster, &["status"])["cluster_id"],
+            id_in(&cluster, &version.join("cluster.export"))
+        );
         cluster.check_alive().unwrap();
     }
 }
@@ -157,13 +167,7 @@ fn exports_and_backups_of_released_versions_are_restored() {
     for file in ["cluster.export", "cluster.backup"].into_iter().flat_map(released_files) {
         let version = file.parent().unwrap().to_owned();
         let (mut cluster, _dir) = lay_out(1, &[]);
-        let log = std::fs::File::create(cluster.layout().log_file("store-1")).unwrap();
-        let mut command = Command::new(binary());
-        command.args(["store", "-c"]).arg(cluster.layout().config_file("store-1"));
-        command.arg("--restore").arg(&file);
-        let _store = KillOnDrop(
-            command.stdin(Stdio::null()).stdout(log.try_clone().unwrap()).stderr(log).spawn().unwrap(),
-        );
+        let _store = start_restoring(&cluster, "store-1", &file);
         cluster.leader().unwrap();
         // A node leads shortly before the restore is committed.
         let incarnation = expected(&version, "status")["incarnation"].as_u64().unwrap() + 1;
@@ -173,6 +177,7 @@ fn exports_and_backups_of_released_versions_are_restored() {
                 &format!("\"incarnation\":{incarnation},"),
             )
         });
+        assert_ne!(admin_json(&cluster, &["status"])["cluster_id"], id_in(&cluster, &file));
         let (old, new) = (expected(&version, "leases"), admin_json(&cluster, &["leases"]));
         let held = |leases: &Value| -> Vec<Value> {
             let leases = leases.as_array().unwrap().iter().filter(|lease| lease["state"] == "ACTIVE");

@@ -2,12 +2,13 @@
 
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
-use std::process::Output;
+use std::path::Path;
+use std::process::{Command, Output, Stdio};
 use std::time::Duration;
 
 use leasehold_load::local::LocalCluster;
 use leasehold_load::{Outcome, Plan, Run};
-use leasehold_tests::cluster::{binary, expect_all_committed, expect_clean, new_client_plan};
+use leasehold_tests::cluster::{KillOnDrop, binary, expect_all_committed, expect_clean, new_client_plan};
 use leasehold_tests::released;
 use serde_json::Value;
 
@@ -75,4 +76,12 @@ pub(crate) fn obtain_leases(cluster: &mut LocalCluster, clients: u32, seed: u64)
     expect_clean("new clients", &outcome);
     expect_all_committed(cluster, &[&outcome]);
     outcome
+}
+
+/// Starts a store node with `--restore`.
+pub(crate) fn start_restoring(cluster: &LocalCluster, name: &str, file: &Path) -> KillOnDrop {
+    let log = std::fs::File::create(cluster.layout().log_file(name)).unwrap();
+    let mut command = Command::new(binary());
+    command.args(["store", "-c"]).arg(cluster.layout().config_file(name)).arg("--restore").arg(file);
+    KillOnDrop(command.stdin(Stdio::null()).stdout(log.try_clone().unwrap()).stderr(log).spawn().unwrap())
 }

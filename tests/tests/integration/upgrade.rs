@@ -8,11 +8,14 @@ use leasehold_load::local::LocalCluster;
 use leasehold_load::{Plan, Run};
 use leasehold_proto::v1;
 use leasehold_tests::cluster::{
-    LINK_ADDRESS, NETWORK, binary, configure, expect_clean, lay_out, new_client_plan, servers, under_load,
-    wait_for_elapsed,
+    LINK_ADDRESS, NETWORK, binary, configure, expect_all_committed, expect_clean, lay_out, new_client_plan,
+    renewal_plan, servers, under_load, wait_for_elapsed, wait_for_renewals,
 };
+use leasehold_tests::disasters::{Disaster, Stores};
 use leasehold_tests::released::{Release, admin, expect_fields, json, program, strip_volatile};
 use serde_json::Value;
+
+use crate::site::obtain_leases;
 
 const STORES: [&str; 3] = ["store-1", "store-2", "store-3"];
 const FRONTENDS: [&str; 2] = ["fe-a", "fe-b"];
@@ -202,6 +205,8 @@ fn rolling_upgrade(from: Release) {
         expect_fields("frontend-status", &before, &after);
     });
     expect_same_state(&mut cluster, &binary());
+    let status = cluster.status().unwrap();
+    assert!(status.cluster_id != 0 && status.data_loss.is_empty(), "{status:?}");
     // `t1` of a pool is new since the first release. With it, clients renew after a second.
     let lifetime = "valid_lifetime = \"1h\"";
     let file = cluster.layout().dir().join("new.toml");
@@ -217,6 +222,44 @@ fn rolling_upgrade(from: Release) {
     let outcome = Run::start(plan).unwrap().join().unwrap();
     expect_clean("after the upgrade", &outcome);
     assert!(outcome.report.renewals_answered > 0, "{}", outcome.report);
+}
+
+#[test]
+#[ignore = "needs the git history"]
+fn released_frontends_keep_their_clients_when_a_released_backup_is_recovered() {
+    recover_released(Release::Latest, Disaster::StaleBackup);
+}
+
+#[test]
+#[ignore = "on demand: make test-first-release"]
+fn on_demand_frontends_of_the_first_release_keep_their_clients_when_the_store_is_recovered() {
+    recover_released(Release::First, Disaster::MajorityLost);
+}
+
+/// A released cluster loses its store, which is recovered with the current binary while the frontends keep running.
+fn recover_released(from: Release, disaster: Disaster) {
+    let (mut cluster, _dir) = released_cluster(&program(from));
+    let renewers = Run::start(renewal_plan(&cluster, 50, Duration::from_secs(300))).unwrap();
+    wait_for_renewals(&renewers, 100);
+    disaster.prepare(&mut cluster).unwrap();
+    cluster.leasehold(&["admin", "backup", "--history", "unsupported"]).unwrap_err();
+    let later = obtain_leases(&mut cluster, 20, 3);
+    wait_for_store(&mut cluster, "store-3");
+    disaster.damage(&mut cluster).unwrap();
+    STORES.iter().for_each(|name| cluster.set_program(name, &binary()).unwrap());
+    println!("{}", disaster.recover(&mut cluster).unwrap());
+    cluster
+        .wait_until("the frontends to join", TIMEOUT, |cluster| {
+            let sessions = cluster.frontends().map_err(|error| error.to_string())?;
+            Ok((sessions.iter().filter(|session| session.live).count() == 2).then_some(()))
+        })
+        .unwrap();
+    expect_all_committed(&mut cluster, &[&later]);
+    wait_for_renewals(&renewers, 200);
+    renewers.finish_early();
+    expect_clean("known clients", &renewers.join().unwrap());
+    let status = cluster.status().unwrap();
+    assert!(status.cluster_id != 0 && status.incarnation == 2 && status.data_loss.is_empty(), "{status:?}");
 }
 
 /// A released cluster that has served clients while `store-1`, its only upgraded node, was the leader.

@@ -6,6 +6,7 @@ mod format;
 pub use format::{Encoder, Export, header_of};
 
 use format::{Decoder, MAGIC};
+use leasehold_proto::types::ClusterId;
 use leasehold_proto::v1;
 use leasehold_store_core::machine::{CommandError, Machine};
 use leasehold_store_core::row::RowError;
@@ -58,6 +59,7 @@ impl From<CommandError> for ExportError {
 pub struct ExportReport {
     /// The cluster's name.
     pub cluster: String,
+    pub cluster_id: ClusterId,
     pub incarnation: u32,
     /// The log index of the state. If you export several nodes, use the export with the highest.
     pub applied_index: u64,
@@ -95,6 +97,7 @@ impl HistoryReport {
 impl ExportReport {
     pub fn of(header: v1::ExportHeader, machine: &Machine) -> Self {
         Self {
+            cluster_id: header.id(),
             cluster: header.cluster,
             incarnation: header.incarnation,
             applied_index: header.applied_index,

@@ -4,6 +4,7 @@ mod audit;
 mod calls;
 mod examples;
 mod pages;
+mod positions;
 mod watches;
 
 use std::fs::File;

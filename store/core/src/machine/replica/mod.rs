@@ -11,6 +11,7 @@ mod network;
 pub(crate) mod pool_view;
 pub(crate) mod queries;
 mod rows;
+mod stray_names;
 #[cfg(test)]
 mod tests;
 mod timers;

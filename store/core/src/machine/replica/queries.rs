@@ -432,7 +432,9 @@ impl Machine {
     /// The pending or refused update for an address in a zone.
     #[must_use]
     pub fn name_job(&self, zone: &str, address: u128) -> Option<NameJob> {
-        names::name_job(&self.cluster, &self.dns, zone, address)
+        let is_unconfirmed =
+            names::is_unconfirmed(&self.leases, &self.reservations, Prefix::address(address));
+        names::name_job(&self.cluster, &self.dns, zone, address, is_unconfirmed)
     }
 
     /// The rows starting at `from`, in address order.

@@ -30,7 +30,7 @@ pub(crate) fn all_reported_until(cluster: &Cluster, sessions: &SessionTable) -> 
     sessions.values().filter(|session| !session.closed).map(|s| s.extended_at).fold(cluster.time, Ord::min)
 }
 
-pub(super) fn held_at<'a>(
+pub(crate) fn held_at<'a>(
     cluster: &'a Cluster,
     sessions: &'a SessionTable,
     leases: &'a LeaseTable,

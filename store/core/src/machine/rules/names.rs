@@ -3,12 +3,12 @@
 //! The entry that changes a lease changes its row too, so no crash can separate the two. The leader sends the updates
 //! and commits their results. An address has one row: its old name is removed before a new one is added (DN-17).
 //!
-//! Limitations: DNS records added after a backup are orphaned by a restore unless their clients renew. If a client
-//! moves and releases while the DNS server is down, its name may revert to the old address until that lease ends.
+//! Limitation: if a client moves and releases while the DNS server is down, its name may revert to the old address
+//! until that lease ends.
 
 use super::held::held_at;
 use super::name_claims::claim;
-use crate::machine::format::FORMAT_HOSTNAMES;
+use crate::machine::format::{FORMAT_HOSTNAMES, FORMAT_RECOVERY};
 use crate::machine::outcome::{Event, HeldChange, Outcome};
 use crate::machine::tables::{
     Cluster, HostTable, LeaseTable, NameTable, ReservationTable, SessionTable, ready_updates,
@@ -45,6 +45,8 @@ pub struct NameJob {
     /// All of the client's addresses under this name.
     pub addresses: Vec<u128>,
     pub conflict_resolution: ConflictResolution,
+    /// The lease is from a backup, so existing records may be newer and must not be replaced.
+    pub is_unconfirmed: bool,
 }
 
 impl NameJob {
@@ -60,6 +62,14 @@ impl NameJob {
 
 fn zone_of(update: Option<&ZoneUpdate>) -> Option<&str> {
     update.map(|update| update.zone.as_str())
+}
+
+/// Whether the address may have passed to another client since the backup (R11).
+pub(crate) fn is_unconfirmed(leases: &LeaseTable, reservations: &ReservationTable, prefix: Prefix) -> bool {
+    let fixed = reservations.shared(prefix).filter(|reserved| reserved.lease.is_some());
+    let confirmation =
+        fixed.map(|reserved| reserved.confirmation).or_else(|| Some(leases.get(&prefix)?.confirmation));
+    confirmation.is_some_and(|confirmation| !confirmation.is_confirmed())
 }
 
 fn is_denied(row: &NameRow) -> bool {
@@ -174,6 +184,7 @@ impl NameWriter<'_> {
                 Ordering::Equal => {}
             }
         }
+        stale.retain(|_| !is_unconfirmed(self.leases, self.reservations, lease.prefix));
         Some(stale)
     }
 
@@ -267,6 +278,14 @@ impl NameWriter<'_> {
         self.dns.set(address, Some(NameRow { removing, version: self.cluster.applied.0, ..row }));
     }
 
+    /// Queues a restored row's updates again, because the old cluster may have removed its records.
+    pub(crate) fn requeue_restored(&mut self, address: u128) {
+        self.dns.detach(address, self.cluster.applied);
+        if let Some(row) = self.dns.get(&address).filter(|_| self.cluster.format >= FORMAT_RECOVERY) {
+            self.requeue_name(address, row.removing);
+        }
+    }
+
     /// Drops a row and queues the address's current name, if any.
     fn drop_name(&mut self, address: u128) {
         self.dns.set(address, None);
@@ -336,7 +355,13 @@ impl NameWriter<'_> {
 }
 
 /// The pending or refused update for an address in a zone.
-pub(crate) fn name_job(cluster: &Cluster, dns: &NameTable, zone: &str, address: u128) -> Option<NameJob> {
+pub(crate) fn name_job(
+    cluster: &Cluster,
+    dns: &NameTable,
+    zone: &str,
+    address: u128,
+    is_unconfirmed: bool,
+) -> Option<NameJob> {
     let row = dns.get(&address)?;
     let (_, is_reverse) = ready_updates(row).find(|(update, _)| update.zone == zone)?;
     let siblings = dns.siblings(row).take(ROWS_PER_NAME_MAX);
@@ -355,6 +380,7 @@ pub(crate) fn name_job(cluster: &Cluster, dns: &NameTable, zone: &str, address: 
         row: row.clone(),
         is_reverse,
         conflict_resolution,
+        is_unconfirmed,
         addresses: siblings.chain([address]).collect(),
     })
 }

@@ -1,7 +1,8 @@
 //! The DNS update queue and the lease changes that drive it.
 
 use super::fixture::{Fixture, MCLT_SECS, address, network};
-use crate::machine::Command;
+use super::restore::{restore_with, wait_secs};
+use crate::machine::{Command, RestoreOptions};
 use leasehold_proto::lease::{LeaseExtra, LeaseState, LeaseUpdate, UpdateKind};
 use leasehold_proto::types::Epoch;
 use leasehold_proto::v1::UpdateState::{self, Done, Refused, Taken};
@@ -353,4 +354,21 @@ fn hostname_stays_on_the_fixed_address_until_the_host_is_replaced() {
     fx.apply(vec![Command::PutHosts { hosts: vec![host], replace: true }]);
     fx.assign_to_host(a, 0x12, 4);
     assert_eq!(fx.published(), "db.lab 12");
+}
+
+#[test]
+fn r11_restored_names_are_sent_again_and_unknown_ones_are_stray_only_after_the_wait() {
+    let (mut old, a) = serving();
+    old.assign_name(a, 0x10, 1, "pc");
+    old.updates();
+    let mut fx = restore_with(&old, RestoreOptions::default());
+    assert!(fx.machine.may_have_stray_names(0) && !old.machine.may_have_stray_names(0));
+    assert!(fx.machine.name_job(FORWARD, address(0x10).bits()).unwrap().is_unconfirmed);
+    assert_eq!(fx.updates(), ["+AAAA pc.lab 10", "+PTR pc.lab 10"]);
+    let strays = |fx: &Fixture| {
+        [0x10, 0x11, 0xffff].map(|at| fx.machine.is_stray_name(address(at).bits(), "other.lab", |_| false))
+    };
+    assert_eq!(strays(&fx), [false; 3]);
+    fx.advance(wait_secs());
+    assert_eq!(strays(&fx), [true, true, false]);
 }

@@ -31,7 +31,7 @@ key = "dhcp"
 
 const BIND: &str = r#"
 options { directory "$LAB"; pid-file none; session-keyfile none; listen-on { none; }; listen-on-v6 { fd00:5::c; };
-          recursion no; notify no; dnssec-validation no; allow-transfer { any; }; };
+          recursion no; notify no; dnssec-validation no; allow-transfer { key dhcp; fd00:5::c; }; };
 include "$LAB/dns.keys";
 controls { inet fd00:5::c allow { any; } keys { dhcp; }; };
 zone "dyn.example" { type primary; file "dyn.example.zone"; update-policy { grant dhcp zonesub ANY; }; };
@@ -51,7 +51,7 @@ key:
 acl:
   - id: update
     key: dhcp
-    action: update
+    action: [update, transfer]
   - id: transfer
     address: fd00:5::c
     action: transfer
@@ -83,6 +83,8 @@ pub(crate) struct DnsServer<'lab> {
     lab: &'lab Lab,
     argv: Vec<OsString>,
     pub(crate) running: Proc,
+    /// The records that the zones started with.
+    pub(crate) initial: BTreeSet<String>,
 }
 
 /// The cluster configuration for sending updates to this server.
@@ -100,7 +102,11 @@ fn prepare_power_dns(lab: &Lab) -> Result<()> {
     let schema = format!("{root}/usr/share/pdns-backend-sqlite3/schema/schema.sqlite3.sql");
     lab.run(Node::Core, &["/usr/bin/python3", "-c", load, &expand_lab_dir(lab, "$LAB/pdns.db"), &schema])?;
     let zone_steps = |zone| {
-        [format!("load-zone {zone} $LAB/{zone}.zone"), format!("set-meta {zone} TSIG-ALLOW-DNSUPDATE dhcp")]
+        [
+            format!("load-zone {zone} $LAB/{zone}.zone"),
+            format!("set-meta {zone} TSIG-ALLOW-DNSUPDATE dhcp"),
+            format!("set-meta {zone} TSIG-ALLOW-AXFR dhcp"),
+        ]
     };
     for step in
         ZONES.into_iter().flat_map(zone_steps).chain([format!("import-tsig-key dhcp hmac-sha256 {SECRET}")])
@@ -134,9 +140,13 @@ impl<'lab> DnsServer<'lab> {
             _ => prepare_power_dns(lab).map(|()| "--config-dir=$LAB".to_owned())?,
         };
         let argv = command(lab, program, &arguments)?;
-        let server = Self { lab, running: lab.spawn(Node::Core, &argv)?, argv };
-        wait_until("the zones", TIMEOUT, || Ok(server.records().ok().filter(|records| !records.is_empty())))?;
-        Ok(server)
+        let server = Self { lab, running: lab.spawn(Node::Core, &argv)?, argv, initial: BTreeSet::new() };
+        // `dig` reports a failed transfer in a comment.
+        let is_loaded = |records: &BTreeSet<String>| {
+            !records.is_empty() && !records.iter().any(|line| line.starts_with(';'))
+        };
+        let initial = wait_until("the zones", TIMEOUT, || Ok(server.records().ok().filter(is_loaded)))?;
+        Ok(Self { initial, ..server })
     }
 
     pub(crate) fn restart(&mut self) -> Result<()> {

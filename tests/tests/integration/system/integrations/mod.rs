@@ -5,6 +5,7 @@ mod dns_server;
 mod leasequery;
 mod name_conflicts;
 mod names;
+mod restored_names;
 mod routes;
 
 use std::ffi::OsString;

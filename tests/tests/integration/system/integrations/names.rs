@@ -1,6 +1,5 @@
 //! DNS updates against real DNS servers.
 
-use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result};
@@ -12,11 +11,8 @@ use super::clients::Clients;
 use super::dns_server::{DnsServer, SECRET, extra_config};
 use super::{TIMEOUT, cluster, command, expand_lab_dir, file, machine};
 
-/// A manually created record whose name a client requests.
-const PRINTER: &str = "printer.dyn.example. AAAA 2001:db8::631";
-
-fn wait_for_records(dns: &DnsServer<'_>, clients: &Clients<'_>, program: &str) -> Result<()> {
-    let mut expected = BTreeSet::from([PRINTER.to_owned()]);
+pub(super) fn wait_for_records(dns: &DnsServer<'_>, clients: &Clients<'_>, program: &str) -> Result<()> {
+    let mut expected = dns.initial.clone();
     for client in clients.all.values().filter(|client| client.flags != FLAG_N && client.name != "printer") {
         let (name, address) = (format!("{}.dyn.example.", client.name), client.address.unwrap());
         let ptr = format!("{}. PTR {name}", reverse_name(address.to_bits(), 32));
