@@ -70,6 +70,9 @@ for what in events leases pools; do
 done
 
 page docs/guides/history.md desk
+run 'backup --history' 'lease history'
+run 'backup --check' 'valid backup'
+run '--merge-history' Merged
 poll 'history 2001:db8:1::7' held
 run '--at'
 poll '--duid' 2001:db8:1::7
