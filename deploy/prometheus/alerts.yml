@@ -138,6 +138,14 @@ groups:
 
   - name: leasehold-store
     rules:
+      - alert: LeaseholdDataLost
+        expr: max by (job) (leasehold_store_data_lost) == 1
+        labels: {severity: critical}
+        annotations:
+          summary: "The store of {{ $labels.job }} has lost data"
+          description: >-
+            Do not restart the frontends, which may have the only copy of the leases. Run `leasehold recover`.
+
       - alert: LeaseholdNoLeader
         # A leader does not detect quorum loss immediately, so also require more than half of the nodes to be up.
         expr: |

@@ -185,17 +185,24 @@ disconnected_frontend() {
 
 crashes() {
     # Kill only followers. This is the harder case, because the remaining node still reports itself as leader.
-    local followers
-    mapfile -t followers < <(printf '%s\n' store-{1,2,3} | grep -vx "$(leader)")
+    local followers last name
+    last=$(leader)
+    mapfile -t followers < <(printf '%s\n' store-{1,2,3} | grep -vx "$last")
     cause "a follower is killed" ProcessDown NoQuorumMargin
     stop KILL "${followers[0]}"
     expect ProcessDown NoQuorumMargin
     cause "the other follower is killed too" NoLeader
     stop KILL "${followers[1]}"
+    expect NoLeader
+    cause "all store nodes start with empty disks" DataLost
+    stop KILL "$last"
+    find store-{1,2,3} -mindepth 1 -delete
+    for name in store-{1,2,3}; do start "$name"; done
+    expect DataLost
     cause "both frontends are killed" NoFrontendReady
     stop KILL fe-a
     stop KILL fe-b
-    expect NoLeader NoFrontendReady
+    expect NoFrontendReady
 }
 
 # Saves the rules' input series and the alerts that fired as a promtool test.
