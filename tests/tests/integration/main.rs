@@ -10,6 +10,7 @@ mod backup;
 mod budget;
 mod certificates;
 mod command_line;
+mod data_loss;
 mod demo;
 mod disks;
 mod doctor;

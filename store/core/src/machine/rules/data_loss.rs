@@ -49,12 +49,14 @@ pub(crate) fn origin_of(
     let incarnation = cluster.identity.as_ref().map_or(0, |identity| identity.incarnation);
     let known = sessions.get(&reported.epoch);
     let is_ahead = reported.epoch > Epoch::new(incarnation, sessions.epoch_counter) || reported.index > sent;
+    // A cluster that was bootstrapped by mistake has no session of a frontend that kept running.
+    let has_served_here = sessions.current(frontend).is_some();
     if reported.cluster.is_none() {
         // Releases up to 0.2.0 have no cluster ID.
         if reported.epoch.incarnation() < incarnation {
             SessionOrigin::Replaced
         } else if is_ahead {
-            unknown(known.is_some_and(|known| known.frontend == *frontend))
+            unknown(has_served_here)
         } else {
             SessionOrigin::Own
         }
@@ -67,7 +69,8 @@ pub(crate) fn origin_of(
         // A cluster without a network configuration had nothing to lose.
         SessionOrigin::Replaced
     } else {
-        unknown(false)
+        // This state may be from before the restore that created the frontend's cluster.
+        unknown(has_served_here && reported.epoch.incarnation() > incarnation)
     }
 }
 

@@ -16,7 +16,7 @@ const RECORDS_PER_FRONTEND: usize = 4;
 pub struct DataLoss {
     pub frontend: FrontendId,
     pub session: PreviousSession,
-    /// The session belongs to this cluster, which must have been rolled back. Otherwise it belongs to another.
+    /// This cluster is an earlier state of the session's cluster. Otherwise the two are unrelated.
     pub is_rollback: bool,
 }
 

@@ -138,6 +138,7 @@ fn r11_rollback_is_detected_after_the_log_has_grown_again() {
         (PreviousSession { index: LogIndex(5), cluster: ClusterId::NONE, ..own(a) }, true),
         (PreviousSession { answered: UpdateSeq(1), ..own(a) }, true),
         (own(b), true),
+        (PreviousSession { epoch: Epoch::new(2, 1), ..foreign() }, true),
         (own(Epoch::new(1, 3)), true),
     ] {
         let mut w = World::new();

@@ -160,6 +160,16 @@ fn sv_334_unrecorded_lease_in_own_range_is_assigned() {
 }
 
 #[test]
+fn r11_renewals_of_unknown_leases_are_counted_for_a_while() {
+    let mut fx = Fixture::new();
+    for n in 1..=2 {
+        fx.send(Msg::renew().xid([0, 0, n]).na(1, &["2001:db8:1::1042"])).expect("a Reply");
+        assert_eq!(fx.engine.status(fx.now).leases.unknown_renewals, 1);
+    }
+    assert_eq!(fx.engine.status(fx.now + std::time::Duration::from_secs(600)).leases.unknown_renewals, 0);
+}
+
+#[test]
 fn sv_334_sv_335_an_ia_that_is_new_or_empty_gets_a_binding() {
     let mut fx = Fixture::new();
     let leased = fx.send(Msg::request().na(1, &[])).expect("a Reply").na().one().to_string();
