@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::{CommandFactory, Parser, Subcommand};
-use leasehold_admin::{AdminCommand, certs, context};
+use leasehold_admin::{AdminCommand, certs, context, recover};
 use leasehold_common::exit::{EXIT_CODES_HELP, ExitKind, Failure};
 use leasehold_common::output;
 use leasehold_console::server::{self, ConsoleCommand};
@@ -46,8 +46,8 @@ enum Command {
     Store(store::StoreCommand),
     /// Export a stopped store node's data for disaster recovery.
     ///
-    /// If quorum is permanently lost, export each surviving node and pass the export with the highest log
-    /// index to `leasehold store --restore`. To back up a running cluster, use `leasehold admin backup`.
+    /// Use this if quorum is permanently lost and the node cannot be started, and pass the export to
+    /// `leasehold recover`. To back up a running cluster, use `leasehold admin backup`.
     StoreExport(store_export::StoreExportCommand),
     /// Run a frontend (the DHCPv6 server).
     ///
@@ -119,6 +119,13 @@ enum Command {
     Context(context::ContextCommand),
     /// Diagnose problems with local nodes and the cluster, and suggest fixes.
     Doctor(doctor::DoctorCommand),
+    /// Restore the store after data loss or permanent loss of quorum.
+    ///
+    /// Start the store nodes first, with empty data directories where the data is lost, and leave the
+    /// frontends running. This command inspects the nodes, frontends and backups, shows what would be lost and
+    /// when new clients would be served, and asks for confirmation. It does not change a healthy cluster. If
+    /// it is interrupted, run it again.
+    Recover(recover::RecoverCommand),
     /// Keep a router's routes in sync with delegated prefixes.
     Routes(routes::RoutesCommand),
     /// Load-test a DHCPv6 server with simulated clients.
@@ -190,6 +197,7 @@ fn run(cli: Cli) -> Result<(), Failure> {
         Command::Console(command) => server::run(&command),
         Command::Context(command) => context::run(&command),
         Command::Doctor(command) => doctor::run(&command),
+        Command::Recover(command) => recover::run(&command),
         Command::Routes(command) => routes::run(&command),
         Command::Load(command) => leasehold_load::run(command),
         Command::Certs(command) => certs::run(command),

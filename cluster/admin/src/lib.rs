@@ -1,4 +1,4 @@
-//! Administration of a cluster: `leasehold admin`, [`certs`] and [`context`].
+//! Administration of a cluster: `leasehold admin`, [`recover`], [`certs`] and [`context`].
 //!
 //! Start at [`commands`], which has one module per admin command. They reach the store through [`client`], as do the
 //! other tools. Client-controlled bytes are printed in hex or escaped. Reconfigure keys are never printed (SEC-07).
@@ -14,6 +14,7 @@ pub mod context;
 mod datetime;
 mod filter;
 mod options;
+pub mod recover;
 pub mod selectors;
 pub mod view;
 mod watch;

@@ -39,5 +39,5 @@ pub(crate) fn run(command: &StoreExportCommand) -> Result<(), Failure> {
     if let Some(reason) = report.log_error {
         output::print(format_args!("The end of the log could not be read: {reason}"))?;
     }
-    output::print("If you export several nodes, restore from the export with the highest log index.")
+    output::print("Pass all exports to `leasehold recover`, which uses the one with the highest log index.")
 }

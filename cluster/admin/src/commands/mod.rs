@@ -70,7 +70,7 @@ pub(crate) enum Action {
     History(history::HistoryArguments),
     /// Back up a running cluster to a file.
     ///
-    /// To restore a backup, use `leasehold store --restore`.
+    /// To restore a backup, use `leasehold recover FILE`.
     Backup(backup::BackupArguments),
     /// List leases.
     ///

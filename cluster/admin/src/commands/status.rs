@@ -133,7 +133,11 @@ fn findings(status: &StatusView) -> Vec<String> {
     }
     let mut found = Vec::new();
     if status.leader.is_none() {
-        found.push("the store has no leader; bring enough store nodes back to restore quorum".to_owned());
+        found.push(
+            "the store has no leader; bring enough store nodes back to restore quorum, or run `leasehold \
+             recover` if their data is lost"
+                .to_owned(),
+        );
     } else if status.network_version == 0 {
         found.push("there is no network configuration; run `leasehold admin network apply FILE`".to_owned());
     }

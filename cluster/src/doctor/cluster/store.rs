@@ -88,11 +88,14 @@ pub(super) fn quorum(scan: &ClusterScan) -> Vec<Verdict> {
         None => finding(
             format!("the store has no quorum: {count}, and {majority} are needed"),
             format!(
-                "leave the frontends running, and {bring_back}. If the disks are lost, see \
-                 docs/guides/recovery.md"
+                "leave the frontends running, and {bring_back}. If the disks are lost, run `leasehold \
+                 recover`"
             ),
         ),
-        _ if !has_leader => finding(format!("there is no leader, although {count}"), bring_back),
+        _ if !has_leader => finding(
+            format!("there is no leader, although {count}"),
+            format!("{bring_back}. If nodes have lost their data, run `leasehold recover`"),
+        ),
         Some(0) if !down.is_empty() => {
             finding(format!("{count}: one more failure will lose quorum"), bring_back)
         }

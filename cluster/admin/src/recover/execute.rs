@@ -1,0 +1,162 @@
+//! Carries out a plan and waits for the result.
+
+use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
+
+use leasehold_common::exit::{ExitKind, Failure};
+use leasehold_common::output;
+use leasehold_common::progress::with_spinner;
+use leasehold_proto::types::ClusterId;
+use leasehold_proto::v1;
+use leasehold_store_formats::export::Export;
+use tonic::{Code, Status};
+
+use super::arguments::Options;
+use super::plan::{Plan, Restore};
+use super::sources::Source;
+use super::survey::{Node, Survey};
+use crate::client::{Poller, StoreAccess, retry_during_election};
+
+const PIECE_BYTES: usize = 256 << 10;
+/// The handover continues after this time, but the command stops waiting for it.
+const HANDOVER_TIMEOUT: Duration = Duration::from_secs(60);
+
+pub(super) async fn run(
+    access: &StoreAccess,
+    survey: &Survey,
+    sources: &[Source],
+    plan: &Plan,
+    options: &Options,
+) -> Result<v1::StatusAnswer, Failure> {
+    let (cluster_id, members) = (random_id()?, survey.nodes.iter().map(member).collect());
+    let (plan, frontends) = match plan {
+        Plan::Nothing | Plan::Override => {
+            let skip = async || {
+                access.call(async |mut store| store.skip_recovery(v1::SkipRecoveryRequest {}).await).await
+            };
+            if *plan == Plan::Override {
+                retry_during_election(skip).await?;
+            }
+            return wait(
+                access,
+                survey.leader().map_or(0, |leader| leader.state().cluster_id),
+                BTreeSet::new(),
+            )
+            .await;
+        }
+        Plan::Resume(plan) => {
+            let frontends =
+                survey.frontends().into_iter().filter_map(|(name, session)| session.map(|_| name));
+            (resumed(survey, plan, cluster_id), frontends.collect())
+        }
+        &Plan::NewCluster { incarnation } => {
+            (v1::RecoveryPlan { cluster_id, incarnation, members, restore: None }, BTreeSet::new())
+        }
+        Plan::Restore(plan) => {
+            // An ID that no session has makes none of them proof.
+            let lost = plan.lost.map_or_else(random_id, Ok)?;
+            let others = plan.replaced.iter().copied().filter(|id| *id != lost);
+            let restore = Some(v1::PlanRestore {
+                export: with_spinner("uploading the data", upload(access, survey, sources, plan)).await?,
+                predecessors: std::iter::once(lost).chain(others).collect(),
+                same_network: options.same_network,
+                without_waiting: options.without_waiting,
+                trust_renewals: options.trust_renewals,
+            });
+            (
+                v1::RecoveryPlan { cluster_id, incarnation: plan.incarnation, members, restore },
+                plan.survivors.clone(),
+            )
+        }
+    };
+    let replace_running = survey.nodes.iter().any(|node| node.state().is_leader);
+    for node in &survey.nodes {
+        let request =
+            v1::StartPlanRequest { plan: Some(plan.clone()), inspected: node.info.state, replace_running };
+        node.client(access)?.start_plan(request).await.map_err(|status| interrupted(node, &status))?;
+    }
+    wait(access, plan.cluster_id, frontends).await
+}
+
+fn random_id() -> Result<u64, Failure> {
+    let mut bytes = [0; 8];
+    getrandom::fill(&mut bytes)
+        .map_err(|error| Failure::other(format!("cannot get random numbers: {error}")))?;
+    Ok(ClusterId::from_random(bytes).0)
+}
+
+fn member(node: &Node) -> v1::PlanMember {
+    v1::PlanMember { name: node.info.name.clone(), address: node.info.address.clone() }
+}
+
+/// The same plan or, if a member has been lost since, an equivalent one for the remaining members.
+pub(super) fn resumed(survey: &Survey, plan: &v1::RecoveryPlan, new_id: u64) -> v1::RecoveryPlan {
+    let export = plan.restore.as_ref().map(|restore| &restore.export).filter(|digest| !digest.is_empty());
+    let is_ready = |node: &Node| export.is_none_or(|digest| node.info.exports.contains(digest));
+    let mut resumed = plan.clone();
+    resumed.members.retain(|member| survey.node(&member.name).is_some_and(is_ready));
+    if resumed.members != plan.members {
+        (resumed.cluster_id, resumed.incarnation) = (new_id, plan.incarnation.saturating_add(1));
+        if let Some(restore) = &mut resumed.restore {
+            restore.predecessors.push(plan.cluster_id);
+        }
+    }
+    resumed
+}
+
+/// Saves the source on every node before any of them sets its data aside. Returns its digest.
+async fn upload(
+    access: &StoreAccess,
+    survey: &Survey,
+    sources: &[Source],
+    plan: &Restore,
+) -> Result<Vec<u8>, Failure> {
+    let mut digest = Vec::new();
+    let Some(source) = plan.source.map(|index| &sources[index]) else { return Ok(digest) };
+    let mut header = source.header.clone();
+    header.unix_ms = header.unix_ms.saturating_sub(plan.rolled_back_ms.unwrap_or(0));
+    let bytes = Export { header, rows: source.rows.clone() }.encode();
+    for node in &survey.nodes {
+        let pieces: Vec<_> =
+            bytes.chunks(PIECE_BYTES).map(|piece| v1::BackupPiece { octets: piece.to_vec() }).collect();
+        let response = node.client(access)?.upload_export(tokio_stream::iter(pieces)).await;
+        digest = response.map_err(|status| interrupted(node, &status))?.into_inner().export;
+    }
+    Ok(digest)
+}
+
+fn interrupted(node: &Node, status: &Status) -> Failure {
+    let kind = if status.code() == Code::Unavailable { ExitKind::Unreachable } else { ExitKind::Refused };
+    let (name, why) = (&node.info.name, status.message());
+    Failure::new(
+        kind,
+        format!("{name}: {why}\nThe recovery is incomplete. Run this command again to continue."),
+    )
+}
+
+/// Waits until the cluster runs and these frontends have handed over their leases.
+async fn wait(
+    access: &StoreAccess,
+    cluster_id: u64,
+    mut frontends: BTreeSet<String>,
+) -> Result<v1::StatusAnswer, Failure> {
+    let (poller, access, mut running_since) = (Poller::start(), access.sticky(), None);
+    loop {
+        let status =
+            access.call(async |mut store| store.status(v1::StatusRequest { stale: false }).await).await;
+        let Some(status) = status.ok().filter(|status| status.cluster_id == cluster_id) else {
+            poller.wait("waiting for the store nodes to form the cluster").await?;
+            continue;
+        };
+        frontends.retain(|name| !status.frontends_handed_over.contains(name));
+        if frontends.is_empty() {
+            return Ok(status);
+        }
+        let reason = format!("waiting for the leases of {}", Vec::from_iter(frontends.clone()).join(", "));
+        if running_since.get_or_insert_with(Instant::now).elapsed() > HANDOVER_TIMEOUT {
+            output::eprint(format_args!("warning: the store is still {reason}; leave the frontends running"));
+            return Ok(status);
+        }
+        poller.wait(&reason).await?;
+    }
+}

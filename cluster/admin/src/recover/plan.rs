@@ -1,0 +1,246 @@
+//! Chooses what to restore, and predicts when new clients will be served.
+
+use std::collections::BTreeSet;
+use std::fmt::Display;
+
+use leasehold_common::exit::{ExitKind, Failure};
+use leasehold_proto::types::Epoch;
+use leasehold_proto::v1;
+
+use super::arguments::Options;
+use super::sources::Source;
+use super::survey::Survey;
+
+#[derive(Debug, PartialEq)]
+pub(super) enum Plan {
+    Nothing,
+    /// End a running cluster's wait.
+    Override,
+    /// Finish an interrupted recovery.
+    Resume(v1::RecoveryPlan),
+    NewCluster {
+        incarnation: u32,
+    },
+    Restore(Restore),
+}
+
+#[derive(Debug, Default, PartialEq)]
+pub(super) struct Restore {
+    /// An index into the sources. Without one, only frontends contribute data.
+    pub(super) source: Option<usize>,
+    pub(super) incarnation: u32,
+    /// The cluster whose sessions are proof (R11). `None` if it is unknown, or if another cluster has assigned leases
+    /// that those sessions cannot know.
+    pub(super) lost: Option<u64>,
+    /// Every cluster of which there is a trace.
+    pub(super) replaced: BTreeSet<u64>,
+    /// How far the source is behind the frontends if it was rolled back, which its timestamp does not show.
+    pub(super) rolled_back_ms: Option<u64>,
+    /// The newest network version that a surviving frontend has, or 0.
+    pub(super) network_version: u64,
+    /// The frontends that will hand over their leases.
+    pub(super) survivors: BTreeSet<String>,
+    /// The frontends that will not.
+    pub(super) missing: BTreeSet<String>,
+    /// The survivors that can serve new clients from their own ranges during the wait.
+    pub(super) serving: BTreeSet<String>,
+    /// How long all other addresses are withheld. `None` if that depends on a network that has yet to be applied.
+    pub(super) wait_ms: Option<u64>,
+    /// Whether `--same-network` would open pools, and nothing contradicts it.
+    pub(super) could_use_same_network: bool,
+}
+
+pub(super) fn refusal(why: impl Display) -> Failure {
+    Failure::new(ExitKind::NeedsAttention, format!("Nothing was changed. {why}"))
+}
+
+/// Evidence that a cluster existed. The better candidate for the lost cluster compares greater.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Trace {
+    is_configured: bool,
+    /// It comes from a node or frontend. A backup could be the wrong file.
+    is_first_hand: bool,
+    incarnation: u32,
+    leases: u64,
+    id: u64,
+}
+
+fn traces(survey: &Survey, sources: &[Source]) -> Vec<Trace> {
+    let recorded = sources.iter().flat_map(|source| {
+        source.data_loss.iter().filter_map(|record| Some((record.session.clone()?, !source.is_backup)))
+    });
+    let sessions = survey.frontends().into_values().flatten().map(|session| (session, true)).chain(recorded);
+    let sessions = sessions.map(|(session, is_first_hand)| Trace {
+        is_configured: has_served(&session),
+        is_first_hand,
+        incarnation: Epoch(session.epoch).incarnation().into(),
+        leases: session.leases,
+        id: session.cluster_id,
+    });
+    let sources = sources.iter().map(|source| Trace {
+        is_configured: source.network_version > 0,
+        is_first_hand: !source.is_backup,
+        incarnation: source.header.incarnation,
+        leases: source.leases,
+        id: source.id(),
+    });
+    sessions.chain(sources).collect()
+}
+
+/// Release 0.2.0 reports neither a cluster ID nor a network version.
+fn has_served(session: &v1::PreviousSession) -> bool {
+    session.network_version > 0 || session.cluster_id == 0
+}
+
+/// Whether the cluster took the place of another one without being restored from it.
+fn is_accidental(sources: &[Source], id: u64) -> bool {
+    let mut records = sources.iter().filter(|source| source.id() == id).flat_map(|source| &source.data_loss);
+    records.any(|record| !record.rolled_back)
+}
+
+/// Plans a new cluster in place of whatever the nodes have.
+pub(super) fn restore(survey: &Survey, sources: &[Source], options: &Options) -> Result<Plan, Failure> {
+    let mut traces = traces(survey, sources);
+    let incarnation = traces.iter().map(|trace| trace.incarnation).max().unwrap_or(0).saturating_add(1);
+    let ancestors: Vec<u64> = sources.iter().flat_map(|source| source.predecessors.clone()).collect();
+    let pending = survey.frontends().into_values().flatten().map(|session| session.handover_from);
+    let replaced = traces.iter().map(|trace| trace.id).chain(ancestors).chain(pending);
+    let replaced = replaced.filter(|id| *id != 0).collect();
+    traces.retain(|trace| trace.is_configured);
+    if options.new_cluster && !traces.is_empty() {
+        return Err(refusal("This site has had a cluster, so clients may have leases. Omit --new-cluster."));
+    } else if options.new_cluster {
+        return Ok(Plan::NewCluster { incarnation });
+    }
+    let has_successor = |id| sources.iter().any(|s| s.network_version > 0 && s.predecessors.contains(&id));
+    traces.retain(|trace| trace.id != 0 && !has_successor(trace.id));
+    let lost = traces.iter().filter(|trace| !is_accidental(sources, trace.id)).max().copied();
+    let index = choose_source(survey, sources, lost)?;
+    let source = index.map(|index| &sources[index]);
+    let mut restore = Restore {
+        source: index,
+        // Incarnation 1 is a cluster that was never restored.
+        incarnation: incarnation.max(2),
+        lost: lost.filter(|lost| !is_contested(survey, sources, &traces, *lost, source)).map(|lost| lost.id),
+        replaced,
+        rolled_back_ms: source.and_then(rolled_back_ms),
+        ..Restore::default()
+    };
+    restore.forecast(survey, source, lost.map_or(0, |lost| lost.id), options);
+    let saved_version = source.map_or(0, |source| source.network_version);
+    let has_changed = source.is_some() && restore.network_version > saved_version;
+    if options.same_network && has_changed {
+        return Err(refusal(format!(
+            "The network configuration has changed from version {saved_version} to {} since the data was \
+             saved. Omit --same-network.",
+            restore.network_version
+        )));
+    }
+    restore.could_use_same_network = !options.same_network
+        && !has_changed
+        && restore.wait_ms != Some(0)
+        && source.is_some_and(|source| !source.large_pools.is_empty());
+    Ok(Plan::Restore(restore))
+}
+
+/// Picks the newest data of the lost cluster or of an ancestor.
+fn choose_source(survey: &Survey, sources: &[Source], lost: Option<Trace>) -> Result<Option<usize>, Failure> {
+    let configured = sources.iter().enumerate().filter(|(_, source)| source.network_version > 0);
+    let (accidental, genuine): (Vec<_>, Vec<_>) =
+        configured.partition(|(_, s)| is_accidental(sources, s.id()));
+    let (related, unrelated): (Vec<_>, Vec<_>) = genuine.into_iter().partition(|(_, source)| {
+        lost.is_none_or(|lost| source.id() == lost.id || source.header.incarnation < lost.incarnation)
+    });
+    let best = related.into_iter().max_by_key(|(_, s)| (s.header.incarnation, s.header.applied_index));
+    match (best, unrelated.iter().find(|(_, source)| source.is_backup)) {
+        (None, Some((_, Source { name, .. }))) => Err(refusal(format!(
+            "{name} is not a backup of the cluster that the frontends have served. If it is the wrong file, omit \
+             it. If their cluster was bootstrapped by mistake, stop the frontends and run this command again."
+        ))),
+        (Some((_, one)), Some((_, other))) if lost.is_some_and(|lost| !lost.is_first_hand) => Err(refusal(
+            format!("{} and {} are from different clusters. Pass only one.", one.name, other.name),
+        )),
+        _ => {
+            // An accidental cluster's data is used only if it has more leases, or the only copy of the network.
+            let mut sessions = survey.frontends().into_values().flatten();
+            let has_survivor = sessions.any(|s| lost.is_some_and(|lost| lost.id == s.cluster_id));
+            let to_beat = best.map(|(_, source)| source.leases).or(has_survivor.then_some(0));
+            let accidental = accidental.into_iter().max_by_key(|(_, source)| source.leases);
+            Ok(accidental
+                .filter(|(_, source)| Some(source.leases) > to_beat)
+                .or(best)
+                .map(|(index, _)| index))
+        }
+    }
+}
+
+/// Whether a second cluster, or a rolled-back copy of the lost one, may have assigned leases that are not restored.
+fn is_contested(
+    survey: &Survey,
+    sources: &[Source],
+    traces: &[Trace],
+    lost: Trace,
+    source: Option<&Source>,
+) -> bool {
+    let is_rival = |other: &Trace| {
+        other.is_first_hand
+            && other.leases > 0
+            && other.id != lost.id
+            && source.is_none_or(|source| source.id() != other.id)
+            && (other.incarnation >= lost.incarnation || is_accidental(sources, other.id))
+    };
+    // Only its own records tell the original sessions from those that a rolled-back copy has opened.
+    let has_own_sessions = |copy: &Source| {
+        let is_running = survey.leader().is_some_and(|leader| leader.state().cluster_id == lost.id);
+        let is_recorded = |name: &String| copy.data_loss.iter().any(|record| record.frontend == *name);
+        !copy.is_backup
+            && copy.id() == lost.id
+            && (is_running || !copy.data_loss.is_empty())
+            && !copy.frontends.iter().all(is_recorded)
+    };
+    traces.iter().any(is_rival) || source.is_some_and(|s| s.is_backup) && sources.iter().any(has_own_sessions)
+}
+
+fn rolled_back_ms(source: &Source) -> Option<u64> {
+    let sessions =
+        source.data_loss.iter().filter(|record| record.rolled_back).flat_map(|record| &record.session);
+    let time =
+        sessions.map(|session| session.cluster_time_ms.saturating_add(session.since_contact_ms)).max()?;
+    Some(time.saturating_sub(source.header.cluster_time_ms))
+}
+
+impl Restore {
+    /// Predicts the result of the handover. The store decides, so a mistake here cannot cause a duplicate.
+    fn forecast(&mut self, survey: &Survey, source: Option<&Source>, lost: u64, options: &Options) {
+        let records = source.map_or(&[][..], |source| &source.data_loss);
+        let frontends = survey.frontends();
+        let mut expected = source.map_or((0, &[][..]), |source| (source.network_version, &source.frontends));
+        let mut is_complete = source.is_none_or(|source| !source.was_waiting);
+        self.wait_ms = source.map(|source| source.wait_ms);
+        for (name, session) in frontends.iter().filter_map(|(name, session)| Some((name, session.as_ref()?)))
+        {
+            let is_old_release = session.cluster_id == 0;
+            let survives = if is_old_release { source.is_some() } else { session.cluster_id == lost };
+            if !survives || !has_served(session) {
+                continue;
+            }
+            self.survivors.insert(name.clone());
+            self.network_version = self.network_version.max(session.network_version);
+            self.wait_ms = self.wait_ms.max(Some(session.wait_ms));
+            expected = expected.max((session.network_version, &session.frontends));
+            let is_proof = self.lost.is_some()
+                && session.handover_from == 0
+                && (records.is_empty() || records.iter().any(|record| record.frontend == *name));
+            is_complete &= is_proof && (!is_old_release || options.same_network);
+            if is_proof && session.autonomous {
+                self.serving.insert(name.clone());
+            }
+        }
+        let expected =
+            if expected.0 == 0 { frontends.keys().cloned().collect() } else { expected.1.to_vec() };
+        self.missing = expected.into_iter().filter(|name| !self.survivors.contains(name)).collect();
+        if options.without_waiting || is_complete && self.missing.is_empty() && !self.survivors.is_empty() {
+            self.wait_ms = Some(0);
+        }
+    }
+}

@@ -1,0 +1,288 @@
+//! Describes the findings, the plan and the result.
+
+use std::collections::BTreeMap;
+
+use leasehold_common::table::{table, text};
+use leasehold_proto::time::format_millis;
+use leasehold_proto::types::ClusterId;
+use leasehold_proto::v1;
+use serde::Serialize;
+
+use super::arguments::Options;
+use super::plan::{Plan, Restore};
+use super::sources::{Source, remaining};
+use super::survey::{Node, Survey};
+use crate::commands::status::StatusView;
+use crate::datetime;
+
+const NAMES_MAX: usize = 10;
+const DUPLICATES: &str = "Addresses that are still in use MAY BE ASSIGNED TWICE.";
+
+/// The JSON form, whose field names are stable.
+#[derive(Serialize)]
+pub(super) struct Report {
+    found: Vec<Finding>,
+    action: &'static str,
+    /// The backup or node whose data is restored.
+    source: Option<String>,
+    /// The predicted time until all pools serve new clients. `None` if unknown or unlimited.
+    wait_ms: Option<u64>,
+    pub(super) plan: Vec<String>,
+    /// Set once the plan has been carried out.
+    pub(super) status: Option<StatusView>,
+}
+
+#[derive(Serialize)]
+struct Finding {
+    kind: &'static str,
+    name: String,
+    cluster_id: Option<String>,
+    state: String,
+}
+
+fn findings(survey: &Survey, sources: &[Source]) -> Vec<Finding> {
+    let finding = |kind, name: &String, id: u64, state: String| Finding {
+        kind,
+        name: name.clone(),
+        cluster_id: (id != 0).then(|| ClusterId(id).to_string()),
+        state,
+    };
+    let mut found = Vec::new();
+    for node in &survey.nodes {
+        found.push(finding("node", &node.info.name, node.state().cluster_id, node_state(node)));
+    }
+    for (name, why) in &survey.unreachable {
+        found.push(finding("node", name, 0, format!("unreachable at {why}")));
+    }
+    let mut frontends = BTreeMap::new();
+    for (name, session) in survey.frontends() {
+        let state = match &session {
+            None => "restarted, has no leases".to_owned(),
+            Some(session) if session.cluster_id == 0 => {
+                format!("log index {}, older release", session.log_index)
+            }
+            Some(v1::PreviousSession { log_index, network_version, leases, hosts, .. }) => {
+                format!(
+                    "log index {log_index}, network version {network_version}, {leases} leases, {hosts} hosts"
+                )
+            }
+        };
+        frontends.insert(name, (session.map_or(0, |session| session.cluster_id), state));
+    }
+    if let Some(Node { status, .. }) = survey.leader().filter(|leader| leader.status.data_loss.is_empty()) {
+        let partners = status.relationships.iter();
+        let partners =
+            partners.flat_map(|r| [(&r.primary, r.primary_live), (&r.secondary, r.secondary_live)]);
+        for (name, _) in partners.filter(|(_, is_live)| *is_live) {
+            frontends.insert(name.clone(), (status.cluster_id, "connected".to_owned()));
+        }
+    }
+    found.extend(frontends.into_iter().map(|(name, (id, state))| finding("frontend", &name, id, state)));
+    for backup in sources.iter().filter(|source| source.is_backup) {
+        found.push(finding("backup", &backup.name, backup.id(), contents(backup)));
+    }
+    found
+}
+
+fn node_state(node: &Node) -> String {
+    if node.info.plan.is_some() {
+        return "recovery in progress".to_owned();
+    } else if node.is_empty() {
+        return "empty".to_owned();
+    }
+    let role = if node.state().is_leader { ", leader" } else { "" };
+    let loss = match node.status.data_loss.first() {
+        Some(record) if record.rolled_back => ", rolled back",
+        Some(_) => ", not the cluster that the frontends have served",
+        None => "",
+    };
+    format!("log index {}{role}{loss}", node.state().last_index)
+}
+
+fn contents(Source { header, network_version, leases, .. }: &Source) -> String {
+    let time =
+        if header.unix_ms == 0 { String::new() } else { format!(", {}", datetime::text(header.unix_ms)) };
+    format!(
+        "log index {}, network version {network_version}, {leases} lease records{time}",
+        header.applied_index
+    )
+}
+
+pub(super) fn findings_table(survey: &Survey, sources: &[Source]) -> String {
+    let mut rows = table(["found", "name", "cluster ID", "state"]);
+    for Finding { kind, name, cluster_id, state } in findings(survey, sources) {
+        rows.add_row([kind, &name, cluster_id.as_deref().unwrap_or("-"), &state]);
+    }
+    text(&rows) + "\n"
+}
+
+impl Report {
+    pub(super) fn new(survey: &Survey, sources: &[Source], plan: &Plan, options: &Options) -> Self {
+        let nodes = list(survey.nodes.iter().map(|node| &node.info.name));
+        let (mut source, mut wait_ms) = (None, None);
+        let (action, mut lines) = match plan {
+            Plan::Nothing => {
+                let mut lines =
+                    vec!["Nothing to recover: the store has a quorum and no sign of data loss.".to_owned()];
+                lines.extend(survey.leader().into_iter().flat_map(|leader| service(&leader.status)));
+                ("none", lines)
+            }
+            Plan::Override => {
+                let effect =
+                    "Plan: stop waiting for lost leases to expire, and dismiss any reports of data loss.";
+                let mut lines = vec![format!("{effect} {DUPLICATES}")];
+                if survey.leader().is_some_and(|leader| !leader.status.data_loss.is_empty()) {
+                    lines.push(
+                        "Frontends will discard their leases. To keep those, omit --without-waiting.".into(),
+                    );
+                }
+                ("override", lines)
+            }
+            Plan::Resume(_) => (
+                "resume",
+                vec!["Plan: finish the interrupted recovery, with its original data and options.".into()],
+            ),
+            Plan::NewCluster { .. } => {
+                ("new-cluster", vec![format!("Plan: bootstrap an empty cluster on {nodes}. {DUPLICATES}")])
+            }
+            Plan::Restore(restore) => {
+                (source, wait_ms) = (restore.source.map(|index| &sources[index]), restore.wait_ms);
+                let from = match source {
+                    Some(source) => format!("from {} ({})", source.name, contents(source)),
+                    None if restore.survivors.is_empty() => "without any data".to_owned(),
+                    None => "from the running frontends".to_owned(),
+                };
+                let mut lines = vec![format!("Plan: restore the cluster on {nodes} {from}.")];
+                if survey.nodes.iter().any(|node| !node.is_empty()) {
+                    lines.push(
+                        "Each node's current data is moved to `replaced-N` in its data directory.".into(),
+                    );
+                }
+                lines.extend(losses(restore, source, options));
+                lines.extend(forecast(restore, source, options));
+                ("restore", lines)
+            }
+        };
+        if !survey.unreachable.is_empty() {
+            let advice = match plan {
+                Plan::Nothing | Plan::Override => "Start or replace these nodes.",
+                _ => {
+                    "Start them first if their data has survived, or add them later with `leasehold admin nodes add`."
+                }
+            };
+            lines.push(format!("Unreachable nodes: {}. {advice}", list(survey.unreachable.keys())));
+        }
+        let (source, wait_ms) = (source.map(|s| s.name.clone()), wait_ms.filter(|ms| *ms != u64::MAX));
+        Self { found: findings(survey, sources), action, source, wait_ms, plan: lines, status: None }
+    }
+}
+
+fn losses(restore: &Restore, source: Option<&Source>, options: &Options) -> Vec<String> {
+    let Restore { survivors, missing, network_version, .. } = restore;
+    let mut lines = Vec::new();
+    if !survivors.is_empty() {
+        lines.push(format!("Leases and host reservations will be handed over by {}.", list(survivors)));
+    }
+    match source.map(|source| source.network_version).filter(|_| *network_version > 0) {
+        Some(saved) if saved < *network_version => lines.push(format!(
+            "The network configuration has changed. The frontends' version {network_version} will be used."
+        )),
+        Some(_) => lines.push("The network configuration is unchanged.".to_owned()),
+        None => {}
+    }
+    let lost = match (source, survivors.is_empty()) {
+        (Some(_), false) => "any events and audit records that are newer than the restored data.",
+        (Some(_), true) => {
+            "any leases, host reservations and other changes that are newer than the restored data."
+        }
+        (None, false) => "events, the audit log and earlier network versions. If you have a backup, pass it.",
+        (None, true) => "all leases, host reservations and configuration. If you have a backup, pass it.",
+    };
+    lines.push(format!("Lost: {lost}"));
+    if !missing.is_empty() {
+        lines.push(format!(
+            "Also lost: any leases known only to {}. If a frontend is merely disconnected, reconnect it without \
+             restarting it.",
+            list(missing)
+        ));
+    }
+    let outdated = source.map_or(0, |source| source.outdated_leases);
+    if options.trust_renewals {
+        lines.push(format!("Clients can renew restored leases that may have changed hands. {DUPLICATES}"));
+    } else if outdated > 0 && restore.wait_ms != Some(0) {
+        lines.push(format!(
+            "{outdated} leases may have expired since the data was saved. They cannot be renewed unless a \
+             frontend hands them over."
+        ));
+    }
+    lines
+}
+
+fn forecast(restore: &Restore, source: Option<&Source>, options: &Options) -> Vec<String> {
+    let wait_ms = match restore.wait_ms {
+        _ if options.without_waiting => {
+            return vec![format!("New clients: served immediately. {DUPLICATES}")];
+        }
+        Some(0) => {
+            return vec!["New clients: served after the handover, normally within seconds.".to_owned()];
+        }
+        Some(wait_ms) => wait_ms,
+        None => {
+            return vec![
+                "New clients: served once you have applied a network file and all lost leases have expired, which \
+                 takes 3.5 to 5.5 days by default. If no client has ever had a lease, use --new-cluster."
+                    .to_owned(),
+            ];
+        }
+    };
+    let large = list(source.iter().flat_map(|source| &source.large_pools));
+    let mut early = Vec::new();
+    if !restore.serving.is_empty() {
+        early.push(format!("from the remaining ranges of {}", list(&restore.serving)));
+    }
+    if options.same_network && !large.is_empty() {
+        early.push(format!("in pools {large}"));
+    }
+    let mut lines = vec![waiting(&early.join(" and "), wait_ms)];
+    if restore.could_use_same_network {
+        lines.push(format!(
+            "If the network configuration and host reservations have not changed since the data was saved, \
+             --same-network opens these pools immediately: {large}."
+        ));
+    }
+    lines
+}
+
+/// Whether a running cluster serves new clients.
+pub(super) fn service(status: &v1::StatusAnswer) -> Vec<String> {
+    let wait_ms = remaining(status.grants_held_until_ms, status.cluster_time_ms);
+    if status.network_version == 0 {
+        return vec![
+            "There is no network configuration; run `leasehold admin network apply FILE`.".to_owned(),
+        ];
+    } else if wait_ms == 0 {
+        return vec!["All pools are open to new clients.".to_owned()];
+    }
+    let pools = &status.pools_not_held;
+    let early = if pools.is_empty() { String::new() } else { format!("from parts of pools {}", list(pools)) };
+    vec![waiting(&early, wait_ms), "Start any stopped frontends, so that clients can renew.".to_owned()]
+}
+
+fn waiting(early: &str, wait_ms: u64) -> String {
+    let wait = match wait_ms {
+        u64::MAX => "indefinitely, because a pool has unlimited autonomy or lifetimes".to_owned(),
+        ms => format!("for {}, until all lost leases have expired", format_millis(ms)),
+    };
+    match early {
+        "" => format!("New clients: not served {wait}."),
+        _ => format!("New clients: served {early}. Other addresses are withheld {wait}."),
+    }
+}
+
+fn list<'a>(names: impl IntoIterator<Item = &'a String>) -> String {
+    let names: Vec<&str> = names.into_iter().map(String::as_str).collect();
+    match names.split_at_checked(NAMES_MAX) {
+        Some((shown, rest)) if !rest.is_empty() => format!("{} and {} more", shown.join(", "), rest.len()),
+        _ => names.join(", "),
+    }
+}

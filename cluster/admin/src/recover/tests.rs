@@ -1,0 +1,203 @@
+//! Tests of the decisions. The integration tests in `disasters` carry them out.
+
+use leasehold_proto::types::Epoch;
+use leasehold_proto::v1;
+
+use super::arguments::Options;
+use super::diagnosis::diagnose;
+use super::execute::resumed;
+use super::plan::{self, Plan, Restore};
+use super::report::Report;
+use super::sources::Source;
+use super::survey::{Node, Survey};
+
+const LOST: u64 = 7;
+const OTHER: u64 = 8;
+const PAIR: [&str; 2] = ["fe-a", "fe-b"];
+const WAIT_MS: u64 = 86_400_000;
+
+/// One character per node: `L`eader or `d`ata of `cluster`, `e`mpty, or `-` for unreachable.
+fn survey(nodes: &str, cluster: u64, survivors: &[&str]) -> Survey {
+    let member = |raft_id| v1::StoreNodeInfo { name: format!("s{raft_id}"), raft_id, ..Default::default() };
+    let hello =
+        |name: &&str| v1::Hello { frontend: (*name).into(), previous: Some(session()), ..Default::default() };
+    let mut survey = Survey::default();
+    for (raft_id, kind) in (1..).zip(nodes.chars()) {
+        let mut node = Node::default();
+        node.info.name = member(raft_id).name;
+        node.info.hellos =
+            survivors.iter().map(|name| v1::SeenHello { hello: Some(hello(name)), age_ms: 0 }).collect();
+        if kind == '-' {
+            survey.unreachable.insert(node.info.name, String::new());
+            continue;
+        } else if kind != 'e' {
+            node.info.members = (1..=nodes.len() as u64).map(member).collect();
+            let state = v1::NodeState { raft_id, incarnation: 1, last_index: 50, ..Default::default() };
+            node.info.state = Some(v1::NodeState { cluster_id: cluster, is_leader: kind == 'L', ..state });
+            node.status.network_version = 3;
+        }
+        survey.nodes.push(node);
+    }
+    survey
+}
+
+fn session() -> v1::PreviousSession {
+    v1::PreviousSession {
+        cluster_id: LOST,
+        epoch: Epoch::new(1, 1).0,
+        network_version: 3,
+        frontends: PAIR.map(Into::into).into(),
+        leases: 10,
+        cluster_time_ms: 900,
+        wait_ms: WAIT_MS,
+        autonomous: true,
+        ..Default::default()
+    }
+}
+
+fn backup(cluster_id: u64, applied_index: u64) -> Source {
+    Source {
+        is_backup: true,
+        header: v1::ExportHeader { cluster_id, incarnation: 1, applied_index, ..Default::default() },
+        network_version: 3,
+        frontends: PAIR.map(Into::into).into(),
+        leases: 10,
+        wait_ms: WAIT_MS,
+        large_pools: vec!["lan".into()],
+        ..Source::default()
+    }
+}
+
+/// A node's data, with the reports of these frontends.
+fn data(cluster: u64, leases: u64, reports: &[&str]) -> Source {
+    let record = |name: &&str| v1::DataLoss {
+        frontend: (*name).into(),
+        session: Some(session()),
+        rolled_back: cluster == LOST,
+    };
+    Source {
+        is_backup: false,
+        leases,
+        data_loss: reports.iter().map(record).collect(),
+        ..backup(cluster, 50)
+    }
+}
+
+fn restore(survey: &Survey, sources: &[Source]) -> Restore {
+    match plan::restore(survey, sources, &Options::default()) {
+        Ok(Plan::Restore(restore)) => restore,
+        other => panic!("{other:?}"),
+    }
+}
+
+fn lost(names: &str) -> Options {
+    Options { lost: names.split_terminator(',').map(Into::into).collect(), ..Options::default() }
+}
+
+#[test]
+fn cluster_with_quorum_is_left_alone() {
+    for nodes in ["Ldd", "Ld-", "Lde"] {
+        let plan = diagnose(&survey(nodes, LOST, &PAIR), &[backup(LOST, 40)], &lost("s3"));
+        assert_eq!(plan, Ok(Some(Plan::Nothing)), "{nodes}");
+    }
+    assert!(diagnose(&survey("dd-", LOST, &PAIR), &[], &lost("s3")).is_err());
+    assert!(diagnose(&survey("Ldd", LOST, &PAIR), &[backup(OTHER, 99)], &lost("")).is_err());
+}
+
+#[test]
+fn nodes_that_could_complete_a_quorum_must_be_confirmed_lost() {
+    for (nodes, needed) in
+        [("d--", "s2,s3"), ("de-", "s3"), ("e--", "s2,s3"), ("dee", ""), ("ee-", ""), ("deee-", "")]
+    {
+        let survey = survey(nodes, LOST, &PAIR);
+        assert_eq!(diagnose(&survey, &[], &lost(needed)), Ok(None), "{nodes}");
+        if !needed.is_empty() {
+            assert!(
+                diagnose(&survey, &[], &lost("")).unwrap_err().message.contains(&format!("--lost {needed}"))
+            );
+        }
+    }
+}
+
+#[test]
+fn blocked_election_needs_the_missing_node_or_a_restore() {
+    let mut survey = survey("dd-", LOST, &PAIR);
+    let blocked = v1::Warning { code: v1::WarningCode::ElectionBlocked.into(), ..Default::default() };
+    survey.nodes[0].status.coded_warnings.push(blocked);
+    assert!(diagnose(&survey, &[], &lost("")).unwrap_err().message.contains("--lost s3"));
+    assert_eq!(diagnose(&survey, &[], &lost("s3")), Ok(None));
+}
+
+#[test]
+fn newest_data_is_restored() {
+    for (index, expected) in [(40, 1), (60, 0)] {
+        let plan = restore(&survey("dee", LOST, &PAIR), &[backup(LOST, index), data(LOST, 10, &[])]);
+        assert_eq!((plan.source, plan.lost, plan.incarnation), (Some(expected), Some(LOST), 2));
+    }
+    let mut successor = Source { predecessors: vec![LOST], ..backup(OTHER, 5) };
+    successor.header.incarnation = 2;
+    let plan = restore(&survey("dee", LOST, &PAIR), &[successor, data(LOST, 10, &[])]);
+    assert_eq!((plan.source, plan.lost, plan.incarnation), (Some(0), Some(OTHER), 3));
+}
+
+#[test]
+fn accidental_cluster_is_a_source_only_if_it_adds_something() {
+    let (alive, restarted) = (survey("Ldd", OTHER, &PAIR), survey("Ldd", OTHER, &[]));
+    let plan = restore(&alive, &[data(OTHER, 0, &PAIR)]);
+    assert_eq!((plan.source, plan.lost, plan.wait_ms), (None, Some(LOST), Some(0)));
+    assert_eq!(plan.replaced, [LOST, OTHER].into());
+    assert_eq!(restore(&restarted, &[backup(LOST, 5), data(OTHER, 0, &PAIR)]).source, Some(0));
+    assert_eq!(restore(&restarted, &[data(OTHER, 0, &PAIR)]).source, Some(0));
+    assert_eq!(restore(&alive, &[data(OTHER, 1, &PAIR)]).source, Some(0));
+}
+
+#[test]
+fn r11_sessions_prove_nothing_if_leases_of_another_history_are_discarded() {
+    let plan = restore(&survey("Ldd", OTHER, &PAIR), &[backup(LOST, 5), data(OTHER, 1, &PAIR)]);
+    assert_eq!((plan.source, plan.lost, plan.wait_ms), (Some(0), None, Some(WAIT_MS)));
+    let rolled_back = survey("Ldd", LOST, &PAIR);
+    assert_eq!(diagnose(&rolled_back, &[backup(LOST, 60)], &lost("")), Ok(None));
+    assert_eq!(restore(&rolled_back, &[backup(LOST, 60), data(LOST, 10, &["fe-a"])]).lost, None);
+    assert_eq!(restore(&rolled_back, &[backup(LOST, 60), data(LOST, 10, &PAIR)]).lost, Some(LOST));
+}
+
+#[test]
+fn claims_that_contradict_the_evidence_are_refused() {
+    let refuses = |survivors: &[&str], sources: &[Source], options| {
+        plan::restore(&survey("eee", 0, survivors), sources, &options).is_err()
+    };
+    let outdated = Source { network_version: 2, ..backup(LOST, 5) };
+    assert!(refuses(&PAIR, &[outdated], Options { same_network: true, ..lost("") }));
+    assert!(refuses(&PAIR, &[], Options { new_cluster: true, ..lost("") }));
+    assert!(!refuses(&[], &[], Options { new_cluster: true, ..lost("") }));
+    assert!(refuses(&PAIR, &[backup(OTHER, 5)], lost("")));
+    assert!(refuses(&[], &[backup(OTHER, 5), backup(LOST, 5)], lost("")));
+    assert!(!refuses(&PAIR, &[backup(OTHER, 5), backup(LOST, 5)], lost("")));
+}
+
+#[test]
+fn forecast_depends_on_the_surviving_frontends() {
+    for (survivors, expected) in
+        [(2, "within seconds"), (1, "remaining ranges of fe-a"), (0, "not served for 1d")]
+    {
+        let (survey, sources) = (survey("eee", 0, &PAIR[..survivors]), [backup(LOST, 5)]);
+        let plan = Plan::Restore(restore(&survey, &sources));
+        let text = Report::new(&survey, &sources, &plan, &lost("")).plan.concat();
+        assert!(text.contains(expected) && !text.contains("--without-waiting"), "{text}");
+        assert_eq!(text.contains("--same-network"), survivors < 2, "{text}");
+    }
+}
+
+#[test]
+fn interrupted_recovery_is_resumed_even_if_a_member_is_lost() {
+    let members = ["s1", "s2", "s3"].map(|name| v1::PlanMember { name: name.into(), ..Default::default() });
+    let plan = v1::RecoveryPlan { cluster_id: OTHER, incarnation: 2, members: members.into(), restore: None };
+    for (nodes, id, members) in [("eed", OTHER, 3), ("ee-", 9, 2)] {
+        let mut survey = survey(nodes, LOST, &PAIR);
+        survey.nodes[0].info.plan = Some(plan.clone());
+        assert_eq!(diagnose(&survey, &[], &lost("")).is_ok(), members == 3);
+        assert_eq!(diagnose(&survey, &[], &lost("s3")), Ok(Some(Plan::Resume(plan.clone()))));
+        let resumed = resumed(&survey, &plan, 9);
+        assert_eq!((resumed.cluster_id, resumed.members.len()), (id, members));
+    }
+}
