@@ -160,8 +160,8 @@ groups:
         annotations:
           summary: "The store in {{ $labels.job }} has no leader or has lost quorum"
           description: >-
-            Bring enough store nodes back online to restore quorum. Do not restart the frontends. See
-            docs/guides/recovery.md.
+            Bring enough store nodes back online to restore quorum, or run `leasehold recover` if their data is lost.
+            Do not restart the frontends. See docs/guides/recovery.md.
 
       - alert: LeaseholdNoQuorumMargin
         # Skip stores with one or two nodes, which can never tolerate a failure.

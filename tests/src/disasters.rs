@@ -4,7 +4,7 @@
 //! [`Disaster::recover`]. What happens to the frontends is up to the caller.
 
 use std::fs;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use anyhow::{Context as _, Result, ensure};
@@ -80,8 +80,7 @@ impl Disaster {
             Self::StaleBackup => retry(stores, &["admin", "backup", BACKUP]),
             Self::Reverted => {
                 stores.set_running(2, false)?;
-                let paths = [data_dir(stores, 2), stores.dir().join(SNAPSHOT)];
-                ensure!(Command::new("cp").arg("-a").args(paths).status()?.success(), "cannot copy the data");
+                copy(&data_dir(stores, 2), &stores.dir().join(SNAPSHOT))?;
                 stores.set_running(2, true)?;
                 stores.set_running(3, false)?;
                 retry(stores, &["admin", "status"])
@@ -97,9 +96,13 @@ impl Disaster {
             Self::AllLost | Self::StaleBackup => &NODES,
             Self::Reverted => &[2],
         };
-        lost.iter().try_for_each(|node| fs::remove_dir_all(data_dir(stores, *node)))?;
+        // A data directory may be a mount point.
+        let dirs = lost.iter().map(|node| data_dir(stores, *node));
+        run(Command::new("find").args(dirs).args(["-mindepth", "1", "-delete"]))?;
         if self == Self::Reverted {
-            fs::rename(stores.dir().join(SNAPSHOT), data_dir(stores, 2))?;
+            let snapshot = stores.dir().join(SNAPSHOT);
+            copy(&snapshot, &data_dir(stores, 2))?;
+            fs::remove_dir_all(snapshot)?;
         }
         Ok(())
     }
@@ -120,6 +123,15 @@ impl Disaster {
 
 fn data_dir(stores: &impl Stores, node: u8) -> PathBuf {
     stores.dir().join(format!("store-{node}.data"))
+}
+
+fn copy(from: &Path, to: &Path) -> Result<()> {
+    run(Command::new("cp").arg("-aT").args([from, to]))
+}
+
+fn run(command: &mut Command) -> Result<()> {
+    ensure!(command.status()?.success(), "{command:?} failed");
+    Ok(())
 }
 
 fn retry(stores: &impl Stores, args: &[&str]) -> Result<()> {

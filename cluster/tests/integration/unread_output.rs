@@ -115,6 +115,7 @@ fn sigpipe_ends_commands_but_not_nodes() {
         vec!["top", "--once", "-c", &profile],
         vec!["console", "--no-browser", "-c", &profile],
         vec!["context", "list"],
+        vec!["recover", "-c", &profile],
         vec!["doctor", "-c", &profile],
         vec!["certs", "rotate", "trust", "--dir", &pki],
         vec!["demo"],

@@ -303,8 +303,8 @@ impl Reporter {
         // which is logged separately.
         for pool in ended.into_iter().filter(|_| !status.is_connected && engine.is_configured()) {
             // Log reference: A pool's autonomy has expired. No new leases are assigned, and renewals are
-            // limited to the lifetime acknowledged by the store. Bring the store back as described in
-            // docs/guides/recovery.md.
+            // limited to the lifetime acknowledged by the store. Bring the store back, or run
+            // `leasehold recover` if its data is lost.
             tracing::warn!(
                 event = "autonomy_over",
                 "pool {}: `autonomy` has expired. Until the store is reachable again, no new leases are \

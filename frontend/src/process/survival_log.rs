@@ -19,7 +19,7 @@ impl SurvivalLog {
                 Notice::Unreachable | Notice::StillUnreachable => {
                     // Log reference: The store is unreachable; the message repeats every minute and shows how
                     // long the frontend can keep serving. **Do not restart the frontend.** Bring the store
-                    // back as described in docs/guides/recovery.md.
+                    // back, or run `leasehold recover` if its data is lost; see docs/guides/recovery.md.
                     tracing::warn!(
                         event = "store_out_of_reach",
                         pools = budget.pool_summary(),

@@ -121,11 +121,13 @@ restore() {
     local old_address=$address
     step "Backup and restore"
     page a guides/recovery "Take a backup" 1
-    page a guides/recovery "Restore with the package" 1
+    on a "systemctl stop leasehold-store
+        find /var/lib/leasehold-store/ -mindepth 1 -delete
+        systemctl start leasehold-store"
+    page a guides/recovery "Restore the cluster" 1
     within 30 "the cluster is restored" has_incarnation 2
-    page a guides/recovery "Restore with the package" 2
     on a "systemctl restart leasehold-store"
-    within 30 "the store knows the lease, also after a start without options" on a "leasehold admin lease $address"
+    within 30 "the store knows the lease, also after a restart" on a "leasehold admin lease $address"
     restart_client '/^default-duid/!d'
     check "the client gets its address again" test "$address" = "$old_address"
     on a "systemctl show -p StatusText leasehold-frontend"

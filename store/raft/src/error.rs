@@ -30,8 +30,8 @@ pub enum StartError {
     /// Rejoining would set aside data that the other nodes may be unable to resupply.
     #[error(
         "--rejoin made no changes: no other store node is a leader with quorum, so this node's data may \
-         still be needed. Start the other nodes first. If none are left, restore the cluster from an export \
-         of this data directory or from a backup (see docs/guides/recovery.md)"
+         still be needed. Start the other nodes first. If none are left, save the data with `leasehold \
+         store-export`, start this node with an empty data directory, and run `leasehold recover EXPORT`"
     )]
     DataStillNeeded,
     /// Another process of this node is running.

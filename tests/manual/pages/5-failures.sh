@@ -6,11 +6,6 @@ empty_data_dirs() {
         find "$WORK/$host/var/lib/leasehold-store" -mindepth 1 -maxdepth 1 ! -name history -exec rm -r {} +
     done
 }
-copy_to_stores() { # file
-    cp "$1" "$WORK/copy"
-    local host
-    for host in "${stores[@]}"; do cp "$WORK/copy" "$WORK/$host/home/${1##*/}"; done
-}
 has_incarnation() { prints "\"incarnation\": ?$1\b" admin --output json status; }
 
 page docs/guides/maintenance.md dhcp3
@@ -36,25 +31,14 @@ crash store dhcp1
 poll frontend-status 'has been disconnected'
 lease "${relayed[@]}"
 
-# The page restores a backup and an export with the same command. Its comment distinguishes it from --without-waiting.
-restore='--restore state.export    #'
-cp "$WORK/desk/home/site.backup" "$WORK/desk/home/state.export"
+run store-export 'log index'
 empty_data_dirs
-copy_to_stores "$WORK/desk/home/state.export"
-serve "$restore" store "${stores[@]}"
+for host in "${stores[@]}"; do on "$host" systemctl start leasehold-store; done
+machine=desk
+run --dry-run 'within seconds'
+run --yes 'All pools are open'
 wait_until has_incarnation 2
 wait_until prints ACTIVE admin leases
-
-for restore in "3 $restore" '4 --without-waiting'; do
-    wait_until prints "\"incarnation\": ?$((${restore%% *} - 1))\b" admin --stale --output json status
-    crash store "${stores[@]}"
-    rm -f "$WORK/dhcp1/home/state.export"
-    run store-export 'log index'
-    empty_data_dirs
-    copy_to_stores "$WORK/dhcp1/home/state.export"
-    serve "${restore#* }" store "${stores[@]}"
-    wait_until has_incarnation "${restore%% *}"
-done
 wait_until is_healthy
 lease "${relayed[@]}"
 

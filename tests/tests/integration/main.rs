@@ -12,6 +12,7 @@ mod certificates;
 mod command_line;
 mod data_loss;
 mod demo;
+mod disasters;
 mod disks;
 mod doctor;
 mod history;

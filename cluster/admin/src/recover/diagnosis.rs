@@ -26,32 +26,40 @@ pub(super) fn diagnose(
     if let Some(leader) = survey.leader() {
         let has_lost_data = has_lost_data(leader, backups, options);
         if options.without_waiting && (backups.is_empty() || !has_lost_data) {
-            let may_wait = leader.status.incarnation > 1 || !leader.status.data_loss.is_empty();
-            return Ok(Some(if may_wait { Plan::Override } else { Plan::Nothing }));
+            return Ok(Some(Plan::Override));
         }
         if !has_lost_data && !adds_option(&leader.status, backups, options) {
             return check_only_cluster(survey, leader, backups).map(|()| Some(Plan::Nothing));
         }
     }
-    let unfinished = survey.nodes.iter().filter_map(|node| node.info.plan.as_ref());
-    let unfinished =
-        unfinished.filter(|plan| survey.nodes.iter().all(|node| node.state().cluster_id != plan.cluster_id));
-    if let Some(plan) = unfinished.max_by_key(|plan| plan.incarnation) {
+    if let Some(plan) = unfinished_restore(survey) {
         require_lost(survey, options, plan.members.iter().map(|member| &member.name), 1)?;
         return Ok(Some(Plan::Resume(plan.clone())));
     }
     check_quorum_is_lost(survey, options).map(|()| None)
 }
 
+/// A restore that one of its members has saved, and whose cluster has left no trace.
+fn unfinished_restore(survey: &Survey) -> Option<&v1::RecoveryPlan> {
+    let served = survey.frontends().into_values().flatten().map(|session| session.cluster_id);
+    let known: Vec<u64> = survey.nodes.iter().map(|node| node.state().cluster_id).chain(served).collect();
+    let plans = survey.nodes.iter().filter_map(|Node { info, .. }| {
+        info.plan.as_ref().filter(|plan| plan.members.iter().any(|member| member.name == info.name))
+    });
+    plans
+        .filter(|plan| plan.restore.is_some() && !known.contains(&plan.cluster_id))
+        .max_by_key(|plan| plan.incarnation)
+}
+
 fn has_lost_data(leader: &Node, backups: &[Source], options: &Options) -> bool {
     let state = leader.state();
     // Empty nodes may have bootstrapped a cluster that would assign addresses in use.
     let is_empty = leader.status.network_version == 0 && (state.incarnation == 1 || !backups.is_empty());
-    !leader.status.data_loss.is_empty()
-        || is_empty && !options.new_cluster
-        || backups
-            .iter()
-            .any(|backup| backup.id() == state.cluster_id && backup.header.applied_index > state.last_index)
+    let has_more = |backup: &Source| match backup.id() == state.cluster_id {
+        true => backup.header.applied_index > state.last_index,
+        false => backup.predates(state.incarnation, leader.status.cluster_time_ms),
+    };
+    !leader.status.data_loss.is_empty() || is_empty && !options.new_cluster || backups.iter().any(has_more)
 }
 
 /// Whether the operator is adding an option to a finished restore, which takes another restore.

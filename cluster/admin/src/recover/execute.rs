@@ -29,20 +29,16 @@ pub(super) async fn run(
     options: &Options,
 ) -> Result<v1::StatusAnswer, Failure> {
     let (cluster_id, members) = (random_id()?, survey.nodes.iter().map(member).collect());
+    let running_id = survey.leader().map_or(0, |leader| leader.state().cluster_id);
     let (plan, frontends) = match plan {
-        Plan::Nothing | Plan::Override => {
-            let skip = async || {
-                access.call(async |mut store| store.skip_recovery(v1::SkipRecoveryRequest {}).await).await
-            };
-            if *plan == Plan::Override {
-                retry_during_election(skip).await?;
-            }
-            return wait(
-                access,
-                survey.leader().map_or(0, |leader| leader.state().cluster_id),
-                BTreeSet::new(),
-            )
-            .await;
+        Plan::Nothing => return wait(access, running_id, BTreeSet::new()).await,
+        Plan::Override => {
+            let request = v1::SkipRecoveryRequest {};
+            retry_during_election(async || {
+                access.call(async |mut store| store.skip_recovery(request).await).await
+            })
+            .await?;
+            return wait(access, running_id, BTreeSet::new()).await;
         }
         Plan::Resume(plan) => {
             let frontends =
@@ -113,9 +109,7 @@ async fn upload(
 ) -> Result<Vec<u8>, Failure> {
     let mut digest = Vec::new();
     let Some(source) = plan.source.map(|index| &sources[index]) else { return Ok(digest) };
-    let mut header = source.header.clone();
-    header.unix_ms = header.unix_ms.saturating_sub(plan.rolled_back_ms.unwrap_or(0));
-    let bytes = Export { header, rows: source.rows.clone() }.encode();
+    let bytes = Export { header: source.header.clone(), rows: source.rows.clone() }.encode();
     for node in &survey.nodes {
         let pieces: Vec<_> =
             bytes.chunks(PIECE_BYTES).map(|piece| v1::BackupPiece { octets: piece.to_vec() }).collect();

@@ -14,7 +14,7 @@ mod survey;
 #[cfg(test)]
 mod tests;
 
-use leasehold_common::exit::{ExitKind, Failure};
+use leasehold_common::exit::Failure;
 use leasehold_common::format::Output;
 use leasehold_common::progress::with_spinner;
 use leasehold_common::{output, runtime};
@@ -29,11 +29,9 @@ use survey::Survey;
 
 /// Runs `leasehold recover`.
 pub fn run(command: &RecoverCommand) -> Result<(), Failure> {
-    // Unlike `StoreArguments::access`, this never bootstraps a new site's cluster.
-    let profile = command.store.profile()?;
-    let security = profile.security.open().map_err(|error| Failure::new(ExitKind::Configuration, error))?;
+    let access = command.store.access()?;
     command.store.print_context();
-    runtime()?.block_on(recover(command, &StoreAccess::new(profile.store, security)))
+    runtime()?.block_on(recover(command, &access))
 }
 
 async fn recover(command: &RecoverCommand, access: &StoreAccess) -> Result<(), Failure> {

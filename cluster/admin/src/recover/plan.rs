@@ -34,8 +34,6 @@ pub(super) struct Restore {
     pub(super) lost: Option<u64>,
     /// Every cluster of which there is a trace.
     pub(super) replaced: BTreeSet<u64>,
-    /// How far the source is behind the frontends if it was rolled back, which its timestamp does not show.
-    pub(super) rolled_back_ms: Option<u64>,
     /// The newest network version that a surviving frontend has, or 0.
     pub(super) network_version: u64,
     /// The frontends that will hand over their leases.
@@ -94,8 +92,13 @@ fn has_served(session: &v1::PreviousSession) -> bool {
 
 /// Whether the cluster took the place of another one without being restored from it.
 fn is_accidental(sources: &[Source], id: u64) -> bool {
-    let mut records = sources.iter().filter(|source| source.id() == id).flat_map(|source| &source.data_loss);
-    records.any(|record| !record.rolled_back)
+    sources.iter().filter(|source| source.id() == id).any(|source| {
+        let is_earlier = |backup: &Source| {
+            backup.predates(source.header.incarnation, source.header.cluster_time_ms) && backup.id() != id
+        };
+        source.data_loss.iter().any(|record| !record.rolled_back)
+            || !source.is_backup && sources.iter().any(is_earlier)
+    })
 }
 
 /// Plans a new cluster in place of whatever the nodes have.
@@ -123,7 +126,6 @@ pub(super) fn restore(survey: &Survey, sources: &[Source], options: &Options) ->
         incarnation: incarnation.max(2),
         lost: lost.filter(|lost| !is_contested(survey, sources, &traces, *lost, source)).map(|lost| lost.id),
         replaced,
-        rolled_back_ms: source.and_then(rolled_back_ms),
         ..Restore::default()
     };
     restore.forecast(survey, source, lost.map_or(0, |lost| lost.id), options);
@@ -199,14 +201,6 @@ fn is_contested(
             && !copy.frontends.iter().all(is_recorded)
     };
     traces.iter().any(is_rival) || source.is_some_and(|s| s.is_backup) && sources.iter().any(has_own_sessions)
-}
-
-fn rolled_back_ms(source: &Source) -> Option<u64> {
-    let sessions =
-        source.data_loss.iter().filter(|record| record.rolled_back).flat_map(|record| &record.session);
-    let time =
-        sessions.map(|session| session.cluster_time_ms.saturating_add(session.since_contact_ms)).max()?;
-    Some(time.saturating_sub(source.header.cluster_time_ms))
 }
 
 impl Restore {

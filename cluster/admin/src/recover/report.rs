@@ -94,6 +94,7 @@ fn node_state(node: &Node) -> String {
     let loss = match node.status.data_loss.first() {
         Some(record) if record.rolled_back => ", rolled back",
         Some(_) => ", not the cluster that the frontends have served",
+        None if !node.info.election_blocked.is_empty() => ", missing committed entries",
         None => "",
     };
     format!("log index {}{role}{loss}", node.state().last_index)

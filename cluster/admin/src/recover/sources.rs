@@ -5,6 +5,7 @@ use std::io::Write as _;
 use std::num::NonZeroU64;
 use std::ops::Bound;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use leasehold_common::exit::{ExitKind, Failure};
 use leasehold_common::output;
@@ -29,6 +30,8 @@ pub(super) struct Source {
     pub(super) name: String,
     pub(super) is_backup: bool,
     pub(super) header: v1::ExportHeader,
+    /// Unknown in the files of release 0.2.0 and earlier.
+    pub(super) age: Option<Duration>,
     pub(super) rows: Vec<(Vec<u8>, Vec<u8>)>,
     pub(super) predecessors: Vec<u64>,
     /// Sessions that the cluster could not account for.
@@ -55,6 +58,7 @@ impl Source {
         let mut source = Self {
             name,
             is_backup,
+            age: header.age(unix_ms()),
             header,
             rows,
             predecessors: machine.predecessors().iter().map(|id| id.0).collect(),
@@ -72,11 +76,8 @@ impl Source {
 
     /// Restores the data in memory, so that the forecast follows the store's own rules.
     fn rehearse(&mut self) {
-        let options = RestoreOptions {
-            ahead_seed: Some(NonZeroU64::MIN),
-            age: self.header.age(unix_ms()),
-            ..RestoreOptions::default()
-        };
+        let options =
+            RestoreOptions { ahead_seed: Some(NonZeroU64::MIN), age: self.age, ..RestoreOptions::default() };
         let bootstrap = Bootstrap {
             cluster: self.header.cluster.clone(),
             id: ClusterId(1),
@@ -95,6 +96,15 @@ impl Source {
         let active = machine.leases_from(Bound::Unbounded).filter(|lease| lease.state == LeaseState::Active);
         self.outdated_leases =
             active.filter(|lease| lease.confirmation == Confirmation::Outdated).count() as u64;
+    }
+
+    /// Whether this is a backup from before an empty cluster was bootstrapped, and its leases may still be in use.
+    pub(super) fn predates(&self, incarnation: u32, cluster_time_ms: u64) -> bool {
+        let ages = Duration::from_millis(cluster_time_ms)..Duration::from_millis(self.wait_ms);
+        self.is_backup
+            && self.network_version > 0
+            && incarnation == 1
+            && self.age.is_some_and(|age| ages.contains(&age))
     }
 
     pub(super) fn id(&self) -> u64 {
@@ -165,7 +175,10 @@ async fn download_from(access: &StoreAccess, node: &Node) -> Result<Option<Expor
     };
     let unwritable = |error| Failure::other(format!("cannot write a temporary file: {error}; set TMPDIR"));
     let mut pieces = match node.client(access)?.download_export(v1::DownloadExportRequest {}).await {
-        Err(status) if status.code() == Code::NotFound => return Ok(None),
+        Err(status) if status.code() == Code::FailedPrecondition && node.state().cluster_id == 0 => {
+            output::eprint(format_args!("warning: skipping {}: {}", node.info.name, status.message()));
+            return Ok(None);
+        }
         response => response.map_err(failed)?.into_inner(),
     };
     let mut file = tempfile::NamedTempFile::new().map_err(unwritable)?;

@@ -181,9 +181,8 @@ impl Survey {
 
     /// Whether the reachable nodes of `node`'s cluster are enough to elect a leader.
     pub(super) fn can_elect(&self, node: &Node) -> bool {
-        let mut warnings = self.nodes.iter().flat_map(|node| &node.status.coded_warnings);
         2 * self.intact_voters(node) > node.voters().count()
-            && !warnings.any(|warning| warning.code() == v1::WarningCode::ElectionBlocked)
+            && self.nodes.iter().all(|node| node.info.election_blocked.is_empty())
     }
 
     /// The frontends that are trying to connect, with their sessions. A restarted frontend has none.

@@ -1,5 +1,7 @@
 //! Tests of the decisions. The integration tests in `disasters` carry them out.
 
+use std::time::Duration;
+
 use leasehold_proto::types::Epoch;
 use leasehold_proto::v1;
 
@@ -48,7 +50,7 @@ fn session() -> v1::PreviousSession {
         network_version: 3,
         frontends: PAIR.map(Into::into).into(),
         leases: 10,
-        cluster_time_ms: 900,
+
         wait_ms: WAIT_MS,
         autonomous: true,
         ..Default::default()
@@ -122,8 +124,7 @@ fn nodes_that_could_complete_a_quorum_must_be_confirmed_lost() {
 #[test]
 fn blocked_election_needs_the_missing_node_or_a_restore() {
     let mut survey = survey("dd-", LOST, &PAIR);
-    let blocked = v1::Warning { code: v1::WarningCode::ElectionBlocked.into(), ..Default::default() };
-    survey.nodes[0].status.coded_warnings.push(blocked);
+    survey.nodes[0].info.election_blocked = "entries are missing".into();
     assert!(diagnose(&survey, &[], &lost("")).unwrap_err().message.contains("--lost s3"));
     assert_eq!(diagnose(&survey, &[], &lost("s3")), Ok(None));
 }
@@ -191,7 +192,12 @@ fn forecast_depends_on_the_surviving_frontends() {
 #[test]
 fn interrupted_recovery_is_resumed_even_if_a_member_is_lost() {
     let members = ["s1", "s2", "s3"].map(|name| v1::PlanMember { name: name.into(), ..Default::default() });
-    let plan = v1::RecoveryPlan { cluster_id: OTHER, incarnation: 2, members: members.into(), restore: None };
+    let plan = v1::RecoveryPlan {
+        cluster_id: OTHER,
+        incarnation: 2,
+        members: members.into(),
+        restore: Some(Default::default()),
+    };
     for (nodes, id, members) in [("eed", OTHER, 3), ("ee-", 9, 2)] {
         let mut survey = survey(nodes, LOST, &PAIR);
         survey.nodes[0].info.plan = Some(plan.clone());
@@ -200,4 +206,15 @@ fn interrupted_recovery_is_resumed_even_if_a_member_is_lost() {
         let resumed = resumed(&survey, &plan, 9);
         assert_eq!((resumed.cluster_id, resumed.members.len()), (id, members));
     }
+}
+
+#[test]
+fn recent_backup_from_before_the_running_cluster_shows_data_loss() {
+    let mut survey = survey("Ldd", OTHER, &[]);
+    survey.nodes[0].status.cluster_time_ms = 1000;
+    let aged = |ms| Source { age: Some(Duration::from_millis(ms)), ..backup(LOST, 5) };
+    for (age_ms, is_evidence) in [(500, false), (2000, true), (WAIT_MS, false)] {
+        assert_eq!(diagnose(&survey, &[aged(age_ms)], &lost("")) == Ok(None), is_evidence);
+    }
+    assert_eq!(restore(&survey, &[aged(2000), data(OTHER, 1, &[])]).source, Some(0));
 }

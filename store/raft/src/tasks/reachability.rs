@@ -145,7 +145,7 @@ impl LeaderMonitor {
                 let why =
                     if why.is_empty() { "all other nodes are reachable".to_owned() } else { why.join("; ") };
                 // Log reference: This node has no contact with a leader; the message repeats every minute and
-                // lists the unreachable nodes. Restore quorum as described in docs/guides/recovery.md. If all
+                // lists the unreachable nodes. Start them, or run `leasehold recover` if their data is lost. If all
                 // nodes are reachable, check disk latency and the Raft timing settings.
                 tracing::warn!(event = "no_leader", "no store leader for {silent} s: {why}");
             }

@@ -29,11 +29,12 @@ pub(super) fn no_quorum(metrics: &NodeMetrics) -> Status {
         return match others.is_empty() {
             true => Status::unavailable(
                 "this store node has not joined a cluster yet: it is waiting for the other nodes listed \
-                 under [[store.node]]",
+                 under [[store.node]]. If all of them are running, run `leasehold recover`",
             ),
             false => Unavailable::Election.status(format!(
                 "no store node leads the cluster: try again in a second. If this persists, fewer than \
-                 {needed} of {} store nodes are up and connected: check {}",
+                 {needed} of {} store nodes are up and connected: check {}; if their data is lost, run \
+                 `leasehold recover`",
                 voters.len(),
                 others.join(", ")
             )),
@@ -48,7 +49,8 @@ pub(super) fn no_quorum(metrics: &NodeMetrics) -> Status {
     missing.sort_by(|a, b| a.node.name.cmp(&b.node.name));
     let missing: Vec<&str> = missing.iter().map(|m| m.node.name.as_str()).collect();
     Status::unavailable(format!(
-        "no quorum: {} of {} store nodes {} reachable, {needed} are needed; missing: {}",
+        "no quorum: {} of {} store nodes {} reachable, {needed} are needed; missing: {}; if their data is \
+         lost, run `leasehold recover`",
         reachable.len(),
         voters.len(),
         if reachable.len() == 1 { "is" } else { "are" },
@@ -224,16 +226,18 @@ mod tests {
         let alone = no_quorum(&metrics(NodeRole::Leader, &[None, Some(40), None]));
         assert_eq!(
             alone.message(),
-            "no quorum: 1 of 3 store nodes is reachable, 2 are needed; missing: store-2, store-3"
+            "no quorum: 1 of 3 store nodes is reachable, 2 are needed; missing: store-2, store-3; if their \
+             data is lost, run `leasehold recover`"
         );
         let mut follower = metrics(NodeRole::Follower, &[None, None, None]);
         follower.unreached = ["store-2".to_owned(), "store-3".to_owned()].into();
         assert_eq!(no_quorum(&follower).message(), alone.message(), "independent of the node's role");
-        assert!(no_quorum_to_read(&follower).message().contains("store-3; use `leasehold admin --stale`"));
+        assert!(no_quorum_to_read(&follower).message().contains("; use `leasehold admin --stale`"));
         let two_of_five = no_quorum(&metrics(NodeRole::Leader, &[None, Some(0), None, None, Some(9)]));
         assert_eq!(
             two_of_five.message(),
-            "no quorum: 2 of 5 store nodes are reachable, 3 are needed; missing: store-3, store-4, store-5"
+            "no quorum: 2 of 5 store nodes are reachable, 3 are needed; missing: store-3, store-4, store-5; if their \
+             data is lost, run `leasehold recover`"
         );
         let slow = no_quorum(&metrics(NodeRole::Leader, &[None, Some(0), Some(0)]));
         assert!(slow.message().contains("did not agree in time"), "{slow}");

@@ -1,0 +1,144 @@
+//! Relayed clients that act on request, and a check of every lease that they receive.
+
+use std::net::{Ipv6Addr, SocketAddrV6, UdpSocket};
+use std::ops::Range;
+use std::time::{Duration, Instant};
+
+use leasehold_frontend_core::codec::encode::Writer;
+use leasehold_frontend_core::codec::relay::RelayHeader;
+use leasehold_frontend_core::codec::reply::{ServerMessage, unwrap_relay_reply};
+use leasehold_frontend_core::codec::wire::{msg, opt};
+use leasehold_load::client::{Behaviour, Client, Phase};
+use leasehold_load::message::{ClientDuid, MESSAGE_LEN_MAX};
+use leasehold_load::oracle::Oracle;
+use leasehold_proto::time::LocalTime;
+use leasehold_proto::types::Prefix;
+use leasehold_tests::cluster::TIMEOUT;
+
+const RUN: u32 = 1;
+/// The clients' clock runs fast, so that they retransmit sooner.
+const SPEED: u32 = 4;
+const BEHAVIOUR: Behaviour =
+    Behaviour { addresses: true, prefixes: false, rapid_commit: false, renew_after: None };
+
+/// Clients by number.
+pub(super) type Group = Range<usize>;
+
+pub(super) struct Clients {
+    socket: UdpSocket,
+    servers: Vec<SocketAddrV6>,
+    started: Instant,
+    /// Each with the N of its link, 2001:db8:N::/64.
+    all: Vec<(Client, u16)>,
+    oracle: Oracle,
+    pub(super) duplicates: Vec<Prefix>,
+}
+
+impl Clients {
+    pub(super) fn new(servers: Vec<SocketAddrV6>) -> Self {
+        let socket = UdpSocket::bind("[::1]:0").unwrap();
+        socket.set_read_timeout(Some(Duration::from_millis(20))).unwrap();
+        let (all, oracle, duplicates) = Default::default();
+        Self { socket, servers, started: Instant::now(), all, oracle, duplicates }
+    }
+
+    fn now(&self) -> LocalTime {
+        LocalTime::ZERO + self.started.elapsed() * SPEED
+    }
+
+    /// Adds clients that solicit an address.
+    pub(super) fn arrive(&mut self, link: u16, count: usize) -> Group {
+        let group = self.all.len()..self.all.len() + count;
+        for number in group.clone() {
+            let duid = ClientDuid::new(RUN, number.try_into().unwrap());
+            self.all.push((Client::new(duid, 1, &BEHAVIOUR, number as u64), link));
+        }
+        self.each(&group, Client::start);
+        group
+    }
+
+    pub(super) fn each(&mut self, group: &Group, action: impl Fn(&mut Client, LocalTime)) {
+        let now = self.now();
+        self.all[group.clone()].iter_mut().for_each(|(client, _)| action(client, now));
+    }
+
+    pub(super) fn everyone(&self) -> Group {
+        0..self.all.len()
+    }
+
+    /// The address of each client that is bound.
+    pub(super) fn addresses(&self, group: &Group) -> Vec<Option<Prefix>> {
+        let address = |(client, _): &(Client, u16)| {
+            client.leases().next().filter(|_| client.phase() == Phase::Bound).map(|(_, lease)| lease.prefix)
+        };
+        self.all[group.clone()].iter().map(address).collect()
+    }
+
+    /// Runs until every client has its response.
+    pub(super) fn expect_served(&mut self) {
+        let is_served = |clients: &Self| clients.all.iter().all(|(client, _)| !client.phase().is_waiting());
+        assert!(
+            self.run_until(TIMEOUT, is_served),
+            "unserved clients: {:?}",
+            self.addresses(&self.everyone())
+        );
+    }
+
+    /// Returns false on timeout.
+    pub(super) fn run_until(&mut self, timeout: Duration, mut is_done: impl FnMut(&Self) -> bool) -> bool {
+        let deadline = Instant::now() + timeout;
+        while !is_done(self) {
+            if Instant::now() > deadline {
+                return false;
+            }
+            self.send();
+            self.receive();
+        }
+        true
+    }
+
+    fn send(&mut self) {
+        let (now, mut inner, mut outer) = (self.now(), Vec::new(), Vec::new());
+        for (number, (client, link)) in (0..).zip(&mut self.all) {
+            if client
+                .poll(now, &BEHAVIOUR, &mut Writer::new(&mut inner, MESSAGE_LEN_MAX))
+                .unwrap()
+                .sent
+                .is_none()
+            {
+                continue;
+            }
+            if client.phase() == Phase::Releasing {
+                client.leases().for_each(|(_, lease)| self.oracle.record_release(number, lease.prefix));
+            }
+            let link_address = Ipv6Addr::new(0x2001, 0xdb8, *link, 0, 0, 0, 0, 1);
+            let peer_address = Ipv6Addr::from_bits((0xfe80 << 112) | u128::from(number + 1));
+            let mut out = Writer::new(&mut outer, MESSAGE_LEN_MAX);
+            out.relay_header(msg::RELAY_FORWARD, &RelayHeader { hop_count: 0, link_address, peer_address })
+                .unwrap();
+            out.option_u16(opt::RELAY_SOURCE_PORT, 0).unwrap();
+            out.option(opt::RELAY_MESSAGE, &inner).unwrap();
+            for server in &self.servers {
+                self.socket.send_to(&outer, server).unwrap();
+            }
+        }
+    }
+
+    fn receive(&mut self) {
+        let (mut buffer, mut leases) = ([0; 1500], Vec::new());
+        let Ok(length) = self.socket.recv(&mut buffer) else { return };
+        let message = ServerMessage::decode(unwrap_relay_reply(&buffer[..length]).unwrap().payload).unwrap();
+        let (now, number) = (self.now(), ClientDuid::client_of(RUN, message.client_id.unwrap()).unwrap());
+        let client = &mut self.all[number as usize].0;
+        client.handle(now, &BEHAVIOUR, &message, &mut leases);
+        // A client never uses a second lease from the partner, which the store therefore releases.
+        leases.retain(|lease| {
+            lease.valid.to_wire() == 0 || client.leases().any(|(_, held)| held.prefix == lease.prefix)
+        });
+        for lease in leases {
+            if self.oracle.record_promise(now, number, lease.prefix, lease.valid).is_some() {
+                self.duplicates.push(lease.prefix);
+            }
+        }
+    }
+}

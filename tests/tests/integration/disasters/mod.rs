@@ -1,0 +1,213 @@
+//! Each store disaster with each fate of the frontends, recovered without overrides (R11).
+
+mod clients;
+
+use std::fs;
+use std::time::{Duration, Instant};
+
+use leasehold_load::client::Client;
+use leasehold_load::local::LocalCluster;
+use leasehold_proto::time::format_millis;
+use leasehold_tests::cluster::{TIMEOUT, active_leases, lay_out, servers};
+use leasehold_tests::disasters::{Disaster, Stores};
+use leasehold_tests::table;
+
+use crate::site::STORES;
+use clients::Clients;
+
+const FRONTENDS: [&str; 2] = ["fe-a", "fe-b"];
+/// The links. Every address of the full pool changes hands after the backup or snapshot.
+const SMALL: u16 = 1;
+const LARGE: u16 = 2;
+const FULL: u16 = 3;
+const GROUP: usize = 10;
+/// How long to wait for responses that may never come.
+const PATIENCE: Duration = Duration::from_secs(4);
+const HEAD: &str = "disaster | frontends | duplicates | clients renumbered | commands | new clients, pool of 256 | new clients, /64";
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Frontends {
+    Alive,
+    /// Both are restarted during the outage.
+    Restarted,
+    /// Both are lost with the store, and replaced after the recovery.
+    Lost,
+    /// The primary is lost with the store, and not replaced.
+    OneLost,
+}
+
+/// Starts a site whose nodes bootstrap only on request, like one from `leasehold init`.
+fn start() -> (LocalCluster, tempfile::TempDir) {
+    let (mut cluster, dir) = lay_out(3, &FRONTENDS);
+    let mut network =
+        "[[relationship]]\nname = 'pair'\nprimary = 'fe-a'\nsecondary = 'fe-b'\npools = ['p1', 'p2', 'p3']\n"
+            .to_owned();
+    for (n, addresses) in [(SMALL, "100/120"), (LARGE, "/64"), (FULL, "100/127")] {
+        network += &format!("[[link]]\nname = 'l{n}'\nprefixes = ['2001:db8:{n}::/64']\n");
+        network +=
+            &format!("[[pool]]\nname = 'p{n}'\nlink = 'l{n}'\naddresses = '2001:db8:{n}::{addresses}'\n");
+    }
+    fs::write(dir.path().join("network.toml"), network).unwrap();
+    cluster.start_all().unwrap();
+    cluster.apply_network(&dir.path().join("network.toml")).unwrap();
+    cluster.wait_serving(&FRONTENDS).unwrap();
+    for file in STORES.map(|name| cluster.layout().config_file(name)) {
+        let text = fs::read_to_string(&file).unwrap();
+        fs::write(file, text.replacen("[store]\n", "[store]\nbootstrap = false\n", 1)).unwrap();
+    }
+    (cluster, dir)
+}
+
+/// Adds clients to the small and the large pool, and waits until all leases are committed.
+fn add_clients(cluster: &mut LocalCluster, clients: &mut Clients) {
+    clients.arrive(SMALL, GROUP);
+    clients.arrive(LARGE, GROUP);
+    clients.expect_served();
+    let addresses = clients.addresses(&clients.everyone());
+    let is_committed = |cluster: &mut LocalCluster| {
+        let committed = active_leases(cluster);
+        Ok(addresses.iter().flatten().all(|address| committed.contains_key(address)).then_some(()))
+    };
+    cluster.wait_until("the leases to be committed", TIMEOUT, is_committed).unwrap();
+}
+
+fn strike(cluster: &mut LocalCluster, disaster: Disaster, frontends: Frontends) {
+    disaster.damage(cluster).unwrap();
+    let killed = match frontends {
+        Frontends::Alive => 0,
+        Frontends::OneLost => 1,
+        Frontends::Restarted | Frontends::Lost => 2,
+    };
+    for name in &FRONTENDS[..killed] {
+        cluster.kill(name).unwrap();
+        match frontends {
+            Frontends::Restarted => cluster.start(name).unwrap(),
+            _ => fs::remove_file(cluster.dir().join(format!("{name}.lock"))).unwrap(),
+        }
+    }
+    // Only a frontend can show what is missing while the up-to-date node is down.
+    if disaster == Disaster::Reverted && killed < 2 {
+        STORES[1..].iter().for_each(|name| cluster.start(name).unwrap());
+        let refusal = cluster.leasehold(&["recover", "--yes"]).unwrap_err().to_string();
+        assert!(refusal.contains("Start or reconnect store-1"), "{refusal}");
+    }
+}
+
+fn run(disaster: Disaster, frontends: Frontends) {
+    let (mut cluster, _dir) = start();
+    let mut clients = Clients::new(servers(&cluster));
+    let former = clients.arrive(FULL, 2);
+    add_clients(&mut cluster, &mut clients);
+    disaster.prepare(&mut cluster).unwrap();
+    clients.each(&former, Client::release);
+    clients.expect_served();
+    clients.arrive(FULL, 2);
+    add_clients(&mut cluster, &mut clients);
+    let holders = former.end..clients.everyone().end;
+    let before = clients.addresses(&holders);
+
+    strike(&mut cluster, disaster, frontends);
+    let started = Instant::now();
+    let report = disaster.recover(&mut cluster).unwrap();
+    assert_eq!(
+        report["action"],
+        if disaster == Disaster::Reverted { "none" } else { "restore" },
+        "{report:#}"
+    );
+    let mut commands = u8::from(report["action"] != "none");
+    if report["status"]["network_version"] == 0 {
+        cluster.leasehold(&["admin", "network", "apply", "network.toml"]).unwrap();
+        commands += 1;
+    }
+    let has_survivor = matches!(frontends, Frontends::Alive | Frontends::OneLost);
+    if !has_survivor {
+        cluster.start_all().unwrap();
+        let is_up = |cluster: &mut LocalCluster| {
+            Ok((cluster.status().unwrap().relationships[0].state == "NORMAL").then_some(()))
+        };
+        cluster.wait_until("the new frontends", TIMEOUT, is_up).unwrap();
+    }
+
+    // New and former clients ask first, before renewals can tell the store anything.
+    let must_serve = has_survivor || disaster == Disaster::Reverted;
+    let timeout = if must_serve { TIMEOUT } else { PATIENCE };
+    clients.each(&former, Client::start);
+    let (arrivals, mut served) = ([SMALL, LARGE].map(|link| clients.arrive(link, GROUP)), [None; 2]);
+    let all_served = clients.run_until(timeout, |clients| {
+        for (group, time) in arrivals.iter().zip(&mut served) {
+            *time = time.or(clients.addresses(group).iter().all(Option::is_some).then(|| started.elapsed()));
+        }
+        served.iter().all(Option::is_some)
+    });
+    clients.each(&holders, |client, now| client.extend(now, false));
+    clients.run_until(timeout, |clients| clients.addresses(&holders).iter().all(Option::is_some));
+    // A client that cannot renew loses its address when the lease expires.
+    let renumbered =
+        clients.addresses(&holders).iter().zip(&before).filter(|(now, then)| now != then).count();
+
+    let status = cluster.status().unwrap();
+    let wait_ms = status.grants_held_until_ms.saturating_sub(status.cluster_time_ms);
+    let [small, large] = served.map(|time| match time {
+        Some(time) => format!("{:.1} s", time.as_secs_f64()),
+        None => format!("held for {}", format_millis(wait_ms)),
+    });
+    let (duplicates, all) = (clients.duplicates.len(), before.len());
+    let line = format!(
+        "{disaster:?} | {frontends:?} | {duplicates} | {renumbered} of {all} | {commands} | {small} | {large}"
+    );
+    println!("{HEAD}\n{line}\n{report:#}");
+    table::put("disasters", HEAD, 2, &[line]).unwrap();
+    assert_eq!(clients.duplicates, []);
+    assert_eq!(all_served, must_serve);
+    assert!(renumbered == 0 || !must_serve);
+    assert!(wait_ms == 0 || frontends != Frontends::Alive);
+    let is_accurate = |predicted: u64| predicted.abs_diff(wait_ms) <= wait_ms / 100;
+    assert!(report["wait_ms"].as_u64().is_none_or(is_accurate), "the wait is {wait_ms} ms");
+}
+
+macro_rules! rows {
+    ($($(#[$attribute:meta])? $name:ident: $disaster:ident, $frontends:ident;)*) => {$(
+        #[test]
+        $(#[$attribute])?
+        fn $name() {
+            run(Disaster::$disaster, Frontends::$frontends);
+        }
+    )*};
+}
+
+rows! {
+    r11_majority_lost_frontends_alive: MajorityLost, Alive;
+    r11_all_lost_frontends_alive: AllLost, Alive;
+    r11_stale_backup_frontends_lost: StaleBackup, Lost;
+    #[ignore = "slow"] r11_majority_lost_frontends_restarted: MajorityLost, Restarted;
+    #[ignore = "slow"] r11_majority_lost_frontends_lost: MajorityLost, Lost;
+    #[ignore = "slow"] r11_majority_lost_one_partner_lost: MajorityLost, OneLost;
+    #[ignore = "slow"] r11_all_lost_frontends_restarted: AllLost, Restarted;
+    #[ignore = "slow"] r11_all_lost_frontends_lost: AllLost, Lost;
+    #[ignore = "slow"] r11_all_lost_one_partner_lost: AllLost, OneLost;
+    #[ignore = "slow"] r11_reverted_node_frontends_alive: Reverted, Alive;
+    #[ignore = "slow"] r11_reverted_node_frontends_restarted: Reverted, Restarted;
+    #[ignore = "slow"] r11_reverted_node_frontends_lost: Reverted, Lost;
+    #[ignore = "slow"] r11_reverted_node_one_partner_lost: Reverted, OneLost;
+    #[ignore = "slow"] r11_stale_backup_frontends_alive: StaleBackup, Alive;
+    #[ignore = "slow"] r11_stale_backup_frontends_restarted: StaleBackup, Restarted;
+    #[ignore = "slow"] r11_stale_backup_one_partner_lost: StaleBackup, OneLost;
+}
+
+#[test]
+fn recover_changes_nothing_without_need_or_confirmation() {
+    let (mut cluster, _dir) = start();
+    let id = cluster.status().unwrap().cluster_id;
+    assert_eq!(cluster.leasehold(&["recover", "--yes"]).unwrap()["action"], "none");
+    STORES[1..].iter().for_each(|name| cluster.kill(name).unwrap());
+    let recover =
+        |args: &[&str]| cluster.leasehold(&[&["recover"], args].concat()).map_err(|e| e.to_string());
+    let lost = "--lost=store-2,store-3";
+    std::thread::scope(|scope| {
+        scope.spawn(|| assert!(recover(&["--yes"]).unwrap_err().contains("--lost store-")));
+        scope.spawn(|| assert!(recover(&[lost]).unwrap_err().contains("add --yes")));
+        assert_eq!(recover(&[lost, "--yes", "--dry-run"]).unwrap()["source"], "store-1");
+    });
+    cluster.start("store-2").unwrap();
+    assert_eq!(cluster.status().unwrap().cluster_id, id);
+}
