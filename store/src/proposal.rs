@@ -62,12 +62,14 @@ pub(crate) fn size(command: &Command) -> (usize, usize) {
         return (names.len(), command.encoded_len());
     }
     let Command::Session(batch) = command else { return (1, UPDATE_BYTES + command.encoded_len()) };
-    let (old_leases, old_ranges) =
-        batch.handover.as_ref().map_or((&[][..], 0), |h| (&h.leases, h.ranges.len()));
-    let all = batch.updates.iter().chain(&batch.fixed).chain(old_leases);
+    if let Some(part) = &batch.handover {
+        let items = part.leases.len() + part.hosts.len() + part.reservations.len() + part.registrations.len();
+        return (1 + batch.updates.len() + items, command.encoded_len());
+    }
+    let all = batch.updates.iter().chain(&batch.fixed);
     let all = all.map(|update| &update.extra).chain(batch.registrations.iter().map(|update| &update.extra));
     let updates = all.clone().count();
     let extras: usize = all.flatten().map(LeaseExtra::size).sum();
-    let items = 1 + updates + batch.requests.len() + batch.returned.len() + old_ranges;
+    let items = 1 + updates + batch.requests.len() + batch.returned.len();
     (1 + updates, extras + items * UPDATE_BYTES)
 }

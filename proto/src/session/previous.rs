@@ -1,6 +1,7 @@
 //! What a frontend tells the store about its latest session, so that the store can detect data loss (R11).
 
-use crate::convert::{ConvertError, address};
+use super::handover::{duration, millis};
+use crate::convert::ConvertError;
 use crate::time::ClusterTime;
 use crate::types::{ClusterId, Epoch, FrontendId, LogIndex, UpdateSeq};
 use crate::v1;
@@ -43,11 +44,6 @@ impl PreviousSession {
 
 impl From<&PreviousSession> for v1::PreviousSession {
     fn from(session: &PreviousSession) -> Self {
-        let millis = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
-        let span = |(first, last): &(u128, u128)| v1::AddressSpan {
-            first: first.to_be_bytes().to_vec(),
-            last: last.to_be_bytes().to_vec(),
-        };
         Self {
             cluster_id: session.cluster.0,
             epoch: session.epoch.0,
@@ -56,7 +52,7 @@ impl From<&PreviousSession> for v1::PreviousSession {
             handover_from: session.handover_from.0,
             network_version: session.network_version,
             frontends: session.frontends.iter().map(ToString::to_string).collect(),
-            spans: session.spans.iter().map(span).collect(),
+            spans: session.spans.iter().copied().map(Into::into).collect(),
             leases: session.leases,
             hosts: session.hosts,
             cluster_time_ms: session.time.as_millis(),
@@ -78,10 +74,6 @@ impl TryFrom<&v1::PreviousSession> for PreviousSession {
                 longest.try_into().unwrap_or(i64::MAX),
             ));
         }
-        let span = |span: &v1::AddressSpan| {
-            let (first, last) = (address(&span.first, "span.first")?, address(&span.last, "span.last")?);
-            Ok::<_, ConvertError>((first.min(last), first.max(last)))
-        };
         Ok(Self {
             cluster: ClusterId(raw.cluster_id),
             epoch: Epoch(raw.epoch),
@@ -90,12 +82,12 @@ impl TryFrom<&v1::PreviousSession> for PreviousSession {
             handover_from: ClusterId(raw.handover_from),
             network_version: raw.network_version,
             frontends: raw.frontends.iter().map(|name| FrontendId::new(name)).collect::<Result<_, _>>()?,
-            spans: raw.spans.iter().map(span).collect::<Result<_, _>>()?,
+            spans: raw.spans.iter().map(TryInto::try_into).collect::<Result<_, _>>()?,
             leases: raw.leases,
             hosts: raw.hosts,
             time: ClusterTime::from_millis(raw.cluster_time_ms),
             since_contact: Duration::from_millis(raw.since_contact_ms),
-            wait: if raw.wait_ms == u64::MAX { Duration::MAX } else { Duration::from_millis(raw.wait_ms) },
+            wait: duration(raw.wait_ms),
             is_autonomous: raw.autonomous,
         })
     }

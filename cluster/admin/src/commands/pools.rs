@@ -23,6 +23,8 @@ pub struct PoolView {
     pub shrinking: bool,
     pub renew_only: bool,
     pub waits_after_restore: bool,
+    /// After a restore, how much longer some or all ranges are withheld. The largest value means indefinitely.
+    pub restore_hold_ms: Option<i64>,
     pub slots: String,
     pub granted: String,
     pub closed: String,
@@ -63,6 +65,8 @@ pub fn views(response: &v1::ListPoolsAnswer) -> Vec<PoolView> {
         shrinking: info.shrinking,
         renew_only: info.renew_only,
         waits_after_restore: info.waits_after_restore,
+        restore_hold_ms: (info.restore_hold_until_ms > 0)
+            .then(|| until(info.restore_hold_until_ms).unwrap_or(i64::MAX)),
         slots: count(&info.slots),
         granted: count(&info.granted),
         closed: count(&info.closed),
@@ -112,7 +116,9 @@ pub(crate) fn format_table(views: &[PoolView]) -> String {
             )
         };
         let until = match view.closed_for_ms {
-            None => "-".to_owned(),
+            None => view
+                .restore_hold_ms
+                .map_or_else(|| "-".to_owned(), |ms| reopens(Some(ms).filter(|ms| *ms < i64::MAX))),
             Some((first, last)) if first == last => reopens(last),
             Some((first, last)) => format!("first {}, last {}", reopens(first), reopens(last)),
         };
@@ -125,6 +131,7 @@ pub(crate) fn format_table(views: &[PoolView]) -> String {
             (view.shrinking, "shrinking"),
             (view.renew_only, "no new clients (renew_only)"),
             (view.waits_after_restore, "on hold after a restore"),
+            (!view.waits_after_restore && view.restore_hold_ms.is_some(), "partly on hold after a restore"),
         ]
         .into_iter()
         .filter_map(|(is, label)| is.then_some(label))

@@ -39,6 +39,8 @@ pub(super) struct Connection {
     pub(super) level: FrontendLevel,
     /// The process had no session before this connection.
     pub(super) is_new_process: bool,
+    /// The process has the state of a cluster that this one replaces.
+    pub(super) has_handover: bool,
     /// None until the session is opened.
     pub(super) stream: Option<Stream>,
     /// Number of proposals still awaiting an outcome.

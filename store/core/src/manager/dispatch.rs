@@ -73,7 +73,7 @@ impl SessionManager {
             (_, false) => self.refuse(id, RefusalReason::Protocol, "the first message must be a Hello"),
             (message, true) => self.handle_session_message(now, id, message, machine),
         }
-        self.release_held(now);
+        self.release_held(now, machine);
         self.broadcast_liveness();
     }
 
@@ -109,7 +109,7 @@ impl SessionManager {
             };
             if hosts::would_misread(*level, &events) {
                 self.refuse_outdated(id);
-            } else if is_new_network && !machine.admits(frontend, epoch) {
+            } else if is_new_network && !self.admits(id, epoch, machine) {
                 let frontend = frontend.clone();
                 self.refuse_unknown_frontend(id, &frontend);
             } else if machine.is_evicted(epoch) && !self.needs_last_entry(id, epoch, &events) {
@@ -167,7 +167,7 @@ impl SessionManager {
         if !self.leading {
             return;
         }
-        self.release_held(now);
+        self.release_held(now, machine);
         self.tick_detectors(now);
         let ids: Vec<ConnectionId> =
             self.connections.iter().filter(|(_, c)| c.wants_chunk()).map(|(id, _)| *id).collect();
@@ -194,10 +194,13 @@ impl SessionManager {
         deadlines.into_iter().flatten().min()
     }
 
-    /// Proposes the held commands, unless a frontend may yet connect with evidence of data loss.
-    fn release_held(&mut self, now: LocalTime) {
+    /// Proposes the held commands, unless a frontend may yet connect with evidence of data loss or hand over.
+    fn release_held(&mut self, now: LocalTime, machine: &Machine) {
         self.survivors.wait_until.take_if(|until| *until <= now);
-        if self.survivors.wait_until.is_some() && self.partners().any(|f| !self.survivors.seen.contains(&f)) {
+        if self.survivors.wait_until.is_some()
+            && (machine.time() < machine.grants_held_until()
+                || self.partners().any(|f| !self.survivors.seen.contains(&f)))
+        {
             return;
         }
         for (token, command) in self.survivors.held.drain(..) {

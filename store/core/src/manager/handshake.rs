@@ -23,6 +23,11 @@ impl SessionManager {
             frontend: frontend.clone(),
             level: hello.level,
             is_new_process: evidence.is_none(),
+            has_handover: evidence.as_ref().is_some_and(|session| {
+                [session.cluster, session.handover_from]
+                    .iter()
+                    .any(|id| !id.is_none() && machine.predecessors().contains(id))
+            }),
             stream: None,
             in_flight: 0,
             waiting_since: now,
@@ -58,7 +63,7 @@ impl SessionManager {
             self.refuse_after_data_loss(id, machine);
             return;
         }
-        if !machine.admits(&frontend, hello.resume_epoch) {
+        if !self.admits(id, hello.resume_epoch, machine) {
             self.refuse_unknown_frontend(id, &frontend);
             return;
         }
@@ -89,6 +94,12 @@ impl SessionManager {
                 self.welcome(now, id, hello.resume_epoch, resume, machine);
             }
         }
+    }
+
+    pub(super) fn admits(&self, id: ConnectionId, epoch: Epoch, machine: &Machine) -> bool {
+        self.connections.get(&id).is_some_and(|Connection { frontend, has_handover, .. }| {
+            machine.admits(frontend, epoch) || *has_handover && machine.expects_handover(frontend)
+        })
     }
 
     /// The frontend keeps its state, continues to serve and retries.
@@ -150,7 +161,7 @@ impl SessionManager {
             return;
         };
         // The configuration may have changed since the Hello.
-        if !machine.admits(&session.frontend, epoch) {
+        if !self.admits(id, epoch, machine) {
             self.refuse_unknown_frontend(id, &session.frontend);
             return;
         }
@@ -285,7 +296,7 @@ impl SessionManager {
                 self.propose(now, id, proposal, Command::Session(batch));
             }
             // The frontend was removed from the configuration, has acknowledged that, and has nothing left to report.
-            ToStore::Heartbeat(_) if !machine.admits(&frontend, epoch) => {
+            ToStore::Heartbeat(_) if !self.admits(id, epoch, machine) => {
                 self.refuse_unknown_frontend(id, &frontend);
             }
             ToStore::Heartbeat(heartbeat) if heartbeat.epoch == epoch => {

@@ -1,79 +1,90 @@
-//! Preserves this frontend's state from a lost cluster and hands it over to the restored one
+//! Hands this frontend's state from a lost cluster over to the restored one
 //! (docs/design/safety.md#handover-from-running-frontends).
+//!
+//! Until the store has all of it, the new session may see outdated hosts, pools and leases, so no client is answered.
 
-use super::session::Session;
-use super::table::LeaseTable;
-use leasehold_proto::lease::{LeaseState, LeaseUpdate, UpdateKind};
-use leasehold_proto::session::{Handover, RangeRecord};
-use leasehold_proto::types::Epoch;
-
-/// A snapshot of an earlier session, and the progress in sending it.
-#[derive(Debug)]
-struct HandoverState {
-    epoch: Epoch,
-    network_version: u64,
-    leases: Vec<LeaseUpdate>,
-    ranges: Vec<RangeRecord>,
-    /// Number of leases and ranges sent; `None` after the last chunk.
-    sent: Option<usize>,
-}
+use super::snapshot::{Kept, Snapshot};
+use leasehold_proto::sabotage::{Mechanism, is_off};
+use leasehold_proto::session::{Handover, Welcome};
+use leasehold_proto::time::{ClusterTime, LocalTime};
+use leasehold_proto::types::ClusterId;
 
 /// The snapshot, if any, that the store has yet to receive.
 #[derive(Debug, Default)]
-pub(super) struct PendingHandover(Option<HandoverState>);
+pub(super) struct PendingHandover {
+    pub(super) kept: Kept,
+    transfer: Option<Transfer>,
+}
+
+#[derive(Debug)]
+struct Transfer {
+    snapshot: Snapshot,
+    successor: Option<ClusterId>,
+    /// The successor may have granted ranges on the strength of this snapshot.
+    is_spent: bool,
+    /// The lost cluster's time when the current session was opened.
+    time: ClusterTime,
+    /// The numbers of parts sent and applied in the current session.
+    sent: usize,
+    applied: usize,
+}
 
 impl PendingHandover {
-    /// Snapshots a session that the store does not recognise, in case the cluster was restored.
-    pub(super) fn save(&mut self, session: &Session, table: &LeaseTable) {
-        if !session.is_loaded() {
-            return;
-        }
-        let lease = |at| {
-            let record = table.records().get(at).filter(|record| record.state() != LeaseState::Free)?;
-            let is_active = record.state() == LeaseState::Active;
-            let kind = if is_active { UpdateKind::Promise } else { UpdateKind::Release };
-            let update = record.update(kind, table.records().binding_of(at)?.clone(), true);
-            Some(LeaseUpdate { ack_until: record.acked_until(), ..update })
-        };
-        self.0 = Some(HandoverState {
-            epoch: session.epoch(),
-            network_version: table.network().version(),
-            leases: (0..table.records().end()).filter_map(lease).collect(),
-            ranges: table.ranges().owned_by_others(session.epoch()),
-            sent: Some(0),
+    /// Keeps the snapshot of a session that the store does not recognise, in case the cluster was restored.
+    pub(super) fn save(&mut self, snapshot: Snapshot) {
+        self.transfer = Some(Transfer {
+            snapshot,
+            successor: None,
+            is_spent: false,
+            time: ClusterTime::ZERO,
+            sent: 0,
+            applied: 0,
         });
     }
 
-    /// Restarts the handover for a new session. Drops the snapshot unless the cluster was restored.
-    pub(super) fn start(&mut self, epoch: Epoch) {
-        self.0.take_if(|old| old.epoch.incarnation() >= epoch.incarnation());
-        if let Some(old) = &mut self.0 {
-            old.sent = Some(0);
+    /// Restarts the handover for a new session. Drops the snapshot unless the cluster was replaced.
+    pub(super) fn start(&mut self, now: LocalTime, welcome: &Welcome) {
+        self.kept = Kept::default();
+        self.transfer.take_if(|transfer| !transfer.snapshot.predates(welcome));
+        let Some(transfer) = &mut self.transfer else { return };
+        let is_second =
+            transfer.successor.replace(welcome.cluster).is_some_and(|first| first != welcome.cluster);
+        if is_second
+            && (transfer.is_spent || now >= transfer.snapshot.autonomous_until)
+            && !is_off(Mechanism::HandoverProof)
+        {
+            transfer.snapshot.void_proof();
         }
+        (transfer.time, transfer.sent, transfer.applied) = (transfer.snapshot.time_at(now), 0, 0);
     }
 
+    #[inline]
     pub(super) fn is_pending(&self) -> bool {
-        self.0.is_some()
+        self.transfer.is_some()
     }
 
+    /// Whether a part can be sent now. The first one travels alone, because it holds the network.
     pub(super) fn has_more(&self) -> bool {
-        self.0.as_ref().is_some_and(|old| old.sent.is_some())
+        self.transfer
+            .as_ref()
+            .is_some_and(|t| t.sent < t.snapshot.parts.len() && (t.sent, t.applied) != (1, 0))
     }
 
-    /// The next chunk, of at most `room` leases and ranges.
-    pub(super) fn next_chunk(&mut self, room: usize) -> Option<Box<Handover>> {
-        let old = self.0.as_mut()?;
-        let (from, leases) = (old.sent?, old.leases.len());
-        let all = leases + old.ranges.len();
-        let to = all.min(from + room);
-        old.sent = (to < all).then_some(to);
-        Some(Box::new(Handover {
-            epoch: old.epoch,
-            network_version: old.network_version,
-            leases: old.leases[from.min(leases)..to.min(leases)].to_vec(),
-            ranges: old.ranges[from.saturating_sub(leases)..to.saturating_sub(leases)].to_vec(),
-            is_last: to == all,
-            ..Handover::default()
-        }))
+    pub(super) fn next_part(&mut self) -> Option<Box<Handover>> {
+        let has_more = self.has_more();
+        let transfer = self.transfer.as_mut().filter(|_| has_more)?;
+        let part = transfer.snapshot.parts.get(transfer.sent)?;
+        transfer.sent += 1;
+        transfer.is_spent |= part.is_last || !part.owned.is_empty();
+        Some(Box::new(Handover { time: transfer.time, ..part.clone() }))
+    }
+
+    pub(super) fn on_part_applied(&mut self) {
+        self.transfer.iter_mut().for_each(|transfer| transfer.applied += 1);
+    }
+
+    /// Ends the handover if the store has all parts. The session must be loaded, so that it has them back.
+    pub(super) fn finish(&mut self) {
+        self.transfer.take_if(|transfer| transfer.applied == transfer.snapshot.parts.len());
     }
 }

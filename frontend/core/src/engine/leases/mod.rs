@@ -28,6 +28,7 @@ mod records;
 mod relays;
 mod scan;
 mod session;
+mod snapshot;
 mod status;
 mod table;
 mod usage;

@@ -12,7 +12,7 @@ use crate::machine::rules::leases::{quarantine, update};
 use crate::machine::rules::network::{cleanup, margins, reshape, successors, versions};
 use crate::machine::rules::ranges::{grants, ownership};
 use crate::machine::rules::sessions::{opening, termination};
-use crate::machine::rules::{changes, held, reconfigure, unconfirmed};
+use crate::machine::rules::{changes, handover, held, old_promises, reconfigure, unconfirmed};
 use crate::machine::tables::RowKey;
 use leasehold_proto::lease::{Lease, LeaseState};
 use leasehold_proto::sabotage::{Mechanism, is_off};
@@ -48,6 +48,7 @@ impl Machine {
         let mut out = Applied::default();
         for command in &batch.commands {
             let outcome = self.dispatch(command, &mut out);
+            handover::record_edit(&mut self.cluster, &outcome);
             out.outcomes.push(outcome);
         }
         if margins::lower_margins(
@@ -198,7 +199,7 @@ impl Machine {
         grants::grant_requested(&mut self.range_allocator(), epoch, &batch.requests, out);
         let outcome = BatchOutcome {
             sequence: batch.sequence,
-            unseen: Default::default(),
+            unseen: old_promises::unseen(&self.cluster, &self.pools),
             stamp: self.cluster.time,
             extended,
             refused,

@@ -11,25 +11,26 @@
 
 use super::Machine;
 use crate::machine::command::{Bootstrap, RestoreOptions};
-use crate::machine::format::FORMAT_LEASES_FOLLOW;
-use crate::machine::outcome::{Applied, Outcome};
-use crate::machine::rules::handover;
-use crate::machine::rules::leases::handed_over;
+use crate::machine::format::{FORMAT_LEASES_FOLLOW, FORMAT_RECOVERY};
+use crate::machine::outcome::Outcome;
 use crate::machine::rules::network::versions;
 use crate::machine::rules::ranges::ahead;
-use crate::machine::tables::{Activity, Cluster, Identity, RowKey};
-use leasehold_proto::sabotage::{Mechanism, is_off};
-use leasehold_proto::session::Handover;
+use crate::machine::rules::unconfirmed::{self, Evidence};
+use crate::machine::rules::{handover, old_promises};
+use crate::machine::tables::{Activity, Cluster, DataLoss, Identity, RowKey};
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::types::{ClusterId, Epoch, FrontendId};
 use std::sync::Arc;
+use std::time::Duration;
 
 impl Machine {
     pub(super) fn bootstrap(&mut self, params: &Bootstrap) -> Outcome {
         if self.cluster.identity.is_some() {
             return Outcome::AlreadyBootstrapped;
         }
-        if self.cluster.restoring != params.restored.is_some() {
+        // Running frontends can rebuild a cluster without any rows.
+        let needs_no_rows = params.restored.is_some() && self.cluster.format >= FORMAT_RECOVERY;
+        if self.cluster.restoring != params.restored.is_some() && !needs_no_rows {
             return Outcome::RestoreIncomplete;
         }
         self.cluster.identity = Some(Identity {
@@ -81,13 +82,14 @@ impl Machine {
                 self.load_row(kind, value)?;
                 self.cluster.time = self.cluster.time.max(time);
                 self.cluster.format = format;
+                handover::record_old_cluster(&mut self.cluster);
                 // The bootstrap command sets the cluster's identity, and the new cluster has its own log.
                 self.cluster.identity = None;
                 self.cluster.applied = applied;
                 self.cluster.restoring = true;
             }
             RowKey::Session(epoch) => return handover::record_old_session(&mut self.cluster, epoch, value),
-            RowKey::Handover => return Ok(()),
+            RowKey::Handover => return handover::record_old_predecessors(&mut self.cluster, value),
             _ => self.load_row(kind, value)?,
         }
         match kind {
@@ -124,9 +126,6 @@ impl Machine {
     }
 
     /// Completes a restore: builds the indexes and sets the time from which ranges may be granted.
-    ///
-    /// Limitation: two clusters restored from one export share an incarnation. A frontend that used the first may
-    /// mistake the second for a lagging node, and must be restarted.
     fn finish_restore(&mut self, options: &RestoreOptions) {
         self.cluster.restoring = false;
         self.cluster.margins.detach();
@@ -136,15 +135,30 @@ impl Machine {
         } else {
             ClusterTime::ZERO
         };
-        self.cluster.old_promises_until = if options.without_waiting {
-            ClusterTime::ZERO
-        } else {
-            handover::old_promises_expiry(&self.cluster, &self.pools, &self.leases, &self.reservations)
-                .max(inherited_wait)
+        let lost = std::mem::take(&mut self.cluster.data_loss);
+        let waits = lost.records().iter().map(|record| self.cluster.time + record.session.wait);
+        let until = old_promises::expiry(&self.cluster, &self.pools, &self.leases, &self.reservations);
+        let until = waits.fold(until.max(inherited_wait), Ord::max);
+        let is_recovery = self.cluster.format >= FORMAT_RECOVERY;
+        self.cluster.old_promises_until = match self.cluster.network {
+            _ if options.without_waiting => ClusterTime::ZERO,
+            // The first network determines the wait.
+            None if is_recovery => ClusterTime::NEVER,
+            _ => until,
         };
+        let is_same_network = options.ahead_seed.is_some() && inherited_wait <= self.cluster.time;
+        handover::await_old_frontends(&mut self.cluster, &self.sessions, is_same_network);
+        if is_recovery {
+            self.cluster.touch(RowKey::DataLoss);
+            handover::succeed(&mut self.cluster, &options.predecessors, lost.records(), until);
+        }
         ahead::prepare_ahead(&mut self.pools, options.ahead_seed);
-        let may_end_wait = options.ahead_seed.is_some() && inherited_wait <= self.cluster.time;
-        handover::await_old_frontends(&mut self.cluster, &self.sessions, may_end_wait);
+        let evidence = Evidence {
+            age: age_of_leases(self.cluster.time, options.age, lost.records()),
+            trust_renewals: options.trust_renewals,
+            same_hosts: options.ahead_seed.is_some(),
+        };
+        unconfirmed::mark_restored(&self.cluster, &mut self.leases, &mut self.reservations, evidence);
         versions::save_initial_version(&mut self.cluster);
         self.leases.compact();
         self.rebuild_indexes();
@@ -169,6 +183,12 @@ impl Machine {
         &self.cluster.old_frontends.succession.predecessors
     }
 
+    /// Whether a frontend that the configuration does not list may connect, because it may have a newer one.
+    #[must_use]
+    pub(crate) fn expects_handover(&self, frontend: &FrontendId) -> bool {
+        self.cluster.accepts_handover() && !self.frontends_handed_over().any(|name| name == frontend)
+    }
+
     /// The frontends that have finished their handover, whether or not it proved anything.
     pub fn frontends_handed_over(&self) -> impl Iterator<Item = &FrontendId> {
         self.cluster.old_frontends.by_name.iter().filter(|(_, old)| old.is_finished).map(|(name, _)| name)
@@ -179,38 +199,12 @@ impl Machine {
     pub fn is_restoring(&self) -> bool {
         self.cluster.restoring
     }
+}
 
-    /// Applies one part of a frontend's handover. `epoch` is its session in the new cluster.
-    pub(super) fn apply_handover(&mut self, epoch: Epoch, part: &Handover, out: &mut Applied) {
-        let Some(frontend) = self.sessions.get(&epoch).map(|session| session.frontend.clone()) else {
-            return;
-        };
-        let from_previous_cluster = part.epoch.incarnation().checked_add(1) == Some(epoch.incarnation());
-        let old = self.cluster.old_frontends.by_name.get(&frontend);
-        if !self.cluster.old_promises_may_hold()
-            || !from_previous_cluster
-            || old.is_some_and(|old| part.epoch < old.newest)
-        {
-            return;
-        }
-        // If the frontend saw a newer network than the export has, pool ids may differ and frontends may have joined.
-        let is_known = old.is_some() && part.network_version <= self.cluster.old_frontends.network_version;
-        // If it saw an older one, its session may belong to an empty cluster bootstrapped by mistake.
-        let mut consistent = is_known && part.network_version == self.cluster.old_frontends.network_version;
-        if is_known {
-            for lease in part.leases.iter().filter(|_| !is_off(Mechanism::HandedOverLeases)) {
-                consistent &= handed_over::apply_handover_lease(&mut self.lease_writer(), lease, out);
-            }
-            for range in &part.ranges {
-                consistent &= handover::apply_handover_range(&mut self.cluster, &self.pools, range);
-            }
-        }
-        self.cluster.old_frontends.may_end_wait &= consistent;
-        if let Some(old) = self.cluster.old_frontends.by_name.get_mut(&frontend).filter(|_| part.is_last) {
-            old.handed_over = old.handed_over.max(part.epoch);
-        }
-        if part.is_last || !consistent {
-            self.cluster.touch(RowKey::Handover);
-        }
-    }
+/// The rows of a rolled-back cluster were saved recently, but their leases are older by the time that it lost.
+fn age_of_leases(time: ClusterTime, saved: Option<Duration>, lost: &[DataLoss]) -> Option<Duration> {
+    let reported = lost.iter().filter(|record| record.is_rollback).map(|record| record.session.time);
+    let missing =
+        reported.map(|at| if at == ClusterTime::ZERO { Duration::MAX } else { at.saturating_since(time) });
+    missing.max().map(|missing| missing.saturating_add(saved.unwrap_or_default())).or(saved)
 }

@@ -96,13 +96,14 @@ pub fn range_owners_exist(machine: &Machine) -> Result<(), String> {
     Ok(())
 }
 
-/// Exactly the ranges granted or skipped so far have records, apart from those granted ahead after a restore.
+/// Exactly the ranges granted or skipped so far have records, apart from those proven or granted ahead after a restore.
 ///
 /// # Errors
 /// Identifies the pool.
 pub fn ranges_are_accounted_for(machine: &Machine) -> Result<(), String> {
     for (id, pool) in machine.pools.iter().filter(|(_, p)| p.retired.is_none()) {
-        let near = pool.next_fresh_index.saturating_add(AHEAD_BY / 2);
+        let gap = if machine.predecessors().is_empty() { AHEAD_BY / 2 } else { 0 };
+        let near = pool.next_fresh_index.saturating_add(gap);
         let records = machine.ranges.keys().filter(|r| r.pool == *id && r.index < near);
         if !records.map(|r| r.index).eq(0..pool.next_fresh_index) {
             return Err(format!("pool {id} is missing a range record below {}", pool.next_fresh_index));

@@ -6,6 +6,7 @@
 mod apply;
 mod bootstrap;
 mod data_loss;
+mod handover;
 pub mod invariants;
 mod network;
 pub(crate) mod pool_view;

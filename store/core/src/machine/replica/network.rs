@@ -7,6 +7,7 @@ use crate::machine::rules::hosts::lookup::{self, Renumbered};
 use crate::machine::rules::hosts::{edit, renumber};
 use crate::machine::rules::network::versions::{self, clear_ids};
 use crate::machine::rules::network::{cleanup, install, rebalance};
+use crate::machine::rules::old_promises;
 use crate::machine::rules::sessions::former_partners;
 use crate::machine::tables::RowKey;
 use leasehold_proto::host::Host;
@@ -35,13 +36,45 @@ impl Machine {
             .and_then(|wire| self.number_network(wire, current + 1));
         match numbered {
             Ok(network) => {
-                let version = self.activate_network(network, out);
+                let old = &self.cluster.old_frontends;
+                let is_unknown =
+                    self.cluster.accepts_handover() && !old.is_complete() && !old.succession.is_same_network;
+                let version = self.activate_network(network, versions::unexpanded(wire), out);
+                if is_unknown {
+                    old_promises::cover_network(&mut self.cluster, &self.pools, &self.reservations);
+                }
                 versions::save_written(&mut self.cluster, wire);
                 versions::save_version(&mut self.cluster, about.clone());
                 Outcome::NetworkApplied { version }
             }
             Err(refusal) => Outcome::NetworkRefused(refusal),
         }
+    }
+
+    /// Activates the expanded configuration that a frontend has handed over, with its server DUIDs and shards.
+    pub(super) fn adopt_network(&mut self, frontend: &FrontendId, old: &Network, out: &mut Applied) {
+        let (wire, written) = (old.to_wire(), old.to_unexpanded_wire());
+        let newest_id = wire.relationships.iter().map(|r| r.id).max().unwrap_or(0);
+        let is_sane = wire.auto.is_none() && newest_id < u32::MAX / 2 && old.version < u64::MAX / 2;
+        if !is_sane
+            || rebalance::expand_network(&self.cluster, &self.sessions, &self.pools, &written).is_err()
+        {
+            return;
+        }
+        // Server DUIDs are derived from ids, which must not be used again.
+        self.cluster.next_id = self.cluster.next_id.max(newest_id);
+        if self.fit_hosts(old).is_err() {
+            // The hosts are outdated too, and the frontend sends its own next.
+            let names: Vec<String> = self.hosts.values().map(|host| host.name.to_string()).collect();
+            edit::remove_hosts(&mut self.host_writer(), &names, out);
+        }
+        let version = old.version.max(self.cluster.network.as_ref().map_or(0, |n| n.version) + 1);
+        let Ok(network) = self.number_network(wire.clone(), version) else { return };
+        self.activate_network(network, versions::unexpanded(&written), out);
+        versions::save_written(&mut self.cluster, &written);
+        let note = "handed over after a restore".to_owned();
+        let about = v1::VersionNote { at_unix_ms: self.cluster.unix_ms, by: frontend.to_string(), note };
+        versions::save_version(&mut self.cluster, about);
     }
 
     /// Gives a version and ids to a concrete configuration, and validates it.
@@ -72,7 +105,13 @@ impl Machine {
     }
 
     /// Activates a configuration whose ids have been assigned.
-    fn activate_network(&mut self, (numbered, renumbered): (Network, Renumbered), out: &mut Applied) -> u64 {
+    fn activate_network(
+        &mut self,
+        (mut numbered, renumbered): (Network, Renumbered),
+        unexpanded: Option<v1::Unexpanded>,
+        out: &mut Applied,
+    ) -> u64 {
+        numbered.unexpanded = unexpanded;
         let version = numbered.version;
         let changes_deadlines = install::changes_deadlines(&self.pools, &numbered);
         if self.cluster.network.as_ref().is_none_or(|old| old.timing != numbered.timing) {
@@ -110,8 +149,9 @@ impl Machine {
             return Outcome::Rebalanced(None);
         };
         let version = self.cluster.network.as_ref().map_or(0, |n| n.version) + 1;
+        let unexpanded = self.cluster.written.as_deref().and_then(versions::unexpanded);
         match self.number_network(next, version) {
-            Ok(network) => Outcome::Rebalanced(Some(self.activate_network(network, out))),
+            Ok(network) => Outcome::Rebalanced(Some(self.activate_network(network, unexpanded, out))),
             Err(refusal) => Outcome::NetworkRefused(refusal),
         }
     }

@@ -257,10 +257,10 @@ impl Machine {
 
     /// The frontends that have yet to hand over before the wait ends early. Empty if the wait cannot end early.
     pub fn awaited_frontends(&self) -> impl Iterator<Item = &FrontendId> {
-        self.cluster
-            .old_frontends
-            .awaited()
-            .filter(|_| self.cluster.old_frontends.may_end_wait && self.cluster.grants_are_held())
+        let old = &self.cluster.old_frontends;
+        // A frontend hands over only once.
+        let is_possible = old.may_end_wait && !old.awaited().any(|name| old.by_name[name].is_finished);
+        old.awaited().filter(move |_| is_possible && self.cluster.grants_are_held())
     }
 
     /// All leases that clients may be using, in unspecified order.

@@ -6,7 +6,7 @@
 use super::Machine;
 use crate::machine::format::check_format;
 use crate::machine::outcome::Applied;
-use crate::machine::rules::network::cleanup;
+use crate::machine::rules::network::{cleanup, versions};
 use crate::machine::tables::{
     Conflict, DataLossTable, Identity, LeaseChange, Margins, Members, OldFrontends, PoolState, RangeState,
     Reconfigure, RowKey, Session,
@@ -217,7 +217,13 @@ impl Machine {
             RowKey::DataLoss => {
                 self.cluster.data_loss = DataLossTable::from_row(&decode(value)?).map_err(text)?
             }
-            RowKey::Written => self.cluster.written = Some(Arc::new(decode(value)?)),
+            RowKey::Written => {
+                let written = decode(value)?;
+                if let Some(network) = &mut self.cluster.network {
+                    Arc::make_mut(network).unexpanded = versions::unexpanded(&written);
+                }
+                self.cluster.written = Some(Arc::new(written));
+            }
             RowKey::Registration(address) => {
                 let row: v1::RegistrationRow = decode(value)?;
                 check(row.format_version)?;

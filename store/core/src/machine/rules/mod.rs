@@ -18,6 +18,7 @@ pub(crate) mod membership;
 mod name_claims;
 pub(crate) mod names;
 pub(crate) mod network;
+pub(crate) mod old_promises;
 pub(crate) mod ranges;
 pub(crate) mod reconfigure;
 pub(crate) mod registrations;

@@ -13,6 +13,7 @@
 //! at their next load, and may lease those addresses until then.
 
 use super::changes::{record_registration, record_registration_end};
+use super::handover::TimeShift;
 use super::membership::{link_concerns, relationships_on};
 use crate::machine::format::FORMAT_REGISTRATION_LIFETIMES;
 use crate::machine::outcome::{Applied, Audience};
@@ -52,6 +53,31 @@ impl Registrar<'_> {
                     None => Arc::new(self.registration_tombstone(update)),
                 };
                 out.emit(Audience::Session(epoch), StoreEvent::Registration(recorded));
+            }
+        }
+    }
+
+    /// Records the registrations that a frontend hands over, unless later ones were reported since the restore.
+    pub(crate) fn apply_handover(
+        &mut self,
+        epoch: Epoch,
+        shift: TimeShift,
+        registrations: &[RegistrationUpdate],
+        out: &mut Applied,
+    ) {
+        for old in registrations {
+            let on_link = self.cluster.network.as_ref().and_then(|n| n.link_at(Prefix::address(old.address)));
+            let link =
+                on_link.map(|link| link.id).or_else(|| Some(self.leases.covering(old.address)?.binding.link));
+            let Some(link) = link else { continue };
+            let update =
+                RegistrationUpdate { link, valid_until: shift.apply(old.valid_until), ..old.clone() };
+            let is_outdated = self
+                .registrations
+                .get(&old.address)
+                .is_some_and(|known| !known.epoch.is_none() && known.valid_until >= update.valid_until);
+            if !is_outdated && self.may_register(epoch, &update) {
+                self.register(epoch, &update, out);
             }
         }
     }

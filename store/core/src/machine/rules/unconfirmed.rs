@@ -121,7 +121,8 @@ fn lease_to_settle<'a>(cluster: &Cluster, leases: &'a LeaseTable) -> Option<&'a 
 
 fn reservation_to_settle(cluster: &Cluster, reservations: &ReservationTable) -> Option<Prefix> {
     let &(confirmation, prefix) = reservations.unconfirmed().first()?;
-    (!cluster.restoring && is_proved(cluster, confirmation)).then_some(prefix)
+    let is_current = is_proved(cluster, confirmation) || cluster.old_frontends.knows_hosts();
+    (!cluster.restoring && is_current).then_some(prefix)
 }
 
 /// Confirms or ends up to [`STEP_MAX`] leases. After a complete handover, those that no frontend knew have ended.

@@ -87,7 +87,8 @@ impl Cluster {
 
     /// Whether the frontends of a predecessor may still know something that this cluster does not.
     pub(crate) fn accepts_handover(&self) -> bool {
-        self.time < self.old_frontends.succession.accepts_until
+        let succession = &self.old_frontends.succession;
+        self.time < succession.accepts_until || self.network.is_none() && !succession.predecessors.is_empty()
     }
 
     /// Whether promises of the old cluster may still be valid.

@@ -79,7 +79,15 @@ impl OldFrontends {
 
     /// Whether ranges may be granted although old promises are still valid.
     pub(crate) fn is_complete(&self) -> bool {
-        self.may_end_wait && self.succession.uncovered.is_empty() && self.awaited().next().is_none()
+        self.may_end_wait
+            && self.network_version > 0
+            && self.succession.uncovered.is_empty()
+            && self.awaited().next().is_none()
+    }
+
+    /// Whether the handover is complete and included the hosts, which that of release 0.2.0 does not.
+    pub(crate) fn knows_hosts(&self) -> bool {
+        self.is_complete() && self.by_name.values().all(|old| old.newest.is_none() || old.is_whole)
     }
 
     pub(crate) fn to_row(&self, format_version: u32) -> Option<v1::HandoverRow> {

@@ -1,9 +1,10 @@
 //! The store's record of a reservation, and its row.
 
 use leasehold_proto::convert::ConvertError;
-use leasehold_proto::host::{Access, Reservation};
+use leasehold_proto::host::{Access, FixedBounds, Reservation};
+use leasehold_proto::lease::Confirmation;
 use leasehold_proto::time::ClusterTime;
-use leasehold_proto::types::{Duid, LinkId, LogIndex};
+use leasehold_proto::types::{Duid, LinkId, LogIndex, Prefix};
 use leasehold_proto::v1;
 use std::sync::Arc;
 
@@ -46,6 +47,27 @@ pub(crate) struct FormerLeases {
 }
 
 impl ReservationRecord {
+    /// A record without a host, withdrawn from the pools at log index `since`.
+    pub(crate) fn new(prefix: Prefix, link: LinkId, since: LogIndex) -> Self {
+        let shared = Reservation {
+            prefix,
+            host: None,
+            access: Access::Nobody,
+            confirmation: Confirmation::Confirmed,
+            since,
+            bounds: FixedBounds::ZERO,
+            lease: None,
+        };
+        let wait = Wait { taken_from_pools: Some(since), ..Wait::default() };
+        Self {
+            shared: Arc::new(shared),
+            link,
+            assigned_since: None,
+            wait: Some(Box::new(wait)),
+            contender: None,
+        }
+    }
+
     pub(crate) fn shared_mut(&mut self) -> &mut Reservation {
         Arc::make_mut(&mut self.shared)
     }

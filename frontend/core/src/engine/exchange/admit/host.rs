@@ -19,7 +19,8 @@ pub(crate) fn find(
     sender: Sender<'_, '_>,
     iaids: impl Iterator<Item = u32> + Clone,
 ) -> Result<Option<Arc<Host>>, Discard> {
-    let hosts = leases.fixed().hosts().ok_or(Discard::NoConfiguration)?;
+    let hosts =
+        leases.fixed().hosts().filter(|_| !leases.is_handing_over()).ok_or(Discard::NoConfiguration)?;
     let Sender { message, relay, packet } = sender;
     let Some(duid) = message.client_id.filter(|_| !hosts.is_empty()) else { return Ok(None) };
     let levels = relay.map(RelayChain::levels).unwrap_or_default();

@@ -110,11 +110,18 @@ impl Leases {
         self.session.is_autonomous(self.table.network(), now, pool)
     }
 
+    /// Whether the state of a lost cluster is on its way to the store. No client may be answered meanwhile.
+    #[inline]
+    pub(crate) fn is_handing_over(&self) -> bool {
+        self.handover.is_pending()
+    }
+
     /// Whether every update has been sent and answered.
     fn is_fully_synced(&self) -> bool {
         self.session.in_flight().next().is_none()
             && self.table.dirty().is_empty()
             && !self.fixed.has_unreported()
+            && !self.handover.has_more()
     }
 
     pub(crate) fn status(&self, now: LocalTime) -> LeasesStatus {

@@ -2,8 +2,8 @@
 
 use super::Leases;
 use crate::engine::leases::api::Notification;
-use crate::engine::leases::handover::PendingHandover;
 use crate::engine::leases::previous;
+use crate::engine::leases::snapshot::Snapshot;
 use crate::engine::leases::table::Decision;
 use leasehold_proto::lease::{LeaseState, LeaseUpdate, UpdateKind};
 use leasehold_proto::network::Network;
@@ -66,7 +66,7 @@ impl Leases {
             FromStore::Welcome(welcome) => self.handle_welcome(now, &welcome, notifications),
             FromStore::Refused(refused) => {
                 self.remember_session(now);
-                self.handle_refusal(&refused, notifications);
+                self.handle_refusal(now, &refused, notifications);
             }
             // A late message from a closed connection.
             _ if !self.session.is_connected() => {}
@@ -89,6 +89,9 @@ impl Leases {
             }
             FromStore::Denied(inquiry) => self.claims.apply_denial(now, &inquiry, notifications),
         }
+        if self.session.is_loaded() {
+            self.handover.finish();
+        }
         self.table.work();
     }
 
@@ -100,7 +103,10 @@ impl Leases {
         let is_new_session = welcome.epoch != self.session.epoch();
         if is_new_session {
             self.replace_session(welcome.epoch);
-            self.handover.start(welcome.epoch);
+            self.handover.start(now, welcome);
+            if self.handover.is_pending() {
+                self.table.drop_registrations();
+            }
         }
         if !welcome.resumed {
             self.settle_lost_outcomes(now, welcome.applied_sequence, notifications);
@@ -113,6 +119,7 @@ impl Leases {
         self.session.start_stream(welcome);
         self.set_draining(welcome.draining);
         if let Some(secret) = &welcome.reconfigure_secret {
+            self.handover.kept.secret = Some(secret.clone());
             let requests = welcome.reconfigure_commands;
             notifications.push(Notification::ReconfigureSecret { secret: secret.clone(), requests });
         }
@@ -122,7 +129,7 @@ impl Leases {
         notifications.push(Notification::Welcomed { after_crash });
     }
 
-    fn handle_refusal(&mut self, refused: &Refused, notifications: &mut Vec<Notification>) {
+    fn handle_refusal(&mut self, now: LocalTime, refused: &Refused, notifications: &mut Vec<Notification>) {
         self.session.on_refusal();
         match refused.reason {
             // The session was superseded after the last event that it read, and will receive no more.
@@ -130,7 +137,14 @@ impl Leases {
                 self.session.mark_superseded(self.session.events_read(), notifications)
             }
             RefusalReason::UnknownSession if !self.session.is_superseded() => {
-                self.handover.save(&self.session, &self.table);
+                // A session that was still handing over has promised nothing.
+                let (kept, room) = (&self.handover.kept, self.limits.updates_per_batch_max);
+                if !self.handover.is_pending()
+                    && let Some(snapshot) =
+                        Snapshot::take(&self.session, &self.table, &self.fixed, kept, now, room)
+                {
+                    self.handover.save(snapshot);
+                }
                 self.replace_session(Epoch::NONE);
             }
             _ => {}
@@ -231,6 +245,7 @@ impl Leases {
                 }
                 // No Reconfigure request precedes the secret.
                 StoreEvent::ReconfigureSecret(secret) => {
+                    self.handover.kept.secret = Some(secret.clone());
                     notifications
                         .push(Notification::ReconfigureSecret { secret: secret.clone(), requests: 0 });
                 }
@@ -279,6 +294,9 @@ impl Leases {
             notifications.push(Notification::ClocksStalled);
         }
         self.session.apply_outcome(self.table.network(), now, first_sent, outcome);
+        let kept = &mut self.handover.kept;
+        (kept.unseen, kept.stamp, kept.network_version) =
+            (outcome.unseen, outcome.stamp, self.table.network().version());
         let mut refused: Vec<(Prefix, UpdateRefusal)> =
             outcome.refused.iter().map(|r| (r.prefix, r.refusal)).collect();
         refused.sort_unstable_by_key(|(prefix, _)| *prefix);
@@ -319,8 +337,8 @@ impl Leases {
     fn finish_batch(&mut self, now: LocalTime, batch: &SessionBatch) {
         self.table.ranges_mut().finish_batch(now, batch);
         self.fixed.finish_batch(&batch.fixed);
-        if batch.handover.as_ref().is_some_and(|part| part.is_last) {
-            self.handover = PendingHandover::default();
+        if batch.handover.is_some() {
+            self.handover.on_part_applied();
         }
         if batch.closing {
             self.session.on_closed();

@@ -28,7 +28,9 @@ impl Leases {
         while let Some(batch) = self.next_batch(now) {
             out.push(ToStore::Batch(batch));
         }
-        if let Some(heartbeat) = self.session.take_heartbeat(self.table.network(), now) {
+        if let Some(heartbeat) =
+            self.session.take_heartbeat(self.table.network(), now, self.handover.is_pending())
+        {
             out.push(ToStore::Heartbeat(Heartbeat { dirty_leases: self.unacknowledged(), ..heartbeat }));
         }
     }
@@ -68,6 +70,7 @@ impl Leases {
             if !self.table.dirty().is_empty()
                 || self.table.records().registered.is_dirty()
                 || self.fixed.has_unreported()
+                || self.handover.has_more()
             {
                 return Some(self.make_batch(now, Vec::new(), false));
             }
@@ -79,7 +82,7 @@ impl Leases {
         }
         self.session.update_acknowledgeable(self.table.dirty_mut());
         let returned = self.ranges_to_return(now);
-        let wants_ranges = self.session.is_in_service() && self.table.ranges_mut().wants_ranges(now);
+        let wants_ranges = self.may_request_ranges() && self.table.ranges_mut().wants_ranges(now);
         let is_due = self.session.flush_at(self.table.dirty(), &self.limits).is_some_and(|at| at <= now)
             || !returned.is_empty()
             || self.claims.adoptions.is_queued()
@@ -111,9 +114,11 @@ impl Leases {
         );
         updates.extend(adoptions);
         self.session.update_acknowledgeable(self.table.dirty_mut());
-        let is_in_service = self.session.is_in_service();
-        let requests =
-            if is_in_service { self.table.ranges_mut().requests(now, sequence) } else { Vec::new() };
+        let requests = if self.may_request_ranges() {
+            self.table.ranges_mut().requests(now, sequence)
+        } else {
+            Vec::new()
+        };
         let fixed = self.fixed.next_updates(room);
         // While updates of fixed leases are still queued, the batch acknowledges no new events either.
         let acked_index = self.session.acked_index(self.fixed.has_unreported());
@@ -127,11 +132,15 @@ impl Leases {
             fixed,
             closing,
             registrations: self.table.next_registrations(room),
-            handover: self.handover.next_chunk(room),
+            handover: self.handover.next_part(),
         });
         self.claims.inquiries.on_batch_built();
         self.session.record_sent(now, Arc::clone(&batch), sent_before);
         batch
+    }
+
+    fn may_request_ranges(&self) -> bool {
+        self.session.is_in_service() && !self.handover.is_pending()
     }
 
     /// Chooses the ranges that the next batch returns, and stops assigning from them.

@@ -175,7 +175,7 @@ impl Fixed {
 
     /// The session extension from which reservation bounds are measured. `None` if the session cannot promise
     /// anything.
-    fn extended_from(&self, session: &Session, now: LocalTime) -> Option<LocalTime> {
+    pub(super) fn extended_from(&self, session: &Session, now: LocalTime) -> Option<LocalTime> {
         let last =
             session.time().extended_from().filter(|_| session.may_extend(now) && !session.is_superseded())?;
         match self.freshness {

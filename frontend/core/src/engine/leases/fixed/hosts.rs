@@ -64,6 +64,13 @@ impl Hosts {
         })
     }
 
+    /// The store's hosts, ordered by name.
+    pub(super) fn of_store(&self) -> Vec<Arc<Host>> {
+        let mut entries = self.from_store.sorted_by_key(|(key, (host, _))| (&host.name, key));
+        entries.dedup_by(|(_, (one, _)), (_, (other, _))| one.name == other.name);
+        entries.into_iter().map(|(_, (host, _))| Arc::clone(host)).collect()
+    }
+
     pub(super) fn set_file_hosts(&mut self, hosts: &[Arc<Host>]) {
         self.from_file = ByKey::with_capacity(hosts.len());
         for host in hosts {

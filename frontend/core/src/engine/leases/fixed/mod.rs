@@ -2,6 +2,7 @@
 
 mod assignment;
 mod claims;
+mod handover;
 mod hosts;
 mod unreported;
 

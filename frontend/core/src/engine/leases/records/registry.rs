@@ -84,6 +84,16 @@ impl Registry {
         entries.filter(|(_, entry)| entry.valid_until > ClusterTime::ZERO).map(|(address, _)| *address)
     }
 
+    pub(in crate::engine::leases) fn all(&self) -> impl Iterator<Item = RegistrationUpdate> {
+        self.by_address.iter().map(|(address, entry)| RegistrationUpdate {
+            address: *address,
+            link: entry.link,
+            duid: entry.duid.clone(),
+            valid_until: entry.valid_until,
+            extra: entry.extra.clone(),
+        })
+    }
+
     /// Whether any change is unreported.
     pub(in crate::engine::leases) fn is_dirty(&self) -> bool {
         !self.dirty.is_empty()

@@ -72,8 +72,9 @@ impl Session {
         &mut self,
         network: &OwnNetwork,
         now: LocalTime,
+        is_handing_over: bool,
     ) -> Option<Heartbeat> {
-        let serving = self.is_serving(network, now);
+        let serving = !is_handing_over && self.is_serving(network, now);
         self.connection.take_heartbeat(now, serving).then(|| Heartbeat {
             epoch: self.epoch,
             network_version: network.version(),

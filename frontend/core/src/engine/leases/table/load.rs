@@ -30,6 +30,11 @@ impl LeaseTable {
         self.sweep_from = None;
     }
 
+    /// Drops the registrations of a lost cluster, whose ids, versions and times mean nothing to its successor.
+    pub(in crate::engine::leases) fn drop_registrations(&mut self) {
+        self.records.registered = Default::default();
+    }
+
     pub(in crate::engine::leases) fn start_load(&mut self) {
         (self.is_reload, self.sweep_from) = (self.records.len() > 0, None);
         self.records.start_load();

@@ -50,7 +50,7 @@ pub(crate) fn put_hosts(
     Outcome::Hosts(hosts.iter().zip(network.check_hosts(hosts)).map(put).map(result).collect())
 }
 
-fn put_host(
+pub(super) fn put_host(
     writer: &mut HostWriter<'_>,
     network: &Network,
     host: Arc<Host>,

@@ -89,10 +89,7 @@ impl<'a> Obstacles<'a> {
     }
 
     pub(crate) fn pool_lease_obstacles(self, prefix: Prefix) -> impl Iterator<Item = TimedObstacle<'a>> {
-        // Records do not overlap, so those that intersect the prefix are the last ones before its end.
-        let before_end = self.leases.range(..=Prefix::address(prefix.last_bits())).rev();
-        let leases = before_end.take_while(move |(other, _)| other.overlaps(prefix)).map(|(_, lease)| lease);
-        leases.filter(|lease| lease.state != LeaseState::Free).map(|lease| {
+        self.leases.overlapping(prefix).filter(|lease| lease.state != LeaseState::Free).map(|lease| {
             (
                 Obstacle::Lease(lease),
                 free_at_latest(self.cluster, self.sessions, self.pools, self.leases, lease),
@@ -137,8 +134,8 @@ impl<'a> Obstacles<'a> {
 
     /// Promises to clients that are losing the reservation: the recorded lease and any unreported ones.
     fn fixed_promises(self, record: &'a ReservationRecord) -> impl Iterator<Item = TimedObstacle<'a>> {
-        let restore = (record.wait.is_some() && self.cluster.old_promises_may_hold())
-            .then_some((Obstacle::Restore, self.cluster.old_promises_until));
+        let restore =
+            self.awaits_old_promises(record).then_some((Obstacle::Restore, self.cluster.old_promises_until));
         let former =
             record.wait.as_ref().and_then(|wait| wait.former).filter(|_| !is_off(Mechanism::ReservationEnds));
         let promises = former.into_iter().flat_map(move |former| {
@@ -156,6 +153,17 @@ impl<'a> Obstacles<'a> {
         let is_lost =
             record.wait.is_some() && self.cluster.data_loss.holds(prefix.bits(), prefix.last_bits());
         is_lost.then_some((Obstacle::Restore, ClusterTime::NEVER)).into_iter().chain(restore).chain(promises)
+    }
+
+    /// After a complete handover, only crashed sessions of the lost cluster can have made unknown promises.
+    fn awaits_old_promises(self, record: &ReservationRecord) -> bool {
+        let (cluster, prefix) = (self.cluster, record.shared.prefix);
+        record.wait.as_ref().filter(|_| cluster.old_promises_may_hold()).is_some_and(|wait| {
+            !cluster.old_frontends.knows_hosts()
+                || wait.former.is_some()
+                || wait.taken_from_pools.is_some()
+                    && cluster.is_closed_by_old_cluster(prefix.bits(), prefix.last_bits())
+        })
     }
 
     fn may_have_assigned(self, session: &Session, record: &ReservationRecord, former: FormerLeases) -> bool {

@@ -4,13 +4,12 @@ use super::obstacles::{Obstacle, Obstacles};
 use crate::machine::outcome::Applied;
 use crate::machine::tables::{
     Activity, Cluster, HostTable, LeaseTable, PoolTable, RangeTable, ReservationRecord, ReservationTable,
-    SessionTable, Wait,
+    SessionTable,
 };
-use leasehold_proto::host::{Access, FixedBounds, Host, Reservation};
-use leasehold_proto::lease::{Confirmation, Lease, LeaseState};
+use leasehold_proto::host::{Access, Host, Reservation};
+use leasehold_proto::lease::{Lease, LeaseState};
 use leasehold_proto::lifetimes::LifetimeHint;
 use leasehold_proto::types::{Duid, Prefix};
-use std::sync::Arc;
 
 /// The tables that changing a host or its reservations touches. An ended reservation marks its ranges (R7).
 pub(crate) struct HostWriter<'a> {
@@ -30,26 +29,11 @@ impl HostWriter<'_> {
         let Some(network) = self.cluster.network.clone() else { return };
         let Some(link) = network.link_named(host.key.link()).map(|link| link.id) else { return };
         for &prefix in &host.fixed {
-            let mut record = self.reservations.get(&prefix).cloned().unwrap_or_else(|| {
-                let (since, bounds) = (self.cluster.applied, FixedBounds::ZERO);
-                let shared = Reservation {
-                    prefix,
-                    host: None,
-                    access: Access::Nobody,
-                    confirmation: Confirmation::Confirmed,
-                    since,
-                    bounds,
-                    lease: None,
-                };
-                let wait = Wait { taken_from_pools: Some(since), ..Wait::default() };
-                ReservationRecord {
-                    shared: Arc::new(shared),
-                    link,
-                    assigned_since: None,
-                    wait: Some(Box::new(wait)),
-                    contender: None,
-                }
-            });
+            let mut record = self
+                .reservations
+                .get(&prefix)
+                .cloned()
+                .unwrap_or_else(|| ReservationRecord::new(prefix, link, self.cluster.applied));
             record.link = link;
             let shared = record.shared_mut();
             shared.host = Some(host.key.clone());

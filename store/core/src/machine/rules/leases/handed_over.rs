@@ -1,14 +1,160 @@
-//! Records leases that frontends hand over after a restore and that are missing from the export (`handover`).
+//! Records leases that frontends hand over after a restore (`handover`).
 
+use super::conflicts::record_two_clients;
 use super::promise::{LeasePool, fresh_lease, pool_of_update};
 use super::writer::LeaseWriter;
 use crate::machine::outcome::{Applied, Audience};
+use crate::machine::rules::handover::{TimeShift, credited, is_certain};
 use crate::machine::rules::ranges::selection::held_by_others;
-use leasehold_proto::lease::{Lease, LeaseState, LeaseUpdate, UpdateKind};
-use leasehold_proto::types::{Epoch, LogIndex};
+use leasehold_proto::lease::{Confirmation, Lease, LeaseState, LeaseUpdate, UpdateKind};
+use leasehold_proto::session::{Handover, Span};
+use leasehold_proto::types::{BindingKey, Epoch, LogIndex, Prefix};
+use std::collections::BTreeMap;
+use std::time::Duration;
 
-/// Records a lease of the old cluster, subject to the same wait as exported leases. Returns false if the address
-/// may be in use but cannot be recorded.
+/// Partners convert the same expiry to slightly different times. The safety margin covers the difference.
+const SHIFT_TOLERANCE: Duration = Duration::from_secs(1);
+
+/// Records the leases of one part, which reflects log index `index` of the lost cluster. Returns spans that cover
+/// those that may be in use but could not be recorded.
+pub(crate) fn record_all(
+    writer: &mut LeaseWriter<'_>,
+    sender: Epoch,
+    index: LogIndex,
+    shift: TimeShift,
+    part: &Handover,
+    out: &mut Applied,
+) -> Vec<Span> {
+    let cluster = writer.cluster;
+    let is_news = index > cluster.old_frontends.succession.rows_index;
+    let mut unrecorded = BTreeMap::new();
+    for old in &part.leases {
+        let (prefix, valid_until) = (old.prefix, shift.apply(old.valid_until));
+        let confirmation = match credited(index, part.confirmation) {
+            hint if hint.awaits_renewal() && valid_until <= cluster.time => Confirmation::Outdated,
+            credited => credited,
+        };
+        if confirmation >= Confirmation::Outdated && !cluster.old_promises_may_hold() {
+            continue;
+        }
+        let offering = cluster
+            .network
+            .iter()
+            .flat_map(|network| network.pools_at(prefix))
+            .find(|pool| pool.range_of(prefix).is_some());
+        let pools = writer.pools;
+        let pool = offering.or_else(|| Some(&*pools.get(&writer.leases.get(&prefix)?.pool)?.pool));
+        let is_recorded = pool.filter(|pool| pool.kind == old.binding.kind).is_some_and(|pool| {
+            let update = LeaseUpdate {
+                binding: BindingKey { link: pool.link, ..old.binding.clone() },
+                valid_until,
+                ack_until: shift.apply(old.ack_until),
+                client_last_contact: shift.apply(old.client_last_contact).min(cluster.time),
+                ..old.clone()
+            };
+            let state = match old.kind {
+                UpdateKind::Promise => LeaseState::Active,
+                UpdateKind::Decline => LeaseState::Abandoned,
+                UpdateKind::Release | UpdateKind::Adopt => LeaseState::Released,
+            };
+            let rival = writer.leases.get(&prefix).filter(|known| {
+                known.binding != update.binding
+                    && known.state == LeaseState::Active
+                    && is_certain(cluster, known)
+            });
+            if let Some(rival) = rival.filter(|_| part.confirmation.is_confirmed()).cloned() {
+                record_two_clients(writer, sender, &update, &rival);
+            }
+            let home = LeasePool { pool: pool.id, relationship: pool.relationship };
+            let lease = Lease {
+                state,
+                confirmation,
+                created: LogIndex(0),
+                ..fresh_lease(writer, Epoch::NONE, &update, home)
+            };
+            record(writer, lease, is_news, out)
+        });
+        if !is_recorded {
+            // One span for each range, or for a whole pool that no longer exists.
+            let group = (old.pool, offering.and_then(|pool| pool.range_of(prefix)));
+            let span: &mut Span = unrecorded.entry(group).or_insert((u128::MAX, 0));
+            *span = (span.0.min(prefix.bits()), span.1.max(prefix.last_bits()));
+        }
+    }
+    unrecorded.into_values().collect()
+}
+
+/// Returns whether a record now blocks the lease's address. `is_news` means that it is newer than the restored rows.
+fn record(writer: &mut LeaseWriter<'_>, mut lease: Lease, is_news: bool, out: &mut Applied) -> bool {
+    let (cluster, prefix) = (writer.cluster, lease.prefix);
+    if writer.reservations.blocks(prefix) {
+        return !lease.confirmation.is_confirmed() && writer.reservations.contains_key(&prefix);
+    }
+    if let Some(known) = writer.leases.get(&prefix) {
+        if !replaces(&lease, known, is_certain(cluster, known), is_news) {
+            return true;
+        }
+        if (&known.binding, known.state) == (&lease.binding, lease.state) {
+            lease.state_since = known.state_since;
+            lease.valid = lease.valid.max(known.valid);
+            if known.confirmation.is_confirmed() {
+                lease.valid_until = lease.valid_until.max(known.valid_until);
+                lease.acked_until = lease.acked_until.max(known.acked_until);
+            }
+        }
+    } else {
+        // These have another prefix length.
+        let is_in_the_way = |other: &Lease| {
+            is_certain(cluster, other)
+                || other.state != LeaseState::Free && !lease.confirmation.is_confirmed()
+                || writer.pools.get(&other.pool).is_some_and(|pool| pool.offers(other.prefix))
+        };
+        if writer.leases.overlapping(prefix).any(|other| is_in_the_way(other)) {
+            return false;
+        }
+        free_overlapping(writer, prefix, out);
+    }
+    writer.registrar().end_registrations_in(&lease, out);
+    writer.publish(lease, out);
+    true
+}
+
+/// Whether a handed-over lease is better evidence than the record of its address.
+fn replaces(new: &Lease, known: &Lease, is_known_certain: bool, is_news: bool) -> bool {
+    let is_same_client = new.binding == known.binding;
+    let is_later = new.valid_until > known.valid_until + SHIFT_TOLERANCE;
+    let is_declined = new.state == LeaseState::Abandoned;
+    if known.state == LeaseState::Free {
+        true
+    } else if is_known_certain {
+        let is_handed_over = known.epoch.is_none() && known.created == LogIndex(0);
+        let adds = match known.state {
+            LeaseState::Active => is_same_client && (is_later || is_declined),
+            // A complete handover ended it, and a frontend that nobody knew of has appeared since.
+            LeaseState::Reset => true,
+            _ => false,
+        };
+        is_handed_over && new.confirmation.is_confirmed() && adds
+    } else if new.confirmation.is_confirmed() {
+        is_news || !is_same_client || !matches!(known.state, LeaseState::Abandoned | LeaseState::PendingFree)
+    } else if known.confirmation == Confirmation::Restored && (!is_same_client || new.state != known.state) {
+        is_news
+    } else {
+        new.confirmation < known.confirmation && known.confirmation != Confirmation::Disputed
+            || new.confirmation == known.confirmation && is_later
+    }
+}
+
+/// Frees the outdated records that overlap a prefix which has been put to another use since.
+pub(crate) fn free_overlapping(writer: &mut LeaseWriter<'_>, prefix: Prefix, out: &mut Applied) {
+    for old in writer.leases.overlapping(prefix).cloned().collect::<Vec<_>>() {
+        let freed = Lease { confirmation: Confirmation::Confirmed, ..Lease::clone(&old) };
+        writer.end_as(LeaseState::Free, freed, out);
+    }
+}
+
+/// Records a lease from a frontend of release 0.2.0, subject to the same wait as exported leases. Returns false if
+/// the address may be in use but cannot be recorded.
 pub(crate) fn apply_handover_lease(
     writer: &mut LeaseWriter<'_>,
     update: &LeaseUpdate,
@@ -19,7 +165,13 @@ pub(crate) fn apply_handover_lease(
         // The export or an earlier handover may be stale. An active lease wins over an ended one; between two
         // active leases, the later client contact wins.
         let is_later = if record.binding == update.binding {
+            if is_active && record.state == LeaseState::Active && !record.confirmation.is_confirmed() {
+                let confirmed = Lease { confirmation: Confirmation::Confirmed, ..Lease::clone(record) };
+                writer.publish(confirmed, out);
+                return true;
+            }
             record.state == LeaseState::Reset
+                || record.state.is_revivable() && !record.confirmation.is_confirmed()
         } else {
             record.state.awaits_freeing() || update.client_last_contact > record.client_last_contact
         };

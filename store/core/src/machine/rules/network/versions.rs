@@ -31,6 +31,12 @@ pub(crate) fn save_written(cluster: &mut Cluster, wire: &v1::Network) {
     }
 }
 
+/// The parts of a configuration as written that the expansion of `[auto]` replaces.
+pub(crate) fn unexpanded(written: &v1::Network) -> Option<v1::Unexpanded> {
+    let pools = written.pools.iter().map(|pool| v1::Pool { id: 0, ..pool.clone() });
+    written.auto.is_some().then(|| v1::Unexpanded { auto: written.auto.clone(), pools: pools.collect() })
+}
+
 /// The configuration as written, with the ids and server DUIDs that the store assigned.
 pub(crate) fn written_network(cluster: &Cluster) -> Option<v1::Network> {
     let concrete = cluster.network.as_ref()?.to_wire();

@@ -1,5 +1,7 @@
 //! Ranges that a restored cluster can grant while the old cluster's promises may still be valid.
 //!
+//! A frontend that hands over can prove that its own ranges hold no unknown lease (R11).
+//!
 //! The old cluster may have granted ranges after its export, but only in ascending order, so a very large pool can
 //! grant from far above the highest known range. The operator must confirm that no pool changed after the export,
 //! since a new pool could start anywhere.
@@ -9,10 +11,11 @@
 
 use super::ownership::grant_range;
 use super::selection::{GRANT_MAX, RangeAllocator, RangeSearch};
+use crate::machine::format::FORMAT_RECOVERY;
 use crate::machine::outcome::Applied;
-use crate::machine::tables::{PoolState, PoolTable, RangeTable};
-use leasehold_proto::session::RangeRequest;
-use leasehold_proto::types::{Epoch, FrontendId, PoolId, RangeId};
+use crate::machine::tables::{PoolState, PoolTable, RangeState, RangeTable, RangeUse};
+use leasehold_proto::session::{RangeRequest, Span};
+use leasehold_proto::types::{Epoch, FrontendId, PoolId, Prefix, RangeId};
 use std::num::NonZeroU64;
 
 /// Upper bound on the ranges that the old cluster granted after its export. Ranges are granted only when others fill
@@ -38,13 +41,38 @@ pub(crate) fn prepare_ahead(pools: &mut PoolTable, seed: Option<NonZeroU64>) {
     }
 }
 
+/// Frees the ranges in which a frontend has handed over every lease.
+pub(crate) fn open_proven(allocator: &mut RangeAllocator<'_>, owned: &[Span]) {
+    let cluster = allocator.cluster;
+    let Some(network) = cluster.network.as_ref().filter(|_| cluster.old_promises_may_hold()) else { return };
+    for &(first, last) in owned {
+        let Some(pool) = network.pools_at(Prefix::address(first)).next() else { continue };
+        let Some((from, to)) = pool.geometry.slots_between(first, last) else { continue };
+        let range = RangeId { pool: pool.id, index: pool.geometry.range_index_of(from) };
+        let is_same_range = allocator.pools.get(&pool.id).and_then(|state| state.offered_bounds(range.index))
+            == Some((first, last));
+        // A clipped range could grow over addresses that nobody has vouched for.
+        let is_full_size = u128::from(to - from) + 1 == 1 << pool.geometry.range_bits();
+        let mut budget = usize::MAX;
+        if is_same_range
+            && is_full_size
+            && allocator.ranges.get(&range).is_none_or(|known| known.used == RangeUse::Skipped)
+            && !cluster.old_frontends.succession.unrecorded.intersects(first, last)
+            && !allocator.is_held_by_former_pools(pool.id, (first, last), &mut budget)
+        {
+            allocator.ranges.set(range, RangeState { used: RangeUse::Free, ..RangeState::UNKNOWN });
+        }
+    }
+}
+
 /// Whether a pool has ranges for new clients while grants are held.
 pub(crate) fn grants_during_wait(state: &PoolState, ranges: &RangeTable) -> bool {
     let ranges = ranges.of_pool(state.pool.id);
     state.ahead_next > 0 || ranges.granted > 0 || !ranges.free.is_empty()
 }
 
-/// Grants ranges while old promises may be valid. Requests for a specific range are ignored.
+/// Grants ranges while old promises may be valid. Requests for a specific range are ignored. Returns false if there
+/// was none left.
 pub(super) fn grant_ahead(
     allocator: &mut RangeAllocator<'_>,
     epoch: Epoch,
@@ -52,13 +80,14 @@ pub(super) fn grant_ahead(
     request: RangeRequest,
     budget: &mut usize,
     out: &mut Applied,
-) {
-    let can_grant = allocator.pools.get(&request.pool).is_some_and(|state| state.ahead_next > 0);
-    if !can_grant || request.index.is_some() {
-        return;
+) -> bool {
+    if request.index.is_some() {
+        return true;
     }
-    for _ in 0..request.ranges.min(GRANT_MAX) {
-        let RangeSearch::Found(index, fresh) = pick_ahead(allocator, request.pool, budget) else { return };
+    for granted in 0..request.ranges.min(GRANT_MAX) {
+        let RangeSearch::Found(index, fresh) = pick_ahead(allocator, request.pool, budget) else {
+            return granted > 0;
+        };
         grant_range(
             allocator.pools,
             allocator.ranges,
@@ -69,18 +98,21 @@ pub(super) fn grant_ahead(
             out,
         );
     }
+    true
 }
 
 fn pick_ahead(allocator: &mut RangeAllocator<'_>, pool: PoolId, budget: &mut usize) -> RangeSearch {
-    // The old cluster's ranges are not freed until its promises run out, so a free range was granted ahead and
-    // returned.
-    if let Some(index) = allocator.ranges.of_pool(pool).free.first() {
+    // The old cluster's ranges are not freed until its promises run out, so a free range was proven, or
+    // granted ahead and returned.
+    let may_use_free = allocator.cluster.format >= FORMAT_RECOVERY
+        || allocator.pools.get(&pool).is_some_and(|state| state.ahead_next > 0);
+    if let Some(index) = allocator.ranges.of_pool(pool).free.first().filter(|_| may_use_free) {
         return RangeSearch::Found(*index, false);
     }
     while *budget > 0 {
         let Some(state) = allocator.pools.get(&pool) else { break };
         let index = state.ahead_next;
-        if index > state.last_offered_index() {
+        if index == 0 || index > state.last_offered_index() {
             break;
         }
         allocator.pools.set_ahead(pool, index + 1);

@@ -11,7 +11,7 @@ use super::ahead::grant_ahead;
 use super::closed::{closed_by, closed_in};
 use super::ownership::{emit_range, grant_range};
 use super::selection::{GRANT_MAX, RangeAllocator, RangeSearch, has_grantable_ranges};
-use crate::machine::format::FORMAT_RANGES_CHOSEN;
+use crate::machine::format::{FORMAT_RANGES_CHOSEN, FORMAT_RECOVERY};
 use crate::machine::outcome::{Applied, Audience};
 use crate::machine::rules::deadlines::sessions::may_extend;
 use crate::machine::tables::{Cluster, PoolState, PoolTable, RangeState, RangeTable, RangeUse, SessionTable};
@@ -70,7 +70,15 @@ fn grant(
         return;
     }
     if allocator.cluster.grants_are_held() {
-        return grant_ahead(allocator, epoch, &frontend, request, budget, out);
+        // The few proven ranges are shared according to demand, so there is no reserve.
+        let is_scarce = allocator.cluster.format >= FORMAT_RECOVERY && pool.ahead_next == 0;
+        if is_scarce && (is_spare || is_kept_for_another(allocator, pool, epoch)) {
+            return;
+        }
+        if !grant_ahead(allocator, epoch, &frontend, request, budget, out) && is_scarce {
+            request_return(allocator, epoch, &frontend, request, out);
+        }
+        return;
     }
     if is_kept_for_another(allocator, pool, epoch) {
         // The pool has no range now, so there is nothing to keep for the other session.
@@ -232,16 +240,25 @@ fn request_return(
     request: RangeRequest,
     out: &mut Applied,
 ) {
-    let exhausted = StoreEvent::PoolExhausted { pool: request.pool, exhausted: true };
+    // A pool on hold is not full, and may open at any moment.
+    let is_held = allocator.cluster.grants_are_held();
+    let report_exhausted = |out: &mut Applied| {
+        if !is_held {
+            out.emit(
+                Audience::Session(epoch),
+                StoreEvent::PoolExhausted { pool: request.pool, exhausted: true },
+            );
+        }
+    };
     let Some((partner, partner_ranges)) = partner_with_ranges(allocator, request.pool, frontend) else {
-        return out.emit(Audience::Session(epoch), exhausted);
+        return report_exhausted(out);
     };
     let Some(pool) = allocator.pools.get(&request.pool) else { return };
     let is_new_format = allocator.cluster.format >= FORMAT_RANGES_CHOSEN;
     let elapsed = allocator.cluster.time.saturating_since(pool.return_requested_at);
     let was_requested = pool.return_requested_at != ClusterTime::ZERO;
     if was_requested && (RETURN_TIMEOUT..RETURN_BACKOFF).contains(&elapsed) {
-        return out.emit(Audience::Session(epoch), exhausted);
+        return report_exhausted(out);
     }
     let is_pending = was_requested && elapsed < RETURN_TIMEOUT;
     // A session that was asked to return ranges but requests some instead has none to spare. Its partner may.

@@ -123,6 +123,15 @@ impl RangeAllocator<'_> {
             *budget = budget.saturating_sub(1);
             return true;
         }
+        self.is_held_by_former_pools(pool, (first, last), budget)
+    }
+
+    pub(super) fn is_held_by_former_pools(
+        &self,
+        pool: PoolId,
+        (first, last): (u128, u128),
+        budget: &mut usize,
+    ) -> bool {
         // Only retired or truncated pools can overlap this one. Skip the others: there may be thousands, and this
         // runs for every range.
         let former = self.pools.unsettled.iter().filter_map(|id| self.pools.get(id));

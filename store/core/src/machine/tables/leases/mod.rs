@@ -149,6 +149,12 @@ impl LeaseTable {
         }
     }
 
+    /// Records do not overlap each other, so those that overlap a prefix are the last ones before its end.
+    pub(crate) fn overlapping(&self, prefix: Prefix) -> impl Iterator<Item = &Arc<Lease>> {
+        let before_end = self.records.range(..=Prefix::address(prefix.last_bits())).rev();
+        before_end.take_while(move |(other, _)| other.overlaps(prefix)).map(|(_, lease)| lease)
+    }
+
     /// Removes a free record.
     pub(crate) fn drop_free(&mut self, prefix: Prefix, pools: &PoolTable, ranges: &mut RangeTable) {
         if let Some(lease) = self.records.get(&prefix) {

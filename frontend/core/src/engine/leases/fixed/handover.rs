@@ -1,0 +1,98 @@
+//! The hosts, reservations and fixed leases that a frontend hands over to a restored cluster (R11).
+
+use super::Fixed;
+use super::unreported::Step;
+use crate::engine::leases::session::Session;
+use crate::engine::leases::table::LeaseTable;
+use leasehold_proto::host::{Access, Host, Reservation};
+use leasehold_proto::lease::{Confirmation, Lease, LeaseState, LeaseUpdate, UpdateKind};
+use leasehold_proto::time::{ClusterTime, Lifetime, LocalTime};
+use leasehold_proto::types::{Epoch, LogIndex};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+impl Fixed {
+    /// Ordered by name.
+    pub(in crate::engine::leases) fn store_hosts(&self) -> Vec<Arc<Host>> {
+        self.hosts.of_store()
+    }
+
+    /// Ordered by prefix, and including unreported promises. `time` is the cluster time at `now`.
+    pub(in crate::engine::leases) fn reservations_to_hand_over(
+        &self,
+        session: &Session,
+        table: &LeaseTable,
+        now: LocalTime,
+        time: ClusterTime,
+    ) -> Vec<Reservation> {
+        let sent = session
+            .in_flight()
+            .flat_map(|batch| &batch.fixed)
+            .filter(|update| update.kind == UpdateKind::Promise);
+        let sent: BTreeMap<_, _> = sent.map(|update| (update.prefix, update)).collect();
+        let known = &table.records().reservations;
+        let mut all: Vec<Reservation> =
+            known.in_order().iter().filter_map(|prefix| known.get(*prefix)).cloned().collect();
+        for reservation in &mut all {
+            let promise = self
+                .unreported
+                .get(reservation.prefix, Step::Promise)
+                .or(sent.get(&reservation.prefix).copied());
+            if let Some(promise) = promise {
+                reservation.lease = Some(Arc::new(promised(promise)));
+            }
+            let is_proven =
+                reservation.confirmation.is_confirmed() && self.may_assign(session, table, now, reservation);
+            let lease = reservation.lease.as_mut().filter(|lease| lease.state == LeaseState::Active);
+            let is_unexpired = lease.as_ref().is_some_and(|lease| time < lease.valid_until);
+            if let Some(lease) = lease.map(Arc::make_mut) {
+                // Frontends do not see renewals, so one may just have happened.
+                lease.valid_until = lease.valid_until.max(time.after_lifetime(lease.valid));
+            }
+            if !is_proven {
+                let doubt = if is_unexpired { Confirmation::HandedOver } else { Confirmation::Outdated };
+                reservation.confirmation = reservation.confirmation.max(doubt);
+            }
+        }
+        all
+    }
+
+    /// R10: whether the store would wait for this session before giving the reservation to another client. It would not
+    /// before giving an unclaimed port to its first one.
+    fn may_assign(
+        &self,
+        session: &Session,
+        table: &LeaseTable,
+        now: LocalTime,
+        reservation: &Reservation,
+    ) -> bool {
+        let Some((key, network)) = reservation.host.as_ref().zip(table.network().network()) else {
+            return false;
+        };
+        let is_in_bounds = |from| reservation.bounds.valid_after(now.saturating_since(from)) > Lifetime::ZERO;
+        !(key.is_port() && reservation.access == Access::Open)
+            && self.extended_from(session, now).is_some_and(is_in_bounds)
+            && network.link_named(key.link()).is_some_and(|link| network.serves(session.frontend(), link.id))
+    }
+}
+
+fn promised(update: &LeaseUpdate) -> Lease {
+    Lease {
+        prefix: update.prefix,
+        pool: update.pool,
+        binding: update.binding.clone(),
+        state: LeaseState::Active,
+        confirmation: Confirmation::Confirmed,
+        state_since: update.client_last_contact,
+        valid_until: update.valid_until,
+        preferred: update.preferred,
+        valid: update.valid,
+        acked_until: update.ack_until,
+        client_last_contact: update.client_last_contact,
+        epoch: Epoch::NONE,
+        version: LogIndex(0),
+        others_version: LogIndex(0),
+        created: update.base_version,
+        extra: update.extra.clone(),
+    }
+}

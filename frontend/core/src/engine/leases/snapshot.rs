@@ -1,0 +1,235 @@
+//! R11: what a session knows at the moment when its cluster turns out to be lost, and how much of it is proof.
+
+use super::fixed::Fixed;
+use super::records::Record;
+use super::session::Session;
+use super::table::LeaseTable;
+use leasehold_proto::host::Reservation;
+use leasehold_proto::lease::{Confirmation, LeaseState, LeaseUpdate, UpdateKind};
+use leasehold_proto::network::Network;
+use leasehold_proto::reconfigure::ReconfigureSecret;
+use leasehold_proto::sabotage::{Mechanism, is_off};
+use leasehold_proto::session::{Handover, HandoverHeader, RangeRecord, Span, Unseen, Welcome};
+use leasehold_proto::time::{ClusterTime, LocalTime};
+use leasehold_proto::types::{LogIndex, RangeId};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// What a session keeps only for a handover.
+#[derive(Debug, Default)]
+pub(super) struct Kept {
+    pub(super) secret: Option<ReconfigureSecret>,
+    /// These are as of the last batch response.
+    pub(super) unseen: Unseen,
+    pub(super) stamp: ClusterTime,
+    pub(super) network_version: u64,
+}
+
+#[derive(Debug)]
+pub(super) struct Snapshot {
+    pub(super) parts: Vec<Handover>,
+    /// The session's earliest autonomy deadline.
+    pub(super) autonomous_until: LocalTime,
+    taken: (ClusterTime, LocalTime),
+}
+
+impl Snapshot {
+    /// Divides a session's state into parts of at most `room` items. Returns `None` if it has no configuration.
+    pub(super) fn take(
+        session: &Session,
+        table: &LeaseTable,
+        fixed: &Fixed,
+        kept: &Kept,
+        now: LocalTime,
+        room: usize,
+    ) -> Option<Self> {
+        let (network, records) = (table.network().network()?, table.records());
+        // After a suspected pause, only a lower bound is known.
+        let time = session.cluster_time_at_most(now).unwrap_or_else(|| {
+            (0..records.end())
+                .filter_map(|at| records.get(at))
+                .map(Record::contact)
+                .fold(kept.stamp, Ord::max)
+        });
+        let source = Source { session, table, kept, network, now, time };
+        let empty = || Handover {
+            cluster: session.cluster(),
+            epoch: session.epoch(),
+            // While hosts are loading, they are older than the stream.
+            index: if fixed.knows_reservations() { session.events_read() } else { LogIndex(0) },
+            network_version: network.version,
+            ..Handover::default()
+        };
+        let (reservations, leases) =
+            (fixed.reservations_to_hand_over(session, table, now, time), source.leases());
+        let header = source.header(&reservations, leases.values().flatten());
+        let mut parts = vec![Handover { header: Some(header), ..empty() }];
+        parts.extend(chunks(fixed.store_hosts(), room).map(|hosts| Handover { hosts, ..empty() }));
+        parts.extend(chunks(reservations, room).map(|reservations| Handover { reservations, ..empty() }));
+        for (confirmation, leases) in leases {
+            parts.extend(chunks(leases, room).map(|leases| Handover { leases, confirmation, ..empty() }));
+        }
+        parts.extend(
+            chunks(records.registered.all(), room).map(|registrations| Handover { registrations, ..empty() }),
+        );
+        let ranges = table.ranges().owned_by_others(session.epoch());
+        let closed = source.closed(&ranges);
+        parts.extend(chunks(ranges, room).map(|ranges| Handover { ranges, ..empty() }));
+        parts.extend(chunks(closed, room).map(|closed| Handover { closed, ..empty() }));
+        parts.extend(chunks(source.owned(), room).map(|owned| Handover { owned, ..empty() }));
+        parts.push(Handover { is_last: true, ..empty() });
+        let deadlines = table.network().pools().map(|pool| session.time().deadline(pool).unwrap_or(now));
+        // Without a cluster ID the store ignores the header, and would take a partial state for a whole one.
+        (session.is_loaded() || !session.cluster().is_none()).then(|| Self {
+            parts,
+            autonomous_until: deadlines.min().unwrap_or(now),
+            taken: (time, now),
+        })
+    }
+
+    /// Whether a new session belongs to a later cluster.
+    pub(super) fn predates(&self, welcome: &Welcome) -> bool {
+        self.parts.first().is_some_and(|old| {
+            old.epoch.incarnation() < welcome.epoch.incarnation()
+                || !old.cluster.is_none() && !welcome.cluster.is_none() && old.cluster != welcome.cluster
+        })
+    }
+
+    /// The time that the lost cluster would have now.
+    pub(super) fn time_at(&self, now: LocalTime) -> ClusterTime {
+        self.taken.0 + now.saturating_since(self.taken.1)
+    }
+
+    /// Reduces the snapshot to hints, because an earlier successor may have reassigned its addresses.
+    pub(super) fn void_proof(&mut self) {
+        for part in &mut self.parts {
+            part.owned.clear();
+            part.header.iter_mut().for_each(|header| header.is_whole = false);
+            let reservations = part.reservations.iter_mut().map(|reservation| &mut reservation.confirmation);
+            reservations.chain([&mut part.confirmation]).for_each(|c| *c = Confirmation::HandedOver.max(*c));
+        }
+    }
+}
+
+fn chunks<T>(items: impl IntoIterator<Item = T>, len: usize) -> impl Iterator<Item = Vec<T>> {
+    let mut items = items.into_iter();
+    std::iter::from_fn(move || {
+        Some(items.by_ref().take(len).collect::<Vec<_>>()).filter(|chunk| !chunk.is_empty())
+    })
+}
+
+struct Source<'a> {
+    session: &'a Session,
+    table: &'a LeaseTable,
+    kept: &'a Kept,
+    network: &'a Arc<Network>,
+    now: LocalTime,
+    time: ClusterTime,
+}
+
+impl Source<'_> {
+    fn is_current(&self) -> bool {
+        self.session.is_loaded() && !self.session.is_superseded()
+    }
+
+    fn header<'l>(
+        &self,
+        reservations: &[Reservation],
+        leases: impl Iterator<Item = &'l LeaseUpdate>,
+    ) -> HandoverHeader {
+        let Unseen { old_promises_until, lead, .. } = self.kept.unseen;
+        let mclt = self.network.pools.iter().map(|pool| pool.mclt.as_duration()).max().unwrap_or_default();
+        let ends = leases.map(|lease| lease.valid_until.max(lease.ack_until + mclt));
+        let bounds =
+            reservations.iter().map(|r| r.bounds.autonomy.saturating_add(r.bounds.valid.as_duration()));
+        let sees_all = self.kept.network_version == self.network.version && old_promises_until <= self.time;
+        HandoverHeader {
+            network: Arc::clone(self.network),
+            secret: self.kept.secret.clone(),
+            is_draining: self.session.is_draining(),
+            is_whole: self.is_current() && sees_all || is_off(Mechanism::HandoverProof),
+            lead: bounds.fold(lead, Ord::max),
+            promises_until: ends
+                .filter(|end| *end < ClusterTime::NEVER)
+                .fold(old_promises_until.max(self.time + mclt), Ord::max),
+        }
+    }
+
+    fn leases(&self) -> BTreeMap<Confirmation, Vec<LeaseUpdate>> {
+        let (records, mut leases) = (self.table.records(), BTreeMap::<_, Vec<_>>::new());
+        for at in 0..records.end() {
+            let Some((record, binding)) = records.get(at).zip(records.binding_of(at)) else { continue };
+            let kind = match record.state() {
+                LeaseState::Free => continue,
+                LeaseState::Active => UpdateKind::Promise,
+                LeaseState::Abandoned => UpdateKind::Decline,
+                _ => UpdateKind::Release,
+            };
+            let has_moved = self.network.pools_at(record.prefix()).any(|pool| pool.link != binding.link);
+            let confirmation = if kind == UpdateKind::Release || has_moved {
+                Confirmation::Outdated
+            } else {
+                self.confirmation(at, record)
+            };
+            let update =
+                LeaseUpdate { ack_until: record.acked_until(), ..record.update(kind, binding.clone(), true) };
+            leases.entry(confirmation).or_default().push(update);
+        }
+        leases
+    }
+
+    /// R2: a lease is proven if the store would still have waited for this session before reassigning its address.
+    fn confirmation(&self, at: u32, record: &Record) -> Confirmation {
+        let (session, own) = (self.session, self.table.network());
+        let is_foreign =
+            own.pool_of(record.prefix()).is_none() && self.network.pools_at(record.prefix()).next().is_some();
+        // The store sends no events about these.
+        let is_stale = is_foreign && record.is_synced()
+            || session.is_loaded() && self.table.records().is_unconfirmed(at);
+        let is_unexpired = self.time < record.valid_until().max(record.acked_until());
+        if is_off(Mechanism::HandoverProof) {
+            Confirmation::Confirmed
+        } else if is_stale || !session.blocks_reuse(record.created()) {
+            Confirmation::Outdated
+        } else if !record.confirmation().is_confirmed() {
+            record.confirmation().max(Confirmation::Restored)
+        } else if session.is_autonomous(own, self.now, record.pool()) {
+            Confirmation::Confirmed
+        } else if !is_unexpired {
+            Confirmation::Outdated
+        } else if session.cluster_time_at_most(self.now).is_some() && own.pool(record.pool()).is_some() {
+            Confirmation::Confirmed
+        } else {
+            Confirmation::HandedOver
+        }
+    }
+
+    fn span_of(&self, range: RangeId) -> Option<Span> {
+        let geometry = &self.table.network().pool(range.pool)?.geometry;
+        let (first, last) = geometry.slots_of(range.index)?;
+        Some((geometry.prefix_at(first).bits(), geometry.prefix_at(last).last_bits()))
+    }
+
+    /// The addresses of former pools, and of ranges whose owners will not hand over.
+    fn closed(&self, others: &[RangeRecord]) -> Vec<Span> {
+        let listed = self.network.listed_frontends();
+        let lost = others
+            .iter()
+            .filter(|r| r.closed || !r.frontend.as_ref().is_some_and(|name| listed.contains(name)));
+        lost.filter_map(|record| self.span_of(record.range)).chain(self.kept.unseen.former_pools).collect()
+    }
+
+    /// R1: the ranges that no other session can have been granted.
+    fn owned(&self) -> impl Iterator<Item = Span> {
+        let is_proof = |range: &RangeId| {
+            self.is_current() && self.session.is_autonomous(self.table.network(), self.now, range.pool)
+                || is_off(Mechanism::HandoverProof)
+        };
+        self.table
+            .ranges()
+            .owned_by(self.session.epoch())
+            .into_iter()
+            .filter(is_proof)
+            .filter_map(|range| self.span_of(range))
+    }
+}

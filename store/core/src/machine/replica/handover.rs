@@ -1,0 +1,130 @@
+//! The order of the steps in a handover. `rules/handover` decides what a handover proves.
+
+use super::Machine;
+use crate::machine::format::FORMAT_RECOVERY;
+use crate::machine::outcome::Applied;
+use crate::machine::rules::handover::{self, TimeShift};
+use crate::machine::rules::hosts::handed_over::{self as hosts, HostMerge};
+use crate::machine::rules::leases::handed_over as leases;
+use crate::machine::rules::ranges::ahead;
+use crate::machine::rules::{old_promises, reconfigure};
+use crate::machine::tables::{RowKey, UNRELATED};
+use leasehold_proto::sabotage::{Mechanism, is_off};
+use leasehold_proto::session::{Handover, HandoverHeader};
+use leasehold_proto::types::{Epoch, FrontendId, LogIndex};
+
+impl Machine {
+    /// Applies one part of a frontend's handover. `epoch` is its session in the new cluster.
+    pub(super) fn apply_handover(&mut self, epoch: Epoch, part: &Handover, out: &mut Applied) {
+        let Some(session) = self.sessions.get(&epoch) else { return };
+        let (frontend, shift) =
+            (session.frontend.clone(), TimeShift { from: part.time, to: session.opened_at });
+        if self.cluster.format < FORMAT_RECOVERY || part.cluster.is_none() || self.predecessors().is_empty() {
+            return self.apply_leases_only(&frontend, epoch, part, out);
+        }
+        if !self.cluster.accepts_handover() || !self.cluster.is_predecessor(part.cluster) {
+            return;
+        }
+        self.cluster.touch(RowKey::Handover);
+        let index = handover::index_of(&self.cluster.old_frontends, &frontend, part);
+        if let Some(header) = &part.header {
+            self.apply_header(&frontend, index, header, shift, out);
+            handover::begin(&mut self.cluster.old_frontends, &frontend, epoch, index, part, header);
+            return;
+        }
+        // Of a frontend's processes, only the one with the newest state hands over more than its leases.
+        let old = self.cluster.old_frontends.by_name.get_mut(&frontend).filter(|old| old.sender == epoch);
+        let covered = old.map(|old| hosts::advance(&mut old.reached, part));
+        if let Some(covered) = &covered {
+            HostMerge { writer: self.host_writer(), frontend: &frontend, index, shift }
+                .merge_hosts(covered, part, out);
+            for reservation in &part.reservations {
+                let merge = HostMerge { writer: self.host_writer(), frontend: &frontend, index, shift };
+                if let Some(record) = merge.merged_reservation(reservation) {
+                    if record.wait.is_none() {
+                        leases::free_overlapping(&mut self.lease_writer(), reservation.prefix, out);
+                    }
+                    hosts::put_reservation(&mut self.host_writer(), record, out);
+                }
+            }
+        }
+        if !is_off(Mechanism::HandedOverLeases) {
+            for (first, last) in leases::record_all(&mut self.lease_writer(), epoch, index, shift, part, out)
+            {
+                self.cluster.old_frontends.closed.add(first, last);
+                self.cluster.old_frontends.succession.unrecorded.add(first, last);
+            }
+        }
+        self.registrar().apply_handover(epoch, shift, &part.registrations, out);
+        if covered.is_some() && index > UNRELATED {
+            ahead::open_proven(&mut self.range_allocator(), &part.owned);
+        }
+        handover::record_progress(&mut self.cluster.old_frontends, &frontend, epoch, index, part);
+    }
+
+    fn apply_header(
+        &mut self,
+        frontend: &FrontendId,
+        index: LogIndex,
+        header: &HandoverHeader,
+        shift: TimeShift,
+        out: &mut Applied,
+    ) {
+        let old = &mut self.cluster.old_frontends;
+        let is_newest = handover::await_if_newest(old, index, &header.network);
+        let is_adopted = is_newest && !old.succession.is_network_edited;
+        let is_news = index > old.succession.rows_index;
+        if is_newest {
+            ahead::prepare_ahead(&mut self.pools, None);
+        }
+        if is_adopted || self.cluster.network.is_none() {
+            self.adopt_network(frontend, &header.network, out);
+        }
+        old_promises::cover_handover(&mut self.cluster, header, shift);
+        if let Some(secret) = &header.secret {
+            reconfigure::init_secret(&mut self.cluster, secret, out);
+        }
+        if is_news {
+            self.drain(frontend, header.is_draining, out);
+        }
+    }
+
+    /// The handover of release 0.2.0, whose ids and times mean something only if the network is unchanged.
+    fn apply_leases_only(&mut self, frontend: &FrontendId, epoch: Epoch, part: &Handover, out: &mut Applied) {
+        let from_previous_cluster = part.epoch.incarnation().checked_add(1) == Some(epoch.incarnation());
+        let old = self.cluster.old_frontends.by_name.get(frontend);
+        if !self.cluster.old_promises_may_hold()
+            || !from_previous_cluster
+            || old.is_some_and(|old| part.epoch < old.newest)
+        {
+            return;
+        }
+        // If the frontend saw a newer network than the export has, pool ids may differ and frontends may have joined.
+        let is_known = old.is_some() && part.network_version <= self.cluster.old_frontends.network_version;
+        // If it saw an older one, its session may belong to an empty cluster bootstrapped by mistake.
+        let mut consistent = is_known && part.network_version == self.cluster.old_frontends.network_version;
+        if is_known {
+            for lease in part.leases.iter().filter(|_| !is_off(Mechanism::HandedOverLeases)) {
+                consistent &= leases::apply_handover_lease(&mut self.lease_writer(), lease, out);
+            }
+            for range in &part.ranges {
+                consistent &= handover::apply_handover_range(&mut self.cluster, &self.pools, range);
+            }
+        }
+        let is_vouched_for =
+            self.predecessors().is_empty() || self.cluster.old_frontends.succession.is_same_network;
+        consistent &= is_vouched_for;
+        self.cluster.old_frontends.may_end_wait &= consistent;
+        let is_tracked = !self.predecessors().is_empty();
+        if let Some(network) = self.cluster.network.as_ref().filter(|_| part.is_last) {
+            handover::cover_relationships(&mut self.cluster.old_frontends, frontend, network);
+        }
+        if let Some(old) = self.cluster.old_frontends.by_name.get_mut(frontend).filter(|_| part.is_last) {
+            old.handed_over = old.handed_over.max(part.epoch);
+            old.is_finished = is_tracked;
+        }
+        if part.is_last || !consistent {
+            self.cluster.touch(RowKey::Handover);
+        }
+    }
+}

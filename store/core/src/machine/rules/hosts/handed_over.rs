@@ -1,0 +1,225 @@
+//! Merges the hosts and reservations that frontends hand over after a restore.
+//!
+//! Every frontend has all of them, so the newest copy wins. Copies arrive concurrently, in parts, and may break off.
+//! They are therefore sorted, and each item is taken from the newest copy that has reached its position.
+
+use super::edit::{put_host, remove_hosts};
+use super::transfer::HostWriter;
+use crate::machine::outcome::Applied;
+use crate::machine::rules::changes::record_lease_change;
+use crate::machine::rules::handover::{TimeShift, credited, is_certain};
+use crate::machine::tables::{Cluster, ReservationRecord};
+use leasehold_proto::host::{Access, Host, Reservation};
+use leasehold_proto::lease::{Lease, LeaseState};
+use leasehold_proto::session::Handover;
+use leasehold_proto::types::{BindingKey, Epoch, FrontendId, LinkId, LogIndex, Prefix};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+/// The first byte of a position. Positions sort in the order in which items are sent.
+const HOST: u8 = 1;
+const RESERVATION: u8 = 2;
+const END: u8 = 3;
+
+fn host_position(host: &Host) -> Vec<u8> {
+    [&[HOST][..], host.name.as_bytes()].concat()
+}
+
+fn reservation_position(prefix: Prefix) -> Vec<u8> {
+    [&[RESERVATION][..], &prefix.bits().to_be_bytes(), &[prefix.len_bits()]].concat()
+}
+
+/// The positions that one part covers. Items between them that it lacks did not exist.
+pub(crate) struct Covered {
+    after: Vec<u8>,
+    last: Vec<u8>,
+}
+
+/// Moves a handover's position past a part that follows its header.
+pub(crate) fn advance(reached: &mut Vec<u8>, part: &Handover) -> Covered {
+    let last = part.reservations.last().map(|last| reservation_position(last.prefix));
+    let last = last.or_else(|| part.hosts.last().map(|last| host_position(last))).unwrap_or(vec![END]);
+    Covered { after: std::mem::replace(reached, last.clone()), last }
+}
+
+/// One frontend's copy, as of log index `index` of the lost cluster.
+pub(crate) struct HostMerge<'a> {
+    pub(crate) writer: HostWriter<'a>,
+    pub(crate) frontend: &'a FrontendId,
+    pub(crate) index: LogIndex,
+    pub(crate) shift: TimeShift,
+}
+
+impl HostMerge<'_> {
+    fn is_newest_at(&self, position: &[u8]) -> bool {
+        let old = &self.writer.cluster.old_frontends;
+        let mut others = old.by_name.iter().filter(|(name, _)| *name != self.frontend);
+        self.index > old.succession.rows_index
+            && !others.any(|(_, other)| other.index >= self.index && other.reached.as_slice() >= position)
+    }
+
+    fn may_replace(&self, host: &Host) -> bool {
+        !self.writer.cluster.old_frontends.succession.are_hosts_edited
+            && self.is_newest_at(&host_position(host))
+    }
+
+    /// Stores a part's hosts, and removes the hosts and reservations that it lacks.
+    pub(crate) fn merge_hosts(&mut self, covered: &Covered, part: &Handover, out: &mut Applied) {
+        let (host, reservation) = match covered.after.as_slice() {
+            [] => (Some(""), None),
+            [HOST, name @ ..] => (std::str::from_utf8(name).ok(), None),
+            [RESERVATION, bits @ .., len] => {
+                let bits = bits.try_into().map_or(0, u128::from_be_bytes);
+                (None, Prefix::new(bits, u32::from(*len)).ok())
+            }
+            _ => return,
+        };
+        let names: BTreeSet<&str> = part.hosts.iter().map(|host| &*host.name).collect();
+        let known = host.into_iter().flat_map(|after| self.writer.hosts.after(after));
+        let removed: Vec<String> = known
+            .take_while(|host| host_position(host) <= covered.last)
+            .filter(|host| !names.contains(&*host.name) && self.may_replace(host))
+            .map(|host| host.name.to_string())
+            .collect();
+        remove_hosts(&mut self.writer, &removed, out);
+        for host in &part.hosts {
+            self.merge_host(host, out);
+        }
+        let prefixes: BTreeSet<Prefix> = part.reservations.iter().map(|r| r.prefix).collect();
+        let known = self.writer.reservations.above(reservation).map(|r| r.prefix);
+        let ended: Vec<Prefix> = known
+            .take_while(|prefix| reservation_position(*prefix) <= covered.last)
+            .filter(|prefix| !prefixes.contains(prefix) && self.is_newest_at(&reservation_position(*prefix)))
+            .collect();
+        ended.into_iter().for_each(|prefix| self.end_reservation(prefix, out));
+    }
+
+    fn merge_host(&mut self, host: &Arc<Host>, out: &mut Applied) {
+        let Some(network) = self.writer.cluster.network.clone() else { return };
+        let has_link = host.fixed.is_empty() || network.link_named(host.key.link()).is_some();
+        if !has_link || !self.is_newest_at(&host_position(host)) {
+            return;
+        }
+        let reserved = host.fixed.iter().flat_map(|prefix| self.writer.reservations.at(*prefix));
+        let keys = host.key.variants().chain(reserved.filter_map(|reservation| reservation.host.clone()));
+        let clashing: Vec<String> = keys
+            .filter_map(|key| self.writer.hosts.with_key(&key))
+            .filter(|other| other.name != host.name && self.may_replace(other))
+            .map(|other| other.name.to_string())
+            .collect();
+        remove_hosts(&mut self.writer, &clashing, out);
+        let replace = self.may_replace(host);
+        // A host that still clashes has lost to a newer one.
+        put_host(&mut self.writer, &network, Arc::clone(host), replace, out).ok();
+    }
+
+    /// Handles a reservation that the lost cluster no longer had, so that a pool may have leased its address.
+    fn end_reservation(&mut self, prefix: Prefix, out: &mut Applied) {
+        let record = self.writer.reservations.get(&prefix).filter(|record| !is_served(record));
+        let Some(mut record) = record.cloned() else { return };
+        if record.shared.host.is_none() {
+            self.writer.reservations.remove(prefix, out);
+        } else if record.wait.as_ref().is_none_or(|wait| wait.taken_from_pools.is_none())
+            || record.shared.access != Access::Nobody
+        {
+            hold(self.writer.cluster, &mut record);
+            self.writer.reservations.put(record, out);
+        }
+    }
+
+    /// The new record of a handed-over reservation, if it changes. An older copy counts only where it is proof.
+    pub(crate) fn merged_reservation(&self, old: &Reservation) -> Option<ReservationRecord> {
+        let (cluster, known) = (self.writer.cluster, self.writer.reservations.get(&old.prefix));
+        let mut record =
+            known.cloned().unwrap_or_else(|| ReservationRecord::new(old.prefix, LinkId(0), cluster.applied));
+        let is_taken = self.writer.leases.overlapping(old.prefix).any(|lease| is_certain(cluster, lease))
+            || self.writer.reservations.overlapping(old.prefix).any(is_served);
+        let (is_usable, waits) = match old.access {
+            _ if old.host.is_none() || old.host != record.shared.host => (false, true),
+            Access::Open => (!is_taken, is_taken),
+            Access::Only(_) => (true, is_taken || !record.is_port()),
+            Access::Nobody | Access::Paused(_) => (false, true),
+        };
+        let mut confirmation = credited(self.index, old.confirmation);
+        let is_newest = self.is_newest_at(&reservation_position(old.prefix));
+        let is_proof = is_usable && confirmation.is_confirmed() && (!waits || record.wait.is_some());
+        if is_served(&record) || !(is_newest || is_proof) {
+            return None;
+        }
+        if !is_usable {
+            hold(cluster, &mut record);
+            return Some(record);
+        }
+        if record.shared.access == old.access && record.wait.is_some() == waits {
+            confirmation = confirmation.min(record.shared.confirmation);
+        } else if waits {
+            hold(cluster, &mut record);
+        } else {
+            (record.wait, record.contender, record.assigned_since) = (None, None, None);
+            record.shared_mut().lease = None;
+        }
+        record.allow(old.access.clone(), cluster.applied);
+        let lease = old.lease.as_deref().map(|lease| self.fixed_lease(&record, lease));
+        let shared = record.shared_mut();
+        let is_current = shared.confirmation.is_confirmed()
+            && shared.lease.as_ref().is_some_and(|kept| kept.state == LeaseState::Active);
+        if let Some(lease) =
+            lease.filter(|lease| !is_current || is_newest && lease.state == LeaseState::Active)
+        {
+            shared.lease = Some(Arc::new(lease));
+        }
+        (shared.confirmation, shared.bounds) = (confirmation, shared.bounds.at_least(old.bounds));
+        (known != Some(&record)).then_some(record)
+    }
+
+    fn fixed_lease(&self, record: &ReservationRecord, old: &Lease) -> Lease {
+        let now = self.writer.cluster.time;
+        let same = record
+            .shared
+            .lease
+            .as_ref()
+            .filter(|kept| (&kept.binding.duid, kept.state) == (&old.binding.duid, old.state));
+        Lease {
+            prefix: record.shared.prefix,
+            binding: BindingKey { link: record.link, ..old.binding.clone() },
+            state_since: same.map_or(self.shift.apply(old.state_since).min(now), |kept| kept.state_since),
+            valid_until: self.shift.apply(old.valid_until),
+            acked_until: self.shift.apply(old.acked_until),
+            client_last_contact: self.shift.apply(old.client_last_contact).min(now),
+            epoch: Epoch::NONE,
+            version: self.writer.cluster.applied,
+            others_version: LogIndex(0),
+            created: record.shared.since,
+            ..old.clone()
+        }
+    }
+}
+
+/// Stores the result of [`HostMerge::merged_reservation`].
+pub(crate) fn put_reservation(writer: &mut HostWriter<'_>, record: ReservationRecord, out: &mut Applied) {
+    let prefix = record.shared.prefix;
+    if record.wait.is_none() {
+        let replaced = writer.reservations.overlapping(prefix).filter(|other| other.shared.prefix != prefix);
+        for mut other in replaced.cloned().collect::<Vec<_>>() {
+            hold(writer.cluster, &mut other);
+            writer.reservations.put(other, out);
+        }
+    }
+    if let Some(lease) = &record.shared.lease {
+        let before = writer.reservations.fixed_lease(prefix).cloned();
+        record_lease_change(writer.sessions, writer.pools, writer.leases, writer.activity, before, lease);
+    }
+    writer.reservations.put(record, out);
+}
+
+/// Whether a session of this cluster has assigned the reservation, which no handover may undo.
+fn is_served(record: &ReservationRecord) -> bool {
+    record.shared.lease.as_ref().is_some_and(|lease| !lease.epoch.is_none())
+}
+
+/// Makes a reservation wait the full time, because any client may have its address.
+fn hold(cluster: &Cluster, record: &mut ReservationRecord) {
+    record.assigned_since.get_or_insert(cluster.applied);
+    record.stop(cluster.applied, cluster.time).taken_from_pools = Some(cluster.applied);
+    record.shared_mut().lease = None;
+}

@@ -1,0 +1,89 @@
+//! How long a restored cluster waits for the promises of its predecessors (docs/design/safety.md#after-a-restore).
+//!
+//! The wait starts from what the rows show, and grows with each piece of evidence of longer promises.
+
+use super::deadlines::fixed::max_fixed_expiry_from_now;
+use super::handover::TimeShift;
+use crate::machine::tables::{Cluster, LeaseTable, PoolTable, ReservationTable, RowKey};
+use leasehold_proto::session::{HandoverHeader, Unseen};
+use leasehold_proto::time::ClusterTime;
+use std::time::Duration;
+
+fn with_margin(cluster: &Cluster, duration: Duration) -> Duration {
+    if duration == Duration::MAX {
+        duration
+    } else {
+        duration.saturating_add(cluster.timing().margin(duration))
+    }
+}
+
+/// How long the promises of a session that loses the store may last.
+fn longest_promise(cluster: &Cluster, pools: &PoolTable, reservations: &ReservationTable) -> Duration {
+    let of_pools = pools.values().map(|state| {
+        let limits = state.worst_case_limits();
+        with_margin(cluster, state.pool.longest_promise(limits.autonomy, limits.mclt))
+    });
+    of_pools.fold(max_fixed_expiry_from_now(cluster, reservations).saturating_since(cluster.time), Ord::max)
+}
+
+/// When every promise of an old session, reported or not, has run out, according to the restored rows.
+pub(crate) fn expiry(
+    cluster: &Cluster,
+    pools: &PoolTable,
+    leases: &LeaseTable,
+    reservations: &ReservationTable,
+) -> ClusterTime {
+    // A disconnected frontend may keep renewing a lease until `acked_until`, which may stem from a longer
+    // lifetime than is configured now (R4).
+    let mclt = pools.values().map(|state| state.worst_case_limits().mclt).max().unwrap_or_default();
+    let acknowledged = leases.values().map(|lease| lease.acked_until).filter(|a| *a < ClusterTime::NEVER);
+    let acknowledged = acknowledged.max().map_or(ClusterTime::ZERO, |until| {
+        let until = until + mclt;
+        until + cluster.timing().margin(until.saturating_since(cluster.time))
+    });
+    acknowledged.max(cluster.time + longest_promise(cluster, pools, reservations))
+}
+
+/// Covers a network that was just activated, because the lost cluster may have had it too.
+pub(crate) fn cover_network(cluster: &mut Cluster, pools: &PoolTable, reservations: &ReservationTable) {
+    extend(
+        cluster,
+        cluster.old_frontends.succession.restored_at + longest_promise(cluster, pools, reservations),
+    );
+}
+
+/// Covers the promises that a frontend knows of.
+pub(crate) fn cover_handover(cluster: &mut Cluster, header: &HandoverHeader, shift: TimeShift) {
+    let restored_at = cluster.old_frontends.succession.restored_at;
+    let known = shift.apply(header.promises_until).saturating_since(restored_at).max(header.lead);
+    let of_pools =
+        header.network.pools.iter().map(|pool| pool.longest_promise(pool.autonomy, pool.mclt.as_duration()));
+    extend(cluster, restored_at + with_margin(cluster, of_pools.fold(known, Ord::max)));
+}
+
+fn extend(cluster: &mut Cluster, until: ClusterTime) {
+    let end = &mut cluster.old_frontends.succession.accepts_until;
+    *end = until.max(*end);
+    let is_overridden = cluster.old_promises_until == ClusterTime::ZERO;
+    if !is_overridden && cluster.network.is_some() {
+        cluster.old_promises_until = *end;
+    }
+    cluster.touch(RowKey::Handover);
+}
+
+/// What a successor of this cluster would have to wait for, but could not learn from the frontends' other state.
+pub(crate) fn unseen(cluster: &Cluster, pools: &PoolTable) -> Unseen {
+    let limits = pools.values().map(|state| state.worst_case_limits());
+    let former = pools.unsettled.iter().filter_map(|id| pools.get(id)).filter_map(|state| {
+        let geometry = &state.pool.geometry;
+        let cut = state
+            .truncated
+            .map(|_| geometry.prefix_at(state.offered_last_slot).last_bits().saturating_add(1));
+        Some((state.retired.map(|_| geometry.first_bits()).or(cut)?, geometry.last_bits()))
+    });
+    Unseen {
+        old_promises_until: cluster.old_promises_until,
+        lead: limits.map(|limits| limits.autonomy.saturating_add(limits.mclt)).max().unwrap_or_default(),
+        former_pools: former.reduce(|one, other| (one.0.min(other.0), one.1.max(other.1))),
+    }
+}
