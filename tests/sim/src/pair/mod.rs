@@ -6,6 +6,7 @@
 
 mod client;
 mod network;
+mod restore;
 
 pub use client::{Client, Response};
 pub use network::{network, pool_of};

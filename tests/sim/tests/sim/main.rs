@@ -1,6 +1,7 @@
 //! Tests of both cores together. They use simulated time, so a busy machine does not change their results.
 
 mod failover;
+mod handover;
 mod model;
 mod sabotage;
 mod simulation;

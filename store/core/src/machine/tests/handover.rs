@@ -1,11 +1,13 @@
 //! FO-907: handover from a lost cluster's frontends.
 
-use super::fixture::{Fixture, address, frontend};
+use super::fixture::{Fixture, address, frontend, network};
 use super::restore::{restore_with, wait_secs};
 use crate::machine::RestoreOptions;
 use leasehold_proto::lease::{LeaseState, UpdateKind};
+use leasehold_proto::registration::RegistrationUpdate;
 use leasehold_proto::session::{Handover, RangeRecord};
-use leasehold_proto::types::{Epoch, RangeId};
+use leasehold_proto::time::ClusterTime;
+use leasehold_proto::types::{Epoch, LinkId, RangeId};
 use std::num::NonZeroU64;
 
 /// A restored cluster, and the old sessions of `a` and `b`. `a` owned the first range.
@@ -145,4 +147,26 @@ fn fo_907_later_lease_wins_regardless_of_handover_order() {
             assert_eq!((&lease.binding, lease.state), (&update.binding, LeaseState::Active));
         }
     }
+}
+
+#[test]
+fn r11_registrations_are_matched_by_address_and_keep_their_remaining_time() {
+    let (mut old, mut file) = (Fixture::new(), network());
+    file.links[0].register_addresses = true;
+    old.configure(&file);
+    let epoch = old.open("a");
+    let mut fx = restore_from(&old, false);
+    let binding = fx.update(UpdateKind::Promise, address(0x99), 1).binding;
+    let [time, valid_until] = [500_000, 530_000].map(ClusterTime::from_millis);
+    let address = address(0x99).bits();
+    let registrations =
+        vec![RegistrationUpdate { address, link: LinkId(77), duid: binding.duid, valid_until, extra: None }];
+    let part =
+        Handover { cluster: old.machine.cluster_id(), time, registrations, ..empty_handover(&fx, epoch) };
+    hand_over(&mut fx, "a", part);
+    let recorded = fx.machine.registration(address).unwrap();
+    assert_eq!(
+        (recorded.link, recorded.valid_until.saturating_since(fx.now()).as_secs()),
+        (binding.link, 30)
+    );
 }

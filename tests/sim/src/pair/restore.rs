@@ -1,0 +1,36 @@
+//! Replaces a scenario's store with a restored cluster.
+
+use super::Pair;
+use leasehold_proto::time::ClusterTime;
+use leasehold_proto::types::ClusterId;
+use leasehold_store_core::machine::{Bootstrap, Command, Machine, OldRows, Outcome, RestoreOptions};
+use leasehold_store_core::manager::{LeaderClock, ManagerSettings, SessionManager};
+
+impl Pair {
+    #[must_use]
+    pub fn backup(&self) -> OldRows {
+        OldRows(self.machine.rows().collect())
+    }
+
+    /// Destroys the store and restores it from `rows`, which may be empty. A cluster's ID is its incarnation.
+    pub fn restore(&mut self, rows: OldRows, mut options: RestoreOptions) {
+        self.set_store_up(false);
+        let incarnation = self.machine.newest_epoch().incarnation() + 1;
+        options.predecessors.extend((1..incarnation).rev().map(|n| ClusterId(n.into())));
+        (self.machine, self.index) = (Machine::default(), 0);
+        self.manager = SessionManager::new(ManagerSettings::default());
+        self.clock = LeaderClock::start(ClusterTime::ZERO, self.now);
+        self.command(Command::RestoreRows { first: true, rows });
+        let bootstrap = Bootstrap {
+            id: ClusterId(incarnation.into()),
+            cluster: "pair".to_owned(),
+            incarnation,
+            server_duid_seed: [9; 16],
+            restored: Some(options),
+        };
+        assert_eq!(self.command(Command::Bootstrap(bootstrap)), Outcome::Bootstrapped);
+        self.clock = LeaderClock::start(self.machine.time(), self.now);
+        self.manager.become_leader(self.now, &self.machine);
+        self.set_store_up(true);
+    }
+}
