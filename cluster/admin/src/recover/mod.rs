@@ -20,6 +20,7 @@ use leasehold_common::progress::with_spinner;
 use leasehold_common::{output, runtime};
 
 use crate::client::StoreAccess;
+use crate::commands::backup::merge_history;
 use crate::commands::status::StatusView;
 use crate::confirm;
 pub use arguments::RecoverCommand;
@@ -44,7 +45,7 @@ async fn recover(command: &RecoverCommand, access: &StoreAccess) -> Result<(), F
     };
     let mut options = command.options.clone();
     // Backups are read first, so that none can be newer than an intact cluster.
-    let mut sources = sources::read_backups(&command.backups)?;
+    let (mut sources, histories) = sources::read_backups(&command.backups)?;
     let survey = with_spinner("inspecting store nodes and frontends", Survey::take(access)).await?;
     show(report::findings_table(&survey, &sources))?;
     let mut plan = match diagnosis::diagnose(&survey, &sources, &options)? {
@@ -75,6 +76,15 @@ async fn recover(command: &RecoverCommand, access: &StoreAccess) -> Result<(), F
         command.store.cancel_first_start()?;
         let access = access.with_nodes(survey.nodes.iter().map(|node| node.address.clone()));
         let status = execute::run(&access, &survey, &sources, &plan, &options).await?;
+        for file in &histories {
+            let retry = format!("run `leasehold admin backup --merge-history {}`", file.display());
+            show(format!("The store is running. Restoring the lease history; if interrupted, {retry}."))?;
+            if let Err(error) = merge_history(&access, file).await {
+                output::eprint(format_args!(
+                    "warning: cannot restore the lease history: {error}\nTo retry, {retry}."
+                ));
+            }
+        }
         show(format!("\nDone. {}\nTake a new backup.", report::service(&status).join("\n")))?;
         report.status = Some(StatusView::new(&status));
     }

@@ -117,12 +117,20 @@ pub(super) fn remaining(until: u64, now: u64) -> u64 {
     if until == u64::MAX { until } else { until.saturating_sub(now) }
 }
 
-/// Reads the newest backup of each cluster. Unusable files in a directory are skipped with a warning.
-pub(super) fn read_backups(paths: &[PathBuf]) -> Result<Vec<Source>, Failure> {
+/// Reads the newest backup of each cluster, and finds the newest with lease history. Unusable files in a directory are
+/// skipped with a warning.
+pub(super) fn read_backups(paths: &[PathBuf]) -> Result<(Vec<Source>, Vec<PathBuf>), Failure> {
+    let mut histories: BTreeMap<ClusterId, (u64, PathBuf)> = BTreeMap::new();
     let mut newest: BTreeMap<ClusterId, (String, Export)> = BTreeMap::new();
     let mut read = |file: &Path| {
-        let export = export::read(file).map_err(Failure::other)?;
-        let (id, index) = (export.header.id(), export.header.applied_index);
+        let mut rows = Vec::new();
+        let reader =
+            export::Reader::open(file, |row| rows.push((row.key, row.value))).map_err(Failure::other)?;
+        let (id, index) = (reader.header.id(), reader.header.applied_index);
+        if reader.has_history() && histories.get(&id).is_none_or(|(other, _)| *other < index) {
+            histories.insert(id, (index, file.to_owned()));
+        }
+        let export = Export { header: reader.header, rows };
         if newest.get(&id).is_none_or(|(_, other)| other.header.applied_index < index) {
             newest.insert(id, (file.display().to_string(), export));
         }
@@ -149,7 +157,8 @@ pub(super) fn read_backups(paths: &[PathBuf]) -> Result<Vec<Source>, Failure> {
             dir.display()
         )));
     }
-    newest.into_values().map(|(name, export)| Source::new(name, true, export)).collect()
+    let sources = newest.into_values().map(|(name, export)| Source::new(name, true, export));
+    Ok((sources.collect::<Result<_, _>>()?, histories.into_values().map(|(_, file)| file).collect()))
 }
 
 /// Downloads the data of each cluster from its most up-to-date node.

@@ -217,6 +217,9 @@ impl Leases for LeasesService {
         require_role(&request, &READERS)?;
         let request = request.into_inner();
         require_current_leases(&self.node, request.stale)?;
+        if lock(self.node.replica()).machine.is_receiving_handover() {
+            return Err(Status::unavailable("the frontends are handing over their leases after a restore"));
+        }
         let selection = Selection::read(request.selection, &lock(self.node.replica()).machine)?;
         let (permit, service, (chunks, receiver)) =
             (acquire_permit(&self.queries)?, self.clone(), mpsc::channel(2));

@@ -95,7 +95,7 @@ impl Machine {
         match kind {
             RowKey::Lease(prefix) => self.leases.detach(prefix, applied),
             RowKey::Reservation(prefix) => self.reservations.detach(prefix, applied),
-            RowKey::Name(address) => self.dns.detach(address, applied),
+            RowKey::Name(address) => self.name_writer().requeue_restored(address),
             RowKey::Range(range) => {
                 handover::record_old_range(&mut self.cluster, &self.pools, &self.ranges, range);
                 self.ranges.detach(range);
@@ -149,6 +149,7 @@ impl Machine {
         let is_same_network = options.ahead_seed.is_some() && inherited_wait <= self.cluster.time;
         handover::await_old_frontends(&mut self.cluster, &self.sessions, is_same_network);
         if is_recovery {
+            self.cluster.successor_since_unix_ms = Some(0);
             self.cluster.touch(RowKey::DataLoss);
             handover::succeed(&mut self.cluster, &options.predecessors, lost.records(), until);
         }

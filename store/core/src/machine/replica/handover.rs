@@ -12,8 +12,25 @@ use crate::machine::tables::{RowKey, UNRELATED};
 use leasehold_proto::sabotage::{Mechanism, is_off};
 use leasehold_proto::session::{Handover, HandoverHeader};
 use leasehold_proto::types::{Epoch, FrontendId, LogIndex};
+use std::time::Duration;
+
+/// How long readers wait for a handover to start or continue, and how long after a restore they wait at most.
+const READER_PATIENCE: (Duration, Duration) = (Duration::from_secs(5), Duration::from_secs(600));
 
 impl Machine {
+    /// Whether leases are still arriving after a restore. Readers would remove the routes and names of the rest.
+    #[must_use]
+    pub fn is_receiving_handover(&self) -> bool {
+        let (old, age) = (&self.cluster.old_frontends, |at| self.cluster.time.saturating_since(at));
+        let restored_at = old.succession.restored_at;
+        self.cluster.accepts_handover()
+            && age(restored_at) < READER_PATIENCE.1
+            && old.by_name.values().filter(|old| !old.is_finished).any(|old| {
+                age(self.sessions.get(&old.sender).map_or(restored_at, |sender| sender.extended_at))
+                    < READER_PATIENCE.0
+            })
+    }
+
     /// Applies one part of a frontend's handover. `epoch` is its session in the new cluster.
     pub(super) fn apply_handover(&mut self, epoch: Epoch, part: &Handover, out: &mut Applied) {
         let Some(session) = self.sessions.get(&epoch) else { return };

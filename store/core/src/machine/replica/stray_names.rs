@@ -7,21 +7,18 @@ use leasehold_proto::time::ClusterTime;
 use leasehold_proto::types::Prefix;
 use std::time::Duration;
 
-/// How long after a restore and its wait a leader still searches, which leaves time to allow zone transfers.
+/// How long the search continues after the wait, which leaves time to allow zone transfers.
 const SEARCH_PERIOD: Duration = Duration::from_secs(7 * 86_400);
 
 impl Machine {
     /// Whether the zones should be searched for stray records.
     #[must_use]
-    pub fn may_have_stray_names(&self, now_unix_ms: u64) -> bool {
-        let cluster = &self.cluster;
-        let is_recent = |since| {
-            Duration::from_millis(now_unix_ms.saturating_sub(since)) < SEARCH_PERIOD
-                || cluster.old_promises_until > ClusterTime::ZERO
-                    && cluster.time.saturating_since(cluster.old_promises_until) < SEARCH_PERIOD
-        };
-        self.cluster().is_some_and(|(_, incarnation)| incarnation > 1)
-            && cluster.successor_since_unix_ms.is_some_and(is_recent)
+    pub fn may_have_stray_names(&self) -> bool {
+        let wait_ends = self.cluster.old_frontends.succession.accepts_until;
+        wait_ends > ClusterTime::ZERO
+            && self.time().saturating_since(wait_ends) < SEARCH_PERIOD
+            && self.data_loss().is_empty()
+            && !self.is_receiving_handover()
     }
 
     /// Whether leases of a lost cluster may still be valid.

@@ -45,7 +45,7 @@ pub(crate) struct Cluster {
     pub(crate) old_promises_until: ClusterTime,
     /// Handover state of the old cluster's frontends.
     pub(crate) old_frontends: OldFrontends,
-    /// Set if this cluster is known to replace another: the Unix time of the next entry, or 0 until then.
+    /// Set by a restore or a report of data loss: the Unix time of the next entry, or 0 until then.
     pub(crate) successor_since_unix_ms: Option<u64>,
     /// Rows to write, in addition to those tracked by the tables.
     pub(crate) changed: BTreeSet<RowKey>,

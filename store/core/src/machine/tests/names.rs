@@ -362,7 +362,9 @@ fn r11_restored_names_are_sent_again_and_unknown_ones_are_stray_only_after_the_w
     old.assign_name(a, 0x10, 1, "pc");
     old.updates();
     let mut fx = restore_with(&old, RestoreOptions::default());
-    assert!(fx.machine.may_have_stray_names(0) && !old.machine.may_have_stray_names(0));
+    assert!(fx.machine.is_receiving_handover() && !fx.machine.may_have_stray_names());
+    fx.advance(10);
+    assert!(fx.machine.may_have_stray_names() && !old.machine.may_have_stray_names());
     assert!(fx.machine.name_job(FORWARD, address(0x10).bits()).unwrap().is_unconfirmed);
     assert_eq!(fx.updates(), ["+AAAA pc.lab 10", "+PTR pc.lab 10"]);
     let strays = |fx: &Fixture| {
