@@ -47,7 +47,7 @@ impl Search<'_> {
         while self.leader_until.changed().await.is_ok() {
             let (network, held_until, is_waiting) = {
                 let machine = &lock(self.replica).machine;
-                let network = machine.network().filter(|_| machine.may_have_stray_names());
+                let network = machine.network().filter(|_| machine.may_have_stray_names(clock::unix_ms()));
                 (network.cloned(), machine.grants_held_until(), machine.old_promises_may_hold())
             };
             let Some(network) = network else { continue };

@@ -23,6 +23,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
 
 use super::streams::{acquire_permit, require_current_leases, require_own_label, send};
+use crate::clock;
 use crate::replica::recent::EntryStamp;
 use crate::replica::{Replica, lock};
 use index::{Change, Index, client_of};
@@ -217,7 +218,7 @@ impl Leases for LeasesService {
         require_role(&request, &READERS)?;
         let request = request.into_inner();
         require_current_leases(&self.node, request.stale)?;
-        if lock(self.node.replica()).machine.is_receiving_handover() {
+        if lock(self.node.replica()).machine.is_receiving_handover(clock::unix_ms()) {
             return Err(Status::unavailable("the frontends are handing over their leases after a restore"));
         }
         let selection = Selection::read(request.selection, &lock(self.node.replica()).machine)?;

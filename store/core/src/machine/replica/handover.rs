@@ -20,8 +20,10 @@ const READER_PATIENCE: (Duration, Duration) = (Duration::from_secs(5), Duration:
 impl Machine {
     /// Whether leases are still arriving after a restore. Readers would remove the routes and names of the rest.
     #[must_use]
-    pub fn is_receiving_handover(&self) -> bool {
-        let (old, age) = (&self.cluster.old_frontends, |at| self.cluster.time.saturating_since(at));
+    pub fn is_receiving_handover(&self, now_unix_ms: u64) -> bool {
+        // Without frontends, there may be no further entry to advance cluster time.
+        let now = self.cluster.time + Duration::from_millis(now_unix_ms.abs_diff(self.unix_ms()));
+        let (old, age) = (&self.cluster.old_frontends, |at| now.saturating_since(at));
         let restored_at = old.succession.restored_at;
         self.cluster.accepts_handover()
             && age(restored_at) < READER_PATIENCE.1

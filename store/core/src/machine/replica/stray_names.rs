@@ -13,12 +13,12 @@ const SEARCH_PERIOD: Duration = Duration::from_secs(7 * 86_400);
 impl Machine {
     /// Whether the zones should be searched for stray records.
     #[must_use]
-    pub fn may_have_stray_names(&self) -> bool {
+    pub fn may_have_stray_names(&self, now_unix_ms: u64) -> bool {
         let wait_ends = self.cluster.old_frontends.succession.accepts_until;
         wait_ends > ClusterTime::ZERO
             && self.time().saturating_since(wait_ends) < SEARCH_PERIOD
             && self.data_loss().is_empty()
-            && !self.is_receiving_handover()
+            && !self.is_receiving_handover(now_unix_ms)
     }
 
     /// Whether leases of a lost cluster may still be valid.

@@ -362,9 +362,9 @@ fn r11_restored_names_are_sent_again_and_unknown_ones_are_stray_only_after_the_w
     old.assign_name(a, 0x10, 1, "pc");
     old.updates();
     let mut fx = restore_with(&old, RestoreOptions::default());
-    assert!(fx.machine.is_receiving_handover() && !fx.machine.may_have_stray_names());
-    fx.advance(10);
-    assert!(fx.machine.may_have_stray_names() && !old.machine.may_have_stray_names());
+    let (now, later) = (fx.machine.unix_ms(), fx.machine.unix_ms() + 10_000);
+    assert!(fx.machine.is_receiving_handover(now) && !fx.machine.may_have_stray_names(now));
+    assert!(fx.machine.may_have_stray_names(later) && !old.machine.may_have_stray_names(later));
     assert!(fx.machine.name_job(FORWARD, address(0x10).bits()).unwrap().is_unconfirmed);
     assert_eq!(fx.updates(), ["+AAAA pc.lab 10", "+PTR pc.lab 10"]);
     let strays = |fx: &Fixture| {
