@@ -1,5 +1,6 @@
-//! Tests of the replica under Raft: reloading from rows, and stopping on an unusable entry or export.
+//! Tests of the replica under Raft: reloading from rows, entry size, and stopping on an unusable entry or export.
 
+use std::path::Path;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -16,15 +17,36 @@ use leasehold_store_raft::{
     NodeAddress, NodeConfig, NodeRole, OnDamage, RaftNode, Replicated, Timing, connector,
 };
 use prost::Message;
-use tokio::sync::Notify;
+use tokio::sync::{Notify, mpsc, oneshot, watch};
 
 use crate::config::{StartError, StoreConfig};
+use crate::leader::Leader;
 use crate::node::{StopReason, StoreProcess};
+use crate::proposal::AdminCommand;
 use crate::replica::{Replica, lock};
 use crate::restore_file::RestoreFrom;
 
 fn replica() -> Replica {
     Replica::new(ManagerSettings::default(), Arc::new(Notify::new()))
+}
+
+fn single_node(data_dir: &Path) -> StoreConfig {
+    StoreConfig {
+        dns_keys: None,
+        bootstrap: true,
+        cluster: "berlin".into(),
+        name: "a".into(),
+        data_dir: data_dir.to_owned(),
+        listen: "127.0.0.1:0".parse().unwrap(),
+        advertise: "127.0.0.1:1".into(),
+        nodes: vec![NodeAddress { name: "a".into(), address: "127.0.0.1:1".into() }],
+        security: SecurityConfig::InsecureLoopback,
+        timing: Timing::default(),
+        on_damage: OnDamage::Refuse,
+        limits: DiskLimits::default(),
+        history: None,
+        restore: None,
+    }
 }
 
 fn bootstrap_entry() -> Vec<u8> {
@@ -65,6 +87,30 @@ fn machine_reloads_from_rows() {
 }
 
 #[tokio::test]
+async fn a_burst_of_large_admin_commands_is_spread_over_entries() {
+    let dir = tempfile::tempdir().unwrap();
+    let config = single_node(dir.path());
+    let raft = NodeConfig::new("berlin", "a", config.nodes.clone(), config.data_dir.clone());
+    let connector = connector("berlin".into(), Security::InsecureLoopback);
+    let node = RaftNode::start(raft, connector, Arc::new(Mutex::new(replica()))).await.unwrap();
+    let ((commands, waiting), (sender, mut leading)) = (mpsc::channel(48), watch::channel(false));
+    let leader = tokio::spawn(Leader::new(node.clone(), &config, Arc::default(), waiting, sender).run());
+    tokio::time::timeout(Duration::from_secs(60), leading.wait_for(|leads| *leads)).await.unwrap().unwrap();
+    // Together they exceed the largest entry that Raft accepts.
+    let outcomes = [(); 48].map(|()| {
+        let (reply, outcome) = oneshot::channel();
+        let command = Command::RemoveHosts(vec!["x".repeat(1 << 20)]);
+        assert!(commands.try_send(AdminCommand { command, reply }).is_ok());
+        outcome
+    });
+    for outcome in outcomes {
+        outcome.await.unwrap().unwrap();
+    }
+    leader.abort();
+    node.shutdown().await;
+}
+
+#[tokio::test]
 async fn entry_in_a_newer_format_stops_the_node_and_is_not_applied() {
     let dir = tempfile::tempdir().unwrap();
     let address = NodeAddress { name: "a".into(), address: "127.0.0.1:1".into() };
@@ -95,20 +141,8 @@ async fn fo_907_unusable_export_fails_startup_or_stops_the_node() {
     let dir = tempfile::tempdir().unwrap();
     let (data_dir, file) = (dir.path().join("data"), dir.path().join("export"));
     let config = StoreConfig {
-        dns_keys: None,
-        bootstrap: true,
-        cluster: "berlin".into(),
-        name: "a".into(),
-        data_dir: data_dir.clone(),
-        listen: "127.0.0.1:0".parse().unwrap(),
-        advertise: "127.0.0.1:1".into(),
-        nodes: vec![NodeAddress { name: "a".into(), address: "127.0.0.1:1".into() }],
-        security: SecurityConfig::InsecureLoopback,
-        timing: Timing::default(),
-        on_damage: OnDamage::Refuse,
-        limits: DiskLimits::default(),
-        history: None,
         restore: Some(RestoreFrom { file: file.clone(), ..RestoreFrom::default() }),
+        ..single_node(&data_dir)
     };
     let header = |cluster: &str| v1::ExportHeader {
         cluster: cluster.into(),
