@@ -33,5 +33,6 @@ mod system;
 mod terminal;
 mod timing;
 mod trace;
+mod unconfirmed;
 mod upgrade;
 mod versions;

@@ -96,8 +96,9 @@ discards! {
     AutonomyEnded => "autonomy_ended", "cannot assign leases until the store confirms the session";
     /// This frontend has no free slot for a new client, but the store has not reported the pool exhausted.
     RangesDry => "ranges_dry", "this frontend's ranges are exhausted, but the pool may not be";
-    /// The lease is unrecorded, and neither the store nor the range owner has resolved it (R7).
-    UnrecordedLease => "unrecorded_lease", "this frontend has no record of the requested lease";
+    /// The lease is unrecorded, and neither the store nor the range owner has resolved it (R7). Or its record is
+    /// unconfirmed after a restore (R11).
+    UnrecordedLease => "unrecorded_lease", "this frontend has no confirmed record of the requested lease";
     /// A query about an unrecorded lease is pending (R7), and the message could not be held.
     AdoptionPending => "adoption_pending", "a query about the unknown lease is pending";
     /// A range request is pending, and the message could not be held.

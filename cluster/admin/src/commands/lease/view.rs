@@ -44,11 +44,19 @@ pub struct LeaseView {
     /// If this is set and `quarantine_for_ms` is `null`, the quarantine lasts until an operator ends it.
     pub in_quarantine: bool,
     pub quarantine_for_ms: Option<i64>,
+    /// After a restore, why the lease is not known to be current.
+    pub unconfirmed: Option<&'static str>,
 }
 
 impl LeaseView {
     pub fn new(info: &v1::LeaseInfo) -> Self {
         let lease = info.lease.clone().unwrap_or_default();
+        let unconfirmed = match lease.confirmation() {
+            v1::Confirmation::Confirmed => None,
+            v1::Confirmation::HandedOver | v1::Confirmation::Restored => Some("awaiting-renewal"),
+            v1::Confirmation::Outdated => Some("outdated"),
+            v1::Confirmation::Disputed => Some("disputed"),
+        };
         let binding = lease.binding.unwrap_or_default();
         let now = info.cluster_time_ms;
         // Without a relay chain, `relay` holds the address of a directly connected client.
@@ -80,6 +88,7 @@ impl LeaseView {
             relay_peer_address: relayed.and_then(|relay| address(&relay.peer_address)),
             relay_chain: relayed.map(|relay| hex(&relay.relay_chain)),
             reconfigure: lease.reconfigure,
+            unconfirmed,
             fixed: info.fixed,
             host: non_empty(&info.host),
             in_quarantine: info.quarantine_until_ms > 0,
@@ -161,6 +170,9 @@ pub(crate) fn format_details(view: &LeaseView) -> String {
     if view.in_quarantine {
         let left = remaining(view.quarantine_for_ms);
         rows.insert(2, ("quarantine", format!("{left} (cannot end before the old lease expires)")));
+    }
+    if let Some(reason) = view.unconfirmed {
+        rows.insert(2, ("unconfirmed", format!("{reason} (restored; another client may be using it)")));
     }
     if let Some(peer) = view.relay_peer_address {
         rows.push(("peer-address", peer.to_string()));

@@ -30,4 +30,5 @@ mod restore;
 mod revival;
 mod scarcity;
 mod sessions;
+mod unconfirmed;
 mod versions;

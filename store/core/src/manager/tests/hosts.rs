@@ -1,11 +1,11 @@
 //! R10: loading hosts and reservations, and refusing frontends without host support.
 
 use super::world::{World, id, name};
-use crate::machine::Command;
+use crate::machine::{Bootstrap, Command, Machine, OldRows};
 use leasehold_proto::frontend_level::FrontendLevel;
 use leasehold_proto::host::HostEvent;
 use leasehold_proto::session::{FromStore, Hello, RefusalReason, StoreEvent, ToStore};
-use leasehold_proto::types::{Epoch, LogIndex};
+use leasehold_proto::types::{ClusterId, Epoch, LogIndex};
 use leasehold_proto::v1;
 use std::collections::BTreeMap;
 
@@ -24,17 +24,13 @@ fn remove(w: &mut World, n: u8) {
 }
 
 fn legacy_hello(w: &mut World, connection: u64, resume: Option<(Epoch, LogIndex)>) {
+    hello_at(FrontendLevel::FIRST, w, connection, resume);
+}
+
+fn hello_at(level: FrontendLevel, w: &mut World, connection: u64, resume: Option<(Epoch, LogIndex)>) {
     let (resume_epoch, resume_index) = resume.unwrap_or_default();
     let (frontend, loaded) = (name("fe-a"), resume.is_some());
-    let hello = Hello {
-        frontend,
-        resume_epoch,
-        resume_index,
-        loaded,
-        host: None,
-        level: FrontendLevel::FIRST,
-        previous: None,
-    };
+    let hello = Hello { frontend, resume_epoch, resume_index, loaded, host: None, level, previous: None };
     w.send(id(connection), ToStore::Hello(hello));
 }
 
@@ -119,4 +115,29 @@ fn r10_older_frontend_is_refused_if_first_host_races_with_open() {
     legacy_hello(&mut w, 1, None);
     put(&mut w, [1]);
     assert!(is_refused(&mut w, 1));
+}
+
+#[test]
+fn r11_an_older_frontend_serves_unconfirmed_records_only_if_it_hands_over() {
+    for hands_over in [false, true] {
+        let mut w = World::new();
+        put(&mut w, [1]);
+        let rows = OldRows(w.machine.rows().collect());
+        w.machine = Machine::default();
+        let bootstrap = Bootstrap {
+            id: ClusterId(2),
+            cluster: "berlin".into(),
+            incarnation: 2,
+            server_duid_seed: [7; 16],
+            restored: Some(Default::default()),
+        };
+        w.apply(vec![Command::RestoreRows { first: true, rows }, Command::Bootstrap(bootstrap)]);
+        hello_at(FrontendLevel::SECOND, &mut w, 1, None);
+        w.commit();
+        w.tick_until_idle();
+        let epoch = w.welcome(id(1)).epoch;
+        w.take(id(1));
+        w.batch(id(1), epoch, 1, |batch| batch.handover = hands_over.then(Box::default));
+        assert_eq!(is_refused(&mut w, 1), !hands_over);
+    }
 }

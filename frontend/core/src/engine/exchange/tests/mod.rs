@@ -56,6 +56,7 @@ mod solicit;
 mod successors;
 mod trace;
 mod two_relationships;
+mod unconfirmed;
 mod validation;
 
 use fixture::Fixture;

@@ -7,6 +7,7 @@ mod lifecycle;
 mod ports;
 mod renumber;
 mod rows;
+mod unconfirmed;
 
 use super::fixture::{Fixture, VALID_SECS, address};
 use crate::machine::{Applied, Command, Obstacle, Outcome};

@@ -1,0 +1,82 @@
+//! R11: restored leases are unconfirmed.
+
+use super::fixture::{Fixture, address};
+use super::restore::{restore_with, wait_secs};
+use crate::machine::{ConflictKind, RestoreOptions};
+use leasehold_proto::lease::Confirmation::{self, Confirmed, Disputed, Outdated, Restored};
+use leasehold_proto::lease::{LeaseState, LeaseUpdate, UpdateKind};
+use leasehold_proto::session::UpdateRefusal::NotAdopted;
+use std::time::Duration;
+
+const HELD: u16 = 0x10;
+const RELEASED: u16 = 0x11;
+
+/// Client 1 has a lease that expires, with its margin, in 66 seconds. Client 2 has released its own.
+fn old_cluster() -> Fixture {
+    let mut fx = Fixture::new();
+    let a = fx.open("a");
+    fx.grant(a, 1);
+    fx.promise(a, address(HELD), 1).unwrap();
+    fx.promise(a, address(RELEASED), 2).unwrap();
+    let release = fx.update(UpdateKind::Release, address(RELEASED), 2);
+    fx.report(a, LeaseUpdate { base_version: fx.index(), ..release }).unwrap();
+    fx
+}
+
+pub(super) fn aged(secs: u64) -> RestoreOptions {
+    RestoreOptions { age: Some(Duration::from_secs(secs)), ..RestoreOptions::default() }
+}
+
+fn confirmation(fx: &Fixture) -> Confirmation {
+    fx.restarted().lease(address(HELD)).confirmation
+}
+
+#[test]
+fn r11_a_renewal_may_confirm_only_a_lease_that_cannot_have_expired() {
+    for (options, expected) in [
+        (aged(66), Restored),
+        (aged(67), Outdated),
+        (RestoreOptions::default(), Restored),
+        (RestoreOptions { trust_renewals: true, ..aged(67) }, Restored),
+        (RestoreOptions { without_waiting: true, ..aged(67) }, Confirmed),
+    ] {
+        let fx = restore_with(&old_cluster(), options);
+        assert_eq!((fx.state(address(HELD)), confirmation(&fx)), (LeaseState::Active, expected));
+    }
+}
+
+#[test]
+fn r11_the_age_of_a_backup_survives_a_second_restore() {
+    let first = restore_with(&old_cluster(), aged(100));
+    assert_eq!(confirmation(&restore_with(&first, aged(1))), Outdated);
+}
+
+#[test]
+fn r11_a_promise_confirms_a_lease_but_an_ended_one_is_not_revived() {
+    let mut fx = restore_with(&old_cluster(), aged(1));
+    let a = fx.open("a");
+    assert_eq!(fx.machine.unconfirmed(), (1, 0));
+    fx.promise(a, address(HELD), 1).unwrap();
+    assert_eq!((confirmation(&fx), fx.machine.unconfirmed()), (Confirmed, (0, 0)));
+    assert_eq!(fx.report(a, fx.update(UpdateKind::Adopt, address(RELEASED), 2)).err(), Some(NotAdopted));
+}
+
+#[test]
+fn r11_a_disputed_lease_is_listed_once_and_blocks_its_address_for_the_wait() {
+    let mut fx = restore_with(&old_cluster(), aged(1));
+    let a = fx.open("a");
+    for client in [1, 9, 9, 8] {
+        assert_eq!(fx.report(a, fx.update(UpdateKind::Adopt, address(HELD), client)).err(), Some(NotAdopted));
+    }
+    let claimant = fx.update(UpdateKind::Adopt, address(HELD), 9).binding;
+    let kinds: Vec<_> = fx.machine.conflicts().map(|(_, conflict)| conflict.kind.clone()).collect();
+    assert_eq!((kinds, confirmation(&fx)), (vec![ConflictKind::Disputed { claimant }], Disputed));
+    assert_eq!(
+        confirmation(&restore_with(&fx, RestoreOptions { trust_renewals: true, ..aged(1) })),
+        Disputed
+    );
+    fx.advance_with(a, wait_secs() - 120);
+    assert_eq!(fx.state(address(HELD)), LeaseState::Active);
+    fx.advance_with(a, 240);
+    assert_eq!((fx.state(address(HELD)), confirmation(&fx)), (LeaseState::Free, Confirmed));
+}
