@@ -58,7 +58,7 @@ impl Machine {
         is_assignable
             && network.links.iter().any(|link| {
                 link.names.as_ref().is_some_and(|names| names.updates())
-                    && link.prefixes.iter().any(|on_link| on_link.contains(prefix.bits()))
+                    && link.prefixes.iter().any(|on_link| on_link.contains(prefix))
             })
     }
 }

@@ -108,6 +108,7 @@ fn sv_405_restored_cluster_keeps_secret_and_uses_higher_replay_values() {
     let mut new = Fixture::empty(old.now());
     new.apply(vec![Command::RestoreRows { first: true, rows: OldRows(exported) }]);
     let bootstrap = Bootstrap {
+        id: leasehold_proto::types::ClusterId(2),
         cluster: "test".into(),
         incarnation: 2,
         server_duid_seed: [7; 16],

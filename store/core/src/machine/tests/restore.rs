@@ -216,7 +216,7 @@ fn fo_907_slash_64_pool_grants_ahead_immediately() {
     let a = old.open("a");
     let known = old.grant(a, 3);
     old.promise(a, address(0x10), 1).unwrap();
-    let mut fx = restore_with(&old, same_network);
+    let mut fx = restore_with(&old, same_network.clone());
     assert_eq!(fx.machine.pools_ahead().collect::<Vec<_>>(), ["pool"]);
     // The old cluster kept granting ranges after the export.
     let lost = old.grant(a, 200);
