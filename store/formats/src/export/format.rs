@@ -4,6 +4,7 @@
 //! In a backup with lease history, an empty message ends the rows. Pages of history follow the checksum, up to another
 //! empty message. Each is followed by a checksum too, so the state and every page can be used without reading the rest.
 
+use leasehold_proto::types::ClusterId;
 use std::collections::VecDeque;
 use std::io::{self, Read};
 

@@ -53,6 +53,7 @@ impl World {
         }
         let ahead_seed = NonZeroU64::new(self.rng.random());
         self.append_without_leader(Command::Bootstrap(Bootstrap {
+            id: leasehold_proto::types::ClusterId(incarnation.into()),
             cluster,
             incarnation,
             server_duid_seed: old.server_duid_seed().unwrap_or_default(),
