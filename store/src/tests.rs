@@ -170,5 +170,5 @@ async fn fo_907_unusable_export_fails_startup_or_stops_the_node() {
     running.shutdown().await;
     // The flag may remain in a systemd unit after the export was deleted.
     std::fs::remove_file(&file).unwrap();
-    config.check_export().unwrap();
+    crate::bootstrap::formation(&config).unwrap();
 }

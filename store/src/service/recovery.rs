@@ -155,7 +155,7 @@ impl RecoveryService {
             digest.update(&piece.octets);
             draft.append(&piece.octets).map_err(|e| self.failed(e))?;
         }
-        let report = spawn_blocking(|| draft.verify_and_persist()).await.map_err(|e| self.failed(e))?;
+        let report = spawn_blocking(|| draft.verify_and_persist(false)).await.map_err(|e| self.failed(e))?;
         let cluster = report.map_err(|error| Status::invalid_argument(error.to_string()))?.cluster;
         if cluster != self.config.cluster {
             return Err(Status::invalid_argument(format!(

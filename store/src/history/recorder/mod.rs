@@ -8,7 +8,7 @@ use std::os::unix::fs::DirBuilderExt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use leasehold_proto::network::Network;
-use leasehold_proto::v1::{self, HistoryMark, OutgoingChanges, TimeSpan};
+use leasehold_proto::v1::{self, HistoryMark, OutgoingChanges};
 use leasehold_store_core::machine::Change;
 use leasehold_store_raft::SideRecord;
 use leasehold_store_raft::rocks::{DiskError, HistoryDb, Space};
