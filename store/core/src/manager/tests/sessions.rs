@@ -196,7 +196,7 @@ fn unknown_and_foreign_sessions_are_refused() {
     let position = w.machine.applied();
     w.hello(id(2), "fe-a", Some((Epoch(99), position)));
     assert_eq!(refusal(&w.take(id(2))), Some(RefusalReason::UnknownSession));
-    w.hello(id(3), "fe-b", Some((a, position)));
+    w.hello(id(3), "fe-b", Some((a, LogIndex(0))));
     assert_eq!(refusal(&w.take(id(3))), Some(RefusalReason::Forbidden));
     assert!(!w.is_closed(id(1)));
 }
