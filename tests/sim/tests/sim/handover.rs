@@ -279,6 +279,7 @@ fn r11_sessions_of_another_cluster_prove_nothing_but_their_clients_renew() {
         OldRows::default(),
         RestoreOptions { predecessors: vec![ClusterId(77)], ..Default::default() },
     );
+    pair.advance(TIMEOUT);
     assert_eq!((fill(&mut pair, &clients), pair.machine.unconfirmed()), (0, (4, 0)));
     assert_kept(&mut pair, &mut clients);
 }
@@ -310,4 +311,23 @@ fn r11_hosts_that_span_several_parts_are_merged() {
         .reservations_above(None)
         .map(|r| r.access == Access::Open && r.confirmation.is_confirmed());
     assert!(usable.eq([true; 2000]));
+}
+
+#[test]
+fn r11_addresses_that_were_freed_since_the_backup_are_assigned_again() {
+    // The survivor's own ranges, and then the whole pool.
+    for (frontends, size) in [(&BOTH[..1], 8), (&BOTH[..], 200)] {
+        let mut pair = Pair::serving(network(size.into(), 0), frontends);
+        let mut clients = obtain(&mut pair, 0..size);
+        pair.advance(TIMEOUT);
+        let backup = pair.backup();
+        clients.drain(2..).for_each(|mut client| drop(client.exchange(&mut pair, msg::RELEASE, TIMEOUT)));
+        pair.advance(TIMEOUT);
+        pair.set_store_up(false);
+        // The partner may have extended this one.
+        clients[0].clone().exchange(&mut pair, msg::RELEASE, TIMEOUT).unwrap();
+        restore(&mut pair, backup);
+        let assigned = fill(&mut pair, &clients);
+        assert!(assigned == usize::from(size) - 2 || assigned > 0 && !is_open(&pair), "{assigned}");
+    }
 }

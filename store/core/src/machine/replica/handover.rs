@@ -76,6 +76,7 @@ impl Machine {
         }
         self.registrar().apply_handover(epoch, shift, &part.registrations, out);
         if covered.is_some() && index > UNRELATED {
+            leases::end_freed_in(&mut self.lease_writer(), &part.owned, index, out);
             ahead::open_proven(&mut self.range_allocator(), &part.owned);
         }
         handover::record_progress(&mut self.cluster.old_frontends, &frontend, epoch, index, part);

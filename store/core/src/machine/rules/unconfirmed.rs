@@ -4,6 +4,7 @@
 //! This module marks them, and settles those that neither a renewal nor a handover has confirmed.
 
 use super::leases::conflicts::record_dispute;
+use super::leases::handed_over::end_if_freed;
 use super::leases::writer::LeaseWriter;
 use crate::machine::format::{FORMAT_RECOVERY, STEP_MAX};
 use crate::machine::outcome::Applied;
@@ -133,7 +134,7 @@ pub(crate) fn settle_leases(writer: &mut LeaseWriter<'_>, out: &mut Applied) {
         };
         if is_proved(writer.cluster, confirmation) {
             confirm_lease(writer, prefix, out);
-        } else {
+        } else if !end_if_freed(writer, prefix, writer.cluster.old_frontends.known_as_of(prefix), out) {
             end_lease(writer, prefix, out);
         }
     }

@@ -4,7 +4,7 @@ use super::address_spans::AddressSpans;
 use leasehold_proto::convert::{ConvertError, address};
 use leasehold_proto::session::Span;
 use leasehold_proto::time::ClusterTime;
-use leasehold_proto::types::{ClusterId, Epoch, FrontendId, LogIndex, RelationshipId};
+use leasehold_proto::types::{ClusterId, Epoch, FrontendId, LogIndex, Prefix, RelationshipId};
 use leasehold_proto::v1;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -88,6 +88,16 @@ impl OldFrontends {
     /// Whether the handover is complete and included the hosts, which that of release 0.2.0 does not.
     pub(crate) fn knows_hosts(&self) -> bool {
         self.is_complete() && self.by_name.values().all(|old| old.newest.is_none() || old.is_whole)
+    }
+
+    /// After a complete handover, the lost cluster's log index up to which the frontends knew every lease at an
+    /// address. 0 if there is none.
+    pub(crate) fn known_as_of(&self, prefix: Prefix) -> LogIndex {
+        let indexes = self.by_name.values().filter(|old| !old.newest.is_none()).map(|old| old.index);
+        indexes
+            .min()
+            .filter(|_| !self.closed.intersects(prefix.bits(), prefix.last_bits()))
+            .unwrap_or_default()
     }
 
     pub(crate) fn to_row(&self, format_version: u32) -> Option<v1::HandoverRow> {

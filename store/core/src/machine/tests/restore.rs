@@ -309,9 +309,9 @@ fn interrupted_restore_can_be_retried_and_blocks_empty_bootstrap() {
     let mut running = restore(&old, false);
     let applied = running.apply(vec![stage_all(&old)]);
     assert_eq!(applied.outcomes, [Outcome::AlreadyBootstrapped], "a running cluster is not overwritten");
-    // A restore without staged rows fails.
+    // In the released formats, a restore without staged rows fails.
     assert_eq!(
-        Fixture::empty(old.now()).apply(vec![bootstrap(false)]).outcomes,
+        Fixture::empty(old.now()).apply_as(3, vec![bootstrap(false)]).outcomes,
         [Outcome::RestoreIncomplete]
     );
     let invalid = vec![(vec![77u8], vec![1u8])];

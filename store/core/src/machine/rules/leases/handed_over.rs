@@ -6,11 +6,15 @@ use super::writer::LeaseWriter;
 use crate::machine::outcome::{Applied, Audience};
 use crate::machine::rules::handover::{TimeShift, credited, is_certain};
 use crate::machine::rules::ranges::selection::held_by_others;
+use crate::machine::tables::UNRELATED;
 use leasehold_proto::lease::{Confirmation, Lease, LeaseState, LeaseUpdate, UpdateKind};
 use leasehold_proto::session::{Handover, Span};
 use leasehold_proto::types::{BindingKey, Epoch, LogIndex, Prefix};
 use std::collections::BTreeMap;
 use std::time::Duration;
+
+/// Bounds the work for one part. The other addresses stay blocked until the handover is complete.
+const FREED_MAX: usize = 16_384;
 
 /// Partners convert the same expiry to slightly different times. The safety margin covers the difference.
 const SHIFT_TOLERANCE: Duration = Duration::from_secs(1);
@@ -70,6 +74,7 @@ pub(crate) fn record_all(
                 state,
                 confirmation,
                 created: LogIndex(0),
+                others_version: cluster.applied,
                 ..fresh_lease(writer, Epoch::NONE, &update, home)
             };
             record(writer, lease, is_news, out)
@@ -92,6 +97,10 @@ fn record(writer: &mut LeaseWriter<'_>, mut lease: Lease, is_news: bool, out: &m
     }
     if let Some(known) = writer.leases.get(&prefix) {
         if !replaces(&lease, known, is_certain(cluster, known), is_news) {
+            if is_only_in_rows(known) {
+                let seen = Lease { others_version: cluster.applied, ..Lease::clone(known) };
+                writer.publish(seen, out);
+            }
             return true;
         }
         if (&known.binding, known.state) == (&lease.binding, lease.state) {
@@ -142,6 +151,41 @@ fn replaces(new: &Lease, known: &Lease, is_known_certain: bool, is_news: bool) -
     } else {
         new.confirmation < known.confirmation && known.confirmation != Confirmation::Disputed
             || new.confirmation == known.confirmation && is_later
+    }
+}
+
+/// Whether no frontend has handed over anything at a restored lease's address. A handover sets `others_version`.
+fn is_only_in_rows(lease: &Lease) -> bool {
+    !lease.confirmation.is_confirmed() && lease.others_version == LogIndex(0)
+}
+
+/// Ends a restored lease that the lost cluster must have freed, given that all its leases at this address were handed
+/// over as of log index `index`. Returns whether it did.
+pub(crate) fn end_if_freed(
+    writer: &mut LeaseWriter<'_>,
+    prefix: Prefix,
+    index: LogIndex,
+    out: &mut Applied,
+) -> bool {
+    let rows_index = writer.cluster.old_frontends.succession.rows_index;
+    let is_freed = |lease: &Lease| is_only_in_rows(lease) && UNRELATED < rows_index && rows_index < index;
+    let Some(lease) = writer.leases.get(&prefix).filter(|lease| is_freed(lease)) else { return false };
+    // As this cluster's own lease, it waits only for this cluster's sessions (R2).
+    let lease = Lease { confirmation: Confirmation::Confirmed, created: LogIndex(1), ..Lease::clone(lease) };
+    writer.end_as(LeaseState::Reset, lease, out);
+    true
+}
+
+/// Applies [`end_if_freed`] to a bounded number of leases in a frontend's own ranges.
+pub(crate) fn end_freed_in(writer: &mut LeaseWriter<'_>, owned: &[Span], index: LogIndex, out: &mut Applied) {
+    let within = |&(first, last): &Span| {
+        let before_end = writer.leases.unconfirmed().range(..=Prefix::address(last)).rev();
+        before_end
+            .take_while(move |prefix| prefix.bits() >= first)
+            .filter(move |prefix| prefix.last_bits() <= last)
+    };
+    for prefix in owned.iter().flat_map(within).take(FREED_MAX).copied().collect::<Vec<_>>() {
+        end_if_freed(writer, prefix, index, out);
     }
 }
 
