@@ -173,6 +173,12 @@ fn log_restored(replica: &Replica, total: usize, incarnation: u16, without_waiti
             "cluster restored with --without-waiting: new clients are served immediately, and an address \
              may be assigned twice"
         );
+    } else if replica.machine.network().is_none() {
+        tracing::info!(
+            event = "restored_without_network",
+            incarnation,
+            "cluster restored: waiting for the frontends to hand over the network configuration and leases"
+        );
     } else if replica.machine.grants_held_until() == ClusterTime::NEVER {
         // Log reference: The cluster was restored, and new leases are suspended indefinitely because a pool has
         // unlimited autonomy or lifetimes. If the frontends cannot hand over their leases, see
