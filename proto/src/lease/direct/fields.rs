@@ -104,10 +104,13 @@ impl<'a> Reader<'a> {
     /// If `field` is next, returns the varint after its key and the remaining input.
     #[inline]
     fn peek(&self, field: u8, kind: WireType) -> Option<(u64, &'a [u8])> {
-        // Fields 16 to 31 have a two-byte key.
+        // Fields from 16 on have a two-byte key.
         let first = key(field, kind).to_le_bytes()[0];
-        let mut rest =
-            if field < 16 { self.0.strip_prefix(&[first]) } else { self.0.strip_prefix(&[first, 1]) }?;
+        let mut rest = if field < 16 {
+            self.0.strip_prefix(&[first])
+        } else {
+            self.0.strip_prefix(&[first | 0x80, field >> 4])
+        }?;
         Some((decode_varint(&mut rest).ok()?, rest))
     }
 
