@@ -72,7 +72,8 @@ impl SessionManager {
     }
 
     /// R11: older frontends would give out unconfirmed records. One that stayed up corrects them with the handover in
-    /// its first batch. Any other is refused that batch, without which it cannot serve. Returns whether it was.
+    /// its first batch, unless its network is newer than the restored one. Any other is refused that batch, without
+    /// which it cannot serve. Returns whether it was.
     pub(super) fn refuse_if_unconfirmed(
         &mut self,
         id: ConnectionId,
@@ -80,7 +81,10 @@ impl SessionManager {
         machine: &Machine,
     ) -> bool {
         let refuses = batch.sequence == UpdateSeq(1)
-            && batch.handover.is_none()
+            && batch
+                .handover
+                .as_ref()
+                .is_none_or(|part| part.network_version > machine.restored_network_version())
             && machine.unconfirmed() != (0, 0)
             && self.connections.get(&id).is_some_and(|connection| connection.level < FrontendLevel::THIRD);
         if refuses {

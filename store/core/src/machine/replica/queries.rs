@@ -358,6 +358,11 @@ impl Machine {
         self.cluster.unix_ms
     }
 
+    /// The newest network version from which a frontend of release 0.2.0 can hand over.
+    pub(crate) fn restored_network_version(&self) -> u64 {
+        self.cluster.old_frontends.network_version
+    }
+
     /// The numbers of active leases and of reservations that are unconfirmed after a restore (R11).
     #[must_use]
     pub fn unconfirmed(&self) -> (u64, u64) {

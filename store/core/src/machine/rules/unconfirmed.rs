@@ -74,14 +74,14 @@ fn confirmed(leases: &LeaseTable, prefix: Prefix) -> Option<Lease> {
     Some(Lease { confirmation: Confirmation::Confirmed, ..Lease::clone(lease) })
 }
 
-pub(crate) fn confirm_lease(writer: &mut LeaseWriter<'_>, prefix: Prefix, out: &mut Applied) {
+fn confirm_lease(writer: &mut LeaseWriter<'_>, prefix: Prefix, out: &mut Applied) {
     if let Some(lease) = confirmed(writer.leases, prefix) {
         writer.publish(lease, out);
     }
 }
 
 /// Ends an unconfirmed lease so that its client cannot revive it. The address stays blocked for the rest of the wait.
-pub(crate) fn end_lease(writer: &mut LeaseWriter<'_>, prefix: Prefix, out: &mut Applied) {
+fn end_lease(writer: &mut LeaseWriter<'_>, prefix: Prefix, out: &mut Applied) {
     let Some(lease) = confirmed(writer.leases, prefix) else { return };
     if lease.state == LeaseState::Active || lease.state.is_revivable() {
         writer.end_as(LeaseState::Reset, lease, out);
@@ -90,7 +90,7 @@ pub(crate) fn end_lease(writer: &mut LeaseWriter<'_>, prefix: Prefix, out: &mut 
     }
 }
 
-pub(crate) fn confirm_reservation(reservations: &mut ReservationTable, prefix: Prefix, out: &mut Applied) {
+fn confirm_reservation(reservations: &mut ReservationTable, prefix: Prefix, out: &mut Applied) {
     let record = reservations.get(&prefix).filter(|record| !record.shared.confirmation.is_confirmed());
     if let Some(mut record) = record.cloned() {
         record.shared_mut().confirmation = Confirmation::Confirmed;

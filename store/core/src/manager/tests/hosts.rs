@@ -4,7 +4,7 @@ use super::world::{World, id, name};
 use crate::machine::{Bootstrap, Command, Machine, OldRows};
 use leasehold_proto::frontend_level::FrontendLevel;
 use leasehold_proto::host::HostEvent;
-use leasehold_proto::session::{FromStore, Hello, RefusalReason, StoreEvent, ToStore};
+use leasehold_proto::session::{FromStore, Handover, Hello, RefusalReason, StoreEvent, ToStore};
 use leasehold_proto::types::{ClusterId, Epoch, LogIndex};
 use leasehold_proto::v1;
 use std::collections::BTreeMap;
@@ -119,7 +119,7 @@ fn r10_older_frontend_is_refused_if_first_host_races_with_open() {
 
 #[test]
 fn r11_an_older_frontend_serves_unconfirmed_records_only_if_it_hands_over() {
-    for hands_over in [false, true] {
+    for (version, expected) in [(None, true), (Some(1), false), (Some(2), true)] {
         let mut w = World::new();
         put(&mut w, [1]);
         let rows = OldRows(w.machine.rows().collect());
@@ -137,7 +137,8 @@ fn r11_an_older_frontend_serves_unconfirmed_records_only_if_it_hands_over() {
         w.tick_until_idle();
         let epoch = w.welcome(id(1)).epoch;
         w.take(id(1));
-        w.batch(id(1), epoch, 1, |batch| batch.handover = hands_over.then(Box::default));
-        assert_eq!(is_refused(&mut w, 1), !hands_over);
+        let part = version.map(|network_version| Handover { network_version, ..Handover::default() });
+        w.batch(id(1), epoch, 1, |batch| batch.handover = part.map(Box::new));
+        assert_eq!(is_refused(&mut w, 1), expected);
     }
 }
