@@ -18,8 +18,10 @@ other IN DHCID AAIBY2/AuCccgoJbsaxcQc9TUapptP69lOjxfNuVAA2kjEA=
 ";
 
 fn records_follow_the_leases(lab: &Lab, program: &str, disaster: Disaster) -> Result<()> {
-    let dns = DnsServer::start_with(lab, program, FOREIGN)?;
+    let mut dns = DnsServer::start_with(lab, program, FOREIGN)?;
     let (mut cluster, mut clients) = (cluster(lab, extra_config(lab))?, Clients::new(lab)?);
+    // On a busy machine, both partners would otherwise assign an address to some clients.
+    clients.sides = vec![Side::A];
     clients.add(0..10)?;
     wait_for_records(&dns, &clients, program)?;
     disaster.prepare(&mut cluster)?;
@@ -30,13 +32,19 @@ fn records_follow_the_leases(lab: &Lab, program: &str, disaster: Disaster) -> Re
     // Enough for a zone transfer of several messages.
     clients.add(10..300)?;
     wait_for_records(&dns, &clients, program)?;
-    disaster.damage(&mut cluster)?;
 
+    // These updates are still pending when the store is lost.
+    dns.running.kill()?;
     clients.renew(3..4, |client| client.name += "-b")?;
     clients.renew(4..5, |client| client.flags = 1)?;
     clients.release(9..12)?;
     clients.renew(12..13, |client| client.name = "pc10".to_owned())?;
-    clients.add(300..302)?;
+    clients.add(300..301)?;
+    let last = clients.all[&300].address.unwrap().to_string();
+    wait_until("the changes to be committed", TIMEOUT, || Ok(cluster.admin(&["lease", &last]).ok()))?;
+    disaster.damage(&mut cluster)?;
+    dns.restart()?;
+    clients.add(301..302)?;
     disaster.recover(&mut cluster)?;
     wait_for_records(&dns, &clients, program)
 }
@@ -69,6 +77,7 @@ fn r11_unconfirmed_leases_add_missing_records_but_replace_none() -> Result<()> {
         config.network =
             config.network.replace("[names]", "[names]\nconflict_resolution = \"no-check-with-dhcid\"");
         let (mut cluster, mut clients) = (cluster(lab, config)?, Clients::new(lab)?);
+        clients.sides = vec![Side::A];
         clients.add(0..3)?;
         wait_for_records(&dns, &clients, "named")?;
         Disaster::StaleBackup.prepare(&mut cluster)?;
