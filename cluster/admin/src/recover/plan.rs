@@ -44,6 +44,8 @@ pub(super) struct Restore {
     pub(super) serving: BTreeSet<String>,
     /// How long all other addresses are withheld. `None` if that depends on a network that has yet to be applied.
     pub(super) wait_ms: Option<u64>,
+    /// The source is from a cluster that took the lost one's place, so it says nothing about the lost network.
+    pub(super) is_source_accidental: bool,
     /// Whether `--same-network` would open pools, and nothing contradicts it.
     pub(super) could_use_same_network: bool,
 }
@@ -126,6 +128,7 @@ pub(super) fn restore(survey: &Survey, sources: &[Source], options: &Options) ->
         incarnation: incarnation.max(2),
         lost: lost.filter(|lost| !is_contested(survey, sources, &traces, *lost, source)).map(|lost| lost.id),
         replaced,
+        is_source_accidental: source.is_some_and(|source| is_accidental(sources, source.id())),
         ..Restore::default()
     };
     restore.forecast(survey, source, lost.map_or(0, |lost| lost.id), options);
@@ -140,6 +143,7 @@ pub(super) fn restore(survey: &Survey, sources: &[Source], options: &Options) ->
     }
     restore.could_use_same_network = !options.same_network
         && !has_changed
+        && !restore.is_source_accidental
         && restore.wait_ms != Some(0)
         && source.is_some_and(|source| !source.large_pools.is_empty());
     Ok(Plan::Restore(restore))
@@ -229,6 +233,10 @@ impl Restore {
             if is_proof && session.autonomous {
                 self.serving.insert(name.clone());
             }
+        }
+        if let Some(leader) = survey.leader().filter(|leader| leader.state().cluster_id == lost) {
+            self.survivors.extend(leader.connected_frontends().cloned());
+            is_complete &= self.lost.is_some();
         }
         let expected =
             if expected.0 == 0 { frontends.keys().cloned().collect() } else { expected.1.to_vec() };

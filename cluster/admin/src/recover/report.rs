@@ -52,7 +52,7 @@ fn findings(survey: &Survey, sources: &[Source]) -> Vec<Finding> {
         found.push(finding("node", &node.info.name, node.state().cluster_id, node_state(node)));
     }
     for (name, why) in &survey.unreachable {
-        found.push(finding("node", name, 0, format!("unreachable at {why}")));
+        found.push(finding("node", name, 0, format!("unreachable: {why}")));
     }
     let mut frontends = BTreeMap::new();
     for (name, session) in survey.frontends() {
@@ -69,12 +69,9 @@ fn findings(survey: &Survey, sources: &[Source]) -> Vec<Finding> {
         };
         frontends.insert(name, (session.map_or(0, |session| session.cluster_id), state));
     }
-    if let Some(Node { status, .. }) = survey.leader().filter(|leader| leader.status.data_loss.is_empty()) {
-        let partners = status.relationships.iter();
-        let partners =
-            partners.flat_map(|r| [(&r.primary, r.primary_live), (&r.secondary, r.secondary_live)]);
-        for (name, _) in partners.filter(|(_, is_live)| *is_live) {
-            frontends.insert(name.clone(), (status.cluster_id, "connected".to_owned()));
+    if let Some(leader) = survey.leader() {
+        for name in leader.connected_frontends() {
+            frontends.insert(name.clone(), (leader.status.cluster_id, "connected".to_owned()));
         }
     }
     found.extend(frontends.into_iter().map(|(name, (id, state))| finding("frontend", &name, id, state)));
@@ -160,6 +157,13 @@ impl Report {
                     );
                 }
                 lines.extend(losses(restore, source, options));
+                if source.is_none()
+                    && survey.frontends().values().flatten().any(|session| session.cluster_id == 0)
+                {
+                    lines.push(
+                        "Without a backup, frontends of older releases WILL DISCARD their leases.".into(),
+                    );
+                }
                 lines.extend(forecast(restore, source, options));
                 ("restore", lines)
             }
@@ -167,9 +171,7 @@ impl Report {
         if !survey.unreachable.is_empty() {
             let advice = match plan {
                 Plan::Nothing | Plan::Override => "Start or replace these nodes.",
-                _ => {
-                    "Start them first if their data has survived, or add them later with `leasehold admin nodes add`."
-                }
+                _ => "Start them first if their data has survived, or let them join later.",
             };
             lines.push(format!("Unreachable nodes: {}. {advice}", list(survey.unreachable.keys())));
         }
@@ -185,19 +187,27 @@ fn losses(restore: &Restore, source: Option<&Source>, options: &Options) -> Vec<
         lines.push(format!("Leases and host reservations will be handed over by {}.", list(survivors)));
     }
     match source.map(|source| source.network_version).filter(|_| *network_version > 0) {
+        Some(_) if restore.lost.is_none() => lines.push("Check the network configuration afterwards.".into()),
+        Some(_) if restore.is_source_accidental => lines.push(
+            "They have served another cluster, whose network configuration WILL REPLACE the current one. If \
+             they belong to another site, stop them first."
+                .into(),
+        ),
         Some(saved) if saved < *network_version => lines.push(format!(
             "The network configuration has changed. The frontends' version {network_version} will be used."
         )),
         Some(_) => lines.push("The network configuration is unchanged.".to_owned()),
         None => {}
     }
-    let lost = match (source, survivors.is_empty()) {
+    let lost = match (source.filter(|_| !restore.is_source_accidental), survivors.is_empty()) {
         (Some(_), false) => "any events and audit records that are newer than the restored data.",
         (Some(_), true) => {
             "any leases, host reservations and other changes that are newer than the restored data."
         }
         (None, false) => "events, the audit log and earlier network versions. If you have a backup, pass it.",
-        (None, true) => "all leases, host reservations and configuration. If you have a backup, pass it.",
+        (None, true) => {
+            "the old cluster's leases, host reservations and configuration. If you have a backup, pass it."
+        }
     };
     lines.push(format!("Lost: {lost}"));
     if !missing.is_empty() {

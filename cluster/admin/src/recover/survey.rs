@@ -66,16 +66,19 @@ impl Node {
             || self.info.predecessors.contains(&cluster_id)
     }
 
+    /// The frontends that have a session with this leader, unless it has detected data loss.
+    pub(super) fn connected_frontends(&self) -> impl Iterator<Item = &String> {
+        let relationships = self.status.relationships.iter().filter(|_| self.status.data_loss.is_empty());
+        let partners =
+            relationships.flat_map(|r| [(&r.primary, r.primary_live), (&r.secondary, r.secondary_live)]);
+        partners.filter_map(|(name, is_live)| is_live.then_some(name))
+    }
+
     /// The names and addresses of the nodes that this one knows.
     fn peers(&self) -> impl Iterator<Item = (&String, &String)> {
         let planned = self.info.plan.iter().flat_map(|plan| &plan.members);
         let listed = self.info.listed.iter().chain(planned).map(|node| (&node.name, &node.address));
         self.info.members.iter().map(|node| (&node.name, &node.address)).chain(listed)
-    }
-
-    fn is_serving(&self) -> bool {
-        let v1::StatusAnswer { relationships, data_loss, .. } = &self.status;
-        data_loss.is_empty() && !relationships.is_empty() && relationships.iter().all(|r| r.state == "NORMAL")
     }
 }
 
@@ -93,29 +96,32 @@ pub(super) struct Survey {
 }
 
 impl Survey {
-    /// Inspects the nodes until their state has settled, since they have often just been started.
+    /// Inspects the nodes until their state has settled, since they have often just been started. Even a
+    /// rolled-back cluster looks healthy until its frontends connect.
     pub(super) async fn take(access: &StoreAccess) -> Result<Self, Failure> {
         let started = Instant::now();
         let (mut last, mut changed) = (Vec::new(), started);
         loop {
             let began = Instant::now();
             let survey = Self::inspect(access).await?;
-            let states: Vec<_> =
-                survey.nodes.iter().map(Node::state).map(|s| (s.cluster_id, s.is_leader)).collect();
+            let states: Vec<_> = survey
+                .nodes
+                .iter()
+                .map(|n| (n.state().cluster_id, n.state().is_leader, n.status.data_loss.len()))
+                .collect();
             if states != last {
                 (last, changed) = (states, Instant::now());
             }
             let is_electing =
                 survey.leader().is_none() && survey.nodes.iter().any(|node| survey.can_elect(node));
-            let is_settled = began >= changed + QUIET_PERIOD && !is_electing;
-            if is_settled
-                || survey.leader().is_some_and(Node::is_serving)
-                || began > started + ELECTION_TIMEOUT
-            {
+            let is_settled =
+                began >= changed + QUIET_PERIOD && !is_electing && !survey.is_detection_pending();
+            if is_settled || began > started + ELECTION_TIMEOUT {
                 if !survey.nodes.is_empty() {
                     return Ok(survey);
                 }
-                let mut tried: Vec<_> = survey.unreachable.values().map(|why| format!("  {why}")).collect();
+                let mut tried: Vec<_> =
+                    survey.unreachable.iter().map(|(node, why)| format!("  {node}: {why}")).collect();
                 tried.push(
                     "Start the store nodes, with empty data directories where the data is lost, and leave the \
                      frontends running. Then run this command again."
@@ -139,7 +145,7 @@ impl Survey {
                 Ok(node) if survey.node(&node.info.name).is_some() => {}
                 Ok(node) => survey.nodes.push(node),
                 Err(AdminError::Unreachable { tried } | AdminError::Unavailable { tried }) => {
-                    errors.insert(address.clone(), tried.concat().trim().to_owned());
+                    errors.insert(address.clone(), tried.concat().replacen(&format!("  {address}: "), "", 1));
                 }
                 Err(refused) => return Err(refused.into()),
             }
@@ -154,6 +160,15 @@ impl Survey {
         });
         survey.unreachable.extend(errors);
         Ok(survey)
+    }
+
+    /// Whether a frontend is ahead of the leader, which has yet to record that.
+    fn is_detection_pending(&self) -> bool {
+        let Some(leader) = self.leader().filter(|leader| leader.status.data_loss.is_empty()) else {
+            return false;
+        };
+        let mut sessions = self.frontends().into_values().flatten();
+        sessions.any(|s| s.cluster_id == leader.state().cluster_id && s.log_index > leader.state().last_index)
     }
 
     fn missing_peers(&self) -> impl Iterator<Item = (&String, &String)> {

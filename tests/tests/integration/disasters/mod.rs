@@ -3,6 +3,7 @@
 mod clients;
 
 use std::fs;
+use std::process::Command;
 use std::time::{Duration, Instant};
 
 use leasehold_load::client::Client;
@@ -16,7 +17,7 @@ use crate::site::STORES;
 use clients::Clients;
 
 const FRONTENDS: [&str; 2] = ["fe-a", "fe-b"];
-/// The links. Every address of the full pool changes hands after the backup or snapshot.
+/// The links. The only address of the full pool changes hands after the backup or snapshot.
 const SMALL: u16 = 1;
 const LARGE: u16 = 2;
 const FULL: u16 = 3;
@@ -42,7 +43,7 @@ fn start() -> (LocalCluster, tempfile::TempDir) {
     let mut network =
         "[[relationship]]\nname = 'pair'\nprimary = 'fe-a'\nsecondary = 'fe-b'\npools = ['p1', 'p2', 'p3']\n"
             .to_owned();
-    for (n, addresses) in [(SMALL, "100/120"), (LARGE, "/64"), (FULL, "100/127")] {
+    for (n, addresses) in [(SMALL, "100/120"), (LARGE, "/64"), (FULL, "100/128")] {
         network += &format!("[[link]]\nname = 'l{n}'\nprefixes = ['2001:db8:{n}::/64']\n");
         network +=
             &format!("[[pool]]\nname = 'p{n}'\nlink = 'l{n}'\naddresses = '2001:db8:{n}::{addresses}'\n");
@@ -96,12 +97,12 @@ fn strike(cluster: &mut LocalCluster, disaster: Disaster, frontends: Frontends) 
 fn run(disaster: Disaster, frontends: Frontends) {
     let (mut cluster, _dir) = start();
     let mut clients = Clients::new(servers(&cluster));
-    let former = clients.arrive(FULL, 2);
+    let former = clients.arrive(FULL, 1);
     add_clients(&mut cluster, &mut clients);
     disaster.prepare(&mut cluster).unwrap();
     clients.each(&former, Client::release);
     clients.expect_served();
-    clients.arrive(FULL, 2);
+    clients.arrive(FULL, 1);
     add_clients(&mut cluster, &mut clients);
     let holders = former.end..clients.everyone().end;
     let before = clients.addresses(&holders);
@@ -210,4 +211,24 @@ fn recover_changes_nothing_without_need_or_confirmation() {
     });
     cluster.start("store-2").unwrap();
     assert_eq!(cluster.status().unwrap().cluster_id, id);
+}
+
+#[test]
+#[ignore = "slow"]
+fn r11_rollback_of_all_nodes_is_recovered_right_after_their_start() {
+    let (mut cluster, dir) = start();
+    let restart_after = |cluster: &mut LocalCluster, script: &str| {
+        STORES.iter().for_each(|name| cluster.kill(name).unwrap());
+        assert!(Command::new("sh").args(["-ec", script]).current_dir(dir.path()).status().unwrap().success());
+        cluster.start_all().unwrap();
+    };
+    restart_after(&mut cluster, "mkdir snapshot; cp -a *.data snapshot");
+    let mut clients = Clients::new(servers(&cluster));
+    add_clients(&mut cluster, &mut clients);
+    let before = active_leases(&mut cluster);
+    restart_after(&mut cluster, "rm -r *.data; mv snapshot/* .");
+    assert_eq!(cluster.leasehold(&["recover", "--yes"]).unwrap()["action"], "restore");
+    add_clients(&mut cluster, &mut clients);
+    let after = active_leases(&mut cluster);
+    assert!(before.iter().all(|(address, duid)| after.get(address) == Some(duid)), "a lease is lost");
 }
