@@ -36,7 +36,13 @@ fn put_hosts(pair: &mut Pair, hosts: Vec<v1::Host>) {
 
 /// The clients that get a lease, up to the first that does not.
 fn obtain(pair: &mut Pair, numbers: Range<u16>) -> Vec<Client> {
-    numbers.map(Client::new).map_while(|mut client| client.obtain(pair, TIMEOUT).map(|_| client)).collect()
+    let served = numbers.map(Client::new).map_while(|mut client| {
+        let assigned = client.obtain(pair, TIMEOUT)?.lease()?;
+        // The Advertise may have offered another address.
+        client.leases.retain(|(_, prefix)| *prefix == assigned);
+        Some(client)
+    });
+    served.collect()
 }
 
 /// Restores the store, and rebuilds it from its rows at every step of the handover.

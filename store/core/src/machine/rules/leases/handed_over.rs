@@ -210,7 +210,10 @@ pub(crate) fn apply_handover_lease(
         // active leases, the later client contact wins.
         let is_later = if record.binding == update.binding {
             if is_active && record.state == LeaseState::Active && !record.confirmation.is_confirmed() {
-                let confirmed = Lease { confirmation: Confirmation::Confirmed, ..Lease::clone(record) };
+                let mut confirmed = Lease { confirmation: Confirmation::Confirmed, ..Lease::clone(record) };
+                if update.client_last_contact > record.client_last_contact && update.extra.is_some() {
+                    confirmed.extra.clone_from(&update.extra);
+                }
                 writer.publish(confirmed, out);
                 return true;
             }
