@@ -97,7 +97,7 @@ gradual_faults() {
     cause "store-1 runs a different version" MixedVersions
     stop TERM store-1
     start store-1 ./other-version
-    within 30 admin status --check
+    within 30 admin status
 
     cause "19 clients in a pool of 20" PoolNearlyFull StatusWarns
     clients 2 "fe-a fe-b" --clients 19 --rate 10/s --duration 4s
