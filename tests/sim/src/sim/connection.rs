@@ -83,6 +83,7 @@ impl World {
             }
         };
         let reachable = self.store.nodes[node].up
+            && !self.must_wait_for_witness(slot)
             && !self.connections.is_cut_up(slot, node)
             && !self.connections.is_cut_down(slot, node);
         if !reachable {
@@ -104,6 +105,7 @@ impl World {
         };
         self.connections.all.insert(id, connection);
         self.fronts[slot].connection = Some(id);
+        self.fronts[slot].connection_history = self.store.history;
         let delay = self.rng.random_range(ms(1)..ms(10));
         self.after(delay, Event::Dialled { connection: id });
     }

@@ -189,6 +189,42 @@ counts! {
     store_disks_lost,
     /// Clusters restored after a permanent loss of quorum.
     clusters_restored,
+    /// Disasters that one node survived.
+    disasters_majority_lost,
+    /// Disasters that only the backup survived.
+    disasters_stale_backup,
+    /// Disasters that no store data survived.
+    disasters_without_backup,
+    /// Empty clusters bootstrapped by accident.
+    disasters_empty_cluster,
+    /// Nodes reverted to a snapshot.
+    disasters_node_reverted,
+    /// Reverts of all nodes.
+    disasters_store_reverted,
+    /// Disasters during the wait after a restore.
+    disasters_during_wait,
+    /// Frontends whose cluster a restore had overlooked.
+    late_witnesses,
+    /// Restores from the same data as the previous one.
+    restores_of_same_backup,
+    /// Restores for which the operator confirmed an unchanged network.
+    restores_with_same_network,
+    /// Frontends that had reported a session at the time of a restore.
+    restores_frontend_alive,
+    /// Frontends that had connected without a session.
+    restores_frontend_restarted,
+    /// Frontends that were running but had not connected.
+    restores_frontend_unreachable,
+    /// Frontends that were down.
+    restores_frontend_lost,
+    /// Leases checked for renumbering after a disaster that all frontends survived.
+    leases_kept_through_disaster,
+    /// New clients served within a minute of the restore after such a disaster.
+    newcomers_served,
+    /// Elections refused because committed entries were missing.
+    elections_blocked,
+    /// Elections that lost committed entries.
+    elections_losing_entries,
     /// Snapshots installed instead of log entries.
     snapshots_installed,
     /// Store nodes partitioned from their peers.

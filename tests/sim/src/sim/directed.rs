@@ -21,12 +21,12 @@ const OTHER: usize = 2;
 const WARMED_UP: Nanos = secs(70);
 
 /// The settings that differ between the scenarios.
-struct Setup {
-    clients: u32,
-    addresses: u32,
-    valid_secs: u32,
-    mclt_secs: u32,
-    autonomy_secs: u32,
+pub(super) struct Setup {
+    pub(super) clients: u32,
+    pub(super) addresses: u32,
+    pub(super) valid_secs: u32,
+    pub(super) mclt_secs: u32,
+    pub(super) autonomy_secs: u32,
 }
 
 /// Cuts a frontend's connection to the store in one or both directions.
@@ -256,7 +256,7 @@ impl Plan {
         plan
     }
 
-    fn during(&mut self, from: Nanos, to: Nanos, fault: Fault) {
+    pub(super) fn during(&mut self, from: Nanos, to: Nanos, fault: Fault) {
         self.script.push((from, Step::Inject(fault)));
         if to < Nanos::MAX {
             self.script.push((to, Step::Clear(fault)));
@@ -264,7 +264,7 @@ impl Plan {
     }
 
     /// Returns the common fault-free plan, and an RNG for event times.
-    fn from_setup(seed: u64, setup: &Setup) -> (Self, SmallRng) {
+    pub(super) fn from_setup(seed: u64, setup: &Setup) -> (Self, SmallRng) {
         let mut plan = Self::quiet(seed, Flavour::Scarce);
         let client = ClientPlan {
             attachment: Attachment::Direct,

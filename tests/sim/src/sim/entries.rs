@@ -89,6 +89,7 @@ impl World {
             }
         }
         self.check_quarantines();
+        self.check_for_data_loss();
         for event in &applied.events {
             match &event.event {
                 StoreEvent::Registration(registration) => {
@@ -96,6 +97,15 @@ impl World {
                     self.check_registration_conflict(registration.address, index);
                 }
                 StoreEvent::Lease(lease) if lease.state == LeaseState::Active => {
+                    if !lease.confirmation.is_confirmed() || lease.epoch.is_none() {
+                        trace!(
+                            self,
+                            "  {} is {:?} for {:?}", lease.prefix, lease.confirmation, lease.binding.duid
+                        );
+                    }
+                    let key = (lease.prefix, lease.binding.duid.as_bytes().to_vec(), lease.binding.iaid.0);
+                    let highest = self.acknowledged.entry(key).or_default();
+                    *highest = (*highest).max(lease.acked_until);
                     self.check_registration_conflict(lease.prefix.bits(), index);
                 }
                 StoreEvent::Lease(lease) if lease.state != LeaseState::Active => {
@@ -122,6 +132,13 @@ impl World {
                     let last = self.last_owners.insert(range.range, range.frontend.clone());
                     let other = last.is_some_and(|last| last != range.frontend);
                     self.counts.range_handoffs += u64::from(other);
+                }
+                StoreEvent::Network(_) => {
+                    self.disasters.changed_at = self.now;
+                    if batch.commands.iter().any(|c| matches!(c, Command::Session(b) if b.handover.is_some()))
+                    {
+                        self.record_restored_network();
+                    }
                 }
                 StoreEvent::Host(event) => self.count_host_event(event),
                 StoreEvent::ReturnRanges { .. } => self.counts.range_return_requests += 1,

@@ -5,6 +5,7 @@
 
 use super::changes::change;
 use super::clock::{Nanos, ms, secs};
+use super::disasters::Disaster;
 use super::network::NetworkConditions;
 use super::plan::Operator;
 use super::world::{Event, World, trace};
@@ -41,8 +42,10 @@ pub(super) enum Fault {
     NodeCrash { node: usize },
     /// A store node is killed, and its disk is lost.
     NodeLost { node: usize },
-    /// A majority of store nodes lose their disks, and an operator restores the cluster from what remains.
+    /// A majority of store nodes lose their disks, and an operator restores the cluster from an up-to-date node.
     StoreLost,
+    /// The store loses committed data.
+    Disaster(Disaster),
     /// A store node is partitioned from its peers.
     NodePartition { node: usize },
     /// The leader is deposed.
@@ -186,6 +189,7 @@ impl World {
                 let idle = [frontend * 2, frontend * 2 + 1].into_iter().find(|s| !self.fronts[*s].up);
                 if let Some(slot) = idle {
                     self.counts.duplicate_frontends += 1;
+                    self.disasters.changed_at = self.now;
                     self.front_start(slot);
                 }
             }
@@ -216,7 +220,8 @@ impl World {
             Fault::ConnectionReset { slot } => self.break_connections_of_front(slot, secs(1)),
             Fault::NodeCrash { node } => self.crash_node(node),
             Fault::NodeLost { node } => self.lose_disk(node),
-            Fault::StoreLost => self.restore_cluster(),
+            Fault::StoreLost => self.restore_from_export(),
+            Fault::Disaster(disaster) => self.strike(disaster),
             Fault::NodePartition { node } => self.partition_node(node),
             Fault::Depose => self.depose(true),
             Fault::Storm { loss, repeat, slow } => self.conditions = NetworkConditions { loss, repeat, slow },
@@ -231,6 +236,7 @@ impl World {
             Fault::Configure { seed } => {
                 let mut rng = SmallRng::seed_from_u64(seed);
                 let description = change(&mut self.operator.network, &self.plan.frontends, &mut rng);
+                self.plan.limit_durations(&mut self.operator.network);
                 trace!(self, "an operator changes the configuration: {description}");
                 self.submit_network();
             }
@@ -293,6 +299,7 @@ impl World {
             | Fault::FrontTwin { .. }
             | Fault::ConnectionReset { .. }
             | Fault::StoreLost
+            | Fault::Disaster(_)
             | Fault::Depose => {}
         }
     }
@@ -326,7 +333,7 @@ impl World {
         self.submit_network();
     }
 
-    fn submit_network(&mut self) {
+    pub(super) fn submit_network(&mut self) {
         leasehold_proto::network::fill_defaults(&mut self.operator.network);
         let network = self.operator.network.clone();
         self.submit(Command::ApplyNetwork {

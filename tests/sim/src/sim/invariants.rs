@@ -99,6 +99,9 @@ impl World {
             cluster_until: known.cluster_until.max(computed + valid),
         };
         self.promised.insert(key, latest);
+        if !self.shares_history(slot) {
+            return None;
+        }
         if let Some(bound) = bound
             && self.plan.sabotage == Sabotage::None
             && bound + front.clock_lag + Duration::from_millis(1) < now_at_least
@@ -120,6 +123,8 @@ impl World {
         let left = record.map_or(Duration::ZERO, |r| r.valid_until.saturating_since(now_at_least));
         let highest_acked =
             self.acknowledged.get(&(prefix, duid.to_vec(), iaid)).copied().unwrap_or_default();
+        // A handover can raise the acknowledged time without an update.
+        let highest_acked = record.map_or(highest_acked, |r| r.acked_until.max(highest_acked));
         let acknowledged = highest_acked.saturating_since(now_at_least);
         // The Reply may have been computed under the current configuration or an earlier one.
         let networks = front.networks_before.iter().chain(front.engine.network());
@@ -157,8 +162,7 @@ impl World {
         outcome: &BatchOutcome,
         index: LogIndex,
     ) {
-        let incarnation = self.store.reference.cluster().map_or(1, |(_, incarnation)| incarnation);
-        if batch.epoch.incarnation() < incarnation {
+        if !self.shares_history(slot) {
             // This response from the lost cluster was in flight during the restore.
             return;
         }

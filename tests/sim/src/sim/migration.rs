@@ -106,7 +106,11 @@ impl World {
                 let prefix = Prefix::containing(bits, len).expect("a length of at most 128");
                 if pool.range_of(prefix).is_some() && leases.iter().all(|lease| lease.prefix != prefix) {
                     let owner = Owner { client: client.number, kind: ia.kind, iaid: ia.iaid };
-                    leases.push(OldLease { owner, prefix, valid_secs: rng.random_range(lifetimes.clone()) });
+                    leases.push(OldLease {
+                        owner,
+                        prefix,
+                        valid_secs: rng.random_range(lifetimes.clone()).min(self.plan.lifetime_max_secs()),
+                    });
                 }
             }
         }
@@ -125,7 +129,11 @@ impl World {
                 ias.find(|ia| ia.kind == prefix.kind() && ia.leases.is_empty()).filter(|_| is_free)
             {
                 let owner = Owner { client, kind: ia.kind, iaid: ia.iaid };
-                let lease = OldLease { owner, prefix, valid_secs: rng.random_range(30..900) };
+                let lease = OldLease {
+                    owner,
+                    prefix,
+                    valid_secs: self.plan.lifetime_max_secs().min(rng.random_range(30..900)),
+                };
                 self.old_leases.push(lease);
                 self.assign_old_lease(lease);
             }

@@ -4,8 +4,8 @@
 //! One thread runs three or five store nodes, two to five frontends, and DHCPv6 clients and relays. Clocks drift, any
 //! process can crash, and the network loses, duplicates, delays and partitions. The cores are unmodified, and
 //! everything that crosses a wire or disk is encoded and decoded. Raft is modelled as a log that may lose only
-//! uncommitted entries; real Raft is tested elsewhere. The cores never see wall clocks, so the engine is just
-//! notified when its clocks diverge.
+//! uncommitted entries, except in `disasters`; real Raft is tested elsewhere. The cores never see wall clocks, so the
+//! engine is just notified when its clocks diverge.
 //!
 //! A [`Plan`] is generated from a seed and reproducibly yields a [`Report`], or a [`Failure`] with its trace. Every
 //! step is checked against the promises in Replies (docs/design/safety.md#guarantees-and-assumptions).
@@ -18,6 +18,7 @@ mod clock;
 mod connection;
 mod counts;
 mod directed;
+mod disasters;
 mod entries;
 mod faults;
 mod frontend;

@@ -58,7 +58,7 @@ pub(super) struct Operators {
     /// The most recently applied configuration.
     active: Option<v1::Network>,
     /// Commands not yet proposed, each with its deadline.
-    pending: Vec<(Nanos, Command)>,
+    pub(super) pending: Vec<(Nanos, Command)>,
     /// Processes declared down while still running.
     pub(super) overridden: BTreeSet<Promiser>,
     /// Address ranges of pools that were removed, repartitioned or moved. Some frontends may not have their leases.
@@ -108,7 +108,12 @@ impl World {
             }
         }
         for (until, command) in std::mem::take(&mut self.operator.pending) {
-            if self.may_propose_now(node, &command) {
+            if self.may_propose_now(node, &command) && !self.needs_lost_data(&command) {
+                if let (Command::ApplyNetwork { .. }, Some(secret)) = (&command, self.plan.secret())
+                    && self.store.reference.reconfigure_secret().is_none()
+                {
+                    self.propose(node, None, Command::InitSecret(secret));
+                }
                 self.propose(node, None, command);
             } else if until > self.now {
                 self.operator.pending.push((until, command));
@@ -126,7 +131,9 @@ impl World {
     }
 
     fn revert_changes(&mut self) {
-        if self.operator.active.as_ref() != Some(&self.plan.network) {
+        if self.operator.active.as_ref() != Some(&self.plan.network)
+            || self.store.reference.network().is_none()
+        {
             self.operator.network = self.plan.network.clone();
             let network = self.plan.network.clone();
             self.submit(Command::ApplyNetwork {
@@ -183,6 +190,14 @@ impl World {
             (Command::Drain { .. }, Outcome::Drained { changed: true }) => self.counts.drains += 1,
             (Command::Rebalance, Outcome::Rebalanced(Some(_))) => self.counts.auto_steps += 1,
             _ => {}
+        }
+    }
+
+    /// Records a configuration that came from restored data or a handover.
+    pub(super) fn record_restored_network(&mut self) {
+        if let Some(network) = self.store.reference.written_network() {
+            self.record_unsettled(&network);
+            self.operator.active = Some(network);
         }
     }
 

@@ -4,6 +4,7 @@
 
 use super::client::{Attachment, ClientPlan};
 use super::clock::{Nanos, nanos, secs};
+use super::disasters::DisasterPlan;
 use super::faults::Fault;
 use super::hosts::HostEdit;
 use super::networks::{Durations, draw_network, frontends};
@@ -95,6 +96,8 @@ pub(super) enum Step {
     Clients(ClientAction),
     /// An operator edits hosts.
     Host(HostEdit),
+    /// An operator takes a backup and disk snapshots.
+    Backup,
     /// An operator imports the old server's leases once more.
     ImportAgain,
     /// An operator ends a lease, or orders or lifts a quarantine.
@@ -141,6 +144,7 @@ pub struct Plan {
     /// Whether clients start with another server's leases.
     pub(super) migrates: bool,
     pub(super) services: Services,
+    pub(super) disasters: DisasterPlan,
     pub(super) rho_ppm: u32,
     /// Length of the fault phase.
     pub(super) faults_for: Nanos,
@@ -198,14 +202,16 @@ impl Plan {
         self
     }
 
-    /// Loses the store once in one run in four, early enough for the wait after the restore to end. Skipped if
-    /// autonomy or leases are unlimited, because the wait would be too.
+    /// Adds a restore from a complete export to one run in six, and disasters to one in three. Skipped if autonomy or
+    /// leases are unlimited, because the wait after a restore would be too.
     fn with_store_loss(mut self) -> Self {
         let mut rng = SmallRng::seed_from_u64(self.seed ^ 0x6c6f_7373);
         let is_finite = !matches!(self.flavour, Flavour::Unlimited | Flavour::Infinite);
-        if is_finite && rng.random_bool(0.25) {
+        if is_finite && rng.random_ratio(1, 6) {
             let at = rng.random_range(secs(60)..self.faults_for);
             self.script.push((at, Step::Inject(Fault::StoreLost)));
+        } else if is_finite && rng.random_bool(0.4) {
+            return self.with_disasters();
         }
         self
     }
@@ -240,6 +246,7 @@ impl Plan {
             ports: 1,
             migrates: false,
             services: Services::default(),
+            disasters: DisasterPlan::default(),
             rho_ppm: 1000,
             faults_for: if crowded {
                 secs(rng.random_range(300..600))

@@ -28,6 +28,13 @@ pub(super) struct Quarantines {
     held_until: BTreeMap<Prefix, ClusterTime>,
 }
 
+impl Quarantines {
+    /// A disaster may lose any request.
+    pub(super) fn forget_deadlines(&mut self) {
+        self.held_until.clear();
+    }
+}
+
 impl Plan {
     /// Adds requests to end and quarantine leases throughout the fault phase.
     #[must_use]

@@ -15,6 +15,7 @@ use super::rkap::{AuthValue, ReconfigureMessage, parse_key};
 use super::world::{World, trace};
 use leasehold_frontend_core::codec::reply::{ServerMessage, ServerMessageKind};
 use leasehold_frontend_core::codec::wire::{msg, opt};
+use leasehold_proto::reconfigure::ReconfigureCommand;
 use leasehold_proto::reconfigure::{ReconfigureScope, replay_for_key};
 use leasehold_proto::session::{FromStore, StoreEvent};
 use leasehold_proto::time::ClusterTime;
@@ -30,15 +31,19 @@ const BEHIND_MAX: Duration = Duration::from_secs(60);
 /// Position of a replay value relative to all reconfigure requests. A key is ranked by the number of requests its
 /// frontend had read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-struct Rank(u64);
+pub(super) struct Rank {
+    /// Request numbers can repeat after a restore.
+    incarnation: u64,
+    order: u64,
+}
 
 impl Rank {
-    fn of_request(number: u64) -> Self {
-        Self(2 * number)
+    pub(super) fn of_request(request: &ReconfigureCommand) -> Self {
+        Self { incarnation: request.replay >> 48, order: 2 * request.number }
     }
 
-    fn of_key(requests_read: u64) -> Self {
-        Self(2 * requests_read + 1)
+    fn of_key(replay: u64, requests_read: u64) -> Self {
+        Self { incarnation: replay >> 48, order: 2 * requests_read + 1 }
     }
 }
 
@@ -60,7 +65,7 @@ impl Keys {
     }
 
     /// Whether the client has seen this reconfigure request or received a key after it.
-    pub(super) fn have_reached(&self, request: u64) -> bool {
+    pub(super) fn have_reached(&self, request: &ReconfigureCommand) -> bool {
         self.0.values().any(|stored| stored.rank >= Rank::of_request(request))
     }
 
@@ -144,10 +149,11 @@ impl World {
         let front = &self.fronts[slot];
         let commit_wait = self.plan.flavour == Flavour::CommitWait;
         let since = if commit_wait { 0 } else { front.requests_read_before };
-        let now = self.store.reference.time();
+        let own_time = front.engine.cluster_time_at_most(front.clock.local(self.now)).or(front.bound_before);
+        let now = own_time.filter(|_| !self.shares_history(slot)).unwrap_or(self.store.reference.time());
         let behind = ClusterTime::ZERO + now.saturating_since(ClusterTime::ZERO + BEHIND_MAX);
         // The frontend may not know yet that the cluster was restored.
-        let newest = self.store.reference.cluster().map_or(1, |(_, incarnation)| incarnation);
+        let newest = self.disasters.incarnation_max.max(1);
         let matches = |read: &u64| {
             (1..=newest).any(|incarnation| {
                 let value = |at| replay_for_key(incarnation, *read, at);
@@ -169,8 +175,9 @@ impl World {
             self.reconfigure_requests.get(reconfigure.replay),
         ) {
             // A fixed lease does not record which server assigned it, so the client's key may be another server's.
+            // Server DUIDs also change if an operator applies a lost network again.
             (None, _)
-                if self.knows_fixed_lease(slot, reconfigure.client)
+                if (self.knows_fixed_lease(slot, reconfigure.client) || self.plan.may_lose_settings())
                     && self.issued_keys.0.keys().any(|(_, client)| client == reconfigure.client) =>
             {
                 self.counts.reconfigures_from_other_server += 1;
@@ -208,7 +215,7 @@ impl World {
             self.fail(format!("client {number} received a key that no frontend issued"));
             return false;
         };
-        let rank = Rank::of_key(requests_read);
+        let rank = Rank::of_key(replay, requests_read);
         if let Some(stored) = self.clients[number].keys.0.get(server).copied()
             && !self.replay_increases(number, stored, replay, rank)
         {
@@ -256,14 +263,14 @@ impl World {
             self.counts.reconfigures_without_key += 1;
             return;
         };
-        let Some(request) = self.reconfigure_requests.get(reconfigure.replay).map(|o| o.number) else {
+        let Some(request) = self.reconfigure_requests.get(reconfigure.replay).cloned() else {
             return;
         };
         if !reconfigure.is_signed_by(&stored.key) {
             self.fail(format!("SV-404: client {number} received a Reconfigure that its key did not sign"));
             return;
         }
-        let rank = Rank::of_request(request);
+        let rank = Rank::of_request(&request);
         if !self.replay_increases(number, stored, reconfigure.replay, rank) {
             self.counts.reconfigures_repeated += 1;
             return;
@@ -271,7 +278,7 @@ impl World {
         self.counts.reconfigures_verified += 1;
         trace!(
             self,
-            "client {number} is asked for message type {} by request {request}", reconfigure.message
+            "client {number} is asked for message type {} by request {}", reconfigure.message, request.number
         );
         let updated = StoredKey { replay: reconfigure.replay, rank, ..stored };
         let message = reconfigure.message;

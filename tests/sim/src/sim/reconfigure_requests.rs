@@ -5,6 +5,7 @@
 
 use super::client::ClientState;
 use super::clock::secs;
+use super::reconfigure_checks::Rank;
 use super::world::{Event, World, trace};
 use leasehold_proto::lease::LeaseState;
 use leasehold_proto::reconfigure::{
@@ -23,7 +24,7 @@ const MESSAGES: [ReconfigureMessage; 3] =
 #[derive(Debug, Default)]
 pub(super) struct ReconfigureRequests {
     by_replay: BTreeMap<u64, Arc<ReconfigureCommand>>,
-    /// The clients that the final request must reach. `before_last` is the number of the preceding request.
+    /// The clients that the final request must reach. `before_last` is the replay value of the preceding request.
     expected: BTreeSet<usize>,
     before_last: u64,
 }
@@ -90,7 +91,7 @@ impl World {
         // Avoid Renew, because a client that is already renewing would be skipped.
         let message = MESSAGES[self.rng_services.random_range(1..MESSAGES.len())];
         self.reconfigure_requests.before_last =
-            self.reconfigure_requests.last().map_or(0, |request| request.number);
+            self.reconfigure_requests.last().map_or(0, |request| request.replay);
         self.reconfigure_requests.expected =
             (0..self.clients.len()).filter(|c| self.is_reconfigurable(*c)).collect();
         trace!(
@@ -126,7 +127,9 @@ impl World {
         match outcome {
             Outcome::ReconfigureRequested { .. } => self.counts.reconfigure_requests += 1,
             Outcome::ReconfigureRefused(_) => self.counts.reconfigure_requests_refused += 1,
-            Outcome::SecretKept { kept: true } if self.store.log.len() > 1 => {
+            Outcome::SecretKept { kept: true }
+                if self.store.reference.reconfigure_secret() != self.plan.secret().as_ref() =>
+            {
                 self.fail("the cluster's secret was replaced".to_owned());
             }
             _ => {}
@@ -136,7 +139,7 @@ impl World {
     /// Checks a request that the store sends to frontends.
     pub(super) fn check_reconfigure_request(&mut self, request: &Arc<ReconfigureCommand>) {
         if let Some(last) = self.reconfigure_requests.last()
-            && (last.replay >= request.replay || last.number >= request.number)
+            && (last.replay >= request.replay || Rank::of_request(last) >= Rank::of_request(request))
         {
             let message = format!("SV-405: order {request:?} came after {last:?}");
             self.fail(message);
@@ -153,11 +156,11 @@ impl World {
         let Some(last) = self
             .reconfigure_requests
             .last()
-            .filter(|last| last.number > self.reconfigure_requests.before_last)
+            .filter(|last| last.replay > self.reconfigure_requests.before_last)
         else {
             return Some("the final Reconfigure request is not in the log".to_owned());
         };
-        let missed = |c: &&usize| !self.clients[**c].keys.have_reached(last.number);
+        let missed = |c: &&usize| !self.clients[**c].keys.have_reached(last);
         let missed: Vec<&usize> = self.reconfigure_requests.expected.iter().filter(missed).collect();
         (!missed.is_empty())
             .then(|| format!("clients {missed:?} were not reached by request {}", last.number))

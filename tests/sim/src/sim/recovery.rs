@@ -19,6 +19,7 @@ impl World {
     pub(super) fn check_recovery(&mut self) {
         self.check_reference();
         self.compare_replicas();
+        self.check_leases_kept();
         let now_applied = self.store.reference.applied();
         let leaders = self.store.nodes.iter().filter(|n| n.up && n.manager.is_leading()).count();
         let mut problems = Vec::new();

@@ -33,11 +33,12 @@ pub enum Sabotage {
 
 impl Plan {
     /// Whether a violation of this kind ends the run. Without sabotage, all do. With a safeguard disabled or rogue
-    /// updates, only those that harm a client do. With any other sabotage, only duplicate assignments do.
+    /// updates, only those that harm a client do. With any other sabotage, or with disasters, only duplicate
+    /// assignments do.
     pub(super) fn fails_on(&self, kind: Kind) -> bool {
         match self.sabotage {
             Sabotage::None if self.disabled.is_empty() => true,
-            Sabotage::None | Sabotage::RogueUpdates => kind != Kind::Rule,
+            Sabotage::None | Sabotage::RogueUpdates if !self.disasters.loses_data => kind != Kind::Rule,
             _ => kind == Kind::Safety,
         }
     }

@@ -7,6 +7,7 @@ use super::client::Client;
 use super::clock::{DriftClock, Nanos, TRUE_RATE, secs};
 use super::connection::Connections;
 use super::counts::Counts;
+use super::disasters::Disasters;
 use super::faults::Fault;
 use super::frontend::Front;
 use super::hosts::Hosts;
@@ -27,7 +28,7 @@ use super::services::services_rng;
 use super::store::Store;
 use leasehold_proto::session::SessionBatch;
 use leasehold_proto::time::ClusterTime;
-use leasehold_proto::types::{Duid, Epoch, FrontendId, LogIndex, Prefix, RangeId, UpdateSeq};
+use leasehold_proto::types::{ClusterId, Duid, Epoch, FrontendId, LogIndex, Prefix, RangeId, UpdateSeq};
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 use std::cmp::Reverse;
@@ -147,6 +148,12 @@ pub(super) enum Event {
     Reconfigure,
     /// The final reconfigure request, after the cluster has settled.
     LastReconfigure,
+    /// An operator responds to a disaster.
+    Recover,
+    /// A minute has passed since a restore.
+    RestoreCheck {
+        history: usize,
+    },
     InjectFault(Fault),
     ClearFault(Fault),
     /// A step of a scripted run.
@@ -204,6 +211,7 @@ pub(super) struct World {
     pub(super) oracle: Oracle,
     pub(super) operator: Operators,
     pub(super) hosts: Hosts,
+    pub(super) disasters: Disasters,
     pub(super) quarantines: Quarantines,
     pub(super) old_leases: Vec<OldLease>,
     pub(super) reconfigure_requests: ReconfigureRequests,
@@ -287,6 +295,7 @@ impl World {
             oracle: Oracle::default(),
             operator: Operators::new(&plan),
             hosts: Hosts::default(),
+            disasters: Disasters::default(),
             quarantines: Quarantines::default(),
             old_leases: Vec::new(),
             reconfigure_requests: ReconfigureRequests::default(),
@@ -348,7 +357,7 @@ impl World {
     }
 
     fn begin(&mut self) {
-        self.bootstrap_store();
+        self.bootstrap_store(ClusterId(1), [7; 16]);
         if self.plan.migrates {
             self.migrate();
         }
@@ -356,7 +365,7 @@ impl World {
             let delay = self.rng.random_range(0..secs(2));
             self.after(delay, Event::FrontStart { slot });
         }
-        for client in 0..self.clients.len() {
+        for client in 0..self.clients.len() - self.plan.disasters.newcomers {
             let delay = self.rng.random_range(secs(1)..secs(60));
             self.after(delay, Event::ClientWake { client, generation: 0 });
         }
@@ -400,6 +409,8 @@ impl World {
             Event::LastReconfigure => self.request_final_reconfigure(),
             Event::InjectFault(fault) => self.inject_fault(fault),
             Event::ClearFault(fault) => self.clear_fault(fault),
+            Event::Recover => self.recover(),
+            Event::RestoreCheck { history } => self.check_restore(history),
             Event::Heal => self.heal(),
             Event::FinalCheck => {
                 self.check_recovery();
@@ -414,6 +425,7 @@ impl World {
             Step::Clear(fault) => self.clear_fault(fault),
             Step::Clients(action) => self.all_clients(action),
             Step::Host(edit) => self.edit_hosts(edit),
+            Step::Backup => self.take_backup(),
             Step::ImportAgain => self.import_again(),
             Step::Quarantine { seed } => self.request_quarantine(seed),
             Step::Autonomy { secs } => self.set_autonomy(secs),

@@ -1,4 +1,4 @@
-//! Disables the safeguards of R1 to R10 one at a time. Within a limited number of seeds, the simulation must find a
+//! Disables the safeguards of R1 to R11 one at a time. Within a limited number of seeds, the simulation must find a
 //! violation visible to clients: an address with two owners (safety), or a client that loses a lease it keeps
 //! renewing or gets none although addresses are free (stability). With all safeguards enabled, the same runs must
 //! pass.
@@ -36,8 +36,15 @@ const SHORTER_AUTONOMY: Scenario = ("shorter autonomy", Plan::shorter_autonomy);
 const RESERVED_IN_USE: Scenario = ("reserved in use", Plan::reserved_in_use);
 const RESERVATION_MOVED: Scenario = ("reservation moved", Plan::reservation_moved);
 const SHARED_PORT: Scenario = ("shared port", Plan::shared_port);
+const EMPTY_CLUSTER: Scenario = ("empty cluster", Plan::empty_cluster);
+const STORE_REVERTED: Scenario = ("store reverted", Plan::store_reverted);
+const NODE_REVERTED: Scenario = ("node reverted", Plan::node_reverted);
+const STALE_BACKUP: Scenario = ("stale backup", Plan::stale_backup);
+const EXPIRED_BACKUP: Scenario = ("expired backup", Plan::expired_backup);
+const STALE_RESERVATION: Scenario = ("stale reservation", Plan::stale_reservation);
+const EXPIRED_SURVIVOR: Scenario = ("expired survivor", Plan::expired_survivor);
 
-const SCENARIOS: [Scenario; 20] = [
+const SCENARIOS: [Scenario; 27] = [
     SCARCE,
     ROGUE,
     PARTNER_DIES,
@@ -58,6 +65,13 @@ const SCENARIOS: [Scenario; 20] = [
     RESERVED_IN_USE,
     RESERVATION_MOVED,
     SHARED_PORT,
+    EMPTY_CLUSTER,
+    STORE_REVERTED,
+    NODE_REVERTED,
+    STALE_BACKUP,
+    EXPIRED_BACKUP,
+    STALE_RESERVATION,
+    EXPIRED_SURVIVOR,
 ];
 
 /// More clients than addresses, with all kinds of faults, so an address freed too early is reassigned immediately.
@@ -71,7 +85,7 @@ fn rogue(seed: u64) -> Plan {
 }
 
 /// Each safeguard with its rule and the scenario that tests it.
-const CASES: [(Mechanism, &str, Scenario); 27] = [
+const CASES: [(Mechanism, &str, Scenario); 34] = [
     (Mechanism::AckOrdering, "order", BACKLOG),
     (Mechanism::Idempotence, "order", RESENT),
     (Mechanism::ExclusiveRanges, "R1", SCARCE),
@@ -99,6 +113,13 @@ const CASES: [(Mechanism, &str, Scenario); 27] = [
     (Mechanism::ReservationBegins, "R10", RESERVED_IN_USE),
     (Mechanism::ReservationEnds, "R10", RESERVATION_MOVED),
     (Mechanism::OneClientPerPort, "R10", SHARED_PORT),
+    (Mechanism::OtherCluster, "R11", EMPTY_CLUSTER),
+    (Mechanism::RolledBack, "R11", STORE_REVERTED),
+    (Mechanism::CommittedFloor, "R11", NODE_REVERTED),
+    (Mechanism::UnconfirmedLeases, "R11", STALE_BACKUP),
+    (Mechanism::BackupAge, "R11", EXPIRED_BACKUP),
+    (Mechanism::UnconfirmedHosts, "R11", STALE_RESERVATION),
+    (Mechanism::HandoverProof, "R11", EXPIRED_SURVIVOR),
 ];
 
 /// Pairs of mutually redundant safeguards: in these runs, clients are harmed only if both are disabled.

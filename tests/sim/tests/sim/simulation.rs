@@ -17,6 +17,8 @@ const SECOND_LEASES_PERCENT_MAX: u64 = 8;
 const FULL_COVERAGE_SEEDS: u64 = 100;
 /// The default number of seeds in which operators end leases: two of each kind of network.
 const QUARANTINE_SEEDS: u64 = 30;
+/// The default number of seeds of the plans that concentrate on disasters.
+const DISASTER_SEEDS: u64 = 10;
 /// Within this many seeds, a sabotage must be found.
 const SABOTAGE_SEEDS: u64 = 40;
 
@@ -78,8 +80,24 @@ fn no_address_has_two_owners_when_operators_end_or_quarantine_leases() {
     }
 }
 
+#[test]
+fn r11_no_address_has_two_owners_after_disasters_under_churn() {
+    run_seeds("disasters", 0..DISASTER_SEEDS, Plan::disasters_under_churn);
+}
+
+#[test]
+fn r11_clients_do_not_notice_disasters_that_all_frontends_survive() {
+    let (seeds, counts) = run_seeds("survivors", 0..DISASTER_SEEDS, Plan::frontends_survive);
+    if seeds >= DISASTER_SEEDS {
+        assert_all_nonzero(&[
+            ("leases kept", counts.leases_kept_through_disaster),
+            ("newcomers served", counts.newcomers_served),
+        ]);
+    }
+}
+
 /// Asserts that the runs exercised address registration (SV-381), Reconfigure (SV-401 to SV-407), fixed leases (R10),
-/// imports, deletion of free leases and `[auto]`.
+/// imports, deletion of free leases, disasters (R11) and `[auto]`.
 fn assert_features_covered(counts: &Counts) {
     let counters = [
         ("registrations made", counts.registrations_made),
@@ -102,6 +120,18 @@ fn assert_features_covered(counts: &Counts) {
         ("ranges replaced", counts.ranges_replaced),
         ("steps of [auto]", counts.auto_steps),
         ("restore waits ended early", counts.restore_waits_ended_early),
+        ("disasters majority lost", counts.disasters_majority_lost),
+        ("disasters stale backup", counts.disasters_stale_backup),
+        ("disasters without backup", counts.disasters_without_backup),
+        ("disasters empty cluster", counts.disasters_empty_cluster),
+        ("disasters node reverted", counts.disasters_node_reverted),
+        ("disasters store reverted", counts.disasters_store_reverted),
+        ("disasters during wait", counts.disasters_during_wait),
+        ("restores of same backup", counts.restores_of_same_backup),
+        ("restores frontend alive", counts.restores_frontend_alive),
+        ("restores frontend restarted", counts.restores_frontend_restarted),
+        ("restores frontend unreachable", counts.restores_frontend_unreachable),
+        ("restores frontend lost", counts.restores_frontend_lost),
         ("hosts stored", counts.hosts_stored),
         ("host files", counts.host_files),
         ("reservations", counts.reservations),

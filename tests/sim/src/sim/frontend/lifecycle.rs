@@ -3,6 +3,7 @@
 use super::{Sink, engine};
 use crate::sim::clock::{Nanos, ms, secs};
 use crate::sim::registration_checks::KnownRegistrations;
+use crate::sim::store::Position;
 use crate::sim::world::{Event, World, trace};
 use leasehold_frontend_core::engine::Limits;
 use leasehold_proto::time::LocalTime;
@@ -31,6 +32,7 @@ impl World {
         front.inbox.clear();
         front.sink = Sink::default();
         front.batches.clear();
+        front.answered = Position::default();
         front.relays.clear();
         front.health_at = LocalTime::ZERO;
         front.requests_read = 0;

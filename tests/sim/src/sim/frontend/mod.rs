@@ -12,6 +12,7 @@ use super::clock::{DriftClock, Nanos, ms, secs};
 use super::faults::{Fault, Path};
 use super::network::{DIRECT, Datagram, LINK_INTERFACE, RELAY_INTERFACE, RELAYED};
 use super::registration_checks::KnownRegistrations;
+use super::store::Position;
 use super::world::{Event, World, trace};
 use leasehold_frontend_core::codec::Discard;
 use leasehold_frontend_core::codec::wire::SERVER_PORT;
@@ -71,6 +72,10 @@ pub(super) struct Front {
     pub(super) up: bool,
     pub(super) engine: Engine,
     pub(super) connection: Option<u64>,
+    /// The store's `history` when the connection was opened.
+    pub(super) connection_history: usize,
+    /// The entry that applied its last answered batch; index 0 if its session has none.
+    pub(super) answered: Position,
     pub(super) leader_hint: Option<String>,
     pub(super) next_node: usize,
     pub(super) dialling: bool,
@@ -126,6 +131,8 @@ impl Front {
             generation: 0,
             up: false,
             connection: None,
+            connection_history: 0,
+            answered: Position::default(),
             leader_hint: None,
             next_node: 0,
             dialling: false,
@@ -392,6 +399,15 @@ impl World {
     fn check_store_message(&mut self, slot: usize, message: &FromStore) {
         match message {
             FromStore::Welcome(welcome) => {
+                let history = self.fronts[slot].connection_history;
+                if history == self.store.history {
+                    self.check_not_witness(slot);
+                }
+                let front = &mut self.fronts[slot];
+                if history != front.answered.history || welcome.epoch != front.session {
+                    front.answered = Position { history, ..Position::default() };
+                    front.batches.clear();
+                }
                 self.counts.sessions_resumed += u64::from(welcome.resumed);
                 trace!(
                     self,
@@ -404,6 +420,7 @@ impl World {
             FromStore::Entry(entry) => {
                 for event in &entry.events {
                     if let StoreEvent::Batch(outcome) = event {
+                        self.fronts[slot].answered.index = entry.index;
                         let epoch = self.fronts[slot].session;
                         let key = (epoch, outcome.sequence);
                         if let Some(batch) = self.fronts[slot].batches.remove(&key) {

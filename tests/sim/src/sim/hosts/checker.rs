@@ -44,7 +44,10 @@ impl World {
             self.counts.fixed_withdrawn_unread += 1;
             return true;
         }
-        let is_explained = is_foreign || is_replaced || is_unknown && committed.is_some();
+        // A disaster can lose a reservation together with every frontend that had received it.
+        let was_defined = self.hosts.defined.iter().any(|host| host.fixed.contains(&prefix.into()));
+        let is_lost = is_unknown && was_defined && self.store.history > 0 && self.plan.may_lose_settings();
+        let is_explained = is_foreign || is_lost || is_replaced || is_unknown && committed.is_some();
         self.counts.withdrawn_for_reservations += u64::from(is_explained);
         is_explained
     }
@@ -52,8 +55,11 @@ impl World {
     /// Counts a change that the store has committed.
     pub(in crate::sim) fn count_host_event(&mut self, event: &HostEvent) {
         match event {
-            HostEvent::Host(_) => self.counts.hosts_stored += 1,
-            HostEvent::HostRemoved(_) => {}
+            HostEvent::Host(_) => {
+                self.counts.hosts_stored += 1;
+                self.disasters.changed_at = self.now;
+            }
+            HostEvent::HostRemoved(_) => self.disasters.changed_at = self.now,
             HostEvent::Reservation(new) => self.count_reservation(new),
             HostEvent::ReservationEnded(prefix) => {
                 trace!(self, "  {prefix} is no longer reserved");
@@ -65,7 +71,14 @@ impl World {
 
     fn count_reservation(&mut self, new: &Arc<Reservation>) {
         let lease = new.lease.as_ref().map(|lease| (&lease.binding.duid, lease.state));
-        trace!(self, "  {} is reserved: {:?}, {lease:?}, {:?}", new.prefix, new.access, new.host);
+        trace!(
+            self,
+            "  {} is reserved: {:?}, {:?}, {lease:?}, {:?}",
+            new.prefix,
+            new.access,
+            new.confirmation,
+            new.host
+        );
         let old = self.hosts.committed.get(&new.prefix).map(|(old, _)| old);
         if old.is_some_and(|old| (&old.host, &old.access) == (&new.host, &new.access)) {
             return;

@@ -154,7 +154,11 @@ impl World {
         v1::Host {
             name: format!("host-{}", rng.random_range(0..NAMES)),
             fixed: fixed.into_iter().map(Into::into).collect(),
-            valid_lifetime_secs: if rng.random_bool(0.2) { rng.random_range(60..300) } else { 0 },
+            valid_lifetime_secs: if rng.random_bool(0.2) {
+                self.plan.lifetime_max_secs().min(rng.random_range(60..300))
+            } else {
+                0
+            },
             ..self.draw_key(client, rng)
         }
     }

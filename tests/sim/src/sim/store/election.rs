@@ -8,10 +8,14 @@ use crate::sim::clock::{Nanos, ms, secs};
 use crate::sim::sabotage::Sabotage;
 use crate::sim::world::{Event, World, trace};
 use leasehold_proto::types::LogIndex;
+use leasehold_store_core::election::{Evidence, LogEnd, Phase, may_lead};
 use leasehold_store_core::machine::{CommandBatch, Machine};
 use leasehold_store_core::manager::LeaderClock;
 use rand::Rng;
 use std::sync::Arc;
+
+/// How long a node listens for frontends after it starts.
+const LISTENING: Nanos = ms(4200);
 
 impl World {
     pub(in crate::sim) fn request_election(&mut self, delay: Nanos) {
@@ -24,7 +28,7 @@ impl World {
     /// Elects a leader if a quorum is connected.
     pub(in crate::sim) fn elect(&mut self) {
         self.store.electing = false;
-        if self.store.leader.is_some() {
+        if self.store.leader.is_some() || self.store.log.is_empty() {
             return;
         }
         if !self.store.has_quorum() {
@@ -34,6 +38,10 @@ impl World {
         let nodes = self.store.nodes.len();
         let candidates: Vec<usize> =
             (0..nodes).filter(|n| self.store.nodes[*n].up && self.store.nodes[*n].cut == 0).collect();
+        let longest = candidates.iter().map(|n| self.store.nodes[*n].log_len).max().unwrap_or(0);
+        if longest < self.store.log.len() {
+            return self.elect_without_entries(&candidates, longest);
+        }
         let leader = candidates[self.rng.random_range(0..candidates.len())];
         self.store.term += 1;
         self.counts.elections += 1;
@@ -65,6 +73,27 @@ impl World {
             self.pump_manager(node);
         }
         self.start_ticking(leader);
+    }
+
+    /// A reverted node has left the connected nodes with only `longest` entries. If they elect a leader, the rest are
+    /// lost.
+    fn elect_without_entries(&mut self, connected: &[usize], longest: usize) {
+        let nodes = || connected.iter().map(|node| &self.store.nodes[*node]);
+        let best_log = LogEnd { term: self.store.term, index: longest as u64 };
+        let is_listening = nodes().any(|node| self.now < node.started_at + LISTENING);
+        let evidence = Evidence {
+            committed: nodes().map(|node| node.reported).max().unwrap_or(0),
+            best_log,
+            all_present: connected.len() == self.store.nodes.len(),
+            phase: if is_listening { Phase::Listening } else { Phase::Running },
+        };
+        if may_lead(best_log, &evidence) && !self.has_unnoticed_session() {
+            self.counts.elections_losing_entries += 1;
+            self.revert_store(&self.image_of(&replay(&self.store.log[..longest])));
+        } else {
+            self.counts.elections_blocked += u64::from(!is_listening);
+            self.request_election(ms(500));
+        }
     }
 
     /// Sabotage: the store loses entries that were committed.
@@ -118,9 +147,9 @@ impl World {
     }
 }
 
-fn replay(log: &[Arc<[u8]>]) -> Machine {
+fn replay(log: &[(Nanos, Arc<[u8]>)]) -> Machine {
     let mut machine = Machine::default();
-    for (payload, index) in log.iter().zip(1..) {
+    for ((_, payload), index) in log.iter().zip(1..) {
         let batch = CommandBatch::decode(payload).expect("the entry was decoded before");
         machine.apply(LogIndex(index), &batch);
     }

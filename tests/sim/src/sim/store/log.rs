@@ -66,7 +66,10 @@ impl World {
         payload: Arc<[u8]>,
         proposer: Option<(usize, Vec<Option<Token>>)>,
     ) {
-        self.store.log.push(Arc::clone(&payload));
+        self.store.log.push((self.now, Arc::clone(&payload)));
+        for node in self.store.nodes.iter_mut().filter(|node| node.up && node.cut == 0) {
+            node.log_len = self.store.log.len();
+        }
         self.counts.entries += 1;
         (self.now, &payload).hash(&mut self.digest);
         let index = LogIndex(self.store.log.len() as u64);
@@ -88,7 +91,7 @@ impl World {
         }
         self.check_ungranted(&outside, index);
         self.check_entry(&batch, &applied, index);
-        if index.0.is_multiple_of(CHECK_EVERY) {
+        if index.0.is_multiple_of(CHECK_EVERY) && !self.store.reference.is_restoring() {
             self.check_reference();
         }
         trace!(
@@ -136,7 +139,7 @@ impl World {
         while self.store.nodes[node].machine.applied() < upto {
             let index = LogIndex(self.store.nodes[node].machine.applied().0 + 1);
             let at = usize::try_from(index.0 - 1).expect("a log that was built in memory has such an index");
-            let Ok(batch) = CommandBatch::decode(&self.store.log[at]) else {
+            let Ok(batch) = CommandBatch::decode(&self.store.log[at].1) else {
                 self.fail(format!("entry {index} cannot be read again"));
                 return outcomes;
             };
@@ -183,12 +186,13 @@ fn summarize(batch: &CommandBatch) -> String {
                 })
                 .collect();
             format!(
-                "[{} #{} acks {}{}{}{}: {}]",
+                "[{} #{} acks {}{}{}{}{}: {}]",
                 b.epoch.0 & 0xffff,
                 b.sequence,
                 b.acked_index,
                 if b.requests.is_empty() { "" } else { " requests" },
                 if b.returned.is_empty() { "" } else { " returns" },
+                if b.handover.is_some() { " hands over" } else { "" },
                 if b.closing { " closes" } else { "" },
                 updates.join(", ")
             )

@@ -1,7 +1,7 @@
 //! The simulated store: three or five nodes that run the real state machine and session manager over a model of Raft.
 //!
-//! In the model, an entry is committed, and never lost, once a quorum of running, connected nodes has it. Until then
-//! a leader change may keep or drop it. A deposed leader may take a while to notice.
+//! In the model, an entry is committed once a quorum of running, connected nodes has it, and only a disaster can lose
+//! it. Until then a leader change may keep or drop it. A deposed leader may take a while to notice.
 //!
 //! The rest is real: entries are encoded and decoded, and each node applies them to its own machine, writes changed
 //! rows to its own disk after a delay, and rebuilds from that disk after a crash. Replicas are compared with a
@@ -12,7 +12,9 @@ mod log;
 mod nodes;
 mod restore;
 
-use super::clock::{DriftClock, ms};
+pub(super) use restore::{Image, Position};
+
+use super::clock::{DriftClock, Nanos, ms};
 use super::plan::Plan;
 use super::world::World;
 use leasehold_proto::time::ClusterTime;
@@ -33,6 +35,11 @@ pub(super) struct Node {
     pub(super) manager: SessionManager,
     /// If set, the node restarts as a new incarnation from another node's rows.
     disk_lost: bool,
+    /// The number of committed entries in its log.
+    log_len: usize,
+    /// The highest index that a frontend has reported to this process.
+    reported: u64,
+    started_at: Nanos,
     leader_clock: Option<LeaderClock>,
     disk: BTreeMap<Vec<u8>, Vec<u8>>,
     unflushed: VecDeque<Rows>,
@@ -51,8 +58,10 @@ struct Pending {
 /// The nodes and the log.
 pub(super) struct Store {
     pub(super) nodes: Vec<Node>,
-    /// Committed entries; the first has index 1.
-    pub(super) log: Vec<Arc<[u8]>>,
+    /// Committed entries and their commit times; the first has index 1.
+    pub(super) log: Vec<(Nanos, Arc<[u8]>)>,
+    /// How often the data of all nodes has been replaced.
+    pub(super) history: usize,
     /// Entries that the leader has appended but that are not committed.
     tail: VecDeque<Pending>,
     next_number: u64,
@@ -74,6 +83,9 @@ impl Store {
             machine: Machine::default(),
             manager: SessionManager::new(manager_settings(plan.load_chunk_len)),
             disk_lost: false,
+            log_len: 0,
+            reported: 0,
+            started_at: 0,
             leader_clock: None,
             disk: BTreeMap::new(),
             unflushed: VecDeque::new(),
@@ -84,6 +96,7 @@ impl Store {
         Self {
             nodes: (0..plan.nodes).map(|_| node(clock())).collect(),
             log: Vec::new(),
+            history: 0,
             tail: VecDeque::new(),
             next_number: 1,
             leader: None,
@@ -121,18 +134,18 @@ pub(super) fn node_of(name: &str) -> Option<usize> {
 
 impl World {
     /// Commits the first entry, which bootstraps the cluster and applies the configuration.
-    pub(super) fn bootstrap_store(&mut self) {
+    pub(super) fn bootstrap_store(&mut self, id: ClusterId, server_duid_seed: [u8; 16]) {
         let mut commands = vec![
             Command::Bootstrap(Bootstrap {
-                id: ClusterId(1),
+                id,
                 cluster: "sim".to_owned(),
                 incarnation: 1,
-                server_duid_seed: [7; 16],
+                server_duid_seed,
                 restored: None,
             }),
             Command::ApplyNetwork {
                 expected_version: 0,
-                network: Box::new(self.plan.network.clone()),
+                network: Box::new(self.operator.network.clone()),
                 about: Default::default(),
             },
         ];
@@ -142,6 +155,7 @@ impl World {
         }
         let payload = CommandBatch::new(ClusterTime::ZERO, commands).encode().into();
         self.append_committed(payload, None);
+        self.store.nodes.iter_mut().for_each(|node| node.log_len = 1);
         self.request_election(ms(10));
     }
 }

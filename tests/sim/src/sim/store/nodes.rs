@@ -3,7 +3,7 @@
 //! A node that is far behind or has lost its disk copies another node's rows, as if installing a snapshot. Otherwise
 //! it starts from its own rows and replays the log.
 
-use super::{Pending, manager_settings, node_name};
+use super::{Image, Pending, manager_settings, node_name};
 use crate::sim::clock::{Nanos, ms};
 use crate::sim::world::{Event, World, trace};
 use leasehold_proto::session::ToStore;
@@ -57,6 +57,13 @@ impl World {
 
     /// Delivers a frontend's message to the node's session manager.
     pub(in crate::sim) fn store_receive(&mut self, node: usize, connection: u64, message: ToStore) {
+        if let ToStore::Hello(hello) = &message {
+            self.record_hello(hello);
+            let session =
+                hello.evidence().filter(|session| session.cluster == self.store.reference.cluster_id());
+            let reported = &mut self.store.nodes[node].reported;
+            *reported = session.map_or(0, |session| session.index.0).max(*reported);
+        }
         let state = &mut self.store.nodes[node];
         let now = state.clock.local(self.now);
         state.manager.receive(now, ConnectionId(connection), message, &state.machine);
@@ -106,8 +113,13 @@ impl World {
         let behind = self.store.nodes[node].unflushed.len();
         let keep = self.rng.random_range(0..=behind);
         self.flush_disk(node, keep);
+        self.kill_node(node);
+    }
+
+    pub(super) fn kill_node(&mut self, node: usize) {
         let state = &mut self.store.nodes[node];
         state.up = false;
+        state.reported = 0;
         state.generation += 1;
         state.unflushed.clear();
         state.proposed.clear();
@@ -137,6 +149,15 @@ impl World {
         trace!(self, "store node {node} lost its disk");
     }
 
+    /// Restarts a node from an older copy of its disk.
+    pub(in crate::sim) fn revert_node(&mut self, node: usize, image: &Image) {
+        self.crash_node(node);
+        let state = &mut self.store.nodes[node];
+        state.disk = image.rows.iter().cloned().collect();
+        state.log_len = image.log.len();
+        self.restart_node(node);
+    }
+
     /// Starts a node from its disk. If the disk was lost, it starts from a peer's rows, as soon as there is a peer.
     pub(in crate::sim) fn restart_node(&mut self, node: usize) {
         if self.store.nodes[node].up {
@@ -157,6 +178,7 @@ impl World {
         let state = &mut self.store.nodes[node];
         state.disk_lost = false;
         state.up = true;
+        state.started_at = self.now;
         state.generation += 1;
         self.counts.rebuilt_from_disk += 1;
         trace!(self, "store node {node} starts at index {}", self.store.nodes[node].machine.applied());
@@ -172,7 +194,7 @@ impl World {
     }
 
     /// Replaces the whole state of a node by these rows.
-    fn install_rows(&mut self, node: usize, rows: &[(Vec<u8>, Vec<u8>)]) -> bool {
+    pub(super) fn install_rows(&mut self, node: usize, rows: &[(Vec<u8>, Vec<u8>)]) -> bool {
         match Machine::from_rows(&mut rows.iter().cloned()) {
             Ok(machine) => {
                 let state = &mut self.store.nodes[node];

@@ -1,71 +1,109 @@
-//! Permanent loss of quorum, after which an operator restores the cluster from one node's export
-//! (docs/guides/recovery.md).
-//!
-//! The export contains every committed entry. A stale one could cause duplicate assignments
-//! (docs/reference/limitations.md#exceptions-to-address-uniqueness), so operators choose the one with the highest log
-//! index.
+//! Copies of the store's data, and the ways to replace that data (docs/guides/recovery.md).
 
-use super::manager_settings;
-use crate::sim::clock::secs;
+use crate::sim::clock::{Nanos, ms, secs};
 use crate::sim::world::{World, trace};
 use leasehold_proto::time::ClusterTime;
+use leasehold_proto::types::{ClusterId, LogIndex};
 use leasehold_store_core::machine::{Bootstrap, Command, CommandBatch, Machine, OldRows, RestoreOptions};
-use leasehold_store_core::manager::SessionManager;
 use rand::Rng;
-use std::num::NonZeroU64;
+use std::sync::Arc;
 
 const ROWS_PER_ENTRY: usize = 50;
 
+/// Orders the entries of all clusters of a run.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(in crate::sim) struct Position {
+    /// How often the store's data had been replaced.
+    pub(in crate::sim) history: usize,
+    pub(in crate::sim) index: LogIndex,
+}
+
+/// A backup or a disk snapshot. The default is an empty disk.
+#[derive(Clone, Default)]
+pub(in crate::sim) struct Image {
+    pub(in crate::sim) position: Position,
+    pub(super) rows: Vec<(Vec<u8>, Vec<u8>)>,
+    pub(super) log: Vec<(Nanos, Arc<[u8]>)>,
+}
+
+impl Image {
+    pub(in crate::sim) fn machine(&self) -> Machine {
+        Machine::from_rows(&mut self.rows.iter().cloned()).expect("a machine wrote these rows")
+    }
+
+    /// When its last entry was committed.
+    pub(in crate::sim) fn saved_at(&self) -> Nanos {
+        self.log.last().map_or(0, |(at, _)| *at)
+    }
+}
+
 impl World {
-    /// Restores the cluster without notifying frontends or clients.
-    pub(in crate::sim) fn restore_cluster(&mut self) {
-        let old = std::mem::take(&mut self.store.reference);
-        let Some((cluster, incarnation)) = old.cluster().map(|(name, n)| (name.to_owned(), n + 1)) else {
-            self.store.reference = old;
-            return;
-        };
-        self.counts.clusters_restored += 1;
-        self.counts.reservations_restored += old.reservations_above(None).count() as u64;
-        trace!(self, "the store is lost at index {} and restored", old.applied());
-        for node in 0..self.store.nodes.len() {
-            self.break_connections_of_node(node);
-            let state = &mut self.store.nodes[node];
-            state.generation += 1;
-            state.up = true;
-            state.machine = Machine::default();
-            state.manager = SessionManager::new(manager_settings(self.plan.load_chunk_len));
-            state.disk_lost = false;
-            state.leader_clock = None;
-            state.disk.clear();
-            state.unflushed.clear();
-            state.proposed.clear();
-            state.flush_due = false;
-            state.tick_pending = false;
+    /// Copies a machine that has applied some or all of the current log.
+    pub(in crate::sim) fn image_of(&self, machine: &Machine) -> Image {
+        let index = machine.applied();
+        Image {
+            position: Position { history: self.store.history, index },
+            rows: machine.rows().collect(),
+            log: self.store.log.iter().zip(0..index.0).map(|(entry, _)| entry.clone()).collect(),
         }
-        self.forgotten_at.clear();
-        self.store.log.clear();
-        self.store.tail.clear();
+    }
+
+    /// Restarts all nodes from an image, without notifying frontends or clients.
+    pub(in crate::sim) fn replace_store(&mut self, image: &Image) {
         self.store.leader = None;
         self.store.term += 1;
-        let rows: Vec<_> = old.rows().collect();
-        for (i, rows) in rows.chunks(ROWS_PER_ENTRY).enumerate() {
+        self.store.history += 1;
+        self.store.tail.clear();
+        self.store.log.clone_from(&image.log);
+        self.store.reference = image.machine();
+        for node in 0..self.store.nodes.len() {
+            self.kill_node(node);
+            self.install_rows(node, &image.rows);
+            let state = &mut self.store.nodes[node];
+            (state.up, state.disk_lost, state.log_len) = (true, false, image.log.len());
+        }
+        self.forgotten_at.clear();
+        self.record_restored_network();
+        let delay = self.rng.random_range(ms(100)..secs(3));
+        self.request_election(delay);
+    }
+
+    /// Creates a new cluster from the rows of an image.
+    pub(in crate::sim) fn restore_cluster(
+        &mut self,
+        image: &Image,
+        incarnation: u16,
+        options: RestoreOptions,
+    ) {
+        let old = image.machine();
+        let id = ClusterId::from_random(self.rng.random());
+        trace!(self, "cluster {id} ({incarnation}) is restored from {:?} with {options:?}", image.position);
+        self.counts.clusters_restored += 1;
+        self.counts.reservations_restored += old.reservations_above(None).count() as u64;
+        self.replace_store(&Image::default());
+        for (i, rows) in image.rows.chunks(ROWS_PER_ENTRY).enumerate() {
             self.append_without_leader(Command::RestoreRows { first: i == 0, rows: OldRows(rows.to_vec()) });
         }
-        let ahead_seed = NonZeroU64::new(self.rng.random());
+        let server_duid_seed = old.server_duid_seed().unwrap_or_else(|| self.rng.random());
         self.append_without_leader(Command::Bootstrap(Bootstrap {
-            id: leasehold_proto::types::ClusterId(incarnation.into()),
-            cluster,
+            id,
+            cluster: "sim".to_owned(),
             incarnation,
-            server_duid_seed: old.server_duid_seed().unwrap_or_default(),
-            restored: Some(RestoreOptions { ahead_seed, ..RestoreOptions::default() }),
+            server_duid_seed,
+            restored: Some(options),
         }));
-        let delay = self.rng.random_range(secs(1)..secs(60));
-        self.request_election(delay);
+        self.record_restored_network();
+    }
+
+    /// Whether a process got its session from the store's current data, so that the two can be compared.
+    pub(in crate::sim) fn shares_history(&self, slot: usize) -> bool {
+        self.fronts[slot].answered.history == self.store.history
     }
 
     /// Commits an entry before there is a leader.
     pub(in crate::sim) fn append_without_leader(&mut self, command: Command) {
         let payload = CommandBatch::new(ClusterTime::ZERO, vec![command]).encode().into();
         self.append_committed(payload, None);
+        self.store.nodes.iter_mut().for_each(|node| node.log_len = self.store.log.len());
     }
 }

@@ -1,0 +1,140 @@
+//! Adds disasters to plans.
+
+use super::Disaster;
+use crate::sim::client::ClientPlan;
+use crate::sim::clock::{Nanos, ms, secs};
+use crate::sim::faults::Fault;
+use crate::sim::plan::{Flavour, Operator, Plan, Step};
+use crate::sim::sabotage::Sabotage;
+use rand::rngs::SmallRng;
+use rand::{Rng, SeedableRng};
+
+/// Separates this RNG from the others derived from the same seed.
+const STREAM: u64 = 0x6469_7361;
+/// Time for the operator to recover from a loss that only shows when the faults end.
+const LAST_RECOVERY: Nanos = secs(300);
+
+#[derive(Debug, Clone, Default)]
+pub(in crate::sim) struct DisasterPlan {
+    /// Whether the run has disasters.
+    pub(in crate::sim) loses_data: bool,
+    /// All frontends stay up and connected.
+    pub(super) spares_frontends: bool,
+    /// Time from a disaster until the operator restores the cluster.
+    pub(super) recovery_delay: Nanos,
+    /// The number of clients that stay away until a restore, one for each.
+    pub(in crate::sim) newcomers: usize,
+}
+
+impl Plan {
+    /// Adds disasters throughout the fault phase, some in quick succession.
+    pub(in crate::sim) fn with_disasters(mut self) -> Self {
+        let mut rng = SmallRng::seed_from_u64(self.seed ^ STREAM);
+        self.expect_disasters(rng.random_range(secs(3)..secs(90)));
+        let mut at = rng.random_range(secs(60)..self.faults_for.min(secs(900)));
+        while at < self.faults_for {
+            let since = at - (rng.random_range(0..at.min(secs(900))) >> rng.random_range(0..4));
+            self.draw_disaster(since, at, &mut rng);
+            if rng.random_bool(0.7) {
+                (0..self.frontends.len()).for_each(|frontend| self.draw_fate(frontend, at, &mut rng));
+            }
+            let gap = [secs(4), secs(120), secs(1000), secs(2000)][rng.random_range(0..4)];
+            at += self.disasters.recovery_delay + rng.random_range(0..gap);
+        }
+        self
+    }
+
+    /// Leases, hosts and pools change quickly, so that saved data is soon wrong. Other faults are rare enough for many
+    /// handovers to complete.
+    #[must_use]
+    pub fn disasters_under_churn(seed: u64) -> Self {
+        use Flavour::{Alone, Auto, Balanced, Scarce, Single, Three};
+        let mut rng = SmallRng::seed_from_u64(!seed ^ STREAM);
+        let flavours = [Alone, Auto, Balanced, Scarce, Scarce, Single, Three];
+        let mut plan = Self::new(seed, flavours[rng.random_range(0..flavours.len())], Sabotage::None);
+        plan.clients.iter_mut().for_each(|client| client.churn_percent = 40);
+        (plan.operator, plan.fault_gap) = (Operator::Careful, rng.random_range(secs(60)..secs(300)));
+        for _ in 0..rng.random_range(0..30) {
+            let at = rng.random_range(0..plan.faults_for);
+            plan.during(at, at + rng.random_range(0..secs(400)), Fault::Configure { seed: rng.random() });
+        }
+        plan.with_disasters().with_hosts()
+    }
+
+    /// The network and the hosts change after the backup, and then all frontends survive two disasters. No client may
+    /// be renumbered, and new clients must be served within a minute of each restore.
+    #[must_use]
+    pub fn frontends_survive(seed: u64) -> Self {
+        use Flavour::{Alone, Auto, Balanced, CommitWait, Large, Pairs, Roomy, Shared, Three};
+        let mut rng = SmallRng::seed_from_u64(seed ^ STREAM);
+        let flavours = [Alone, Auto, Balanced, CommitWait, Large, Pairs, Roomy, Shared, Three];
+        let mut plan = Self::quiet(seed, flavours[rng.random_range(0..flavours.len())]);
+        plan.clients.iter_mut().step_by(2).for_each(|client| client.churn_percent = 40);
+        let newcomer = ClientPlan { churn_percent: 0, ..plan.clients[0].clone() };
+        plan.clients.extend([newcomer.clone(), newcomer]);
+        // Hosts are edited until this time.
+        plan.faults_for = secs(200);
+        plan = plan.with_services().with_hosts();
+        plan.faults_for = secs(400);
+        plan.send_stall_probability = 0.0;
+        plan.expect_disasters(secs(8));
+        (plan.disasters.spares_frontends, plan.disasters.newcomers) = (true, 2);
+        plan.all_can_be_served = false;
+        plan.script.push((secs(150), Step::Autonomy { secs: 300 }));
+        for at in [secs(220), rng.random_range(secs(230)..secs(380))] {
+            plan.draw_disaster(at - rng.random_range(secs(20)..secs(200)), at, &mut rng);
+        }
+        plan
+    }
+
+    pub(super) fn expect_disasters(&mut self, recovery_delay: Nanos) {
+        self.disasters = DisasterPlan { loses_data: true, recovery_delay, ..DisasterPlan::default() };
+        self.remove_false_claims();
+        self.settling_for += LAST_RECOVERY;
+        self.healing_for += LAST_RECOVERY;
+    }
+
+    /// Adds a disaster at `at` that loses the entries committed after `since`, or more.
+    fn draw_disaster(&mut self, since: Nanos, at: Nanos, rng: &mut SmallRng) {
+        if rng.random_bool(0.7) {
+            self.script.push((since, Step::Backup));
+        }
+        let disaster = match rng.random_range(0..8) {
+            0 => {
+                self.during(since, at + ms(1), Fault::NodePartition { node: 0 });
+                Disaster::MajorityLost { survivor: 0 }
+            }
+            1..=3 => Disaster::DisksLost,
+            4 => Disaster::BackupLostToo,
+            5 => Disaster::EmptyCluster,
+            6 => Disaster::StoreReverted,
+            _ => return self.stale_quorum(since, at, at + ms(1)..at + self.disasters.recovery_delay),
+        };
+        self.script.push((at, Step::Inject(Fault::Disaster(disaster))));
+    }
+
+    /// A minority is partitioned from `since`, and another node is reverted at `at`. During `alone`, these nodes form
+    /// a quorum while the up-to-date nodes are down.
+    pub(super) fn stale_quorum(&mut self, since: Nanos, at: Nanos, alone: std::ops::Range<Nanos>) {
+        let reverted = self.nodes / 2;
+        (0..reverted).for_each(|node| self.during(since, alone.start, Fault::NodePartition { node }));
+        (reverted + 1..self.nodes).for_each(|node| self.during(at, alone.end, Fault::NodeCrash { node }));
+        self.script.push((at, Step::Inject(Fault::Disaster(Disaster::NodeReverted { node: reverted }))));
+    }
+
+    /// Partitions, restarts, loses or spares a frontend around the time of a disaster.
+    fn draw_fate(&mut self, frontend: usize, at: Nanos, rng: &mut SmallRng) {
+        let soon = at + rng.random_range(0..self.disasters.recovery_delay + secs(4));
+        let late = soon + rng.random_range(0..secs(600));
+        match rng.random_range(0..6) {
+            0 | 1 => {
+                let from = at.saturating_sub(rng.random_range(0..secs(600)) >> rng.random_range(0..4));
+                let until = if rng.random() { soon } else { late };
+                self.during(from, until, Fault::StoreCut { slot: frontend * 2, up: true, down: true });
+            }
+            2 => self.during(soon, soon + secs(1), Fault::FrontCrash { frontend }),
+            3 => self.during(at, late, Fault::FrontCrash { frontend }),
+            _ => {}
+        }
+    }
+}
