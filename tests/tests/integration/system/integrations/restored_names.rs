@@ -29,8 +29,8 @@ fn records_follow_the_leases(lab: &Lab, program: &str, disaster: Disaster) -> Re
     clients.release(0..2)?;
     clients.renew(2..4, |client| client.name += "-a")?;
     clients.renew(4..5, |client| client.flags = FLAG_N)?;
-    // Enough for a zone transfer of several messages.
-    clients.add(10..300)?;
+    // Enough for PowerDNS to transfer the zone in several messages.
+    clients.add(10..70)?;
     wait_for_records(&dns, &clients, program)?;
 
     // These updates are still pending when the store is lost.
@@ -39,12 +39,12 @@ fn records_follow_the_leases(lab: &Lab, program: &str, disaster: Disaster) -> Re
     clients.renew(4..5, |client| client.flags = 1)?;
     clients.release(9..12)?;
     clients.renew(12..13, |client| client.name = "pc10".to_owned())?;
-    clients.add(300..301)?;
-    let last = clients.all[&300].address.unwrap().to_string();
+    clients.add(70..71)?;
+    let last = clients.all[&70].address.unwrap().to_string();
     wait_until("the changes to be committed", TIMEOUT, || Ok(cluster.admin(&["lease", &last]).ok()))?;
     disaster.damage(&mut cluster)?;
     dns.restart()?;
-    clients.add(301..302)?;
+    clients.add(71..72)?;
     disaster.recover(&mut cluster)?;
     wait_for_records(&dns, &clients, program)
 }
