@@ -235,7 +235,10 @@ fn forecast(restore: &Restore, source: Option<&Source>, options: &Options) -> Ve
             return vec![format!("New clients: served immediately. {DUPLICATES}")];
         }
         Some(0) => {
-            return vec!["New clients: served after the handover, normally within seconds.".to_owned()];
+            let caveat =
+                " If the wait from an earlier restore has not ended, some addresses remain withheld.";
+            let caveat = if restore.incarnation > 2 { caveat } else { "" };
+            return vec![format!("New clients: served after the handover, normally within seconds.{caveat}")];
         }
         Some(wait_ms) => wait_ms,
         None => {
