@@ -110,6 +110,9 @@ impl World {
                 }
                 StoreEvent::Lease(lease) if lease.state != LeaseState::Active => {
                     trace!(self, "  {} is {}", lease.prefix, lease.state.name());
+                    if lease.state == LeaseState::Reset && self.store.history > 0 {
+                        self.disasters.reset.insert(lease.prefix);
+                    }
                     let freed = lease.state == LeaseState::Free && self.healed_at.is_none();
                     self.counts.freed_during_faults += u64::from(freed);
                 }

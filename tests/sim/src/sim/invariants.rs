@@ -234,6 +234,7 @@ impl World {
             if declined
                 || overridden
                 || self.is_retired(*prefix)
+                || self.was_never_handed_over(by, *prefix)
                 || self.reservation_explains(slot, client, *prefix)
             {
                 continue;

@@ -1,8 +1,10 @@
 //! Checks that a disaster is detected, and that clients do not notice one that all frontends survive.
 
+use crate::sim::oracle::Promiser;
 use crate::sim::report::Kind;
 use crate::sim::world::{Event, World};
 use leasehold_proto::time::ClusterTime;
+use leasehold_proto::types::Prefix;
 
 impl World {
     /// Checks a Welcome from the current store.
@@ -10,6 +12,12 @@ impl World {
         if self.is_witness(slot) {
             self.fail(format!("R11: frontend {slot} is welcomed by a store that has lost its updates"));
         }
+    }
+
+    /// Whether a handover ended a lease because only a crashed or superseded process knew of its extension.
+    pub(in crate::sim) fn was_never_handed_over(&self, (slot, generation): Promiser, prefix: Prefix) -> bool {
+        let is_running = self.fronts.get(slot).is_some_and(|front| front.generation == generation);
+        self.disasters.reset.contains(&prefix) && !(is_running && self.shares_history(slot))
     }
 
     pub(super) fn is_waiting_after_restore(&self) -> bool {

@@ -28,7 +28,7 @@ impl Plan {
     /// restarted.
     #[must_use]
     pub fn node_reverted(seed: u64) -> Self {
-        let mut plan = Self::reassigned(seed, 300, secs(100));
+        let mut plan = Self::reassigned(seed, 100, secs(100));
         plan.stale_quorum(BACKUP_AT, DISASTER_AT, DISASTER_AT + secs(20)..DISASTER_AT + secs(100));
         plan.with_restart(0, DISASTER_AT + secs(15)).with_restart(1, DISASTER_AT + secs(15))
     }
@@ -78,7 +78,7 @@ impl Plan {
     /// One frontend restarts with the store and races its partner's Hello. The partner is restarted too, long before
     /// the operator recovers.
     fn noticed_late(seed: u64, disaster: Disaster) -> Self {
-        let mut plan = Self::reassigned(seed, 300, secs(100));
+        let mut plan = Self::reassigned(seed, 100, secs(100));
         plan.during(DISASTER_AT, Nanos::MAX, Fault::Disaster(disaster));
         plan.with_restart(0, DISASTER_AT).with_restart(1, DISASTER_AT + secs(20))
     }

@@ -18,7 +18,7 @@ use super::world::{Event, World, trace};
 use leasehold_proto::session::{Hello, PreviousSession};
 use leasehold_proto::types::{ClusterId, FrontendId, Prefix};
 use rand::Rng;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Disaster {
@@ -59,6 +59,8 @@ pub(super) struct Disasters {
     pub(super) incarnation_max: u16,
     /// When the network or the hosts last changed, or a second process of a frontend started.
     pub(super) changed_at: Nanos,
+    /// Leases that the store has ended so that their clients cannot revive them.
+    pub(super) reset: BTreeSet<Prefix>,
     /// The leases that clients must keep until the end of the run.
     must_keep: Vec<(usize, Prefix)>,
 }

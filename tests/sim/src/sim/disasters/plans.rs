@@ -31,6 +31,8 @@ impl Plan {
     pub(in crate::sim) fn with_disasters(mut self) -> Self {
         let mut rng = SmallRng::seed_from_u64(self.seed ^ STREAM);
         self.expect_disasters(rng.random_range(secs(3)..secs(90)));
+        self.settling_for += LAST_RECOVERY;
+        self.healing_for += LAST_RECOVERY;
         let mut at = rng.random_range(secs(60)..self.faults_for.min(secs(900)));
         while at < self.faults_for {
             let since = at - (rng.random_range(0..at.min(secs(900))) >> rng.random_range(0..4));
@@ -90,8 +92,6 @@ impl Plan {
     pub(super) fn expect_disasters(&mut self, recovery_delay: Nanos) {
         self.disasters = DisasterPlan { loses_data: true, recovery_delay, ..DisasterPlan::default() };
         self.remove_false_claims();
-        self.settling_for += LAST_RECOVERY;
-        self.healing_for += LAST_RECOVERY;
     }
 
     /// Adds a disaster at `at` that loses the entries committed after `since`, or more.
