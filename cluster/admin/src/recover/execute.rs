@@ -19,7 +19,7 @@ use crate::client::{Poller, StoreAccess, retry_during_election};
 
 const PIECE_BYTES: usize = 256 << 10;
 /// The handover continues after this time, but the command stops waiting for it.
-const HANDOVER_TIMEOUT: Duration = Duration::from_secs(60);
+const HANDOVER_TIMEOUT: Duration = Duration::from_secs(300);
 
 pub(super) async fn run(
     access: &StoreAccess,

@@ -279,7 +279,14 @@ pub(super) fn service(status: &v1::StatusAnswer) -> Vec<String> {
     }
     let pools = &status.pools_not_held;
     let early = if pools.is_empty() { String::new() } else { format!("from parts of pools {}", list(pools)) };
-    vec![waiting(&early, wait_ms), "Start any stopped frontends, so that clients can renew.".to_owned()]
+    let mut lines = vec![waiting(&early, wait_ms)];
+    if !status.frontends_awaited.is_empty() {
+        lines.push(format!(
+            "The wait ends as soon as these frontends have handed over their leases, unless they were lost or \
+             restarted: {}. Do not restart them.", list(&status.frontends_awaited)));
+    }
+    lines.push("Start any stopped frontends, so that clients can renew.".to_owned());
+    lines
 }
 
 fn waiting(early: &str, wait_ms: u64) -> String {
