@@ -114,7 +114,8 @@ impl Round<'_> {
 
     fn allowed_wait(&self, wait: &Wait) -> Duration {
         let (usual, can_serve) = match wait.kind {
-            WaitKind::Renewal => (RENEWAL_MAX, true),
+            // A frontend answers no clients during its handover.
+            WaitKind::Renewal => (RENEWAL_MAX, !self.has_disaster),
             // After a crash the reserve is small, so new clients may need the store.
             WaitKind::New | WaitKind::Offered => (NEW_MAX, self.store_faults() < 2),
         };
