@@ -12,6 +12,8 @@ use leasehold_sim::sim::{Flavour, Operator, Plan, Sabotage, first_failure};
 const SEEDS: u64 = 150;
 /// Seeds per scenario that must pass with all safeguards enabled, or with only a redundant one disabled.
 const PASSING_SEEDS: u64 = 40;
+/// The same for disasters, whose scripts depend little on timing.
+const PASSING_DISASTER_SEEDS: u64 = 8;
 
 /// A name and a function from seed to plan.
 type Scenario = (&'static str, fn(u64) -> Plan);
@@ -44,7 +46,7 @@ const EXPIRED_BACKUP: Scenario = ("expired backup", Plan::expired_backup);
 const STALE_RESERVATION: Scenario = ("stale reservation", Plan::stale_reservation);
 const EXPIRED_SURVIVOR: Scenario = ("expired survivor", Plan::expired_survivor);
 
-const SCENARIOS: [Scenario; 27] = [
+const SCENARIOS: [Scenario; 20] = [
     SCARCE,
     ROGUE,
     PARTNER_DIES,
@@ -65,6 +67,8 @@ const SCENARIOS: [Scenario; 27] = [
     RESERVED_IN_USE,
     RESERVATION_MOVED,
     SHARED_PORT,
+];
+const DISASTERS: [Scenario; 7] = [
     EMPTY_CLUSTER,
     STORE_REVERTED,
     NODE_REVERTED,
@@ -185,8 +189,11 @@ fn disabling_one_redundant_safeguard_is_harmless() {
 #[test]
 #[ignore = "takes minutes"]
 fn scenarios_pass_with_all_safeguards_enabled() {
-    for (name, plan) in SCENARIOS {
-        if let Some(failure) = first_failure(PASSING_SEEDS, plan) {
+    let disasters = DISASTERS.map(|scenario| (scenario, PASSING_DISASTER_SEEDS));
+    for ((name, plan), seeds) in
+        SCENARIOS.map(|scenario| (scenario, PASSING_SEEDS)).into_iter().chain(disasters)
+    {
+        if let Some(failure) = first_failure(seeds, plan) {
             panic!("`{name}`: {failure}");
         }
     }
