@@ -30,12 +30,12 @@ pub(super) struct Setup {
 }
 
 /// Cuts a frontend's connection to the store in one or both directions.
-fn cut(slot: usize, up: bool, down: bool) -> Fault {
+pub(super) fn cut(slot: usize, up: bool, down: bool) -> Fault {
     Fault::StoreCut { slot, up, down }
 }
 
 /// Partitions a frontend from its clients in both directions.
-fn client_cut(slot: usize) -> Fault {
+pub(super) fn client_cut(slot: usize) -> Fault {
     Fault::ClientCut { slot, path: Path::All, deaf: true, mute: true }
 }
 

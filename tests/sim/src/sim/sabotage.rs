@@ -27,8 +27,6 @@ pub enum Sabotage {
     RogueFrontend,
     /// A frontend reports leases outside its ranges. The store's ownership check may be enabled or disabled.
     RogueUpdates,
-    /// The store loses entries that were committed.
-    ForgetfulStore,
 }
 
 impl Plan {

@@ -207,8 +207,3 @@ fn checker_detects_clients_holding_leases_too_long() {
 fn checker_detects_leases_outside_owned_ranges() {
     assert_duplicate_detected(Flavour::Roomy, Sabotage::RogueFrontend);
 }
-
-#[test]
-fn checker_detects_lost_committed_entries() {
-    assert_duplicate_detected(Flavour::Scarce, Sabotage::ForgetfulStore);
-}

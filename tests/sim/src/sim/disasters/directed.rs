@@ -2,7 +2,7 @@
 
 use super::Disaster;
 use crate::sim::clock::{Nanos, ms, secs};
-use crate::sim::directed::Setup;
+use crate::sim::directed::{Setup, client_cut, cut};
 use crate::sim::faults::Fault;
 use crate::sim::plan::{ClientAction, Plan, Step};
 
@@ -65,11 +65,12 @@ impl Plan {
         let setup = Setup { clients: 40, addresses: 24, valid_secs: 100, mclt_secs: 20, autonomy_secs: 60 };
         let (mut plan, _) = Self::from_setup(seed, &setup);
         plan.expect_disasters(secs(5));
-        // Otherwise the partner would adopt its leases, and they would still be correct.
-        plan.script.push((secs(150), Step::Clients(ClientAction::Release)));
-        let at = secs(450);
+        plan.clients.iter_mut().for_each(|client| client.churn_percent = 30);
+        let (cut_at, at) = (secs(5 + seed % 20), secs(450));
         plan.faults_for = at + secs(100);
-        plan.during(secs(15), at + ms(1), Fault::StoreCut { slot: 0, up: true, down: true });
+        plan.during(cut_at, at + ms(1), cut(0, true, true));
+        // Otherwise it would fill its ranges with leases that its partner adopts, and that remain correct.
+        plan.during(cut_at, at, client_cut(0));
         plan.during(at, Nanos::MAX, Fault::FrontCrash { frontend: 1 });
         plan.during(at, Nanos::MAX, Fault::Disaster(Disaster::BackupLostToo));
         plan

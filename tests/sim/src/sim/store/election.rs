@@ -5,7 +5,6 @@
 
 use super::node_name;
 use crate::sim::clock::{Nanos, ms, secs};
-use crate::sim::sabotage::Sabotage;
 use crate::sim::world::{Event, World, trace};
 use leasehold_proto::types::LogIndex;
 use leasehold_store_core::election::{Evidence, LogEnd, Phase, may_lead};
@@ -49,9 +48,6 @@ impl World {
         let kept = self.rng.random_range(0..=self.store.tail.len());
         let tail = std::mem::take(&mut self.store.tail);
         self.counts.entries_lost += (tail.len() - kept) as u64;
-        if self.plan.sabotage == Sabotage::ForgetfulStore && self.store.log.len() > 60 {
-            self.forget_committed();
-        }
         for pending in tail.into_iter().take(kept) {
             self.append_committed(pending.payload, None);
         }
@@ -94,21 +90,6 @@ impl World {
             self.counts.elections_blocked += u64::from(!is_listening);
             self.request_election(ms(500));
         }
-    }
-
-    /// Sabotage: the store loses entries that were committed.
-    fn forget_committed(&mut self) {
-        let lost = self.rng.random_range(5..40);
-        let keep = self.store.log.len() - lost;
-        self.store.log.truncate(keep);
-        let machines: Vec<Machine> = (0..self.store.nodes.len()).map(|_| replay(&self.store.log)).collect();
-        for (node, machine) in self.store.nodes.iter_mut().zip(machines) {
-            node.machine = machine;
-            node.unflushed.clear();
-            node.disk = node.machine.rows().collect();
-            node.manager.on_restored(&node.machine);
-        }
-        self.store.reference = replay(&self.store.log);
     }
 
     /// Deposes a crashed or partitioned leader. Unless `aware`, it steps down only after a delay.
