@@ -96,7 +96,11 @@ fn record(writer: &mut LeaseWriter<'_>, mut lease: Lease, is_news: bool, out: &m
         return !lease.confirmation.is_confirmed() && writer.reservations.contains_key(&prefix);
     }
     if let Some(known) = writer.leases.get(&prefix) {
-        if !replaces(&lease, known, is_certain(cluster, known), is_news) {
+        // An operator's quarantine since the restore is newer than any handover.
+        let is_quarantined = known.state == LeaseState::Abandoned
+            && known.state_since > cluster.old_frontends.succession.restored_at
+            && writer.leases.quarantines.contains_key(&prefix);
+        if is_quarantined || !replaces(&lease, known, is_certain(cluster, known), is_news) {
             if is_only_in_rows(known) {
                 let seen = Lease { others_version: cluster.applied, ..Lease::clone(known) };
                 writer.publish(seen, out);
