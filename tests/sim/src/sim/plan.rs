@@ -139,6 +139,8 @@ pub struct Plan {
     /// Whether frontends present same-host proofs (R6).
     pub(super) host_proofs: bool,
     pub(super) clients: Vec<ClientPlan>,
+    /// No client starts before this time.
+    pub(super) clients_from: Nanos,
     /// The number of ports across which relayed clients are spread.
     pub(super) ports: usize,
     /// Whether clients start with another server's leases.
@@ -243,6 +245,7 @@ impl Plan {
             load_chunk_len: [1, 5, 50][rng.random_range(0..3)],
             host_proofs: rng.random_bool(0.5),
             clients,
+            clients_from: secs(1),
             ports: 1,
             migrates: false,
             services: Services::default(),
@@ -291,6 +294,13 @@ impl Plan {
     #[must_use]
     pub fn without(mut self, mechanism: Mechanism) -> Self {
         self.disabled.push(mechanism);
+        self
+    }
+
+    /// Clients start once the frontends are serving. Otherwise they retransmit, and several servers may answer.
+    #[must_use]
+    pub fn with_frontends_first(mut self) -> Self {
+        self.clients_from = secs(5);
         self
     }
 

@@ -366,7 +366,7 @@ impl World {
             self.after(delay, Event::FrontStart { slot });
         }
         for client in 0..self.clients.len() - self.plan.disasters.newcomers {
-            let delay = self.rng.random_range(secs(1)..secs(60));
+            let delay = self.rng.random_range(self.plan.clients_from..secs(60));
             self.after(delay, Event::ClientWake { client, generation: 0 });
         }
         self.schedule_faults();
