@@ -297,10 +297,12 @@ impl Plan {
         self
     }
 
-    /// Clients start once the frontends are serving. Otherwise they retransmit, and several servers may answer.
+    /// Clients start once the frontends are serving, and no frontend stalls. Otherwise clients retransmit, and several
+    /// servers may answer.
     #[must_use]
-    pub fn with_frontends_first(mut self) -> Self {
+    pub fn without_delays(mut self) -> Self {
         self.clients_from = secs(5);
+        self.send_stall_probability = 0.0;
         self
     }
 

@@ -174,7 +174,7 @@ fn runs_are_deterministic() {
 fn no_lease_is_lost_without_faults() {
     for (seed, flavour) in (100..).zip(Flavour::ALL) {
         let plan = Plan::new(seed, flavour, Sabotage::None).with_services().without_faults();
-        let report = run(&plan.with_frontends_first()).unwrap_or_else(|f| panic!("{f}"));
+        let report = run(&plan.without_delays()).unwrap_or_else(|f| panic!("{f}"));
         let renewals_min = if flavour == Flavour::Single { 20 } else { 100 };
         assert!(report.counts.renewals > renewals_min, "{flavour:?}: {report}");
         // Where any partner may answer, both can assign a lease even without a fault (R9).
