@@ -4,7 +4,7 @@
 //! setting is per thread. Tests usually disable one mechanism, or two if either prevents the same failure. Each call
 //! to [`is_off`] gates one condition.
 
-/// A safeguard behind R1 to R10 (docs/design/safety.md). Each variant describes the behaviour when enabled.
+/// A safeguard behind R1 to R11 (docs/design/safety.md). Each variant describes the behaviour when enabled.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Mechanism {
     /// Ordering: an acknowledgement never overtakes an earlier update.

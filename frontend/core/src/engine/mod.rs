@@ -1,6 +1,6 @@
 //! The frontend's sans-I/O core. It consumes packets and store messages, and produces replies and store messages.
 //!
-//! - [`leases`]: lease and range state, the session protocol, and rules R1 to R10 (the store records R8 conflicts).
+//! - [`leases`]: lease and range state, the session protocol, and rules R1 to R11 (the store records R8 conflicts).
 //! - `exchange`: DHCPv6 message handling and responder selection.
 //! - [`overload`]: prioritisation under overload.
 //! - [`budget`]: how long, and for how many clients, the frontend can serve without the store.

@@ -10,7 +10,7 @@
 //! - `tables`: the records, with their indexes and row encodings.
 //! - `command`, `outcome`, `format`: the input and output of an apply, and the versions of the log format.
 //!
-//! ARCHITECTURE.md#where-the-rules-are-enforced maps rules R1 to R10 to functions.
+//! ARCHITECTURE.md#where-the-rules-are-enforced maps rules R1 to R11 to functions.
 
 mod command;
 mod format;
