@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::fmt::Display;
 
 use leasehold_common::exit::{ExitKind, Failure};
+use leasehold_proto::session::PreviousSession;
 use leasehold_proto::types::Epoch;
 use leasehold_proto::v1;
 
@@ -103,8 +104,32 @@ fn is_accidental(sources: &[Source], id: u64) -> bool {
     })
 }
 
+/// A cluster that has leases is not replaced because of a frontend or backup that shares no address with it.
+fn check_same_site(survey: &Survey, sources: &[Source]) -> Result<(), Failure> {
+    let running = survey.leader().map(|leader| leader.state().cluster_id);
+    let is_in_use = |s: &&Source| !s.is_backup && Some(s.id()) == running && s.leases > 0;
+    let Some(own) = sources.iter().find(is_in_use) else { return Ok(()) };
+    let reported = own.data_loss.iter().filter(|record| !record.rolled_back).filter_map(|record| {
+        Some((&record.frontend, PreviousSession::try_from(record.session.as_ref()?).ok()?.spans))
+    });
+    let is_other = |s: &&Source| s.is_backup && s.id() != own.id() && !own.predecessors.contains(&s.id());
+    let mut evidence = reported.chain(sources.iter().filter(is_other).map(|s| (&s.name, s.pools.clone())));
+    let overlaps =
+        |(first, last): &(u128, u128)| own.pools.iter().any(|pool| pool.0 <= *last && *first <= pool.1);
+    let Some((name, _)) = evidence.find(|(_, spans)| !spans.is_empty() && !spans.iter().any(overlaps)) else {
+        return Ok(());
+    };
+    Err(refusal(format!(
+        "The running cluster has leases, and shares no addresses with {name}. If that is another site's backup, \
+         omit it. If it is another site's frontend, correct its node file; --without-waiting dismisses all reports \
+         and ends any wait. If the running cluster is the mistake, restart its nodes with empty data directories \
+         and run this command again."
+    )))
+}
+
 /// Plans a new cluster in place of whatever the nodes have.
 pub(super) fn restore(survey: &Survey, sources: &[Source], options: &Options) -> Result<Plan, Failure> {
+    check_same_site(survey, sources)?;
     let mut traces = traces(survey, sources);
     let incarnation = traces.iter().map(|trace| trace.incarnation).max().unwrap_or(0).saturating_add(1);
     let ancestors: Vec<u64> = sources.iter().flat_map(|source| source.predecessors.clone()).collect();

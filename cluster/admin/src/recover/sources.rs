@@ -38,6 +38,8 @@ pub(super) struct Source {
     pub(super) data_loss: Vec<v1::DataLoss>,
     pub(super) network_version: u64,
     pub(super) frontends: Vec<String>,
+    /// The first and last address of each pool.
+    pub(super) pools: Vec<(u128, u128)>,
     pub(super) leases: u64,
     /// The cluster was itself waiting after a restore.
     pub(super) was_waiting: bool,
@@ -55,6 +57,7 @@ impl Source {
             .map_err(|error| Failure::other(format!("cannot read the data of {name}: {error}")))?;
         let relationships = machine.network().into_iter().flat_map(|network| &network.relationships);
         let frontends = relationships.flat_map(|r| [Some(&r.primary), r.secondary.as_ref()]).flatten();
+        let pools = machine.network().into_iter().flat_map(|network| &network.pools);
         let mut source = Self {
             name,
             is_backup,
@@ -65,6 +68,7 @@ impl Source {
             data_loss: machine.data_loss().iter().map(Into::into).collect(),
             network_version: machine.network().map_or(0, |network| network.version),
             frontends: frontends.map(ToString::to_string).collect(),
+            pools: pools.map(|pool| (pool.geometry.first_bits(), pool.geometry.last_bits())).collect(),
             leases: machine.leases_from(Bound::Unbounded).count() as u64,
             was_waiting: machine.grants_held_until() > machine.time(),
             ..Self::default()

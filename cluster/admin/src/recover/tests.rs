@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use leasehold_proto::session::PreviousSession;
 use leasehold_proto::types::Epoch;
 use leasehold_proto::v1;
 
@@ -217,4 +218,18 @@ fn recent_backup_from_before_the_running_cluster_shows_data_loss() {
         assert_eq!(diagnose(&survey, &[aged(age_ms)], &lost("")) == Ok(None), is_evidence);
     }
     assert_eq!(restore(&survey, &[aged(2000), data(OTHER, 1, &[])]).source, Some(0));
+}
+
+#[test]
+fn working_cluster_is_not_replaced_because_of_another_site() {
+    let refuses = |sources: &[Source]| plan::restore(&survey("Ldd", OTHER, &[]), sources, &lost("")).is_err();
+    let running = |reports| Source { pools: vec![(10, 19)], ..data(OTHER, 1, reports) };
+    for (span, is_other_site) in [((20, 29), true), ((19, 29), false)] {
+        let file = Source { pools: vec![span], age: Some(Duration::from_secs(2)), ..backup(LOST, 5) };
+        assert_eq!(refuses(&[file, running(&[])]), is_other_site);
+        let mut reported = running(&["fe-a"]);
+        let session = PreviousSession { spans: vec![span], ..(&session()).try_into().unwrap() };
+        reported.data_loss[0].session = Some((&session).into());
+        assert_eq!(refuses(&[reported]), is_other_site);
+    }
 }

@@ -50,7 +50,7 @@ fn restore(pair: &mut Pair, rows: OldRows) {
     pair.restore(rows, RestoreOptions::default());
     for _ in 0..20 {
         pair.advance(STEP);
-        pair.machine = Machine::from_rows(&mut pair.backup().0.into_iter()).unwrap();
+        pair.machine = Machine::from_rows(&mut pair.backup().0.into_iter()).expect("valid rows");
     }
     pair.advance(Duration::from_secs(4));
 }
