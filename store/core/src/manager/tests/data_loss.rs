@@ -98,6 +98,17 @@ fn r11_other_pools_keep_working() {
 }
 
 #[test]
+fn r11_withdrawing_a_declaration_reopens_no_range_on_hold() {
+    let mut w = World::new();
+    let b = w.open(id(1), "fe-b");
+    assert!(is_granted(&mut w, 1, b, 1));
+    resume(&mut w, 2, "fe-a", &foreign());
+    w.apply(vec![Command::DeclareDown { frontend: name("fe-b"), newest: b }]);
+    w.apply(vec![Command::WithdrawDown { frontend: name("fe-b") }]);
+    assert!(!closed(&mut w, 1).contains(&false));
+}
+
+#[test]
 fn r11_late_evidence_takes_back_ranges_and_reservations() {
     let mut w = World::new();
     let reserve = |w: &mut World, n: u8| {

@@ -90,7 +90,7 @@ pub(crate) fn close_ranges_of(
     epoch: Epoch,
     out: &mut Applied,
 ) {
-    set_closed(sessions, pools, ranges, epoch, true, out);
+    set_closed(sessions, pools, ranges, epoch, |_| true, out);
 }
 
 /// Closes all ranges of a session, or reopens them for the same session.
@@ -99,12 +99,13 @@ pub(crate) fn set_closed(
     pools: &PoolTable,
     ranges: &mut RangeTable,
     epoch: Epoch,
-    closed: bool,
+    is_closed: impl Fn(RangeId) -> bool,
     out: &mut Applied,
 ) {
     let frontend = sessions.get(&epoch).map(|s| s.frontend.clone());
     for range in ranges.owned_by(epoch, None) {
         let Some(state) = ranges.get(&range).copied() else { continue };
+        let closed = is_closed(range);
         let used = if closed { RangeUse::Closed(epoch) } else { RangeUse::Granted(epoch) };
         ranges.set(range, RangeState { used, ..state });
         let record = RangeRecord {

@@ -10,7 +10,7 @@ use crate::machine::rules::deadlines::sessions::{deadline_of, is_fully_expired};
 use crate::machine::rules::membership::pools_of;
 use crate::machine::rules::ranges::ownership::{close_ranges_of, set_closed};
 use leasehold_proto::time::ClusterTime;
-use leasehold_proto::types::{Epoch, FrontendId};
+use leasehold_proto::types::{Epoch, FrontendId, RangeId};
 
 /// R4: ends all of a frontend's sessions up to `newest` at an operator's request.
 ///
@@ -128,6 +128,13 @@ fn is_expired_in_any_pool(writer: &SessionWriter<'_>, epoch: Epoch) -> bool {
 /// Returns a session's closed ranges to it, if it is still current and within its deadline.
 fn reopen_for_owner(writer: &mut SessionWriter<'_>, epoch: Epoch, out: &mut Applied) {
     if writer.sessions.get(&epoch).is_some_and(|s| !s.is_terminated()) {
-        set_closed(writer.sessions, writer.pools, writer.ranges, epoch, false, out);
+        // R11: ranges that were taken back after data loss stay closed.
+        let is_held = |range: RangeId| {
+            writer
+                .pools
+                .get(&range.pool)
+                .is_some_and(|state| writer.cluster.data_loss.holds_pool(&state.pool))
+        };
+        set_closed(writer.sessions, writer.pools, writer.ranges, epoch, is_held, out);
     }
 }
