@@ -9,11 +9,11 @@ tests:
         eval_time: 390s
         exp_samples: []
       - expr: 'count_over_time(ALERTS{alertstate="firing",job!="leasehold"}[1d])'
-        eval_time: 2955s
+        eval_time: 3225s
         exp_samples: []
       # Before and after: the clock on fe-b jumps a minute ahead
       - expr: 'ALERTS{alertname="LeaseholdClockJumped",alertstate="firing"}'
-        eval_time: 390s
+        eval_time: 405s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdClockJumped",alertstate="firing"}'
         eval_time: 480s
@@ -29,7 +29,7 @@ tests:
           - {labels: 'ALERTS{alertname="LeaseholdCertificateExpiresIn30Days",alertstate="firing",instance="store-2",job="leasehold",severity="info"}', value: 1}
       # Before and after: store-3 has a certificate that expires in 5 days
       - expr: 'ALERTS{alertname="LeaseholdCertificateExpiresIn7Days",alertstate="firing"}'
-        eval_time: 390s
+        eval_time: 405s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdCertificateExpiresIn7Days",alertstate="firing"}'
         eval_time: 465s
@@ -37,7 +37,7 @@ tests:
           - {labels: 'ALERTS{alertname="LeaseholdCertificateExpiresIn7Days",alertstate="firing",instance="store-3",job="leasehold",severity="warning"}', value: 1}
       # Before and after: fe-a has a certificate that expires in 1 day
       - expr: 'ALERTS{alertname="LeaseholdCertificateExpiresIn1Day",alertstate="firing"}'
-        eval_time: 390s
+        eval_time: 405s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdCertificateExpiresIn1Day",alertstate="firing"}'
         eval_time: 465s
@@ -48,7 +48,7 @@ tests:
         eval_time: 390s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdPoolNearlyFull",alertstate="firing"}'
-        eval_time: 795s
+        eval_time: 780s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdPoolNearlyFull",alertstate="firing",job="leasehold",pool="guests",severity="warning"}', value: 1}
       # Before and after: 7 clients on a link limited to 8 leases
@@ -62,10 +62,10 @@ tests:
           - {labels: 'ALERTS{alertname="LeaseholdLinkCrowded",alertstate="firing",instance="fe-b",job="leasehold",severity="warning"}', value: 1}
       # Before and after: the clock on fe-b jumps a minute ahead
       - expr: 'ALERTS{alertname="LeaseholdClockWrong",alertstate="firing"}'
-        eval_time: 390s
+        eval_time: 405s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdClockWrong",alertstate="firing"}'
-        eval_time: 765s
+        eval_time: 780s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdClockWrong",alertstate="firing",instance="fe-b",job="leasehold",severity="warning"}', value: 1}
       # Before and after: disk writes on store-2 take 100 ms
@@ -73,7 +73,7 @@ tests:
         eval_time: 525s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdDiskSlow",alertstate="firing"}'
-        eval_time: 1080s
+        eval_time: 1065s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdDiskSlow",alertstate="firing",instance="store-2",job="leasehold",severity="warning"}', value: 1}
       # Before and after: the disk on store-3 has 40 of 512 MiB free
@@ -89,12 +89,12 @@ tests:
         eval_time: 525s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdHistoryFailing",alertstate="firing"}'
-        eval_time: 915s
+        eval_time: 900s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdHistoryFailing",alertstate="firing",instance="store-3",job="leasehold",severity="warning"}', value: 1}
       # Before and after: 3 more clients exhaust the pool of 20
       - expr: 'ALERTS{alertname="LeaseholdPoolFull",alertstate="firing"}'
-        eval_time: 1095s
+        eval_time: 1080s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdPoolFull",alertstate="firing"}'
         eval_time: 1290s
@@ -105,20 +105,20 @@ tests:
         eval_time: 1095s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdDiskHangs",alertstate="firing"}'
-        eval_time: 1260s
+        eval_time: 1245s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdDiskHangs",alertstate="firing",instance="store-2",job="leasehold",severity="critical"}', value: 1}
       # Before and after: fe-a is paused half of the time at 1,000 clients/s
       - expr: 'ALERTS{alertname="LeaseholdOverloaded",alertstate="firing"}'
-        eval_time: 1305s
+        eval_time: 1320s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdOverloaded",alertstate="firing"}'
-        eval_time: 1575s
+        eval_time: 1590s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdOverloaded",alertstate="firing",instance="fe-a",job="leasehold",severity="warning"}', value: 1}
       # Before and after: the firewall drops responses from fe-a
       - expr: 'ALERTS{alertname="LeaseholdAnswersNotSent",alertstate="firing"}'
-        eval_time: 1620s
+        eval_time: 1635s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdAnswersNotSent",alertstate="firing"}'
         eval_time: 1875s
@@ -129,7 +129,7 @@ tests:
         eval_time: 1935s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdPartnerLost",alertstate="firing"}'
-        eval_time: 2130s
+        eval_time: 2145s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdPartnerLost",alertstate="firing",frontend="fe-b",job="leasehold",severity="warning"}', value: 1}
       # Before and after: fe-b is disconnected by revoking its certificate
@@ -145,7 +145,7 @@ tests:
         eval_time: 1935s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdAutonomyRunningOut",alertstate="firing"}'
-        eval_time: 2385s
+        eval_time: 2370s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdAutonomyRunningOut",alertstate="firing",instance="fe-b",job="leasehold",severity="critical"}', value: 1}
       # Before and after: fe-b is disconnected and the network configuration changes
@@ -166,10 +166,10 @@ tests:
           - {labels: 'ALERTS{alertname="LeaseholdNewClientsUnanswered",alertstate="firing",instance="fe-b",job="leasehold",severity="critical"}', value: 1}
       # Before and after: fe-b is declared down while running, and its lease is freed
       - expr: 'ALERTS{alertname="LeaseholdAddressConflict",alertstate="firing"}'
-        eval_time: 2400s
+        eval_time: 2385s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdAddressConflict",alertstate="firing"}'
-        eval_time: 2565s
+        eval_time: 2580s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdAddressConflict",alertstate="firing",job="leasehold",severity="critical"}', value: 1}
       # Before and after: 19 clients in a pool of 20
@@ -177,7 +177,7 @@ tests:
         eval_time: 390s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdStatusWarns",alertstate="firing"}'
-        eval_time: 1380s
+        eval_time: 1365s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdStatusWarns",alertstate="firing",job="leasehold",severity="info"}', value: 1}
       # Before and after: store-1 runs a different version
@@ -190,396 +190,410 @@ tests:
           - {labels: 'ALERTS{alertname="LeaseholdMixedVersions",alertstate="firing",job="leasehold",severity="info"}', value: 1}
       # Before and after: a follower is killed
       - expr: 'ALERTS{alertname="LeaseholdProcessDown",alertstate="firing"}'
-        eval_time: 2580s
+        eval_time: 2610s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdProcessDown",alertstate="firing"}'
-        eval_time: 2775s
+        eval_time: 2790s
         exp_samples:
-          - {labels: 'ALERTS{alertname="LeaseholdProcessDown",alertstate="firing",instance="store-1",job="leasehold",severity="warning"}', value: 1}
+          - {labels: 'ALERTS{alertname="LeaseholdProcessDown",alertstate="firing",instance="store-2",job="leasehold",severity="warning"}', value: 1}
       # Before and after: a follower is killed
       - expr: 'ALERTS{alertname="LeaseholdNoQuorumMargin",alertstate="firing"}'
-        eval_time: 2580s
+        eval_time: 2610s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdNoQuorumMargin",alertstate="firing"}'
-        eval_time: 2805s
+        eval_time: 2835s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdNoQuorumMargin",alertstate="firing",job="leasehold",severity="warning"}', value: 1}
       # Before and after: the other follower is killed too
       - expr: 'ALERTS{alertname="LeaseholdNoLeader",alertstate="firing"}'
-        eval_time: 2820s
+        eval_time: 2850s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdNoLeader",alertstate="firing"}'
-        eval_time: 2940s
+        eval_time: 2970s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdNoLeader",alertstate="firing",job="leasehold",severity="critical"}', value: 1}
+      # Before and after: all store nodes start with empty disks
+      - expr: 'ALERTS{alertname="LeaseholdDataLost",alertstate="firing"}'
+        eval_time: 2985s
+        exp_samples: []
+      - expr: 'ALERTS{alertname="LeaseholdDataLost",alertstate="firing"}'
+        eval_time: 3075s
+        exp_samples:
+          - {labels: 'ALERTS{alertname="LeaseholdDataLost",alertstate="firing",job="leasehold",severity="critical"}', value: 1}
       # Before and after: both frontends are killed
       - expr: 'ALERTS{alertname="LeaseholdNoFrontendReady",alertstate="firing"}'
-        eval_time: 2820s
+        eval_time: 3090s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdNoFrontendReady",alertstate="firing"}'
-        eval_time: 2955s
+        eval_time: 3225s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdNoFrontendReady",alertstate="firing",job="leasehold",severity="critical"}', value: 1}
     input_series:
       - series: 'leasehold_partner_draining{frontend="calm-fe",instance="calm-store",job="leasehold-calm"}'
-        values: _ 0+0x197
+        values: 0+0x216
       - series: 'leasehold_partner_draining{frontend="fe-a",instance="store-1",job="leasehold"}'
-        values: _ 0+0x25 _ 0+0x6 stale _x163
-      - series: 'leasehold_partner_draining{frontend="fe-a",instance="store-3",job="leasehold"}'
-        values: _x36 0+0x162
+        values: 0 0 stale _x33 0+0x164 stale _x15
+      - series: 'leasehold_partner_draining{frontend="fe-a",instance="store-2",job="leasehold"}'
+        values: _x2 0+0x33 stale _x180
       - series: 'leasehold_partner_draining{frontend="fe-b",instance="store-1",job="leasehold"}'
-        values: _ 0 1 1+0x20 0+0x2 _ 0+0x6 stale _x163
-      - series: 'leasehold_partner_draining{frontend="fe-b",instance="store-3",job="leasehold"}'
-        values: _x36 0+0x162
+        values: 0 1 stale _x33 0+0x164 stale _x15
+      - series: 'leasehold_partner_draining{frontend="fe-b",instance="store-2",job="leasehold"}'
+        values: _x2 1+0x21 0+0x11 stale _x180
       - series: 'leasehold_partner_live{frontend="calm-fe",instance="calm-store",job="leasehold-calm"}'
-        values: _ 1+0x197
+        values: 1+0x216
       - series: 'leasehold_partner_live{frontend="fe-a",instance="store-1",job="leasehold"}'
-        values: _ 1+0x25 _ 1+0x6 stale _x163
-      - series: 'leasehold_partner_live{frontend="fe-a",instance="store-3",job="leasehold"}'
-        values: _x36 1+0x153 0+0x8
+        values: 1 1 stale _x33 1+0x164 stale _x15
+      - series: 'leasehold_partner_live{frontend="fe-a",instance="store-2",job="leasehold"}'
+        values: _x2 1+0x33 stale _x180
       - series: 'leasehold_partner_live{frontend="fe-b",instance="store-1",job="leasehold"}'
-        values: _ 1 0 0+0x20 1+0x2 _ 1+0x6 stale _x163
-      - series: 'leasehold_partner_live{frontend="fe-b",instance="store-3",job="leasehold"}'
-        values: _x36 1+0x95 0+0x36 1+0x20 0+0x8
+        values: 1 0 stale _x33 1+0x95 0+0x36 1+0x31 stale _x15
+      - series: 'leasehold_partner_live{frontend="fe-b",instance="store-2",job="leasehold"}'
+        values: _x2 1 0 0+0x19 1+0x11 stale _x180
       - series: 'leasehold_certificate_expiry_timestamp_seconds{instance="calm-fe",job="leasehold-calm"}'
-        values: _ 31535992+0x197
+        values: 31535991+0x216
       - series: 'leasehold_certificate_expiry_timestamp_seconds{instance="calm-store",job="leasehold-calm"}'
-        values: _ 31535992+0x197
+        values: 31535991+0x216
       - series: 'leasehold_certificate_expiry_timestamp_seconds{instance="fe-a",job="leasehold"}'
-        values: _ 31535992+0x27 86427+0x160 stale _x8
+        values: 31535991+0x28 86428+0x178 stale _x8
       - series: 'leasehold_certificate_expiry_timestamp_seconds{instance="fe-b",job="leasehold"}'
-        values: _ 31535992+0x166 31536167+0x21 stale _x8
+        values: 31535991+0x167 31536166+0x39 stale _x8
       - series: 'leasehold_certificate_expiry_timestamp_seconds{instance="store-1",job="leasehold"}'
-        values: _ 31535992+0x25 _ 31535992+0x6 stale _ 31535992+0x136 stale _x24
+        values: 31535991+0x26 _ 31535991+0x172 _ 31535991+0x14
       - series: 'leasehold_certificate_expiry_timestamp_seconds{instance="store-2",job="leasehold"}'
-        values: _ 31535992+0x27 1728027+0x160 stale _x8
+        values: 31535991+0x28 1728027+0x6 stale _ 1728027+0x137 stale _x25 1728027+0x14
       - series: 'leasehold_certificate_expiry_timestamp_seconds{instance="store-3",job="leasehold"}'
-        values: _ 31535992+0x27 432027+0x169
+        values: 31535991+0x28 432028+0x162 stale _x9 432028+0x14
       - series: 'leasehold_frontend_clock_jumps_total{instance="calm-fe",job="leasehold-calm"}'
-        values: _ 0+0x197
+        values: 0+0x216
       - series: 'leasehold_frontend_clock_jumps_total{instance="fe-a",job="leasehold"}'
-        values: _ 0+0x188 stale _x8
+        values: 0+0x207 stale _x8
       - series: 'leasehold_frontend_clock_jumps_total{instance="fe-b",job="leasehold"}'
-        values: _ 0+0x27 1+0x160 stale _x8
+        values: 0+0x28 1+0x178 stale _x8
       - series: 'leasehold_frontend_conflicts_total{instance="calm-fe",job="leasehold-calm"}'
-        values: _ 0+0x197
+        values: 0+0x216
       - series: 'leasehold_frontend_conflicts_total{instance="fe-a",job="leasehold"}'
-        values: _ 0+0x188 stale _x8
+        values: 0+0x207 stale _x8
       - series: 'leasehold_frontend_conflicts_total{instance="fe-b",job="leasehold"}'
-        values: _ 0+0x167 1+0x20 stale _x8
+        values: 0+0x168 1+0x38 stale _x8
       - series: 'leasehold_frontend_crowded_links{instance="calm-fe",job="leasehold-calm"}'
-        values: _ 0+0x197
+        values: 0+0x216
       - series: 'leasehold_frontend_crowded_links{instance="fe-a",job="leasehold"}'
-        values: _ 0+0x27 1+0x160 stale _x8
+        values: 0+0x29 1+0x177 stale _x8
       - series: 'leasehold_frontend_crowded_links{instance="fe-b",job="leasehold"}'
-        values: _ 0+0x27 1+0x160 stale _x8
+        values: 0+0x28 1+0x139 0 1 1+0x36 stale _x8
       - series: 'leasehold_frontend_draining{instance="calm-fe",job="leasehold-calm"}'
-        values: _ 0+0x197
+        values: 0+0x216
       - series: 'leasehold_frontend_draining{instance="fe-a",job="leasehold"}'
-        values: _ 0+0x188 stale _x8
+        values: 0+0x207 stale _x8
       - series: 'leasehold_frontend_draining{instance="fe-b",job="leasehold"}'
-        values: _ 0 1 1+0x21 0+0x164 stale _x8
+        values: 0 1 1+0x21 0+0x183 stale _x8
       - series: 'leasehold_frontend_store_in_reach{instance="calm-fe",job="leasehold-calm"}'
-        values: _ 1+0x197
+        values: 1+0x216
       - series: 'leasehold_frontend_store_in_reach{instance="fe-a",job="leasehold"}'
-        values: _ 1+0x26 0 1 1+0x5 0 1 1+0x151 stale _x8
+        values: 1 1 0 1 1+0x197 0+0x5 stale _x8
       - series: 'leasehold_frontend_store_in_reach{instance="fe-b",job="leasehold"}'
-        values: _ 1+0x26 0 1 1+0x5 0 1 1+0x93 0+0x36 1+0x20 stale _x8
+        values: 1+0x34 0 1 1+0x94 0+0x36 1+0x32 0+0x5 stale _x8
       - series: 'leasehold_network_version{instance="calm-fe",job="leasehold-calm"}'
-        values: _ 1+0x197
+        values: 1+0x216
       - series: 'leasehold_network_version{instance="calm-store",job="leasehold-calm"}'
-        values: _ 1+0x197
+        values: 1+0x216
       - series: 'leasehold_network_version{instance="fe-a",job="leasehold"}'
-        values: _ 1+0x132 2+0x55 stale _x8
+        values: 1+0x133 2+0x73 stale _x8
       - series: 'leasehold_network_version{instance="fe-b",job="leasehold"}'
-        values: _ 1+0x167 2+0x20 stale _x8
+        values: 1+0x168 2+0x38 stale _x8
       - series: 'leasehold_network_version{instance="store-1",job="leasehold"}'
-        values: _ 1+0x25 _ 1+0x6 stale _ 1+0x95 2+0x40 stale _x24
+        values: 1+0x26 _ 1+0x104 2+0x67 _ 0+0x14
       - series: 'leasehold_network_version{instance="store-2",job="leasehold"}'
-        values: _ 1+0x131 2+0x56 stale _x8
+        values: 1+0x35 stale _ 1+0x94 2+0x42 stale _x25 0+0x14
       - series: 'leasehold_network_version{instance="store-3",job="leasehold"}'
-        values: _ 1+0x132 2+0x64
+        values: 1+0x133 2+0x57 stale _x9 0+0x14
       - series: 'leasehold_ready{instance="calm-fe",job="leasehold-calm"}'
-        values: _ 1+0x197
+        values: 1+0x216
       - series: 'leasehold_ready{instance="calm-store",job="leasehold-calm"}'
-        values: _ 1+0x197
+        values: 1+0x216
       - series: 'leasehold_ready{instance="fe-a",job="leasehold"}'
-        values: _ 1+0x188 stale _x8
+        values: 1+0x207 stale _x8
       - series: 'leasehold_ready{instance="fe-b",job="leasehold"}'
-        values: _ 1 0 0+0x21 1+0x164 stale _x8
+        values: 1 0 0+0x21 1+0x144 0 1 1+0x36 stale _x8
       - series: 'leasehold_ready{instance="store-1",job="leasehold"}'
-        values: _ 1+0x25 _ 1+0x6 stale _ 1+0x136 stale _x24
+        values: 1+0x26 _ 1+0x165 0+0x6 _ 1+0x14
       - series: 'leasehold_ready{instance="store-2",job="leasehold"}'
-        values: _ 1+0x188 stale _x8
+        values: 1 1 0 1 1+0x31 stale _ 1+0x137 stale _x25 1+0x14
       - series: 'leasehold_ready{instance="store-3",job="leasehold"}'
-        values: _ 1+0x190 0+0x6
+        values: 1+0x191 stale _x9 1+0x14
+      - series: 'leasehold_store_data_lost{instance="calm-store",job="leasehold-calm"}'
+        values: 0+0x216
+      - series: 'leasehold_store_data_lost{instance="store-1",job="leasehold"}'
+        values: 0 0 stale _x33 0+0x164 _ 1+0x14
+      - series: 'leasehold_store_data_lost{instance="store-2",job="leasehold"}'
+        values: _x2 0+0x33 stale _x180
       - series: 'leasehold_store_disk_free_bytes{instance="calm-store",job="leasehold-calm"}'
-        values: _ 478150656+0x197
+        values: 478150656+0x216
       - series: 'leasehold_store_disk_free_bytes{instance="store-1",job="leasehold"}'
-        values: _ 478150656 505413632 477102080+0x23 _ 505413632 477102080 477102080+0x4 stale _ 505413632 477102080 477102080+0x134 stale _x24
+        values: 478150656 478150656 505413632 477102080 477102080+0x22 _ 505413632 477102080 477102080+0x170 _ 495976448 478150656 478150656+0x12
       - series: 'leasehold_store_disk_free_bytes{instance="store-2",job="leasehold"}'
-        values: _ 478150656+0x188 stale _x8
+        values: 478150656+0x35 stale _ 505413632 477102080 477102080+0x135 stale _x25 495976448 478150656 478150656+0x12
       - series: 'leasehold_store_disk_free_bytes{instance="store-3",job="leasehold"}'
-        values: _ 478150656+0x35 399507456 62914560 41943040+0x37 478150656+0x121
+        values: 478150656+0x37 41943040+0x36 478150656+0x116 stale _x9 495976448 478150656 478150656+0x12
       - series: 'leasehold_store_disk_hangs{instance="calm-store",job="leasehold-calm"}'
-        values: _ 0+0x197
+        values: 0+0x216
       - series: 'leasehold_store_disk_hangs{instance="store-1",job="leasehold"}'
-        values: _ 0+0x25 _ 0+0x6 stale _ 0+0x136 stale _x24
+        values: 0+0x26 _ 0+0x172 _ 0+0x14
       - series: 'leasehold_store_disk_hangs{instance="store-2",job="leasehold"}'
-        values: _ 0+0x76 1+0x10 0+0x100 stale _x8
+        values: 0+0x35 stale _ 0+0x38 1+0x11 0+0x86 stale _x25 0+0x14
       - series: 'leasehold_store_disk_hangs{instance="store-3",job="leasehold"}'
-        values: _ 0+0x197
+        values: 0+0x191 stale _x9 0+0x14
       - series: 'leasehold_store_disk_size_bytes{instance="calm-store",job="leasehold-calm"}'
-        values: _ 536870912+0x197
+        values: 536870912+0x216
       - series: 'leasehold_store_disk_size_bytes{instance="store-1",job="leasehold"}'
-        values: _ 536870912+0x25 _ 536870912+0x6 stale _ 536870912+0x136 stale _x24
+        values: 536870912+0x26 _ 536870912+0x172 _ 536870912+0x14
       - series: 'leasehold_store_disk_size_bytes{instance="store-2",job="leasehold"}'
-        values: _ 536870912+0x188 stale _x8
+        values: 536870912+0x35 stale _ 536870912+0x137 stale _x25 536870912+0x14
       - series: 'leasehold_store_disk_size_bytes{instance="store-3",job="leasehold"}'
-        values: _ 536870912+0x197
+        values: 536870912+0x191 stale _x9 536870912+0x14
       - series: 'leasehold_store_disk_write_seconds_count{instance="calm-store",job="leasehold-calm"}'
-        values: _ 18 20 26+6x195
+        values: 18 19 25+6x214
       - series: 'leasehold_store_disk_write_seconds_count{instance="store-1",job="leasehold"}'
-        values: _ 30 17 38 60 80 102 122 144 165 187 208 230 250 272 293 315 336 358 379 401 422 443 463 494 514 536 _ 48 85 114 134 156 176 197 stale _ 19 41 61 83 104 125 145 167 188 210 231 253 274 296 317 339 360+21x2 424 445 467 488 510 531 553+21x3 638 659 681 702 724 745 767 788 811 837 862+22x2 927+22x5 1058 1081 1102 1124 1145 1407 1678 1982 2229 2505 2759 2989 3203 3435 3675 3926 4161 4379 4618 4859 5091 5329 5586 5853 6117 6220 6232 6254 6275 6295 6318 6339 6361 6382 6405 6427 6448 6470 6491 6499 6514 6536 6559 6585 6606 6628 6649 6651 6655 6656 6658 6662 6664 6670 6672+1x2 6680 6683 6684 6685 6685 6686 6691 6692 6695 6698 6699 6700 6705 6707 6711 6714 6716 6717 6719 6733 6762+21x5 6895 6917 6938 6960 6981 7003 stale _x24
+        values: 38 54 16 36 57 77 98 118 139 159 180 200 221 241 263 284 306 326 347 367 388 408 429 449 476 496 517 _ 33 67 96 116 138 158 183 198 217 237 258 278 300+21x2 362 383 403 425 445+21x5 570+21x2 634 654 675 695 717+21x2 779+21x2 843 864 886 906 928 949 971 992 1014 1039 1061+21x5 1188+21x2 1253+21x4 1350 1408 1457 1510 1551 1593 1630 1680 1726 1768 1801 1829 1864 1895 1927 1956 1996+38x2 2113 2158 2179 2204 2222 2257 2276 2299 2320 2341 2363 2383 2404+21x2 2468 2488 2509 2531 2570 2595 2616+21x2 2682+20x2 2743+20x9 2944 2964 2985 3005 3026 3046 3067+20x3 3148+20x4 3258+20x7 3427 3449 3469+21x2 3533 3553 3576+21x2 3638 3660 3680 3701 3721 3742 3762 3783 3803 3824 3844+21x2 3898+0x8 _ 14+0x14
       - series: 'leasehold_store_disk_write_seconds_count{instance="store-2",job="leasehold"}'
-        values: _ 29 41 63 85 105 127 147 169 190 212 233 255 275 297 318 340 361 383 404 426 447 468 488 517 537 559 580 609 651 686 706 727 747+21x2 806 821 831+10x4 880+10x7 959+10x7 1038+10x9 1137+10x6 1199+0x12 1201 1237 1555 1808 2050 2359 2644 2839 3098 3377 3647 3894 4157 4378 4641 4888 5108 5354 5630 5905 6181 6294 6302 6323 6345 6368 6387 6411 6432 6453 6476 6498 6519 6541 6562 6575 6585 6606 6629 6655 6676 6698 6719 6728 6731+1x2 6738+2x2 6748 6748 6750 6756 6758 6760 6760 6761 6761 6766 6768 6770 6773 6775 6775 6780 6782 6786 6789 6792 6793 6794 6803 6833 6854+21x5 6988 7010 7031 7054 7075 7097 7118 7140 7161+21x2 7225 7246 7268 7289 7311 7332 7354 7375 7397 7418 stale _x8
+        values: 32 40 52 73 93 114 134 155 175 196 216 237 257+21x2 321+21x2 383 404 424 445 465 486 515 535 556 576 603 638 674 694 716 736 761 781 stale _ 6+10x2 35+10x10 144+10x11 263+10x7 342+10x2 368+0x13 370 371 386 431 479 515 555 591 636 679 718 749 777 805 837 863 891 924 960 994 1030 1069 1112 1129 1149 1181 1200 1222 1243 1266 1285 1306 1325 1348 1369 1391 1410 1432 1452 1486 1517 1537 1559 1580 1604+20x2 1665+20x9 1866 1886 1907 1927 1948+20x5 2069+20x5 2198+20x6 2346 2366 2387+21x3 2470 stale _x25 14+0x14
       - series: 'leasehold_store_disk_write_seconds_count{instance="store-3",job="leasehold"}'
-        values: _ 31 38 61+21x5 188 209 231+21x3 316 337 359 380 402 423 445 465 486 515 535 557 578 601 647 684 704 725 745+21x2 800 825 846+21x2 910 930 951 972 994 1015 1037 1058 1080 1101 1123 1144 1166 1186 1208 1229 1251 1272 1294 1315 1337 1358 1380 1400 1422 1443 1465 1486 1508 1529 1551 1572 1594 1615 1638 1667 1690 1712 1733+22x5 1864 1887 1908 1930 1951 1964 2315 2605 2910 3241 3555 3784 4069 4357 4646 4902 5157 5402 5707 5973 6209 6476 6760 7041 7321 7433 7442 7463 7485 7505 7527 7549 7572 7593 7615 7636 7658 7679 7701 7718 7723 7744 7768 7794 7815 7837 7858 7870 7871 7875 7875 7881 7883 7884 7891 7891 7893+4x2 7903 7903 7904 7904 7908 7911 7913 7916 7918 7918 7921+4x2 7932 7935 7936 7937 7942 7970 7993+21x5 8128 8150 8171 8193 8214 8236 8257+21x4 8363+21x3 8448 8469 8491+21x3 8577+0x8
+        values: 32 37 49 71 91 112 132 153 173 194 214 235 255+21x2 319 339 361 381 402 422 443 463 484 510 530 551 571 592 627 666 686 708 728 753 773 787 809 829 850 870 892+21x2 954+21x3 1037 1058 1077 1099 1119 1141 1161 1183 1204 1225 1245 1266 1286 1308 1328 1349 1369 1390 1412 1434 1454 1476 1496 1519 1540 1562 1583 1608 1631+21x5 1758+21x2 1823+21x5 1968+45x2 2095 2138 2170 2209 2254+39x2 2358 2384 2419 2445 2472 2499 2538 2574 2608 2645 2697 2709 2730 2757 2782 2803 2825 2847 2868 2888 2909 2931 2952 2974 2994 3014 3036 3066 3101 3121 3143 3164 3184 3207 3227 3248 3267 3288 3308+20x2 3367 3388 3408 3428 3449+20x2 3510+20x4 3609 3628 3650+20x5 3779 3798 3818+20x4 3927+21x3 4009 4032 4054+20x2 4113 4133 4155 4175 4196 4216 4237 4256 4277 4297 4319 4338 4359 4381 stale _x9 14+0x14
       - series: 'leasehold_store_disk_write_seconds_sum{instance="calm-store",job="leasehold-calm"}'
-        values: _ 0+0x4 0.01+0x11 0.02+0x10 0.03+0x10 0.04+0x11 0.05+0x11 0.06+0x11 0.07+0x11 0.08+0x11 0.09+0x12 0.1+0x12 0.11+0x10 0.12+0x9 0.13+0x10 0.14+0x11 0.15+0x10 0.16+0x10 0.17+0x6
+        values: 0 0 0.01 0.01 0.02+0x7 0.03+0x6 0.04+0x6 0.05+0x2 0.09 0.1+0x7 0.11+0x6 0.12+0x7 0.13+0x7 0.14+0x5 0.15+0x5 0.16+0x7 0.17+0x5 0.18+0x6 0.19+0x5 0.2+0x5 0.21+0x6 0.22+0x6 0.23+0x6 0.24+0x6 0.25+0x6 0.26+0x5 0.27+0x6 0.28+0x6 0.29+0x4 0.3+0x4 0.31+0x5 0.32+0x6 0.33+0x5 0.34+0x5 0.35+0x4 0.36+0x4 0.37+0x4 0.38+0x5
       - series: 'leasehold_store_disk_write_seconds_sum{instance="store-1",job="leasehold"}'
-        values: _ 0 0.04 0.05+0x2 0.07 0.08 0.1 0.11 0.11 0.12 0.12 0.13 0.13 0.15 0.15 0.16+0x2 0.17 0.17 0.18 0.19+0x2 0.2 _ 0.02 0.02 0.03 0.03 0.04+0x2 stale _ 0.03+0x2 0.04+0x3 0.05+0x2 0.06+0x2 0.07+0x2 0.08+0x3 0.09+0x3 0.1+0x2 0.11+0x3 0.12+0x2 0.13+0x2 0.14+0x2 0.15+0x2 0.16+0x2 0.17+0x2 0.18+0x2 0.19 0.2 0.22 0.25 0.26 0.28 0.31 0.33 0.35 0.37 0.39 0.41 0.43 0.45 0.47 0.49 0.5 0.53 0.55 0.57 0.58 0.59 0.6+0x3 0.61+0x2 0.62+0x3 0.63+0x4 0.64+0x2 0.65+0x16 0.66+0x15 0.67 0.67 0.68+0x2 0.69+0x2 0.7+0x2 stale _x24
+        values: 0.01+0x2 0.02+0x2 0.03+0x2 0.04 0.04 0.05+0x3 0.06 0.06 0.07+0x2 0.08+0x2 0.09+0x2 0.1 _ 0.02 0.03 0.03 0.04+0x2 0.05 0.05 0.06 0.06 0.07 0.07 0.08 0.08 0.09 0.09 0.1 0.1 0.11 0.11 0.12 0.12 0.13 0.13 0.14 0.15 0.15 0.16 0.16 0.17 0.17 0.18 0.18 0.19 0.2 0.2 0.21 0.22 0.23 0.23 0.24 0.25 0.25 0.26 0.27 0.27 0.28 0.29 0.29 0.3 0.31 0.32 0.32 0.33 0.33 0.34 0.35 0.36 0.36 0.37 0.38+0x2 0.4 0.41 0.42 0.43 0.44 0.46 0.47 0.48 0.49 0.5 0.51 0.52 0.54 0.55 0.56 0.57 0.58 0.59 0.61 0.62 0.62 0.63 0.64 0.65 0.65 0.66 0.67 0.67 0.68 0.69 0.69 0.7 0.7 0.71 0.71 0.72 0.72 0.73 0.74 0.75 0.75 0.76 0.76 0.77 0.77 0.78 0.79 0.79 0.8 0.81 0.81 0.82 0.82 0.83 0.84 0.84 0.85 0.85 0.86 0.87 0.87 0.88 0.89 0.89 0.9 0.91 0.92 0.92 0.93 0.94 0.94 0.95 0.96 0.97 0.97 0.99 0.99 1 1.01 1.02 1.03 1.03 1.04 1.05 1.05 1.06 1.07 1.07 1.08 1.08 1.09 1.1 1.11 1.11 1.12 1.13 1.14 1.15 1.16 1.17 1.18 1.19+0x8 _ 0+0x14
       - series: 'leasehold_store_disk_write_seconds_sum{instance="store-2",job="leasehold"}'
-        values: _ 0 0 0.01+0x2 0.02+0x2 0.03+0x4 0.04+0x2 0.05 0.05 0.06+0x3 0.07+0x2 0.08+0x2 0.09 0.09 0.1+0x3 0.11 0.11 0.51 1.53 2.53 3.54 4.55 5.56 6.47 7.48 8.48 9.5 10.5 11.51 12.52 13.53 14.44 15.45 16.46 17.48 18.49 19.5 20.51 21.52 22.43 23.44 24.45 25.46 26.46 27.47 28.48 29.48 30.49 31.49 32.4 33.41 34.43 35.43 36.44 37.44 38.44 38.65+0x12 52.27 52.27 52.29 52.31 52.33 52.35 52.37 52.39 52.41 52.43 52.45 52.46 52.48 52.49 52.51 52.53 52.54 52.57 52.58 52.59 52.61 52.62 52.63+0x2 52.64+0x2 52.65+0x3 52.66+0x4 52.67+0x2 52.68+0x6 52.69+0x25 52.7+0x2 52.71+0x3 52.72+0x3 52.73+0x3 52.74+0x3 52.75+0x5 52.76+0x2 stale _x8
+        values: 0 0.01 0.01 0.02 0.02 0.03+0x2 0.04 0.04 0.05 0.05 0.06 0.06 0.07 0.08 0.08 0.09 0.1+0x2 0.11 0.12 0.12 0.13 0.13 0.14 0.14 0.15 0.16 0.17 0.18 0.18 0.19 0.2 0.2 stale _ 0.62 1.62 2.63 3.54 4.54 5.54 6.56 7.56 8.57 9.58 10.59 11.59 12.6 13.62 14.53 15.53 16.54 17.55 18.56 19.56 20.57 21.58 22.59 23.6 24.6 25.61 26.52 27.53 28.54 29.56 30.57 31.58 32.6 33.61 34.52 35.52 36.54 37.05+0x13 51.2 51.2 51.21 51.22 51.23 51.23 51.24 51.25 51.26 51.27 51.27 51.28 51.29 51.3 51.3 51.31 51.32 51.33 51.34 51.35 51.35 51.36 51.37 51.37 51.38 51.38 51.39 51.39 51.4+0x2 51.41 51.41 51.42 51.42 51.43+0x2 51.44 51.44 51.45 51.46+0x2 51.47 51.47 51.48 51.48 51.49+0x2 51.5 51.5 51.51 51.51 51.52 51.52 51.53+0x2 51.54 51.54 51.55 51.55 51.56+0x2 51.57 51.57 51.58 51.58 51.59 51.59 51.6 51.6 51.61 51.63 51.63 51.64 51.65 51.65 51.66 51.66 51.67 51.67 51.68 51.7 stale _x25 0+0x14
       - series: 'leasehold_store_disk_write_seconds_sum{instance="store-3",job="leasehold"}'
-        values: _ 0 0 0.01+0x3 0.02 0.02 0.03+0x2 0.04 0.04 0.05+0x3 0.06+0x3 0.07 0.07 0.08+0x2 0.09 0.09 0.1+0x2 0.11+0x2 0.12+0x2 0.13+0x2 0.14 0.15 0.15 0.17 0.18 0.19 0.2 0.2 0.21 0.22 0.23+0x2 0.24+0x2 0.25+0x2 0.26+0x3 0.27 0.28 0.28 0.29 0.29 0.3+0x2 0.31 0.31 0.32 0.33 0.34 0.35+0x2 0.36+0x2 0.37+0x2 0.38 0.38 0.39+0x2 0.42 0.45 0.48 0.5 0.53 0.57 0.59 0.62 0.63 0.66 0.71 0.73 0.76 0.78 0.81 0.83 0.85 0.87 0.89 0.91 0.91 0.92 0.92 0.93+0x2 0.94 0.94 0.95+0x3 0.96+0x2 0.97+0x2 0.98+0x2 0.99+0x6 1+0x17 1.01+0x5 1.02 1.02 1.03 1.04 1.04 1.05 1.05 1.06+0x2 1.07 1.08+0x3 1.09+0x2 1.1+0x3 1.11+0x4 1.12+0x8
+        values: 0.01+0x3 0.02 0.02 0.03+0x3 0.04 0.04 0.05+0x2 0.06 0.06 0.07+0x2 0.08+0x2 0.09+0x2 0.1 0.1 0.11 0.12 0.12 0.13 0.13 0.14 0.14 0.15+0x2 0.16 0.16 0.17+0x2 0.18+0x2 0.19+0x2 0.2 0.2 0.21+0x2 0.22 0.22 0.23+0x2 0.24 0.24 0.25 0.25 0.26 0.26 0.27+0x2 0.28 0.28 0.29 0.3 0.3 0.31 0.31 0.32 0.32 0.33+0x2 0.34 0.34 0.35 0.35 0.36 0.36 0.37 0.37 0.38 0.38 0.39 0.4 0.41 0.42 0.43 0.44 0.45 0.46 0.46 0.47 0.48 0.49 0.5 0.51 0.52 0.52 0.53 0.54 0.55 0.56 0.56 0.58+0x2 0.59 0.59 0.6 0.6 0.61+0x2 0.62 0.62 0.63 0.63 0.64 0.64 0.65 0.65 0.66 0.67 0.67 0.68 0.68 0.69+0x2 0.7+0x2 0.71 0.71 0.72 0.72 0.73 0.74+0x2 0.75 0.75 0.76 0.76 0.77 0.77 0.78 0.78 0.79 0.79 0.8 0.81 0.82 0.82 0.83 0.83 0.84 0.84 0.85 0.86 0.86 0.87 0.87 0.88 0.89 0.89 0.9 0.9 0.91 0.91 0.92 0.93 0.94 0.94 0.95 0.96 0.96 0.97 0.97 0.98 0.98 0.99 0.99 1 stale _x9 0+0x14
       - series: 'leasehold_store_history_failing{instance="calm-store",job="leasehold-calm"}'
-        values: _ 0+0x197
+        values: 0+0x216
       - series: 'leasehold_store_history_failing{instance="store-1",job="leasehold"}'
-        values: _ 0+0x25 _ 0+0x6 stale _ 0+0x136 stale _x24
+        values: 0+0x26 _ 0+0x172 _ 0+0x14
       - series: 'leasehold_store_history_failing{instance="store-2",job="leasehold"}'
-        values: _ 0+0x188 stale _x8
+        values: 0+0x35 stale _ 0+0x137 stale _x25 0+0x14
       - series: 'leasehold_store_history_failing{instance="store-3",job="leasehold"}'
-        values: _ 0+0x37 1+0x37 0+0x121
+        values: 0+0x37 1+0x36 0+0x116 stale _x9 0+0x14
       - series: 'leasehold_store_is_leader{instance="calm-store",job="leasehold-calm"}'
-        values: _ 1+0x197
+        values: 1+0x216
       - series: 'leasehold_store_is_leader{instance="store-1",job="leasehold"}'
-        values: _ 1+0x25 _ 1+0x6 stale _ 0+0x136 stale _x24
+        values: 1 1 0+0x24 _ 0+0x7 1+0x157 0+0x6 _ 1+0x14
       - series: 'leasehold_store_is_leader{instance="store-2",job="leasehold"}'
-        values: _ 0+0x188 stale _x8
+        values: 0 0 1+0x33 stale _ 0+0x137 stale _x25 0+0x14
       - series: 'leasehold_store_is_leader{instance="store-3",job="leasehold"}'
-        values: _ 0+0x34 1+0x155 0+0x6
+        values: 0+0x191 stale _x9 0+0x14
       - series: 'leasehold_store_quorum_margin{instance="calm-store",job="leasehold-calm"}'
-        values: _ 0+0x197
+        values: 0+0x216
       - series: 'leasehold_store_quorum_margin{instance="store-1",job="leasehold"}'
-        values: _ 1+0x25 _ 1+0x6 stale _x163
-      - series: 'leasehold_store_quorum_margin{instance="store-3",job="leasehold"}'
-        values: _x36 0 1 1+0x43 0+0x7 1+0x86 0+0x14 stale _x6
+        values: 1 1 stale _x33 0 0 1+0x42 0+0x7 1+0x88 0+0x15 stale _x7 1+0x14
+      - series: 'leasehold_store_quorum_margin{instance="store-2",job="leasehold"}'
+        values: _x2 1+0x33 stale _x180
       - series: 'leasehold_store_voters{instance="calm-store",job="leasehold-calm"}'
-        values: _ 1+0x197
+        values: 1+0x216
       - series: 'leasehold_store_voters{instance="store-1",job="leasehold"}'
-        values: _ 3+0x25 _ 3+0x6 stale _ 3+0x136 stale _x24
+        values: 3+0x26 _ 3+0x172 _ 3+0x14
       - series: 'leasehold_store_voters{instance="store-2",job="leasehold"}'
-        values: _ 3+0x188 stale _x8
+        values: 3+0x35 stale _ 3+0x137 stale _x25 3+0x14
       - series: 'leasehold_store_voters{instance="store-3",job="leasehold"}'
-        values: _ 3+0x197
+        values: 3+0x191 stale _x9 3+0x14
       - series: 'leasehold_time_seconds{instance="calm-fe",job="leasehold-calm"}'
-        values: _ 15+15x197
+        values: 0+15x216
       - series: 'leasehold_time_seconds{instance="calm-store",job="leasehold-calm"}'
-        values: _ 15+15x197
+        values: 0+15x216
       - series: 'leasehold_time_seconds{instance="fe-a",job="leasehold"}'
-        values: _ 15+15x188 stale _x8
+        values: 0+15x91 1381 1395 1410+15x113 stale _x8
       - series: 'leasehold_time_seconds{instance="fe-b",job="leasehold"}'
-        values: _ 15+15x26 480+15x161 stale _x8
+        values: 0+15x28 495+15x178 stale _x8
       - series: 'leasehold_time_seconds{instance="store-1",job="leasehold"}'
-        values: _ 15+15x25 _ 420+15x6 stale _ 555+15x136 stale _x24
+        values: 0+15x26 _ 420+15x172 _ 3030+15x14
       - series: 'leasehold_time_seconds{instance="store-2",job="leasehold"}'
-        values: _ 15+15x188 stale _x8
+        values: 0+15x35 stale _ 570+15x137 stale _x25 3030+15x14
       - series: 'leasehold_time_seconds{instance="store-3",job="leasehold"}'
-        values: _ 15+15x197
+        values: 0+15x191 stale _x9 3030+15x14
       - series: 'leasehold_warnings{instance="calm-store",job="leasehold-calm"}'
-        values: _ 0+0x197
+        values: 0+0x216
       - series: 'leasehold_warnings{instance="store-1",job="leasehold"}'
-        values: _ 0+0x25 _ 0 2 3+0x4 stale _x163
-      - series: 'leasehold_warnings{instance="store-3",job="leasehold"}'
-        values: _x36 3 3 4 6 6+0x36 4+0x13 3+0x27 4+0x4 3+0x2 4 5 5+0x2 4+0x4 3+0x31 4+0x7 5+0x12 4+0x8
+        values: 0 0 stale _x33 5 5 7+0x36 5+0x15 4+0x36 5+0x3 4+0x37 5+0x7 6+0x22 _ 1+0x14
+      - series: 'leasehold_warnings{instance="store-2",job="leasehold"}'
+        values: _x2 0+0x25 1 1 4+0x5 stale _x180
       - series: 'up{instance="calm-fe",job="leasehold-calm"}'
-        values: _ 1+0x197
+        values: 1+0x216
       - series: 'up{instance="calm-store",job="leasehold-calm"}'
-        values: _ 1+0x197
+        values: 1+0x216
       - series: 'up{instance="fe-a",job="leasehold"}'
-        values: _ 1+0x188 0+0x8
+        values: 1+0x207 0+0x8
       - series: 'up{instance="fe-b",job="leasehold"}'
-        values: _ 1+0x188 0+0x8
+        values: 1+0x207 0+0x8
       - series: 'up{instance="store-1",job="leasehold"}'
-        values: _ 1+0x25 0 1 1+0x5 0 0 1+0x136 0+0x24
+        values: 1+0x26 0 1 1+0x171 0 1 1+0x13
       - series: 'up{instance="store-2",job="leasehold"}'
-        values: _ 1+0x188 0+0x8
+        values: 1+0x35 0 0 1+0x137 0+0x25 1+0x14
       - series: 'up{instance="store-3",job="leasehold"}'
-        values: _ 1+0x197
+        values: 1+0x191 0+0x9 1+0x14
       - series: 'leasehold_store_conflicts_total{instance="calm-store",job="leasehold-calm",kind="two_clients"}'
-        values: _ 0+0x197
+        values: 0+0x216
       - series: 'leasehold_store_conflicts_total{instance="store-1",job="leasehold",kind="two_clients"}'
-        values: _ 0+0x25 _ 0+0x6 stale _ 0+0x130 1+0x5 stale _x24
+        values: 0+0x26 _ 0+0x140 1+0x31 _ 0+0x14
       - series: 'leasehold_store_conflicts_total{instance="store-2",job="leasehold",kind="two_clients"}'
-        values: _ 0+0x167 1+0x20 stale _x8
+        values: 0+0x35 stale _ 0+0x130 1+0x6 stale _x25 0+0x14
       - series: 'leasehold_store_conflicts_total{instance="store-3",job="leasehold",kind="two_clients"}'
-        values: _ 0+0x167 1+0x29
+        values: 0+0x168 1+0x22 stale _x9 0+0x14
       - series: 'leasehold_frontend_autonomy_left_seconds{instance="calm-fe",job="leasehold-calm",pool="lan"}'
-        values: _ 86395 86394 86400+0x195
+        values: 86395 86393 86400+0x214
       - series: 'leasehold_frontend_autonomy_left_seconds{instance="fe-a",job="leasehold",pool="guests"}'
-        values: _ 86400 86399 86400+0x86 86399+0x20 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86399 86398 86399 86398 86399 86398 86399 86398 86399 86400 86399 86400 86400 86399 86400-1x2 86399 86400 86399 86399 86398+1x2 86400 86399 86400 86400 86399 86398 86400 86399 86400 86400 86399 86398 86399 86400 86400+0x26 stale _x8
+        values: 86399 86398 86399 86399 86400+0x31 86399 86400 86400+0x66 86399+0x5 86400 86400 86399 86400 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86400 86400+0x64 86399-1x2 86395-1x10 stale _x8
       - series: 'leasehold_frontend_autonomy_left_seconds{instance="fe-a",job="leasehold",pool="hall"}'
-        values: _ Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
+        values: Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
       - series: 'leasehold_frontend_autonomy_left_seconds{instance="fe-a",job="leasehold",pool="lab"}'
-        values: _ 40 39 40+0x86 39+0x20 40 39 40 39 40 39 40 39 40 39 40 39 40 39 39 38 39 38 39 38 39 38 39 40 39 40 40 39 40-1x2 39 40 39 39 38+1x2 40 39 40 40 39 38 40 39 40 40 39 38 39 40 40+0x26 stale _x8
+        values: 39 38 39 39 40+0x31 39 40 40+0x66 39+0x5 40 40 39 40 39 38 39 38 39 38 39 38 39 38 39 38 39 40 40+0x64 39-1x2 35-1x10 stale _x8
       - series: 'leasehold_frontend_autonomy_left_seconds{instance="fe-a",job="leasehold",pool="lan"}'
-        values: _ Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
+        values: Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
       - series: 'leasehold_frontend_autonomy_left_seconds{instance="fe-a",job="leasehold",pool="printer"}'
-        values: _ 86400 86399 86400+0x86 86399+0x20 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86399 86398 86399 86398 86399 86398 86399 86398 86399 86400 86399 86400 86400 86399 86400-1x2 86399 86400 86399 86399 86398+1x2 86400 86399 86400 86400 86399 86398 86400 86399 86400 86400 86399 86398 86399 86400 86400+0x26 stale _x8
+        values: 86399 86398 86399 86399 86400+0x31 86399 86400 86400+0x66 86399+0x5 86400 86400 86399 86400 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86400 86400+0x64 86399-1x2 86395-1x10 stale _x8
       - series: 'leasehold_frontend_autonomy_left_seconds{instance="fe-b",job="leasehold",pool="guests"}'
-        values: _ 86399 86400 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86399 86398 86399 86398 86400 86400 86399 86398 86399 86398 86399 86398 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86400 86400 86400 86399 86400 86399 86400 86400 86400 86399 86400 86399 86400 86399 86400 86399+0x12 86400+0x3 86399 86400 86400+0x14 86399 86400 86400+0x5 86399-1x35 86400 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 stale _x8
+        values: 86399 86398 86399 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398+1x2 86399 86400 86399 86400 86400 86400 86399 86400 86399 86400 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86400+0x2 86399 86400 86399 86400 86400 86400 86399 86400 86399 86400 86399 86400 86399 86400 86400+0x36 86399 86398 86399-1x37 0 86399 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399-1x14 stale _x8
       - series: 'leasehold_frontend_autonomy_left_seconds{instance="fe-b",job="leasehold",pool="hall"}'
-        values: _ Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
+        values: Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf 0 Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
       - series: 'leasehold_frontend_autonomy_left_seconds{instance="fe-b",job="leasehold",pool="lab"}'
-        values: _ 39 40 40 39 40 39 40 39 40 39 40 39 40 39 40 39 40 39 40 39 40 39 40 39 39 38 39 38 40 40 39 38 39 38 39 38 40 39 40 39 40 39 40 39 40 39 40 39 40 39 40 39 40 39 40 39 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 40 40 40 39 40 39 40 40 40 39 40 39 40 39 40 39+0x12 40+0x3 39 40 40+0x14 39 40 40+0x5 39-1x35 40 40 39 40 39 40 39 40 39 40 39 40 39 40 39 40 39 40 39 40 39 stale _x8
+        values: 39 38 39 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38+1x2 39 40 39 40 40 40 39 40 39 40 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 40+0x2 39 40 39 40 40 40 39 40 39 40 39 40 39 40 40+0x36 39 38 39-1x37 0 39 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39-1x14 stale _x8
       - series: 'leasehold_frontend_autonomy_left_seconds{instance="fe-b",job="leasehold",pool="lan"}'
-        values: _ Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
+        values: Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf 0 Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
       - series: 'leasehold_frontend_autonomy_left_seconds{instance="fe-b",job="leasehold",pool="printer"}'
-        values: _ 86399 86400 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86399 86398 86399 86398 86400 86400 86399 86398 86399 86398 86399 86398 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86400 86400 86400 86399 86400 86399 86400 86400 86400 86399 86400 86399 86400 86399 86400 86399+0x12 86400+0x3 86399 86400 86400+0x14 86399 86400 86400+0x5 86399-1x35 86400 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 stale _x8
+        values: 86399 86398 86399 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398+1x2 86399 86400 86399 86400 86400 86400 86399 86400 86399 86400 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86400+0x2 86399 86400 86399 86400 86400 86400 86399 86400 86399 86400 86399 86400 86399 86400 86400+0x36 86399 86398 86399-1x37 0 86399 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399-1x14 stale _x8
       - series: 'leasehold_frontend_autonomy_seconds{instance="calm-fe",job="leasehold-calm",pool="lan"}'
-        values: _ 86400+0x197
+        values: 86400+0x216
       - series: 'leasehold_frontend_autonomy_seconds{instance="fe-a",job="leasehold",pool="guests"}'
-        values: _ 86400+0x188 stale _x8
+        values: 86400+0x207 stale _x8
       - series: 'leasehold_frontend_autonomy_seconds{instance="fe-a",job="leasehold",pool="hall"}'
-        values: _ Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
+        values: Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
       - series: 'leasehold_frontend_autonomy_seconds{instance="fe-a",job="leasehold",pool="lab"}'
-        values: _ 40+0x188 stale _x8
+        values: 40+0x207 stale _x8
       - series: 'leasehold_frontend_autonomy_seconds{instance="fe-a",job="leasehold",pool="lan"}'
-        values: _ Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
+        values: Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
       - series: 'leasehold_frontend_autonomy_seconds{instance="fe-a",job="leasehold",pool="printer"}'
-        values: _ 86400+0x188 stale _x8
+        values: 86400+0x207 stale _x8
       - series: 'leasehold_frontend_autonomy_seconds{instance="fe-b",job="leasehold",pool="guests"}'
-        values: _ 86400+0x188 stale _x8
+        values: 86400+0x207 stale _x8
       - series: 'leasehold_frontend_autonomy_seconds{instance="fe-b",job="leasehold",pool="hall"}'
-        values: _ Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
+        values: Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
       - series: 'leasehold_frontend_autonomy_seconds{instance="fe-b",job="leasehold",pool="lab"}'
-        values: _ 40+0x188 stale _x8
+        values: 40+0x207 stale _x8
       - series: 'leasehold_frontend_autonomy_seconds{instance="fe-b",job="leasehold",pool="lan"}'
-        values: _ Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
+        values: Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
       - series: 'leasehold_frontend_autonomy_seconds{instance="fe-b",job="leasehold",pool="printer"}'
-        values: _ 86400+0x188 stale _x8
+        values: 86400+0x207 stale _x8
       - series: 'leasehold_pool_free_slots{instance="calm-store",job="leasehold-calm",pool="lan"}'
-        values: _ 18446744073709552000+0x197
+        values: 18446744073709552000+0x205 18446744073709550000+0x10
       - series: 'leasehold_pool_free_slots{instance="store-1",job="leasehold",pool="guests"}'
-        values: _ 20+0x25 _ 14 4 1+0x4 stale _x163
+        values: 20 20 stale _x33 1+0x38 0+0x125 stale _x15
       - series: 'leasehold_pool_free_slots{instance="store-1",job="leasehold",pool="hall"}'
-        values: _ 18446744073709552000+0x25 _ 18446744073709552000+0x6 stale _x163
+        values: 18446744073709552000 18446744073709552000 stale _x33 18446744073709552000+0x164 stale _x15
       - series: 'leasehold_pool_free_slots{instance="store-1",job="leasehold",pool="lab"}'
-        values: _ 256+0x25 _ 256+0x6 stale _x163
+        values: 256 256 stale _x33 256+0x132 171+0x31 stale _x15
       - series: 'leasehold_pool_free_slots{instance="store-1",job="leasehold",pool="lan"}'
-        values: _ 18446744073709552000+0x25 _ 18446744073709552000+0x6 stale _x163
+        values: 18446744073709552000 18446744073709552000 stale _x33 18446744073709552000+0x15 18446744073709550000+0x39 18446744073709548000+0x2 18446744073709545000+0x2 18446744073709543000 18446744073709543000 18446744073709541000 18446744073709541000 18446744073709540000+0x2 18446744073709537000 18446744073709537000 18446744073709535000 18446744073709535000 18446744073709533000+0x12 18446744073709531000+0x78 stale _x15
       - series: 'leasehold_pool_free_slots{instance="store-1",job="leasehold",pool="printer"}'
-        values: _ 1+0x25 _ 1+0x6 stale _x163
-      - series: 'leasehold_pool_free_slots{instance="store-3",job="leasehold",pool="guests"}'
-        values: _x36 1+0x39 0+0x122
-      - series: 'leasehold_pool_free_slots{instance="store-3",job="leasehold",pool="hall"}'
-        values: _x36 18446744073709552000+0x162
-      - series: 'leasehold_pool_free_slots{instance="store-3",job="leasehold",pool="lab"}'
-        values: _x36 256+0x132 171+0x29
-      - series: 'leasehold_pool_free_slots{instance="store-3",job="leasehold",pool="lan"}'
-        values: _x36 18446744073709552000+0x16 18446744073709550000+0x38 18446744073709548000+0x2 18446744073709545000+0x2 18446744073709543000 18446744073709543000 18446744073709541000 18446744073709541000 18446744073709540000 18446744073709540000 18446744073709537000+0x2 18446744073709535000 18446744073709535000 18446744073709533000+0x34 18446744073709531000+0x54
-      - series: 'leasehold_pool_free_slots{instance="store-3",job="leasehold",pool="printer"}'
-        values: _x36 1+0x91 0+0x70
+        values: 1 1 stale _x33 1+0x91 0+0x72 stale _x15
+      - series: 'leasehold_pool_free_slots{instance="store-2",job="leasehold",pool="guests"}'
+        values: _x2 20+0x25 17 7 1+0x5 stale _x180
+      - series: 'leasehold_pool_free_slots{instance="store-2",job="leasehold",pool="hall"}'
+        values: _x2 18446744073709552000+0x33 stale _x180
+      - series: 'leasehold_pool_free_slots{instance="store-2",job="leasehold",pool="lab"}'
+        values: _x2 256+0x33 stale _x180
+      - series: 'leasehold_pool_free_slots{instance="store-2",job="leasehold",pool="lan"}'
+        values: _x2 18446744073709552000+0x33 stale _x180
+      - series: 'leasehold_pool_free_slots{instance="store-2",job="leasehold",pool="printer"}'
+        values: _x2 1+0x33 stale _x180
       - series: 'leasehold_pool_slots{instance="calm-store",job="leasehold-calm",pool="lan"}'
-        values: _ 18446744073709552000+0x197
+        values: 18446744073709552000+0x216
       - series: 'leasehold_pool_slots{instance="store-1",job="leasehold",pool="guests"}'
-        values: _ 20+0x25 _ 20+0x6 stale _x163
+        values: 20 20 stale _x33 20+0x164 stale _x15
       - series: 'leasehold_pool_slots{instance="store-1",job="leasehold",pool="hall"}'
-        values: _ 18446744073709552000+0x25 _ 18446744073709552000+0x6 stale _x163
+        values: 18446744073709552000 18446744073709552000 stale _x33 18446744073709552000+0x164 stale _x15
       - series: 'leasehold_pool_slots{instance="store-1",job="leasehold",pool="lab"}'
-        values: _ 256+0x25 _ 256+0x6 stale _x163
+        values: 256 256 stale _x33 256+0x164 stale _x15
       - series: 'leasehold_pool_slots{instance="store-1",job="leasehold",pool="lan"}'
-        values: _ 18446744073709552000+0x25 _ 18446744073709552000+0x6 stale _x163
+        values: 18446744073709552000 18446744073709552000 stale _x33 18446744073709552000+0x164 stale _x15
       - series: 'leasehold_pool_slots{instance="store-1",job="leasehold",pool="printer"}'
-        values: _ 1+0x25 _ 1+0x6 stale _x163
-      - series: 'leasehold_pool_slots{instance="store-3",job="leasehold",pool="guests"}'
-        values: _x36 20+0x162
-      - series: 'leasehold_pool_slots{instance="store-3",job="leasehold",pool="hall"}'
-        values: _x36 18446744073709552000+0x162
-      - series: 'leasehold_pool_slots{instance="store-3",job="leasehold",pool="lab"}'
-        values: _x36 256+0x162
-      - series: 'leasehold_pool_slots{instance="store-3",job="leasehold",pool="lan"}'
-        values: _x36 18446744073709552000+0x162
-      - series: 'leasehold_pool_slots{instance="store-3",job="leasehold",pool="printer"}'
-        values: _x36 1+0x162
+        values: 1 1 stale _x33 1+0x164 stale _x15
+      - series: 'leasehold_pool_slots{instance="store-2",job="leasehold",pool="guests"}'
+        values: _x2 20+0x33 stale _x180
+      - series: 'leasehold_pool_slots{instance="store-2",job="leasehold",pool="hall"}'
+        values: _x2 18446744073709552000+0x33 stale _x180
+      - series: 'leasehold_pool_slots{instance="store-2",job="leasehold",pool="lab"}'
+        values: _x2 256+0x33 stale _x180
+      - series: 'leasehold_pool_slots{instance="store-2",job="leasehold",pool="lan"}'
+        values: _x2 18446744073709552000+0x33 stale _x180
+      - series: 'leasehold_pool_slots{instance="store-2",job="leasehold",pool="printer"}'
+        values: _x2 1+0x33 stale _x180
       - series: 'leasehold_frontend_answers_unsent_total{instance="calm-fe",job="leasehold-calm",reason="outbox_full"}'
-        values: _ 0+0x197
+        values: 0+0x216
       - series: 'leasehold_frontend_answers_unsent_total{instance="calm-fe",job="leasehold-calm",reason="refused_by_kernel"}'
-        values: _ 0+0x197
+        values: 0+0x216
       - series: 'leasehold_frontend_answers_unsent_total{instance="calm-fe",job="leasehold-calm",reason="send_buffer_full"}'
-        values: _ 0+0x197
+        values: 0+0x216
       - series: 'leasehold_frontend_answers_unsent_total{instance="calm-fe",job="leasehold-calm",reason="too_late"}'
-        values: _ 0+0x197
+        values: 0+0x216
       - series: 'leasehold_frontend_answers_unsent_total{instance="fe-a",job="leasehold",reason="outbox_full"}'
-        values: _ 0+0x188 stale _x8
+        values: 0+0x207 stale _x8
       - series: 'leasehold_frontend_answers_unsent_total{instance="fe-a",job="leasehold",reason="refused_by_kernel"}'
-        values: _ 0+0x109 773 1532 2272 2824 3226 3441 3482 3521 3562 3581 3581+0x3 3632 3662 3702 3720 3720+0x60 stale _x8
+        values: 0+0x110 262 1075 1662 2231 2585 2702 2743+40x6 3024 3064 3103 3143 3172+0x79 stale _x8
       - series: 'leasehold_frontend_answers_unsent_total{instance="fe-a",job="leasehold",reason="send_buffer_full"}'
-        values: _ 0+0x188 stale _x8
+        values: 0+0x207 stale _x8
       - series: 'leasehold_frontend_answers_unsent_total{instance="fe-a",job="leasehold",reason="too_late"}'
-        values: _ 0+0x188 stale _x8
+        values: 0+0x207 stale _x8
       - series: 'leasehold_frontend_answers_unsent_total{instance="fe-b",job="leasehold",reason="outbox_full"}'
-        values: _ 0+0x188 stale _x8
+        values: 0+0x207 stale _x8
       - series: 'leasehold_frontend_answers_unsent_total{instance="fe-b",job="leasehold",reason="refused_by_kernel"}'
-        values: _ 0+0x188 stale _x8
+        values: 0+0x207 stale _x8
       - series: 'leasehold_frontend_answers_unsent_total{instance="fe-b",job="leasehold",reason="send_buffer_full"}'
-        values: _ 0+0x188 stale _x8
+        values: 0+0x207 stale _x8
       - series: 'leasehold_frontend_answers_unsent_total{instance="fe-b",job="leasehold",reason="too_late"}'
-        values: _ 0+0x188 stale _x8
+        values: 0+0x207 stale _x8
       - series: 'leasehold_frontend_datagrams_dropped_total{instance="calm-fe",job="leasehold-calm",reason="receive_buffer_full"}'
-        values: _ 0+0x197
+        values: 0+0x216
       - series: 'leasehold_frontend_datagrams_dropped_total{instance="fe-a",job="leasehold",reason="receive_buffer_full"}'
-        values: _ 0+0x89 348 1017 1693 2590 3502 3502 5393 6432 6432 7504 8563 10685 11807 12900 12900 14023 15162 16334 18634 18634 19781+0x78 stale _x8
+        values: 0+0x90 298 933 1645 2538 3543 4535 5495 6576 7713 8829 9937 11123 12307 13486 14731 15983 17273 17273 18545 19771 21006+0x96 stale _x8
       - series: 'leasehold_frontend_datagrams_dropped_total{instance="fe-b",job="leasehold",reason="receive_buffer_full"}'
-        values: _ 0+0x188 stale _x8
+        values: 0+0x207 stale _x8
       - series: 'leasehold_frontend_discards_total{instance="calm-fe",job="leasehold-calm",reason="autonomy_ended"}'
-        values: _ 0+0x197
+        values: 0+0x216
       - series: 'leasehold_frontend_discards_total{instance="calm-fe",job="leasehold-calm",reason="overload"}'
-        values: _ 0+0x197
+        values: 0+0x216
       - series: 'leasehold_frontend_discards_total{instance="calm-fe",job="leasehold-calm",reason="ranges_dry"}'
-        values: _ 0+0x197
+        values: 0+0x216
       - series: 'leasehold_frontend_discards_total{instance="calm-fe",job="leasehold-calm",reason="waited_too_long"}'
-        values: _ 0+0x197
+        values: 0+0x216
       - series: 'leasehold_frontend_discards_total{instance="fe-a",job="leasehold",reason="autonomy_ended"}'
-        values: _ 0+0x188 stale _x8
+        values: 0+0x207 stale _x8
       - series: 'leasehold_frontend_discards_total{instance="fe-a",job="leasehold",reason="overload"}'
-        values: _ 0+0x188 stale _x8
+        values: 0+0x207 stale _x8
       - series: 'leasehold_frontend_discards_total{instance="fe-a",job="leasehold",reason="ranges_dry"}'
-        values: _ 0+0x188 stale _x8
+        values: 0+0x207 stale _x8
       - series: 'leasehold_frontend_discards_total{instance="fe-a",job="leasehold",reason="waited_too_long"}'
-        values: _ 0+0x188 stale _x8
+        values: 0+0x207 stale _x8
       - series: 'leasehold_frontend_discards_total{instance="fe-b",job="leasehold",reason="autonomy_ended"}'
-        values: _ 0+0x188 stale _x8
+        values: 0+0x207 stale _x8
       - series: 'leasehold_frontend_discards_total{instance="fe-b",job="leasehold",reason="overload"}'
-        values: _ 0+0x188 stale _x8
+        values: 0+0x207 stale _x8
       - series: 'leasehold_frontend_discards_total{instance="fe-b",job="leasehold",reason="ranges_dry"}'
-        values: _ 0 0 9+0x74 11+0x59 32 62 109 169 228 288 358 434 494 539 569 602 631 654 661+28x2 739 775 801 832 860 869 871+0x4 872 874 878 884 884+0x19 stale _x8
+        values: 0+0x76 2+0x60 26 55 108 166 223 288 359 430 491 536 564 594 630 647 655 681 712 736 768 795 829 853 860 862 862+0x3 864 865 873 875 875+0x37 stale _x8
       - series: 'leasehold_frontend_discards_total{instance="fe-b",job="leasehold",reason="waited_too_long"}'
-        values: _ 0+0x188 stale _x8
+        values: 0+0x207 stale _x8
       - series: 'leasehold_build_info{instance="calm-fe",job="leasehold-calm",version="0.2.0"}'
-        values: _ 1+0x197
+        values: 1+0x216
       - series: 'leasehold_build_info{instance="calm-store",job="leasehold-calm",version="0.2.0"}'
-        values: _ 1+0x197
+        values: 1+0x216
       - series: 'leasehold_build_info{instance="fe-a",job="leasehold",version="0.2.0"}'
-        values: _ 1+0x188 stale _x8
+        values: 1+0x207 stale _x8
       - series: 'leasehold_build_info{instance="fe-b",job="leasehold",version="0.2.0"}'
-        values: _ 1+0x188 stale _x8
+        values: 1+0x207 stale _x8
       - series: 'leasehold_build_info{instance="store-1",job="leasehold",version="0.2.0"}'
-        values: _ 1+0x25 stale _x171
+        values: 1+0x26 stale _x174 1+0x14
       - series: 'leasehold_build_info{instance="store-1",job="leasehold",version="0.2.1"}'
-        values: _x28 1+0x6 stale _ 1+0x136 stale _x24
+        values: _x28 1+0x172 stale _x15
       - series: 'leasehold_build_info{instance="store-2",job="leasehold",version="0.2.0"}'
-        values: _ 1+0x188 stale _x8
+        values: 1+0x35 stale _ 1+0x137 stale _x25 1+0x14
       - series: 'leasehold_build_info{instance="store-3",job="leasehold",version="0.2.0"}'
-        values: _ 1+0x197
+        values: 1+0x191 stale _x9 1+0x14
