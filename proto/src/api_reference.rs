@@ -7,8 +7,8 @@ use prost::Message;
 use prost_types::field_descriptor_proto::Label;
 use prost_types::{DescriptorProto, FieldDescriptorProto, FileDescriptorProto, FileDescriptorSet};
 
-/// Node-to-node services, omitted from the reference.
-const INTERNAL: [&str; 2] = ["FrontendSession", "Raft"];
+/// Services that only Leasehold itself calls, omitted from the reference.
+const INTERNAL: [&str; 3] = ["FrontendSession", "Raft", "Recovery"];
 /// Descriptor field numbers, used in source location paths.
 const MESSAGES: i32 = 4;
 const ENUMS: i32 = 5;
