@@ -67,7 +67,7 @@ book: ## the manual as a searchable site, in target/book
 	scripts/build/tool.sh mdbook 0.5.2 0.5.2 build docs --dest-dir "$(abspath $(CARGO_TARGET_DIR))/book"
 
 reference: test-binaries ## regenerate the command-line, gRPC, metrics and log references
-	LEASEHOLD_WRITE_DOCS=1 cargo test --locked --lib --test integration -- reference::
+	LEASEHOLD_WRITE_DOCS=1 cargo test --locked --lib --test integration -- reference:: every_metric_is_documented
 
 ##@ Web console
 
