@@ -12,7 +12,7 @@ use leasehold_frontend_core::codec::wire::msg;
 pub use leasehold_frontend_core::codec::wire::msg::{REBIND, RENEW};
 
 use crate::debian;
-use crate::netns::{Lab, Node, Side};
+use crate::netns::{Lab, Node, Side, wait_until};
 
 /// The DUID of `perfdhcp`'s first client. Later clients increment it.
 const FIRST: u128 = 0x0001_0001_0000_0001_000c_0102_0304;
@@ -93,7 +93,9 @@ fn exchange_all(
     clients: &BTreeMap<usize, ClientState>,
 ) -> Result<BTreeMap<usize, ClientState>> {
     let (own, server) = (RELAY, (lab.near_address(Side::A), 547));
-    let socket = lab.inside(Node::Relay, || UdpSocket::bind((own, 547)))??;
+    // A process that another test is spawning holds a copy of the previous socket until it calls exec.
+    let bind = || Ok(lab.inside(Node::Relay, || UdpSocket::bind((own, 547)))?.ok());
+    let socket = wait_until("port 547 to be free", Duration::from_secs(10), bind)?;
     socket.set_read_timeout(Some(Duration::from_secs(2)))?;
     let relay =
         [&[msg::RELAY_FORWARD, 0][..], &own.octets(), &(0xfe80_u128 << 112 | 1).to_be_bytes()].concat();

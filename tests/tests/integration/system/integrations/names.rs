@@ -43,46 +43,48 @@ fn crash_frontends(cluster: &mut Deployment<'_>, clients: &mut Clients<'_>) -> R
     clients.rebind()
 }
 
-fn names_follow_a_thousand_clients(lab: &Lab, program: &str) -> Result<()> {
+fn names_follow_clients(lab: &Lab, program: &str) -> Result<()> {
+    // PowerDNS with SQLite manages only about ten updates a second on a busy machine.
+    let n = if program == "pdns_server" { 10 } else { 50 };
     let mut dns = DnsServer::start(lab, program)?;
     let (mut cluster, mut clients) = (cluster(lab, extra_config(lab))?, Clients::new(lab)?);
-    clients.add(0..1000)?;
+    clients.add(0..20 * n)?;
     crash_frontends(&mut cluster, &mut clients)?;
     wait_for_records(&dns, &clients, program)?;
 
-    clients.renew(0..300, |client| client.name += "-a")?;
+    clients.renew(0..6 * n, |client| client.name += "-a")?;
     dns.running.kill()?;
-    clients.renew(200..500, |client| client.name += "-b")?;
-    clients.renew(500..550, |client| client.flags = FLAG_N)?;
-    clients.renew(550..551, |client| client.name = "printer".to_owned())?;
+    clients.renew(4 * n..10 * n, |client| client.name += "-b")?;
+    clients.renew(10 * n..11 * n, |client| client.flags = FLAG_N)?;
+    clients.renew(11 * n..11 * n + 1, |client| client.name = "printer".to_owned())?;
     crash_frontends(&mut cluster, &mut clients)?;
-    clients.release(800..1000)?;
+    clients.release(16 * n..20 * n)?;
     cluster.move_leader()?;
     dns.restart()?;
-    clients.renew(400..500, |client| client.name += "-c")?;
+    clients.renew(8 * n..10 * n, |client| client.name += "-c")?;
     cluster.move_leader()?;
     wait_for_records(&dns, &clients, program)?;
 
-    clients.release(0..800)?;
+    clients.release(0..16 * n)?;
     wait_for_records(&dns, &clients, program)
 }
 
 #[test]
 #[ignore = "needs root"]
 fn dn_08_dn_09_dn_10_dn_11_dn_13_dn_14_names_are_right_in_bind_after_crashes() -> Result<()> {
-    in_lab("names in BIND", |lab| names_follow_a_thousand_clients(lab, "named"))
+    in_lab("names in BIND", |lab| names_follow_clients(lab, "named"))
 }
 
 #[test]
 #[ignore = "needs root"]
 fn names_are_right_in_knot_after_crashes() -> Result<()> {
-    in_lab("names in Knot", |lab| names_follow_a_thousand_clients(lab, "knotd"))
+    in_lab("names in Knot", |lab| names_follow_clients(lab, "knotd"))
 }
 
 #[test]
 #[ignore = "needs root"]
 fn names_are_right_in_power_dns_after_crashes() -> Result<()> {
-    in_lab("names in PowerDNS", |lab| names_follow_a_thousand_clients(lab, "pdns_server"))
+    in_lab("names in PowerDNS", |lab| names_follow_clients(lab, "pdns_server"))
 }
 
 const SECONDARY: &str = r#"
