@@ -6,6 +6,7 @@ use std::time::Duration;
 use clap::Args;
 use indicatif::{ProgressBar, ProgressStyle};
 use leasehold_common::exit::{ExitKind, Failure};
+use leasehold_common::output;
 use leasehold_proto::v1;
 use leasehold_store_formats::export::{self, Draft, ExportReport, HistoryReport, Reader};
 use leasehold_store_formats::history::format_timestamp;
@@ -107,12 +108,9 @@ impl BackupArguments {
     /// Takes a backup from the first node that has applied everything committed so far.
     async fn take(&self, access: &StoreAccess, stale: bool) -> Result<BackupView, Failure> {
         let mut draft = Draft::for_backup(&self.file).map_err(Failure::other)?;
-        let mut request = v1::BackupRequest { at_least_index: 0, history: self.history };
-        if !stale {
-            let status =
-                access.call(async |mut store| store.status(v1::StatusRequest { stale }).await).await?;
-            request.at_least_index = status.applied_index;
-        }
+        let status = access.call(async |mut store| store.status(v1::StatusRequest { stale }).await).await?;
+        let at_least_index = if stale { 0 } else { status.applied_index };
+        let request = v1::BackupRequest { at_least_index, history: self.history };
         let mut chunks = access.call(async |mut store| store.backup(request).await).await?;
         let progress = progress();
         let interrupted = |why: &str| {
@@ -129,7 +127,23 @@ impl BackupArguments {
             progress.inc(chunk.octets.len() as u64);
         }
         progress.set_message("received, verifying");
+        self.keep_other_cluster(status.cluster_id)?;
         Ok(self.view(draft.verify_and_persist(self.history).map_err(Failure::other)?))
+    }
+
+    /// After a mistake in a recovery, the file that is about to be replaced may be the only copy of the leases.
+    fn keep_other_cluster(&self, cluster_id: u64) -> Result<(), Failure> {
+        let existing = Reader::open(&self.file, drop).ok().map(|reader| reader.header.id());
+        let Some(id) = existing.filter(|id| cluster_id != 0 && id.0 != cluster_id) else { return Ok(()) };
+        let kept = self.file.with_added_extension(id.to_string());
+        std::fs::copy(&self.file, &kept).and_then(|_| std::fs::File::open(&kept)?.sync_all()).map_err(
+            |error| Failure::other(format!("cannot keep the previous backup as {}: {error}", kept.display())),
+        )?;
+        output::eprint(format_args!(
+            "note: the previous backup is of another cluster; kept it as {}",
+            kept.display()
+        ));
+        Ok(())
     }
 
     fn view(&self, report: ExportReport) -> BackupView {
