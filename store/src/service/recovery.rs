@@ -247,6 +247,7 @@ impl Recovery for RecoveryService {
         let plan = self.plans.latest().map_err(|e| self.failed(e))?;
         let (state, metrics) = (self.state(), self.node.metrics_now());
         let predecessors = lock(self.node.replica()).lineage().predecessors;
+        let restored_index = lock(self.node.replica()).machine.restored_index().0;
         Ok(Response::new(v1::InspectAnswer {
             name: self.config.name.clone(),
             cluster: self.config.cluster.clone(),
@@ -259,6 +260,7 @@ impl Recovery for RecoveryService {
             hellos: self.hellos.list(),
             uptime_ms: self.started.elapsed().as_millis().try_into().unwrap_or(u64::MAX),
             predecessors,
+            restored_index,
             bootstraps: self.config.bootstrap || self.config.restore.is_some(),
             election_blocked: metrics.blocked.as_ref().map(ToString::to_string).unwrap_or_default(),
         }))

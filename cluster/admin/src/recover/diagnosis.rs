@@ -57,7 +57,9 @@ fn has_lost_data(leader: &Node, backups: &[Source], options: &Options) -> bool {
     let is_empty = leader.status.network_version == 0 && (state.incarnation == 1 || !backups.is_empty());
     let has_more = |backup: &Source| match backup.id() == state.cluster_id {
         true => backup.header.applied_index > state.last_index,
-        false => backup.predates(state.incarnation, leader.status.cluster_time_ms),
+        false => {
+            backup.predates(state.incarnation, leader.status.cluster_time_ms) || backup.was_overlooked(leader)
+        }
     };
     !leader.status.data_loss.is_empty() || is_empty && !options.new_cluster || backups.iter().any(has_more)
 }

@@ -47,6 +47,7 @@ async fn recover(command: &RecoverCommand, access: &StoreAccess) -> Result<(), F
     // Backups are read first, so that none can be newer than an intact cluster.
     let (mut sources, histories) = sources::read_backups(&command.backups)?;
     let survey = with_spinner("inspecting store nodes and frontends", Survey::take(access)).await?;
+    sources::update_ages(&mut sources);
     show(report::findings_table(&survey, &sources))?;
     let mut plan = match diagnosis::diagnose(&survey, &sources, &options)? {
         Some(plan) => plan,
@@ -54,11 +55,18 @@ async fn recover(command: &RecoverCommand, access: &StoreAccess) -> Result<(), F
             sources.extend(
                 with_spinner("reading the surviving data", sources::download(access, &survey)).await?,
             );
+            sources::update_ages(&mut sources);
             plan::restore(&survey, &sources, &options)?
         }
     };
     let mut report = Report::new(&survey, &sources, &plan, &options);
     show(report.plan.join("\n"))?;
+    if let Some(file) = histories.first().filter(|_| plan == Plan::Nothing) {
+        show(format!(
+            "If lease history is missing, run `leasehold admin backup --merge-history {}`.",
+            file.display()
+        ))?;
+    }
     if plan != Plan::Nothing && !command.dry_run {
         if !command.yes {
             let unconfirmed = || Failure::usage("nothing was changed; add --yes to carry out this plan");

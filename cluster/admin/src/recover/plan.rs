@@ -145,13 +145,20 @@ pub(super) fn restore(survey: &Survey, sources: &[Source], options: &Options) ->
     let has_successor = |id| sources.iter().any(|s| s.network_version > 0 && s.predecessors.contains(&id));
     traces.retain(|trace| trace.id != 0 && !has_successor(trace.id));
     let lost = traces.iter().filter(|trace| !is_accidental(sources, trace.id)).max().copied();
-    let index = choose_source(survey, sources, lost)?;
+    let overlooked = survey.leader().and_then(|leader| {
+        (0..sources.len())
+            .filter(|index| sources[*index].was_overlooked(leader))
+            .min_by_key(|index| sources[*index].age)
+    });
+    let index = if overlooked.is_some() { overlooked } else { choose_source(survey, sources, lost)? };
     let source = index.map(|index| &sources[index]);
     let mut restore = Restore {
         source: index,
         // Incarnation 1 is a cluster that was never restored.
         incarnation: incarnation.max(2),
-        lost: lost.filter(|lost| !is_contested(survey, sources, &traces, *lost, source)).map(|lost| lost.id),
+        lost: lost
+            .filter(|lost| overlooked.is_none() && !is_contested(survey, sources, &traces, *lost, source))
+            .map(|lost| lost.id),
         replaced,
         is_source_accidental: source.is_some_and(|source| is_accidental(sources, source.id())),
         ..Restore::default()

@@ -122,6 +122,9 @@ impl Report {
             Plan::Nothing => {
                 let mut lines =
                     vec!["Nothing to recover: the store has a quorum and no sign of data loss.".to_owned()];
+                if options.same_network || options.trust_renewals {
+                    lines.push("The options were not applied.".to_owned());
+                }
                 lines.extend(survey.leader().into_iter().flat_map(|leader| service(&leader.status)));
                 ("none", lines)
             }
@@ -183,15 +186,23 @@ impl Report {
 fn losses(restore: &Restore, source: Option<&Source>, options: &Options) -> Vec<String> {
     let Restore { survivors, missing, network_version, .. } = restore;
     let mut lines = Vec::new();
-    if !survivors.is_empty() {
+    if !survivors.is_empty() && restore.lost.is_none() {
+        lines.push(format!(
+            "Leases will be handed over by {}. Repeat any changes to the network configuration and host reservations \
+             that are newer than the restored data.", list(survivors)));
+    } else if !survivors.is_empty() {
         lines.push(format!("Leases and host reservations will be handed over by {}.", list(survivors)));
     }
     match source.map(|source| source.network_version).filter(|_| *network_version > 0) {
-        Some(_) if restore.lost.is_none() => lines.push("Check the network configuration afterwards.".into()),
+        Some(_) if restore.lost.is_none() => {}
         Some(_) if restore.is_source_accidental => lines.push(
             "They have served another cluster, whose network configuration WILL REPLACE the current one. If \
              they belong to another site, stop them first."
                 .into(),
+        ),
+        Some(_) if source.map(Source::id) != restore.lost => lines.push(
+            "They have served a later cluster, whose network configuration and host reservations WILL REPLACE those \
+             in the restored data.".into(),
         ),
         Some(saved) if saved < *network_version => lines.push(format!(
             "The network configuration has changed. The frontends' version {network_version} will be used."
@@ -235,10 +246,9 @@ fn forecast(restore: &Restore, source: Option<&Source>, options: &Options) -> Ve
             return vec![format!("New clients: served immediately. {DUPLICATES}")];
         }
         Some(0) => {
-            let caveat =
-                " If the wait from an earlier restore has not ended, some addresses remain withheld.";
+            let caveat = ", but only from the frontends' own ranges if an earlier restore is still waiting";
             let caveat = if restore.incarnation > 2 { caveat } else { "" };
-            return vec![format!("New clients: served after the handover, normally within seconds.{caveat}")];
+            return vec![format!("New clients: served after the handover, normally within seconds{caveat}.")];
         }
         Some(wait_ms) => wait_ms,
         None => {
@@ -282,10 +292,12 @@ pub(super) fn service(status: &v1::StatusAnswer) -> Vec<String> {
     let mut lines = vec![waiting(&early, wait_ms)];
     if !status.frontends_awaited.is_empty() {
         lines.push(format!(
-            "The wait ends as soon as these frontends have handed over their leases, unless they were lost or \
-             restarted: {}. Do not restart them.", list(&status.frontends_awaited)));
+            "No leases have been handed over by {}. If they are merely disconnected, reconnecting them without a \
+             restart ends the wait.", list(&status.frontends_awaited)));
     }
-    lines.push("Start any stopped frontends, so that clients can renew.".to_owned());
+    if status.relationships.iter().any(|pair| !pair.primary_live && !pair.secondary_live) {
+        lines.push("Start any frontends that are not running, so that clients can renew.".to_owned());
+    }
     lines
 }
 

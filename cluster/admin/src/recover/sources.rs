@@ -111,9 +111,29 @@ impl Source {
             && self.age.is_some_and(|age| ages.contains(&age))
     }
 
+    /// Whether the running cluster was restored from less than this backup, and no frontend has made up for it.
+    pub(super) fn was_overlooked(&self, Node { info, status, .. }: &Node) -> bool {
+        let is_newer = match info.restored_index {
+            0 => self.predates(1, status.cluster_time_ms),
+            1 => false,
+            index => info.predecessors.first() == Some(&self.id()) && self.header.applied_index > index,
+        };
+        self.is_backup
+            && is_newer
+            && self.id() != status.cluster_id
+            && status.network_version > 0
+            && status.grants_held_until_ms > status.cluster_time_ms
+            && status.frontends_handed_over.is_empty()
+    }
+
     pub(super) fn id(&self) -> u64 {
         self.header.id().0
     }
+}
+
+/// Brings the ages up to date, so that they can be compared with a cluster time that was read later.
+pub(super) fn update_ages(sources: &mut [Source]) {
+    sources.iter_mut().for_each(|source| source.age = source.header.age(unix_ms()));
 }
 
 /// The milliseconds from `now` to `until`, where `u64::MAX` means never.
@@ -149,6 +169,7 @@ pub(super) fn read_backups(paths: &[PathBuf]) -> Result<(Vec<Source>, Vec<PathBu
         for entry in path.read_dir().map_err(failed)? {
             let file = entry.map_err(failed)?.path();
             if file.is_file()
+                && file.extension().is_none_or(|extension| extension != "restored")
                 && let Err(error) = read(&file)
             {
                 output::eprint(format_args!("warning: skipping {error}"));

@@ -232,3 +232,27 @@ fn r11_rollback_of_all_nodes_is_recovered_right_after_their_start() {
     let after = active_leases(&mut cluster);
     assert!(before.iter().all(|(address, duid)| after.get(address) == Some(duid)), "a lease is lost");
 }
+
+#[test]
+#[ignore = "slow"]
+fn overlooked_backup_is_kept_and_can_be_restored_later() {
+    for first_attempt in [&["recover", "--yes", "old"][..], &["recover", "--yes"]] {
+        let (mut cluster, _dir) = start();
+        let mut clients = Clients::new(servers(&cluster));
+        cluster.leasehold(&["admin", "backup", "old"]).unwrap();
+        add_clients(&mut cluster, &mut clients);
+        let latest = cluster.leasehold(&["admin", "backup", "latest"]).unwrap();
+        let before = active_leases(&mut cluster);
+        strike(&mut cluster, Disaster::AllLost, Frontends::Restarted);
+        cluster.start_all().unwrap();
+        cluster.leasehold(first_attempt).unwrap();
+        cluster.leasehold(&["admin", "network", "apply", "network.toml"]).unwrap();
+        cluster.leasehold(&["admin", "backup", "latest"]).unwrap();
+
+        let kept = format!("latest.{}", latest["cluster_id"].as_str().unwrap());
+        assert_eq!(cluster.leasehold(&["recover", "--yes", "latest", &kept]).unwrap()["source"], kept);
+        assert_eq!(active_leases(&mut cluster), before);
+        let status = cluster.status().unwrap();
+        assert!(status.grants_held_until_ms > status.cluster_time_ms);
+    }
+}

@@ -19,7 +19,7 @@ use crate::machine::rules::unconfirmed::{self, Evidence};
 use crate::machine::rules::{handover, old_promises};
 use crate::machine::tables::{Activity, Cluster, DataLoss, Identity, RowKey};
 use leasehold_proto::time::ClusterTime;
-use leasehold_proto::types::{ClusterId, Epoch, FrontendId};
+use leasehold_proto::types::{ClusterId, Epoch, FrontendId, LogIndex};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -182,6 +182,12 @@ impl Machine {
     #[must_use]
     pub fn predecessors(&self) -> &[ClusterId] {
         &self.cluster.old_frontends.succession.predecessors
+    }
+
+    /// The lost cluster's log index in the restored rows: 0 without rows, and 1 for those of another cluster.
+    #[must_use]
+    pub fn restored_index(&self) -> LogIndex {
+        self.cluster.old_frontends.succession.rows_index
     }
 
     /// Whether a frontend that the configuration does not list may connect, because it may have a newer one.
