@@ -8,7 +8,7 @@ use crate::codec::{Discard, MessageKind, RelayChain, Writer, decode, validate, v
 use crate::engine::exchange::admit::classes::{ClientProfile, Environment, classify, limits_of};
 use crate::engine::exchange::admit::{access, host};
 use crate::engine::exchange::locate::{self, Location};
-use crate::engine::exchange::message::Sender;
+use crate::engine::exchange::message::{Sender, listed_prefixes};
 use crate::engine::exchange::reply::{encode, legacy};
 use crate::engine::exchange::responder::attempt::message_key;
 use crate::engine::exchange::responder::selection::ClientIdentity;
@@ -78,6 +78,12 @@ impl<'e> Handler<'e> {
         match outcome {
             Ok(Disposition::Answered { .. } | Disposition::ReplyPending) => {
                 self.exchange.unanswered.forget(key)
+            }
+            // R11: a cluster that replaces a lost one by mistake has new server DUIDs.
+            Err(Discard::OtherServer) if message.kind == MessageKind::Renew => {
+                if let Some(prefix) = message.ias.iter().flat_map(listed_prefixes).next() {
+                    self.leases.record_unclaimed(self.now, prefix);
+                }
             }
             Err(Discard::OtherServer) => {}
             _ if trigger == Trigger::Arrived => self.exchange.unanswered.record(key, self.now),

@@ -160,6 +160,15 @@ fn sv_334_unrecorded_lease_in_own_range_is_assigned() {
 }
 
 #[test]
+fn r11_renewals_for_another_server_are_counted_if_they_are_in_a_pool() {
+    let mut fx = Fixture::new();
+    for (address, count) in [("2001:db8:ffff::1", 0), ("2001:db8:1::1042", 1)] {
+        let _ = fx.send(Msg::of(msg::RENEW).server(&[0, 3, 0, 1, 9, 9, 9, 9, 9, 9]).na(1, &[address]));
+        assert_eq!(fx.engine.status(fx.now).leases.unknown_renewals, count);
+    }
+}
+
+#[test]
 fn r11_renewals_of_unknown_leases_are_counted_for_a_while() {
     let mut fx = Fixture::new();
     for n in 1..=2 {

@@ -169,10 +169,10 @@ impl Leases {
         }
     }
 
-    /// Records the renewal of an unassigned lease, unless its address is known to have been in use.
+    /// Records the renewal of an address in this frontend's pools, unless it is known to have been in use.
     #[cold]
     pub(crate) fn record_unclaimed(&mut self, now: LocalTime, prefix: Prefix) {
-        if self.table.records().find(prefix).is_none() {
+        if self.table.network().pool_of(prefix).is_some() && self.table.records().find(prefix).is_none() {
             self.claims.unknown.record(now);
         }
     }
