@@ -118,7 +118,8 @@ fn serve(network: Network) {
     engine.drain(now, &mut to_store);
     engine.apply(
         now,
-        FromStore::Welcome(Welcome { cluster: ClusterId(1),
+        FromStore::Welcome(Welcome {
+            cluster: ClusterId(1),
             epoch: Epoch(1),
             index: LogIndex(1),
             resumed: false,

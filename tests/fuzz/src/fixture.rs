@@ -13,8 +13,9 @@ use leasehold_proto::session::{
     UpdateOutcome, UpdateRefusal, Welcome,
 };
 use leasehold_proto::time::{ClusterTime, Lifetime, LocalTime};
-use leasehold_proto::types::{ClusterId, 
-    BindingKey, Duid, Epoch, FrontendId, IaKind, Iaid, LinkId, LogIndex, PoolId, Prefix, RangeId, UpdateSeq,
+use leasehold_proto::types::{
+    BindingKey, ClusterId, Duid, Epoch, FrontendId, IaKind, Iaid, LinkId, LogIndex, PoolId, Prefix, RangeId,
+    UpdateSeq,
 };
 use std::collections::VecDeque;
 use std::net::Ipv6Addr;
@@ -297,7 +298,13 @@ impl Fixture {
             let (sequence, refused) = (batch.sequence, refused.collect());
             self.answered = sequence;
             let stamp = self.cluster_now();
-            self.event(StoreEvent::Batch(BatchOutcome { sequence, unseen: Default::default(), stamp, extended, refused }));
+            self.event(StoreEvent::Batch(BatchOutcome {
+                sequence,
+                unseen: Default::default(),
+                stamp,
+                extended,
+                refused,
+            }));
         }
     }
 
@@ -352,7 +359,7 @@ impl Fixture {
             epoch: Epoch(if own { self.epoch } else { 5 }),
             version: LogIndex(self.index + 1),
             others_version: LogIndex(0),
-confirmation: Default::default(),
+            confirmation: Default::default(),
             created: LogIndex(0),
             extra: None,
         }
@@ -409,7 +416,8 @@ confirmation: Default::default(),
         let before = live_bytes();
         let network = network.map(|which| networks::validated(which, self.network_version));
         self.baseline_bytes += live_bytes().saturating_sub(before);
-        let welcome = Welcome { cluster: ClusterId(1),
+        let welcome = Welcome {
+            cluster: ClusterId(1),
             epoch: Epoch(self.epoch),
             index: LogIndex(self.index),
             resumed,
