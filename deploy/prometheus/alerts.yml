@@ -67,7 +67,7 @@ groups:
         annotations:
           summary: "Frontend {{ $labels.instance }} is dropping requests because its reserve or autonomy has run out"
           description: >-
-            If the store is unreachable, restore access to it. Otherwise, check `leasehold admin pools` for closed
+            If the store is unreachable, restore access to it. Otherwise, check `leasehold pools` for closed
             ranges.
 
       - alert: LeaseholdOverloaded
@@ -133,7 +133,7 @@ groups:
         annotations:
           summary: "An address or prefix in {{ $labels.job }} was assigned to two clients"
           description: >-
-            Run `leasehold admin conflicts` to list the conflicts that the store detected. Check that every frontend
+            Run `leasehold conflicts` to list the conflicts that the store detected. Check that every frontend
             declared down has really stopped.
 
   - name: leasehold-store
@@ -173,7 +173,7 @@ groups:
         annotations:
           summary: "The store in {{ $labels.job }} will lose quorum if one more node fails"
           description: >-
-            Find the unreachable node with `leasehold admin nodes`, then start or replace it. Do not restart any other
+            Find the unreachable node with `leasehold nodes`, then start or replace it. Do not restart any other
             store node.
 
       - alert: LeaseholdDiskSlow
@@ -210,7 +210,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Store node {{ $labels.instance }} cannot write its lease history"
-          description: Run `leasehold admin status` for the cause. Check disk space and the history file or syslog destination.
+          description: Run `leasehold status` for the cause. Check disk space and the history file or syslog destination.
 
   - name: leasehold-upkeep
     rules:
@@ -265,7 +265,7 @@ groups:
         labels: {severity: info}
         annotations:
           summary: "Cluster {{ $labels.job }} is running {{ $value }} different Leasehold versions"
-          description: Finish the upgrade. `leasehold admin nodes` and `leasehold admin frontends` show the versions.
+          description: Finish the upgrade. `leasehold nodes` and `leasehold frontends` show the versions.
 
       - alert: LeaseholdStatusWarns
         # Catches problems that have no dedicated metric, such as a frontend not serving one of its links.
@@ -274,4 +274,4 @@ groups:
         labels: {severity: info}
         annotations:
           summary: "The store in {{ $labels.job }} is reporting warnings"
-          description: Run `leasehold admin status --check` for details and suggested fixes.
+          description: Run `leasehold status --check` for details and suggested fixes.

@@ -1,4 +1,4 @@
-//! Client selectors and limits for `admin trace`.
+//! Client selectors and limits for `leasehold trace`.
 //!
 //! The store only forwards trace events for display, so they stay in Protobuf form. An event must never have a field
 //! for a secret (SEC-07).

@@ -49,7 +49,7 @@ pub(crate) fn formation(config: &StoreConfig) -> Result<Formation, StartError> {
         Some(Err(error)) if config.data_dir.join("log").exists() => StartError::Export(error).to_string(),
         Some(result) => return Ok(result?),
         None if config.bootstrap => return Ok(Formation::Listed { plan: String::new() }),
-        None => "this node is empty and has found no cluster to join. At a new site, run `leasehold admin \
+        None => "this node is empty and has found no cluster to join. At a new site, run `leasehold \
                  status` with the profile from `leasehold init`. If the store's data was lost, leave the \
                  frontends running and run `leasehold recover`"
             .to_owned(),
@@ -165,7 +165,7 @@ fn log_restored(replica: &Replica, total: usize, incarnation: u16, without_waiti
     let held_for = replica.machine.grants_held_until().saturating_since(replica.machine.time());
     if without_waiting {
         // Log reference: The cluster was restored with `--without-waiting`, so an address may be assigned twice.
-        // Watch `leasehold admin conflicts`.
+        // Watch `leasehold conflicts`.
         tracing::warn!(
             event = "restored_without_waiting",
             rows = total,

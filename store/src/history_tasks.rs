@@ -105,10 +105,10 @@ pub(crate) async fn restore(history: Option<Arc<History>>, backup: PathBuf) {
     };
     if let Ok(Err(error)) = spawn_blocking(merge).await {
         // Log reference: The lease history in the backup was not fully restored on this node. Correct the cause, then
-        // run `leasehold admin backup --merge-history FILE`.
+        // run `leasehold backup --merge-history FILE`.
         tracing::warn!(
             event = "history_not_restored",
-            "cannot restore the lease history: {error}. To retry, run `leasehold admin backup --merge-history FILE`"
+            "cannot restore the lease history: {error}. To retry, run `leasehold backup --merge-history FILE`"
         );
     }
 }

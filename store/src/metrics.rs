@@ -58,7 +58,7 @@ pub struct ClusterMetrics {
     pub frontends: Vec<PartnerMetrics>,
     /// Counts of the leases' DNS names.
     pub names: NameCounts,
-    /// How many warnings `leasehold admin status` shows.
+    /// How many warnings `leasehold status` shows.
     pub warnings: usize,
     /// Whether a frontend has shown that the store lost data.
     pub has_lost_data: bool,

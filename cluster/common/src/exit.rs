@@ -17,7 +17,7 @@ pub enum ExitKind {
     Refused = 5,
     /// `leasehold load` detected an invalid response or a duplicate assignment.
     CheckFailed = 6,
-    /// `leasehold admin status --check`, `doctor`, `recover` or `certs rotate` found a problem.
+    /// `leasehold status --check`, `doctor`, `recover` or `certs rotate` found a problem.
     NeedsAttention = 7,
     /// Standard output was closed (`… | head -1`). The process exits by SIGPIPE, which shells report as 141.
     BrokenPipe = 141,
@@ -32,7 +32,7 @@ pub const EXIT_CODES_HELP: &str = "Exit codes:
   4  Store or frontend unavailable
   5  Request refused by the store
   6  Invalid response, duplicate assignment or no leases (load, demo)
-  7  Problems found (admin status --check, doctor, recover, certs rotate)";
+  7  Problems found (status --check, doctor, recover, certs rotate)";
 
 /// A command's error message and exit code.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

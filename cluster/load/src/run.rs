@@ -168,7 +168,7 @@ pub fn run(command: LoadCommand) -> Result<(), Failure> {
     if report.passed {
         Ok(())
     } else if report.exchanges == 0 && !report.refusals.is_empty() {
-        let message = "the servers responded but assigned no leases; run `leasehold admin pools` to check \
+        let message = "the servers responded but assigned no leases; run `leasehold pools` to check \
          whether the pool is exhausted or closed to these clients";
         Err(Failure::new(ExitKind::CheckFailed, message))
     } else if report.exchanges == 0 {

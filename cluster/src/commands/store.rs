@@ -28,7 +28,7 @@ pub(crate) struct StoreCommand {
     rejoin: bool,
     /// Restore the cluster from a backup or export.
     ///
-    /// Accepts a file written by `leasehold admin backup` or `leasehold store-export`. Use this only if
+    /// Accepts a file written by `leasehold backup` or `leasehold store-export`. Use this only if
     /// quorum is permanently lost, and prefer `leasehold recover`. Start every node with an empty data
     /// directory and the same file and options. With `bootstrap = false` in the node file, an export can be
     /// restored only once, which is recorded in EXPORT.restored.

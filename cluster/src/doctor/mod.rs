@@ -36,7 +36,7 @@ pub(crate) struct DoctorCommand {
     measure_disk: Option<PathBuf>,
 }
 
-/// Runs `leasehold doctor`, with the same exit codes as `leasehold admin status --check`.
+/// Runs `leasehold doctor`, with the same exit codes as `leasehold status --check`.
 pub(crate) fn run(command: &DoctorCommand) -> Result<(), Failure> {
     if let Some(dir) = &command.measure_disk {
         return output::print(json(&disk::measure(dir))?);

@@ -119,7 +119,7 @@ fn store_toml(site: &Site, this_node: &Node, packaged: bool) -> String {
         "[store]\nname = \"{}\"\ncluster = \"{}\"\ndata = \"{data}\"\nlisten = \"{listen}:{STORE_PORT}\"\n\
          # An empty node waits for its cluster or for `leasehold recover`, instead of creating another.\n\
          bootstrap = false\n{}\n\
-         # Lease history, shown by `leasehold admin history`. Remove this table to disable it.\n\
+         # Lease history, shown by `leasehold history`. Remove this table to disable it.\n\
          [history]\nkeep = \"90d\"\n{}",
         this_node.name,
         site.cluster,
@@ -154,7 +154,7 @@ fn frontend_toml(site: &Site, this_node: &Node, packaged: bool) -> String {
 }
 
 fn network_toml(site: &Site) -> String {
-    let mut text = "# After editing this file, run: leasehold admin network apply FILE\n".to_owned();
+    let mut text = "# After editing this file, run: leasehold network apply FILE\n".to_owned();
     if !site.dns.is_empty() {
         text += &format!("\n[options]\ndns_servers = {}\n", list(site.dns.iter().map(ToString::to_string)));
     }

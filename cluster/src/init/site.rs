@@ -111,7 +111,7 @@ impl Site {
   store nodes   {} (lease history is kept for 90 days)
   frontends     {}
   network.toml  network file for link {}
-  admin.toml    your profile for `leasehold admin`
+  admin.toml    your administrator profile
   authority/    the CA; keep it secret and back it up (the certificates it issued expire in one year)",
             self.cluster,
             dir.display(),
@@ -142,9 +142,9 @@ impl Site {
         }
         // An active context would override the package's profile.
         let admin = if is_packaged && matches!(Contexts::selected(), Ok(None)) {
-            "leasehold admin".to_owned()
+            "leasehold".to_owned()
         } else {
-            format!("leasehold admin -c {dir}/admin.toml")
+            format!("leasehold -c {dir}/admin.toml")
         };
         lines.push(format!("  {admin} network apply {dir}/network.toml"));
         lines.push(format!("  {admin} status"));

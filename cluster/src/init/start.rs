@@ -32,11 +32,8 @@ pub(super) fn require_systemd() -> Result<(), Failure> {
 
 pub(super) fn start(dir: &Path) -> Result<(), Failure> {
     let network = dir.join("network.toml");
-    let apply = format!(
-        "leasehold admin -c {} network apply {}",
-        dir.join("admin.toml").display(),
-        network.display()
-    );
+    let apply =
+        format!("leasehold -c {} network apply {}", dir.join("admin.toml").display(), network.display());
     let failed = |what: &str| {
         let logs = format!("check `journalctl -u {} -u {}`", UNITS[0], UNITS[1]);
         let then = format!("After fixing the problem, run `{apply}`");
@@ -84,7 +81,7 @@ pub(super) fn start(dir: &Path) -> Result<(), Failure> {
     )?;
     wait_for("the frontend did not come up", |status| status.relationships.iter().all(|r| r.primary_live))?;
     output::print(
-        "Both services are running. Check them with `leasehold admin status`, and list leases with \
-         `leasehold admin leases`.",
+        "Both services are running. Check them with `leasehold status`, and list leases with \
+         `leasehold leases`.",
     )
 }

@@ -32,8 +32,9 @@ impl Monitored for StoreHandle {
     fn readiness(&self) -> Result<(), String> {
         let raft = self.metrics_now();
         if raft.members.is_empty() {
-            Err("this node is empty and waiting for the other store nodes, the first `leasehold admin` command \
-                 or `leasehold recover`".to_owned())
+            Err("this node is empty and waiting for the other store nodes, the first admin command \
+                 or `leasehold recover`"
+                .to_owned())
         } else if !raft.is_voter() {
             Err("this node is waiting for the other store nodes or receiving their data".to_owned())
         } else if raft.leader.is_none() {
@@ -56,7 +57,7 @@ impl Monitored for StoreHandle {
         let empty = ClusterMetrics::default();
         cluster(out, metrics.cluster.as_ref().unwrap_or(&empty));
         let warnings = optional(metrics.cluster.as_ref().map(|cluster| cluster.warnings));
-        out.gauges("warnings", "Number of warnings in `leasehold admin status`", [], warnings);
+        out.gauges("warnings", "Number of warnings in `leasehold status`", [], warnings);
         let lost = optional(metrics.cluster.as_ref().map(|cluster| cluster.has_lost_data));
         out.gauges("store_data_lost", "1 if the store has lost data and needs `leasehold recover`", [], lost);
     }

@@ -224,7 +224,7 @@ impl<'c> Follower<'c> {
         }
         let Some(link) = unknown.first() else { return Ok(()) };
         let reason = output::sanitize(&format!(
-            "--interface: the network has no link `{link}`; see `leasehold admin network show`"
+            "--interface: the network has no link `{link}`; see `leasehold network show`"
         ));
         if unknown.len() == self.links().len() {
             return Err(Failure::new(ExitKind::Configuration, reason));

@@ -1,4 +1,4 @@
-//! `leasehold admin hosts` against a real store and frontend.
+//! `leasehold hosts` against a real store and frontend.
 
 use std::fs;
 use std::process::{Command, Stdio};

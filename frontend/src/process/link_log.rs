@@ -30,11 +30,11 @@ impl LinkLog {
     pub(super) fn log(&mut self, engine: &mut Engine, now: LocalTime, crowded: &[CrowdedLink]) {
         for link in self.due(now, crowded) {
             // Log reference: A link is at or near its lease limit. Raise `leases_per_link` if the site has
-            // grown. Otherwise, run `leasehold admin leases --link NAME` to check for a host that is forging
+            // grown. Otherwise, run `leasehold leases --link NAME` to check for a host that is forging
             // DUIDs.
             tracing::warn!(
                 event = "link_crowded",
-                "{} Raise leases_per_link if the site has grown. Otherwise, run `leasehold admin leases \
+                "{} Raise leases_per_link if the site has grown. Otherwise, run `leasehold leases \
                  --link {}` to check for a host that is forging DUIDs",
                 link.summary(),
                 link.link
@@ -92,7 +92,7 @@ fn link_name(network: Option<&Network>, link: LinkId) -> &str {
     network.and_then(|network| network.link(link)).map_or("", |link| link.name.as_str())
 }
 
-/// Logs a registration without identifying the client. `leasehold admin registrations` shows the client while the
+/// Logs a registration without identifying the client. `leasehold registrations` shows the client while the
 /// registration lasts.
 fn log_registration(entry: &RegistrationLogEntry, network: Option<&Network>) {
     let address = Ipv6Addr::from_bits(entry.address);
@@ -111,7 +111,7 @@ fn log_registration(entry: &RegistrationLogEntry, network: Option<&Network>) {
              be reliably reachable"
         ),
         RegistrationOutcome::Leased => {
-            // Log reference: A host tried to register an address that is leased by DHCP. Run `leasehold admin
+            // Log reference: A host tried to register an address that is leased by DHCP. Run `leasehold
             // lease ADDRESS` to identify the client, and look for another host with that address configured
             // statically.
             tracing::warn!(

@@ -38,7 +38,7 @@ pub struct FrontendMetrics {
 }
 
 impl FrontendMetrics {
-    /// The heartbeat payload: metrics for `leasehold top` and problems for `admin status`.
+    /// The heartbeat payload: metrics for `leasehold top` and problems for `leasehold status`.
     pub(super) fn report(&self) -> ProcessInfo {
         let mut report = ProcessInfo { activity: Some(self.activity()), ..ProcessInfo::default() };
         report.add_problems(self.crowded_links().map(|text| Warning::new(WarningCode::LinkLimit, text)));

@@ -100,11 +100,11 @@ impl Reporter {
                     };
                     if !down.is_empty() {
                         // Log reference: This frontend or its partner is not serving some links. Run
-                        // `leasehold admin frontends` for the reason, and check cables, switch ports and
+                        // `leasehold frontends` for the reason, and check cables, switch ports and
                         // relays.
                         tracing::warn!(
                             event = "link_down",
-                            "{frontend} ({who}) is not serving on {}; {consequence}. Run `leasehold admin \
+                            "{frontend} ({who}) is not serving on {}; {consequence}. Run `leasehold \
                              frontends` for the reason",
                             link_names(network, down)
                         );
@@ -170,7 +170,7 @@ impl Reporter {
                      frontend was declared down. It has lost its ranges and is starting a new session"
                 ),
                 // Log reference: The machine's clocks did not advance while it was suspended, so no leases
-                // are assigned until the store responds. Check `leasehold admin conflicts`, and do not
+                // are assigned until the store responds. Check `leasehold conflicts`, and do not
                 // suspend frontend machines.
                 Notification::ClocksStalled => tracing::warn!(
                     event = "machine_suspended",
@@ -187,7 +187,7 @@ impl Reporter {
                 Notification::Draining { on: true } => tracing::info!(
                     event = "drained",
                     "{me} is drained: it assigns no new leases and defers its clients to its partners. Run \
-                     `leasehold admin frontend undrain {me}` to resume"
+                     `leasehold frontend undrain {me}` to resume"
                 ),
                 Notification::Draining { on: false } => {
                     tracing::info!(event = "undrained", "{me} was undrained and is serving again")
@@ -243,11 +243,11 @@ impl Reporter {
     pub(super) fn log_dropped_reconfigures(&mut self, engine: &Engine) {
         let dropped = engine.counters().reconfigure_requests_dropped;
         if std::mem::replace(&mut self.reconfigures_dropped, dropped) < dropped {
-            // Log reference: An `admin reconfigure` request was dropped because too many are pending. Retry
+            // Log reference: A `leasehold reconfigure` request was dropped because too many are pending. Retry
             // later.
             tracing::warn!(
                 event = "reconfigure_order_dropped",
-                "dropped an `admin reconfigure` request because too many are pending; retry later"
+                "dropped a `leasehold reconfigure` request because too many are pending; retry later"
             );
         }
     }
@@ -262,7 +262,7 @@ impl Reporter {
             && budget.has_no_ranges()
         {
             // Log reference: New clients cannot be served because the store has granted this frontend no
-            // ranges. Check `leasehold admin pools`. Ranges can be closed temporarily after a crash or a
+            // ranges. Check `leasehold pools`. Ranges can be closed temporarily after a crash or a
             // restore.
             tracing::warn!(event = "nothing_granted", "{}", budget.why_no_new_clients());
             self.unserved_logged_at = Some(budget.as_of);
@@ -292,7 +292,7 @@ impl Reporter {
             if let Some(usage) = engine.pool_usage(now, pool) {
                 // Log reference: This frontend cannot serve new clients from a pool. The pool is full, or its
                 // free addresses are granted to the partner or closed until earlier leases expire. Check
-                // `leasehold admin pools`, and enlarge the pool or add another if it is full.
+                // `leasehold pools`, and enlarge the pool or add another if it is full.
                 tracing::warn!(event = "pool_dry", "{}", exhaustion_message(&name(pool), usage));
             }
             self.exhausted.insert(pool);
@@ -378,7 +378,7 @@ fn exhaustion_message(pool: &str, usage: PoolUsage) -> String {
     format!(
         "pool {pool} has no range available for this frontend yet ({taken} of {size} in use): the rest is \
          granted to the partner or closed until earlier leases expire. Retrying in {retry_in} if a client \
-         needs a lease; see `leasehold admin pools`"
+         needs a lease; see `leasehold pools`"
     )
 }
 

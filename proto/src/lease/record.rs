@@ -22,7 +22,7 @@ pub enum LeaseState {
     Expired = 2,
     /// Released by the client, but not yet free for another.
     Released = 3,
-    /// An operator has ended it (`admin lease free`); not yet free for another client.
+    /// An operator has ended it (`leasehold lease free`); not yet free for another client.
     PendingFree = 4,
     /// The range's owner may assign it to any client. The binding identifies the previous client.
     Free = 5,

@@ -1,4 +1,4 @@
-//! The output format of changes, for the log file and `leasehold admin history`. Field names are stable.
+//! The output format of changes, for the log file and `leasehold history`. Field names are stable.
 
 use std::net::Ipv6Addr;
 

@@ -24,7 +24,7 @@ pub enum StartError {
     /// An administrator has removed this node.
     #[error(
         "this node was removed from the store; disable its service. To add it back, start it with --rejoin \
-         and run `leasehold admin nodes add`"
+         and run `leasehold nodes add`"
     )]
     Removed,
     /// Rejoining would set aside data that the other nodes may be unable to resupply.

@@ -273,7 +273,7 @@ impl Term<'_> {
         };
         if let Some((what, why)) = failure.filter(|(what, _)| zone.should_report(what, now)) {
             let reason = format!(
-                "{} for {}: {why}. See `leasehold admin names --unfinished`",
+                "{} for {}: {why}. See `leasehold names --unfinished`",
                 job.row.fqdn,
                 Ipv6Addr::from(job.address)
             );

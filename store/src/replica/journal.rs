@@ -48,7 +48,7 @@ impl Replica {
         if is_alarm {
             // Log reference: A cluster event needs attention. `what` identifies it, for example
             // COMMUNICATIONS-INTERRUPTED, PARTNER-DOWN, LINK-DOWN, a full pool or an operator override. Run
-            // `leasehold admin status --check` to see whether the problem persists.
+            // `leasehold status --check` to see whether the problem persists.
             tracing::warn!(event = "alarm", subject, what, reason, "{subject}: {label}");
         } else {
             tracing::info!(event = "state_changed", subject, what, reason, "{subject}: {label}");

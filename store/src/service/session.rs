@@ -190,7 +190,7 @@ fn log_if_waiting(replica: &SharedReplica, in_flight: &InFlight, hello: &Hello) 
         tracing::info!(
             event = "frontend_waits",
             %frontend,
-            "a frontend is waiting for the first network configuration: run `leasehold admin network \
+            "a frontend is waiting for the first network configuration: run `leasehold network \
              apply FILE`"
         );
     }
@@ -284,7 +284,7 @@ async fn serve(
             }
             Err(error) => {
                 // Log reference: A frontend sent an invalid message and was disconnected. Compare the versions in
-                // `leasehold admin frontends` and `leasehold admin nodes`. If they match, report a bug.
+                // `leasehold frontends` and `leasehold nodes`. If they match, report a bug.
                 tracing::warn!(event = "frontend_message_bad", connection = id.0, %error, "disconnected a frontend that sent an invalid message");
                 lock(replica).reject(id, refused(RefusalReason::Protocol, &error.to_string()));
                 break;

@@ -11,16 +11,16 @@ relayed=(--relay --link-address 2001:db8:1::1 --server '[2001:db8:ff::11]:547' -
 add_machine first 21
 page README.md first
 run 'leasehold init' 'Both services are running'
-poll 'admin status' NORMAL
+poll 'leasehold status' NORMAL
 crash frontend first
 crash store first
 
 add_machine single 22
 page docs/getting-started.md single
 run '--start' 'Both services are running'
-poll 'admin status' NORMAL
+poll 'leasehold status' NORMAL
 lease --interface eth0
-poll 'admin leases' ACTIVE
+poll 'leasehold leases' ACTIVE
 crash frontend single
 crash store single
 
@@ -37,11 +37,11 @@ run 'network apply' 'version 1'
 wait_until is_healthy
 poll 'status --check' 'no problems found'
 prelude='' machine=router run 'leasehold load'
-poll 'admin leases' ACTIVE
+poll 'leasehold leases' ACTIVE
 diff <(block toml 1) <(tail -n +3 "$site/network.toml") >"$WORK/last.log" || fail "init writes a different network from what $current_page shows"
 
 run 'frontend drain'
-poll 'admin status' PARTNER-DOWN
+poll 'leasehold status' PARTNER-DOWN
 prelude='' machine=router run 'leasehold load'
 run 'frontend undrain'
 wait_until is_healthy

@@ -45,4 +45,4 @@ run 'add printer'
 run 'add flat-7'
 run '--dry-run' router
 run 'import'
-run 'admin hosts' router
+run 'leasehold hosts' router

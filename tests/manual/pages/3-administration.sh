@@ -15,18 +15,18 @@ wait_until after_rebind prints ACTIVE admin lease 2001:db8:1::7
 
 page docs/guides/administration.md desk
 wait_until is_healthy
-poll 'admin status' NORMAL
-poll 'admin pools' lan-prefixes
-poll 'admin frontends' fe-b
-poll 'admin nodes' store-3
-poll 'admin lease 2001' ACTIVE
-poll 'admin leases --duid' 2001:db8:1::7
+poll 'leasehold status' NORMAL
+poll 'leasehold pools' lan-prefixes
+poll 'leasehold frontends' fe-b
+poll 'leasehold nodes' store-3
+poll 'leasehold lease 2001' ACTIVE
+poll 'leasehold leases --duid' 2001:db8:1::7
 poll 'leases --link' ACTIVE
 poll '--filter' 2001:db8:1::7
-serve 'admin trace' trace desk
+serve 'leasehold trace' trace desk
 wait_until after_rebind grep 2001:db8:1::7 "$WORK/desk/run/leasehold-trace.log"
 stop trace desk
-poll 'admin audit' Admin/PutHosts
+poll 'leasehold audit' Admin/PutHosts
 
 run 'network show'
 run 'config check'
@@ -44,7 +44,7 @@ run '--only main' version
 run 'network history' 'add a guest pool'
 run 'diff 7 9' dns_servers
 run 'diff current'
-run 'admin reconfigure'
+run 'leasehold reconfigure'
 run 'rollback 7' version
 
 run 'frontend drain'
@@ -61,7 +61,7 @@ poll /livez ok
 poll /readyz ok
 machine=desk
 poll 'status --check' 'no problems found'
-poll 'admin events' 'elected leader'
+poll 'leasehold events' 'elected leader'
 poll 'events --after' NORMAL
 for what in events leases pools; do
     serve "follow $what" follow desk

@@ -175,7 +175,7 @@ fn force_renew(
     Ok(results)
 }
 
-/// Runs `admin reconfigure`, which must report one lease per client that supports Reconfigure.
+/// Runs `leasehold reconfigure`, which must report one lease per client that supports Reconfigure.
 fn request_reconfigure(site: &ClientSite<'_>, message: &str, clients: usize) -> Result<()> {
     let answer = site.cluster.admin(&["reconfigure", "--all", "--message", message])?;
     ensure!(answer["leases"].as_u64() == u64::try_from(clients).ok(), "{clients} can be asked, not {answer}");

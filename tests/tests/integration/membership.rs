@@ -148,7 +148,7 @@ fn changes_that_risk_quorum_or_data_are_refused_cleanly() {
         site.wait_logged("store-2", REMOVED);
     }
     site.start("store-2", &["--rejoin"]);
-    site.wait_logged("store-2", "was removed from the store; to add it, run `leasehold admin nodes add");
+    site.wait_logged("store-2", "was removed from the store; to add it, run `leasehold nodes add");
     site.expect_members(&["store-1", "store-3"]);
     site.admin_json(&["nodes", "add", "store-2", &second]);
     site.expect_members(&["store-1", "store-2", "store-3"]);

@@ -1,4 +1,4 @@
-//! `leasehold admin trace` follows one of many clients on both frontends, across a store leader failure.
+//! `leasehold trace` follows one of many clients on both frontends, across a store leader failure.
 
 use std::io::{BufRead, BufReader};
 use std::process::{Child, Command, Stdio};

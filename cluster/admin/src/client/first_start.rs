@@ -34,7 +34,7 @@ impl FirstStart {
     pub fn create(&self) -> io::Result<()> {
         fs::write(
             &self.0,
-            "The first `leasehold admin` command bootstraps the cluster and removes this file.\n\
+            "The first admin command bootstraps the cluster and removes this file.\n\
              Do not keep a copy: it could create an empty cluster after data loss.\n",
         )
     }

@@ -1,4 +1,4 @@
-//! `leasehold admin audit`: who changed what, from where, and with which certificate.
+//! `leasehold audit`: who changed what, from where, and with which certificate.
 
 use leasehold_common::exit::Failure;
 use leasehold_common::output::sanitize;

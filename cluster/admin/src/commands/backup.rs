@@ -1,4 +1,4 @@
-//! `leasehold admin backup FILE`: saves a running cluster's state for a later restore.
+//! `leasehold backup FILE`: saves a running cluster's state for a later restore.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -21,7 +21,7 @@ const CHUNK_TIMEOUT: Duration = Duration::from_secs(60);
 /// Approximate size of one request when merging history. Each adds a record to the audit log.
 const MERGE_BYTES: usize = 2 << 20;
 
-/// Arguments of `leasehold admin backup`.
+/// Arguments of `leasehold backup`.
 #[derive(Args, Debug)]
 pub(crate) struct BackupArguments {
     /// Backup file.

@@ -1,4 +1,4 @@
-//! `leasehold admin conflicts`: lists lease conflicts.
+//! `leasehold conflicts`: lists lease conflicts.
 
 use leasehold_common::bytes::hex;
 use leasehold_common::exit::Failure;

@@ -1,4 +1,4 @@
-//! `leasehold admin events`: lists cluster events.
+//! `leasehold events`: lists cluster events.
 
 use leasehold_common::exit::Failure;
 use leasehold_common::table::{table, text};

@@ -1,4 +1,4 @@
-//! `leasehold admin follow`: streams events, lease changes or pool changes until interrupted.
+//! `leasehold follow`: streams events, lease changes or pool changes until interrupted.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;

@@ -1,4 +1,4 @@
-//! `leasehold admin frontends`: lists frontends and their sessions.
+//! `leasehold frontends`: lists frontends and their sessions.
 
 use leasehold_common::exit::Failure;
 use leasehold_common::table::{dash_if_empty, table, text, yes_no};

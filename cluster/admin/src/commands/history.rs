@@ -1,4 +1,4 @@
-//! `leasehold admin history`: queries the lease history by address, client or period.
+//! `leasehold history`: queries the lease history by address, client or period.
 
 use std::net::Ipv6Addr;
 
@@ -21,7 +21,7 @@ use crate::selectors::{duid_hint, parse_duid, parse_lease};
 /// Shorter gaps are not reported, because a follower always lags slightly.
 const GAP_MIN_MS: u64 = 500;
 
-/// Arguments of `leasehold admin history`.
+/// Arguments of `leasehold history`.
 #[derive(Args, Debug)]
 #[command(
     group(ArgGroup::new("something").args(["address", "duid", "at", "from", "until"]).required(true).multiple(true)),

@@ -1,4 +1,4 @@
-//! `leasehold admin leases`. JSON and YAML are printed page by page, to bound memory use.
+//! `leasehold leases`. JSON and YAML are printed page by page, to bound memory use.
 
 use clap::{Args, ValueEnum};
 use leasehold_common::exit::Failure;

@@ -1,4 +1,4 @@
-//! `leasehold admin names`: lists DNS names and the status of their updates.
+//! `leasehold names`: lists DNS names and the status of their updates.
 
 use std::net::Ipv6Addr;
 

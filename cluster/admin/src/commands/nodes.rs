@@ -1,4 +1,4 @@
-//! `leasehold admin nodes`: lists or changes the store's membership.
+//! `leasehold nodes`: lists or changes the store's membership.
 //!
 //! Each RPC advances a change by one step and is safe to repeat, so a command repeats it until the change is
 //! complete, even across an election.

@@ -1,4 +1,4 @@
-//! `leasehold admin pools`: shows pool usage.
+//! `leasehold pools`: shows pool usage.
 
 use std::collections::BTreeMap;
 

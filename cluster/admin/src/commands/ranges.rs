@@ -1,4 +1,4 @@
-//! `leasehold admin ranges`: lists ranges and the frontends that own them.
+//! `leasehold ranges`: lists ranges and the frontends that own them.
 
 use leasehold_common::exit::Failure;
 use leasehold_common::table::{dash_if_empty, table, text};

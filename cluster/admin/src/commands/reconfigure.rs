@@ -1,4 +1,4 @@
-//! `leasehold admin reconfigure`: makes clients renew, rebind or request information immediately.
+//! `leasehold reconfigure`: makes clients renew, rebind or request information immediately.
 //!
 //! The store counts the eligible clients, and the frontends send the messages.
 

@@ -1,4 +1,4 @@
-//! `leasehold admin registrations`: addresses that clients chose themselves and registered (RFC 9686).
+//! `leasehold registrations`: addresses that clients chose themselves and registered (RFC 9686).
 
 use std::net::Ipv6Addr;
 

@@ -1,4 +1,4 @@
-//! `leasehold admin status`: the state of the cluster or, with `--check`, the problems that need attention.
+//! `leasehold status`: the state of the cluster or, with `--check`, the problems that need attention.
 
 use std::collections::BTreeMap;
 
@@ -139,7 +139,7 @@ fn findings(status: &StatusView) -> Vec<String> {
                 .to_owned(),
         );
     } else if status.network_version == 0 {
-        found.push("there is no network configuration; run `leasehold admin network apply FILE`".to_owned());
+        found.push("there is no network configuration; run `leasehold network apply FILE`".to_owned());
     }
     // RECOVER needs no operator action, and UNKNOWN only means that this node is not the leader.
     let failed =
@@ -149,7 +149,7 @@ fn findings(status: &StatusView) -> Vec<String> {
     );
     if status.grants_held_until_ms.is_some() {
         found.push(
-            "new clients are on hold after a restore; `leasehold admin status` shows for how long".to_owned(),
+            "new clients are on hold after a restore; `leasehold status` shows for how long".to_owned(),
         );
     }
     found.extend(status.warnings.iter().cloned());

@@ -85,7 +85,7 @@ async fn recover(command: &RecoverCommand, access: &StoreAccess) -> Result<(), F
         let access = access.with_nodes(survey.nodes.iter().map(|node| node.address.clone()));
         let status = execute::run(&access, &survey, &sources, &plan, &options).await?;
         for file in &histories {
-            let retry = format!("run `leasehold admin backup --merge-history {}`", file.display());
+            let retry = format!("run `leasehold backup --merge-history {}`", file.display());
             show(format!("The store is running. Restoring the lease history; if interrupted, {retry}."))?;
             if let Err(error) = merge_history(&access, file).await {
                 output::eprint(format_args!(

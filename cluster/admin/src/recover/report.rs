@@ -281,9 +281,7 @@ fn forecast(restore: &Restore, source: Option<&Source>, options: &Options) -> Ve
 pub(super) fn service(status: &v1::StatusAnswer) -> Vec<String> {
     let wait_ms = remaining(status.grants_held_until_ms, status.cluster_time_ms);
     if status.network_version == 0 {
-        return vec![
-            "There is no network configuration; run `leasehold admin network apply FILE`.".to_owned(),
-        ];
+        return vec!["There is no network configuration; run `leasehold network apply FILE`.".to_owned()];
     } else if wait_ms == 0 {
         return vec!["All pools are open to new clients.".to_owned()];
     }

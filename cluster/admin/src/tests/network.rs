@@ -1,4 +1,4 @@
-//! Tests of `admin network`.
+//! Tests of `leasehold network`.
 
 use leasehold_config::{NetworkConfig, network_toml};
 

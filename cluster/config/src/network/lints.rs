@@ -29,7 +29,7 @@ pub fn hardware_address_hint(duid: &Duid) -> Option<String> {
     duid.looks_like_link_layer().then(|| {
         format!(
             "`{duid}` looks like a hardware address, not a DUID; find the client's DUID with `leasehold \
-             admin leases` (a client without a clock often uses 00:03:00:01:{duid})"
+             leases` (a client without a clock often uses 00:03:00:01:{duid})"
         )
     })
 }

@@ -33,7 +33,7 @@ fn check_size(text: &str) -> Result<(), (usize, String)> {
         if tokens > TOKENS_MAX || tables > TABLES_MAX {
             let message = format!(
                 "the file exceeds the limit of {TOKENS_MAX} TOML tokens or {TABLES_MAX} tables; load large \
-                 numbers of reservations with `admin hosts import`"
+                 numbers of reservations with `leasehold hosts import`"
             );
             return Err((token.span().start(), message));
         }

@@ -73,7 +73,7 @@ fn banner(board: &Dashboard, source: &str, warnings_max: usize) -> Vec<Line<'sta
     });
     let warnings = status.warnings.iter().take(warnings_max).map(|warning| format!("warning: {warning}"));
     let more = status.warnings.len().saturating_sub(warnings_max);
-    let more = (more > 0).then(|| format!("… and {more} more; see `leasehold admin status`"));
+    let more = (more > 0).then(|| format!("… and {more} more; see `leasehold status`"));
     let alarms =
         stale.into_iter().chain(warnings).chain(more).map(|text| Line::styled(sanitize(&text), ALARM));
     [Line::styled(sanitize(&title), Style::new().bold())].into_iter().chain(alarms).collect()

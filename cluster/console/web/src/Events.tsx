@@ -24,7 +24,7 @@ export function Events() {
         <EventList events={events.filter(matches)} />
       </div>
       <p className="quiet">
-        This page covers the latest 200 events. Run <code>leasehold admin events</code> to list all stored events.
+        This page covers the latest 200 events. Run <code>leasehold events</code> to list all stored events.
       </p>
     </>
   );

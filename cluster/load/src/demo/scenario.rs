@@ -321,7 +321,7 @@ fn print_line(label: &str, message: &str) -> Result<(), Failure> {
 fn print_next_steps(cluster: &LocalCluster) -> Result<(), Failure> {
     let layout = cluster.layout();
     let program = layout.binary().display();
-    let admin = format!("{program} admin -c {}", layout.profile_file().display());
+    let admin = format!("{program} -c {}", layout.profile_file().display());
     let mut lines = vec!["\nThe cluster is still running. Try these commands:".to_owned()];
     for action in ["status", "leases --limit 10", "ranges", "frontends", "nodes", "network show"] {
         lines.push(format!("    {admin} {action}"));

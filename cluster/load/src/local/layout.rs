@@ -127,7 +127,7 @@ impl Layout {
         self.options.dir.join(format!("{name}.data"))
     }
 
-    /// The administrator's profile, for `leasehold admin -c FILE`.
+    /// The administrator's profile, for `leasehold -c FILE`.
     #[must_use]
     pub fn profile_file(&self) -> PathBuf {
         self.options.dir.join("admin.toml")

@@ -31,7 +31,7 @@ pub(super) struct Imported {
     pub(super) report: Report,
 }
 
-/// More hosts than this may not fit in a network file, so only `admin hosts import` can validate them.
+/// More hosts than this may not fit in a network file, so only `leasehold hosts import` can validate them.
 const VALIDATED_HOSTS_MAX: usize = 10_000;
 
 /// CSV columns for converted hosts.

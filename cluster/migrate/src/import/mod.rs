@@ -69,7 +69,7 @@ struct Arguments {
     server_duid: Option<Duid>,
     /// Write host reservations to this CSV file instead of the network file.
     ///
-    /// Includes reservations from Kea's host databases. Load the file with `admin hosts import`.
+    /// Includes reservations from Kea's host databases. Load the file with `leasehold hosts import`.
     #[arg(long, value_name = "FILE")]
     hosts: Option<PathBuf>,
     /// File to create for the TSIG keys of DNS zones [default: the --out file with the extension .keys].

@@ -66,7 +66,7 @@ pub struct ShadowCommand {
     /// Link of the directly attached clients in the capture file.
     #[arg(long, requires = "read", conflicts_with = "interface")]
     link: Option<String>,
-    /// Additional host reservations, in the CSV format of `admin hosts import`.
+    /// Additional host reservations, in the CSV format of `leasehold hosts import`.
     #[arg(long, value_name = "FILE")]
     hosts: Option<PathBuf>,
     /// Capture for this long, for example 10m [default: until Ctrl-C].

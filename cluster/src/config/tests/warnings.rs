@@ -34,7 +34,7 @@ fn warns_about_mac_as_duid_and_split_pools() {
     assert_eq!(
         warnings(dir.path(), &network(two)).lines().collect::<Vec<_>>(),
         [
-            "file.toml:3: warning: host[1].duid: `52:54:00:12:34:56` looks like a hardware address, not a DUID; find the client's DUID with `leasehold admin leases` (a client without a clock often uses 00:03:00:01:52:54:00:12:34:56)",
+            "file.toml:3: warning: host[1].duid: `52:54:00:12:34:56` looks like a hardware address, not a DUID; find the client's DUID with `leasehold leases` (a client without a clock often uses 00:03:00:01:52:54:00:12:34:56)",
             &format!(
                 "file.toml:19: warning: relationship[1].pools: the addresses of link `lan` are in this relationship but its prefixes are in another, so {both}"
             ),

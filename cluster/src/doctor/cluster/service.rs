@@ -9,7 +9,7 @@ use leasehold_proto::v1;
 use crate::doctor::report::{Verdict, finding};
 
 pub(super) const ENLARGE: &str =
-    "enlarge the pool or add another to its link, then run `leasehold admin network apply FILE`";
+    "enlarge the pool or add another to its link, then run `leasehold network apply FILE`";
 
 pub(super) fn frontends(status: &v1::StatusAnswer, sessions: &[v1::FrontendInfo]) -> Vec<Verdict> {
     // The store's warning gives the only safe remedy.
@@ -17,10 +17,7 @@ pub(super) fn frontends(status: &v1::StatusAnswer, sessions: &[v1::FrontendInfo]
         return Vec::new();
     }
     if status.network_version == 0 {
-        return vec![finding(
-            "there is no network configuration",
-            "run `leasehold admin network apply FILE`",
-        )];
+        return vec![finding("there is no network configuration", "run `leasehold network apply FILE`")];
     }
     let mut verdicts =
         vec![Verdict::Pass(format!("all relationships are NORMAL ({})", status.relationships.len()))];
@@ -33,9 +30,7 @@ pub(super) fn frontends(status: &v1::StatusAnswer, sessions: &[v1::FrontendInfo]
         }
         let remedy = |(name, is_live): (&String, bool)| {
             if sessions.iter().any(|session| session.name == *name && session.draining) {
-                return Some(format!(
-                    "run `leasehold admin frontend undrain {name}` when maintenance is finished"
-                ));
+                return Some(format!("run `leasehold frontend undrain {name}` when maintenance is finished"));
             }
             (!is_live && !name.is_empty()).then(|| {
                 format!(
@@ -47,13 +42,13 @@ pub(super) fn frontends(status: &v1::StatusAnswer, sessions: &[v1::FrontendInfo]
         };
         let partners = [(&r.primary, r.primary_live), (&r.secondary, r.secondary_live)];
         let remedies: Vec<String> = partners.into_iter().filter_map(remedy).collect();
-        let fallback = "run `leasehold admin events` to find the cause".to_owned();
+        let fallback = "run `leasehold events` to find the cause".to_owned();
         verdicts.push(finding(state, if remedies.is_empty() { fallback } else { remedies.join("\n") }));
     }
     if status.grants_held_until_ms > status.cluster_time_ms {
         verdicts.push(finding(
             "the cluster was restored, and new leases are suspended",
-            "run `leasehold admin status` and start any frontends that it is waiting for; it also shows \
+            "run `leasehold status` and start any frontends that it is waiting for; it also shows \
              the remaining time",
         ));
     }
@@ -92,7 +87,7 @@ pub(super) fn ranges(response: &v1::ListPoolsAnswer, sessions: &[v1::FrontendInf
     let unproven: BTreeSet<&str> = unproven.map(|session| session.name.as_str()).collect();
     let declare = unproven.iter().map(|name| {
         format!(
-            "to reopen {name}'s ranges sooner, stop it, run `leasehold admin frontend declare-down \
+            "to reopen {name}'s ranges sooner, stop it, run `leasehold frontend declare-down \
              {name}`, and start it again"
         )
     });

@@ -61,7 +61,7 @@ fn unreachable_finding(
         None if scan.responses.is_empty() => finding(format!("{address} is unreachable: {why}"), remedy),
         None => finding(
             format!("{address} is unreachable and is not the address of any member: {why}"),
-            "set `store` in the profile to the addresses from `leasehold admin nodes`",
+            "set `store` in the profile to the addresses from `leasehold nodes`",
         ),
     }
 }

@@ -48,16 +48,16 @@ fn classify(code: WarningCode) -> Option<(Check, &'static str)> {
         WarningCode::RelaysUnrestricted | WarningCode::UnknownLink => (
             Check::Frontends,
             "edit the frontend's file and restart it while the store is reachable, or edit the network file and run \
-             `leasehold admin network apply FILE`",
+             `leasehold network apply FILE`",
         ),
         WarningCode::DnsUpdatesFailing => {
-            (Check::Warnings, "run `leasehold admin names --unfinished` to see the DNS server's errors")
+            (Check::Warnings, "run `leasehold names --unfinished` to see the DNS server's errors")
         }
         WarningCode::HistoryFailing => {
             (Check::Warnings, "fix the disk or file in the message, or correct [history] in that node's file")
         }
         WarningCode::LinkLimit | WarningCode::UnknownLeases | WarningCode::Unspecified => {
-            (Check::Warnings, "see `leasehold admin events` and the log of the affected process for details")
+            (Check::Warnings, "see `leasehold events` and the log of the affected process for details")
         }
     })
 }

@@ -36,7 +36,7 @@ pub(super) fn check(response: Option<&Result<BudgetView, QueryError>>, port: &Po
         ));
     }
     let edit = "edit [[interface]] in its file and restart it while the store is reachable, or edit the network file \
-     and run `leasehold admin network apply FILE`";
+     and run `leasehold network apply FILE`";
     verdicts.extend(budget.warnings.iter().map(|warning| finding(warning, edit)));
     verdicts
 }

@@ -139,7 +139,7 @@ impl<R: Read> Decoder<R> {
             Self { input, ahead: VecDeque::new(), sum: crc32fast::Hasher::new(), has_history: false };
         if !decoder.has(MAGIC.len())? || decoder.array()? != *MAGIC {
             return Err(io::Error::other(
-                "not a backup or export: use a file written by `leasehold admin backup` or `leasehold \
+                "not a backup or export: use a file written by `leasehold backup` or `leasehold \
                  store-export`",
             ));
         }

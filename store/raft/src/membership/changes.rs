@@ -105,13 +105,13 @@ impl<R: Replicated> Step<'_, R> {
         let NodeAddress { name, address } = node;
         if self.incarnations(name).iter().all(|member| member.raft_id != raft_id) {
             return Err(ChangeError::Refused(format!(
-                "another member is already named {name}. If that member is lost, run `leasehold admin \
+                "another member is already named {name}. If that member is lost, run `leasehold \
                  nodes replace {name} {address}`. Otherwise choose another name for the new node"
             )));
         }
         if member.raft_id == raft_id && member.node != *node {
             return Err(ChangeError::Refused(format!(
-                "{name} is already a member at {}. If it has moved, run `leasehold admin nodes move {name} \
+                "{name} is already a member at {}. If it has moved, run `leasehold nodes move {name} \
                  {address}`",
                 member.node.address
             )));
@@ -167,13 +167,13 @@ impl<R: Replicated> Step<'_, R> {
             if node.name != name {
                 return Err(ChangeError::Refused(format!(
                     "{} is already a voter, so the store would shrink by one node. Specify a new node with \
-                     an empty data directory, or run `leasehold admin nodes remove {name}`",
+                     an empty data directory, or run `leasehold nodes remove {name}`",
                     node.name
                 )));
             }
             if voter.node != *node {
                 return Err(ChangeError::Refused(format!(
-                    "{node} still has that member's data and is not a replacement; run `leasehold admin \
+                    "{node} still has that member's data and is not a replacement; run `leasehold \
                      nodes move {name} {}`",
                     node.address
                 )));
@@ -210,7 +210,7 @@ impl<R: Replicated> Step<'_, R> {
             let NodeAddress { name, address } = node;
             return Err(ChangeError::Refused(format!(
                 "{node} is not using the data directory of member {name}. Start it with that directory or, \
-                 if the directory is lost, run `leasehold admin nodes replace {name} {address}`"
+                 if the directory is lost, run `leasehold nodes replace {name} {address}`"
             )));
         }
         if member.node == *node { Ok(()) } else { self.record(member.raft_id, node).await }
@@ -223,7 +223,7 @@ impl<R: Replicated> Step<'_, R> {
         }
         if !member.voter {
             return Err(ChangeError::Refused(format!(
-                "{name} is a learner and cannot become the leader; run `leasehold admin nodes promote \
+                "{name} is a learner and cannot become the leader; run `leasehold nodes promote \
                  {name}` first"
             )));
         }
@@ -379,7 +379,7 @@ impl<R: Replicated> Step<'_, R> {
         match self.check_running(member).await {
             Ok(()) if member.is_caught_up() => Ok(()),
             Err(why) if !member.is_reachable() => Err(ChangeError::Refused(format!(
-                "{name} is unreachable: {why}. Start it, or run `leasehold admin nodes remove {name}`"
+                "{name} is unreachable: {why}. Start it, or run `leasehold nodes remove {name}`"
             ))),
             _ => Err(ChangeError::Pending(match (member.matched, member.lag_entries) {
                 (Some(_), Some(lag)) => format!("{name} is {lag} log entries behind"),
@@ -465,7 +465,7 @@ fn require_compatible_address(
         ))),
         Some(NodeAddress { name, address }) if both_ways => Err(ChangeError::Refused(format!(
             "{name} has the loopback address {address}, which {node} cannot reach. First change `listen` \
-             and the node's `address` in the node file of {name}, restart it, and run `leasehold admin \
+             and the node's `address` in the node file of {name}, restart it, and run `leasehold \
              nodes move {name} ADDRESS`"
         ))),
         _ => Ok(()),

@@ -100,7 +100,7 @@ pub(crate) async fn step<R: Replicated>(inner: &Inner<R>, node: &v1::RaftMember,
     if old_voters.is_empty() && !is_invited {
         let name = &node.name;
         return Outcome::Retry(format!(
-            "this node remains a learner until you run `leasehold admin nodes promote {name}`"
+            "this node remains a learner until you run `leasehold nodes promote {name}`"
         ));
     }
     if !known.is_caught_up() {
@@ -138,7 +138,7 @@ async fn reject_non_member<R: Replicated>(
     }
     let (name, address) = (&node.name, &node.address);
     let what = if was_removed { "was removed from the store" } else { "is not a member" };
-    Outcome::Retry(format!("`{name}` {what}; to add it, run `leasehold admin nodes add {name} {address}`"))
+    Outcome::Retry(format!("`{name}` {what}; to add it, run `leasehold nodes add {name} {address}`"))
 }
 
 enum Liveness {

@@ -126,7 +126,7 @@ impl NodeChannels {
         if self.roster().set_observed(name, has_moved.then_some(address)) && has_moved {
             tracing::info!(
                 event = "node_moved",
-                "{name} has moved to {address}; run `leasehold admin nodes move` to save the new address \
+                "{name} has moved to {address}; run `leasehold nodes move` to save the new address \
                  on all nodes"
             );
         }

@@ -66,7 +66,7 @@ pub(super) fn joining() -> Status {
 /// Like [`no_quorum`], but suggests a stale read, which any node can serve.
 pub(super) fn no_quorum_to_read(metrics: &NodeMetrics) -> Status {
     let why = no_quorum(metrics);
-    let message = format!("{}; use `leasehold admin --stale` to read this node's local state", why.message());
+    let message = format!("{}; use `--stale` to read this node's local state", why.message());
     Status::with_metadata(why.code(), message, why.metadata().clone())
 }
 
@@ -232,7 +232,7 @@ mod tests {
         let mut follower = metrics(NodeRole::Follower, &[None, None, None]);
         follower.unreached = ["store-2".to_owned(), "store-3".to_owned()].into();
         assert_eq!(no_quorum(&follower).message(), alone.message(), "independent of the node's role");
-        assert!(no_quorum_to_read(&follower).message().contains("; use `leasehold admin --stale`"));
+        assert!(no_quorum_to_read(&follower).message().contains("; use `--stale`"));
         let two_of_five = no_quorum(&metrics(NodeRole::Leader, &[None, Some(0), None, None, Some(9)]));
         assert_eq!(
             two_of_five.message(),

@@ -141,8 +141,7 @@ impl AdminService {
         let replica = lock(&self.replica);
         let machine = &replica.machine;
         let Some(active) = machine.network() else {
-            let message =
-                "no network configuration has been applied yet: run `leasehold admin network apply FILE`";
+            let message = "no network configuration has been applied yet: run `leasehold network apply FILE`";
             return Err(Status::not_found(message));
         };
         let network = if version == 0 { machine.written_network() } else { machine.version(version) };

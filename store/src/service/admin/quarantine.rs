@@ -33,7 +33,7 @@ impl AdminService {
             };
             let Some(pool) = machine.pool(lease.pool) else {
                 return Err(Status::failed_precondition(format!(
-                    "{} is a fixed lease: change or remove its host reservation (`leasehold admin hosts`)",
+                    "{} is a fixed lease: change or remove its host reservation (`leasehold hosts`)",
                     lease.prefix
                 )));
             };
@@ -82,4 +82,4 @@ impl AdminService {
     }
 }
 
-const RESERVE_HINT: &str = "To stop an address from being assigned, reserve it (`leasehold admin hosts add`)";
+const RESERVE_HINT: &str = "To stop an address from being assigned, reserve it (`leasehold hosts add`)";

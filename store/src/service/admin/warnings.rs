@@ -119,7 +119,7 @@ fn dns_failures(replica: &Replica) -> impl Iterator<Item = String> {
         .map(|(zone, problem)| format!("DNS updates for zone {zone} are stalled: {problem}"));
     let refused = replica.machine.name_counts().refused;
     waiting.chain((refused > 0).then(|| {
-        format!("DNS servers refused updates for {refused} names: see `leasehold admin names --unfinished`")
+        format!("DNS servers refused updates for {refused} names: see `leasehold names --unfinished`")
     }))
 }
 
@@ -180,7 +180,7 @@ fn full_pools(replica: &Replica) -> Vec<Warning> {
     if full.len() > NAMES_SHOWN {
         let more = full.len() - NAMES_SHOWN;
         full.truncate(NAMES_SHOWN);
-        let text = format!("{more} more pools are full or nearly full: see `leasehold admin pools`");
+        let text = format!("{more} more pools are full or nearly full: see `leasehold pools`");
         full.push(Warning::new(WarningCode::PoolFull, text));
     }
     full
@@ -284,7 +284,7 @@ pub(super) fn for_drain(replica: &Replica, frontend: &FrontendId) -> Vec<String>
         .map(|r| {
             format!(
                 "no other frontend serves relationship {}: new clients will get no lease until a partner is \
-             up or you run `leasehold admin frontend undrain {frontend}`",
+             up or you run `leasehold frontend undrain {frontend}`",
                 r.name
             )
         })

@@ -46,7 +46,7 @@ pub(super) fn warnings(nodes: &[v1::StoreNodeInfo]) -> Vec<String> {
     warnings.extend(down.map(|node| format!("{} is unreachable", node.name)));
     warnings.extend(learners.iter().map(|v1::StoreNodeInfo { name, .. }| {
         format!(
-            "{name} is a learner and does not count towards quorum: run `leasehold admin nodes promote \
+            "{name} is a learner and does not count towards quorum: run `leasehold nodes promote \
          {name}` to make it a voter"
         )
     }));

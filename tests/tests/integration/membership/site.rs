@@ -160,7 +160,7 @@ impl Site {
     pub(super) fn start_new(&mut self, name: &str, others: &[&str]) -> String {
         let address = self.write_store(name, others);
         self.start(name, &[]);
-        self.wait_logged(name, &format!("to add it, run `leasehold admin nodes add {name} {address}`"));
+        self.wait_logged(name, &format!("to add it, run `leasehold nodes add {name} {address}`"));
         address
     }
 

@@ -202,7 +202,7 @@ fn expect_no_lease_twice(outcomes: &[&Outcome]) {
     assert_eq!(held.len(), outcomes.iter().map(|o| o.held.len()).sum::<usize>(), "held twice");
 }
 
-/// `leasehold admin frontend drain|undrain NAME`.
+/// `leasehold frontend drain|undrain NAME`.
 fn drain(cluster: &LocalCluster, action: &str, frontend: &str) {
     let profile = cluster.layout().profile_file();
     let output = Command::new(binary())

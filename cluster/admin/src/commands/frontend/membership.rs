@@ -47,7 +47,7 @@ pub(crate) async fn retire(access: &StoreAccess, name: &str, yes: bool) -> Resul
     if new == old {
         return match all.iter().any(|session| session.name == name) {
             true => Ok("was retired already"),
-            false => Err(refused(format!("there is no frontend `{name}`; see `leasehold admin frontends`"))),
+            false => Err(refused(format!("there is no frontend `{name}`; see `leasehold frontends`"))),
         };
     }
     // The operator role may drain but not change the network, so check with a dry run before draining.
@@ -82,7 +82,7 @@ async fn remove_when_drained(access: &StoreAccess, name: &str) -> Result<(), Fai
         if !own.live && poller.election_timeout_elapsed() {
             output::eprint(format_args!(
                 "warning: {name} is down and has not returned its ranges. Make sure that it is stopped, \
-                 then run `leasehold admin frontend remove {name} --i-made-sure`"
+                 then run `leasehold frontend remove {name} --i-made-sure`"
             ));
             break all;
         }
@@ -104,9 +104,7 @@ fn with_frontend(
     let is_partner = |r: &v1::Relationship| r.primary == name || r.secondary == name;
     for wanted in relationships {
         let Some(found) = network.relationships.iter_mut().find(|r| r.name == *wanted) else {
-            return Err(format!(
-                "there is no [[relationship]] `{wanted}`; see `leasehold admin network show`"
-            ));
+            return Err(format!("there is no [[relationship]] `{wanted}`; see `leasehold network show`"));
         };
         if is_partner(found) {
             continue;
@@ -196,7 +194,7 @@ fn require_server(
     if others.is_empty() {
         return Err(format!(
             "{leaving} is the only frontend of {subject}, so its clients would have no server; add \
-             another with `leasehold admin frontend add` first"
+             another with `leasehold frontend add` first"
         ));
     }
     let serves = |link: &str| {
@@ -210,7 +208,7 @@ fn require_server(
         None => Ok(()),
         Some(link) => Err(format!(
             "link {link} would have no server: no other frontend of {subject} is serving it. Return {} to \
-             service first; see `leasehold admin frontends`",
+             service first; see `leasehold frontends`",
             others.join(", ")
         )),
     }
@@ -248,7 +246,7 @@ async fn apply(
     response.warnings.iter().for_each(output::eprint);
     output::eprint(format_args!(
         "Network version {} is active. Update your network file to match, or the next `apply` will undo \
-         this change; `leasehold admin network diff FILE` shows the differences.",
+         this change; `leasehold network diff FILE` shows the differences.",
         response.version
     ));
     Ok(())

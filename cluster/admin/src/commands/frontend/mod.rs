@@ -1,4 +1,4 @@
-//! `leasehold admin frontend`: adds, drains, retires or removes a frontend, or declares it down.
+//! `leasehold frontend`: adds, drains, retires or removes a frontend, or declares it down.
 
 mod membership;
 
@@ -89,7 +89,7 @@ pub(crate) enum FrontendAction {
     },
 }
 
-/// The result of an `admin frontend` command.
+/// The result of a `leasehold frontend` command.
 #[derive(Debug, Serialize)]
 struct ActionView {
     frontend: String,

@@ -1,4 +1,4 @@
-//! `leasehold admin hosts`: manages the host reservations kept in the store, outside the network file
+//! `leasehold hosts`: manages the host reservations kept in the store, outside the network file
 //! (docs/guides/reservations.md).
 //!
 //! An imported file passes through `records`, `columns`, `row` and `merge`, driven by `csv_file`.

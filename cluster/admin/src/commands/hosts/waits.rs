@@ -75,8 +75,7 @@ impl WaitView {
         let when = match longest(self.waits_for.iter().filter(|obstacle| !obstacle.heard)) {
             Some(0) => "shortly".to_owned(),
             Some(ms) => format!("within {}", format_millis(ms)),
-            None => "only after `leasehold admin frontend declare-down` or `leasehold admin lease free`"
-                .to_owned(),
+            None => "only after `leasehold frontend declare-down` or `leasehold lease free`".to_owned(),
         };
         if let Some(contender) = &self.contender_duid {
             let holder = match self.waits_for.first().and_then(|lease| lease.who.as_ref()) {
@@ -85,7 +84,7 @@ impl WaitView {
             };
             return format!(
                 "{subject} is leased to {holder}. Client {contender} is waiting for that lease, which ends \
-                 {when} unless it is renewed. If the old hardware is disconnected, run `leasehold admin lease \
+                 {when} unless it is renewed. If the old hardware is disconnected, run `leasehold lease \
                  free {} --i-made-sure`",
                 self.reserved
             );
@@ -104,7 +103,7 @@ impl WaitView {
             line += &format!(": waiting for {}", reasons.join(", and for "));
         }
         if self.waits_for.iter().any(|obstacle| obstacle.kind == "lease") {
-            line += ". If that client has left permanently, run `leasehold admin lease free` on its lease \
+            line += ". If that client has left permanently, run `leasehold lease free` on its lease \
                      (this risks a duplicate assignment if the lease is still in use)";
         }
         if let Some(duid) = &self.holder_duid {
@@ -159,7 +158,7 @@ pub(crate) async fn after_change(access: &StoreAccess, mut among: Vec<v1::Prefix
                 access.call(async |mut store| store.list_reservation_waits(request.clone()).await).await;
             let warn = |error| {
                 output::eprint(format_args!(
-                    "run `leasehold admin hosts --waiting` to see when the change takes effect; the check \
+                    "run `leasehold hosts --waiting` to see when the change takes effect; the check \
                      failed: {error}"
                 ))
             };
@@ -181,9 +180,7 @@ pub(crate) fn summary(waits: &[WaitView]) -> String {
     match waits.len() - lines.len() {
         _ if waits.is_empty() => lines.push("Reservation changes are in effect.".to_owned()),
         0 => {}
-        more => {
-            lines.push(format!("and {more} more; run `leasehold admin hosts --waiting` to list them all"))
-        }
+        more => lines.push(format!("and {more} more; run `leasehold hosts --waiting` to list them all")),
     }
     lines.join("\n")
 }

@@ -1,4 +1,4 @@
-//! `leasehold admin lease`: shows, frees or quarantines one lease.
+//! `leasehold lease`: shows, frees or quarantines one lease.
 
 pub(super) mod quarantine;
 pub(crate) mod view;

@@ -1,4 +1,4 @@
-//! `leasehold admin lease end`, `quarantine` and `unquarantine`.
+//! `leasehold lease end`, `quarantine` and `unquarantine`.
 
 use std::net::Ipv6Addr;
 

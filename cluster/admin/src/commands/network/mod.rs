@@ -1,4 +1,4 @@
-//! `leasehold admin network`: applies network files and inspects current and past versions.
+//! `leasehold network`: applies network files and inspects current and past versions.
 //!
 //! A change is validated by the store and printed before it is applied. If clients would lose their leases or their
 //! server, an interactive run asks for confirmation. A rollback applies the old version as if it were a file.

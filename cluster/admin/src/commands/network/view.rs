@@ -1,4 +1,4 @@
-//! Output of `admin network`: diffs, effects on leases, and the version history.
+//! Output of `leasehold network`: diffs, effects on leases, and the version history.
 
 use leasehold_common::output::sanitize;
 use leasehold_common::table::{dash_if_empty, or_dash, table, text};
@@ -117,7 +117,7 @@ pub(super) fn differences(lines: &[String], max: usize) -> String {
         None | Some(0) => lines.join("\n"),
         Some(more) => {
             format!(
-                "{}\nand {more} more; use `leasehold admin network diff` to list them all",
+                "{}\nand {more} more; use `leasehold network diff` to list them all",
                 lines[..max].join("\n")
             )
         }

@@ -1,4 +1,4 @@
-//! `leasehold admin trace`: shows how the frontends handle one client's messages, in real time.
+//! `leasehold trace`: shows how the frontends handle one client's messages, in real time.
 //!
 //! If the stream breaks, the trace reconnects to the leader for the remaining time. Each event is printed
 //! immediately, as a text block ([`text`]) or a JSON line ([`view`]). Client-controlled data is hex or escaped.
@@ -33,7 +33,7 @@ pub use view::Line;
 const LEADERLESS_MAX: Duration = Duration::from_secs(30);
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
 
-/// Arguments of `leasehold admin trace`.
+/// Arguments of `leasehold trace`.
 #[derive(Args, Debug)]
 pub(crate) struct TraceArguments {
     #[command(flatten)]

@@ -1,4 +1,4 @@
-//! Tests of the arguments and output of `leasehold admin trace`.
+//! Tests of the arguments and output of `leasehold trace`.
 
 use clap::Parser;
 use leasehold_proto::v1;

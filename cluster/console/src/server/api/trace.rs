@@ -1,4 +1,4 @@
-//! Streams a client trace as JSON lines, one per block of `leasehold admin trace` output.
+//! Streams a client trace as JSON lines, one per block of `leasehold trace` output.
 
 use std::rc::Rc;
 use std::time::Duration;

@@ -46,7 +46,7 @@ pub(in crate::import) fn read(file: &Path, text: &str, set: &mut LeaseSet) -> Re
             }
             "host" => set.add(
                 statement.line,
-                Err("hosts created through OMAPI are not imported; add this one with `admin hosts add`"
+                Err("hosts created through OMAPI are not imported; add this one with `leasehold hosts add`"
                     .to_owned()),
             ),
             "ia-na" | "ia-ta" | "ia-pd" => {

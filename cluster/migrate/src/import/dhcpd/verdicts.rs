@@ -29,8 +29,8 @@ const UNNEEDED: &[(&str, &str)] = &[
         "has no effect on DHCPv6 in dhcpd either",
     ),
     ("failover", "failover between the relationship's two frontends is built in"),
-    ("omapi-*", "use `leasehold admin` instead"),
-    ("log log-facility", "configure [log] in each node file; use `admin trace` to trace a client"),
+    ("omapi-*", "use the `leasehold` command instead"),
+    ("log log-facility", "configure [log] in each node file; use `leasehold trace` to trace a client"),
     (
         "log-threshold-*",
         "configure [metrics] in each node file; pool exhaustion is also reported as an event",
@@ -45,7 +45,7 @@ const UNNEEDED: &[(&str, &str)] = &[
     ),
     ("dhcpv6-set-tee-times", "T1 and T2 are always sent"),
     ("ddns-rev-domainname", DHCPV4),
-    ("update-optimization", "failed updates are retried; `admin names repeat` repeats all"),
+    ("update-optimization", "failed updates are retried; `leasehold names repeat` repeats all"),
 ];
 
 /// Likewise for keywords that may affect clients.

@@ -62,7 +62,7 @@ impl Updates {
         if on_renew == Some(true) {
             changed(
                 "ddns-update-on-renew",
-                "only failed updates are repeated; `admin names repeat` repeats all",
+                "only failed updates are repeated; `leasehold names repeat` repeats all",
             );
         }
         let update = match (overrides_refusal == Some(true), overrides_client == Some(true)) {

@@ -19,7 +19,7 @@ const UNNEEDED: &[(&str, &str)] = &[
         "the store expires leases automatically; use a pool's `affinity` to hold expired leases for \
          returning clients",
     ),
-    ("control-socket control-sockets Control-agent", "use `leasehold admin` instead"),
+    ("control-socket control-sockets Control-agent", "use the `leasehold` command instead"),
     ("loggers Logging", "configure [log] in each node file"),
     ("statistic-default-*", "configure [metrics] in each node file to export Prometheus metrics"),
     (
@@ -60,7 +60,7 @@ const SKIPPED: &[(&str, &str)] = &[
 /// Substrings of hook library file names, whether clients are affected, and what to use instead.
 const HOOKS: &[(&str, bool, &str)] = &[
     ("libdhcp_ha", false, "failover between the relationship's two frontends is built in"),
-    ("_cmds", false, "use the equivalent `leasehold admin` commands"),
+    ("_cmds", false, "use the equivalent `leasehold` commands"),
     ("lease_query", false, "configure [leasequery] in each frontend's node file"),
     ("legal_log", false, "configure [history] on the store nodes"),
     ("sql", false, "leases and host reservations are kept in the store"),

@@ -107,7 +107,7 @@ impl SurvivalBudget {
         } else if self.is_draining {
             let name = &self.frontend;
             return format!(
-                "New clients cannot be served: {name} is drained; run `leasehold admin frontend undrain \
+                "New clients cannot be served: {name} is drained; run `leasehold frontend undrain \
                  {name}` to resume."
             );
         } else if self.pools.iter().all(|pool| pool.autonomy_left.is_zero()) {
@@ -119,8 +119,8 @@ impl SurvivalBudget {
             }
         } else if self.has_no_ranges() {
             "the store has granted no ranges to this frontend. Either the pools are full (see `leasehold \
-             admin pools`), or the cluster was restored and is waiting for old leases to expire (see \
-             `leasehold admin status`)"
+             pools`), or the cluster was restored and is waiting for old leases to expire (see \
+             `leasehold status`)"
         } else {
             "the ranges granted to this frontend are exhausted"
         };

@@ -104,10 +104,7 @@ fn summary_explains_how_to_undrain() {
     let mut budget = budget(10, None, vec![pool(1, "lan", 0, HOUR)]);
     budget.is_draining = true;
     let text = budget.summary();
-    assert!(
-        text.contains("fe-a is drained; run `leasehold admin frontend undrain fe-a` to resume."),
-        "{text}"
-    );
+    assert!(text.contains("fe-a is drained; run `leasehold frontend undrain fe-a` to resume."), "{text}");
     assert!(!text.contains("exhausted"), "{text}");
 }
 

@@ -1,4 +1,4 @@
-//! Client tracing for `admin trace`: one event per message, with the decision and its reason.
+//! Client tracing for `leasehold trace`: one event per message, with the decision and its reason.
 //!
 //! `exchange` fills in the current event through [`TraceLog::note`] and [`TraceLog::update`], and the shell drains
 //! the buffer after each round. Tracing never affects an answer, and costs only a few untaken branches when off.

@@ -24,7 +24,7 @@ impl LeaseTable {
     }
 
     /// If the other client's lease arrives before ours is reported, the store never sees the conflict. It then
-    /// appears in `leasehold_frontend_conflicts_total` but not in `admin conflicts`.
+    /// appears in `leasehold_frontend_conflicts_total` but not in `leasehold conflicts`.
     fn merge(&mut self, session: &Session, at: u32, lease: &Lease) {
         let Some(known) = self.records.confirm(at).filter(|known| *known <= lease.version) else { return };
         let is_same_client = self.records.binding_of(at) == Some(&lease.binding);

@@ -1,4 +1,4 @@
-//! Records the latest [`CONFLICTS_MAX`] conflicts for `admin conflicts`. The records affect no decisions.
+//! Records the latest [`CONFLICTS_MAX`] conflicts for `leasehold conflicts`. The records affect no decisions.
 //!
 //! R8 (one address, two clients) requires an override or clock drift beyond the configured limit. The lease committed
 //! first wins, and the other client finds out at its next Renew (FO-810). R9 (one binding, two addresses) is normal

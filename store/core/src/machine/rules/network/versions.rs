@@ -1,4 +1,4 @@
-//! Retains the configurations that operators applied, for `admin network history` and related commands, and detects
+//! Retains the configurations that operators applied, for `leasehold network history` and related commands, and detects
 //! concurrent changes.
 //!
 //! Automatic changes (`rebalance`) also increment the version, but are not retained.
