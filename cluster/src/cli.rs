@@ -1,9 +1,15 @@
 //! Parses the command line, dispatches subcommands and maps failures to the codes in [`leasehold_common::exit`].
 
+#[cfg(test)]
+mod tests;
+mod tree;
+mod words;
+
+use std::ffi::OsString;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use clap::{CommandFactory, Parser, Subcommand};
+use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use leasehold_admin::{AdminCommand, certs, context, recover};
 use leasehold_common::exit::{EXIT_CODES_HELP, ExitKind, Failure};
 use leasehold_common::output;
@@ -17,16 +23,24 @@ use crate::commands::frontend::{self, FrontendCommand};
 use crate::commands::{frontend_status, manuals, store, store_export};
 use crate::init::{self, InitCommand};
 use crate::{completion, config, doctor, logging, routes};
+use words::Words;
 
-/// The arguments of the `leasehold` program.
-#[derive(Debug, Parser)]
-#[command(name = "leasehold", version, about = "A highly available DHCPv6 service", after_help = EXIT_CODES_HELP)]
-pub struct Cli {
-    #[command(subcommand)]
-    command: Command,
+/// The command line of the `leasehold` binary.
+#[derive(Debug)]
+pub struct Cli;
+
+impl CommandFactory for Cli {
+    fn command() -> clap::Command {
+        tree::group_help(tree::promote_admin_commands(Command::command()))
+    }
+
+    fn command_for_update() -> clap::Command {
+        Self::command()
+    }
 }
 
-#[derive(Debug, Subcommand)]
+#[derive(Debug, Parser)]
+#[command(name = "leasehold", version, about = "A highly available DHCPv6 service", after_help = EXIT_CODES_HELP)]
 enum Command {
     /// Create the certificates and configuration files for a new cluster.
     Init(InitCommand),
@@ -47,9 +61,11 @@ enum Command {
     /// Export a stopped store node's data for disaster recovery.
     ///
     /// Use this if quorum is permanently lost and the node cannot be started, and pass the export to
-    /// `leasehold recover`. To back up a running cluster, use `leasehold admin backup`.
+    /// `leasehold recover`. To back up a running cluster, use `leasehold backup`.
     StoreExport(store_export::StoreExportCommand),
-    /// Run a frontend (the DHCPv6 server).
+    /// Run a frontend (the DHCPv6 server), or add, drain or remove one.
+    ///
+    /// Without a subcommand, runs the frontend configured in the node file.
     ///
     /// A frontend serves clients from address ranges that the store has granted to it. It keeps serving
     /// during a store outage, but cannot start serving without the store. On SIGTERM or SIGINT, it reports
@@ -85,8 +101,8 @@ enum Command {
     Config(config::ConfigCommand),
     /// Inspect and manage a running cluster.
     ///
-    /// The cluster is selected by the first of these that is set: -c or --store, --context, the
-    /// LEASEHOLD_CONTEXT variable, `leasehold context use`, and /etc/leasehold/admin.toml.
+    /// All of these commands also work without `admin`.
+    #[command(hide = true)]
     Admin(AdminCommand),
     /// Monitor a cluster in the terminal.
     ///
@@ -104,8 +120,9 @@ enum Command {
     ///
     /// `usage`, `in use`: addresses or prefixes that are leased, reserved or registered.
     ///
-    /// `not granted`, `closed`: space that no frontend owns, and space that is temporarily unusable after a
-    /// frontend crash.
+    /// `available`: the rest of the pool.
+    ///
+    /// `closed`: space that is temporarily unusable after a frontend crash.
     Top(top::TopCommand),
     /// Open the web console.
     ///
@@ -151,21 +168,8 @@ enum Command {
 /// Parses the arguments and runs the command. Usage errors exit with code 2.
 #[must_use]
 pub fn main() -> ExitCode {
-    let cli = match Cli::try_parse() {
-        Ok(cli) => cli,
-        // clap would echo an invalid argument unescaped and in full.
-        Err(error) if error.use_stderr() => {
-            output::eprint(error.to_string().trim_end());
-            return ExitCode::from(ExitKind::Usage as u8);
-        }
-        Err(help) => help.exit(),
-    };
-    if matches!(cli.command, Command::Store(_) | Command::Frontend(_)) {
-        // Many kernels enable transparent huge pages by default, which costs memory without improving speed. Failure
-        // is harmless.
-        let _ = nix::sys::prctl::set_thp_disable(true);
-    }
-    let outcome = run(cli);
+    let arguments: Vec<OsString> = std::env::args_os().skip(1).collect();
+    let outcome = parse(&arguments).and_then(run);
     logging::shutdown();
     match outcome {
         Ok(()) => ExitCode::SUCCESS,
@@ -177,8 +181,44 @@ pub fn main() -> ExitCode {
     }
 }
 
-fn run(cli: Cli) -> Result<(), Failure> {
-    match cli.command {
+/// Exits after printing help or the version.
+fn parse(arguments: &[OsString]) -> Result<Command, Failure> {
+    let root = Cli::command();
+    let words = Words::split(&root, arguments);
+    // With `admin`, an option after the command overrides the same option before it.
+    let is_old_spelling = arguments.first().is_some_and(|word| word == "admin");
+    let arguments = if is_old_spelling { arguments.to_vec() } else { words.command_first() };
+    let matches =
+        root.clone().try_get_matches_from([OsString::from("leasehold")].into_iter().chain(arguments));
+    let command = matches.and_then(|matches| {
+        let is_admin = matches.subcommand().is_some_and(|(name, inner)| {
+            !Command::has_subcommand(name) || (name == "frontend" && inner.subcommand().is_some())
+        });
+        // clap copies the values of global options to the top level, which therefore matches like `admin`.
+        if is_admin {
+            AdminCommand::from_arg_matches(&matches).map(Command::Admin)
+        } else {
+            Command::from_arg_matches(&matches)
+        }
+    });
+    command.map_err(|error| {
+        if !error.use_stderr() {
+            error.exit();
+        }
+        // clap would echo an invalid argument unescaped and in full.
+        Failure::usage(
+            words.suggestion(&root, &error).unwrap_or_else(|| error.to_string().trim_end().to_owned()),
+        )
+    })
+}
+
+fn run(command: Command) -> Result<(), Failure> {
+    if matches!(command, Command::Store(_) | Command::Frontend(_)) {
+        // Many kernels enable transparent huge pages by default, which costs memory without improving speed. Failure
+        // is harmless.
+        let _ = nix::sys::prctl::set_thp_disable(true);
+    }
+    match command {
         Command::Init(command) => init::run(command),
         Command::Import(command) => import::run(&command),
         Command::Shadow(command) => shadow::run(&command),

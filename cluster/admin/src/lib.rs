@@ -1,4 +1,4 @@
-//! Administration of a cluster: `leasehold admin`, [`recover`], [`certs`] and [`context`].
+//! Administration of a cluster: the admin [`commands`], [`recover`], [`certs`] and [`context`].
 //!
 //! Start at [`commands`], which has one module per admin command. They reach the store through [`client`], as do the
 //! other tools. Client-controlled bytes are printed in hex or escaped. Reconfigure keys are never printed (SEC-07).
@@ -29,7 +29,7 @@ use leasehold_common::{output, runtime};
 use commands::{Action, backup, execute};
 use options::{CommandKind, GlobalOptions};
 
-/// Arguments of `leasehold admin`.
+/// An admin command, such as `leasehold status`, with its options.
 #[derive(Args, Debug)]
 pub struct AdminCommand {
     #[command(flatten)]
@@ -38,7 +38,7 @@ pub struct AdminCommand {
     action: Action,
 }
 
-/// Runs `leasehold admin`.
+/// Runs an admin command.
 pub fn run(command: &AdminCommand) -> Result<(), Failure> {
     let AdminCommand { global, action } = command;
     let kind = action.kind();

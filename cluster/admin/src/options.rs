@@ -1,4 +1,4 @@
-//! The global options of `leasehold admin`, and the rendering that they control.
+//! The global options of admin commands, and the rendering that they control.
 
 use std::time::Duration;
 
@@ -17,12 +17,14 @@ const INTERVAL_MIN: Duration = Duration::from_millis(100);
 
 /// The options that every admin command accepts.
 #[derive(Args, Debug)]
+#[command(next_help_heading = "Output options")]
 pub(crate) struct GlobalOptions {
-    #[command(flatten)]
-    pub(crate) store: StoreArguments,
     /// Output format.
     #[arg(long, global = true, value_enum, default_value_t = Output::Table)]
     pub(crate) output: Output,
+    /// Show internal details in tables, such as epochs, ranges and log indexes.
+    #[arg(long, global = true)]
+    pub(crate) wide: bool,
     #[command(flatten)]
     pub(crate) filter: RowFilter,
     /// Repeat the command every 2s, or at the given interval (--watch=10s).
@@ -34,6 +36,8 @@ pub(crate) struct GlobalOptions {
     /// Read one node's local state, which may be out of date but needs no quorum.
     #[arg(long, global = true)]
     pub(crate) stale: bool,
+    #[command(flatten)]
+    pub(crate) store: StoreArguments,
 }
 
 impl GlobalOptions {

@@ -107,7 +107,8 @@ fn with_completers(command: Command, parent: &str, has_store: bool, words: &[Str
             None => argument,
         }
     });
-    command.mut_subcommands(|inner| with_completers(inner, &name, has_store, words))
+    // Top-level options are not inherited.
+    command.mut_subcommands(|inner| with_completers(inner, &name, has_store && !parent.is_empty(), words))
 }
 
 fn takes_file(command: &str, argument: &Arg) -> bool {
@@ -128,17 +129,19 @@ mod tests {
     #[test]
     fn completes_commands_options_values_and_files() {
         for (line, end, lines) in [
+            ("leasehold frontend dr", "dr", "words|drain"),
+            ("leasehold admin poo", "poo", "words|pools"),
             ("leasehold adm", "adm", "words|admin"),
-            ("leasehold admin --store [::1]:7547 poo", "poo", "words|pools"),
-            ("leasehold admin pools --outp", "--outp", "words|--output"),
-            ("leasehold admin pools --output=y", "y", "words|yaml"),
-            ("leasehold admin --output ", "", "words|table|json|yaml"),
-            ("leasehold admin -c ", "", "files"),
-            ("leasehold admin --config=a", "a", "files"),
-            ("leasehold admin network apply ", "", "files"),
-            ("leasehold admin network diff 7 n", "n", "files"),
-            ("leasehold admin network apply --dry", "--dry", "words|--dry-run"),
-            ("leasehold admin -c /no/such/file leases --pool ", "", "words"),
+            ("leasehold --store [::1]:7547 poo", "poo", "words|pools"),
+            ("leasehold pools --outp", "--outp", "words|--output"),
+            ("leasehold pools --output=y", "y", "words|yaml"),
+            ("leasehold --output ", "", "words|table|json|yaml"),
+            ("leasehold -c ", "", "files"),
+            ("leasehold --config=a", "a", "files"),
+            ("leasehold network apply ", "", "files"),
+            ("leasehold network diff 7 n", "n", "files"),
+            ("leasehold network apply --dry", "--dry", "words|--dry-run"),
+            ("leasehold -c /no/such/file leases --pool ", "", "words"),
         ] {
             assert_eq!(
                 complete_line(Cli::command(), Shell::Bash, line, line, end).unwrap().join("|"),

@@ -172,7 +172,10 @@ fn sigpipe_ends_commands_but_not_nodes() {
         lines.iter().map(|line| line[0]).chain(["store", "frontend", "store-export", "man"]).collect();
     let command = Cli::command();
     let all: BTreeSet<&str> = command.get_subcommands().map(clap::Command::get_name).collect();
-    assert_eq!(tested, all, "every command must be tested here");
+    let admin = command.find_subcommand("admin").unwrap();
+    let untested: Vec<_> =
+        all.difference(&tested).filter(|name| admin.find_subcommand(name).is_none()).collect();
+    assert!(untested.is_empty(), "every command must be tested here: {untested:?}");
 }
 
 #[test]

@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 
 use leasehold_common::exit::{ExitKind, Failure};
 use leasehold_common::progress;
+use leasehold_config::PACKAGE_DIR;
 use leasehold_proto_grpc::feed::Feed;
 use leasehold_proto_grpc::services::admin_client::AdminClient;
 use leasehold_proto_grpc::tls::{ExpectedServer, Security, TlsError, channel, connector, endpoint};
@@ -252,6 +253,14 @@ impl StoreAccess {
                 }
                 _ if status.code() == Code::NotFound => {
                     return Err(AdminError::NotFound { message: status.message().to_owned() });
+                }
+                _ if status.code() == Code::PermissionDenied => {
+                    let message = format!(
+                        "{}\nSelect another profile with -c FILE or --context NAME, or run the command as root \
+                         on the machine that has {PACKAGE_DIR}/admin.toml.",
+                        status.message()
+                    );
+                    return Err(AdminError::Refused { address, message });
                 }
                 _ if status.code() == Code::Unimplemented => {
                     let message =

@@ -1,6 +1,8 @@
 //! Command-line options for the store's addresses and the client's credentials.
 
 use std::fmt;
+use std::fs::File;
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
@@ -15,32 +17,36 @@ use super::access::StoreAccess;
 use super::contexts::Contexts;
 use super::first_start::FirstStart;
 
+/// Set on each option, because `next_help_heading` would also apply to a command's later options.
+const HEADING: &str = "Connection options";
+
 #[derive(Args, Debug)]
 pub struct StoreArguments {
     /// Admin profile with the store addresses and certificates [default: the current context, or
-    /// /etc/leasehold/admin.toml].
-    #[arg(short = 'c', long, global = true, value_name = "FILE")]
+    /// admin.toml or viewer.toml in /etc/leasehold].
+    #[arg(short = 'c', long, global = true, help_heading = HEADING, value_name = "FILE")]
     config: Option<PathBuf>,
     /// Context to use [default: LEASEHOLD_CONTEXT, or the one set by `leasehold context use`].
-    #[arg(long, global = true, value_name = "NAME")]
+    #[arg(long, global = true, help_heading = HEADING, value_name = "NAME")]
     context: Option<String>,
     /// Store node to connect to instead of using a profile, such as store-1:7547 (repeatable).
-    #[arg(long, global = true, value_name = "ADDR:PORT", conflicts_with = "config", value_parser = peer_address)]
+    #[arg(long, global = true, help_heading = HEADING, value_name = "ADDR:PORT")]
+    #[arg(conflicts_with = "config", value_parser = peer_address)]
     store: Vec<String>,
     /// CA certificate, for use with --store.
-    #[arg(long, global = true, value_name = "FILE", conflicts_with = "config")]
+    #[arg(long, global = true, help_heading = HEADING, value_name = "FILE", conflicts_with = "config")]
     ca: Option<PathBuf>,
     /// Client certificate, for use with --store.
-    #[arg(long, global = true, value_name = "FILE", conflicts_with = "config")]
+    #[arg(long, global = true, help_heading = HEADING, value_name = "FILE", conflicts_with = "config")]
     cert: Option<PathBuf>,
     /// Private key of the client certificate.
-    #[arg(long, global = true, value_name = "FILE", conflicts_with = "config")]
+    #[arg(long, global = true, help_heading = HEADING, value_name = "FILE", conflicts_with = "config")]
     key: Option<PathBuf>,
     /// Certificate revocation list, for use with --store.
-    #[arg(long, global = true, value_name = "FILE", conflicts_with = "config")]
+    #[arg(long, global = true, help_heading = HEADING, value_name = "FILE", conflicts_with = "config")]
     crl: Option<PathBuf>,
     /// Connect without TLS (loopback addresses only).
-    #[arg(long, global = true, conflicts_with_all = ["config", "ca", "cert", "key", "crl"])]
+    #[arg(long, global = true, help_heading = HEADING, conflicts_with_all = ["config", "ca", "cert", "key", "crl"])]
     insecure_loopback: bool,
     /// Cached, so that a prompt refers to the cluster being changed even if the context is switched meanwhile.
     #[arg(skip)]
@@ -92,10 +98,10 @@ impl StoreArguments {
                     return Err(Failure::usage(message));
                 }
                 (None, Some(name)) => ProfileSource::Context(name.clone()),
-                (None, None) => match (Contexts::selected()?, Path::new(PACKAGE_DIR).join("admin.toml")) {
-                    (Some(name), _) => ProfileSource::Context(name),
-                    (None, default_path) if default_path.exists() => ProfileSource::File(default_path),
-                    (None, _) => ProfileSource::Options(Vec::new()),
+                (None, None) => match Contexts::selected()? {
+                    Some(name) => ProfileSource::Context(name),
+                    None => default_profile(Path::new(PACKAGE_DIR))
+                        .map_or(ProfileSource::Options(Vec::new()), ProfileSource::File),
                 },
             })
         };
@@ -167,6 +173,34 @@ impl StoreArguments {
                  profile with -c FILE"
                     .into(),
             ),
+        }
+    }
+}
+
+/// The most privileged profile in `dir`, preferring one that this user may read.
+fn default_profile(dir: &Path) -> Option<PathBuf> {
+    let is_denied =
+        |file: &Path| File::open(file).is_err_and(|error| error.kind() == ErrorKind::PermissionDenied);
+    let profiles = ["admin.toml", "viewer.toml"].map(|name| dir.join(name));
+    profiles.into_iter().filter(|file| file.exists()).min_by_key(|file| {
+        match AdminProfile::load(file).map(|profile| profile.security) {
+            Ok(SecurityConfig::Tls(files)) => is_denied(&files.key),
+            _ => is_denied(file),
+        }
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn viewer_profile_is_the_fallback() {
+        let dir = tempfile::tempdir().unwrap();
+        assert_eq!(default_profile(dir.path()), None);
+        for name in ["viewer.toml", "admin.toml"] {
+            File::create(dir.path().join(name)).unwrap();
+            assert_eq!(default_profile(dir.path()), Some(dir.path().join(name)));
         }
     }
 }

@@ -22,7 +22,7 @@ fn argument(arg: &Arg) -> String {
     row(&[&format!("{short}`{arg}`"), &help])
 }
 
-/// A command and its subcommands. Global flags are listed once, at the command that defines them.
+/// A command and its subcommands. Shared flags are listed once, at the highest command that has them.
 fn sections(command: &Command, parent: Option<&Command>) -> String {
     let name = command.get_bin_name().unwrap_or(command.get_name());
     let level = "#".repeat(name.split(' ').count().max(2));
@@ -31,9 +31,17 @@ fn sections(command: &Command, parent: Option<&Command>) -> String {
     let mut text = format!("\n{level} {name}\n\n{}\n\n```text\n{usage}\n```\n", escape(&about));
     let is_inherited =
         |arg: &Arg| arg.is_global_set() && parent.is_some_and(|p| p.get_arguments().any(|a| a == arg));
+    // Only the top-level options have headings.
+    let is_shared = |arg: &&Arg| parent.is_some() && arg.get_help_heading().is_some();
+    let mut shared: Vec<_> =
+        command.get_arguments().filter(is_shared).filter_map(Arg::get_help_heading).collect();
+    shared.dedup();
+    if !shared.is_empty() && !command.get_arguments().any(is_inherited) {
+        text += &format!("\nAccepts the [{}](#leasehold).\n", shared.join(" and ").to_lowercase());
+    }
     let own = command
         .get_arguments()
-        .filter(|arg| !arg.is_hide_set() && arg.get_id() != "help" && !is_inherited(arg));
+        .filter(|arg| !arg.is_hide_set() && arg.get_id() != "help" && !is_inherited(arg) && !is_shared(arg));
     let rows: String = own.map(argument).collect();
     if !rows.is_empty() {
         text += &(table(&["Argument", "Description"]) + &rows);
@@ -52,7 +60,8 @@ fn the_command_line_reference_is_current() {
     let mut command = Cli::command();
     command.build();
     let page = heading("Command line", "the `--help` texts")
-        + "Every command and flag of `leasehold`. The flags of `leasehold admin` also apply to its subcommands.\n"
+        + "Every command and flag of `leasehold`. The first table lists the output options and, from `--config` on, the\n\
+           connection options. They can precede or follow a command that accepts them, and apply to its subcommands.\n"
         + &sections(&command, None);
     expect_current("docs/reference/cli.md", &page);
 }
