@@ -18,6 +18,22 @@ pub fn table<const N: usize>(header: [&str; N]) -> Table {
     table
 }
 
+/// Renders only the first `count` columns of a table, or all of them if `wide` is set.
+pub fn brief_text(table: &Table, count: usize, wide: bool) -> String {
+    if wide {
+        return text(table);
+    }
+    let cut = |row: &Row| row.cell_iter().take(count).cloned().collect::<Vec<_>>();
+    let mut brief = Table::new();
+    brief.load_preset(presets::NOTHING).set_header(table.header().map(cut).unwrap_or_default());
+    text(brief.add_rows(table.row_iter().map(cut)))
+}
+
+/// Uses scientific notation for large counts, since a pool may have 2^64 addresses.
+pub fn short_count(count: u128) -> String {
+    if count < 100_000_000 { count.to_string() } else { format!("{count:.1e}") }
+}
+
 /// Renders a table without trailing spaces, wrapped to the terminal if there is one.
 pub fn text(table: &Table) -> String {
     if let Some(fitted) = output::terminal_size().and_then(|(width, _)| wrap_table(table, width.into())) {

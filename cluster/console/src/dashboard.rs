@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Instant;
 
 use leasehold_admin::client::{AdminError, StoreAccess};
-use leasehold_admin::commands::frontends;
 use leasehold_proto::histogram::BUCKETS_US;
 use leasehold_proto::v1;
 
@@ -132,16 +131,6 @@ impl Dashboard {
             answers: rate(old.answers, new.answers),
             latency_us: [50, 99].map(|percent| percentile(&counts, percent)),
         })
-    }
-}
-
-/// A short label for the frontend's state.
-pub(crate) fn state_of(frontend: &v1::FrontendInfo) -> &'static str {
-    match frontends::session(frontend) {
-        "current" if !frontend.live => "not heard",
-        "current" if !frontend.links_down.is_empty() => "link down",
-        "current" => "live",
-        other => other,
     }
 }
 

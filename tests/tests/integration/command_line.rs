@@ -62,14 +62,14 @@ fn commands_use_the_context_and_overrides_prompt_first() {
     let home = dir.path();
     let run = |code, line: &str| expect_exit(code, &mut leasehold(home, line));
     let in_b = |code, line: &str| expect_exit(code, leasehold(home, line).env("LEASEHOLD_CONTEXT", "site-b"));
-    assert_contains(&expect_exit(0, leasehold(home, "admin pools").current_dir("/")), "prefixes");
+    assert_contains(&expect_exit(0, leasehold(home, "pools").current_dir("/")), "prefixes");
     assert_contains(&run(0, "context list"), " *  site-a ");
     assert_contains(&run(0, "context show site-b --output yaml"), "in_use: false");
-    run(4, "admin --context site-b pools");
-    in_b(4, "admin pools");
-    in_b(0, "admin pools --context site-a");
-    in_b(0, "admin -c admin.toml pools");
-    assert_contains(&run(2, "admin -c admin.toml pools --context site-b"), "specify only one");
+    run(4, "--context site-b pools");
+    in_b(4, "pools");
+    in_b(0, "pools --context site-a");
+    in_b(0, "-c admin.toml pools");
+    assert_contains(&run(2, "-c admin.toml pools --context site-b"), "specify only one");
     assert_contains(&run(2, "context use site-c"), "available contexts: site-a, site-b");
     assert_contains(&run(2, "context add site-a -c admin.toml"), "already");
     assert_contains(&run(2, "context remove ../admin"), "invalid context name");
@@ -78,7 +78,7 @@ fn commands_use_the_context_and_overrides_prompt_first() {
 
     obtain_leases(&mut cluster, 3, 7);
     let address = admin_json(&cluster, &["leases"])[0]["lease"].as_str().unwrap().to_owned();
-    let free = format!("admin lease free {address}");
+    let free = format!("lease free {address}");
     assert_contains(&run(2, &free), &format!("Using context site-a, this command will free {address}"));
     for (answer, code) in [("\n", 1), ("y\n", 0)] {
         assert_eq!(admin_json(&cluster, &["lease", &address])["state"], "ACTIVE");
@@ -91,11 +91,11 @@ fn commands_use_the_context_and_overrides_prompt_first() {
         assert_eq!(terminal.wait_exit().code(), Some(code), "{}", terminal.text());
     }
     assert_ne!(admin_json(&cluster, &["lease", &address])["state"], "ACTIVE");
-    assert_contains(&run(0, "admin frontend undrain fe-a"), "Using context site-a.");
+    assert_contains(&run(0, "frontend undrain fe-a"), "Using context site-a.");
 
     assert_contains(&run(0, "context remove site-a"), "No context is in use.");
     run(1, "context show");
-    run(0, "admin -c admin.toml pools");
+    run(0, "-c admin.toml pools");
 }
 
 #[test]
@@ -103,10 +103,10 @@ fn lists_are_filtered_in_every_format_and_fit_the_terminal() {
     let (mut cluster, dir) = two_contexts();
     let run = |code, line: &str| expect_exit(code, &mut leasehold(dir.path(), line));
     obtain_leases(&mut cluster, 3, 7);
-    run(0, "admin hosts add printer --duid 00030001525400123456 --address 2001:db8:1::7");
-    run(0, "admin hosts add scanner --duid 00030001525400123457 --link lan");
+    run(0, "hosts add printer --duid 00030001525400123456 --address 2001:db8:1::7");
+    run(0, "hosts add scanner --duid 00030001525400123457 --link lan");
     for (list, condition, kept, excluded) in [
-        ("pools", "pool~PREF", "prefixes", "18446744073709551616"),
+        ("pools", "pool~PREF", "prefixes", "addresses"),
         ("frontends", "name!=fe-a", "fe-b", "fe-a"),
         ("ranges", "pool=prefixes", "prefixes", "addresses"),
         ("events", "subject=pair", "pair", "store-1"),
@@ -116,21 +116,21 @@ fn lists_are_filtered_in_every_format_and_fit_the_terminal() {
         ("nodes", "reachable=yes", "store-1", "store-2"),
     ] {
         for format in ["table", "json", "yaml"] {
-            let text = run(0, &format!("admin {list} --filter {condition} --output {format}"));
+            let text = run(0, &format!("{list} --filter {condition} --output {format}"));
             assert!(text.contains(kept) && !text.contains(excluded), "{list} {condition}:\n{text}");
         }
     }
     let last = admin_json(&cluster, &["leases"])[2]["lease"].as_str().unwrap().to_owned();
-    assert_contains(&run(0, &format!("admin leases --limit 1 --filter lease={last}")), &last);
-    let error = run(2, "admin pools --filter name=x");
+    assert_contains(&run(0, &format!("leases --limit 1 --filter lease={last}")), &last);
+    let error = run(2, "pools --filter name=x");
     assert!(error.contains("unknown field `name`") && error.contains(" pool, relationship, "), "{error}");
     for option in ["--filter name=x", "--watch"] {
-        assert_contains(&run(2, &format!("admin frontend drain fe-a {option}")), "remove the option");
+        assert_contains(&run(2, &format!("frontend drain fe-a {option}")), "remove the option");
     }
     assert_eq!(admin_json(&cluster, &["frontends"])[0]["draining"], false);
 
-    assert_contains(&run(0, "admin network show --output yaml"), "version: 1\nserver_duids:\n  pair: ");
-    assert_contains(&run(0, "admin status --output yaml"), "\nleader: store-1\n");
+    assert_contains(&run(0, "network show --output yaml"), "version: 1\nserver_duids:\n  pair: ");
+    assert_contains(&run(0, "status --output yaml"), "\nleader: store-1\n");
     assert_contains(&run(0, "routes --once --output yaml"), "---\nevent: reset\n---\n");
     assert_contains(&run(0, "frontend-status --socket fe-a.sock --output yaml"), "\npools:\n- ");
     let server = cluster.layout().frontends()[0].1;
@@ -139,15 +139,15 @@ fn lists_are_filtered_in_every_format_and_fit_the_terminal() {
     let report = leasehold(dir.path(), &format!("{load} --output yaml")).output().unwrap().stdout;
     assert_contains(&String::from_utf8(report).unwrap(), "passed: ");
 
-    let piped = run(0, "admin frontends");
+    let piped = run(0, "frontends --wide");
     assert!(piped.lines().count() == 3 && piped.lines().all(|line| line.len() > 80), "{piped}");
-    let narrow = Terminal::run(&mut leasehold(dir.path(), "admin frontends"), 60, 24);
+    let narrow = Terminal::run(&mut leasehold(dir.path(), "frontends --wide"), 60, 24);
     let screen = narrow.expect("two versions", |text| text.matches(" version: 0.").count() == 2);
     let is_laid_out = |line: &str| line.is_empty() || line.starts_with(" f") || line.starts_with("     ");
     assert!(screen.lines().all(is_laid_out), "the terminal broke a line:\n{screen}");
 
     cluster.signal("store-1", Signal::SIGSTOP).unwrap();
-    let mut waiting = Terminal::run(&mut leasehold(dir.path(), "admin pools"), 200, 24);
+    let mut waiting = Terminal::run(&mut leasehold(dir.path(), "pools"), 200, 24);
     waiting.wait_for_text("waiting for the store");
     cluster.signal("store-1", Signal::SIGCONT).unwrap();
     waiting.wait_exit();
@@ -177,21 +177,22 @@ fn bash_completes_cluster_objects_and_files() {
         });
         assert!(is_done, "`{typed}` does not get `{completion}`");
     };
-    completes("adm", "in ");
+    completes("stat", "us ");
     completes("admin ranges --pool pre", "fixes ");
-    completes("admin leases --pool=add", "resses ");
-    completes("admin leases --duid 00:03:00:01 --link ", "lan ");
-    completes("admin frontend drain f", "e-");
-    completes("admin network apply x --only 'p", "air' ");
+    completes("ranges --pool pre", "fixes ");
+    completes("leases --pool=add", "resses ");
+    completes("leases --duid 00:03:00:01 --link ", "lan ");
+    completes("frontend drain f", "e-");
+    completes("network apply x --only 'p", "air' ");
     completes("context use s", "ite-");
-    completes("admin network apply my", r"\ site.toml ");
+    completes("network apply my", r"\ site.toml ");
     completes("top --config=my", r"\ site.toml ");
-    completes("admin --context site-b ranges --pool pre", "");
-    completes("admin --context \"$(touch ran)\" ranges --pool pre", "");
+    completes("--context site-b ranges --pool pre", "");
+    completes("--context \"$(touch ran)\" ranges --pool pre", "");
     assert!(!home.join("ran").exists());
     expect_exit(0, &mut leasehold(home, "context use site-b"));
-    completes(r"admin -c ~/my\ site.toml ranges --pool pre", "fixes ");
-    completes("admin --context=site-a ranges --pool pre", "fixes ");
+    completes(r"-c ~/my\ site.toml ranges --pool pre", "fixes ");
+    completes("--context=site-a ranges --pool pre", "fixes ");
 
     // Completion gives up on a hung store sooner than a normal command.
     cluster.signal("store-1", Signal::SIGSTOP).unwrap();
@@ -213,9 +214,9 @@ fn top_watches_and_commands_survive_leader_failure() {
         })
     };
     let mut top = Terminal::run(&mut leasehold(home, "top -c admin.toml"), 100, 30);
-    let watch = Terminal::run(&mut leasehold(home, "admin -c admin.toml status --watch=200ms"), 150, 40);
+    let watch = Terminal::run(&mut leasehold(home, "-c admin.toml status --watch=200ms"), 150, 40);
     let file = home.join("watched");
-    let mut appended = leasehold(home, "admin -c admin.toml status --output json --watch=200ms");
+    let mut appended = leasehold(home, "-c admin.toml status --output json --watch=200ms");
     let _appended =
         KillOnDrop(appended.stdout(fs::File::create(&file).unwrap()).stderr(Stdio::null()).spawn().unwrap());
     top.expect("rates, waits and reserve", is_busy);
@@ -233,12 +234,14 @@ fn top_watches_and_commands_survive_leader_failure() {
     let old = cluster.leader().unwrap();
     cluster.kill(&old).unwrap();
     assert_contains(
-        &expect_exit(0, &mut leasehold(home, "admin -c admin.toml frontend undrain fe-b")),
+        &expect_exit(0, &mut leasehold(home, "-c admin.toml frontend undrain fe-b")),
         "was not draining",
     );
     let new = cluster.leader().unwrap();
     top.expect("the new leader", |text| text.contains(&format!(": leader {new} ")) && is_busy(text));
-    let screen = watch.wait_for_text(&format!("{new} (term"));
+    let screen = watch.expect("the new leader", |text| {
+        text.lines().any(|line| line.split_whitespace().eq(["leader", new.as_str()]))
+    });
     assert_eq!(screen.matches("Press Ctrl-C to stop").count(), 1, "{screen}");
     until(&mut cluster, "the new leader", |_| check_contains(watched(), &format!("\"leader\":\"{new}\"")));
     for line in watched().split_inclusive('\n').filter(|line| line.ends_with('\n')) {

@@ -1,4 +1,4 @@
-//! The subcommands of `leasehold admin`, one module each with its arguments, calls and output.
+//! The admin commands, one module each with its arguments, calls and output.
 //!
 //! To add one, write its module (`ranges` is a small example), then add a variant to `Action` and an arm to
 //! `execute`. If it only reads, also list it in `Action::kind`.
@@ -45,7 +45,7 @@ pub(crate) enum Action {
     /// A relationship is a pair of frontends that act as one DHCP server. It is in one of these states (RFC
     /// 8156):
     ///
-    /// NORMAL: all of its frontends are serving clients.
+    /// NORMAL: all of its frontends are up.
     ///
     /// COMMUNICATIONS-INTERRUPTED: the store is receiving no heartbeat from one partner, which may still be
     /// serving clients, or neither partner is serving.
@@ -109,41 +109,45 @@ pub(crate) enum Action {
     ///
     /// Sizes are in addresses, or in prefixes for a prefix pool. The main columns are:
     ///
+    /// `usage`, `in use`: space that is leased, reserved, registered or not yet reusable.
+    ///
+    /// `available`: the rest of the pool.
+    ///
+    /// `notes`: restrictions on new leases. Space that belonged to a crashed frontend is `closed` for a while.
+    /// A pool is `shrinking` while it has leases beyond its new end.
+    ///
+    /// With --wide, counts are exact and there are more columns:
+    ///
     /// `granted`: space that the store has granted to frontends, whether leased or not.
     ///
     /// `not granted`: space that the store can still grant (`free` in JSON).
     ///
-    /// `closed`, `reopens`: space that belonged to a crashed frontend, and when it can be used again.
-    ///
     /// `reserve`: how many new leases each frontend could assign without the store. This is not counted for
     /// pools larger than 65,536; use `leasehold frontend-status` for those.
-    ///
-    /// A pool is marked `shrinking` while it has leases beyond its new end.
     Pools,
-    /// List frontends and their sessions.
+    /// List frontends and their state.
     ///
-    /// A frontend opens a new session each time it starts. A crashed session stays in the list until it has
-    /// fully expired. The main columns are:
-    ///
-    /// `epoch`: the session number.
-    ///
-    /// `session`: normally `current`. A session is `superseded` if the frontend has opened a newer one,
-    /// `terminated` if its process is known to have exited, `declared down` after `frontend declare-down`,
-    /// and `ended` if its autonomy can no longer be extended.
-    ///
-    /// `up`: whether the frontend is sending heartbeats and serving clients (`live` in JSON). A frontend that
-    /// is disconnected from the store may still be serving clients.
-    ///
-    /// `autonomy renewed`: when the store last extended the session's autonomy.
-    ///
-    /// `ranges`, `closed`: the number of granted and closed ranges.
+    /// `state`: normally `up`, also for a standby. A frontend that is `down` is sending no heartbeats, but may
+    /// still be serving clients. It is `ended` once its autonomy can no longer be extended.
     ///
     /// `unreported`: lease updates that the store has not acknowledged yet.
     ///
+    /// `network`, `version`: the versions of the frontend's network configuration and binary.
+    ///
+    /// A frontend opens a new session each time it starts. --wide also lists earlier sessions until they have
+    /// fully expired, as `superseded`, or `terminated` if the process is known to have exited. It adds these
+    /// columns:
+    ///
+    /// `epoch`: the session number.
+    ///
+    /// `up`: whether the session is sending heartbeats and can serve clients (`live` in JSON).
+    ///
+    /// `autonomy renewed`: when the store last extended the session's autonomy.
+    ///
+    /// `ranges`, `closed ranges`: the number of granted and closed ranges.
+    ///
     /// `sequence`, `acked index`: the last batch of updates that the store applied, and the last log index
     /// that the frontend received.
-    ///
-    /// `network`, `version`: the versions of the frontend's network configuration and binary.
     Frontends,
     /// Add, drain, retire or remove a frontend, or declare it down.
     #[command(subcommand)]

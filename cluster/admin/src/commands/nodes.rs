@@ -8,7 +8,7 @@ use std::cell::Cell;
 use clap::Subcommand;
 use leasehold_common::exit::Failure;
 use leasehold_common::output;
-use leasehold_common::table::{dash_if_empty, table, text, yes_no};
+use leasehold_common::table::{brief_text, dash_if_empty, table, yes_no};
 use leasehold_config::address::peer_address;
 use leasehold_proto::v1;
 use leasehold_proto_grpc::services::members_client::MembersClient;
@@ -270,21 +270,21 @@ pub(super) async fn list(global: &GlobalOptions, access: &StoreAccess) -> Result
     let response = access.call(async |mut store| store.list_store_nodes(request).await).await?;
     let hint = "warning: the responding node has no leader, so this list may be out of date";
     hint_if(response.nodes.iter().all(|node| node.role != "leader"), Some(hint.to_owned()));
-    global.render(&global.filter.apply(response.nodes)?, |nodes| format_table(nodes))
+    global.render(&global.filter.apply(response.nodes)?, |nodes| format_table(nodes, global.wide))
 }
 
-fn format_table(nodes: &[v1::StoreNodeInfo]) -> String {
-    let mut rows = table(["node", "address", "raft id", "role", "reachable", "matched index", "version"]);
+fn format_table(nodes: &[v1::StoreNodeInfo], wide: bool) -> String {
+    let mut rows = table(["node", "address", "role", "reachable", "version", "raft id", "matched index"]);
     for node in nodes {
         rows.add_row([
             node.name.clone(),
             node.address.clone(),
-            node.raft_id.to_string(),
             node.role.clone(),
             yes_no(node.reachable),
-            node.matched_index.to_string(),
             dash_if_empty(&node.version),
+            node.raft_id.to_string(),
+            node.matched_index.to_string(),
         ]);
     }
-    text(&rows)
+    brief_text(&rows, 5, wide)
 }

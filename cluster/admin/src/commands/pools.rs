@@ -2,9 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use leasehold_common::bytes::hex;
 use leasehold_common::exit::Failure;
-use leasehold_common::table::{dash_if_empty, or_dash, table, text};
+use leasehold_common::table::{brief_text, dash_if_empty, or_dash, short_count, table};
 use leasehold_proto::time::format_millis;
 use leasehold_proto::v1;
 use serde::Serialize;
@@ -36,6 +35,9 @@ pub struct PoolView {
     pub set_aside: u64,
     /// Each frontend's reserve. Empty for pools larger than 65,536.
     pub shares: Vec<PoolShareView>,
+    pub in_use: String,
+    /// The size minus `in_use`. In contrast, `free` is the space that is not granted.
+    pub available: String,
 }
 
 /// A frontend's share of a pool.
@@ -48,9 +50,8 @@ pub struct PoolShareView {
 
 /// Pools, by name.
 pub fn views(response: &v1::ListPoolsAnswer) -> Vec<PoolView> {
-    let count = |bytes: &[u8]| {
-        <[u8; 16]>::try_from(bytes).map_or_else(|_| hex(bytes), |o| u128::from_be_bytes(o).to_string())
-    };
+    let number = |bytes: &[u8]| <[u8; 16]>::try_from(bytes).map_or(0, u128::from_be_bytes);
+    let count = |bytes: &[u8]| number(bytes).to_string();
     let until = |ms| finite_time(ms).map(|at| difference(at, response.cluster_time_ms));
     let share = |share: &v1::PoolShare| PoolShareView {
         frontend: share.frontend.clone(),
@@ -76,6 +77,8 @@ pub fn views(response: &v1::ListPoolsAnswer) -> Vec<PoolView> {
         leases: info.leases.iter().map(|entry| (state_name(entry.state), entry.count)).collect(),
         set_aside: info.set_aside,
         shares: info.shares.iter().map(share).collect(),
+        in_use: in_use(info).to_string(),
+        available: number(&info.slots).saturating_sub(in_use(info)).to_string(),
     };
     response.pools.iter().map(view).collect()
 }
@@ -91,59 +94,41 @@ pub(super) async fn run(global: &GlobalOptions, access: &StoreAccess) -> Result<
     let request = v1::ListPoolsRequest { stale: global.stale };
     let response = access.call(async |mut store| store.list_pools(request).await).await?;
     let views = global.filter.apply(views(&response))?;
-    global.render(&views, |views| format_table(views))
+    global.render(&views, |views| format_table(views, global.wide))
 }
 
-pub(crate) fn format_table(views: &[PoolView]) -> String {
-    let header = [
+pub(crate) fn format_table(views: &[PoolView], wide: bool) -> String {
+    let mut rows = table([
         "pool",
-        "relationship",
+        "usage",
+        "in use",
+        "available",
         "size",
+        "notes",
+        "relationship",
         "granted",
         "not granted",
-        "closed",
-        "reopens",
         "leases",
         "reserve",
-        "",
-    ];
-    let mut rows = table(header);
+    ]);
+    let number = |text: &str| text.parse::<u128>().unwrap_or_default();
+    let count = |text: &str| if wide { text.to_owned() } else { short_count(number(text)) };
     for view in views {
-        let reopens = |ms: Option<i64>| {
-            ms.map_or_else(
-                || "after operator action".to_owned(),
-                |ms| format!("in {}", format_millis(ms.max(0).unsigned_abs())),
-            )
-        };
-        let until = match view.closed_for_ms {
-            None => view
-                .restore_hold_ms
-                .map_or_else(|| "-".to_owned(), |ms| reopens(Some(ms).filter(|ms| *ms < i64::MAX))),
-            Some((first, last)) if first == last => reopens(last),
-            Some((first, last)) => format!("first {}, last {}", reopens(first), reopens(last)),
-        };
+        let percent = (number(&view.in_use) * 100).checked_div(number(&view.slots));
         let leases: Vec<String> =
             view.leases.iter().map(|(state, count)| format!("{count} {state}")).collect();
         let reserves: Vec<String> =
             view.shares.iter().map(|share| format!("{} {}", share.frontend, share.free)).collect();
-        let notes: Vec<&str> = [
-            (view.retired, "retired"),
-            (view.shrinking, "shrinking"),
-            (view.renew_only, "no new clients (renew_only)"),
-            (view.waits_after_restore, "on hold after a restore"),
-            (!view.waits_after_restore && view.restore_hold_ms.is_some(), "partly on hold after a restore"),
-        ]
-        .into_iter()
-        .filter_map(|(is, label)| is.then_some(label))
-        .collect();
         rows.add_row([
             view.pool.clone(),
+            percent.map_or_else(|| "-".to_owned(), |percent| format!("{}%", percent.min(100))),
+            count(&view.in_use),
+            count(&view.available),
+            count(&view.slots),
+            dash_if_empty(&notes(view, &count(&view.closed)).join(", ")),
             or_dash(view.relationship.as_ref()),
-            view.slots.clone(),
             view.granted.clone(),
             view.free.clone(),
-            view.closed.clone(),
-            until,
             if leases.is_empty() { "none".to_owned() } else { leases.join(", ") },
             // The store counts the reserve only in small pools.
             if reserves.is_empty() && view.granted != "0" {
@@ -151,8 +136,32 @@ pub(crate) fn format_table(views: &[PoolView]) -> String {
             } else {
                 dash_if_empty(&reserves.join(", "))
             },
-            notes.join(", "),
         ]);
     }
-    text(&rows)
+    brief_text(&rows, 6, wide)
+}
+
+/// The reasons why new clients cannot use all of the available space.
+fn notes(view: &PoolView, closed: &str) -> Vec<String> {
+    let when = |ms: Option<i64>| match ms {
+        None | Some(i64::MAX) => "after operator action".to_owned(),
+        Some(ms) => format!("in {}", format_millis(ms.max(0).unsigned_abs())),
+    };
+    let reopens = match view.closed_for_ms.map(|(first, last)| (when(first), when(last))) {
+        None => String::new(),
+        Some((first, last)) if first == last => format!(" (reopens {last})"),
+        Some((first, last)) => format!(" (first reopens {first}, last {last})"),
+    };
+    let extent = if view.waits_after_restore { "" } else { "partly " };
+    let ends = view.restore_hold_ms.map(|ms| format!(" (ends {})", when(Some(ms)))).unwrap_or_default();
+    [
+        (view.retired, "retired".to_owned()),
+        (view.shrinking, "shrinking".to_owned()),
+        (view.renew_only, "no new clients (renew_only)".to_owned()),
+        (view.waits_after_restore || !ends.is_empty(), format!("{extent}on hold after a restore{ends}")),
+        (closed != "0", format!("{closed} closed{reopens}")),
+    ]
+    .into_iter()
+    .filter_map(|(applies, note)| applies.then_some(note))
+    .collect()
 }

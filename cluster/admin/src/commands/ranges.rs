@@ -45,7 +45,7 @@ fn format_table(ranges: &[v1::RangeInfo]) -> String {
             range.slice.to_string(),
             bound(&range.first),
             bound(&range.last),
-            range.state.clone(),
+            if range.state == "free" { "not granted".to_owned() } else { range.state.clone() },
             dash_if_empty(&range.frontend),
             range.epoch.to_string(),
             range.leases.to_string(),

@@ -111,7 +111,11 @@ pub(super) async fn run(
     status
         .warnings
         .extend(access.security().expiry_warning().map(|warning| format!("this profile: {warning}")));
-    if check { report(global, &status) } else { global.render(&status, format_table) }
+    if check {
+        report(global, &status)
+    } else {
+        global.render(&status, |status| format_table(status, global.wide))
+    }
 }
 
 /// Returns a success message, or prints the findings and fails.
@@ -156,25 +160,29 @@ fn findings(status: &StatusView) -> Vec<String> {
     found
 }
 
-pub(crate) fn format_table(view: &StatusView) -> String {
+pub(crate) fn format_table(view: &StatusView, wide: bool) -> String {
     let mut fields = Table::new();
     fields.load_preset(presets::NOTHING);
     let leader = view.leader.clone().unwrap_or_else(|| "none; the store cannot accept writes".to_owned());
     let leases: Vec<String> = view.leases.iter().map(|(state, count)| format!("{count} {state}")).collect();
     for (label, value) in [
         ("cluster", view.cluster.clone()),
-        ("cluster ID", or_dash(view.cluster_id.as_ref())),
-        ("queried node", view.node.clone()),
-        ("leader", format!("{leader} (term {})", view.term)),
-        ("applied", format!("log index {}", view.applied_index)),
-        (
-            "cluster time",
-            format!("{} (incarnation {})", format_millis(view.cluster_time_ms), view.incarnation),
-        ),
+        ("leader", leader),
         ("network", format!("version {}", view.network_version)),
         ("leases", if leases.is_empty() { "none".to_owned() } else { leases.join(", ") }),
     ] {
         fields.add_row([label.to_owned(), value]);
+    }
+    if wide {
+        let time = format_millis(view.cluster_time_ms);
+        for (label, value) in [
+            ("cluster ID", or_dash(view.cluster_id.as_ref())),
+            ("queried node", view.node.clone()),
+            ("applied", format!("log index {} (term {})", view.applied_index, view.term)),
+            ("cluster time", format!("{time} (incarnation {})", view.incarnation)),
+        ] {
+            fields.add_row([label.to_owned(), value]);
+        }
     }
     if view.reservations > 0 {
         let StatusView { fixed_leases, reservations, reservations_waiting, .. } = view;

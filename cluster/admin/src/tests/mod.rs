@@ -114,7 +114,7 @@ async fn failures_have_their_exit_codes() {
     let dead = unused_address().await.to_string();
     for (address, line, kind, expected) in [
         (&dead, &["status"][..], ExitKind::Unreachable, "cannot reach any store node:\n  127.0.0.1:"),
-        (&store, &["frontends"][..], ExitKind::Refused, "role frontend may not do this"),
+        (&store, &["frontends"][..], ExitKind::Refused, "may not do this\nSelect another profile"),
         (&store, &["lease", "2001:db8::1"][..], ExitKind::Other, "no lease covers 2001:db8::1"),
         (&store, &["network", "show"][..], ExitKind::Other, "no such version"),
     ] {
@@ -195,12 +195,17 @@ async fn pools_show_usage_and_reopen_times() {
     let text = admin(&["--store", &store, "pools"]).await.unwrap();
     assert_eq!(
         normalized_lines(&text)[1],
-        "lan-na main 18446744073709551616 512 18446744073709550848 256 first in 1h, last after operator \
-         action 40 ACTIVE fe-a 480 shrinking"
+        "lan-na 0% 40 1.8e19 1.8e19 shrinking, 256 closed (first reopens in 1h, last after operator action)"
+    );
+    let wide = admin(&["--store", &store, "pools", "--wide"]).await.unwrap();
+    assert!(
+        normalized_lines(&wide)[1].ends_with(" main 512 18446744073709550848 40 ACTIVE fe-a 480"),
+        "{wide}"
     );
     let json = admin(&["--store", &store, "--output", "json", "pools"]).await.unwrap();
     let json: serde_json::Value = serde_json::from_str(&json).unwrap();
     assert_eq!(json[0]["closed_for_ms"][0], 3_600_000);
+    assert_eq!(json[0]["available"], "18446744073709551576");
     assert!(json[0]["closed_for_ms"][1].is_null());
 }
 

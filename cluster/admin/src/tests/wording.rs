@@ -1,8 +1,8 @@
 //! Tests of output that operators must not misread.
 
 use super::*;
-use crate::commands::pools;
 use crate::commands::status::{self, StatusView};
+use crate::commands::{frontends, pools};
 
 #[tokio::test]
 async fn unconfirmed_override_explains_risk() {
@@ -26,7 +26,7 @@ fn past_times_and_uncounted_reserves_are_labelled() {
     for (granted, is_shown) in [(512u128, true), (0, false)] {
         let pool = v1::PoolInfo { granted: granted.to_be_bytes().to_vec(), ..Default::default() };
         let views = pools::views(&v1::ListPoolsAnswer { pools: vec![pool], cluster_time_ms: 0 });
-        assert_eq!(pools::format_table(&views).contains("not counted"), is_shown);
+        assert_eq!(pools::format_table(&views, true).contains("not counted"), is_shown);
     }
 }
 
@@ -35,8 +35,17 @@ fn frontends_are_not_shown_as_down_when_their_state_is_unknown() {
     let mut response = v1::StatusAnswer { relationships: vec![Default::default()], ..Default::default() };
     for (state, is_unknown) in [("UNKNOWN", true), ("PARTNER-DOWN", false)] {
         response.relationships[0].state = state.into();
-        assert_eq!(status::format_table(&StatusView::new(&response)).contains("unknown"), is_unknown);
+        assert_eq!(status::format_table(&StatusView::new(&response), false).contains("unknown"), is_unknown);
     }
+}
+
+#[test]
+fn earlier_sessions_are_listed_only_in_the_wide_table() {
+    let old = v1::FrontendInfo { name: "fe-a".into(), epoch: 1, ..Default::default() };
+    let sessions = [old.clone(), v1::FrontendInfo { epoch: 2, current: true, live: true, ..old }];
+    assert_eq!(normalized_lines(&frontends::format_table(&sessions, false))[1..], ["fe-a up 0 0 - -"]);
+    let wide = frontends::format_table(&sessions, true);
+    assert!(wide.contains("superseded") && wide.contains("epoch"), "{wide}");
 }
 
 #[test]
@@ -51,5 +60,7 @@ fn an_ended_lease_explains_its_quarantine() {
 fn pool_shows_why_it_accepts_no_new_clients() {
     let pool = v1::PoolInfo { renew_only: true, waits_after_restore: true, ..Default::default() };
     let views = pools::views(&v1::ListPoolsAnswer { pools: vec![pool], cluster_time_ms: 0 });
-    assert!(pools::format_table(&views).contains("no new clients (renew_only), on hold after a restore"));
+    assert!(
+        pools::format_table(&views, false).contains("no new clients (renew_only), on hold after a restore")
+    );
 }

@@ -6,12 +6,13 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use leasehold_admin::client::{AdminError, StoreAccess};
+use leasehold_admin::commands::frontends::state_of;
 use leasehold_admin::commands::network::fetch_version;
 use leasehold_proto::v1;
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use crate::dashboard::{Dashboard, Snapshot, state_of};
+use crate::dashboard::{Dashboard, Snapshot};
 
 /// Frontends report their counters once a second.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);

@@ -62,8 +62,8 @@ fn banner(board: &Dashboard, source: &str, warnings_max: usize) -> Vec<Line<'sta
     let active = status.leases.iter().filter(|entry| entry.state() == v1::LeaseState::Active);
     let active = active.map(|entry| entry.count).sum::<u64>() + status.fixed_leases;
     let title = format!(
-        "{}: leader {} (term {}), network version {}, {active} active leases; {source}",
-        status.cluster, status.leader, status.term, status.network_version
+        "{}: leader {}, network version {}, {active} active leases; {source}",
+        status.cluster, status.leader, status.network_version
     );
     let age = board.updated_at.map(|at| at.elapsed()).unwrap_or_default();
     let stale = (board.problem.is_some() || age > STALE_AFTER).then(|| {
@@ -130,7 +130,7 @@ mod tests {
         let pool = |number: u64| v1::PoolInfo {
             name: format!("pool-{number}"),
             slots: 100_u128.to_be_bytes().to_vec(),
-            free: (1_u128 << 64).to_be_bytes().to_vec(),
+            closed: (1_u128 << 64).to_be_bytes().to_vec(),
             leases: vec![v1::StateCount { state: v1::LeaseState::Active.into(), count: number }],
             ..Default::default()
         };
@@ -153,7 +153,8 @@ mod tests {
     #[test]
     fn a_small_screen_shows_the_fullest_pools_and_the_events() {
         let screen = render(&board(), 80, 14);
-        for expected in ["pool-96  █████████·  96%  96      100   1.8e19", "(3 of 97)", r"a\u001b[2Jb"]
+        for expected in
+            ["pool-96  █████████·  96%  96      4          100   1.8e19", "(3 of 97)", r"a\u001b[2Jb"]
         {
             assert!(screen.contains(expected), "{expected}: {screen}");
         }

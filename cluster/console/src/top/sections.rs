@@ -4,11 +4,12 @@ use std::cmp::Reverse;
 
 use leasehold_admin::commands::frontends::state_label;
 use leasehold_admin::commands::pools::in_use;
+use leasehold_common::table::short_count;
 use leasehold_proto::event::event_label;
 use leasehold_proto::time::format_millis;
 use leasehold_proto::v1;
 
-use crate::dashboard::{Dashboard, state_of};
+use crate::dashboard::Dashboard;
 
 /// Width of a pool's usage bar, in cells.
 const BAR_LEN: u128 = 10;
@@ -34,25 +35,21 @@ fn alarms_first(header: &'static [&'static str], rows: impl Iterator<Item = (boo
 fn relationships(status: &v1::StatusAnswer) -> Section {
     let row = |pair: &v1::RelationshipStatus| {
         let partners = format!("{} {}", pair.primary, pair.secondary);
-        let since = if pair.since_ms == 0 { dash() } else { age(status, pair.since_ms) };
+        let since = if pair.since_ms == 0 { dash() } else { age(status, pair.since_ms) + " ago" };
         (
             pair.state != "NORMAL",
             vec![pair.name.clone(), pair.state.clone(), partners, since, pair.reason.clone()],
         )
     };
     alarms_first(
-        &["relationship", "state", "partners", "duration", "reason"],
+        &["relationship", "state", "partners", "changed", "reason"],
         status.relationships.iter().map(row),
     )
 }
 
 fn frontends(board: &Dashboard) -> Section {
     let row = |frontend: &v1::FrontendInfo| {
-        let state = state_of(frontend);
-        let label = match (state, frontend.heard) {
-            ("not heard", Some(true)) => "not serving",
-            _ => state_label(state),
-        };
+        let label = state_label(frontend);
         let mut cells = vec![frontend.name.clone(), label.to_owned()];
         cells.extend(match board.rates(frontend) {
             Some(rates) => {
@@ -67,9 +64,9 @@ fn frontends(board: &Dashboard) -> Section {
         cells.push(activity.map_or_else(dash, |told| {
             let lasts =
                 told.reserve_lasts_ms.map(|ms| format!(", {}", format_millis(ms))).unwrap_or_default();
-            format!("{} {}{lasts}", count(told.reserve.into()), told.reserve_pool)
+            format!("{} {}{lasts}", short_count(told.reserve.into()), told.reserve_pool)
         }));
-        (state != "live", cells)
+        (label != "up", cells)
     };
     let header = &["frontend", "state", "requests/s", "replies/s", "p50", "p99", "unreported", "reserve"];
     alarms_first(header, board.snapshot.frontends.iter().map(row))
@@ -84,13 +81,13 @@ fn pools(pools: &[v1::PoolInfo]) -> Section {
         let bar: String =
             (0..BAR_LEN).map(|at| if at < percent * BAR_LEN / 100 { '█' } else { '·' }).collect();
         let fill = if pool.retired { "retired".to_owned() } else { format!("{bar} {percent:>3}%") };
-        let counts = [used, size, number(&pool.free), number(&pool.closed)].map(count);
+        let counts = [used, size.saturating_sub(used), size, number(&pool.closed)].map(short_count);
         (percent, [pool.name.clone(), fill].into_iter().chain(counts).collect::<Vec<_>>())
     };
     let mut rows: Vec<_> = pools.iter().map(row).collect();
     rows.sort_by_key(|(percent, _)| Reverse(*percent));
     let rows = rows.into_iter().map(|(percent, cells)| (percent >= NEARLY_FULL_PERCENT, cells));
-    Section { header: &["pool", "usage", "in use", "size", "not granted", "closed"], rows: rows.collect() }
+    Section { header: &["pool", "usage", "in use", "available", "size", "closed"], rows: rows.collect() }
 }
 
 fn events(board: &Dashboard) -> Section {
@@ -119,11 +116,6 @@ fn format_latency(bucket_us: Option<u64>) -> String {
         Some(u64::MAX) => ">5s".to_owned(),
         Some(us) => format!("≤{:?}", std::time::Duration::from_micros(us)),
     }
-}
-
-/// Uses scientific notation for large counts, since a pool may have 2^64 addresses.
-fn count(count: u128) -> String {
-    if count < 100_000_000 { count.to_string() } else { format!("{count:.1e}") }
 }
 
 fn dash() -> String {

@@ -5,7 +5,7 @@
 //! never requires an operator (FO-914). They are not replicated; a new leader recomputes them.
 
 use super::links::{LinkDown, LinkDownReason};
-use leasehold_proto::network::{Network, Relationship};
+use leasehold_proto::network::{Answering, BucketMode, Network, Relationship};
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::types::{FrontendId, LinkId, RelationshipId};
 use std::collections::{BTreeMap, BTreeSet};
@@ -221,15 +221,18 @@ fn evaluate(
         (Serving, other) | (other, Serving) if other.is_down() => RelationshipState::PartnerDown,
         _ => RelationshipState::CommunicationsInterrupted,
     };
-    let reason =
-        format!("{} {}; {} {}", relationship.primary, first.description(), secondary, second.description());
-    (state, reason)
+    let (first, second) = match (state, relationship.answering, relationship.buckets) {
+        (RelationshipState::Normal, Answering::Buckets, BucketMode::HotStandby) => {
+            ("is active", "is on standby")
+        }
+        _ => (first.description(), second.description()),
+    };
+    (state, format!("{} {first}; {secondary} {second}", relationship.primary))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use leasehold_proto::network::{Answering, BucketMode};
     use leasehold_proto::types::Duid;
 
     fn relationship(secondary: bool) -> Relationship {
@@ -245,6 +248,18 @@ mod tests {
             takeover_after_ms: 500,
             preference: 0,
         }
+    }
+
+    #[test]
+    fn only_a_hot_standby_is_described_as_standby() {
+        let reason = |buckets| {
+            evaluate(&Relationship { buckets, ..relationship(true) }, &|_: &FrontendId| {
+                PartnerStatus::Serving
+            })
+            .1
+        };
+        assert_eq!(reason(BucketMode::HotStandby), "a is active; b is on standby");
+        assert_eq!(reason(BucketMode::LoadBalancing), "a is up; b is up");
     }
 
     /// Covers every pair of statuses.

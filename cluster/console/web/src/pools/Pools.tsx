@@ -54,7 +54,7 @@ export function PoolRow({ pool }: { pool: MergedPool }) {
     retired: pool.retired,
     shrinking: pool.shrinking,
     "no new clients": pool.renew_only,
-    "on hold after restore": pool.waits_after_restore,
+    "on hold after a restore": pool.waits_after_restore,
     "nearly full in one relationship":
       share < NEARLY_FULL && !pool.retired && pool.parts.some((part) => usage(part) >= NEARLY_FULL),
     "closed ranges": pool.closed !== "0",
@@ -92,7 +92,7 @@ export function PoolRow({ pool }: { pool: MergedPool }) {
 function PoolCard({ pool, defaultOpen }: { pool: MergedPool; defaultOpen: boolean }) {
   const [isOpen, setOpen] = useState(defaultOpen);
   const opens = pool.closed_for_ms?.[1];
-  const until = typeof opens === "number" ? `all available in ${duration(opens)}` : "operator action required";
+  const until = typeof opens === "number" ? `reopens in ${duration(opens)}` : "operator action required";
   const shares = pool.shares.map(({ frontend, free }) => `${frontend} ${count(free)}`);
   const leases = Object.entries(pool.leases).map(([state, leases]) => `${count(leases)} ${state.toLowerCase()}`);
   return (
@@ -109,10 +109,12 @@ function PoolCard({ pool, defaultOpen }: { pool: MergedPool; defaultOpen: boolea
               Link: pool.link,
               Relationship: pool.relationship,
               "Lease records": leases.join(", "),
-              "Granted to frontends": count(pool.granted),
-              "Free in granted ranges": shares.join(", "),
+              "In use": count(inUse(pool)),
+              Available: !pool.retired && count(Math.max(0, Number(pool.slots) - inUse(pool))),
+              Granted: count(pool.granted),
+              Reserve: shares.join(", "),
               "Not granted": count(pool.free),
-              "In closed ranges": pool.closed !== "0" && `${count(pool.closed)}; ${until}`,
+              Closed: pool.closed !== "0" && `${count(pool.closed)}; ${until}`,
             }}
           />
           <Ranges pool={pool.pool} />

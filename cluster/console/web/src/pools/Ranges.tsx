@@ -22,7 +22,7 @@ export function Ranges({ pool }: { pool: string }) {
   const row = ({ first, last, length_bits, state, frontend, leases, slots }: Range) => [
     <code key="range">{`${first === last ? first : `${first} – ${last}`}${length_bits < 128 ? ` (/${length_bits} prefixes)` : ""}`}</code>,
     <span key="state" className={`tag ${state === "closed" ? "warn" : state === "granted" ? "good" : ""}`}>
-      {state}
+      {state === "free" ? "not granted" : state}
     </span>,
     frontend,
     `${count(leases)} of ${count(slots)}`,
@@ -30,7 +30,7 @@ export function Ranges({ pool }: { pool: string }) {
       <i className="active" style={{ width: `${(100 * leases) / Number(slots)}%` }} />
     </span>,
   ];
-  const head = ["Range", "State", "Owner", "Lease records", "Usage"];
+  const head = ["Range", "State", "Frontend", "Lease records", "Usage"];
   return (
     <>
       <Problem>{error}</Problem>
