@@ -1,7 +1,7 @@
 //! Configuration errors and warnings, each with its file, line, field and remedy.
 
 use std::fmt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use leasehold_common::output::{PRINTED_MAX, brief};
 
@@ -43,6 +43,19 @@ impl fmt::Display for ConfigError {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{}", lines(.0))]
 pub struct ConfigErrors(pub Vec<ConfigError>);
+
+impl ConfigErrors {
+    /// An error that concerns a whole file.
+    pub(crate) fn for_file(path: &Path, message: String) -> Self {
+        Self(vec![ConfigError {
+            file: path.to_owned(),
+            line: 0,
+            field: String::new(),
+            message,
+            is_warning: false,
+        }])
+    }
+}
 
 /// Formats the first errors and the first warnings, one per line, and counts the rest.
 pub fn lines(errors: &[ConfigError]) -> String {

@@ -32,7 +32,7 @@ impl AnyConfig {
 
     /// Like [`Self::load`], but also returns warnings, including those about referenced files and certificates.
     pub(crate) fn check(path: &Path) -> Result<Checked<Self>, ConfigErrors> {
-        Checked::read(Source::read(path)?, |source| {
+        Checked::read(Source::read_argument(path)?, |source| {
             let config = Self::from_source(source)?;
             lint(source, &config);
             Ok(config)
@@ -72,7 +72,7 @@ const KIND_KEYS: [(&[&str], Kind); 4] = [
     (&["store"], Kind::Store),
     (&["frontend"], Kind::Frontend),
     (&["admin"], Kind::Admin),
-    (&["link", "pool", "relationship", "auto"], Kind::Network),
+    (&["link", "pool", "relationship", "auto", "frontends", "include"], Kind::Network),
 ];
 
 fn kind(source: &Source) -> Result<Kind, ConfigErrors> {

@@ -39,7 +39,7 @@ enum ConfigAction {
     ///
     /// Prints the effective configuration, including defaults, or lists the errors in the file.
     Check {
-        /// File to validate.
+        /// File to validate, or `-` for standard input.
         file: PathBuf,
     },
     /// Print the network file's JSON Schema, for completion and help in editors.
@@ -55,7 +55,10 @@ pub(crate) fn run(command: &ConfigCommand) -> Result<(), Failure> {
     let Checked { config, warnings, .. } =
         AnyConfig::check(file).map_err(|errors| Failure::new(ExitKind::Configuration, errors))?;
     // Reload by absolute path, so that the printed paths stay valid wherever the output is saved.
-    let absolute = std::path::absolute(file).ok().and_then(|path| AnyConfig::load(&path).ok());
+    let absolute = std::path::absolute(file)
+        .ok()
+        .filter(|path| path.is_file() && !matches!(config, AnyConfig::Network(_)))
+        .and_then(|path| AnyConfig::load(&path).ok());
     let effective = absolute
         .unwrap_or(config)
         .to_toml()

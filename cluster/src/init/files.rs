@@ -155,28 +155,15 @@ fn frontend_toml(site: &Site, this_node: &Node, packaged: bool) -> String {
 
 fn network_toml(site: &Site) -> String {
     let mut text = "# After editing this file, run: leasehold network apply FILE\n".to_owned();
+    text += &format!("\nfrontends = {}\n", list(site.frontends.iter().map(|node| node.name.clone())));
     if !site.dns.is_empty() {
         text += &format!("\n[options]\ndns_servers = {}\n", list(site.dns.iter().map(ToString::to_string)));
     }
     let prefix = site.prefix;
     text += &format!("\n[[link]]\nname = \"lan\"\nprefixes = [\"{prefix}\"]\n");
-    text += &format!("\n[[pool]]\nname = \"lan-addresses\"\nlink = \"lan\"\naddresses = \"{prefix}\"\n");
-    let mut pools = vec!["lan-addresses".to_owned()];
+    text += &format!("pool = [{{ addresses = \"{prefix}\" }}");
     if let Some((prefixes, length)) = site.delegated {
-        text += &format!(
-            "\n[[pool]]\nname = \"lan-prefixes\"\nlink = \"lan\"\nprefixes = \"{prefixes}\"\ndelegated_length = {length}\n"
-        );
-        pools.push("lan-prefixes".to_owned());
+        text += &format!(", {{ prefixes = \"{prefixes}\", delegated_length = {length} }}");
     }
-    let pools = list(pools.into_iter());
-    text + &match &site.frontends[..] {
-        [only] => {
-            format!("\n[[relationship]]\nname = \"main\"\nprimary = \"{}\"\npools = {pools}\n", only.name)
-        }
-        [first, second] => format!(
-            "\n[[relationship]]\nname = \"main\"\nprimary = \"{}\"\nsecondary = \"{}\"\npools = {pools}\n",
-            first.name, second.name
-        ),
-        all => format!("\n[auto]\nfrontends = {}\n", list(all.iter().map(|node| node.name.clone()))),
-    }
+    text + "]\n"
 }

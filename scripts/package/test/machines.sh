@@ -99,7 +99,7 @@ has_more_replies() { [ "$(client_replies)" -gt "$1" ]; }
 
 # Makes the real client renew every ten seconds.
 renew_often() { # network file on machine a
-    on a "sed -i '/^addresses = /a preferred_lifetime = \"20s\"' $1"
+    on a "printf '[lifetimes]\npreferred = \"20s\"\n' >>$1"
 }
 
 client_renews() { # when

@@ -18,6 +18,7 @@ run 'config check' lan-addresses
 run 'network apply'
 run 'network show' lan-addresses
 run 'config schema'
+block toml 1 | leasehold config check - >"$WORK/last.log" 2>&1 || fail "the example of $current_page has errors"
 
 page docs/guides/migration.md desk
 cp cluster/migrate/src/import/kea-dhcp6.conf "$WORK/desk/home"

@@ -48,6 +48,6 @@ code=7 poll 'status --check' COMMUNICATIONS-INTERRUPTED
 page docs/guides/administration.md desk
 run declare-down
 run 'leasehold conflicts'
-sed '/^secondary/d; s/fe-a/fe-b/' "$site/network.toml" >"$WORK/desk/home/network.toml"
+sed 's/"fe-a", //' "$site/network.toml" >"$WORK/desk/home/network.toml"
 wait_until admin network apply network.toml
 run 'frontend remove'

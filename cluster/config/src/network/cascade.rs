@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 
 use super::hosts::IDENTIFIER_KEYS;
-use crate::parser::Problems;
+use crate::parser::{Problems, without_indices};
 
 /// The keys that together determine a pool's geometry.
 const SHAPE: [&str; 6] =
@@ -21,12 +21,25 @@ const CAUSES: [((&str, &str), &[&str]); 12] = [
     (("host", "prefixes"), &["link", "pool.prefixes", "pool.delegated_length", "host.link"]),
     (("pool", "link"), &["link", "link.name"]),
     (("pool", "addresses"), &["link.prefixes", "pool.addresses", "pool.prefixes"]),
-    (("pool", "prefixes"), &["link.prefixes", "pool.addresses", "pool.prefixes"]),
-    (("pool", "name"), &["relationship", "relationship.pools", "relationship.name", "auto"]),
+    (
+        ("pool", "prefixes"),
+        &["pool_defaults.delegated_length", "link.prefixes", "pool.addresses", "pool.prefixes"],
+    ),
+    (
+        ("pool", "name"),
+        &[
+            "relationship",
+            "relationship.pools",
+            "relationship.name",
+            "auto",
+            "frontends",
+            "link.relationship",
+        ],
+    ),
     (("pool", "classes"), &["class", "class.name"]),
     (("pool", "commit_wait"), &["timing.send"]),
     (("link", "classes"), &["class", "class.name"]),
-    (("relationship", "pools"), &["pool", "pool.name"]),
+    (("relationship", "pools"), &["pool", "pool.name", "link.name"]),
 ];
 
 /// The fields that failed to parse.
@@ -49,7 +62,7 @@ impl InvalidFields {
         if self.paths.is_empty() {
             return false;
         }
-        let (item, key) = path.split_once('.').unwrap_or(("", path));
+        let (item, key) = path.rsplit_once('.').unwrap_or(("", path));
         let same_item = |keys: &[&str]| keys.iter().any(|key| self.paths.contains(&format!("{item}.{key}")));
         let is_time = |key: &str| key.contains("lifetime") || key.ends_with(".t1") || key.ends_with(".t2");
         let kind = kind(path);
@@ -62,9 +75,7 @@ impl InvalidFields {
     }
 }
 
-/// Strips the item indices from a path.
-pub(super) fn kind(path: &str) -> String {
-    path.split('[').enumerate().fold(String::new(), |kind, (i, part)| {
-        kind + if i == 0 { part } else { part.split_once(']').map_or("", |(_, rest)| rest) }
-    })
+/// The path without indices. Pools inside links count as pools.
+fn kind(path: &str) -> String {
+    without_indices(path).replace("link.pool", "pool")
 }

@@ -14,7 +14,7 @@ use super::reader::{NetworkReader, refuse_empty};
 use super::values::parse_prefix_or_address;
 use super::{dns, lints};
 use crate::error::{ConfigError, ConfigErrors};
-use crate::parser::{Checked, Located, Problems, Source, Table, parse};
+use crate::parser::{Checked, Located, Problems, Shape, Source, Table, parse_merged, read_includes};
 
 /// A checked network file.
 #[derive(Clone, Debug, PartialEq)]
@@ -36,8 +36,9 @@ impl NetworkConfig {
     }
 
     pub fn from_source(source: &Source) -> Result<Self, ConfigErrors> {
+        read_includes(source)?;
         let problems = Problems::new(source);
-        let document = parse(&problems);
+        let document = parse_merged(&problems);
         let network = document.as_ref().and_then(|document| {
             let mut reader = NetworkReader::default();
             reader.read(Table::root(document, &problems));
@@ -59,12 +60,12 @@ impl NetworkConfig {
         wire
     }
 
-    /// Loads and validates a file, keeping its warnings.
+    /// Loads and validates a file, keeping its warnings. `-` is standard input.
     pub fn check(path: &Path) -> Result<Checked<Self>, ConfigErrors> {
-        Checked::read(Source::read(path)?, Self::from_source)
+        Checked::read(Source::read_argument(path)?, Self::from_source)
     }
 
-    /// Like [`Self::check`], for in-memory text. `name` replaces the path in diagnostics.
+    /// Like [`Self::check`], for in-memory text, which cannot include files. `name` replaces the path in diagnostics.
     pub fn check_text(name: &str, text: &str) -> Result<Checked<Self>, ConfigErrors> {
         Checked::read(Source::new(Path::new(name), text), Self::from_source)
     }
@@ -91,7 +92,7 @@ impl Checked<NetworkConfig> {
             }
         };
         if !seen.is_empty()
-            && let Some(document) = parse(&problems)
+            && let Some(document) = parse_merged(&problems)
         {
             let mut root = Table::root(&document, &problems);
             for mut table in root.tables("relationship") {
@@ -100,9 +101,9 @@ impl Checked<NetworkConfig> {
                     warn(&table, key, name);
                 }
             }
-            if let Some(mut auto) = root.table("auto") {
-                for name in auto.list("frontends", |text| Ok(text.to_owned())) {
-                    warn(&auto, "frontends", Some(name));
+            for mut table in root.table("auto").into_iter().chain([root]) {
+                for name in table.one_or_list("frontends", |text| Ok(text.to_owned())) {
+                    warn(&table, "frontends", Some(name));
                 }
             }
         }
@@ -125,6 +126,8 @@ impl NetworkReader {
         // Check first, so that a key of the wrong type is not also reported as missing.
         let [has_link, has_relationship] =
             ["link", "relationship"].map(|key| root.has(key) && !root.is_empty_list(key));
+        // Already resolved, but the schema and spelling suggestions need the key.
+        root.declare("include", Shape::TextOrTexts, false);
         if let Some(table) = root.table("timing") {
             self.read_timing(table);
         }
@@ -145,25 +148,32 @@ impl NetworkReader {
         for table in root.tables("host") {
             self.read_host(table);
         }
-        for table in root.tables("link") {
-            self.read_link(table);
-        }
-        for table in root.tables("pool") {
-            self.read_pool(table);
-        }
         for table in root.tables("relationship") {
             self.read_relationship(table);
         }
         if let Some(table) = root.table("auto") {
             self.read_auto(table);
         }
+        let has_frontends = root.has("frontends");
+        let implied = self.read_frontends(&mut root);
+        if let Some(table) = root.table("pool_defaults") {
+            self.read_pool_defaults(table);
+        }
+        for table in root.tables("link") {
+            self.read_link(table);
+        }
+        for table in root.tables("pool") {
+            self.read_pool(table, None);
+        }
+        self.name_pools();
+        self.assign_pools(implied);
         if self.links.is_empty() && !has_link {
             root.missing("link", "add at least one [[link]]");
         }
-        if self.relationships.is_empty() && self.auto.is_none() && !has_relationship {
+        if self.auto.is_none() && !has_relationship && !has_frontends {
             root.missing(
-                "relationship",
-                "add at least one [[relationship]], or [auto], to list the frontends; neither requires a pool",
+                "frontends",
+                "add a line such as `frontends = [\"fe-a\", \"fe-b\"]` at the top, or a [[relationship]]",
             );
         }
         root.finish();

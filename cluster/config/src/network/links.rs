@@ -19,7 +19,7 @@ impl NetworkReader {
             locations.set("select", table.offset("interface_id"));
         }
         let name = self.name(&mut table, "name", "specify a name for the link");
-        let prefixes = table.list("prefixes", parse_prefix);
+        let prefixes = table.one_or_list("prefixes", parse_prefix);
         let prefixes = prefixes.into_iter().map(|prefix| prefix.value.into()).collect();
         let mut link = v1::Link { name, prefixes, ..v1::Link::default() };
         read(&mut table, LINK, &mut link);
@@ -34,6 +34,12 @@ impl NetworkReader {
         link.limits = read_table(table.table("limits"), LIMITS);
         link.lifetimes = read_lifetimes(table.table("lifetimes"), &mut locations);
         link.names = read_names(table.table("names"), &mut locations);
+        if let Some(index) = table.parsed("relationship", |name| self.relationship_index(name)) {
+            self.link_relationships.insert(link.name.clone(), index.value);
+        }
+        for pool in table.tables("pool") {
+            self.read_pool(pool, Some(&link.name));
+        }
         table.finish();
         self.links.push(locations);
         self.wire.links.push(link);

@@ -99,7 +99,7 @@ pub(super) fn order(network: &Network, locations: &[Locations], problems: &Probl
         if let Some(open) = network.pools.iter().find(is_before) {
             let message = format!(
                 "this pool is used only when pool `{}` is exhausted, because that pool accepts all clients \
-                 and is listed earlier in the relationship's `pools`",
+                 and comes first in the relationship",
                 open.name
             );
             let (at, path) = location.locate_field("classes");

@@ -26,6 +26,17 @@ impl Locations {
         locations
     }
 
+    /// Uses another item's location for a field that this one does not set.
+    pub(super) fn inherit(&mut self, field: &str, from: &Self, their_field: &str) {
+        if let Some(location) = from.fields.get(their_field) {
+            self.fields.entry(field.to_owned()).or_insert_with(|| location.clone());
+        }
+    }
+
+    pub(super) fn has(&self, field: &str) -> bool {
+        self.fields.contains_key(field)
+    }
+
     /// Adds the keys of a nested table, which validation errors refer to with `prefix`.
     pub(super) fn add(&mut self, prefix: &str, table: &Table<'_>) {
         let fields = table.keys().map(|(key, at)| (format!("{prefix}{key}"), (at, table.field(key))));

@@ -1,7 +1,11 @@
-//! Reads pools.
+//! Reads pools and their defaults, and names the pools that have no name.
 
-use leasehold_proto::network::keys::POOL;
-use leasehold_proto::v1;
+use std::collections::BTreeMap;
+use std::net::Ipv6Addr;
+
+use leasehold_proto::network::keys::{LIFETIMES, POOL};
+use leasehold_proto::types::FrontendId;
+use leasehold_proto::{convert, v1};
 
 use super::keys::{narrow, read};
 use super::location::Locations;
@@ -10,12 +14,37 @@ use super::values::{Addresses, parse_addresses};
 use crate::parser::{Located, Table};
 
 impl NetworkReader {
-    pub(super) fn read_pool(&mut self, mut table: Table<'_>) {
+    pub(super) fn read_pool_defaults(&mut self, mut table: Table<'_>) {
+        self.pool_default_locations = Locations::new(&table);
+        self.pool_defaults.length_bits =
+            table.number("delegated_length", 1, 128).map_or(0, |n| narrow(n.value));
+        for key in POOL {
+            match LIFETIMES.iter().find(|lifetime| lifetime.name == key.name.replace("_lifetime", "")) {
+                Some(lifetime) => {
+                    table.refuse(key.name, format!("set this as `{}` under [lifetimes]", lifetime.name))
+                }
+                None => read(&mut table, std::slice::from_ref(key), &mut self.pool_defaults),
+            }
+        }
+        table.finish();
+    }
+
+    /// `inside` is the link that contains the table, if any.
+    pub(super) fn read_pool(&mut self, mut table: Table<'_>, inside: Option<&str>) {
         let mut locations = Locations::new(&table);
-        let name = self.name(&mut table, "name", "specify a name for the pool");
-        let link = self.name(&mut table, "link", "specify the link that the pool serves");
+        // Whether a range size is valid depends on the pool, so report that at the pool.
+        for key in POOL.iter().filter(|key| key.name != "range_size") {
+            locations.inherit(key.name, &self.pool_default_locations, key.name);
+        }
+        let name = table.string("name").map(|name| name.value).unwrap_or_default();
+        let link = match inside {
+            Some(link) => link.to_owned(),
+            None => {
+                self.name(&mut table, "link", "specify the link that the pool serves, or use [[link.pool]]")
+            }
+        };
         let (kind, bounds, length_bits) = self.read_bounds(&mut table);
-        let mut wire = v1::Pool { name, link, kind: kind.into(), length_bits, ..v1::Pool::default() };
+        let mut wire = v1::Pool { name, link, kind: kind.into(), length_bits, ..self.pool_defaults.clone() };
         if let Some(bounds) = bounds {
             (wire.first, wire.last) = (bounds.0.to_be_bytes().to_vec(), bounds.1.to_be_bytes().to_vec());
         }
@@ -29,6 +58,32 @@ impl NetworkReader {
         self.wire.pools.push(wire);
     }
 
+    /// Names pools `LINK-addresses` or `LINK-prefixes`, or after their first address if that is ambiguous. Names thus
+    /// never depend on the order of pools.
+    pub(super) fn name_pools(&mut self) {
+        let mut uses: BTreeMap<String, usize> = BTreeMap::new();
+        let mut unnamed = Vec::new();
+        for (pool, locations) in self.wire.pools.iter_mut().zip(&self.pools) {
+            let is_unnamed = !locations.has("name");
+            if is_unnamed {
+                let kind = if pool.kind() == v1::IaKind::Pd { "prefixes" } else { "addresses" };
+                pool.name = format!("{}-{kind}", pool.link);
+            }
+            *uses.entry(pool.name.clone()).or_default() += 1;
+            unnamed.extend(is_unnamed.then_some(pool));
+        }
+        let is_valid = |name: &str| FrontendId::new(name).is_ok();
+        for (pool, index) in unnamed.into_iter().zip(1..) {
+            if uses[&pool.name] > 1 || !is_valid(&pool.name) {
+                // Invalid bounds have been reported, so any unique name will do.
+                let first = convert::pool_bounds(pool).map_or(index, |(first, _)| first);
+                let address = Ipv6Addr::from_bits(first).to_string().trim_end_matches(':').replace(':', "-");
+                let name = format!("{}-{address}", pool.link);
+                pool.name = if is_valid(&name) { name } else { format!("pool-{address}") };
+            }
+        }
+    }
+
     /// Reads `addresses`, or `prefixes` with `delegated_length`.
     fn read_bounds(&mut self, table: &mut Table<'_>) -> (v1::IaKind, Option<(u128, u128)>, u32) {
         let has_length = table.has("delegated_length");
@@ -36,7 +91,8 @@ impl NetworkReader {
         let addresses = table.parsed("addresses", parse_addresses);
         let prefixes = table.parsed("prefixes", parse_addresses);
         let length_at = table.offset("delegated_length");
-        let length = table.number("delegated_length", 1, 128).map(|n| narrow(n.value));
+        let default = Some(self.pool_defaults.length_bits).filter(|bits| *bits > 0 && !has_length);
+        let length = table.number("delegated_length", 1, 128).map(|n| narrow(n.value)).or(default);
         let at = addresses.as_ref().or(prefixes.as_ref()).map_or(table.at, |bounds| bounds.at);
         match (has_addresses, has_prefixes) {
             (true, true) => table.problem(
@@ -55,7 +111,7 @@ impl NetworkReader {
                     "applies only to pools with `prefixes`; remove it",
                 );
             }
-            (false, true) if !has_length => {
+            (false, true) if !has_length && !self.pool_default_locations.has("delegated_length") => {
                 table.missing("delegated_length", "specify the length of the delegated prefixes, such as 56");
             }
             (true, false) => {

@@ -1,5 +1,7 @@
 //! The state shared by the modules that each read one kind of table.
 
+use std::collections::BTreeMap;
+
 use leasehold_proto::options::Dictionary;
 use leasehold_proto::v1;
 
@@ -21,6 +23,11 @@ pub(super) struct NetworkReader {
     pub(super) relationships: Vec<Locations>,
     pub(super) zones: Vec<Locations>,
     pub(super) auto: Option<Locations>,
+    /// The values that every pool starts with.
+    pub(super) pool_defaults: v1::Pool,
+    pub(super) pool_default_locations: Locations,
+    /// The index of the relationship that a link names, by link name.
+    pub(super) link_relationships: BTreeMap<String, usize>,
     /// Set if a required value is missing or invalid. No network is returned then, even if validation passes.
     pub(super) incomplete: bool,
 }

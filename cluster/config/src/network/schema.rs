@@ -10,10 +10,9 @@ use std::path::Path;
 use leasehold_proto::options::catalogue::CATALOGUE;
 use serde_json::{Map, Value, json};
 
-use super::cascade::kind;
 use super::reader::NetworkReader;
 use crate::duration::duration_pattern;
-use crate::parser::{Problems, Shape, Source, Table, parse};
+use crate::parser::{Problems, Shape, Source, Table, parse, without_indices};
 
 /// Contains every table, with just enough values for the parser to visit all keys.
 const SAMPLE: &str = r#"
@@ -27,7 +26,8 @@ option = [{ name = "a", code = 65000, type = "string" }]
 options = { raw = {} }
 class = [{ limits = {} }]
 host = [{}]
-link = [{ limits = {}, lifetimes = {}, names = {}, select = [{}] }]
+link = [{ limits = {}, lifetimes = {}, names = {}, select = [{}], pool = [{}] }]
+pool_defaults = {}
 pool = [{}]
 relationship = [
   { server_duid = "uuid" },
@@ -41,7 +41,8 @@ auto = {}
 const DOCUMENT: &str = include_str!("../../../../docs/reference/network-file.md");
 
 /// The headings under which the document explains the keys of a table.
-const HEADINGS: [(&str, &str); 20] = [
+const HEADINGS: [(&str, &str); 23] = [
+    ("", "Top-level keys"),
     ("timing", "[timing]"),
     ("server", "[server]"),
     ("limits", "Limits"),
@@ -58,7 +59,9 @@ const HEADINGS: [(&str, &str); 20] = [
     ("link.limits", "Limits"),
     ("link.lifetimes", "Lifetimes"),
     ("link.select", "[[class]]"),
+    ("link.pool", "[[pool]]"),
     ("pool", "[[pool]]"),
+    ("pool_defaults", "[pool_defaults]"),
     ("relationship", "[[relationship]]"),
     ("relationship.server_duid", "The server DUID"),
     ("auto", "[auto]"),
@@ -104,7 +107,7 @@ fn tables() -> Tables {
         let required: Vec<_> =
             outline.known.iter().filter(|known| known.is_required).map(|k| k.key).collect();
         let keys = tables
-            .entry(kind(&outline.path))
+            .entry(without_indices(&outline.path))
             .or_insert_with(|| Keys { required: required.clone(), ..Keys::default() });
         keys.required.retain(|key| required.contains(key));
         keys.is_open |= outline.is_open;
@@ -167,10 +170,13 @@ fn value(tables: &Tables, path: &str, shape: Shape) -> Value {
 /// A key's description from the manual. Top-level tables use the first paragraph of their section.
 fn description(path: &str, key: &str) -> Option<String> {
     let heading = |path: &str| HEADINGS.iter().find(|(known, _)| *known == path).map(|(_, heading)| *heading);
-    if path.is_empty() {
-        let paragraph = section(heading(key)?)?.split("\n\n").nth(1)?;
+    if path.is_empty()
+        && let Some(heading) = heading(key)
+    {
+        let paragraph = section(heading)?.split("\n\n").nth(1)?;
         return Some(without_links(&paragraph.replace('\n', " ")));
     }
+    let path = if path == "pool_defaults" { "pool" } else { path };
     let quoted = format!("`{key}`");
     let (index, row) = section(heading(path)?)?.lines().find_map(|line| {
         let cells: Vec<&str> = line.strip_prefix('|')?.strip_suffix('|')?.split('|').map(str::trim).collect();

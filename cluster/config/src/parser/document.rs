@@ -107,6 +107,13 @@ impl<'d> Table<'d> {
         self.problem(at, key, format!("must be {expected}, not {}{remedy}", type_name(found)));
     }
 
+    /// Reports a key that belongs elsewhere, if it is present.
+    pub(crate) fn refuse(&mut self, key: &str, message: String) {
+        if let Some((at, _)) = self.entries.remove(key) {
+            self.problem(at, key, message);
+        }
+    }
+
     /// Reports a missing key. `remedy` explains what to add.
     pub fn missing(&self, key: &str, remedy: &str) {
         let other = KINDS.iter().find(|(other, _)| self.path.is_empty() && *other != key && self.has(other));
@@ -336,7 +343,7 @@ impl<'d> Table<'d> {
     /// An array of tables inside this one; an absent one is empty.
     pub fn tables(&mut self, key: &'static str) -> Vec<Self> {
         let Some((at, value)) = self.take(key, Shape::Tables) else { return Vec::new() };
-        let mut expected = format!("an array of tables ([[{}]])", self.field(key));
+        let mut expected = format!("an array of tables ([[{}]])", without_indices(&self.field(key)));
         if key == "option" {
             expected.push_str(" of option definitions (option values belong in [options])");
         }
@@ -349,11 +356,15 @@ impl<'d> Table<'d> {
             return Vec::new();
         }
         let mut out = Vec::new();
-        for (i, item) in array.iter().enumerate() {
+        // Each included file numbers its own entries.
+        let (mut previous, mut number) = (None, 0);
+        for item in array.iter() {
             let at = item.span().start;
+            let (file, _) = self.problems.source.locate(at);
+            number = if previous.replace(file) == Some(file) { number + 1 } else { 1 };
             match item.get_ref().as_table() {
                 Some(table) => {
-                    let path = format!("{}[{}]", self.field(key), i + 1);
+                    let path = format!("{}[{number}]", self.field(key));
                     out.push(Self::new(path, at, table, self.problems));
                 }
                 None => self.wrong_type(at, key, &expected, item.get_ref()),
@@ -370,6 +381,9 @@ impl<'d> Table<'d> {
         for (key, (at, _)) in self.entries.iter().take_while(|_| !self.problems.is_full()) {
             let has_options = keys().any(|key| key == "options");
             let message = match nearest(key, keys()) {
+                _ if !self.path.is_empty() && ["include", "frontends"].contains(key) => {
+                    "unknown key in this table; it belongs at the top of the network file, before the first table".to_owned()
+                }
                 None if has_options && by_name(key).is_some() => {
                     format!("this is a DHCPv6 option; set it as `options.{key}`")
                 }
@@ -381,6 +395,11 @@ impl<'d> Table<'d> {
             self.problem(*at, key, message);
         }
     }
+}
+
+/// Strips the item indices from a path.
+pub(crate) fn without_indices(path: &str) -> String {
+    path.split(['[', ']']).step_by(2).collect()
 }
 
 fn as_u64(value: &DeValue<'_>) -> Option<u64> {

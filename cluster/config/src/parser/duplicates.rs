@@ -6,8 +6,18 @@
 use super::source::Source;
 
 /// The arrays of tables, written as `[[name]]`.
-const ARRAYS: [&str; 9] =
-    ["link", "pool", "relationship", "class", "host", "option", "link.select", "interface", "store.node"];
+const ARRAYS: [&str; 10] = [
+    "link",
+    "pool",
+    "relationship",
+    "class",
+    "host",
+    "option",
+    "link.pool",
+    "link.select",
+    "interface",
+    "store.node",
+];
 
 /// Returns the offset and message for a duplicate that the parser found at `offset`.
 pub(super) fn explain(source: &Source, offset: usize) -> (usize, String) {

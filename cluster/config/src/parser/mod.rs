@@ -1,4 +1,4 @@
-//! Reads TOML while keeping the position of every value.
+//! Reads TOML or JSON while keeping the position of every value.
 //!
 //! A [`Source`] is decoded text. [`parse`] checks its syntax, [`Table`] reads its keys, and [`Problems`] collects
 //! what they find.
@@ -6,6 +6,9 @@
 mod confusables;
 mod document;
 mod duplicates;
+mod include;
+mod json;
+mod merge;
 mod outline;
 mod problems;
 mod source;
@@ -14,8 +17,10 @@ mod syntax;
 mod tests;
 
 pub(crate) use confusables::annotate;
-pub(crate) use document::type_name;
 pub use document::{Located, Table};
+pub(crate) use document::{type_name, without_indices};
+pub(crate) use include::read_includes;
+pub(crate) use merge::parse_merged;
 pub use outline::Shape;
 pub use problems::{Checked, Problems};
 pub use source::{BYTES_MAX, Source, spreadsheet_text};

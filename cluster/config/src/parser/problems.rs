@@ -1,4 +1,4 @@
-//! Collects the errors and warnings of one file.
+//! Collects the errors and warnings of one file and the files that it includes.
 //!
 //! Parsing continues after an error, so that all errors are reported together, in file order.
 
@@ -38,13 +38,21 @@ pub struct Problems<'s> {
     pub source: &'s Source,
     found: RefCell<Vec<ConfigError>>,
     errors: Cell<usize>,
+    /// The tokens and tables parsed so far. Their limits apply to all files together.
+    pub(super) parsed: Cell<(usize, usize)>,
     /// The declared keys of each table, if they are being collected.
     outlines: Option<RefCell<Vec<Outline>>>,
 }
 
 impl<'s> Problems<'s> {
     pub fn new(source: &'s Source) -> Self {
-        Self { source, found: RefCell::new(Vec::new()), errors: Cell::new(0), outlines: None }
+        Self {
+            source,
+            found: RefCell::new(Vec::new()),
+            errors: Cell::new(0),
+            parsed: Cell::default(),
+            outlines: None,
+        }
     }
 
     /// Also collects the declared keys, for the schema.
@@ -84,9 +92,10 @@ impl<'s> Problems<'s> {
             return;
         }
         self.errors.update(|errors| errors + usize::from(!is_warning));
+        let (file, line) = self.source.locate(offset);
         self.found.borrow_mut().push(ConfigError {
-            file: self.source.path.clone(),
-            line: self.source.line(offset),
+            file: file.to_owned(),
+            line,
             field: brief(&field),
             message: brief(&confusables::annotate(message)),
             is_warning,
@@ -104,7 +113,7 @@ impl<'s> Problems<'s> {
     pub fn finish<T>(self, value: Option<T>) -> Result<T, ConfigErrors> {
         let mut found = self.found.into_inner();
         let any_error = self.errors.get() > 0;
-        found.sort_by_key(|error| error.line);
+        found.sort_by_cached_key(|error| (error.file != self.source.path, error.file.clone(), error.line));
         // The TOML parser may report the same error several times.
         let mut seen = BTreeSet::new();
         found.retain(|error| seen.insert(error.to_string()));

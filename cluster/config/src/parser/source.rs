@@ -27,6 +27,11 @@ pub struct Source {
     pub warnings: RefCell<Vec<ConfigError>>,
     /// Newline offsets, computed on first use. Cached because every line may have an error.
     line_ends: OnceCell<Vec<usize>>,
+    /// Whether this process read the text itself. Text from a remote caller must not include local files.
+    pub(super) is_local: bool,
+    pub(super) included: OnceCell<Vec<Source>>,
+    /// The offset of an included file in the merged document.
+    pub(super) start: usize,
 }
 
 impl Source {
@@ -37,12 +42,28 @@ impl Source {
             undecoded: Vec::new(),
             warnings: RefCell::default(),
             line_ends: OnceCell::new(),
+            is_local: false,
+            included: OnceCell::new(),
+            start: 0,
         }
     }
 
     pub fn read(path: &Path) -> Result<Self, ConfigErrors> {
+        Self::read_from(path, File::open(path))
+    }
+
+    /// Like [`Self::read`], but `-` is standard input.
+    pub fn read_argument(path: &Path) -> Result<Self, ConfigErrors> {
+        if path == Path::new("-") {
+            Self::read_from(Path::new("<stdin>"), Ok(std::io::stdin()))
+        } else {
+            Self::read(path)
+        }
+    }
+
+    fn read_from(path: &Path, file: std::io::Result<impl Read>) -> Result<Self, ConfigErrors> {
         let mut bytes = Vec::new();
-        let read = File::open(path).and_then(|file| file.take(BYTES_MAX + 1).read_to_end(&mut bytes));
+        let read = file.and_then(|file| file.take(BYTES_MAX + 1).read_to_end(&mut bytes));
         let decoded = match read {
             Err(error) => Err(format!("cannot read the file: {error}")),
             Ok(len) if len as u64 > BYTES_MAX => {
@@ -50,15 +71,30 @@ impl Source {
             }
             Ok(_) => decode(&bytes),
         };
-        match decoded {
-            Ok((text, undecoded)) => Ok(Self { text, undecoded, ..Self::new(path, "") }),
-            Err(message) => Err(ConfigErrors(vec![ConfigError {
-                file: path.to_owned(),
-                line: 0,
-                field: String::new(),
-                message,
-                is_warning: false,
-            }])),
+        let (text, undecoded) = decoded.map_err(|message| ConfigErrors::for_file(path, message))?;
+        Ok(Self { text, undecoded, is_local: true, ..Self::new(path, "") })
+    }
+
+    pub(super) fn included(&self) -> &[Self] {
+        self.included.get().map_or(&[], Vec::as_slice)
+    }
+
+    /// The name and text of this file and of each included file. Names are relative to this file's directory.
+    pub fn files(&self) -> Vec<(String, &str)> {
+        let directory = self.resolve("");
+        let name = |path: &Path| path.strip_prefix(&directory).unwrap_or(path).display().to_string();
+        std::iter::once(self)
+            .chain(self.included())
+            .map(|file| (name(&file.path), file.text.as_str()))
+            .collect()
+    }
+
+    /// The file and line of an offset in the merged document.
+    pub(super) fn locate(&self, offset: usize) -> (&Path, usize) {
+        let included = self.included();
+        match included[..included.partition_point(|file| file.start <= offset)].last() {
+            Some(file) => (&file.path, file.line(offset - file.start)),
+            None => (&self.path, self.line(offset)),
         }
     }
 

@@ -10,7 +10,7 @@ use toml_parser::lexer::TokenKind;
 
 use super::problems::Problems;
 use super::source::{NOT_UTF_8, Source, decode};
-use super::{confusables, duplicates};
+use super::{confusables, duplicates, json};
 
 /// The TOML parser needs about 100 bytes of memory per token and 1 KiB per table. The largest valid network, with
 /// 400,000 minimal hosts, stays below these limits.
@@ -20,8 +20,11 @@ const TABLES_MAX: usize = 1_000_000;
 const RECOVERY_BYTES_MAX: usize = 2 << 20;
 
 /// Counts tokens without storing them. Fails with the offset at which a limit is exceeded.
-fn check_size(text: &str) -> Result<(), (usize, String)> {
-    let (mut tokens, mut tables, mut previous) = (0, 0, TokenKind::Newline);
+fn check_size(
+    text: &str,
+    (mut tokens, mut tables): (usize, usize),
+) -> Result<(usize, usize), (usize, String)> {
+    let mut previous = TokenKind::Newline;
     for token in toml_parser::Source::new(text).lex() {
         tokens += 1;
         match token.kind() {
@@ -39,13 +42,37 @@ fn check_size(text: &str) -> Result<(), (usize, String)> {
         }
         previous = token.kind();
     }
-    Ok(())
+    Ok((tokens, tables))
 }
 
 /// Parses the source and records syntax errors.
 pub fn parse<'s>(problems: &Problems<'s>) -> Option<Spanned<DeTable<'s>>> {
-    let source = problems.source;
-    check_size(&source.text).map_err(|(at, message)| problems.add(at, "", message)).ok()?;
+    parse_file(problems, problems.source, 0)
+}
+
+/// Parses one file, whose offsets begin at `start` in `problems`.
+pub(super) fn parse_file<'s>(
+    problems: &Problems<'_>,
+    source: &'s Source,
+    start: usize,
+) -> Option<Spanned<DeTable<'s>>> {
+    let report = |at: usize, message: String| problems.add(start + at, "", message);
+    let parsed = check_size(&source.text, problems.parsed.get());
+    problems.parsed.set(parsed.map_err(|(at, message)| report(at, message)).ok()?);
+    let table = if json::is_json(&source.text) {
+        json::parse(&source.text)
+            .map_err(|(at, message)| report(at, cause(source, at, "JSON").unwrap_or(message)))
+            .ok()?
+    } else {
+        parse_toml(source, report)?
+    };
+    for (at, byte) in undecoded_values(source, table.get_ref()).into_iter().take(PRINTED_MAX) {
+        report(at, source.undecoded_message(at, byte));
+    }
+    Some(table)
+}
+
+fn parse_toml(source: &Source, report: impl Fn(usize, String)) -> Option<Spanned<DeTable<'_>>> {
     let (table, errors) = if source.text.len() <= RECOVERY_BYTES_MAX {
         let (table, errors) = DeTable::parse_recoverable(&source.text);
         (errors.is_empty().then_some(table), errors)
@@ -57,26 +84,22 @@ pub fn parse<'s>(problems: &Problems<'s>) -> Option<Spanned<DeTable<'s>>> {
     for (index, error) in errors.iter().enumerate() {
         let offset = error.span().map_or(0, |span| span.start);
         // One message for a line is enough: its other errors follow from this cause.
-        let explain = || cause(source, offset).map(|cause| problems.add(offset, "", cause));
+        let explain = || cause(source, offset, "TOML").map(|cause| report(offset, cause));
         match causes.entry(source.line(offset)).or_insert_with(explain) {
             Some(()) => {}
             // Each explanation scans the file.
             None if index < PRINTED_MAX && error.message() == "duplicate key" => {
                 let (at, message) = duplicates::explain(source, offset);
-                problems.add(at, "", message);
+                report(at, message);
             }
-            None => problems.add(offset, "", format!("invalid TOML: {}", error.message())),
+            None => report(offset, format!("invalid TOML: {}", error.message())),
         }
     }
-    let table = table?;
-    for (at, byte) in undecoded_values(source, table.get_ref()).into_iter().take(PRINTED_MAX) {
-        problems.add(at, "", source.undecoded_message(at, byte));
-    }
-    Some(table)
+    table
 }
 
 /// Looks for invalid UTF-8, a Markdown fence or a confusable character in the line.
-fn cause(source: &Source, offset: usize) -> Option<String> {
+fn cause(source: &Source, offset: usize, format: &str) -> Option<String> {
     let (start, line) = source.line_at(offset);
     let first = source.undecoded.partition_point(|(at, _)| *at < start);
     if let Some((at, byte)) = source.undecoded.get(first).filter(|(at, _)| *at <= start + line.len()) {
@@ -86,7 +109,7 @@ fn cause(source: &Source, offset: usize) -> Option<String> {
         return Some("unexpected Markdown code fence; delete this line".to_owned());
     }
     let (column, confusable) = confusables::find_in_line(line)?;
-    Some(format!("invalid TOML: column {column} contains {confusable}"))
+    Some(format!("invalid {format}: column {column} contains {confusable}"))
 }
 
 /// Finds invalid UTF-8 in keys and values. It is harmless in comments.

@@ -190,7 +190,7 @@ fn documented_examples_are_valid() {
         read(text).unwrap_or_else(|errors| panic!("{errors}\n{text}"));
     }
     let has = |table: &str| accepted.iter().any(|text| text.contains(table));
-    for table in ["[frontend]", "[[relationship]]"] {
+    for table in ["[frontend]", "[[link]]"] {
         assert!(has(table), "no example with {table} is accepted as it stands");
     }
 }

@@ -58,8 +58,8 @@ pub(super) fn check_pools(
                 item,
                 "name",
                 format!(
-                    "pool `{}` is not in any relationship; add it to a relationship's `pools`, or add \
-                     [auto] to assign it automatically",
+                    "pool `{}` is not in any relationship; set `relationship` on its link, add it to a \
+                     relationship's `pools`, or add [auto]",
                     p.name
                 ),
             );

@@ -163,7 +163,7 @@ fn without_pools(network: &Network, warn: Warn<'_>) {
     }
     if links().next().is_none() {
         for (i, _) in network.relationships.iter().enumerate().filter(|(_, r)| r.pools.is_empty()) {
-            let message = "is empty, and other relationships serve every link, so this one has no clients";
+            let message = "the relationship has no clients, because other relationships serve every link";
             warn(Item::Relationship(i), "pools", message.to_owned());
         }
     }

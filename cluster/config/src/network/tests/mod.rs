@@ -1,7 +1,10 @@
 //! Tests of the network file: round trips, error locations and the documented defaults.
 
+mod compact;
 mod diff;
+mod include;
 mod inheritance;
+mod json;
 mod rules;
 mod schema;
 mod unusable;
@@ -19,6 +22,7 @@ use super::keys;
 use super::text::{network_toml, network_view};
 
 const EVERYTHING: &str = include_str!("everything.toml");
+const COMPACT: &str = include_str!("compact.toml");
 const DOCUMENT: &str = include_str!("../../../../../docs/reference/network-file.md");
 
 /// The smallest network, without relationships.

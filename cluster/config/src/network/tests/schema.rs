@@ -6,7 +6,7 @@ use super::*;
 use crate::network::schema::schema;
 
 /// Each table's schema path, and TOML that opens the table so that an unknown key can be appended.
-const TABLES: [(&str, &str); 23] = [
+const TABLES: [(&str, &str); 25] = [
     ("", ""),
     ("timing", "[timing]"),
     ("server", "[server]"),
@@ -24,6 +24,8 @@ const TABLES: [(&str, &str); 23] = [
     ("names", "[names]"),
     ("zone", "[[zone]]"),
     ("pool", "[[pool]]"),
+    ("link.pool", "[[link]]\n[[link.pool]]"),
+    ("pool_defaults", "[pool_defaults]"),
     ("relationship", "[[relationship]]"),
     (
         "relationship.server_duid",
@@ -90,8 +92,11 @@ fn every_key_is_documented_and_used_in_everything_file() {
             is_documented,
             "docs/reference/network-file.md does not explain `{key}` of `{path}` in a table: {description:?}"
         );
-        let is_used = EVERYTHING.contains(&format!("{key} =")) || EVERYTHING.contains(&format!("[{key}"));
-        let only_elsewhere = ["identifier", "uuid", "raw", "select", "limits", "lifetimes", "options"];
+        let is_used = [EVERYTHING, COMPACT]
+            .iter()
+            .any(|text| text.contains(&format!("{key} =")) || text.contains(&format!("[{key}")));
+        let only_elsewhere =
+            ["include", "identifier", "uuid", "raw", "select", "limits", "lifetimes", "options"];
         assert!(
             is_used || path == "options" || only_elsewhere.contains(&key),
             "everything.toml lacks `{key}`"
@@ -111,7 +116,7 @@ fn schema_accepts_valid_files_and_rejects_mistakes() {
         schemas.validate(&document, compiled).map_err(|error| format!("{error:#}"))
     };
     let spelled_out = network_toml(&read(EVERYTHING).network).unwrap();
-    for text in [EVERYTHING, MINIMAL, &spelled_out] {
+    for text in [EVERYTHING, COMPACT, MINIMAL, &spelled_out] {
         assert_eq!(validate(text), Ok(()), "{text}");
     }
     for (right, mistake) in [

@@ -1,0 +1,71 @@
+//! Tests of `include`, with real files.
+
+use std::fs;
+
+use super::*;
+use crate::parser::Checked;
+
+/// Checks a main file with the given `include`, beside `files`.
+fn check(include: &str, files: &[(&str, &str)]) -> Result<Checked<NetworkConfig>, String> {
+    // The directory's own name must not be taken for a pattern.
+    let dir = tempfile::Builder::new().prefix("[x]").tempdir().unwrap();
+    let main =
+        format!("frontends = 'a'\ninclude = {include}\noptions.nis_domain = 'a'\n[[link]]\nname = 'n'");
+    for (name, text) in files.iter().copied().chain([("n.toml", main.as_str())]) {
+        let path = dir.path().join(name);
+        fs::create_dir_all(path.parent().unwrap()).unwrap();
+        fs::write(path, text).unwrap();
+    }
+    let prefix = format!("{}/", dir.path().display());
+    NetworkConfig::check(&dir.path().join("n.toml")).map_err(|errors| errors.to_string().replace(&prefix, ""))
+}
+
+#[test]
+fn files_are_read_once_in_order_without_backups() {
+    let files = [
+        ("d/c.json", r#"{"link": [{"name": "c"}]}"#),
+        ("d/a.toml", "include = 'sub/*.conf'\n[[link]]\nname = 'a'"),
+        ("d/sub/b.conf", "options.nisp_domain = 'b'\n[[link]]\nname = 'b'"),
+        ("d/a.toml~", "!"),
+        ("d/.#a.toml", "!"),
+        ("d/README", "!"),
+    ];
+    for include in ["'d'", "'d/*'", "'*/'", "['*/a.toml', 'd/?.json']", "['d/a.toml', 'd/', '*.toml']"] {
+        let checked = check(include, &files).unwrap();
+        let names: Vec<_> = checked.source.files().into_iter().map(|(name, _)| name).collect();
+        assert_eq!(names, ["n.toml", "d/a.toml", "d/sub/b.conf", "d/c.json"]);
+        let network = checked.config.network;
+        assert_eq!(network.links.iter().map(|link| link.name.as_str()).collect::<String>(), "nabc");
+        assert_eq!(network.options.values.len(), 2);
+    }
+}
+
+#[test]
+fn errors_name_the_included_file_and_its_line() {
+    for (text, expected) in [
+        ("\na =", "invalid TOML"),
+        ("[[link]]\nname = 'n'", "link[1].name: `n` is used twice"),
+        ("options.dns_servers = [\n'x']", "options.dns_servers: "),
+        ("[options]\nnis_domain = 'b'", "options.nis_domain: is already defined at n.toml:3"),
+        ("\nfrontends = ['b']", "frontends: is already defined at n.toml:1"),
+        ("\ninclude = '../n.toml'", "include: d/../n.toml is already included"),
+        ("\ninclude = 'x.toml'", "include: cannot read d/x.toml"),
+        ("\ninclude = 'x/*.toml'", "include: cannot read d/x/"),
+        ("\ninclude = '/dev/null'", "include: /dev/null is not a regular file"),
+    ] {
+        let found = check("'d'", &[("d/a.toml", ""), ("d/b.toml", text), ("d/c.toml", "")]).unwrap_err();
+        assert!(found.starts_with(&format!("d/b.toml:2: {expected}")), "{found}");
+    }
+}
+
+#[test]
+fn a_pattern_without_matches_is_a_warning() {
+    assert_eq!(check("'*.tmol'", &[]).unwrap().warnings[0].message, "`*.tmol` adds no files");
+}
+
+#[test]
+fn text_from_a_remote_caller_cannot_include_files() {
+    for text in ["include = 'Cargo.toml'", r#"{"\u0069nclude": ["Cargo.toml"]}"#] {
+        assert!(errors(text).starts_with("n.toml:1: include: is supported only on the command line"));
+    }
+}

@@ -1,0 +1,130 @@
+//! Finds and reads the files that `include` lists.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+
+use super::document::Table;
+use super::problems::Problems;
+use super::source::{BYTES_MAX, Source};
+use super::syntax::parse;
+use crate::error::ConfigErrors;
+
+/// Allows a file for every link.
+const FILES_MAX: usize = 10_000;
+const WILDCARDS: [char; 3] = ['*', '?', '['];
+
+/// Adds the files that `main` includes, directly or indirectly, in depth-first order.
+pub(crate) fn read_includes(main: &Source) -> Result<(), ConfigErrors> {
+    let mut seen: BTreeSet<PathBuf> = main.path.canonicalize().into_iter().collect();
+    let mut pending = listed(main, &mut seen)?;
+    pending.reverse();
+    let (mut files, mut end) = (Vec::new(), main.text.len());
+    while let Some(path) = pending.pop() {
+        let mut file = Source::read(&path)?;
+        file.start = end + 1;
+        end = file.start + file.text.len();
+        if end as u64 > BYTES_MAX || seen.len() > FILES_MAX {
+            let message = format!(
+                "the included files exceed the limit of {FILES_MAX} files or {} MiB in total",
+                BYTES_MAX >> 20
+            );
+            return Err(ConfigErrors::for_file(&main.path, message));
+        }
+        pending.extend(listed(&file, &mut seen)?.into_iter().rev());
+        main.warnings.borrow_mut().extend(file.warnings.take());
+        files.push(file);
+    }
+    main.included.get_or_init(|| files);
+    Ok(())
+}
+
+/// The new files that one file's `include` lists.
+fn listed(file: &Source, seen: &mut BTreeSet<PathBuf>) -> Result<Vec<PathBuf>, ConfigErrors> {
+    let mut paths = Vec::new();
+    // Avoids parsing most files twice. A quoted key can contain escapes.
+    if !file.text.contains("include") && !file.text.contains('\\') {
+        return Ok(paths);
+    }
+    let problems = Problems::new(file);
+    if let Some(document) = parse(&problems) {
+        let mut root = Table::root(&document, &problems);
+        for entry in root.one_or_list("include", |text| Ok(text.to_owned())) {
+            match resolve(file, &entry.value, seen) {
+                Ok(found) if found.is_empty() => {
+                    root.warning(entry.at, "include", format!("`{}` adds no files", entry.value));
+                }
+                Ok(found) => paths.extend(found),
+                Err(message) => root.problem(entry.at, "include", message),
+            }
+        }
+    }
+    problems.finish(Some(paths))
+}
+
+/// Expands a file name, directory or pattern.
+fn resolve(file: &Source, entry: &str, seen: &mut BTreeSet<PathBuf>) -> Result<Vec<PathBuf>, String> {
+    if !file.is_local {
+        return Err("is supported only on the command line; use `leasehold network apply`, or paste the included text here".to_owned());
+    }
+    if entry.is_empty() || entry.contains("**") {
+        return Err("expected a file, a directory, or a pattern without `**`".to_owned());
+    }
+    let path = file.resolve(entry);
+    let matches = if let Some(wildcard) = entry.find(WILDCARDS) {
+        let (directory, pattern) = entry.split_at(entry[..wildcard].rfind('/').map_or(0, |at| at + 1));
+        matching(&file.resolve(directory), pattern)?
+    } else if path.is_dir() {
+        matching(&path, "*")?
+    } else if is_new(&path, seen)? {
+        return Ok(vec![path]);
+    } else {
+        return Err(format!("{} is already included; remove the duplicate or cycle", path.display()));
+    };
+    let mut paths = Vec::new();
+    for path in matches {
+        if is_new(&path, seen)? {
+            paths.push(path);
+        }
+    }
+    Ok(paths)
+}
+
+fn is_new(path: &Path, seen: &mut BTreeSet<PathBuf>) -> Result<bool, String> {
+    let canonical = path.canonicalize().map_err(|error| unreadable(path, &error))?;
+    // Reading a pipe or a device could block.
+    if !canonical.is_file() {
+        return Err(format!("{} is not a regular file", path.display()));
+    }
+    Ok(seen.insert(canonical))
+}
+
+/// The sorted matches, without hidden files. Unlike `glob::glob`, this fails on a missing or unreadable directory,
+/// because skipping it would remove its links from the network.
+fn matching(directory: &Path, pattern: &str) -> Result<Vec<PathBuf>, String> {
+    let (first, rest) = pattern.split_once('/').map_or((pattern, None), |(first, rest)| (first, Some(rest)));
+    let first = if first.is_empty() { "*" } else { first };
+    let wanted =
+        glob::Pattern::new(first).map_err(|error| format!("invalid pattern `{first}`: {}", error.msg))?;
+    let fail = |error: std::io::Error| unreadable(directory, &error);
+    let mut paths = Vec::new();
+    for entry in Path::new(".").join(directory).read_dir().map_err(fail)? {
+        let name = entry.map_err(fail)?.file_name();
+        let (path, name) = (directory.join(&name), name.to_string_lossy());
+        if name.starts_with('.') || !wanted.matches(&name) {
+            continue;
+        }
+        // A final `*` would also match backups such as `a.toml~` and `a.toml.dpkg-old`.
+        let is_config = !first.ends_with('*') || name.ends_with(".toml") || name.ends_with(".json");
+        match rest {
+            Some(rest) if path.is_dir() => paths.extend(matching(&path, rest)?),
+            None if is_config => paths.push(path),
+            _ => {}
+        }
+    }
+    paths.sort();
+    Ok(paths)
+}
+
+fn unreadable(path: &Path, error: &std::io::Error) -> String {
+    format!("cannot read {}: {error}", path.display())
+}
