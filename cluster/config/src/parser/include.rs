@@ -64,7 +64,7 @@ fn listed(file: &Source, seen: &mut BTreeSet<PathBuf>) -> Result<Vec<PathBuf>, C
 /// Expands a file name, directory or pattern.
 fn resolve(file: &Source, entry: &str, seen: &mut BTreeSet<PathBuf>) -> Result<Vec<PathBuf>, String> {
     if !file.is_local {
-        return Err("is supported only on the command line; use `leasehold network apply`, or paste the included text here".to_owned());
+        return Err("is supported only on the command line; use `leasehold network apply`".to_owned());
     }
     if entry.is_empty() || entry.contains("**") {
         return Err("expected a file, a directory, or a pattern without `**`".to_owned());
