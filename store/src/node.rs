@@ -145,6 +145,7 @@ impl StoreProcess {
             node: node.clone(),
             replica: Arc::clone(&replica),
             commands,
+            applying: tokio::sync::Mutex::default(),
             name: config.name.clone(),
             cluster: config.cluster.clone(),
             history_reads: Arc::new(Semaphore::new(DISK_READERS)),

@@ -17,7 +17,7 @@ async fn a_configuration_is_checked_numbered_and_versioned() {
         network: Some(network),
         expected_version,
         dry_run,
-        note: String::new(),
+        ..Default::default()
     };
     let response = admin.apply_network(apply(network(), 0, true)).await.unwrap().into_inner();
     assert_eq!(response.version, 1);

@@ -23,10 +23,13 @@ async fn hosts_are_refused_with_an_older_frontend_or_an_oversized_request() {
     let one = host("h", &[0, 3, 1], old.address(1));
     let large = v1::Host { hostname: "n".repeat(1 << 20), ..one.clone() };
     for hosts in [vec![one.clone(); 1001], vec![large]] {
-        let refused = admin.put_hosts(v1::PutHostsRequest { hosts, replace: false }).await.unwrap_err();
+        let refused = admin
+            .put_hosts(v1::PutHostsRequest { hosts, replace: false, ..Default::default() })
+            .await
+            .unwrap_err();
         assert_eq!(refused.code(), Code::InvalidArgument);
     }
-    let put = v1::PutHostsRequest { hosts: vec![one.clone()], replace: false };
+    let put = v1::PutHostsRequest { hosts: vec![one.clone()], replace: false, ..Default::default() };
     let apply = v1::ApplyNetworkRequest {
         network: Some(v1::Network { hosts: vec![one], ..network() }),
         ..Default::default()
@@ -50,8 +53,12 @@ async fn fixed_lease_shadows_the_pool_record() {
     let mut admin = cluster.admin_at(&cluster.leader().await);
     let hosts =
         vec![host("holder", own.binding.duid.as_bytes(), own.prefix), host("new", &[0, 3, 1], other.prefix)];
-    let among =
-        admin.put_hosts(v1::PutHostsRequest { hosts, replace: false }).await.unwrap().into_inner().waiting;
+    let among = admin
+        .put_hosts(v1::PutHostsRequest { hosts, replace: false, ..Default::default() })
+        .await
+        .unwrap()
+        .into_inner()
+        .waiting;
     assert_eq!(among.len(), 2);
     let request = v1::ListReservationWaitsRequest { among, ..Default::default() };
     let waits = admin.list_reservation_waits(request).await.unwrap().into_inner().waits;
@@ -98,7 +105,7 @@ async fn a_lease_under_another_iaid_is_not_reported_as_the_hosts() {
     let mut admin = cluster.admin_at(&cluster.leader().await);
     for (iaid, is_host) in [(own.binding.iaid.0, true), (own.binding.iaid.0 + 1, false)] {
         let hosts = vec![v1::Host { iaid: Some(iaid), ..host("h", own.binding.duid.as_bytes(), own.prefix) }];
-        admin.put_hosts(v1::PutHostsRequest { hosts, replace: true }).await.unwrap();
+        admin.put_hosts(v1::PutHostsRequest { hosts, replace: true, ..Default::default() }).await.unwrap();
         let request = v1::ListReservationWaitsRequest::default();
         let waits = admin.list_reservation_waits(request).await.unwrap().into_inner().waits;
         assert_eq!(waits[0].holder_is_host, is_host, "{waits:?}");
@@ -119,7 +126,7 @@ async fn invalid_hostnames_are_reported_per_host_once_there_are_zones() {
             hostname: hostname.into(),
             ..Default::default()
         });
-        v1::PutHostsRequest { hosts: hosts.collect(), replace: false }
+        v1::PutHostsRequest { hosts: hosts.collect(), replace: false, ..Default::default() }
     };
     admin.put_hosts(put(&[(1, "db_1")])).await.unwrap();
     let zones = vec![v1::Zone { name: "lab".into(), servers: vec!["[::1]:53".into()], key: String::new() }];

@@ -50,5 +50,10 @@ async fn version_history_is_visible_to_viewers_after_leader_change() {
         v1::ApplyNetworkRequest { network: Some(first), expected_version: 2, ..Default::default() };
     let mut admin = AdminClient::new(cluster.channel(&leader, Role::Admin, "alice"));
     assert_eq!(admin.apply_network(rollback).await.unwrap().into_inner().version, 3);
+    // Identical concurrent requests create one version.
+    let apply =
+        async || admin.clone().apply_network(request_with_lifetime(8000, "")).await.unwrap().into_inner();
+    let (one, other) = tokio::join!(apply(), apply());
+    assert_eq!((one.version, other.version, one.unchanged), (4, 4, !other.unchanged));
     cluster.stop().await;
 }

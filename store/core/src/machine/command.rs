@@ -55,6 +55,8 @@ pub enum Command {
         /// Who applies it, when and why.
         about: v1::VersionNote,
     },
+    /// Stores the text of a retained version of the network. Requires format 4.
+    SaveSource(v1::NetworkSource),
     /// Stages rows of an old cluster for a restore (FO-907).
     RestoreRows {
         /// Marks the first chunk, which discards the rows of any earlier attempt.
@@ -272,6 +274,7 @@ impl Command {
                 message: r.message.try_into()?,
             },
             Body::Session(b) => Self::Session(Arc::new(SessionBatch::try_from(&b)?)),
+            Body::SaveSource(source) => Self::SaveSource(source),
             Body::Network(n) => Self::ApplyNetwork {
                 expected_version: n.expected_version,
                 network: Box::new(n.network.ok_or(ConvertError::Missing("network"))?),
@@ -349,6 +352,7 @@ impl Command {
                 message: v1::ReconfigureMessage::from(*message).into(),
             }),
             Self::Session(batch) => Body::Session(batch.as_ref().into()),
+            Self::SaveSource(source) => Body::SaveSource(source.clone()),
             Self::ApplyNetwork { expected_version, network, about } => Body::Network(v1::ApplyNetwork {
                 expected_version: *expected_version,
                 network: Some(network.as_ref().clone()),

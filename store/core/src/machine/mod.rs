@@ -38,6 +38,7 @@ pub use rules::hosts::edit::{HOSTS_MAX, HOSTS_PER_COMMAND};
 pub use rules::hosts::obstacles::Obstacle;
 pub use rules::leases::adoption::Promiser;
 pub use rules::names::{NAMES_PER_BATCH, NameJob};
+pub use rules::network::versions::SOURCE_BYTES_MAX;
 pub use tables::{
     Conflict, ConflictKind, Counters, DataLoss, EVENTS_MAX, NameCounts, ZoneQueues, lease_of_row,
 };

@@ -52,6 +52,7 @@ pub enum Outcome {
         version: u64,
     },
     NetworkRefused(NetworkRefusal),
+    SourceSaved,
     NotBootstrapped,
     /// The session is refused because the store has lost data (R11).
     DataLost,

@@ -76,6 +76,11 @@ impl Admin for AdminService {
         self.network_of(request.get_ref().version).map(Response::new)
     }
 
+    async fn show_network_source(&self, request: Request<ShowNetworkRequest>) -> RpcResult<NetworkSource> {
+        self.prepare_read(&request, request.get_ref().stale).await?;
+        self.source_of(request.get_ref().version).map(Response::new)
+    }
+
     async fn list_network_versions(
         &self,
         request: Request<ListNetworkVersionsRequest>,

@@ -3,7 +3,7 @@
 //! Limits request size and checks that all processes support hosts. The machine validates each host.
 
 use leasehold_proto::frontend_level::FrontendLevel;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use leasehold_proto::convert;
@@ -15,7 +15,7 @@ use leasehold_store_core::machine::{Command, HOSTS_PER_COMMAND, Machine, Outcome
 use prost::Message;
 use tonic::Status;
 
-use super::{AdminService, errors};
+use super::{AdminService, errors, lease_loss};
 use crate::replica::{Replica, lock};
 
 /// Maximum request size. Lease updates queue behind a request in the log.
@@ -85,6 +85,17 @@ pub(super) fn page(machine: &Machine, request: &v1::ListHostsRequest) -> Result<
     Ok(v1::ListHostsAnswer { hosts: hosts.into_iter().map(info).collect(), next })
 }
 
+/// The reason for rejecting each host that would take a lease from a client, by position in the request.
+fn lease_losses(machine: &Machine, request: &v1::PutHostsRequest) -> BTreeMap<usize, String> {
+    let checked = machine.network().map(|network| network.check_hosts(&request.hosts)).unwrap_or_default();
+    let refusal = |new: &Host| {
+        let old = machine.host_named(&new.name).filter(|_| request.replace).map(Arc::as_ref);
+        let (_, loss) = lease_loss::displaced(machine, old.into_iter(), std::iter::once(new)).next()?;
+        Some(format!("{loss}; use --allow-lease-loss if this is intended"))
+    };
+    checked.iter().enumerate().filter_map(|(at, host)| Some((at, refusal(host.as_ref().ok()?)?))).collect()
+}
+
 impl AdminService {
     pub(super) async fn handle_put_hosts(
         &self,
@@ -94,10 +105,16 @@ impl AdminService {
         check_size(request.hosts.len(), &request)?;
         let has_zones =
             lock(&self.replica).machine.network().is_some_and(|network| !network.to_wire().zones.is_empty());
+        let mut losses = BTreeMap::new();
+        if request.refuse_lease_loss {
+            self.require_leader(errors::no_quorum).await?;
+            losses = lease_losses(&lock(&self.replica).machine, &request);
+        }
         let (mut hosts, mut refused) = (Vec::new(), Vec::new());
         for (at, host) in request.hosts.into_iter().enumerate() {
-            match check_hostname(&host.hostname) {
-                Err(why) if has_zones => refused.push((at, format!("hostname: {why}"))),
+            match (check_hostname(&host.hostname), losses.remove(&at)) {
+                (Err(why), _) if has_zones => refused.push((at, format!("hostname: {why}"))),
+                (_, Some(loss)) => refused.push((at, loss)),
                 _ => hosts.push(host),
             }
         }

@@ -11,6 +11,7 @@ mod errors;
 mod history;
 mod hosts;
 mod import;
+mod lease_loss;
 mod leases;
 mod listing;
 mod names;
@@ -52,6 +53,8 @@ pub(crate) struct AdminService {
     pub(crate) node: RaftNode<Replica>,
     pub(crate) replica: SharedReplica,
     pub(crate) commands: mpsc::Sender<AdminCommand>,
+    /// Held during a network change, so that identical concurrent requests create one version.
+    pub(crate) applying: tokio::sync::Mutex<()>,
     /// This node's name.
     pub(crate) name: String,
     /// The cluster's name.

@@ -7,11 +7,12 @@ use leasehold_proto::host::Host;
 use leasehold_proto::network::{Network, complete};
 use leasehold_proto::v1;
 use leasehold_proto_grpc::identity::Caller;
-use leasehold_store_core::machine::{Command, NetworkRefusal, Outcome};
+use leasehold_store_core::machine::{Command, Machine, NetworkRefusal, Outcome, SOURCE_BYTES_MAX};
+use prost::Message;
 use std::sync::Arc;
 use tonic::Status;
 
-use super::{AdminService, errors, warnings};
+use super::{AdminService, errors, lease_loss, warnings};
 use crate::clock;
 use crate::replica::lock;
 
@@ -22,7 +23,7 @@ const NOTE_LEN_MAX: usize = 1000;
 const REFUSAL_LEN: usize = 3000;
 /// Maximum characters per line of a refusal.
 const REFUSAL_LINE_LEN: usize = 400;
-/// Maximum renumbered hosts that are listed by name.
+/// Maximum renumbered hosts, and displaced leases, that are listed.
 const MOVES_MAX: usize = 20;
 
 /// Builds a status with one line per error, truncated to fit in the response headers.
@@ -52,6 +53,23 @@ fn describe_moves(moves: &[[Arc<Host>; 2]]) -> Vec<String> {
     lines.chain((more > 0).then(|| format!("and {more} more hosts will be renumbered"))).collect()
 }
 
+fn describe_displaced(machine: &Machine, new: Option<&Network>, moves: &[[Arc<Host>; 2]]) -> Vec<String> {
+    let Some((old, new)) = machine.network().zip(new) else { return Vec::new() };
+    let in_store = || moves.iter().filter(|[before, _]| old.host_named(&before.name).is_none());
+    let before = old.hosts.iter().chain(in_store().map(|[before, _]| before)).map(Arc::as_ref);
+    let after = new.hosts.iter().chain(in_store().map(|[_, after]| after)).map(Arc::as_ref);
+    let mut all = lease_loss::displaced(machine, before, after);
+    let mut lines: Vec<String> =
+        all.by_ref().take(MOVES_MAX).map(|(host, loss)| format!("host {}: {loss}", host.name)).collect();
+    lines.extend(all.next().map(|_| "and more clients would lose their leases".to_owned()));
+    lines
+}
+
+/// The last version that an operator applied. Automatic changes under `[auto]` may have followed it.
+fn last_applied(machine: &Machine) -> u64 {
+    machine.versions().next_back().map_or(0, |(number, _)| number)
+}
+
 impl AdminService {
     pub(super) async fn apply(
         &self,
@@ -66,12 +84,47 @@ impl AdminService {
             let message = format!("the note is too long: {len} bytes, and the limit is {NOTE_LEN_MAX}");
             return Err(Status::invalid_argument(message));
         }
+        let source = v1::NetworkSource { version: 0, files: request.source.clone() };
+        if source.encoded_len() > SOURCE_BYTES_MAX {
+            let message = format!("the source files exceed {} MiB; omit them", SOURCE_BYTES_MAX >> 20);
+            return Err(Status::invalid_argument(message));
+        }
         self.require_leader(errors::no_quorum).await?;
-        let (network, response) = self.check(&request)?;
+        let _applying = self.applying.lock().await;
+        let (network, mut response) = self.check(&request)?;
         if request.dry_run {
             return Ok(response);
         }
+        if request.refuse_lease_loss && response.takes_leases() {
+            return Err(Status::failed_precondition(
+                "clients would lose their leases; a dry run shows which",
+            ));
+        }
+        let mut version = last_applied(&lock(&self.replica).machine);
         self.ensure_secret(&network).await?;
+        if !response.unchanged {
+            version = self.add_version(network, request, caller).await?;
+            response.version = version;
+        }
+        if response.source_changed {
+            let saved = self.propose(Command::SaveSource(v1::NetworkSource { version, ..source })).await;
+            // The configuration is active, so the request has not failed.
+            if saved.is_err() {
+                response.source_changed = false;
+                response
+                    .warnings
+                    .push("warning: failed to store the source text; apply the file again".into());
+            }
+        }
+        Ok(response)
+    }
+
+    async fn add_version(
+        &self,
+        network: v1::Network,
+        request: v1::ApplyNetworkRequest,
+        caller: &Caller,
+    ) -> Result<u64, Status> {
         let about = v1::VersionNote {
             at_unix_ms: clock::unix_ms(),
             by: caller.identity().map(|identity| identity.name().to_owned()).unwrap_or_default(),
@@ -83,7 +136,7 @@ impl AdminService {
             Outcome::NetworkApplied { version } => {
                 let what = format!("version {version} is in force");
                 lock(&self.replica).record_event("network", &what, &super::super::audit::by(caller), false);
-                Ok(v1::ApplyNetworkAnswer { version, ..response })
+                Ok(version)
             }
             Outcome::NetworkRefused(refused) => Err(refusal(refused)),
             other => Err(errors::unexpected(&other)),
@@ -116,8 +169,11 @@ impl AdminService {
         super::hosts::require_frontend_level(&replica, || {
             checked.as_ref().map_or(FrontendLevel::CURRENT, Network::frontend_level)
         })?;
-        let renumbered = describe_moves(&machine.renumbered_hosts(&network));
-        let changes = machine.consequences(&network);
+        let unchanged = machine.is_active(&network);
+        let stored = machine.source(last_applied(machine)).filter(|_| unchanged);
+        let moves = machine.renumbered_hosts(&network);
+        let displaced = describe_displaced(machine, checked.as_ref(), &moves);
+        let changes = if unchanged { Vec::new() } else { machine.consequences(&network) };
         let links = network.links.iter().map(|link| link.name.as_str()).collect();
         let mut warnings = warnings::unknown_links(&replica, &links);
         warnings.extend(warnings::data_loss(machine, checked.as_ref()));
@@ -127,11 +183,18 @@ impl AdminService {
             warnings.extend(checked.hostname_warnings(machine.hosts_after("")));
         }
         let response = v1::ApplyNetworkAnswer {
-            version: current + 1,
+            version: current + u64::from(!unchanged),
+            unchanged,
+            source_changed: !request.source.is_empty()
+                && stored.is_none_or(|old| old.files != request.source),
+            takes_leases: Some(
+                !displaced.is_empty() || changes.iter().any(|pool| pool.run_out + pool.by_class > 0),
+            ),
+            displaced,
             changes,
             warnings,
             counts_changes: true,
-            renumbered,
+            renumbered: describe_moves(&moves),
         };
         Ok((network, response))
     }
@@ -148,6 +211,24 @@ impl AdminService {
         network.ok_or_else(|| {
             let numbers = || machine.versions().map(|(number, _)| number);
             Status::not_found(errors::no_version(version, active.version, numbers()))
+        })
+    }
+
+    /// Returns the source of the given version, or of the active one for 0.
+    pub(super) fn source_of(&self, version: u64) -> Result<v1::NetworkSource, Status> {
+        self.network_of(version)?;
+        let replica = lock(&self.replica);
+        let machine = &replica.machine;
+        let version = if version == 0 { last_applied(machine) } else { version };
+        machine.source(version).cloned().ok_or_else(|| {
+            let latest = machine.versions().rev().find_map(|(number, _)| machine.source(number));
+            let hint =
+                latest.map(|source| format!(" The latest version with a source is {}.", source.version));
+            Status::not_found(format!(
+                "version {version} has no source text: it was not applied from a file, or the text was not \
+                 retained.{} Omit --source to print the configuration.",
+                hint.unwrap_or_default()
+            ))
         })
     }
 

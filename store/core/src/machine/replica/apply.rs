@@ -122,6 +122,7 @@ impl Machine {
             Command::ApplyNetwork { expected_version, network, about } => {
                 self.apply_network(*expected_version, network, about, out)
             }
+            Command::SaveSource(source) => versions::save_source(&mut self.cluster, source),
             Command::RestoreRows { first, rows } => self.restore_rows(*first, &rows.0),
             Command::DeclareDown { frontend, newest } => {
                 termination::declare_down(&mut self.session_writer(), frontend, *newest, out)

@@ -201,6 +201,18 @@ impl Machine {
         self.cluster.network.as_deref().filter(|_| has_suffixes).and_then(preview).unwrap_or_default()
     }
 
+    /// Whether a configuration, with its defaults filled in, is the same as the active one.
+    #[must_use]
+    pub fn is_active(&self, wire: &v1::Network) -> bool {
+        versions::is_active(&self.cluster, wire)
+    }
+
+    /// The files from which a retained version was applied, if they are stored.
+    #[must_use]
+    pub fn source(&self, version: u64) -> Option<&v1::NetworkSource> {
+        self.cluster.versions.get(&version)?.source.as_ref()
+    }
+
     /// Checks whether a configuration may be proposed, ignoring its version. It must have its defaults filled in,
     /// pass `Network::accept`, and be consistent after expansion. This is stricter than applying, which must accept
     /// anything that an earlier release logged.

@@ -102,10 +102,24 @@ fn oldest_versions_are_dropped_beyond_count_or_size_limit() {
     assert!((15 << 20..=16 << 20).contains(&bytes), "{bytes}");
 }
 
+fn save_source(version: u64, text: String) -> Command {
+    Command::SaveSource(v1::NetworkSource { version, files: vec![v1::SourceFile { name: "n".into(), text }] })
+}
+
+#[test]
+fn oldest_sources_are_dropped_without_their_versions() {
+    let mut fx = Fixture::new();
+    for version in 1..=6 {
+        fx.apply(vec![save_source(version, "#".repeat(3 << 20)), network_command(network())]);
+    }
+    assert_eq!(kept(&fx), [1, 2, 3, 4, 5, 6, 7]);
+    assert!((1..=7).filter(|version| fx.machine.source(*version).is_some()).eq(2..=6));
+}
+
 #[test]
 fn fo_907_versions_survive_restore() {
     let mut old = Fixture::new();
-    old.apply(vec![with_note(with_lifetime(1200), 0, "longer")]);
+    old.apply(vec![with_note(with_lifetime(1200), 0, "longer"), save_source(2, "# why".into())]);
     let mut fx = Fixture::empty(old.now());
     fx.apply(vec![Command::RestoreRows { first: true, rows: OldRows(old.machine.rows().collect()) }]);
     let restored = Some(RestoreOptions::default());
@@ -118,6 +132,7 @@ fn fo_907_versions_survive_restore() {
     };
     assert_eq!(fx.apply(vec![Command::Bootstrap(bootstrap.clone())]).outcomes, [Outcome::Bootstrapped]);
     assert!(fx.machine.versions().eq(old.machine.versions()));
+    assert_eq!(fx.machine.source(2).unwrap().files[0].text, "# why");
     fx.configure(&network());
     assert_eq!(kept(&fx), [1, 2, 3]);
 

@@ -4,8 +4,9 @@
 //! Automatic changes (`rebalance`) also increment the version, but are not retained.
 
 use crate::machine::format::FORMAT_VERSIONS_KEPT;
-use crate::machine::outcome::NetworkRefusal;
+use crate::machine::outcome::{NetworkRefusal, Outcome};
 use crate::machine::tables::{Cluster, RowKey};
+use leasehold_proto::network::fill_implicit_defaults;
 use leasehold_proto::v1;
 use prost::Message;
 use std::collections::BTreeMap;
@@ -15,6 +16,12 @@ const VERSIONS_MAX: usize = 100;
 
 /// Maximum total size of the retained versions. The latest, at most 8 MiB, is always retained.
 const BYTES_MAX: usize = 16 << 20;
+
+/// Maximum size of one version's source files.
+pub const SOURCE_BYTES_MAX: usize = 4 << 20;
+
+/// Sources have a separate limit, so that comments never shorten the rollback history.
+const ALL_SOURCES_BYTES_MAX: usize = 16 << 20;
 
 /// Stores the configuration as written, if its pools or relationships differ from the active one's.
 pub(crate) fn save_written(cluster: &mut Cluster, wire: &v1::Network) {
@@ -73,13 +80,60 @@ pub(crate) fn save_version(cluster: &mut Cluster, about: v1::VersionNote) {
     }
     let Some(mut network) = written_network(cluster) else { return };
     clear_ids(&mut network);
-    let row = v1::VersionRow { about: Some(about), network: network.encode_to_vec() };
+    let row = v1::VersionRow { about: Some(about), network: network.encode_to_vec(), source: None };
     cluster.versions.insert(network.version, row);
-    let mut bytes: usize = cluster.versions.values().map(Message::encoded_len).sum();
+    let len = |row: &v1::VersionRow| row.encoded_len() - source_len(row);
+    let mut bytes: usize = cluster.versions.values().map(len).sum();
     while cluster.versions.len() > VERSIONS_MAX || bytes > BYTES_MAX && cluster.versions.len() > 1 {
         let Some(oldest) = cluster.versions.keys().next().copied() else { break };
-        bytes -= cluster.versions.remove(&oldest).map_or(0, |row| row.encoded_len());
+        bytes -= cluster.versions.remove(&oldest).map_or(0, |row| len(&row));
     }
+}
+
+fn source_len(row: &v1::VersionRow) -> usize {
+    row.source.as_ref().map_or(0, Message::encoded_len)
+}
+
+/// Replaces a version's source, dropping the oldest sources beyond the limit.
+pub(crate) fn save_source(cluster: &mut Cluster, source: &v1::NetworkSource) -> Outcome {
+    if let Some(row) = cluster.versions.get_mut(&source.version) {
+        row.source = Some(source.clone());
+    }
+    let sizes: Vec<_> = cluster.versions.iter().map(|(number, row)| (*number, source_len(row))).collect();
+    let mut bytes = 0;
+    for (number, len) in sizes.into_iter().rev().filter(|(_, len)| *len > 0) {
+        bytes += len;
+        if bytes > ALL_SOURCES_BYTES_MAX
+            && let Some(row) = cluster.versions.get_mut(&number)
+        {
+            row.source = None;
+        }
+    }
+    Outcome::SourceSaved
+}
+
+/// Whether applying a completed configuration would leave the active one as it is.
+pub(crate) fn is_active(cluster: &Cluster, new: &v1::Network) -> bool {
+    let Some(active) = written_network(cluster).map(canonical) else { return false };
+    let mut new = canonical(new.clone());
+    for (new, active) in new.relationships.iter_mut().zip(&active.relationships) {
+        if new.server_duid.is_empty() {
+            new.server_duid.clone_from(&active.server_duid);
+        }
+    }
+    new == active
+}
+
+/// Removes differences that have no effect.
+fn canonical(mut wire: v1::Network) -> v1::Network {
+    clear_ids(&mut wire);
+    fill_implicit_defaults(&mut wire);
+    wire.version = 0;
+    wire.relationships.sort_by(|a, b| a.name.cmp(&b.name));
+    wire.hosts.sort_by(|a, b| a.name.cmp(&b.name));
+    wire.zones.sort_by(|a, b| a.name.cmp(&b.name));
+    wire.definitions.sort_by(|a, b| a.name.cmp(&b.name));
+    wire
 }
 
 /// Saves the current configuration, without an author, if an older format retained none. Operators can then roll

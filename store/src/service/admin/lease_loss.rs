@@ -1,0 +1,55 @@
+//! Finds the leases that a change of host reservations would take from their clients.
+
+use std::collections::BTreeMap;
+use std::ops::Bound;
+
+use leasehold_proto::host::{Host, HostKey};
+use leasehold_proto::lease::{Lease, LeaseState};
+use leasehold_store_core::machine::Machine;
+use leasehold_store_formats::relay_path;
+
+/// The active leases that end if `new` replaces `old`: the responsible host and a description of each.
+pub(super) fn displaced<'a>(
+    machine: &'a Machine,
+    old: impl Iterator<Item = &'a Host>,
+    new: impl Iterator<Item = &'a Host>,
+) -> impl Iterator<Item = (&'a Host, String)> {
+    let reservations = |host: &'a Host| host.fixed.iter().map(move |prefix| (*prefix, host));
+    let new: BTreeMap<_, _> = new.flat_map(reservations).collect();
+    let added = new.clone().into_iter().filter(move |(prefix, _)| machine.reservation(*prefix).is_none());
+    let from_pools = added.flat_map(move |(prefix, host)| {
+        let first = machine.lease_covering(prefix.bits()).map_or(prefix, |lease| lease.prefix.min(prefix));
+        machine
+            .leases_from(Bound::Included(first))
+            .take_while(move |lease| lease.prefix.overlaps(prefix))
+            .filter(move |lease| lease.prefix != prefix || !is_client_of(&host.key, lease))
+            .map(move |lease| (host, lease.clone()))
+    });
+    let fixed = old.flat_map(reservations).filter_map(move |(prefix, host)| {
+        let lease = machine.fixed_lease(machine.reservation(prefix)?)?;
+        let stays = new.get(&prefix).is_some_and(|new| new.key == host.key || is_client_of(&new.key, &lease));
+        (!stays).then_some((host, lease))
+    });
+    fixed
+        .chain(from_pools)
+        .filter(|(_, lease)| lease.state == LeaseState::Active)
+        .map(|(host, lease)| (host, format!("client {} would lose {}", lease.binding.duid, lease.prefix)))
+}
+
+/// Whether the lease shows that its client matches the key.
+fn is_client_of(key: &HostKey, lease: &Lease) -> bool {
+    let path = lease.extra.as_ref().and_then(|extra| relay_path::parse(extra.relay()?)).unwrap_or_default();
+    let [_, interface_id, remote_id, subscriber_id, link_layer, duid, ..] = key.fields();
+    let client = lease.binding.duid.as_bytes();
+    let identifiers: [(&[u8], &[u8]); 4] = [
+        (duid, client),
+        (interface_id, &path.interface_id),
+        (remote_id, &path.remote_id),
+        (subscriber_id, &path.subscriber_id),
+    ];
+    let has_mac =
+        |mac: &[u8]| if path.link_layer.is_empty() { client.ends_with(mac) } else { path.link_layer == mac };
+    identifiers.iter().all(|(wanted, found)| wanted.is_empty() || wanted == found)
+        && key.iaid().is_none_or(|iaid| iaid == lease.binding.iaid.0)
+        && (link_layer.is_empty() || key.link_layers().filter_map(|typed| typed.get(2..)).any(has_mac))
+}
