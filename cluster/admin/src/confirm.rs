@@ -1,11 +1,29 @@
-//! Confirmation prompts.
+//! Confirmation of risky changes, by prompt or by flag.
 
 use std::io::Write;
 
+use clap::Args;
 use leasehold_common::exit::Failure;
 use leasehold_common::output;
 
 use crate::client::StoreArguments;
+
+/// Whether a change may take leases from clients.
+#[derive(Args, Debug)]
+pub(crate) struct LeaseLoss {
+    /// Refuse a change that would take leases from clients [default: the profile's `refuse_lease_loss`].
+    #[arg(long)]
+    pub(crate) refuse_lease_loss: bool,
+    /// Allow clients to lose their leases, even if the profile sets `refuse_lease_loss`.
+    #[arg(long, conflicts_with = "refuse_lease_loss")]
+    allow_lease_loss: bool,
+}
+
+impl LeaseLoss {
+    pub(crate) fn is_refused(&self, store: &StoreArguments) -> Result<bool, Failure> {
+        Ok(self.refuse_lease_loss || !self.allow_lease_loss && store.profile()?.refuse_lease_loss)
+    }
+}
 
 /// Prints the plan and asks for confirmation, unless `yes` is set or there is no terminal.
 pub(crate) fn plan(plan: &str, yes: bool) -> Result<(), Failure> {

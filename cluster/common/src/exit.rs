@@ -17,7 +17,8 @@ pub enum ExitKind {
     Refused = 5,
     /// `leasehold load` detected an invalid response or a duplicate assignment.
     CheckFailed = 6,
-    /// `leasehold status --check`, `doctor`, `recover` or `certs rotate` found a problem.
+    /// `leasehold status --check`, `doctor`, `recover` or `certs rotate` found a problem, or `diff --exit-code` a
+    /// difference.
     NeedsAttention = 7,
     /// Standard output was closed (`… | head -1`). The process exits by SIGPIPE, which shells report as 141.
     BrokenPipe = 141,
@@ -32,7 +33,7 @@ pub const EXIT_CODES_HELP: &str = "Exit codes:
   4  Store or frontend unavailable
   5  Request refused by the store
   6  Invalid response, duplicate assignment or no leases (load, demo)
-  7  Problems found (status --check, doctor, recover, certs rotate)";
+  7  Problems found (status --check, doctor, recover, certs rotate) or differences (diff --exit-code)";
 
 /// A command's error message and exit code.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

@@ -15,6 +15,8 @@ use crate::security::{read_security, security_text};
 pub struct AdminProfile {
     /// Addresses of store nodes, at least one.
     pub store: Vec<String>,
+    /// Whether changes that take leases from clients need `--allow-lease-loss`.
+    pub refuse_lease_loss: bool,
     pub security: SecurityConfig,
 }
 
@@ -35,7 +37,11 @@ impl AdminProfile {
     /// Serializes the profile with all defaults. Fails if a path is not UTF-8.
     pub fn to_toml(&self) -> Result<String, toml::ser::Error> {
         let (insecure_loopback, tls) = security_text(&self.security);
-        toml::to_string(&ProfileText { insecure_loopback, admin: AdminText { store: &self.store }, tls })
+        toml::to_string(&ProfileText {
+            insecure_loopback,
+            admin: AdminText { store: &self.store, refuse_lease_loss: self.refuse_lease_loss },
+            tls,
+        })
     }
 }
 
@@ -50,6 +56,7 @@ fn read<'d>(mut root: Table<'d>, problems: &'d Problems<'d>) -> Option<AdminProf
         let what = if has_store { "no valid address" } else { "missing" };
         admin.problem(at, "store", format!("{what}; list the store nodes, such as [\"store-1:7547\"]"));
     }
+    let refuse_lease_loss = admin.bool("refuse_lease_loss").is_some_and(|flag| flag.value);
     admin.finish();
     let addresses: Vec<(String, Located<String>)> =
         store.iter().map(|address| ("admin.store".to_owned(), address.clone())).collect();
@@ -59,6 +66,7 @@ fn read<'d>(mut root: Table<'d>, problems: &'d Problems<'d>) -> Option<AdminProf
     root.finish();
     Some(AdminProfile {
         store: store.into_iter().map(|address| address.value).collect(),
+        refuse_lease_loss,
         security: security?,
     })
 }
@@ -75,4 +83,5 @@ struct ProfileText<'c> {
 #[derive(Serialize)]
 struct AdminText<'c> {
     store: &'c [String],
+    refuse_lease_loss: bool,
 }

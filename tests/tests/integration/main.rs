@@ -6,6 +6,7 @@
 #![expect(clippy::unwrap_used, reason = "a panic fails the test")]
 
 mod api;
+mod automation;
 mod backup;
 mod budget;
 mod certificates;

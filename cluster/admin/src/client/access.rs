@@ -30,6 +30,8 @@ const REDIRECTS_MAX: usize = 4;
 
 /// How long a command keeps retrying during an election.
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(8);
+/// How long a command waits for store nodes that are starting.
+const START_TIMEOUT: Duration = Duration::from_secs(5);
 const ELECTION_PAUSE: Duration = Duration::from_millis(200);
 
 /// Why a request to the store failed.
@@ -67,6 +69,8 @@ pub struct StoreAccess {
     last: Option<Arc<Mutex<Option<Connection>>>>,
     /// Whether calls retry during an election and show a spinner.
     is_interactive: bool,
+    /// Until this time, calls are also retried if the nodes seem to be starting.
+    start_deadline: Option<Instant>,
 }
 
 type Connection = (String, Channel);
@@ -75,12 +79,25 @@ impl StoreAccess {
     /// `addresses` must not be empty.
     #[must_use]
     pub fn new(addresses: Vec<String>, security: Security) -> Self {
-        Self { addresses, security, unreachable: Arc::default(), last: None, is_interactive: false }
+        Self {
+            addresses,
+            security,
+            unreachable: Arc::default(),
+            last: None,
+            is_interactive: false,
+            start_deadline: None,
+        }
     }
 
     /// Enables retries during elections, for callers without their own retry loop.
     pub(super) fn interactive(self) -> Self {
         Self { is_interactive: true, ..self }
+    }
+
+    /// Allows for a store that was started just before this command.
+    #[must_use]
+    pub fn wait_for_start(self) -> Self {
+        Self { start_deadline: Some(Instant::now() + START_TIMEOUT), ..self }
     }
 
     /// Returns a client for a series of calls. It reuses the connection to the last node that responded.
@@ -172,10 +189,13 @@ impl StoreAccess {
                 let mut retry = RetryState::default();
                 let response = self.try_nodes(&rpc, &mut retry).await;
                 let may_wait = self.is_interactive && start.elapsed() < ELECTION_TIMEOUT;
-                if response.is_ok() || !may_wait || !retry.should_retry() {
+                let is_early = self.start_deadline.is_some_and(|deadline| Instant::now() < deadline);
+                let should_wait = may_wait && retry.should_retry() || is_early && retry.may_be_starting();
+                if response.is_ok() || !should_wait {
                     return response;
                 }
                 drop(response);
+                self.unreachable.lock().unwrap_or_else(PoisonError::into_inner).clear();
                 tokio::time::sleep(ELECTION_PAUSE).await;
             }
         });

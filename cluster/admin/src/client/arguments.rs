@@ -75,7 +75,7 @@ impl fmt::Display for ProfileSource {
 impl StoreArguments {
     /// Loads the certificates without connecting.
     pub fn access(&self) -> Result<StoreAccess, Failure> {
-        let AdminProfile { store, security } = self.profile()?;
+        let AdminProfile { store, security, .. } = self.profile()?;
         let security = security.open().map_err(|error| Failure::new(ExitKind::Configuration, error))?;
         Ok(StoreAccess::new(store, security).interactive())
     }
@@ -119,7 +119,7 @@ impl StoreArguments {
     pub fn access_or_bootstrap(&self) -> Result<StoreAccess, Failure> {
         let access = self.access()?;
         self.profile_file()?.map_or(Ok(()), |file| FirstStart::of(&file).run(&access))?;
-        Ok(access)
+        Ok(access.wait_for_start())
     }
 
     /// Ensures that no later command bootstraps a cluster.
@@ -147,6 +147,7 @@ impl StoreArguments {
             )),
             None => Ok(AdminProfile {
                 store: self.store.clone(),
+                refuse_lease_loss: false,
                 security: self.security().map_err(Failure::usage)?,
             }),
         }

@@ -1,7 +1,9 @@
 //! Decides whether an RPC that found no leader is safe to retry.
 
 use std::error::Error;
+use std::io;
 
+use leasehold_proto_grpc::tls;
 use leasehold_proto_grpc::unavailable::Unavailable;
 use tonic::{Code, ConnectError, Status};
 
@@ -9,6 +11,9 @@ use tonic::{Code, ConnectError, Status};
 #[derive(Debug, Default)]
 pub(super) struct RetryState {
     no_leader: bool,
+    /// A node is not listening, or cannot serve requests yet.
+    not_ready: bool,
+    handshake_failed: bool,
     must_not_retry: bool,
 }
 
@@ -21,6 +26,13 @@ impl RetryState {
     pub(super) fn record_error(&mut self, status: &Status) {
         let mut causes = std::iter::successors(status.source(), |cause| (*cause).source());
         if causes.any(|cause| cause.is::<ConnectError>()) {
+            match causes.find_map(|cause| cause.downcast_ref()) {
+                Some(tls::ConnectError::Tcp { source, .. }) => {
+                    self.not_ready |= source.kind() == io::ErrorKind::ConnectionRefused;
+                }
+                Some(tls::ConnectError::Handshake { .. }) => self.handshake_failed = true,
+                _ => {}
+            }
             return;
         }
         // Only local errors have a source. An interrupted RPC may have taken effect, and a refusal is final.
@@ -28,6 +40,12 @@ impl RetryState {
         let reason = Unavailable::of(status);
         self.must_not_retry |= !is_answer || reason == Some(Unavailable::OutcomeUnknown);
         self.no_leader |= reason == Some(Unavailable::Election);
+        self.not_ready |= is_answer;
+    }
+
+    /// Whether the errors are those of a store that is starting, and the request definitely had no effect.
+    pub(super) fn may_be_starting(&self) -> bool {
+        self.not_ready && !self.handshake_failed && !self.must_not_retry
     }
 
     /// Whether an election appears to be in progress and the request definitely had no effect.
@@ -39,6 +57,18 @@ impl RetryState {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn refused_connection_suggests_a_starting_store_but_missing_route_does_not() {
+        for (kind, waits) in
+            [(io::ErrorKind::ConnectionRefused, true), (io::ErrorKind::NetworkUnreachable, false)]
+        {
+            let error = tls::ConnectError::Tcp { address: "[::1]:1".parse().unwrap(), source: kind.into() };
+            let mut state = RetryState::default();
+            state.record_error(&Status::from_error(Box::new(ConnectError(error.into()))));
+            assert_eq!(state.may_be_starting(), waits);
+        }
+    }
 
     #[test]
     fn retries_only_during_election_and_without_side_effects() {

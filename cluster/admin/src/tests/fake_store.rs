@@ -136,6 +136,13 @@ impl Admin for Node {
         Ok(Response::new(network))
     }
 
+    async fn show_network_source(
+        &self,
+        _: Request<v1::ShowNetworkRequest>,
+    ) -> Result<Response<v1::NetworkSource>, Status> {
+        Err(Status::unimplemented("as in release 0.2.0"))
+    }
+
     async fn list_network_versions(
         &self,
         _: Request<v1::ListNetworkVersionsRequest>,

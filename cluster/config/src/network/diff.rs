@@ -1,5 +1,4 @@
-//! A human-readable diff of two network configurations, with one line per added or removed item and per changed
-//! value.
+//! Compares two network configurations, with one entry per added or removed item and per changed value.
 //!
 //! It compares their TOML form with all defaults, so new keys are covered automatically.
 
@@ -9,6 +8,7 @@ use std::sync::LazyLock;
 use leasehold_common::output::sanitize;
 use leasehold_proto::network::{Network, NetworkError, complete};
 use leasehold_proto::v1;
+use serde::Serialize;
 use toml::{Table, Value};
 
 use super::text::network_table;
@@ -44,54 +44,124 @@ pub fn resolve_against(old: &v1::Network, mut new: v1::Network) -> Result<Networ
     Network::from_wire(&new)
 }
 
-/// Returns one line per change. The lines are sanitised for terminals, since values may contain anything.
+/// One difference. The field names are stable.
+#[derive(Debug, Serialize)]
+pub struct Difference {
+    /// `add`, `remove`, `change`, `rename` or `reorder`.
+    change: &'static str,
+    /// The top-level key in the file.
+    kind: &'static str,
+    name: Option<String>,
+    /// The dotted key within the item, or `None` for the whole item.
+    key: Option<String>,
+    old: Option<Value>,
+    new: Option<Value>,
+    /// Sanitised for terminals, since values may contain anything.
+    pub text: String,
+}
+
+/// A position in the configuration.
+struct Place<'a> {
+    kind: &'static str,
+    name: Option<&'a str>,
+    key: Option<String>,
+    /// The start of a sentence about it.
+    label: String,
+}
+
+impl<'a> Place<'a> {
+    fn new(kind: &'static str, name: Option<&'a str>, label: String) -> Self {
+        Self { kind, name, key: None, label }
+    }
+
+    fn at(&self, key: &str, label: &str) -> Self {
+        let key = self.key.as_ref().map_or_else(|| key.to_owned(), |outer| format!("{outer}.{key}"));
+        Self { key: Some(key), label: format!("{}{label}", self.label), ..*self }
+    }
+
+    fn difference(
+        &self,
+        change: &'static str,
+        old: Option<Value>,
+        new: Option<Value>,
+        text: &str,
+    ) -> Difference {
+        let (name, text) = (self.name.map(str::to_owned), sanitize(&format!("{}{text}", self.label)));
+        Difference { change, kind: self.kind, name, key: self.key.clone(), old, new, text }
+    }
+
+    fn changed(&self, old: Option<&Value>, new: Option<&Value>) -> Difference {
+        self.difference("change", old.cloned(), new.cloned(), &change(old, new))
+    }
+
+    fn added(&self, item: &Table) -> Difference {
+        self.difference("add", None, Some(item.clone().into()), &format!("new{}", self.extent(item)))
+    }
+
+    fn removed(&self, item: &Table) -> Difference {
+        self.difference("remove", Some(item.clone().into()), None, &format!("removed{}", self.extent(item)))
+    }
+
+    /// The addresses of an added or removed pool, which show when one pool replaces another.
+    fn extent(&self, item: &Table) -> String {
+        let extent = item.get("addresses").or_else(|| item.get("prefixes")).filter(|_| self.kind == "pool");
+        extent.map_or_else(String::new, |extent| format!(" ({})", text(extent)))
+    }
+}
+
+/// Returns one sentence per difference.
 pub fn differences(old: &Network, new: &Network) -> Vec<String> {
+    compare(old, new).into_iter().map(|difference| difference.text).collect()
+}
+
+/// Returns the differences in file order.
+pub fn compare(old: &Network, new: &Network) -> Vec<Difference> {
     let (old, new) = (network_table(old), network_table(new));
-    let mut lines = Vec::new();
-    diff_options("", old.get("options"), new.get("options"), &mut lines);
+    let mut found = Vec::new();
+    diff_options(
+        &Place::new("options", None, String::new()),
+        old.get("options"),
+        new.get("options"),
+        &mut found,
+    );
     for section in SECTIONS {
-        let subject = format!("{section}: ");
+        let place = Place::new(section, None, format!("{section}: "));
         match (old.get(section), new.get(section)) {
-            (None, Some(_)) if section == "auto" => lines.push("auto: new".to_owned()),
-            (Some(_), None) if section == "auto" => lines.push("auto: removed".to_owned()),
-            (old, new) => diff_tables(&subject, table(old), table(new), &mut lines),
+            (None, new @ Some(_)) if section == "auto" => found.push(place.added(table(new))),
+            (old @ Some(_), None) if section == "auto" => found.push(place.removed(table(old))),
+            (old, new) => diff_tables(&place, table(old), table(new), &mut found),
         }
     }
-    for (key, kind, is_ordered) in ITEMS {
-        let (mut old, new) = (items(&old, key), items(&new, key));
-        if key == "pool" {
-            match_renamed_pools(&mut old, &new, &mut lines);
+    for (kind, label, is_ordered) in ITEMS {
+        let (mut old, new) = (items(&old, kind), items(&new, kind));
+        if kind == "pool" {
+            match_renamed_pools(&mut old, &new, &mut found);
         }
         let by_name: BTreeMap<&String, &Table> = old.iter().map(|(name, item)| (name, *item)).collect();
         let names: BTreeSet<&String> = new.iter().map(|(name, _)| name).collect();
-        let extent = |item: &Table| if key == "pool" { extent_of_pool(item) } else { String::new() };
+        let place = |name| Place::new(kind, Some(name), format!("{label} {name}: "));
         for (name, item) in old.iter().filter(|(name, _)| !names.contains(name)) {
-            lines.push(format!("{kind} {name}: removed{}", extent(item)));
+            found.push(place(name.as_str()).removed(item));
         }
         for (name, item) in &new {
             match by_name.get(name) {
-                Some(old) => diff_tables(&format!("{kind} {name}: "), old, item, &mut lines),
-                None => lines.push(format!("{kind} {name}: new{}", extent(item))),
+                Some(old) => diff_tables(&place(name.as_str()), old, item, &mut found),
+                None => found.push(place(name.as_str()).added(item)),
             }
         }
         let before = old.iter().map(|(name, _)| name).filter(|name| names.contains(name));
         let after = new.iter().map(|(name, _)| name).filter(|name| by_name.contains_key(name));
         if is_ordered && !before.eq(after) {
-            lines.push(format!("{kind}: order changed (the first match takes precedence)"));
+            let text = "order changed (the first match takes precedence)";
+            found.push(Place::new(kind, None, format!("{label}: ")).difference("reorder", None, None, text));
         }
     }
-    lines.iter().map(|line| sanitize(line)).collect()
-}
-
-/// The addresses of an added or removed pool, which show when one pool replaces another.
-fn extent_of_pool(pool: &Table) -> String {
-    let extent = pool.get("addresses").or_else(|| pool.get("prefixes"));
-    extent.map_or_else(String::new, |extent| format!(" ({})", text(extent)))
+    found
 }
 
 /// Treats a removed pool and an added pool with the same link and addresses as a rename, and updates the name in
 /// `old`.
-fn match_renamed_pools(old: &mut [(String, &Table)], new: &[(String, &Table)], lines: &mut Vec<String>) {
+fn match_renamed_pools(old: &mut [(String, &Table)], new: &[(String, &Table)], found: &mut Vec<Difference>) {
     let identity = |pool: &Table| {
         ["link", "addresses", "prefixes", "delegated_length"].map(|key| pool.get(key).map(text))
     };
@@ -105,7 +175,13 @@ fn match_renamed_pools(old: &mut [(String, &Table)], new: &[(String, &Table)], l
         .collect();
     for (name, pool) in old.iter_mut().filter(|(name, _)| !after.contains(name)) {
         if let Some(new_name) = added.get(&identity(pool)) {
-            lines.push(format!("pool {name}: renamed to {new_name}"));
+            let place = Place::new("pool", Some(name.as_str()), format!("pool {name}: renamed to "));
+            found.push(place.difference(
+                "rename",
+                Some(name.as_str().into()),
+                Some(new_name.as_str().into()),
+                new_name,
+            ));
             name.clone_from(new_name);
         }
     }
@@ -133,43 +209,43 @@ fn should_recurse(key: &str, old: Option<&Value>, new: Option<&Value>) -> bool {
     are_tables && (old.is_some() && new.is_some() || CONTAINERS.contains(&key))
 }
 
-/// Compares two tables, prefixing each line with `subject`.
-fn diff_tables(subject: &str, old: &Table, new: &Table, lines: &mut Vec<String>) {
+fn diff_tables(place: &Place<'_>, old: &Table, new: &Table, found: &mut Vec<Difference>) {
     for key in old.keys().chain(new.keys().filter(|key| !old.contains_key(*key))) {
         let (old, new) = (old.get(key), new.get(key));
         let label = key.replace('_', " ");
         if key == "options" {
-            diff_options(subject, old, new, lines);
+            diff_options(&place.at(key, ""), old, new, found);
         } else if should_recurse(key, old, new) {
-            diff_tables(&format!("{subject}{label} "), table(old), table(new), lines);
+            diff_tables(&place.at(key, &format!("{label} ")), table(old), table(new), found);
         } else if old != new && key != "name" {
-            lines.push(format!("{subject}{label}{}", change(old, new)));
+            found.push(place.at(key, &label).changed(old, new));
         }
     }
 }
 
 /// Compares options, using the dotted names from the file.
-fn diff_options(subject: &str, old: Option<&Value>, new: Option<&Value>, lines: &mut Vec<String>) {
+fn diff_options(place: &Place<'_>, old: Option<&Value>, new: Option<&Value>, found: &mut Vec<Difference>) {
     let mut forced = |old: Option<&Value>, new: Option<&Value>| {
         if old != new {
-            lines.push(format!("{subject}forced options{}", change(old, new)));
+            found.push(place.at("force", "forced options").changed(old, new));
         }
     };
     let (old, new) = (table(old), table(new));
     forced(old.get("force"), new.get("force"));
-    diff_values(&format!("{subject}option "), old, new, lines);
+    let values = Place { key: place.key.clone(), label: format!("{}option ", place.label), ..*place };
+    diff_values(&values, old, new, found);
 }
 
-fn diff_values(path: &str, old: &Table, new: &Table, lines: &mut Vec<String>) {
+fn diff_values(place: &Place<'_>, old: &Table, new: &Table, found: &mut Vec<Difference>) {
     for key in old.keys().chain(new.keys().filter(|key| !old.contains_key(*key))) {
         let (old, new) = (old.get(key), new.get(key));
         if old == new || key == "force" {
             continue;
         }
         if should_recurse(key, old, new) {
-            diff_values(&format!("{path}{key}."), table(old), table(new), lines);
+            diff_values(&place.at(key, &format!("{key}.")), table(old), table(new), found);
         } else {
-            lines.push(format!("{path}{key}{}", change(old, new)));
+            found.push(place.at(key, key).changed(old, new));
         }
     }
 }

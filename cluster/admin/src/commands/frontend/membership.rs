@@ -239,8 +239,12 @@ async fn apply(
     network: v1::Network,
     note: String,
 ) -> Result<(), Failure> {
-    let request =
-        v1::ApplyNetworkRequest { network: Some(network), expected_version: version, dry_run: false, note };
+    let request = v1::ApplyNetworkRequest {
+        network: Some(network),
+        expected_version: version,
+        note,
+        ..Default::default()
+    };
     let apply = async || access.call(async |mut store| store.apply_network(request.clone()).await).await;
     let response = retry_during_election(apply).await?;
     response.warnings.iter().for_each(output::eprint);

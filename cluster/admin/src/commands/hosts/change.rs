@@ -130,12 +130,13 @@ pub(super) async fn add(
     access: &StoreAccess,
     host: v1::Host,
     replace: bool,
+    refuse_lease_loss: bool,
 ) -> Result<String, Failure> {
     if let Some(warning) = duid_warning(&host) {
         output::eprint(format_args!("warning: {warning}"));
     }
     let mut changes = Changes::default();
-    let request = || v1::PutHostsRequest { hosts: vec![host.clone()], replace };
+    let request = || v1::PutHostsRequest { hosts: vec![host.clone()], replace, refuse_lease_loss };
     let response = access.call(async |mut store| store.put_hosts(request()).await).await?;
     changes.record(std::slice::from_ref(&host.name), response);
     if changes.accepted() > 0

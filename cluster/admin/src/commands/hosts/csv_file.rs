@@ -1,8 +1,8 @@
-//! Reads and writes hosts as CSV, tolerating the quirks of spreadsheets and hand-written files.
+//! Reads hosts from CSV or JSON and writes them as CSV, tolerating the quirks of spreadsheets and hand-written files.
 
 use std::collections::{BTreeMap, HashMap};
 use std::fs::File;
-use std::io::Read;
+use std::io::{self, Read};
 use std::path::Path;
 
 use csv::StringRecord;
@@ -18,16 +18,21 @@ use super::columns::{COLUMNS, Header};
 use super::merge::{self, Merger};
 use super::records::{Records, trimmed};
 use super::row::{Omission, Row, RowReader};
-use super::{infoblox, names};
+use super::{infoblox, json, names};
 use crate::client::StoreAccess;
 
 /// Maximum file size: 256 bytes for each host that a store can hold.
 const BYTES_MAX: u64 = 1 << 30;
 
-/// Returns the file's text and whether its encoding was guessed.
+/// Returns the file's text and whether its encoding was guessed. `-` is standard input.
 pub(super) fn read(path: &Path) -> Result<(String, bool), String> {
     let mut bytes = Vec::new();
-    let read = File::open(path).and_then(|file| file.take(BYTES_MAX + 1).read_to_end(&mut bytes));
+    let mut read_all = |input: &mut dyn Read| input.take(BYTES_MAX + 1).read_to_end(&mut bytes);
+    let read = if path == Path::new("-") {
+        read_all(&mut io::stdin())
+    } else {
+        File::open(path).and_then(|mut file| read_all(&mut file))
+    };
     if read.map_err(|error| format!("cannot read the file: {error}"))? as u64 > BYTES_MAX {
         return Err(format!("the file exceeds {} MiB; split it and import each part", BYTES_MAX >> 20));
     }
@@ -40,8 +45,10 @@ enum Layout {
     Infoblox(BTreeMap<String, Header>),
 }
 
-/// Reads hosts from CSV text, row by row.
+/// Reads hosts row by row.
 pub(super) struct HostReader<'t> {
+    /// Replaces `records` if the text is JSON.
+    objects: Option<json::Objects<'t>>,
     records: Records<'t>,
     record: StringRecord,
     separator: u8,
@@ -62,7 +69,10 @@ impl<'t> HostReader<'t> {
         let guess =
             is_guessed.then(|| "the file is not valid Unicode; reading it as Windows-1252".to_owned());
         rows.warnings.about_file(guess);
-        let (at, separator, layout) = if let Some((at, separator)) = infoblox::find(text) {
+        let objects = json::Objects::find(text)?;
+        let (at, separator, layout) = if objects.is_some() {
+            (text.len(), b',', Layout::Table(Header::new(&StringRecord::new())))
+        } else if let Some((at, separator)) = infoblox::find(text) {
             rows.disabled_hosts = infoblox::disabled_hosts(Records::new(text, at, separator));
             (at, separator, Layout::Infoblox(BTreeMap::new()))
         } else {
@@ -72,6 +82,7 @@ impl<'t> HostReader<'t> {
             (at, separator, Layout::Table(header))
         };
         Ok(Self {
+            objects,
             records: Records::new(text, at, separator),
             record: StringRecord::new(),
             separator,
@@ -95,10 +106,7 @@ impl<'t> HostReader<'t> {
 
     /// The next row, with the reason if it cannot be imported.
     pub(super) fn next_row(&mut self, notation: &mut HostNotation) -> Option<(Row, Option<String>)> {
-        while let Some(raw) = self.records.read(&mut self.record) {
-            self.rows.warnings.line = self.records.line;
-            let mut row = Row { line: Some(self.records.line), host: Box::default() };
-            let read = raw.map_err(Omission::Invalid).and_then(|raw| self.fill(&mut row.host, raw, notation));
+        while let Some((row, read)) = self.read_row(notation) {
             match (read, &mut self.merger) {
                 (Ok(false), _) => {}
                 (Ok(true), None) => return Some(self.named(row)),
@@ -118,6 +126,24 @@ impl<'t> HostReader<'t> {
         }
         let row = self.merger.as_mut()?.rows.pop_front()?;
         Some(self.named(row))
+    }
+
+    fn read_row(&mut self, notation: &mut HostNotation) -> Option<(Row, Result<bool, Omission>)> {
+        let mut host = Box::<v1::Host>::default();
+        let read = if let Some(objects) = &mut self.objects {
+            let (line, object) = objects.next()?;
+            self.rows.warnings.line = line;
+            json::row(object).and_then(|(titles, cells)| {
+                let header = Header::new(&titles);
+                self.rows.warnings.about_file(header.ignored());
+                self.rows.fill(&mut host, &header, &cells, notation).map(|()| true)
+            })
+        } else {
+            let raw = self.records.read(&mut self.record)?;
+            self.rows.warnings.line = self.records.line;
+            raw.map_err(Omission::Invalid).and_then(|raw| self.fill(&mut host, raw, notation))
+        };
+        Some((Row { line: Some(self.rows.warnings.line), host }, read))
     }
 
     /// Reads the current record, whose text is `raw`. Returns `false` for a blank row, a comment or a header.
@@ -205,9 +231,10 @@ impl<'t> HostReader<'t> {
             warnings
                 .about_row("repeated", format_args!("line {first} has the same name, using `{}`", host.name));
         }
+        let is_duplicate = self.names.contains_key(&host.name);
         let first = *self.names.entry(host.name.clone()).or_insert(line);
         let duplicate = || format!("line {first} already uses this name; merge the two rows or rename one");
-        (row, (first != line).then(duplicate))
+        (row, is_duplicate.then(duplicate))
     }
 }
 

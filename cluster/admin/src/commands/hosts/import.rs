@@ -45,6 +45,7 @@ struct Import<'a> {
     network: &'a Network,
     /// Replaces the store in a dry run.
     preview: Option<Preview>,
+    refuse_lease_loss: bool,
     bar: ProgressBar,
     totals: Changes,
     /// Valid rows that conflict with another host, each with the reason.
@@ -56,9 +57,12 @@ pub(super) async fn run(
     access: &StoreAccess,
     file: &Path,
     dry_run: bool,
+    refuse_lease_loss: bool,
 ) -> Result<String, Failure> {
+    let read = csv_file::read(file);
+    let file = if file == Path::new("-") { Path::new("<stdin>") } else { file };
     let file_error = |why| Failure::new(ExitKind::Configuration, format!("{}: {why}", file.display()));
-    let (text, is_guessed) = csv_file::read(file).map_err(file_error)?;
+    let (text, is_guessed) = read.map_err(file_error)?;
     let mut reader = HostReader::new(&text, is_guessed).map_err(file_error)?;
     let wire =
         access.call(async |mut store| store.show_network(v1::ShowNetworkRequest::default()).await).await?;
@@ -78,6 +82,7 @@ pub(super) async fn run(
         file,
         network: &network,
         preview,
+        refuse_lease_loss,
         bar,
         totals: Changes::default(),
         conflicts: Vec::new(),
@@ -175,7 +180,11 @@ impl Import<'_> {
                 }
             }
         }
-        let request = || v1::PutHostsRequest { hosts: Row::hosts(&valid), replace: true };
+        let request = || v1::PutHostsRequest {
+            hosts: Row::hosts(&valid),
+            replace: true,
+            refuse_lease_loss: self.refuse_lease_loss,
+        };
         let response = match &mut self.preview {
             _ if valid.is_empty() => return Ok(()),
             Some(preview) => preview.put(&valid),

@@ -1,13 +1,14 @@
 //! `leasehold hosts`: manages the host reservations kept in the store, outside the network file
 //! (docs/guides/reservations.md).
 //!
-//! An imported file passes through `records`, `columns`, `row` and `merge`, driven by `csv_file`.
+//! An imported file passes through `records` or `json`, then `columns`, `row` and `merge`, driven by `csv_file`.
 
 mod change;
 mod columns;
 mod csv_file;
 mod import;
 mod infoblox;
+mod json;
 mod list;
 mod merge;
 mod names;
@@ -29,6 +30,7 @@ use leasehold_config::{HostNotation, IDENTIFIER_KEYS};
 use leasehold_proto::v1;
 
 use crate::client::StoreAccess;
+use crate::confirm::LeaseLoss;
 use crate::options::{CommandKind, GlobalOptions};
 pub use csv_file::{notation, read_hosts};
 pub use list::for_each;
@@ -70,18 +72,21 @@ enum HostsAction {
         #[arg(required = true, value_name = "NAME")]
         names: Vec<String>,
     },
-    /// Import host reservations from a CSV file.
+    /// Import host reservations from a CSV or JSON file.
     ///
     /// Each row replaces any reservation of the same name. Reservations that are not in the file are kept. If
     /// some rows are invalid, the others are still imported and the exit code is 3.
     Import {
-        /// CSV file with a header row, such as `name,mac,address`.
+        /// CSV file with a header row, such as `name,mac,address`, or `-` for standard input.
         ///
-        /// CSV exports from phpIPAM, Infoblox, NetBox and Windows DHCP Server are also accepted.
+        /// CSV exports from phpIPAM, Infoblox, NetBox and Windows DHCP Server are also accepted, as is JSON: an
+        /// array of objects with the same keys, or the output of `hosts --output json`.
         file: PathBuf,
         /// List the changes without making them.
         #[arg(long)]
         dry_run: bool,
+        #[command(flatten)]
+        lease_loss: LeaseLoss,
     },
     /// Print the store's host reservations as CSV.
     ///
@@ -141,6 +146,8 @@ struct NewHost {
     /// Replace any reservation of the same name, discarding all of its settings.
     #[arg(long)]
     replace: bool,
+    #[command(flatten)]
+    lease_loss: LeaseLoss,
 }
 
 impl NewHost {
@@ -182,9 +189,11 @@ pub(super) async fn run(
         Some(HostsAction::Export) => list::export(access, global.stale).await,
         Some(HostsAction::Add(new)) => {
             let host = new.host(&mut notation(access, false).await?).map_err(Failure::usage)?;
-            change::add(global, access, host, new.replace).await
+            change::add(global, access, host, new.replace, new.lease_loss.is_refused(&global.store)?).await
         }
         Some(HostsAction::Remove { names }) => change::remove(global, access, names).await,
-        Some(HostsAction::Import { file, dry_run }) => import::run(global, access, file, *dry_run).await,
+        Some(HostsAction::Import { file, dry_run, lease_loss }) => {
+            import::run(global, access, file, *dry_run, lease_loss.is_refused(&global.store)?).await
+        }
     }
 }

@@ -23,6 +23,25 @@ fn read(bytes: impl AsRef<[u8]>) -> (Vec<v1::Host>, Vec<String>, Vec<String>) {
 }
 
 #[test]
+fn json_forms_parse_like_csv() {
+    let expected = read("name,mac,address,iaid\na,52:54:00:0a:34:56,2001:db8::9,7\n");
+    let host =
+        r#"{"name": "a", "mac": "52:54:00:0a:34:56", "addresses": ["2001:db8::9"], "iaid": 7, "duid": null}"#;
+    for form in
+        [host.to_owned(), format!("\n[ {host} ]"), format!(r#"{{"waits": [{{}}], "hosts": [{host}]}}"#)]
+    {
+        assert_eq!(read(&form), expected, "{form}");
+    }
+    let (hosts, refused, _) = read(format!("[{host}, {host},\n7]"));
+    assert_eq!(hosts, expected.0);
+    assert!(
+        refused[0].contains("already uses") && refused[1].starts_with("2: expected an object"),
+        "{refused:?}"
+    );
+    assert!(HostReader::new(&format!("[{host},"), false).is_err());
+}
+
+#[test]
 fn csv_variants_parse_to_same_host() {
     let plain = "name,mac,address\nprinter,52:54:00:0a:34:56,2001:db8::9\n";
     let fixed = vec!["2001:db8::9".parse::<leasehold_proto::types::Prefix>().unwrap().into()];

@@ -1,15 +1,16 @@
 //! `network apply`: prints the changes, and asks for confirmation if they affect clients.
 
 use clap::Args;
-use leasehold_common::exit::Failure;
+use leasehold_common::exit::{ExitKind, Failure};
 use leasehold_common::output;
 use leasehold_config::NetworkConfig;
 use leasehold_config::parser::Checked;
+use leasehold_proto::v1;
 
 use super::plan::Plan;
 use super::view;
 use crate::client::StoreAccess;
-use crate::confirm;
+use crate::confirm::{self, LeaseLoss};
 use crate::options::GlobalOptions;
 
 /// How a configuration is applied.
@@ -33,26 +34,48 @@ pub(crate) struct ApplyOptions {
     pub(super) note: Option<String>,
     /// Skip the confirmation prompt (shown only in a terminal).
     ///
-    /// The change is then applied even if clients would lose their leases or their server.
+    /// This does not override --refuse-lease-loss or the profile's `refuse_lease_loss`.
     #[arg(long)]
     yes: bool,
+    #[command(flatten)]
+    lease_loss: LeaseLoss,
 }
 
 pub(super) async fn apply(
     global: &GlobalOptions,
     access: &StoreAccess,
     file: &Checked<NetworkConfig>,
+    source: Vec<v1::SourceFile>,
     options: &ApplyOptions,
     note: String,
 ) -> Result<String, Failure> {
-    let plan = Plan::new(access, file, options.expected_version, options.only.as_deref(), note).await?;
+    let plan =
+        Plan::new(access, file, source, options.expected_version, options.only.as_deref(), note).await?;
     if !options.dry_run {
         view::changes(&plan.change).for_each(output::eprint);
     }
     plan.warnings.iter().for_each(output::eprint);
     plan.file_warnings.iter().for_each(output::eprint);
+    let refuse_lease_loss = options.lease_loss.is_refused(&global.store)?;
+    let is_refused = refuse_lease_loss && plan.change.takes_leases;
     if options.dry_run {
-        return global.render(&plan.change, view::applied);
+        let text = global.render(&plan.change, view::applied)?;
+        if !is_refused {
+            return Ok(text);
+        }
+        // Only the flag makes a preview fail.
+        if !options.lease_loss.refuse_lease_loss {
+            output::eprint(
+                "warning: clients would lose their leases, so this change requires --allow-lease-loss",
+            );
+            return Ok(text);
+        }
+        output::print(text)?;
+    }
+    if is_refused {
+        let message = "refused: clients would lose their leases. Nothing was changed; use --allow-lease-loss if \
+                       this is intended";
+        return Err(Failure::new(ExitKind::Refused, message));
     }
     let mut confirmed_version = None;
     if plan.is_disruptive
@@ -67,5 +90,7 @@ pub(super) async fn apply(
         confirm::require_yes(&question, terminal)?;
         confirmed_version = Some(plan.based_on);
     }
-    global.render(&plan.apply(access, confirmed_version).await?, view::applied)
+    let applied = plan.apply(access, confirmed_version, refuse_lease_loss).await?;
+    applied.late_warnings.iter().for_each(output::eprint);
+    global.render(&applied, view::applied)
 }

@@ -6,6 +6,7 @@
 mod apply;
 mod only;
 mod plan;
+mod source;
 mod unserved;
 pub(super) mod versions;
 pub mod view;
@@ -13,8 +14,9 @@ pub mod view;
 use std::path::PathBuf;
 
 use clap::Subcommand;
-use leasehold_common::exit::Failure;
-use leasehold_config::{NetworkConfig, differences, network_toml, network_view, resolve_against};
+use leasehold_common::exit::{ExitKind, Failure};
+use leasehold_common::output;
+use leasehold_config::{NetworkConfig, compare, network_toml, network_view, resolve_against};
 use leasehold_proto::network::Network;
 use leasehold_proto::v1;
 
@@ -22,6 +24,7 @@ use crate::client::StoreAccess;
 use crate::options::GlobalOptions;
 use apply::{ApplyOptions, apply};
 pub use plan::{Plan, active_network};
+pub use source::source_files;
 use versions::as_file;
 pub use versions::{as_text, config_error, fetch_version, require_valid};
 
@@ -30,9 +33,10 @@ pub(crate) enum NetworkAction {
     /// Validate and apply a network file.
     ///
     /// Prints the changes before applying them. If clients would lose their leases or their server, the
-    /// command asks for confirmation, but only when run from a terminal.
+    /// command asks for confirmation, but only when run from a terminal. An unchanged configuration creates no
+    /// new version.
     Apply {
-        /// Network file.
+        /// Network file in TOML or JSON, or `-` for standard input.
         file: PathBuf,
         #[command(flatten)]
         how: ApplyOptions,
@@ -44,6 +48,9 @@ pub(crate) enum NetworkAction {
         /// Version number from `network history` [default: the active version].
         #[arg(value_parser = clap::value_parser!(u64).range(1..))]
         version: Option<u64>,
+        /// Print the files as they were applied, with their comments.
+        #[arg(long)]
+        source: bool,
     },
     /// List the versions that operators have applied.
     ///
@@ -58,6 +65,12 @@ pub(crate) enum NetworkAction {
         /// New configuration: a version number, a file, or `current`.
         #[arg(default_value = "current")]
         to: String,
+        /// Exit with code 7 if the configurations differ.
+        #[arg(long)]
+        exit_code: bool,
+        /// In JSON and YAML, list objects with the item, key and values instead of sentences.
+        #[arg(long)]
+        details: bool,
     },
     /// Reapply an earlier version.
     ///
@@ -110,14 +123,17 @@ pub(super) async fn run(
         NetworkAction::Apply { file, how } => {
             // Read before any call, so that errors in the file are reported even if no store node can be reached.
             let file = NetworkConfig::check(file).map_err(config_error)?;
-            apply(global, access, &file, how, how.note.clone().unwrap_or_default()).await
+            apply(global, access, &file, source_files(&file), how, how.note.clone().unwrap_or_default()).await
         }
         NetworkAction::Rollback { version, how } => {
             let file = as_file(&fetch_version(access, *version, false).await?)?;
             let note = how.note.clone().unwrap_or_else(|| format!("rollback to version {version}"));
-            apply(global, access, &file, how, note).await
+            apply(global, access, &file, source::stored(access, *version).await?, how, note).await
         }
-        NetworkAction::Show { version } => {
+        NetworkAction::Show { version, source: true } => {
+            source::show(global, access, version.unwrap_or(0)).await
+        }
+        NetworkAction::Show { version, source: false } => {
             let stored = fetch_version(access, version.unwrap_or(0), stale).await?;
             let network = require_valid(Network::from_wire(&stored))?;
             let file = network_toml(&network).map_err(Failure::other)?;
@@ -128,13 +144,21 @@ pub(super) async fn run(
             let response = access.call(async |mut store| store.list_network_versions(request).await).await?;
             global.render_list(&response.versions, view::version, view::versions)
         }
-        NetworkAction::Diff { from, to } => {
+        NetworkAction::Diff { from, to, exit_code, details } => {
             // Files first, as above.
             let (old, new) = (DiffSource::read(from)?, DiffSource::read(to)?);
             let (old, new) = (old.network(access, stale).await?, new.network(access, stale).await?);
             let (before, after) = (resolve_against(&new, old.clone()), resolve_against(&old, new));
-            let diff = differences(&require_valid(before)?, &require_valid(after)?);
-            global.render(&diff, |diff| view::differences(diff, usize::MAX))
+            let diff = compare(&require_valid(before)?, &require_valid(after)?);
+            let lines: Vec<String> = diff.iter().map(|difference| difference.text.clone()).collect();
+            let table = view::differences(&lines, usize::MAX);
+            let text =
+                if *details { global.render(&diff, |_| table) } else { global.render(&lines, |_| table) }?;
+            if *exit_code && !diff.is_empty() {
+                output::print(text)?;
+                return Err(Failure::new(ExitKind::NeedsAttention, "the configurations differ"));
+            }
+            Ok(text)
         }
     }
 }

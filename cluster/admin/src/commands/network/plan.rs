@@ -1,14 +1,15 @@
 //! Plans a network change with a dry run on the store, and applies it.
 
 use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
 
 use leasehold_common::exit::{ExitKind, Failure};
 use leasehold_config::parser::Checked;
-use leasehold_config::{ConfigError, NetworkConfig, differences, resolve_against};
+use leasehold_config::{ConfigError, NetworkConfig, compare, differences, resolve_against};
 use leasehold_proto::network::Network;
 use leasehold_proto::network::resolved_hosts;
 use leasehold_proto::v1;
+use leasehold_store_core::machine::SOURCE_BYTES_MAX;
+use prost::Message;
 
 use super::versions::{as_file, fetch_version, require_valid};
 use super::view::AppliedView;
@@ -20,19 +21,11 @@ const OLD_LEADER_WARNING: &str = "warning: the store's leader runs release 0.1.0
     assigns new addresses to the clients of any pool that is renamed, moved or resized. Finish the \
     upgrade first";
 
-/// Fetches the active configuration, if any. Waits briefly for a leader, because the first configuration is often
-/// applied right after the nodes start.
+/// Fetches the active configuration, if any.
 pub async fn active_network(access: &StoreAccess) -> Result<Option<v1::Network>, AdminError> {
-    const LEADER_TIMEOUT: Duration = Duration::from_secs(5);
-    let start = Instant::now();
-    loop {
-        match fetch_version(access, 0, false).await {
-            Ok(network) => return Ok(Some(network)),
-            Err(AdminError::NotFound { .. }) => return Ok(None),
-            Err(AdminError::Unavailable { .. }) if start.elapsed() < LEADER_TIMEOUT => {}
-            Err(error) => return Err(error),
-        }
-        tokio::time::sleep(LEADER_TIMEOUT / 25).await;
+    match fetch_version(access, 0, false).await {
+        Err(AdminError::NotFound { .. }) => Ok(None),
+        result => result.map(Some),
     }
 }
 
@@ -54,15 +47,27 @@ impl Plan {
     pub async fn new(
         access: &StoreAccess,
         file: &Checked<NetworkConfig>,
+        source: Vec<v1::SourceFile>,
         expected_version: u64,
         only: Option<&str>,
         note: String,
     ) -> Result<Self, Failure> {
+        let mut warnings = Vec::new();
+        let mut source = v1::NetworkSource { version: 0, files: source };
+        if source.encoded_len() > SOURCE_BYTES_MAX {
+            source.files.clear();
+            let limit = SOURCE_BYTES_MAX >> 20;
+            warnings.push(format!(
+                "warning: the text exceeds {limit} MiB, so it is not stored for `network show --source`"
+            ));
+        }
         let mut request = v1::ApplyNetworkRequest {
             network: Some(file.config.to_wire()),
             expected_version,
             dry_run: true,
             note,
+            source: source.files,
+            refuse_lease_loss: false,
         };
         let active = active_network(access).await?;
         let mut left_out = Vec::new();
@@ -81,6 +86,8 @@ impl Plan {
                 left_out = differences(&part, &whole);
             }
             request.network = Some(part);
+            // The file does not describe the merged configuration.
+            request.source.clear();
             request.note = format!("{} (only {name})", request.note).trim_start().to_owned();
             // The rest of the configuration was copied from this version, so it must still be active.
             if expected_version == 0 {
@@ -96,36 +103,43 @@ impl Plan {
             return Err(Failure::new(ExitKind::Refused, message));
         }
         let mut change = AppliedView { left_out, ..AppliedView::new(&planned, true) };
-        let mut warnings = Vec::new();
         let mut is_disruptive = !planned.changes.is_empty();
-        if let Some(old) = &active {
+        let mut is_uncertain = false;
+        if planned.unchanged {
+            change.differences = Some(Vec::new());
+        } else if let Some(old) = &active {
             let new = require_valid(resolve_against(old, wanted));
             match require_valid(Network::from_wire(old)).and_then(|old| Ok((old, new?))) {
                 Ok((old, new)) => {
-                    change.differences = Some(differences(&old, &new));
+                    change.details = compare(&old, &new);
+                    change.differences =
+                        Some(change.details.iter().map(|found| found.text.clone()).collect());
                     match unserved::check(access, &old, &new).await {
                         Ok(lines) => change.unserved = lines,
                         Err(error) => {
                             warnings.push(format!(
                                 "cannot check whether all clients will have a running frontend: {error}"
                             ));
-                            is_disruptive = true;
+                            is_uncertain = true;
                         }
                     }
-                    is_disruptive |= changes_server(&old, &new) || !change.unserved.is_empty();
+                    is_disruptive |= changes_server(&old, &new);
                 }
                 // Only a warning: the store has accepted the file, and its validation is authoritative.
                 Err(error) => {
                     warnings.push(format!("cannot determine what will change: {error}"));
-                    is_disruptive = true;
+                    is_uncertain = true;
                 }
             }
         }
         if !planned.counts_changes && change.differences.as_ref().is_some_and(|lines| !lines.is_empty()) {
             warnings.push(OLD_LEADER_WARNING.to_owned());
-            is_disruptive = true;
+            is_uncertain = true;
         }
         is_disruptive |= !planned.renumbered.is_empty();
+        change.takes_leases =
+            planned.takes_leases.unwrap_or(is_disruptive) || is_uncertain || !change.unserved.is_empty();
+        is_disruptive |= change.takes_leases;
         warnings.extend(planned.warnings);
         let file_warnings = [file.warnings.clone(), unseen_frontends(access, file).await].concat();
         let based_on = active.map_or(0, |network| network.version);
@@ -137,11 +151,26 @@ impl Plan {
         self,
         access: &StoreAccess,
         confirmed_version: Option<u64>,
+        refuse_lease_loss: bool,
     ) -> Result<AppliedView, Failure> {
+        // A second request would only add a record to the audit log.
+        if self.change.unchanged && !self.change.source_changed {
+            return Ok(AppliedView { dry_run: false, ..self.change });
+        }
         let expected_version = confirmed_version.unwrap_or(self.request.expected_version);
-        let request = v1::ApplyNetworkRequest { dry_run: false, expected_version, ..self.request };
+        let request =
+            v1::ApplyNetworkRequest { dry_run: false, expected_version, refuse_lease_loss, ..self.request };
         let response = access.call(async |mut store| store.apply_network(request.clone()).await).await?;
-        let mut change = AppliedView { version: response.version, dry_run: false, ..self.change };
+        let v1::ApplyNetworkAnswer { version, unchanged, source_changed, mut warnings, .. } = response;
+        warnings.retain(|warning| !self.warnings.contains(warning));
+        let mut change = AppliedView {
+            version,
+            unchanged,
+            source_changed,
+            late_warnings: warnings,
+            dry_run: false,
+            ..self.change
+        };
         if !self.reserved.is_empty() {
             change.waits = waits::after_change(&access.sticky(), self.reserved).await;
         }

@@ -2,6 +2,7 @@
 
 use leasehold_common::output::sanitize;
 use leasehold_common::table::{dash_if_empty, or_dash, table, text};
+use leasehold_config::Difference;
 use leasehold_proto::v1;
 use serde::Serialize;
 use time::OffsetDateTime;
@@ -11,16 +12,27 @@ use crate::commands::hosts::waits::{self, WaitView};
 use crate::view::{JsonRecord, non_empty};
 
 /// The outcome of `network apply`.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Default, Serialize)]
 pub struct AppliedView {
     pub version: u64,
     pub(super) dry_run: bool,
+    /// The configuration was already active, so there is no new version.
+    pub(super) unchanged: bool,
+    pub(super) source_changed: bool,
+    /// Set if clients would lose their leases, or if that cannot be ruled out.
+    pub(super) takes_leases: bool,
+    /// The leases that end because hosts change, a line each.
+    pub(super) displaced: Vec<String>,
+    /// The warnings that the dry run did not return.
+    #[serde(skip)]
+    pub(super) late_warnings: Vec<String>,
     /// Existing pools whose clients are affected.
     pub(super) changes: Vec<PoolChangeView>,
     /// The hosts whose suffixes resolve differently, a line each.
     pub(super) renumbered: Vec<String>,
     /// One line per change. `None` for the first configuration.
     pub differences: Option<Vec<String>>,
+    pub(super) details: Vec<Difference>,
     /// The relationships with leases that no running frontend would serve, a line each.
     pub(super) unserved: Vec<String>,
     /// The changes skipped because of `--only`.
@@ -56,10 +68,10 @@ impl AppliedView {
             dry_run,
             changes,
             renumbered: response.renumbered.clone(),
-            differences: None,
-            unserved: Vec::new(),
-            left_out: Vec::new(),
-            waits: None,
+            unchanged: response.unchanged,
+            source_changed: response.source_changed,
+            displaced: response.displaced.clone(),
+            ..Self::default()
         }
     }
 }
@@ -82,15 +94,20 @@ pub(super) fn format_utc(unix_ms: u64) -> Option<String> {
 }
 
 pub fn applied(view: &AppliedView) -> String {
-    if !view.dry_run {
-        let waits = view.waits.as_ref().map(|all| format!("\n{}", waits::summary(all))).unwrap_or_default();
-        return format!("Network version {} is active.{waits}", view.version);
-    }
-    let accepted = format!(
-        "The configuration is valid and would become version {}. Nothing was changed (--dry-run).",
-        view.version
-    );
-    std::iter::once(accepted).chain(changes(view)).collect::<Vec<_>>().join("\n")
+    let version = view.version;
+    let result = match (view.unchanged, view.dry_run) {
+        (true, false) if view.source_changed => {
+            format!("Network version {version} is unchanged. Its source text was updated.")
+        }
+        (true, _) => format!("Network version {version} is unchanged."),
+        (false, false) => format!("Network version {version} is active."),
+        (false, true) => format!(
+            "The configuration is valid and would become version {version}. Nothing was changed (--dry-run)."
+        ),
+    };
+    let waits = view.waits.as_ref().map(|all| waits::summary(all));
+    let changes = changes(view).filter(|_| view.dry_run);
+    std::iter::once(result).chain(changes).chain(waits).collect::<Vec<_>>().join("\n")
 }
 
 /// At most this many differences are printed when a network is applied. `network diff` prints them all.
@@ -98,7 +115,11 @@ const DIFFERENCES_MAX: usize = 50;
 
 /// Describes the configuration changes and their effect on leases.
 pub(super) fn changes(view: &AppliedView) -> impl Iterator<Item = String> {
-    let lines = view.differences.as_ref().map(|lines| differences(lines, DIFFERENCES_MAX));
+    let lines = view
+        .differences
+        .as_ref()
+        .filter(|_| !view.unchanged)
+        .map(|lines| differences(lines, DIFFERENCES_MAX));
     let left_out = (!view.left_out.is_empty()).then(|| {
         format!("Changes skipped because of --only:\n{}", differences(&view.left_out, DIFFERENCES_MAX))
     });
@@ -107,7 +128,7 @@ pub(super) fn changes(view: &AppliedView) -> impl Iterator<Item = String> {
 
 /// Describes the effects on clients, one per line.
 pub fn effects(view: &AppliedView) -> impl Iterator<Item = String> {
-    pool_changes(view).chain(view.renumbered.iter().chain(&view.unserved).cloned())
+    pool_changes(view).chain(view.renumbered.iter().chain(&view.displaced).chain(&view.unserved).cloned())
 }
 
 /// Formats a diff, truncated to `max` lines.

@@ -2,7 +2,7 @@
 
 use leasehold_admin::client::AdminError;
 use leasehold_admin::commands::network::{
-    Plan, active_network, as_text, config_error, fetch_version, require_valid, view,
+    Plan, active_network, as_text, config_error, fetch_version, require_valid, source_files, view,
 };
 use leasehold_common::exit::Failure;
 use leasehold_config::parser::{Checked, editable_text};
@@ -86,7 +86,8 @@ fn read(text: &str) -> Result<Checked<NetworkConfig>, Failure> {
 }
 
 async fn plan(console: &Console, edit: Edit) -> Result<Plan, Failure> {
-    let plan = Plan::new(&console.access, &read(&edit.text)?, edit.base, None, edit.note).await?;
+    let file = read(&edit.text)?;
+    let plan = Plan::new(&console.access, &file, source_files(&file), edit.base, None, edit.note).await?;
     // The store treats an expected version of 0 as "any version".
     if edit.base == 0 && plan.based_on > 0 {
         return Err(Failure::other(format!(
@@ -128,6 +129,6 @@ pub(crate) async fn apply(console: &Console, edit: Edit) -> Result<Value, Failur
             "nothing was changed: this edit would now affect clients; review it again",
         ));
     }
-    let applied = plan.apply(&console.access, None).await?;
+    let applied = plan.apply(&console.access, None, !agreed).await?;
     Ok(json!({ "version": applied.version, "said": view::applied(&applied) }))
 }

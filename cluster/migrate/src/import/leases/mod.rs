@@ -84,7 +84,7 @@ pub(super) fn server_duid(text: &str) -> Result<Duid, String> {
 }
 
 pub(super) fn run(arguments: &Arguments) -> Result<(), Failure> {
-    let access = arguments.store.access()?.sticky();
+    let access = arguments.store.access()?.wait_for_start().sticky();
     arguments.store.print_context();
     let set =
         read_leases(&arguments.file, true).map_err(|reason| Failure::new(ExitKind::Configuration, reason))?;

@@ -1,0 +1,91 @@
+//! Presents the objects of a JSON file as rows, so that their keys and values mean the same as in CSV.
+
+use std::collections::BTreeMap;
+
+use csv::StringRecord;
+use leasehold_config::host_cell;
+use serde::Deserialize;
+use serde::de::IgnoredAny;
+use serde_json::value::RawValue;
+use serde_json::{Deserializer, Value};
+
+use super::row::Omission;
+
+/// Limits memory, because a parsed value is much larger than its text.
+const OBJECT_BYTES_MAX: usize = 1 << 20;
+
+/// The output of `hosts --output json`, or the reservations of a network file.
+#[derive(Deserialize)]
+struct Listing<'t> {
+    #[serde(borrow, alias = "host")]
+    hosts: &'t RawValue,
+}
+
+/// Iterates over the line number and text of each host.
+pub(super) struct Objects<'t> {
+    rest: &'t str,
+    line: usize,
+}
+
+impl<'t> Objects<'t> {
+    /// Accepts a listing, an array, or a sequence of objects. Returns `None` if the text does not look like JSON.
+    pub(super) fn find(text: &'t str) -> Result<Option<Self>, String> {
+        let start = text.trim_start();
+        if !start.strip_prefix('[').unwrap_or(start).trim_start().starts_with(['{', ']']) {
+            return Ok(None);
+        }
+        // Checked in advance, so that nothing is imported from a truncated file.
+        let mut values = Deserializer::from_str(text).into_iter::<IgnoredAny>();
+        values.try_for_each(|value| value.map(drop)).map_err(|error| format!("invalid JSON: {error}"))?;
+        let listing = serde_json::from_str::<Listing<'t>>(start).ok().map(|listing| listing.hosts.get());
+        let rest = listing.filter(|hosts| hosts.starts_with('[')).unwrap_or(start);
+        let before = &text[..rest.as_ptr().addr() - text.as_ptr().addr()];
+        Ok(Some(Self { rest, line: 1 + before.matches('\n').count() }))
+    }
+
+    fn advance(&mut self, len: usize) -> &'t str {
+        let (taken, rest) = self.rest.split_at(len);
+        self.rest = rest;
+        self.line += taken.matches('\n').count();
+        taken
+    }
+}
+
+impl<'t> Iterator for Objects<'t> {
+    type Item = (usize, &'t str);
+
+    fn next(&mut self) -> Option<Self::Item> {
+        // The syntax is valid, so the punctuation of arrays can be skipped.
+        self.advance(self.rest.find(|c: char| !c.is_whitespace() && !"[,]".contains(c))?);
+        let value = <&RawValue>::deserialize(&mut Deserializer::from_str(self.rest)).ok()?;
+        Some((self.line, self.advance(value.get().len())))
+    }
+}
+
+/// Converts an object to column titles and cells.
+pub(super) fn row(object: &str) -> Result<(StringRecord, StringRecord), Omission> {
+    if object.len() > OBJECT_BYTES_MAX {
+        return Err(format!("the object exceeds {} MiB", OBJECT_BYTES_MAX >> 20).into());
+    }
+    let mut fields: BTreeMap<String, Value> = serde_json::from_str(object)
+        .map_err(|_| r#"expected an object such as {"name": "printer", "mac": "52:54:00:12:34:56"}"#)?;
+    fields.retain(|key, value| {
+        key != "resolved" && !value.is_null() && !value.as_array().is_some_and(Vec::is_empty)
+    });
+    if fields.remove("source").is_some_and(|source| source == "file") {
+        return Err(Omission::Skipped("is defined in the network file"));
+    }
+    // A listing repeats the first of `link_layers` as `link_layer`.
+    if let Some(all) = fields.remove("link_layers") {
+        let first = all[0].clone();
+        if fields.insert("link_layer".to_owned(), all).is_some_and(|repeated| repeated != first) {
+            return Err("`link_layer` and `link_layers` disagree; remove one of them".into());
+        }
+    }
+    let mut cells = StringRecord::new();
+    for (key, value) in &fields {
+        let value = toml::Value::try_from(value).map_err(|error| format!("{key}: {error}"))?;
+        cells.push_field(&host_cell(key, &value));
+    }
+    Ok((fields.keys().collect(), cells))
+}
