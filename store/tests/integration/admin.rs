@@ -55,7 +55,9 @@ async fn a_configuration_is_checked_numbered_and_versioned() {
     let shown = admin.show_network(v1::ShowNetworkRequest::default()).await.unwrap().into_inner();
     assert_eq!(shown.version, 1);
     assert!(shown.pools[0].id != 0 && !shown.relationships[0].server_duid.is_empty());
-    assert_eq!(admin.apply_network(apply(shown, 1, false)).await.unwrap().into_inner().version, 2);
+    assert!(admin.apply_network(apply(shown.clone(), 1, false)).await.unwrap().into_inner().unchanged);
+    let edited = v1::Network { legacy: true, ..shown };
+    assert_eq!(admin.apply_network(apply(edited, 1, false)).await.unwrap().into_inner().version, 2);
     let refused = admin.apply_network(apply(network(), 1, false)).await.unwrap_err();
     assert_eq!(refused.code(), Code::Aborted);
     assert!(refused.message().contains("version 2, not 1"), "{}", refused.message());

@@ -37,7 +37,7 @@ async fn hosts_are_refused_with_an_older_frontend_or_an_oversized_request() {
     for refused in [admin.put_hosts(put).await.unwrap_err(), admin.apply_network(apply).await.unwrap_err()] {
         assert!(refused.message().contains("upgrade fe-a first"), "{refused}");
     }
-    assert_eq!(cluster.apply_network(network()).await, 2);
+    assert_eq!(cluster.apply_network(v1::Network { legacy: true, ..network() }).await, 2);
     cluster.stop().await;
 }
 

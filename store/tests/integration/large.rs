@@ -17,7 +17,6 @@ async fn a_configuration_of_7_mib_is_applied_shown_and_reaches_frontends() {
         .collect();
     let bytes = large.encoded_len();
     assert!((7 << 20..8 << 20).contains(&bytes), "{bytes}");
-    // On a busy machine the call may be retried, and each attempt creates a version.
     let first = cluster.apply_network(large.clone()).await;
     let shown = cluster.admin(async |mut a| a.show_network(v1::ShowNetworkRequest::default()).await).await;
     assert_eq!(shown.hosts.len(), large.hosts.len());

@@ -29,7 +29,7 @@ async fn sv_401_sv_405_sec_07_reconfigure_reaches_frontends_without_leaking_the_
     cluster.apply_network(enabled.clone()).await;
     a.until(&cluster, "the secret arrives on the stream", |f| f.secret.is_some()).await;
     // Another configuration does not change the secret.
-    cluster.apply_network(enabled).await;
+    cluster.apply_network(v1::Network { legacy: true, ..enabled }).await;
     let mut b = Frontend::new("fe-b");
     b.ready(&cluster).await;
     assert_eq!(b.secret, a.secret, "the Welcome includes it");

@@ -63,7 +63,7 @@ wait_until admin network apply larger.toml
 wait_until is_healthy
 lease --relay --link-address 2001:db8:2::1 --server '[2001:db8:ff::13]:547' --server '[2001:db8:ff::12]:547'
 stop frontend dhcp3
-wait_until admin network rollback 1
+wait_until admin network rollback 1 --allow-lease-loss
 
 page docs/guides/planning.md dhcp1
 block nft 1 | tee "$WORK"/dhcp{1,2,3}/home/leasehold.nft >/dev/null

@@ -333,7 +333,7 @@ fn on_demand_nodes_of_the_first_release_get_no_entry_of_a_later_format() {
     }
     // The leader may not know the last node's release yet.
     let is_applied = |_: &mut LocalCluster| {
-        let output = admin(&binary(), &profile, &apply);
+        let output = admin(&binary(), &profile, &["network", "apply", longer.to_str().unwrap()]);
         let stderr = String::from_utf8_lossy(&output.stderr);
         assert!(output.status.success() || stderr.contains("not upgraded or not reachable"), "{stderr}");
         Ok(output.status.success().then_some(()))

@@ -88,7 +88,8 @@ test("text from clients and operators is escaped", async ({ page, site }) => {
     await expect(page.getByRole("region", { name: "assignments" })).toContainText(text);
   }
   await expect(page.locator("main img, main script")).toHaveCount(0);
-  await site.admin("network", "apply", "network.toml", "--note", `${markup}\u202e`);
+  const edited = site.write("edited.toml", NETWORK.replace("::53", "::57"));
+  await site.admin("network", "apply", edited, "--note", `${markup}\u202e`);
   await page.getByRole("link", { name: "Network" }).click();
   await expect(page.getByRole("region", { name: "Table of versions" })).toContainText(`${markup}\\u202e`);
   await expect(page).toHaveTitle("Network · site-a · Leasehold");

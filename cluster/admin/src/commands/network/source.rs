@@ -12,7 +12,11 @@ use crate::options::GlobalOptions;
 
 /// The files of a configuration, in the form that the store keeps.
 pub fn source_files(file: &Checked<NetworkConfig>) -> Vec<v1::SourceFile> {
-    vec![v1::SourceFile { name: file.source.path.display().to_string(), text: file.source.text.clone() }]
+    file.source
+        .files()
+        .into_iter()
+        .map(|(name, text)| v1::SourceFile { name, text: text.to_owned() })
+        .collect()
 }
 
 async fn fetch(access: &StoreAccess, version: u64, stale: bool) -> Result<v1::NetworkSource, AdminError> {
