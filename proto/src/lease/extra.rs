@@ -72,7 +72,7 @@ impl LeaseExtra {
         self.0.slice.get(if self.has(HAS_INTERFACE) { 9 } else { 1 }..).unwrap_or_default()
     }
 
-    /// Identifies the client interface that has a fixed lease. 0 if unknown.
+    /// Identifies the client interface that has the lease. 0 if unknown.
     #[must_use]
     #[inline]
     pub fn interface(extra: Option<&Self>) -> u64 {

@@ -89,13 +89,14 @@ impl Engine {
         self.local.set_interfaces(interfaces);
     }
 
-    /// Whether a host, class or trace may depend on [`Packet::link_layer`]. If not, the shell skips the lookup, so
-    /// that invalid messages create no neighbour entries.
+    /// Whether a new lease, host, class or trace may depend on [`Packet::link_layer`]. If not, the shell skips the
+    /// lookup, so that invalid messages create no neighbour entries.
     #[must_use]
     pub fn needs_link_layer(&self, packet: &Packet<'_>) -> bool {
         packet.destination.is_multicast()
             && packet.bytes.first() != Some(&msg::RELAY_FORWARD)
-            && (self.leases.fixed().hosts().is_some_and(|hosts| !hosts.is_empty())
+            && (packet.bytes.first() == Some(&msg::REQUEST)
+                || self.leases.fixed().hosts().is_some_and(|hosts| !hosts.is_empty())
                 || self.local.has_link_layer_class
                 || self.trace.is_enabled())
             && self.local.link_of(packet.interface_index).is_some()

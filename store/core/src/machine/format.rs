@@ -57,7 +57,7 @@ pub(crate) const FORMAT_QUARANTINE_RESUMES: u32 = 3;
 /// Since this format, frontends hand their state over to a restored cluster.
 pub(crate) const FORMAT_HANDOVER: u32 = 3;
 
-/// Since this format, a fixed lease records its client's interface, and a claim that must wait for it is recorded.
+/// Since this format, a lease records its client's interface, and a claim that waits for a fixed lease is recorded.
 pub(crate) const FORMAT_CONTENDERS: u32 = 4;
 
 /// Since this format, a host's DNS name outranks the names of other clients and ends with its reservation.

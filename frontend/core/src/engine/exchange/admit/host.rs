@@ -94,7 +94,7 @@ impl ClientInterface {
         Self(u64::from_be_bytes([a ^ 2, b, c, 0xff, 0xfe, d, e, f]))
     }
 
-    fn mac(self) -> Option<[u8; 6]> {
+    pub(crate) fn mac(self) -> Option<[u8; 6]> {
         let [a, b, c, 0xff, 0xfe, d, e, f] = self.0.to_be_bytes() else { return None };
         Some([a ^ 2, b, c, d, e, f])
     }

@@ -5,6 +5,7 @@
 
 use super::relay_data;
 use crate::codec::{ClientMessage, Discard, Ia, IaKind, MessageKind, RelayChain, TemporaryIa};
+use crate::engine::exchange::admit::host::ClientInterface;
 use crate::engine::exchange::config::link_pools::OpenPools;
 use crate::engine::exchange::config::topology::Topology;
 use crate::engine::exchange::message::{Sender, listed_prefix};
@@ -98,7 +99,16 @@ impl<'a, 'm> Context<'a, 'm> {
 
     /// The extra fields for a new lease. The Reconfigure flag is set if this response carries the key.
     pub(crate) fn extra(&self) -> Option<LeaseExtra> {
-        self.extra_if(self.reconfigure.includes_key())
+        let extra = self.extra_if(self.reconfigure.includes_key());
+        if self.relay.is_some() || !matches!(self.message.kind, MessageKind::Solicit | MessageKind::Request) {
+            return extra;
+        }
+        // Operators search by MAC address, which a direct client's lease would otherwise not reveal.
+        let interface = ClientInterface::of(self.sender());
+        match interface.mac() {
+            Some(mac) if !self.duid.ends_with(&mac) => LeaseExtra::with_interface(extra, interface.0),
+            _ => extra,
+        }
     }
 
     /// The extra fields for an extended lease. Replies to Renew and Rebind carry no key, so they keep the Reconfigure

@@ -139,6 +139,19 @@ fn r10_a_direct_clients_interface_is_its_mac_address() {
 }
 
 #[test]
+fn a_direct_clients_pool_lease_records_its_mac_address() {
+    let (mut fx, request) =
+        (Fixture::new(), Msg::bare(msg::REQUEST).client(DUID).server(SERVER_DUID).na(1, &[]));
+    let packet = Packet { link_layer: Some([2, 0, 0, 0, 0, 0xb]), ..direct(request.as_ref()) };
+    assert!(fx.engine.needs_link_layer(&packet));
+    fx.engine.begin_batch(fx.now);
+    fx.engine.handle(fx.now, &packet, &mut Sink::default());
+    // A later message without the address must not clear it.
+    let lease = fx.send(request).unwrap().na().one();
+    assert_eq!(LeaseExtra::interface(fx.engine.leases.extra_of(lease)), 0xff_fe00_000b);
+}
+
+#[test]
 fn a_failed_mac_lookup_does_not_withdraw_a_fixed_lease() {
     let mut fx = Fixture::new();
     reserve(&mut fx, &by_mac(&[]), &Access::Open);

@@ -6,13 +6,13 @@ use super::adoption::adopt;
 use super::clamp::{clamp_times, is_same_promise};
 use super::promise::{LeasePool, create, is_same_assignment, pool_of_update, promise_existing};
 use super::writer::{LeaseWriter, stamp};
-use crate::machine::format::{FORMAT_LEASES_FOLLOW, FORMAT_TIMES_BOUNDED};
+use crate::machine::format::{FORMAT_CONTENDERS, FORMAT_LEASES_FOLLOW, FORMAT_TIMES_BOUNDED};
 use crate::machine::outcome::{Applied, Audience};
 use crate::machine::rules::deadlines::leases::could_have_extended;
 use crate::machine::rules::deadlines::sessions::is_fully_expired;
 use crate::machine::rules::membership::{is_extendable, may_report};
 use crate::machine::tables::PoolState;
-use leasehold_proto::lease::{Lease, LeaseState, LeaseUpdate, UpdateKind};
+use leasehold_proto::lease::{Lease, LeaseExtra, LeaseState, LeaseUpdate, UpdateKind};
 use leasehold_proto::sabotage::{Mechanism, is_off};
 use leasehold_proto::session::{SessionBatch, StoreEvent, UpdateOutcome, UpdateRefusal};
 use leasehold_proto::time::ClusterTime;
@@ -60,6 +60,12 @@ fn apply_update(
     writer.activity.counters.times_bounded +=
         u64::from(bounded.as_ref().is_some_and(|clamped| !is_same_promise(update, clamped)));
     let update = bounded.as_ref().unwrap_or(update);
+    // Older nodes drop the interface when they decode the entry.
+    let stripped = (writer.cluster.format < FORMAT_CONTENDERS).then(|| LeaseUpdate {
+        extra: LeaseExtra::with_interface(update.extra.clone(), 0),
+        ..update.clone()
+    });
+    let update = stripped.as_ref().unwrap_or(update);
     match (update.kind, record) {
         (UpdateKind::Promise, None) => create(writer, epoch, update, home, out),
         (UpdateKind::Promise, Some(record)) => promise_existing(writer, epoch, update, &record, home, out),
