@@ -23,6 +23,7 @@ mod plans;
 mod proposal;
 mod replica;
 mod restore_file;
+mod search;
 mod service;
 #[cfg(test)]
 mod tests;

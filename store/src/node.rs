@@ -44,6 +44,7 @@ use crate::history::{History, HistoryConfig, HistoryError};
 use crate::history_tasks;
 use crate::leader::Leader;
 use crate::metrics::{self, HealthSampler, NodeHealth, StoreMetrics};
+use crate::replica::search::maintain_index;
 use crate::replica::{Replica, SharedReplica, lock};
 use crate::service::admin::AdminService;
 use crate::service::audit::attach_path;
@@ -197,6 +198,7 @@ impl StoreProcess {
         let mut tasks = vec![
             tokio::spawn(sampler.run(health_sender)),
             tokio::spawn(leases.follow()),
+            tokio::spawn(maintain_index(Arc::clone(node.replica()))),
             tokio::spawn(members::record_joins(node.clone())),
             tokio::spawn(updater.run(leading.clone())),
             tokio::spawn(lead(leader, ended.clone())),

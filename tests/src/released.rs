@@ -74,7 +74,12 @@ pub fn expect_fields(what: &str, old: &Value, new: &Value) {
 }
 
 /// Fields whose values depend on the time of the query.
-const VOLATILE_FIELDS: [&str; 7] = [
+const VOLATILE_FIELDS: [&str; 12] = [
+    "valid_until",
+    "state_since",
+    "client_last_contact",
+    "quarantine_until",
+    "since",
     "quarantine_for_ms",
     "at_most_ms",
     "cluster_time_ms",

@@ -1,10 +1,14 @@
 //! `--filter`: selects list rows by their JSON fields.
 
 use clap::Args;
+use leasehold_common::bytes::hex;
 use leasehold_common::exit::Failure;
-use leasehold_proto::types::did_you_mean;
+use leasehold_proto::types::{did_you_mean, parse_hex};
 use serde::Serialize;
 use serde_json::Value;
+
+/// The endings of the names of fields that contain bytes in hex.
+const HEX_FIELDS: [&str; 5] = ["duid", "mac", "link_layer", "link_layers", "relay_chain"];
 
 /// The conditions that a row must meet, all of them.
 #[derive(Args, Debug)]
@@ -82,11 +86,20 @@ impl Condition {
                 format!("--filter: unknown field `{field}`{hint}\nAvailable fields: {}", known.join(", "));
             return Err(Failure::usage(message));
         }
-        let is = |spelling: &str| spelling == self.value;
+        // DUIDs and MAC addresses match in any notation.
+        let is_hex = self.path.last().is_some_and(|name| HEX_FIELDS.iter().any(|end| name.ends_with(end)));
+        let digits = parse_hex(&self.value).filter(|_| is_hex).map(|bytes| hex(&bytes));
+        let either = |spelling: &str, test: fn(&str, &str) -> bool| {
+            test(spelling, &self.value)
+                || digits.as_ref().is_some_and(|digits| test(&spelling.replace(':', ""), digits))
+        };
+        let is = |spelling: &str| either(spelling, |text, value| text == value);
         Ok(match self.operator {
             Operator::Equals => any(row, &self.path, &is),
             Operator::NotEquals => !any(row, &self.path, &is),
-            Operator::Contains => any(row, &self.path, &|spelling| spelling.contains(&self.value)),
+            Operator::Contains => {
+                any(row, &self.path, &|spelling| either(spelling, |text, value| text.contains(value)))
+            }
         })
     }
 }
@@ -140,6 +153,18 @@ mod tests {
         ] {
             assert_eq!(names(conditions).unwrap(), kept, "{conditions:?}");
         }
+    }
+
+    #[test]
+    fn duids_and_macs_match_in_any_notation() {
+        let row = json!({ "duid": "00030001525400123456", "mac": "52:54:00:12:34:56", "name": "abcd" });
+        let matches = |text| Condition::parse(text).unwrap().matches(&row).unwrap();
+        for text in
+            ["duid~52:54:00:12:34:56", "duid=0:3:0:1:52:54:0:12:34:56", "mac=5254.0012.3456", "mac~34-56"]
+        {
+            assert!(matches(text), "{text}");
+        }
+        assert!(!matches("mac!=525400123456") && !matches("name=ab-cd"));
     }
 
     #[test]

@@ -1,10 +1,26 @@
 //! Parses the DUIDs and addresses that select a client or lease, and explains empty results.
 
 use std::net::Ipv6Addr;
+use std::str::FromStr;
 
 use leasehold_common::output;
 use leasehold_config::hardware_address_hint;
-use leasehold_proto::types::{Duid, Prefix};
+use leasehold_proto::trace::LINK_LAYER_LEN_MAX;
+use leasehold_proto::types::{Duid, Prefix, parse_hex};
+
+/// A link-layer address in any common notation.
+#[derive(Clone, Debug)]
+pub(crate) struct LinkLayer(pub(crate) Vec<u8>);
+
+impl FromStr for LinkLayer {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let invalid =
+            || format!("`{text}` is not a link-layer address; expected hex bytes such as 02:00:5e:10:00:01");
+        parse_hex(text).filter(|bytes| bytes.len() <= LINK_LAYER_LEN_MAX).map(Self).ok_or_else(invalid)
+    }
+}
 
 /// Parses a DUID. Also accepts Kea's log format, `duid=[00:01:…]`.
 pub fn parse_duid(text: &str) -> Result<Duid, String> {
@@ -15,7 +31,10 @@ pub fn parse_duid(text: &str) -> Result<Duid, String> {
 
 /// Explains an empty result if the DUID looks like a hardware address.
 pub(crate) fn duid_hint(duid: Option<&Duid>) -> Option<String> {
-    Some(format!("nothing found: {}", hardware_address_hint(duid?)?))
+    Some(format!(
+        "nothing found: {}; to search by MAC address, use `leasehold find`",
+        hardware_address_hint(duid?)?
+    ))
 }
 
 /// Parses an address, or a prefix as its first address.

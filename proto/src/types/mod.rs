@@ -9,7 +9,7 @@ mod prefix;
 mod suggest;
 
 pub use binding::{BindingKey, IaKind};
-pub use duid::{Duid, DuidError, parse_hex};
+pub use duid::{Duid, DuidError, parse_hex, unquote};
 pub use ids::{
     ClusterId, Epoch, FrontendId, Iaid, InvalidName, LinkId, LogIndex, PoolId, RangeId, RelationshipId,
     UpdateSeq,

@@ -6,9 +6,9 @@ use leasehold_proto::v1::RelayPath;
 /// Message type, hop count, link-address and peer-address.
 const HEADER_LEN: usize = 34;
 const RELAY_MESSAGE: u16 = 9;
-const INTERFACE_ID: u16 = 18;
+pub(crate) const INTERFACE_ID: u16 = 18;
 pub const REMOTE_ID: u16 = 37;
-const SUBSCRIBER_ID: u16 = 38;
+pub(crate) const SUBSCRIBER_ID: u16 = 38;
 pub const RELAY_ID: u16 = 53;
 const CLIENT_LINK_LAYER: u16 = 79;
 
@@ -48,13 +48,19 @@ pub fn parse(relay: RelayData<'_>) -> Option<RelayPath> {
 
 /// The Relay-Ids and Remote-Ids of all levels, each with its option code.
 pub fn identifiers(relay: RelayData<'_>) -> Vec<(u16, &[u8])> {
-    let (mut level, mut found) = (relay.relay_chain, Vec::new());
+    let mut found = options(relay.relay_chain);
+    found.retain(|(code, _)| matches!(*code, RELAY_ID | REMOTE_ID));
+    found
+}
+
+/// The options of all levels.
+pub(crate) fn options(chain: &[u8]) -> Vec<(u16, &[u8])> {
+    let (mut level, mut found) = (chain, Vec::new());
     while let Some(mut options) = std::mem::take(&mut level).get(HEADER_LEN..) {
         while let Some((code, data)) = take_option(&mut options) {
             match code {
                 RELAY_MESSAGE => level = data,
-                RELAY_ID | REMOTE_ID => found.push((code, data)),
-                _ => {}
+                _ => found.push((code, data)),
             }
         }
     }

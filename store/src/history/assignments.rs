@@ -9,12 +9,12 @@ use leasehold_proto::types::Duid;
 use leasehold_proto::v1::{Change, ChangeKind, Holder, Holding, TimeSpan};
 
 /// Maximum assignments per response.
-const ASSIGNMENTS_MAX: usize = 10_000;
+pub(crate) const ASSIGNMENTS_MAX: usize = 10_000;
 /// Maximum open assignments of an address checked when another starts. A host has one per IAID.
 const OPEN_SCAN_MAX: usize = 16;
 
 /// The subject of a history query.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum HistoryQuery {
     /// Assignments of an address, or of prefixes that contain it.
     Address(u128),

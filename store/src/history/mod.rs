@@ -15,6 +15,7 @@ pub(crate) mod spans;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use assignments::ASSIGNMENTS_MAX;
 pub use assignments::HistoryQuery;
 pub use config::{HistoryConfig, HistoryError, LinesConfig, LinesTarget};
 pub use record::{Clocks, change};

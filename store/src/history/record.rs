@@ -7,6 +7,7 @@ use leasehold_proto::types::{LogIndex, Prefix};
 use leasehold_proto::v1::{self, ChangeKind};
 use leasehold_store_core::machine::{Change, ChangedRecord};
 use leasehold_store_formats::relay_path;
+use leasehold_store_formats::search::{Field, Identifiers};
 
 /// One instant in both cluster time and wall-clock time.
 #[derive(Debug, Clone, Copy)]
@@ -17,7 +18,7 @@ pub struct Clocks {
 }
 
 impl Clocks {
-    fn unix_ms_at(self, time: ClusterTime) -> u64 {
+    pub(crate) fn unix_ms_at(self, time: ClusterTime) -> u64 {
         match time {
             ClusterTime::NEVER => u64::MAX,
             time => self.unix_ms.saturating_add(time.as_millis()).saturating_sub(self.time.as_millis()),
@@ -39,6 +40,7 @@ pub fn change(change: &Change, network: Option<&Network>, now: Clocks) -> v1::Ch
                 link: String::new(),
                 pool: pool.as_ref().map(|pool| pool.name.clone()).unwrap_or_default(),
                 path: path(lease.extra.as_ref()),
+                client_interface: LeaseExtra::interface(lease.extra.as_ref()),
             };
             // The client receives a lease before the store records it.
             (holder, lease.binding.link, lease.state_since.min(lease.client_last_contact), lease.valid_until)
@@ -66,4 +68,19 @@ pub fn change(change: &Change, network: Option<&Network>, now: Clocks) -> v1::Ch
         frontend: change.frontend.as_ref().map(ToString::to_string).unwrap_or_default(),
         is_inherited: matches!(&change.record, ChangedRecord::Lease(lease, _) if lease.created == LogIndex(0)),
     }
+}
+
+/// The MAC addresses and ports under which a change is indexed. Renewals have none, which keeps them cheap: the end of
+/// an assignment is indexed, and until then the lease itself can be found.
+pub(super) fn aliases(change: &v1::Change) -> Vec<Vec<u8>> {
+    let Some(holder) = change.holder.as_ref().filter(|_| change.kind() != ChangeKind::Renewed) else {
+        return Vec::new();
+    };
+    let identifiers = Identifiers::of_holder(holder);
+    let terms = identifiers.terms().filter(|(field, _)| {
+        matches!(field, Field::Mac | Field::InterfaceId | Field::RemoteId | Field::SubscriberId)
+    });
+    let mut aliases: Vec<_> = terms.map(|(_, term)| term.to_vec()).collect();
+    aliases.dedup();
+    aliases
 }

@@ -11,6 +11,7 @@ use leasehold_store_raft::{AppliedEntry, Replicated, SideRecord};
 use super::Replica;
 use crate::clock;
 use crate::history::{AppliedChanges, Clocks};
+use crate::search::SearchIndex;
 
 impl Replicated for Replica {
     type Outcome = Vec<Outcome>;
@@ -46,6 +47,7 @@ impl Replicated for Replica {
         if let Some(changed) = &mut self.changed_leases {
             changed.extend(applied.rows.iter().filter_map(|(key, _)| lease_of_row(key)));
         }
+        self.search_index.applied(&self.machine, &applied.reindex);
         self.recent.applied(self.entry_stamp(), std::mem::take(&mut applied.held));
         if self.machine.pending_zones().next().is_some() {
             self.dns_wake.notify_one();
@@ -66,6 +68,7 @@ impl Replicated for Replica {
         let old = std::mem::replace(&mut self.machine, machine);
         self.last_unix_ms = 0;
         self.changed_leases = None;
+        self.search_index = SearchIndex::default();
         self.recent.reset(self.entry_stamp());
         if let Some(history) = &self.history {
             history.loaded(self.position());

@@ -8,6 +8,7 @@ pub(crate) mod journal;
 pub(crate) mod outbound;
 pub(crate) mod recent;
 mod relationship_states;
+pub(crate) mod search;
 mod sessions;
 mod traces;
 
@@ -27,6 +28,7 @@ use tokio::sync::{Notify, watch};
 
 use crate::clock;
 use crate::history::{Clocks, History};
+use crate::search::SearchIndex;
 use audit_queue::AuditQueue;
 use outbound::Outbound;
 use recent::{EntryStamp, RecentChanges};
@@ -54,6 +56,7 @@ pub(crate) struct Replica {
     pub(crate) frontend_processes: BTreeMap<FrontendId, v1::ProcessInfo>,
     pub(crate) history: Option<Arc<History>>,
     pub(crate) recent: RecentChanges,
+    pub(crate) search_index: SearchIndex,
     /// While a lease listing is being collected, the leases that have changed since it started.
     pub(crate) changed_leases: Option<BTreeSet<Prefix>>,
     /// Notified when DNS updates are pending.
@@ -102,6 +105,7 @@ impl Replica {
             last_event_proposed: 0,
             history: None,
             recent: RecentChanges::default(),
+            search_index: SearchIndex::default(),
             changed_leases: None,
             dns_wake: Arc::default(),
             zone_problems: BTreeMap::new(),

@@ -14,6 +14,7 @@ mod reconfigure;
 mod recovery;
 mod registrations;
 mod roles;
+mod search;
 mod security;
 mod sessions;
 mod spreading;

@@ -7,7 +7,7 @@ use leasehold_proto::v1;
 
 use crate::client::StoreAccess;
 use crate::options::GlobalOptions;
-use crate::view::{JsonRecord, ago, finite_time, prefix_text};
+use crate::view::{JsonRecord, WallClock, ago, finite_time, prefix_text};
 
 pub(super) async fn run(global: &GlobalOptions, access: &StoreAccess, after: u64) -> Result<String, Failure> {
     let request = v1::ListConflictsRequest { stale: global.stale, after };
@@ -31,6 +31,7 @@ fn record(info: &v1::ConflictInfo, now_ms: u64) -> JsonRecord {
         ("lost_duid", lost_duid.into()),
         ("lost_valid_until_ms", lost_until.into()),
         ("frontend", info.frontend.as_str().into()),
+        ("time", WallClock::new(now_ms, None).text(info.at_ms).into()),
     ])
 }
 

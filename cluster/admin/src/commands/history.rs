@@ -11,12 +11,14 @@ use leasehold_proto::types::Duid;
 use leasehold_proto::v1::find_holdings_request::Of;
 use leasehold_proto::v1::{self, TimeSpan};
 use leasehold_store_formats::history::{ChangeView, ClientView, format_timestamp};
+use leasehold_store_formats::search::Identifiers;
 use serde::Serialize;
 
 use crate::client::StoreAccess;
 use crate::datetime;
 use crate::options::GlobalOptions;
-use crate::selectors::{duid_hint, parse_duid, parse_lease};
+use crate::selectors::{LinkLayer, duid_hint, parse_duid, parse_lease};
+use crate::view::mac_text;
 
 /// Shorter gaps are not reported, because a follower always lags slightly.
 const GAP_MIN_MS: u64 = 500;
@@ -24,7 +26,7 @@ const GAP_MIN_MS: u64 = 500;
 /// Arguments of `leasehold history`.
 #[derive(Args, Debug)]
 #[command(
-    group(ArgGroup::new("something").args(["address", "duid", "at", "from", "until"]).required(true).multiple(true)),
+    group(ArgGroup::new("something").args(["address", "duid", "mac", "at", "from", "until"]).required(true).multiple(true)),
     after_help = "TIME is a local time (\"2026-03-01 14:30\"), a timestamp (2026-03-01T13:30:00Z), a date, or \
         a duration before now (2h, 3d). A date covers the whole day, and a time without seconds \
         covers the whole minute."
@@ -36,6 +38,9 @@ pub(crate) struct HistoryArguments {
     /// Show this client's leases (DUID in hex; colons or dashes are optional).
     #[arg(long, value_parser = parse_duid)]
     duid: Option<Duid>,
+    /// Show the leases of clients with this MAC address, in any common notation.
+    #[arg(long, conflicts_with_all = ["address", "duid"])]
+    mac: Option<LinkLayer>,
     /// Time to look up.
     #[arg(long, value_name = "TIME", value_parser = datetime::parse, conflicts_with_all = ["from", "until"])]
     at: Option<TimeSpan>,
@@ -84,12 +89,37 @@ struct AssignmentsView {
 }
 
 #[derive(Serialize)]
-struct AssignmentView {
+pub(super) struct AssignmentView {
     #[serde(flatten)]
     span: SpanView,
     end: String,
     #[serde(flatten)]
     holder: ClientView,
+    mac: Option<String>,
+    #[serde(skip)]
+    unix_ms: [u64; 2],
+}
+
+impl AssignmentView {
+    pub(super) fn new(assignment: &v1::Holding) -> Self {
+        let holder = assignment.holder.clone().unwrap_or_default();
+        Self {
+            span: SpanView::new(assignment.from_unix_ms, assignment.until_unix_ms),
+            end: assignment.end.clone(),
+            holder: ClientView::from(&holder),
+            mac: mac_text(&Identifiers::of_holder(&holder)),
+            unix_ms: [assignment.from_unix_ms, assignment.until_unix_ms],
+        }
+    }
+}
+
+pub(super) fn format_table(views: &[AssignmentView]) -> String {
+    let mut rows = table(["from", "until", "end", "lease", "ia", "duid", "link", "relay", "port"]);
+    for view in views {
+        let times = view.unix_ms.map(datetime::text);
+        rows.add_row(times.into_iter().chain([view.end.clone()]).chain(cells(&view.holder)));
+    }
+    text(&rows)
 }
 
 #[derive(Serialize)]
@@ -110,10 +140,11 @@ pub(super) async fn run(
     args: &HistoryArguments,
 ) -> Result<String, Failure> {
     let (stale, during) = (global.stale, args.during()?);
-    let of = match (args.address, &args.duid) {
-        (Some(address), _) => Of::Address(address.first.octets().to_vec()),
-        (None, Some(duid)) => Of::Duid(duid.as_bytes().to_vec()),
-        (None, None) => return changes(global, &access.sticky(), during).await.map(|()| String::new()),
+    let of = match (args.address, &args.duid, &args.mac) {
+        (Some(address), ..) => Of::Address(address.first.octets().to_vec()),
+        (_, Some(duid), _) => Of::Duid(duid.as_bytes().to_vec()),
+        (.., Some(mac)) => Of::Mac(mac.0.clone()),
+        (None, None, None) => return changes(global, &access.sticky(), during).await.map(|()| String::new()),
     };
     let request = v1::FindHoldingsRequest { stale, during, of: Some(of) };
     let response = access.call(async |mut store| store.find_holdings(request.clone()).await).await?;
@@ -135,25 +166,7 @@ pub(super) async fn run(
         let period = during.map(|span| format!(" {}", span_text(span))).unwrap_or_default();
         output::eprint(duid_hint(args.duid.as_ref()).unwrap_or_else(|| format!("no records found{period}")));
     }
-    let view = |assignment: &v1::Holding| AssignmentView {
-        span: SpanView::new(assignment.from_unix_ms, assignment.until_unix_ms),
-        end: assignment.end.clone(),
-        holder: ClientView::from(&assignment.holder.clone().unwrap_or_default()),
-    };
-    let mut rows = table(["from", "until", "end", "lease", "ia", "duid", "link", "relay", "port"]);
-    let mut holdings = Vec::new();
-    for assignment in &response.holdings {
-        let shown = view(assignment);
-        if global.filter.matches(&shown)? {
-            let when = [
-                datetime::text(assignment.from_unix_ms),
-                datetime::text(assignment.until_unix_ms),
-                assignment.end.clone(),
-            ];
-            rows.add_row(when.into_iter().chain(cells(&shown.holder)));
-            holdings.push(shown);
-        }
-    }
+    let holdings = global.filter.apply(response.holdings.iter().map(AssignmentView::new))?;
     let views =
         |spans: &[TimeSpan]| spans.iter().map(|s| SpanView::new(s.from_unix_ms, s.until_unix_ms)).collect();
     let view = AssignmentsView {
@@ -164,7 +177,7 @@ pub(super) async fn run(
         recorded_from: format_timestamp(response.recorded_from_unix_ms),
         node: response.node,
     };
-    global.render(&view, |_| text(&rows))
+    global.render(&view, |view| format_table(&view.holdings))
 }
 
 /// Prints all changes in a period, chunk by chunk. JSON has one change per line, like the history file.
@@ -247,7 +260,7 @@ pub fn is_reportable(gap: &TimeSpan) -> bool {
     gap.until_unix_ms.saturating_sub(gap.from_unix_ms) >= GAP_MIN_MS
 }
 
-fn warn_missing(node: &str, missing: &[TimeSpan]) {
+pub(super) fn warn_missing(node: &str, missing: &[TimeSpan]) {
     for gap in missing.iter().filter(|gap| is_reportable(gap)) {
         output::eprint(format_args!("warning: {node} has no lease history {}", span_text(*gap)));
     }
@@ -267,7 +280,7 @@ fn warn_history_start(response: &v1::FindHoldingsAnswer, during: Option<TimeSpan
     }
 }
 
-fn warn_outages(outages: &[TimeSpan]) {
+pub(super) fn warn_outages(outages: &[TimeSpan]) {
     for outage in outages {
         output::eprint(format_args!(
             "warning: the store was unavailable {}. Changes in that period were recorded late or not at \

@@ -11,13 +11,16 @@ use leasehold_proto::v1;
 use super::lease::view::{self, LeaseView};
 use crate::client::StoreAccess;
 use crate::options::GlobalOptions;
-use crate::selectors::{duid_hint, hint_if, parse_duid};
+use crate::selectors::{LinkLayer, duid_hint, hint_if, parse_duid};
 
 #[derive(Args, Debug)]
 pub(crate) struct LeaseFilter {
     /// Show only this client (DUID in hex; colons or dashes are optional).
     #[arg(long, value_parser = parse_duid)]
     pub(crate) duid: Option<Duid>,
+    /// Show only clients with this MAC address, in any common notation.
+    #[arg(long)]
+    mac: Option<LinkLayer>,
     /// Show only leases on this link.
     #[arg(long)]
     pub(crate) link: Option<String>,
@@ -54,6 +57,7 @@ pub(super) async fn run(
         link: filter.link.clone().unwrap_or_default(),
         pool: filter.pool.clone().unwrap_or_default(),
         duid: filter.duid.as_ref().map(|duid| duid.as_bytes().to_vec()).unwrap_or_default(),
+        mac: filter.mac.clone().map(|mac| mac.0).unwrap_or_default(),
         state: filter.state.map_or(0, |state| state as i32),
         // The limit counts the rows that `--filter` keeps.
         limit: if global.filter.is_empty() { filter.limit } else { 0 },

@@ -7,6 +7,7 @@ mod audit;
 pub(crate) mod backup;
 mod conflicts;
 pub mod events;
+pub mod find;
 mod follow;
 mod frontend;
 pub mod frontends;
@@ -63,10 +64,14 @@ pub(crate) enum Action {
         #[arg(long)]
         check: bool,
     },
+    /// Find a client by address, MAC address, DUID, name, link or port.
+    ///
+    /// Shows the matching leases, registered addresses, host reservations and lease history.
+    Find(find::FindArguments),
     /// Search the lease history by address, client or time.
     ///
-    /// Given an address or --duid, lists the matching assignments. Given only times, lists every lease change
-    /// in that period.
+    /// Given an address, --duid or --mac, lists the matching assignments. Given only times, lists every lease
+    /// change in that period.
     History(history::HistoryArguments),
     /// Back up a running cluster to a file.
     ///
@@ -226,6 +231,7 @@ impl Action {
             Self::Names(names) if names.is_list() => CommandKind::List,
             Self::History(_) | Self::Follow(_) => CommandKind::Stream,
             Self::Status { check: false }
+            | Self::Find(_)
             | Self::Lease { action: None, .. }
             | Self::Network(NetworkAction::Show { .. } | NetworkAction::Diff { .. }) => CommandKind::Show,
             Self::Status { check: true } | Self::Backup(_) | Self::Trace(_) => CommandKind::ReadOnce,
@@ -242,6 +248,7 @@ pub(crate) async fn execute(
     action: &Action,
 ) -> Result<String, Failure> {
     match action {
+        Action::Find(arguments) => find::run(global, &access.sticky(), arguments).await,
         Action::History(arguments) => history::run(global, access, arguments).await,
         Action::Backup(backup) => backup.run(global, access).await,
         Action::Status { check } => status::run(global, access, *check).await,

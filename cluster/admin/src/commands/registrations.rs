@@ -15,6 +15,7 @@ use serde::Serialize;
 use crate::client::{AdminError, StoreAccess};
 use crate::options::GlobalOptions;
 use crate::selectors::{duid_hint, hint_if, parse_duid};
+use crate::view::WallClock;
 
 #[derive(Args, Debug)]
 pub(crate) struct RegistrationFilter {
@@ -26,7 +27,7 @@ pub(crate) struct RegistrationFilter {
     pub(crate) link: Option<String>,
 }
 
-/// One registration: the JSON form, whose field names are stable. Times are cluster time in milliseconds.
+/// One registration: the JSON form, whose field names are stable. Times in milliseconds are cluster time.
 #[derive(Debug, Serialize)]
 pub struct RegistrationView {
     address: Option<Ipv6Addr>,
@@ -39,12 +40,15 @@ pub struct RegistrationView {
     frontend: Option<String>,
     epoch: u64,
     version: u64,
+    since: Option<String>,
+    valid_until: Option<String>,
 }
 
 impl RegistrationView {
-    fn new(info: &v1::RegistrationInfo, now_ms: u64) -> Self {
+    pub(super) fn new(info: &v1::RegistrationInfo, now_ms: u64) -> Self {
         let registration = info.registration.clone().unwrap_or_default();
         let bytes: Option<[u8; 16]> = registration.address.try_into().ok();
+        let clock = WallClock::new(now_ms, None);
         Self {
             address: bytes.map(Ipv6Addr::from),
             link: info.link_name.clone(),
@@ -56,6 +60,8 @@ impl RegistrationView {
             frontend: (!info.frontend.is_empty()).then(|| info.frontend.clone()),
             epoch: registration.epoch,
             version: registration.version,
+            since: clock.text(registration.since_ms),
+            valid_until: clock.text(registration.valid_until_ms),
         }
     }
 }

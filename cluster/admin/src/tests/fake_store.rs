@@ -92,7 +92,7 @@ impl Admin for Node {
         &self,
         request: Request<v1::ListLeasesRequest>,
     ) -> Result<Response<Self::ListLeasesStream>, Status> {
-        let count = request.into_inner().limit as usize;
+        let count = request.into_inner().limit.max(1) as usize;
         let leases: Iter<_> = tokio_stream::iter(vec![Ok(info()); count]);
         Ok(Response::new(Box::pin(leases)))
     }
@@ -429,6 +429,10 @@ impl Admin for Node {
         Ok(Response::new(tokio_stream::iter(vec![Ok(v1::BackupPiece {
             octets: b"LHSTORE\n\0\0\0\x01half".to_vec(),
         })])))
+    }
+
+    async fn search(&self, _: Request<v1::SearchRequest>) -> Result<Response<v1::SearchAnswer>, Status> {
+        Err(Status::unimplemented(""))
     }
 
     async fn find_holdings(

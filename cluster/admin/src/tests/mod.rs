@@ -129,6 +129,14 @@ async fn failures_have_their_exit_codes() {
 }
 
 #[tokio::test]
+async fn mac_is_checked_even_if_the_store_ignores_it() {
+    let store = serve(Node::default()).await.to_string();
+    let line =
+        ["--store", &store, "--output", "json", "leases", "--mac", "52:54:00:12:34:56", "--limit", "2"];
+    assert_eq!(admin(&line).await.unwrap(), "[]");
+}
+
+#[tokio::test]
 async fn leases_are_streamed_and_printed() {
     let store = serve(Node::default()).await.to_string();
     let text = admin(&["--store", &store, "leases", "--limit", "2"]).await.unwrap();
@@ -137,9 +145,9 @@ async fn leases_are_streamed_and_printed() {
     assert_eq!(
         lines,
         [
-            "lease state valid link pool ia iaid duid frontend name",
-            "2020:2020:2020:2020:2020:2020:2020:2020 ACTIVE for 1h 3m lan lan-na na 7 00011b5b fe-a \\u{1b}[31mevil\\u{9b}",
-            "2020:2020:2020:2020:2020:2020:2020:2020 ACTIVE for 1h 3m lan lan-na na 7 00011b5b fe-a \\u{1b}[31mevil\\u{9b}",
+            "lease state valid link pool ia iaid duid frontend name mac",
+            "2020:2020:2020:2020:2020:2020:2020:2020 ACTIVE for 1h 3m lan lan-na na 7 00011b5b fe-a \\u{1b}[31mevil\\u{9b} -",
+            "2020:2020:2020:2020:2020:2020:2020:2020 ACTIVE for 1h 3m lan lan-na na 7 00011b5b fe-a \\u{1b}[31mevil\\u{9b} -",
         ]
     );
 }
@@ -264,7 +272,7 @@ async fn sv_381_registrations_are_paged() {
 fn client_text_is_escaped() {
     let lease = view::LeaseView::new(&info());
     let json = serde_json::to_string(&lease).unwrap();
-    let human = view::format_details(&lease);
+    let human = view::format_details(&lease, true);
     for text in [&json, &human] {
         assert!(text.is_ascii() && !text.contains('\u{1b}'), "{text}");
     }

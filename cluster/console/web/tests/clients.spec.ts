@@ -11,8 +11,8 @@ test("a client can be found by any of its identifiers", async ({ page, site }) =
     [address.toUpperCase(), "address"],
     [prefix.replace("::/56", "::7"), "address"],
     [`duid=[${colons(duidOf(client))}]`, "DUID"],
-    ["0200.5e10.0011", "hardware address"],
-    ["10:00:11", "hardware address (partial)"],
+    ["0200.5e10.0011", "MAC address"],
+    ["10:00:11", "MAC address (partial)"],
     ["fe80::1:11%eth0", "link-local address"],
     ["Router-17.example.org", "DNS name"],
     ["ge-0/0/17", "Interface-Id"],
@@ -22,7 +22,9 @@ test("a client can be found by any of its identifiers", async ({ page, site }) =
     await search(page, text);
     await expect(page.getByRole("row").nth(1), text).toContainText(`${colons(duidOf(client))}${by}2001:db8:`);
   }
-  await expect(page.getByRole("row").nth(2)).toContainText(`${colons(duidOf(neighbour))}Subscriber-Id (partial)`);
+  await expect(page.getByRole("row")).toHaveCount(2);
+  await search(page, "tract-17");
+  await expect(page.getByRole("table")).toContainText(`${colons(duidOf(neighbour))}Subscriber-Id (partial)`);
   await site.admin("hosts", "add", "till-4", "--duid", "00030001020000000004", "--address", "2001:db8:1::4");
   for (const text of ["till", "2001:db8:1::4"]) {
     await search(page, text);
@@ -39,7 +41,7 @@ test("the client page shows leases, history and a live trace, and offers lease a
   await search(page, client.name);
   await page.getByRole("link", { name: colons(duidOf(client)) }).click();
   const lease = page.getByRole("region", { name: `Lease ${address}` });
-  await expect(lease).toContainText("Hardware address02:00:5e:10:00:2a");
+  await expect(lease).toContainText("MAC address02:00:5e:10:00:2a");
   await expect(page.getByRole("region", { name: "assignments" })).toContainText(prefix);
   await page.getByRole("button", { name: "Start trace" }).click();
   const trace = page.getByRole("log");

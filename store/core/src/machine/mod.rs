@@ -28,7 +28,7 @@ pub use command::{
 pub use format::{FORMAT_FIRST, FORMAT_RECOVERY, FORMAT_SECOND, FORMAT_VERSION, FormatError, STEP_MAX};
 pub use outcome::{
     Applied, Audience, Change, ChangedRecord, DeclareRefusal, Event, HeldChange, NetworkRefusal, Outcome,
-    ReconfigureRefusal,
+    ReconfigureRefusal, RecordKey,
 };
 pub use replica::pool_view::{ClosedUntil, PoolFill, PoolShare, PoolView};
 pub use replica::queries::{RangeStatus, RangeView, SessionView};

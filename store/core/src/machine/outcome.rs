@@ -5,7 +5,7 @@ use leasehold_proto::lease::Lease;
 use leasehold_proto::pool::Pool;
 use leasehold_proto::registration::Registration;
 use leasehold_proto::session::StoreEvent;
-use leasehold_proto::types::{Epoch, FrontendId, RelationshipId, UpdateSeq};
+use leasehold_proto::types::{Epoch, FrontendId, Prefix, RelationshipId, UpdateSeq};
 use leasehold_proto::v1::ChangeKind;
 use std::sync::Arc;
 
@@ -20,6 +20,21 @@ pub struct Applied {
     pub held: Vec<HeldChange>,
     /// Changed rows: at most one for each key, in the order of keys.
     pub rows: Rows,
+    /// Records that were added or removed, or whose client identifiers may have changed. Excludes plain lease renewals
+    /// and the network's hosts.
+    pub reindex: Vec<RecordKey>,
+}
+
+/// Identifies a record that describes a client.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum RecordKey {
+    /// A pool lease or fixed lease.
+    Lease(Prefix),
+    Registration(u128),
+    /// A position among the network's hosts, counted from 1.
+    NetworkHost(usize),
+    /// A host's row, counted from 1.
+    Host(u64),
 }
 
 /// The outcome of one command.
@@ -149,6 +164,20 @@ pub struct Event {
 }
 
 impl Applied {
+    pub(crate) fn reindex_lease(
+        &mut self,
+        prefix: Prefix,
+        old: Option<&Arc<Lease>>,
+        new: Option<&Arc<Lease>>,
+    ) {
+        // A reservation without a lease has neither, but it still takes up a key.
+        if new.is_none()
+            || old.map(|old| (&old.binding, &old.extra)) != new.map(|new| (&new.binding, &new.extra))
+        {
+            self.reindex.push(RecordKey::Lease(prefix));
+        }
+    }
+
     pub(super) fn emit(&mut self, audience: Audience, event: StoreEvent) {
         self.events.push(Event { audience, event });
     }

@@ -8,8 +8,10 @@
 //! | day, 0, id | the change |
 //! | day, 1, address, length, id | |
 //! | day, 2, DUID length, DUID, id | |
+//! | day, 3, alias length, alias, DUID | |
 //!
-//! An id consists of the millisecond of the day, the log index and the position within the entry.
+//! An id consists of the millisecond of the day, the log index and the position within the entry. An alias is
+//! another identifier of the client, such as its MAC address or port.
 
 use std::path::{Path, PathBuf};
 
@@ -45,6 +47,12 @@ impl Subject {
     pub fn client(duid: &[u8]) -> Self {
         Self([&[2, u8::try_from(duid.len()).unwrap_or(u8::MAX)], duid].concat())
     }
+}
+
+/// Ignores case and anything past 255 bytes, so lookups may return extra clients.
+fn alias_key(alias: &[u8]) -> Vec<u8> {
+    let len = u8::try_from(alias.len()).unwrap_or(u8::MAX);
+    [3, len].into_iter().chain(alias.iter().take(len.into()).map(u8::to_ascii_lowercase)).collect()
 }
 
 /// The key of a change. `place` is its position within the log entry.
@@ -90,6 +98,7 @@ impl HistoryDb {
         changes: Vec<Change>,
         outgoing: Option<(u64, OutgoingChanges)>,
         mark: &HistoryMark,
+        aliases: impl Fn(&Change) -> Vec<Vec<u8>>,
     ) -> Result<(), DiskError> {
         let (meta, column) = (self.column(META)?, self.column(CHANGES)?);
         let mut options = WriteOptions::default();
@@ -99,6 +108,9 @@ impl HistoryDb {
             let Some(holder) = &change.holder else { continue };
             let key = change_key(change.at_unix_ms, change.index, change.place);
             let (day, id) = (&key[..DAY_LEN], &key[DAY_LEN + 1..]);
+            for alias in aliases(&change) {
+                writes.put_cf(column, [day, &alias_key(&alias), &holder.duid].concat(), []);
+            }
             for subject in holder.prefix.iter().map(Subject::prefix).chain([Subject::client(&holder.duid)]) {
                 writes.put_cf(column, [day, &subject.0, id].concat(), []);
             }
@@ -139,6 +151,19 @@ impl HistoryDb {
                 visit(self.change(&key, &value)?);
             }
             Ok(true)
+        })
+    }
+
+    /// Visits each day's DUIDs with this alias, from the day of `from_unix_ms` on, until `visit` returns false.
+    pub fn scan_alias(
+        &self,
+        alias: &[u8],
+        from_unix_ms: u64,
+        mut visit: impl FnMut(&[u8]) -> bool,
+    ) -> Result<(), DiskError> {
+        let part = alias_key(alias);
+        self.each_day(&day_of(from_unix_ms).to_be_bytes(), &part, |key, _| {
+            Ok(visit(&key[DAY_LEN + part.len()..]))
         })
     }
 

@@ -165,7 +165,9 @@ impl History {
             (mark.next_outgoing - 1, OutgoingChanges { changes: outgoing })
         });
         summary.written += changes.len() as u64;
-        self.db().and_then(|db| db.write(changes, outgoing, mark)).map_err(|error| error.to_string())
+        self.db()
+            .and_then(|db| db.write(changes, outgoing, mark, record::aliases))
+            .map_err(|error| error.to_string())
     }
 
     fn db(&self) -> Result<Arc<HistoryDb>, DiskError> {

@@ -1,6 +1,8 @@
 //! Queries on a node's lease history: assignments, changes and gaps.
 
-use leasehold_proto::types::Prefix;
+use std::collections::BTreeSet;
+
+use leasehold_proto::types::{Duid, Prefix};
 use leasehold_proto::v1::{self, TimeSpan};
 use leasehold_store_raft::rocks::{DiskError, Subject, change_key};
 
@@ -98,6 +100,21 @@ impl History {
         }
         current.into_iter().for_each(|change| assignments.push(change));
         Ok(assignments.finish(now_unix_ms))
+    }
+
+    /// Returns up to `limit` clients that may have had this MAC address or port since a given time. Blocks.
+    pub(crate) fn clients_with(
+        &self,
+        alias: &[u8],
+        from_unix_ms: u64,
+        limit: usize,
+    ) -> Result<BTreeSet<Duid>, DiskError> {
+        let mut clients = BTreeSet::new();
+        self.db()?.scan_alias(alias, from_unix_ms, |duid| {
+            clients.extend(Duid::new(duid).ok());
+            clients.len() < limit
+        })?;
+        Ok(clients)
     }
 
     /// Returns one page of the changes in `during`, starting at key `from`, and the key of the next page, if any.

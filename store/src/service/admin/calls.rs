@@ -52,6 +52,11 @@ impl Admin for AdminService {
         self.find(request.get_ref()).await.map(Response::new)
     }
 
+    async fn search(&self, request: Request<SearchRequest>) -> RpcResult<SearchAnswer> {
+        self.prepare_read(&request, request.get_ref().stale).await?;
+        self.handle_search(request.get_ref()).await.map(Response::new)
+    }
+
     async fn list_frontends(&self, request: Request<ListFrontendsRequest>) -> RpcResult<ListFrontendsAnswer> {
         self.prepare_read(&request, request.get_ref().stale).await?;
         let frontends = view::frontends(&lock(&self.replica));

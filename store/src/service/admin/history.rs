@@ -1,5 +1,6 @@
 //! The RPCs for this node's lease history.
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
 use leasehold_proto::convert;
@@ -8,20 +9,89 @@ use leasehold_proto::types::{Duid, Prefix};
 use leasehold_proto::v1::find_holdings_request::Of;
 use leasehold_proto::v1::{self, ChangeKind, TimeSpan};
 use leasehold_store_core::machine::{Change, ChangedRecord};
+use leasehold_store_formats::search::{Field, Identifiers, Needle};
 use leasehold_store_raft::SideRecord;
 use leasehold_store_raft::rocks::DiskError;
 use tonic::Status;
 
+use super::matches::Matches;
+use super::scan::mac_needle;
 use super::{AdminService, errors};
 use crate::clock;
 use crate::history::spans::{self, span};
-use crate::history::{self, Clocks, History, HistoryQuery};
+use crate::history::{self, ASSIGNMENTS_MAX, Clocks, History, HistoryQuery};
 use crate::replica::{Replica, lock};
 
 /// A lease assigned during an outage is recorded within this time after it.
 const REPORT_DELAY_MS: u64 = 60_000;
-/// Maximum number of records scanned per lock acquisition.
-const SCAN_LIMIT: usize = 4096;
+/// Maximum number of clients and addresses whose history one request reads.
+const QUERIES_MAX: usize = 256;
+
+/// What to look up in the history.
+#[derive(Default)]
+pub(super) struct Subjects {
+    /// Each query, and whether all its assignments are wanted or only those that match `needle`.
+    queries: BTreeMap<HistoryQuery, bool>,
+    needle: Needle,
+    /// The clients' current addresses. The machine has no index of fixed leases and registrations by client.
+    addresses: Vec<u128>,
+}
+
+impl Subjects {
+    pub(super) fn of_search(needle: Needle, matches: &Matches<'_>) -> Self {
+        // The history of release 0.2.0 has no index by MAC address, but a DUID-LL can be derived from one.
+        let duids = [Duid::new(needle.bytes()).ok(), needle.bytes().try_into().ok().map(Duid::from_ethernet)];
+        let mut queries: BTreeMap<_, _> =
+            duids.into_iter().flatten().map(|duid| (HistoryQuery::Client(duid), false)).collect();
+        queries.extend(needle.prefix().map(|prefix| (HistoryQuery::Address(prefix.bits()), true)));
+        let mut addresses = Vec::new();
+        for (hit, record) in matches.iter() {
+            let Some((prefix, duid)) = record.assignment() else { continue };
+            addresses.push(prefix.bits());
+            if hit.by != Field::Address {
+                // The history does not record names or Relay-Ids.
+                let wants_all =
+                    hit.is_partial || matches!(hit.by, Field::Name | Field::Host | Field::RelayId);
+                *queries.entry(HistoryQuery::Client(duid.clone())).or_default() |= wants_all;
+            } else if needle.prefix().is_some_and(|wanted| wanted.contains(prefix)) {
+                queries.insert(HistoryQuery::Address(prefix.bits()), true);
+            }
+        }
+        Self { queries, needle, addresses }
+    }
+
+    /// Returns the assignments, oldest first, and whether some were omitted. Blocks.
+    fn read(
+        mut self,
+        history: &History,
+        replica: &Mutex<Replica>,
+        during: TimeSpan,
+    ) -> Result<(Vec<v1::Holding>, bool), DiskError> {
+        for term in self.needle.terms() {
+            for duid in history.clients_with(term, during.from_unix_ms, QUERIES_MAX + 1)? {
+                self.queries.entry(HistoryQuery::Client(duid)).or_default();
+            }
+        }
+        // A lease that ends after this point is in the history by the time that is read, and is filtered out then.
+        let queries = self.queries.keys().take(QUERIES_MAX);
+        let states: Vec<_> =
+            queries.map(|query| current_state(&lock(replica), query, &self.addresses)).collect();
+        history.save();
+        let (mut all, mut more) = (Vec::new(), self.queries.len() > QUERIES_MAX);
+        let is_match = |holder: &v1::Holder| self.needle.matches_exactly(&Identifiers::of_holder(holder));
+        for ((query, wants_all), state) in self.queries.iter().zip(states) {
+            let (mut found, is_truncated) = history.assignments(query, during, state, clock::unix_ms())?;
+            found.retain(|assignment| *wants_all || assignment.holder.as_ref().is_some_and(is_match));
+            all.append(&mut found);
+            all.sort_by_key(|assignment| assignment.from_unix_ms);
+            // Several addresses can lead to the same delegated prefix.
+            all.dedup();
+            more |= is_truncated || all.len() > ASSIGNMENTS_MAX;
+            all.truncate(ASSIGNMENTS_MAX);
+        }
+        Ok((all, more))
+    }
+}
 
 impl AdminService {
     pub(super) async fn assignments(
@@ -29,24 +99,36 @@ impl AdminService {
         request: v1::FindHoldingsRequest,
     ) -> Result<v1::FindHoldingsAnswer, Status> {
         let invalid = |error: &dyn std::error::Error| Status::invalid_argument(error.to_string());
-        let query = match &request.of {
+        let needle = match &request.of {
             Some(Of::Address(bytes)) => {
-                HistoryQuery::Address(convert::address(bytes, "address").map_err(|e| invalid(&e))?)
+                let query =
+                    HistoryQuery::Address(convert::address(bytes, "address").map_err(|e| invalid(&e))?);
+                let subjects = Subjects { queries: [(query, true)].into(), ..Subjects::default() };
+                return self.assignments_of(subjects, request.during, request.stale).await;
             }
-            Some(Of::Duid(bytes)) => HistoryQuery::Client(Duid::new(bytes).map_err(|e| invalid(&e))?),
-            None => return Err(Status::invalid_argument("specify an address or a DUID")),
+            Some(Of::Duid(bytes)) => {
+                Needle::only(Field::Duid, Duid::new(bytes).map_err(|e| invalid(&e))?.as_bytes())
+            }
+            Some(Of::Mac(bytes)) => mac_needle(bytes)?,
+            None => return Err(Status::invalid_argument("specify an address, a DUID or a MAC address")),
         };
-        let (during, node, replica) = (during(request.during)?, self.name.clone(), Arc::clone(&self.replica));
-        self.with_history(request.stale, move |history| {
-            let unindexed = unindexed(&replica, &query);
-            // A lease that ends after this point is in the history by the time that is read, and is filtered out
-            // then.
-            let (applied, current) = current_state(&lock(&replica), &query, &unindexed);
+        let mut matches = Matches::new(&self.replica, ASSIGNMENTS_MAX);
+        matches.add_exact(&needle).await;
+        self.assignments_of(Subjects::of_search(needle, &matches), request.during, request.stale).await
+    }
+
+    pub(super) async fn assignments_of(
+        &self,
+        subjects: Subjects,
+        period: Option<TimeSpan>,
+        stale: bool,
+    ) -> Result<v1::FindHoldingsAnswer, Status> {
+        let (during, node, replica) = (during(period)?, self.name.clone(), Arc::clone(&self.replica));
+        self.with_history(stale, move |history| {
             history.save();
             let now = clock::unix_ms();
-            let [mut missing, mut gaps] =
-                [request.during, None].map(|during| history.missing(during, now, !request.stale));
-            let (assignments, more) = history.assignments(&query, during, (applied, current), now)?;
+            let [mut missing, mut gaps] = [period, None].map(|during| history.missing(during, now, !stale));
+            let (assignments, more) = subjects.read(history, &replica, during)?;
             let held =
                 assignments.iter().map(|assignment| span(assignment.from_unix_ms, assignment.until_unix_ms));
             // A gap outside the requested period may hide the end of an assignment.
@@ -54,7 +136,7 @@ impl AdminService {
             gaps.into_iter().for_each(|gap| spans::add(&mut missing, gap));
             let near =
                 held.map(|held| span(held.from_unix_ms.saturating_sub(REPORT_DELAY_MS), held.until_unix_ms));
-            let outages = history.outages(&near.chain(request.during).collect::<Vec<_>>());
+            let outages = history.outages(&near.chain(period).collect::<Vec<_>>());
             let recorded_from_unix_ms = history.recorded_from(now);
             Ok(v1::FindHoldingsAnswer {
                 holdings: assignments,
@@ -103,7 +185,7 @@ impl AdminService {
 
     pub(super) fn history(&self, stale: bool) -> Result<Arc<History>, Status> {
         lock(&self.replica).history.clone().ok_or_else(|| {
-            // The console recognises "keeps no history", also from released nodes.
+            // The console of release 0.2.0 recognises "keeps no history".
             let message = format!(
                 "{} keeps no history: set `keep` under [history] in each store node's file and restart \
                  the nodes",
@@ -134,27 +216,6 @@ fn during(requested: Option<TimeSpan>) -> Result<TimeSpan, Status> {
     match requested.unwrap_or(span(0, u64::MAX)) {
         during if during.from_unix_ms <= during.until_unix_ms => Ok(during),
         _ => Err(Status::invalid_argument("the end time is before the start time")),
-    }
-}
-
-/// The addresses of a client's fixed leases and registrations. The machine has no index of these by client.
-fn unindexed(replica: &Mutex<Replica>, query: &HistoryQuery) -> Vec<u128> {
-    let HistoryQuery::Client(duid) = query else { return Vec::new() };
-    let (mut found, mut reserved, mut registered) = (Vec::new(), None, None);
-    loop {
-        let (machine, before) = (&lock(replica).machine, (reserved, registered));
-        for reservation in machine.reservations_above(reserved).take(SCAN_LIMIT) {
-            reserved = Some(reservation.prefix);
-            let lease = reservation.lease.as_ref().filter(|lease| lease.binding.duid == *duid);
-            found.extend(lease.map(|lease| lease.prefix.bits()));
-        }
-        for registration in machine.registrations_above(registered).take(SCAN_LIMIT) {
-            registered = Some(registration.address);
-            found.extend(registered.filter(|_| registration.duid == *duid));
-        }
-        if (reserved, registered) == before {
-            return found;
-        }
     }
 }
 

@@ -78,22 +78,14 @@ pub(super) fn page(machine: &Machine, request: &v1::ListHostsRequest) -> Result<
         next = (hosts.len() == HOSTS_PER_COMMAND).then_some(from);
     }
     hosts.retain(|host| at.is_none_or(|at| host.fixed.iter().any(|fixed| fixed.overlaps(at))));
-    let info = |host: &Arc<Host>| v1::HostInfo {
-        host: Some(host.as_ref().into()),
-        in_file: machine.network().is_some_and(|network| network.host_named(&host.name).is_some()),
-    };
-    Ok(v1::ListHostsAnswer { hosts: hosts.into_iter().map(info).collect(), next })
+    Ok(v1::ListHostsAnswer { hosts: hosts.into_iter().map(|host| info(machine, host)).collect(), next })
 }
 
-/// The reason for rejecting each host that would take a lease from a client, by position in the request.
-fn lease_losses(machine: &Machine, request: &v1::PutHostsRequest) -> BTreeMap<usize, String> {
-    let checked = machine.network().map(|network| network.check_hosts(&request.hosts)).unwrap_or_default();
-    let refusal = |new: &Host| {
-        let old = machine.host_named(&new.name).filter(|_| request.replace).map(Arc::as_ref);
-        let (_, loss) = lease_loss::displaced(machine, old.into_iter(), std::iter::once(new)).next()?;
-        Some(format!("{loss}; use --allow-lease-loss if this is intended"))
-    };
-    checked.iter().enumerate().filter_map(|(at, host)| Some((at, refusal(host.as_ref().ok()?)?))).collect()
+pub(super) fn info(machine: &Machine, host: &Host) -> v1::HostInfo {
+    v1::HostInfo {
+        host: Some(host.into()),
+        in_file: machine.network().is_some_and(|network| network.host_named(&host.name).is_some()),
+    }
 }
 
 impl AdminService {

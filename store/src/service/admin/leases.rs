@@ -8,14 +8,13 @@ use std::net::Ipv6Addr;
 use futures::stream::{self, Stream};
 use leasehold_proto::types::Prefix;
 use leasehold_proto::{convert, v1};
+use leasehold_store_core::machine::RecordKey;
 use tonic::Status;
 
-use super::scan::{Filter, SCAN_LIMIT, lease_covering, leases_above};
+use super::scan::{Filter, SCAN_LIMIT, lease_covering};
 use super::{AdminService, view};
 use crate::replica::{SharedReplica, lock};
-
-/// Maximum number of records returned per chunk.
-const CHUNK_LEN: usize = 512;
+use crate::search::{Record, leases_above, table_starts};
 
 impl AdminService {
     /// The lease that covers an address.
@@ -60,8 +59,8 @@ pub(super) async fn count_reconfigurable(replica: &SharedReplica, filter: &Filte
 struct Listing {
     replica: SharedReplica,
     filter: Filter,
-    after: Option<Prefix>,
-    ended: bool,
+    /// `None` at the end.
+    after: Option<RecordKey>,
     ready: VecDeque<v1::LeaseInfo>,
 }
 
@@ -70,11 +69,13 @@ pub(super) fn stream(
     replica: SharedReplica,
     filter: Filter,
 ) -> impl Stream<Item = Result<v1::LeaseInfo, Status>> + Send {
-    let listing = Listing { replica, filter, after: None, ended: false, ready: VecDeque::new() };
+    let listing = Listing { replica, filter, after: Some(table_starts()[0]), ready: VecDeque::new() };
     stream::unfold(listing, |mut listing| async move {
         // Each iteration advances the scan, so the loop ends.
-        while listing.ready.is_empty() && !listing.ended {
-            listing.read_chunk();
+        while listing.ready.is_empty()
+            && let Some(after) = listing.after
+        {
+            listing.read_chunk(after);
             tokio::task::yield_now().await;
         }
         let lease = listing.ready.pop_front()?;
@@ -83,23 +84,19 @@ pub(super) fn stream(
 }
 
 impl Listing {
-    fn read_chunk(&mut self) {
-        let replica = lock(&self.replica);
-        let mut last = None;
-        for (prefix, lease) in leases_above(&replica.machine, self.after).take(SCAN_LIMIT) {
-            if self.ready.len() >= CHUNK_LEN || self.filter.remaining == 0 {
-                break;
-            }
-            last = Some(prefix);
-            let Some(lease) = &lease else { continue };
-            if self.filter.matches(lease, &replica.machine) {
+    fn read_chunk(&mut self, after: RecordKey) {
+        let mut replica = lock(&self.replica);
+        let (records, next) =
+            replica.candidates(after, self.filter.term().as_ref().map(std::slice::from_ref));
+        for record in records {
+            if let Record::Lease(lease) = record
+                && self.filter.remaining > 0
+                && self.filter.matches(&lease, &replica.machine)
+            {
                 self.filter.remaining -= 1;
-                self.ready.push_back(view::lease(&replica, lease));
+                self.ready.push_back(view::lease(&replica, &lease));
             }
         }
-        match last {
-            Some(last) => self.after = Some(last),
-            None => self.ended = true,
-        }
+        self.after = next.filter(|_| self.filter.remaining > 0);
     }
 }

@@ -12,14 +12,17 @@ use leasehold_proto_grpc::identity::Caller;
 use tokio::time::{Instant, sleep_until};
 use tonic::Status;
 
-use super::scan::{Filter, SCAN_LIMIT, leases_above};
+use super::scan::{Filter, SCAN_LIMIT};
+use super::view;
 use crate::replica::{SharedReplica, lock};
+use crate::search::leases_above;
 
 /// Leases in prefix order. Records are immutable, so each costs only a reference.
 pub(super) struct List {
     pub(super) leases: Vec<Arc<Lease>>,
     pub(super) revision: v1::Revision,
     pub(super) cluster_time_ms: u64,
+    pub(super) unix_ms: u64,
 }
 
 /// Stops the replica's tracking of changed leases on drop. Only one may exist at a time.
@@ -69,11 +72,8 @@ pub(super) async fn collect(
                     .or_else(|| machine.lease(*prefix).cloned())
                     .filter(|lease| filter.matches(lease, machine))
             });
-        let list = List {
-            leases: reread.collect(),
-            revision: replica.revision(),
-            cluster_time_ms: replica.time().as_millis(),
-        };
+        let (cluster_time_ms, unix_ms) = view::now(&replica);
+        let list = List { leases: reread.collect(), revision: replica.revision(), cluster_time_ms, unix_ms };
         (changed, list)
     };
     if !changed.is_empty() {

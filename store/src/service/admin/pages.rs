@@ -43,6 +43,7 @@ impl AdminService {
                 if bytes < PAGE_BYTES {
                     let info = v1::LeaseInfo {
                         cluster_time_ms: list.cluster_time_ms,
+                        unix_ms: list.unix_ms,
                         ..view::lease(&replica, lease)
                     };
                     bytes += info.encoded_len();

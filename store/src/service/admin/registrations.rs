@@ -65,7 +65,7 @@ pub(super) fn page(replica: &Replica, filter: &Filter) -> v1::ListRegistrationsA
     response
 }
 
-fn info(replica: &Replica, registration: &Registration) -> v1::RegistrationInfo {
+pub(super) fn info(replica: &Replica, registration: &Registration) -> v1::RegistrationInfo {
     let machine = &replica.machine;
     let link = machine.network().and_then(|n| n.link(registration.link));
     v1::RegistrationInfo {

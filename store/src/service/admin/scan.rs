@@ -1,12 +1,13 @@
 //! Finds and filters leases, both from pools and fixed.
 
-use std::ops::Bound;
 use std::sync::Arc;
 
 use leasehold_proto::lease::{Lease, LeaseState};
+use leasehold_proto::trace::LINK_LAYER_LEN_MAX;
 use leasehold_proto::types::{Duid, LinkId, Prefix};
 use leasehold_proto::v1;
 use leasehold_store_core::machine::Machine;
+use leasehold_store_formats::search::{Field, Identifiers, Needle};
 use tonic::Status;
 
 use super::{errors, view};
@@ -19,6 +20,7 @@ pub(super) struct Filter {
     link: Option<LinkId>,
     pool: Option<String>,
     duid: Option<Duid>,
+    mac: Option<Needle>,
     state: Option<LeaseState>,
     pub(super) remaining: u64,
 }
@@ -52,17 +54,32 @@ impl Filter {
             }
         };
         let remaining = if request.limit == 0 { u64::MAX } else { u64::from(request.limit) };
-        Ok(Self { link, pool, duid, state, remaining })
+        let mac = (!request.mac.is_empty()).then(|| mac_needle(&request.mac)).transpose()?;
+        Ok(Self { link, pool, duid, mac, state, remaining })
+    }
+
+    /// A term under which every matching lease is indexed.
+    pub(super) fn term(&self) -> Option<&[u8]> {
+        let duid = self.duid.as_ref().filter(|duid| !duid.looks_like_link_layer());
+        duid.map(Duid::as_bytes).or(self.mac.as_ref().map(Needle::bytes))
     }
 
     pub(super) fn matches(&self, lease: &Lease, machine: &Machine) -> bool {
         self.link.is_none_or(|link| lease.binding.link == link)
             && self.state.is_none_or(|state| lease.state == state)
             && self.duid.as_ref().is_none_or(|duid| matches_client(&lease.binding.duid, duid))
+            && self.mac.as_ref().is_none_or(|mac| mac.matches_exactly(&Identifiers::of_lease(lease)))
             && self.pool.as_ref().is_none_or(|p| {
                 machine.pool(lease.pool).is_some_and(|pool| view::matches_pool(&pool.name, p))
             })
     }
+}
+
+pub(super) fn mac_needle(mac: &[u8]) -> Result<Needle, Status> {
+    if !(1..=LINK_LAYER_LEN_MAX).contains(&mac.len()) {
+        return Err(Status::invalid_argument(format!("`mac` must be 1 to {LINK_LAYER_LEN_MAX} bytes long")));
+    }
+    Ok(Needle::only(Field::Mac, mac))
 }
 
 /// A hardware address also matches, since most DUIDs end with one.
@@ -75,25 +92,4 @@ fn matches_client(client: &Duid, wanted: &Duid) -> bool {
 pub(super) fn lease_covering(machine: &Machine, address: u128) -> Option<Arc<Lease>> {
     let fixed = machine.reservations_at(Prefix::address(address)).find_map(|r| machine.fixed_lease(r));
     fixed.or_else(|| machine.lease_covering(address).cloned())
-}
-
-/// Merges pool leases and fixed leases in prefix order. A reservation without a lease also yields an item, so that
-/// callers can bound their scan.
-pub(super) fn leases_above(
-    machine: &Machine,
-    after: Option<Prefix>,
-) -> impl Iterator<Item = (Prefix, Option<Arc<Lease>>)> {
-    let mut pool_leases = machine.leases_from(after.map_or(Bound::Unbounded, Bound::Excluded)).peekable();
-    let mut reserved = machine.reservations_above(after).peekable();
-    std::iter::from_fn(move || {
-        let at = pool_leases
-            .peek()
-            .map(|l| l.prefix)
-            .into_iter()
-            .chain(reserved.peek().map(|r| r.prefix))
-            .min()?;
-        let pool_lease = pool_leases.next_if(|lease| lease.prefix == at);
-        let fixed = reserved.next_if(|r| r.prefix == at).and_then(|r| machine.fixed_lease(r));
-        Some((at, fixed.or_else(|| pool_lease.cloned())))
-    })
 }

@@ -16,6 +16,12 @@ use crate::replica::Replica;
 /// Processes by their names.
 pub(crate) type Processes = BTreeMap<String, ProcessInfo>;
 
+/// The current cluster time and the corresponding Unix time (0 if unknown), in milliseconds.
+pub(super) fn now(replica: &Replica) -> (u64, u64) {
+    let time = replica.time();
+    (time.as_millis(), replica.last_clocks().map_or(0, |clocks| clocks.unix_ms_at(time)))
+}
+
 /// A lease for display, with the names of its link, pool, frontend and host.
 pub(super) fn lease(replica: &Replica, lease: &Lease) -> v1::LeaseInfo {
     let machine = &replica.machine;
@@ -25,6 +31,7 @@ pub(super) fn lease(replica: &Replica, lease: &Lease) -> v1::LeaseInfo {
     let reservation = machine.reservation(lease.prefix).filter(|r| fixed && lease.created >= r.since);
     let is_quarantined = !fixed && lease.state == LeaseState::Abandoned;
     let quarantine = is_quarantined.then(|| machine.quarantine_until(lease.prefix)).flatten();
+    let (cluster_time_ms, unix_ms) = now(replica);
     v1::LeaseInfo {
         fixed,
         host: reservation.map(|r| host_name(machine, r)).unwrap_or_default(),
@@ -32,7 +39,8 @@ pub(super) fn lease(replica: &Replica, lease: &Lease) -> v1::LeaseInfo {
         link_name: link.map(|l| l.name.clone()).unwrap_or_default(),
         pool_name: machine.pool(lease.pool).map(|p| p.name.clone()).unwrap_or_default(),
         frontend: machine.session(lease.epoch).map(|s| s.frontend.to_string()).unwrap_or_default(),
-        cluster_time_ms: replica.time().as_millis(),
+        cluster_time_ms,
+        unix_ms,
         quarantine_until_ms: quarantine.map_or(0, |until| until.as_millis()),
     }
 }

@@ -6,7 +6,7 @@ use clap::Args;
 use leasehold_common::exit::Failure;
 use leasehold_common::progress::Counter;
 use leasehold_common::table::{dash_if_empty, table, text};
-use leasehold_config::{IDENTIFIER_KEYS, host_cell};
+use leasehold_config::{HostNotation, IDENTIFIER_KEYS, host_cell};
 use leasehold_proto::types::Prefix;
 use leasehold_proto::{convert, v1};
 use leasehold_store_core::machine::HOSTS_PER_COMMAND;
@@ -42,11 +42,21 @@ struct ListView {
     waits: Vec<WaitView>,
 }
 
-struct HostView {
+pub(crate) struct HostView {
     values: Vec<(&'static str, toml::Value)>,
     /// The current addresses and prefixes for the host's suffixes.
     resolved: Vec<String>,
     source: &'static str,
+}
+
+impl HostView {
+    pub(crate) fn new(notation: &HostNotation, info: v1::HostInfo) -> Self {
+        let host = info.host.unwrap_or_default();
+        let resolved = host.resolved.iter().map(prefix_text).collect();
+        let mut values = notation.values(host);
+        values.shrink_to_fit();
+        Self { values, resolved, source: if info.in_file { "file" } else { "store" } }
+    }
 }
 
 /// Writes every key, so that programs need not check for missing ones.
@@ -118,11 +128,7 @@ pub(super) async fn list(
     for names in chunks {
         let request = v1::ListHostsRequest { stale, names, at: filter.address.map(Into::into), from: None };
         let visit = |info: v1::HostInfo| {
-            let host = info.host.unwrap_or_default();
-            let resolved = host.resolved.iter().map(prefix_text).collect();
-            let mut values = notation.values(host);
-            values.shrink_to_fit();
-            let view = HostView { values, resolved, source: if info.in_file { "file" } else { "store" } };
+            let view = HostView::new(&notation, info);
             filtered = global.filter.apply([view]).map(|kept| hosts.extend(kept));
             filtered.is_ok() && hosts.len() < limit
         };
@@ -136,8 +142,13 @@ pub(super) async fn list(
 }
 
 fn format_table(view: &ListView) -> String {
+    let waits: Vec<String> = view.waits.iter().map(WaitView::line).collect();
+    format!("{}\n\n{}", format_hosts(&view.hosts), waits.join("\n"))
+}
+
+pub(crate) fn format_hosts(hosts: &[HostView]) -> String {
     let mut rows = table(["host", "source", "link", "identifier", "reserved", "settings"]);
-    for host in &view.hosts {
+    for host in hosts {
         let [mut name, mut link, mut identifiers, mut reserved, mut settings] = [const { Vec::new() }; 5];
         for (key, value) in &host.values {
             let cell = host_cell(key, value);
@@ -160,8 +171,7 @@ fn format_table(view: &ListView) -> String {
                 .map(|parts| dash_if_empty(&parts.join(" "))),
         );
     }
-    let waits: Vec<String> = view.waits.iter().map(WaitView::line).collect();
-    format!("{}\n\n{}", text(&rows), waits.join("\n"))
+    text(&rows)
 }
 
 /// The store's hosts as CSV. Hosts of the network file are left out, since they could not be imported again.

@@ -34,6 +34,7 @@ use crate::confirm::LeaseLoss;
 use crate::options::{CommandKind, GlobalOptions};
 pub use csv_file::{notation, read_hosts};
 pub use list::for_each;
+pub(super) use list::{HostView, format_hosts};
 
 /// Without a subcommand, hosts are listed.
 #[derive(Args, Debug)]

@@ -14,7 +14,7 @@ use crate::confirm;
 use crate::options::GlobalOptions;
 use crate::selectors::parse_lease;
 pub use quarantine::{QuarantineAction, parse_quarantine_ms};
-pub use view::LeaseView;
+pub use view::{LeaseView, path_of};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum LeaseAction {
@@ -51,7 +51,7 @@ pub(super) async fn show(
     let address = address.unwrap_or(Ipv6Addr::UNSPECIFIED);
     let request = v1::FindLeaseRequest { stale: global.stale, address: address.octets().to_vec() };
     let response = access.call(async |mut store| store.find_lease(request.clone()).await).await?;
-    global.render(&LeaseView::new(&response), view::format_details)
+    global.render(&LeaseView::new(&response), |lease| view::format_details(lease, global.wide))
 }
 
 pub(super) async fn free(
@@ -70,5 +70,5 @@ pub(super) async fn free(
     }
     let request = v1::FreeLeaseRequest { address: address.octets().to_vec(), prefix_length };
     let response = access.call(async |mut store| store.free_lease(request.clone()).await).await?;
-    global.render(&LeaseView::new(&response), view::format_details)
+    global.render(&LeaseView::new(&response), |lease| view::format_details(lease, global.wide))
 }

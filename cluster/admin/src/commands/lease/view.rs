@@ -5,12 +5,17 @@ use std::net::Ipv6Addr;
 use comfy_table::{Table, presets};
 use leasehold_common::bytes::hex;
 use leasehold_common::table::{or_dash, table, text};
-use leasehold_proto::lease::LeaseState;
+use leasehold_proto::lease::{Lease, LeaseState};
 use leasehold_proto::time::format_millis;
 use leasehold_proto::v1;
+use leasehold_store_formats::history::ClientView;
+use leasehold_store_formats::relay_path;
+use leasehold_store_formats::search::Identifiers;
 use serde::Serialize;
 
-use crate::view::{address, ago, difference, finite_time, non_empty, prefix_text, state_name};
+use crate::view::{
+    WallClock, address, ago, difference, finite_time, mac_text, non_empty, prefix_text, state_name,
+};
 
 #[derive(Debug, Serialize)]
 pub struct LeaseView {
@@ -46,6 +51,24 @@ pub struct LeaseView {
     pub quarantine_for_ms: Option<i64>,
     /// After a restore, why the lease is not known to be current.
     pub unconfirmed: Option<&'static str>,
+    pub mac: Option<String>,
+    /// This and the next three fields are RFC 3339 times.
+    pub valid_until: Option<String>,
+    pub state_since: Option<String>,
+    pub client_last_contact: Option<String>,
+    pub quarantine_until: Option<String>,
+    /// This and the remaining fields are decoded from the relay data, as in the lease history.
+    pub relay: Option<String>,
+    pub link_address: Option<String>,
+    pub interface_id: Option<String>,
+    pub remote_id: Option<String>,
+    pub subscriber_id: Option<String>,
+}
+
+/// The relay and port through which the client was last seen. The other fields are empty.
+pub fn path_of(info: &v1::LeaseInfo) -> ClientView {
+    let path = || relay_path::parse(Lease::try_from(info.lease.as_ref()?).ok()?.extra?.relay()?);
+    ClientView::from(&v1::Holder { path: path(), ..Default::default() })
 }
 
 impl LeaseView {
@@ -61,6 +84,8 @@ impl LeaseView {
         let now = info.cluster_time_ms;
         // Without a relay chain, `relay` holds the address of a directly connected client.
         let relayed = lease.relay.as_ref().filter(|relay| !relay.relay_chain.is_empty());
+        let ClientView { relay, link_address, interface_id, remote_id, subscriber_id, .. } = path_of(info);
+        let clock = WallClock::new(now, Some(info.unix_ms).filter(|ms| *ms > 0));
         Self {
             lease: lease.prefix.as_ref().map(prefix_text).unwrap_or_default(),
             state: state_name(lease.state),
@@ -100,6 +125,18 @@ impl LeaseView {
                 .as_ref()
                 .filter(|name| !name.is_cleared())
                 .map(|name| name.fqdn.escape_default().to_string()),
+            mac: mac_text(&Identifiers::of_info(info)),
+            valid_until: clock.text(lease.valid_until_ms),
+            state_since: clock.text(lease.state_since_ms),
+            client_last_contact: clock.text(lease.client_last_contact_ms),
+            quarantine_until: Some(info.quarantine_until_ms)
+                .filter(|at| *at > 0)
+                .and_then(|at| clock.text(at)),
+            relay,
+            link_address,
+            interface_id,
+            remote_id,
+            subscriber_id,
         }
     }
 }
@@ -110,7 +147,7 @@ fn lifetime(secs: u32) -> Option<u32> {
 
 pub(crate) fn format_table(views: &[LeaseView]) -> String {
     let mut rows =
-        table(["lease", "state", "valid", "link", "pool", "ia", "iaid", "duid", "frontend", "name"]);
+        table(["lease", "state", "valid", "link", "pool", "ia", "iaid", "duid", "frontend", "name", "mac"]);
     for view in views {
         rows.add_row([
             view.lease.clone(),
@@ -122,13 +159,14 @@ pub(crate) fn format_table(views: &[LeaseView]) -> String {
             view.iaid.to_string(),
             view.duid.clone(),
             or_dash(view.frontend.as_ref()),
-            or_dash(view.fqdn.as_ref()),
+            or_dash(view.fqdn.as_ref().or(view.host.as_ref())),
+            or_dash(view.mac.as_ref()),
         ]);
     }
     text(&rows)
 }
 
-pub(crate) fn format_details(view: &LeaseView) -> String {
+pub(crate) fn format_details(view: &LeaseView, wide: bool) -> String {
     let mut fields = Table::new();
     fields.load_preset(presets::NOTHING);
     let now = view.cluster_time_ms;
@@ -136,22 +174,14 @@ pub(crate) fn format_details(view: &LeaseView) -> String {
         secs.map_or_else(|| "infinite".to_owned(), |secs| format_millis(u64::from(secs) * 1000))
     };
     let changed_by = match (&view.frontend, view.epoch) {
-        (Some(frontend), epoch) => format!("{frontend}, epoch {epoch}"),
+        (Some(frontend), _) => frontend.clone(),
         (None, 0) => "the store or an operator".to_owned(),
-        (None, epoch) => format!("an earlier frontend session, epoch {epoch}"),
+        (None, _) => "an earlier frontend session".to_owned(),
     };
     let mut rows = vec![
         ("lease", view.lease.clone()),
         ("state", format!("{}, changed {}", view.state, ago(now, view.state_since_ms))),
         ("valid", valid(view)),
-        (
-            "acknowledged",
-            if view.fixed || view.acked_until_ms == Some(0) {
-                "-".to_owned()
-            } else {
-                format!("by the store as valid {}", remaining(view.acked_for_ms))
-            },
-        ),
         (
             "lifetimes",
             format!(
@@ -165,7 +195,6 @@ pub(crate) fn format_details(view: &LeaseView) -> String {
         ("link", view.link.clone()),
         ("pool", origin(view)),
         ("changed by", changed_by),
-        ("version", view.version.to_string()),
     ];
     if view.in_quarantine {
         let left = remaining(view.quarantine_for_ms);
@@ -177,8 +206,28 @@ pub(crate) fn format_details(view: &LeaseView) -> String {
     if let Some(peer) = view.relay_peer_address {
         rows.push(("peer-address", peer.to_string()));
     }
-    if let Some(fqdn) = &view.fqdn {
-        rows.push(("name", fqdn.clone()));
+    let known = [
+        ("name", &view.fqdn),
+        ("mac", &view.mac),
+        ("relay", &view.relay),
+        ("interface-id", &view.interface_id),
+        ("remote-id", &view.remote_id),
+        ("subscriber-id", &view.subscriber_id),
+    ];
+    rows.extend(known.into_iter().filter_map(|(label, value)| Some((label, value.clone()?))));
+    if wide {
+        rows.extend([
+            (
+                "acknowledged",
+                if view.fixed || view.acked_until_ms == Some(0) {
+                    "-".to_owned()
+                } else {
+                    format!("by the store as valid {}", remaining(view.acked_for_ms))
+                },
+            ),
+            ("epoch", view.epoch.to_string()),
+            ("version", view.version.to_string()),
+        ]);
     }
     for (label, value) in rows {
         fields.add_row([label.to_owned(), value]);
@@ -187,7 +236,7 @@ pub(crate) fn format_details(view: &LeaseView) -> String {
 }
 
 /// The remaining validity of an active or expired lease.
-fn valid(view: &LeaseView) -> String {
+pub(crate) fn valid(view: &LeaseView) -> String {
     let is_assigned =
         [LeaseState::Active, LeaseState::Expired].iter().any(|state| state.name() == view.state);
     if is_assigned { remaining(view.valid_for_ms) } else { "-".to_owned() }

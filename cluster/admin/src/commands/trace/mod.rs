@@ -11,7 +11,6 @@ mod tests;
 
 use std::io::Write;
 use std::net::Ipv6Addr;
-use std::str::FromStr;
 use std::time::Duration;
 
 use clap::Args;
@@ -19,14 +18,14 @@ use leasehold_common::exit::Failure;
 use leasehold_common::format::Output;
 use leasehold_common::output::print_to;
 use leasehold_config::{hardware_address_hint, parse_duration};
-use leasehold_proto::trace::{LINK_LAYER_LEN_MAX, TracedClient};
-use leasehold_proto::types::{Duid, parse_hex};
+use leasehold_proto::trace::TracedClient;
+use leasehold_proto::types::Duid;
 use leasehold_proto::v1;
 use tokio::time::Instant;
 use tonic::{Code, Streaming};
 
 use crate::client::{AdminError, StoreAccess};
-use crate::selectors::parse_duid;
+use crate::selectors::{LinkLayer, parse_duid};
 pub use view::Line;
 
 /// How long the store may be without a leader before the trace is given up. An election takes a second or two.
@@ -52,7 +51,7 @@ struct ClientSelector {
     /// Trace the client with this hardware address, such as 02:00:5e:10:00:01.
     ///
     /// The address must be reported by the relay (RFC 6939) or contained in the client's DUID.
-    #[arg(long, value_name = "MAC")]
+    #[arg(long, visible_alias = "mac", value_name = "MAC")]
     link_layer: Option<LinkLayer>,
     /// Trace the client with this IPv6 address, usually its link-local address.
     ///
@@ -74,20 +73,6 @@ impl ClientSelector {
         let link_layer = || self.link_layer.as_ref().map(|mac| TracedClient::LinkLayer(mac.0.clone()));
         let peer = || self.peer.map(|address| TracedClient::Peer(address.to_bits()));
         self.duid.clone().map(TracedClient::Duid).or_else(link_layer).or_else(peer)
-    }
-}
-
-/// A link-layer address in the usual notation.
-#[derive(Clone, Debug)]
-struct LinkLayer(Vec<u8>);
-
-impl FromStr for LinkLayer {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Self, String> {
-        let invalid =
-            || format!("`{text}` is not a link-layer address; expected hex bytes such as 02:00:5e:10:00:01");
-        parse_hex(text).filter(|bytes| bytes.len() <= LINK_LAYER_LEN_MAX).map(Self).ok_or_else(invalid)
     }
 }
 

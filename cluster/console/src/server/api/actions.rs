@@ -3,6 +3,7 @@
 
 use std::net::Ipv6Addr;
 
+use leasehold_admin::client::AdminError;
 use leasehold_admin::commands::lease::{QuarantineAction, parse_quarantine_ms};
 use leasehold_admin::commands::nodes;
 use leasehold_admin::selectors::parse_duid;
@@ -13,7 +14,6 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::client::duid_of;
-use super::search::lease_at;
 use crate::server::state::Console;
 
 #[derive(Deserialize)]
@@ -84,11 +84,13 @@ pub(crate) async fn perform(console: &Console, action: Action) -> Result<Value, 
 
 /// Fails if the address has been assigned to another client since the page was loaded.
 async fn require_client(console: &Console, address: Ipv6Addr, duid: &str) -> Result<(), Failure> {
-    match lease_at(console, &address.octets()).await? {
-        Some(info) if hex(duid_of(&info)) != duid => Err(Failure::other(format!(
+    let request = v1::FindLeaseRequest { stale: console.stale(), address: address.octets().to_vec() };
+    match console.access.call(async |mut store| store.find_lease(request.clone()).await).await {
+        Ok(info) if hex(duid_of(&info)) != duid => Err(Failure::other(format!(
             "{address} has since been assigned to another client; nothing was changed"
         ))),
-        _ => Ok(()),
+        Ok(_) | Err(AdminError::NotFound { .. }) => Ok(()),
+        Err(error) => Err(error.into()),
     }
 }
 

@@ -2,15 +2,13 @@
 
 use leasehold_admin::client::AdminError;
 use leasehold_admin::commands::history::is_reportable;
-use leasehold_admin::commands::lease::LeaseView;
+use leasehold_admin::commands::lease::{LeaseView, path_of};
 use leasehold_admin::commands::registrations;
 use leasehold_admin::selectors::parse_duid;
 use leasehold_common::exit::Failure;
-use leasehold_proto::lease::Lease;
 use leasehold_proto::v1;
 use leasehold_proto::v1::find_holdings_request::Of;
 use leasehold_store_formats::history::{ClientView, format_timestamp};
-use leasehold_store_formats::relay_path;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -35,14 +33,11 @@ pub(crate) async fn show(console: &Console, query: &ClientQuery) -> Result<Value
         Ok(response) => history(&response),
         Err(error) => json!({ "problem": error.to_string(), "holdings": [] }),
     };
-    let leases = leases.iter().map(|info| {
-        let holder = v1::Holder { path: relay_path_of(info), ..Default::default() };
-        json!({ "record": LeaseView::new(info), "path": ClientView::from(&holder) })
-    });
+    let leases = leases.iter().map(|info| json!({ "record": LeaseView::new(info), "path": path_of(info) }));
     Ok(json!({ "leases": Vec::from_iter(leases), "registrations": registrations, "history": history }))
 }
 
-pub(super) async fn assignments(console: &Console, of: Of) -> Result<v1::FindHoldingsAnswer, AdminError> {
+async fn assignments(console: &Console, of: Of) -> Result<v1::FindHoldingsAnswer, AdminError> {
     let request = v1::FindHoldingsRequest { stale: console.stale(), of: Some(of), during: None };
     console.access.call(async |mut store| store.find_holdings(request.clone()).await).await
 }
@@ -67,9 +62,4 @@ fn history(response: &v1::FindHoldingsAnswer) -> Value {
 
 pub(super) fn duid_of(info: &v1::LeaseInfo) -> &[u8] {
     info.lease.as_ref().and_then(|lease| lease.binding.as_ref()).map_or(&[], |binding| &binding.duid)
-}
-
-/// The relay and port through which the client was last seen.
-pub(super) fn relay_path_of(info: &v1::LeaseInfo) -> Option<v1::RelayPath> {
-    relay_path::parse(Lease::try_from(info.lease.as_ref()?).ok()?.extra?.relay()?)
 }

@@ -2,7 +2,6 @@
 
 pub(super) mod actions;
 pub(super) mod client;
-mod needle;
 pub(super) mod network;
 pub(super) mod overview;
 pub(super) mod search;

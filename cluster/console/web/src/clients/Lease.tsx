@@ -1,6 +1,6 @@
 import { ActionButton } from "../components/Action";
 import { Facts } from "../components/Table";
-import { colons, duration } from "../format";
+import { duration } from "../format";
 import { configuredName } from "../pools/usage";
 import { href } from "../route";
 
@@ -12,7 +12,6 @@ export interface ClientPath {
   interface_id: string | null;
   remote_id: string | null;
   subscriber_id: string | null;
-  link_layer: string | null;
 }
 
 export interface Lease {
@@ -27,6 +26,7 @@ export interface Lease {
     iaid: number;
     cluster_time_ms: number;
     client_last_contact_ms: number;
+    mac: string | null;
     valid_for_ms: number | null;
     frontend: string | null;
     reconfigure: boolean;
@@ -79,7 +79,7 @@ export function LeaseCard({ lease: { record, path }, onChange }: { lease: Lease;
           "Host reservation": record.host,
           "DNS name": record.fqdn,
           IA: `IA_${record.ia.toUpperCase()} ${record.iaid}`,
-          "Hardware address": path.link_layer && colons(path.link_layer),
+          "MAC address": record.mac,
           "Source address": path.peer_address,
           Relay: path.relay,
           ...portOf(path),

@@ -16,10 +16,17 @@ interface SearchResults {
 
 /** Labels for the values of `by` that are unclear on their own. */
 const MATCH_LABELS = new Map([
-  ["earlier address", "previous address"],
+  ["duid", "DUID"],
+  ["history", "lease history"],
   ["host", "host reservation"],
+  ["interface_id", "Interface-Id"],
+  ["mac", "MAC address"],
   ["name", "DNS name"],
-  ["relay's options", "relay options"],
+  ["peer_address", "link-local address"],
+  ["relay_id", "Relay-Id"],
+  ["relay_options", "relay options"],
+  ["remote_id", "Remote-Id"],
+  ["subscriber_id", "Subscriber-Id"],
 ]);
 
 /** Dispatched by the search box to repeat the current search. */
@@ -71,9 +78,9 @@ export function Search({ text }: { text: string }) {
         <Results text={text} />
       ) : (
         <p className="card">
-          Press <kbd>/</kbd> to search for a client by current or previous address, DUID, hardware address, link-local
-          address, DNS name, host reservation, relay address, Interface-Id, Remote-Id or Subscriber-Id. Partial matches
-          require at least three characters or bytes.
+          Press <kbd>/</kbd> to search for a client by current or previous address, prefix, DUID, MAC address,
+          link-local address, DNS name, host reservation, link, relay address, Interface-Id, Remote-Id or Subscriber-Id.
+          If nothing matches exactly, partial matches of at least three characters or bytes are shown.
         </p>
       )}
     </>

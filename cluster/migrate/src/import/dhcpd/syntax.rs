@@ -5,8 +5,8 @@ use std::fmt;
 use std::path::Path;
 use std::rc::Rc;
 
-use leasehold_common::bytes::unquote;
 use leasehold_config::parser::Source;
+use leasehold_proto::types::unquote;
 
 use crate::import::report::{HasVerdict, Verdict};
 

@@ -333,8 +333,8 @@ impl Machine {
         self.hosts.after(name)
     }
 
-    /// Store-managed hosts starting at a row number, for a load.
-    pub(crate) fn hosts_from(&self, number: u64) -> impl Iterator<Item = (&u64, &Arc<Host>)> {
+    /// Store-managed hosts starting at a row number.
+    pub fn hosts_from(&self, number: u64) -> impl Iterator<Item = (&u64, &Arc<Host>)> {
         self.hosts.range(number..)
     }
 

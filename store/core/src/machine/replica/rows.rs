@@ -5,7 +5,7 @@
 
 use super::Machine;
 use crate::machine::format::check_format;
-use crate::machine::outcome::Applied;
+use crate::machine::outcome::{Applied, RecordKey};
 use crate::machine::rules::network::{cleanup, versions};
 use crate::machine::tables::{
     Conflict, DataLossTable, Identity, LeaseChange, Margins, Members, OldFrontends, PoolState, RangeState,
@@ -49,6 +49,11 @@ impl Machine {
         }
         changed.sort();
         changed.dedup();
+        out.reindex.extend(changed.iter().filter_map(|key| match *key {
+            RowKey::Registration(address) => Some(RecordKey::Registration(address)),
+            RowKey::Host(number) => Some(RecordKey::Host(number + 1)),
+            _ => None,
+        }));
         let row = |key: &RowKey| Row { key: key.encode(), value: self.row(*key) };
         let (before, after) =
             changed.split_at(changed.partition_point(|key| *key < RowKey::Lease(Prefix::address(0))));

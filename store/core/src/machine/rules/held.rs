@@ -56,7 +56,7 @@ pub(crate) fn all(
     fixed.chain(pool_leases.filter_map(|lease| held(None, Some(lease), reported_until))).cloned().collect()
 }
 
-/// Collects the entry's changes to held leases. `reported_before` is
+/// Collects the entry's changes to held leases, and the leases to reindex. `reported_before` is
 /// [`all_reported_until`] as of the previous entry.
 pub(crate) fn collect_held_changes(
     cluster: &Cluster,
@@ -76,6 +76,12 @@ pub(crate) fn collect_held_changes(
     let mut fixed_before = BTreeMap::new();
     for (prefix, lease) in changed.into_iter().chain(expired) {
         fixed_before.entry(prefix).or_insert(lease);
+    }
+    for (prefix, before) in &fixed_before {
+        out.reindex_lease(*prefix, before.as_ref(), reservations.fixed_lease(*prefix));
+    }
+    for LeaseChange { prefix, old, new } in pool_leases {
+        out.reindex_lease(*prefix, old.as_ref(), new.as_ref());
     }
     let mut push = |old: Option<&Arc<Lease>>, new: Option<&Arc<Lease>>| {
         if old.zip(new).map_or(old.is_some() || new.is_some(), |(old, new)| !is_equivalent(old, new)) {

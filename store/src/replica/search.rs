@@ -1,0 +1,43 @@
+//! Reads and maintains the search index, holding the lock for one block at a time.
+
+use std::time::Duration;
+
+use leasehold_store_core::machine::RecordKey;
+use tokio::task::yield_now;
+use tokio::time::{Instant, sleep};
+
+use super::{Replica, SharedReplica, lock};
+use crate::search::Record;
+
+/// Indexing alternates between working and pausing, so it uses at most a sixth of a core.
+const WORK: Duration = Duration::from_millis(20);
+const PAUSE: Duration = Duration::from_millis(100);
+/// With more changes per pause, blocks would be outdated faster than they are rebuilt, and clients need the CPU.
+const CHANGES_MAX: usize = 100;
+
+impl Replica {
+    /// See [`SearchIndex::read`](crate::search::SearchIndex::read).
+    pub(crate) fn candidates(
+        &mut self,
+        after: RecordKey,
+        terms: Option<&[&[u8]]>,
+    ) -> (Vec<Record>, Option<RecordKey>) {
+        self.search_index.read(&self.machine, after, terms)
+    }
+}
+
+/// Rebuilds outdated blocks, so that searches rarely have to.
+pub(crate) async fn maintain_index(replica: SharedReplica) {
+    let rebuild_next = || {
+        let replica = &mut *lock(&replica);
+        replica.search_index.rebuild_next(&replica.machine)
+    };
+    loop {
+        sleep(PAUSE).await;
+        let changes = std::mem::take(&mut lock(&replica).search_index.recent_changes);
+        let started = Instant::now();
+        while changes <= CHANGES_MAX && started.elapsed() < WORK && rebuild_next() {
+            yield_now().await;
+        }
+    }
+}

@@ -1,0 +1,254 @@
+//! Collects the leases, registrations and hosts that match a search.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use leasehold_proto::host::{Host, KeyField};
+use leasehold_proto::types::Prefix;
+use leasehold_store_core::machine::Machine;
+use leasehold_store_formats::search::{Field, Match, Needle};
+
+use super::scan::{SCAN_LIMIT, lease_covering};
+use crate::replica::{SharedReplica, lock};
+use crate::search::{Record, leases_above, link_term, table_starts};
+
+/// Maximum number of further lookups for the clients of the hosts that were found by name.
+const HOST_LOOKUPS_MAX: usize = 8;
+
+pub(super) struct Matches<'r> {
+    replica: &'r SharedReplica,
+    /// Applies to each kind of record.
+    limit: usize,
+    leases: BTreeMap<Prefix, (Match, Record)>,
+    registrations: BTreeMap<u128, (Match, Record)>,
+    hosts: BTreeMap<Arc<str>, (Match, Record)>,
+    pub(super) more: bool,
+}
+
+impl<'r> Matches<'r> {
+    pub(super) fn new(replica: &'r SharedReplica, limit: usize) -> Self {
+        let (leases, registrations, hosts) = Default::default();
+        Self { replica, limit, leases, registrations, hosts, more: false }
+    }
+
+    pub(super) fn iter(&self) -> impl Iterator<Item = &(Match, Record)> {
+        self.leases.values().chain(self.registrations.values()).chain(self.hosts.values())
+    }
+
+    pub(super) async fn add_exact(&mut self, needle: &Needle) {
+        let exact = |record: &Record| needle.best_match(&record.identifiers()).filter(|hit| !hit.is_partial);
+        self.scan(Some(needle.terms().as_slice()), exact).await;
+    }
+
+    pub(super) async fn add_partial(&mut self, needle: &Needle) {
+        self.scan(None, |record| needle.best_match(&record.identifiers())).await;
+    }
+
+    /// Adds the records that overlap an address or prefix.
+    pub(super) fn add_overlapping(&mut self, prefix: Prefix) {
+        let (machine, hit) = (&lock(self.replica).machine, Match::exact(Field::Address));
+        let inside = leases_above(machine, Some(prefix)).take_while(|(at, _)| prefix.overlaps(*at));
+        let inside = inside.take(SCAN_LIMIT).filter_map(|(_, lease)| lease);
+        self.add_all(
+            hit,
+            lease_covering(machine, prefix.bits()).into_iter().chain(inside).map(Record::Lease),
+        );
+        let registered = machine.registrations_above(prefix.bits().checked_sub(1));
+        let registered = registered.take_while(|record| record.address <= prefix.last_bits());
+        self.add_all(hit, registered.cloned().map(Record::Registration));
+        self.add_all(hit, hosts_at(machine, prefix));
+    }
+
+    /// Adds the records on a link. Returns false if there is no link with this name.
+    pub(super) async fn add_link(&mut self, name: &str) -> bool {
+        let Some(network) = lock(self.replica).machine.network().cloned() else { return false };
+        let Some(link) = network.links.iter().find(|link| link.name.eq_ignore_ascii_case(name)) else {
+            return false;
+        };
+        let (id, hit) = (link_term(link.id), Match::exact(Field::Link));
+        let terms = [id.as_slice(), link.name.as_bytes()];
+        self.scan(Some(&terms[..]), |record| {
+            terms.iter().any(|term| record.link_term() == *term).then_some(hit)
+        })
+        .await;
+        let machine = &lock(self.replica).machine;
+        self.add_all(hit, link.prefixes.iter().flat_map(|prefix| hosts_at(machine, *prefix)));
+        true
+    }
+
+    /// Adds the leases at the matching hosts' addresses, and the hosts at the matching leases' addresses.
+    pub(super) fn add_reserved(&mut self) {
+        let found: Vec<_> = self.iter().filter(|(hit, _)| hit.by != Field::Address).cloned().collect();
+        for (hit, record) in found {
+            let machine = &lock(self.replica).machine;
+            match record {
+                Record::Lease(lease) if lease.pool.0 == 0 => {
+                    self.add_all(hit, hosts_at(machine, lease.prefix))
+                }
+                Record::Host(host) => {
+                    let leases =
+                        host.fixed.iter().filter_map(|at| machine.fixed_lease(machine.reservation(*at)?));
+                    self.add_all(Match { by: Field::Host, ..hit }, leases.map(Record::Lease));
+                }
+                _ => {}
+            }
+        }
+    }
+
+    /// Adds the other leases of the hosts that were found by name, since a host may also use pools.
+    pub(super) async fn add_clients_of_hosts(&mut self) {
+        let mut needles = Vec::new();
+        for (hit, record) in self.hosts.values() {
+            if let (Match { is_partial: false, by: Field::Host | Field::Name }, Record::Host(host)) =
+                (hit, record)
+            {
+                needles.extend(client_needles(host));
+            }
+        }
+        needles.truncate(HOST_LOOKUPS_MAX);
+        for needle in &needles {
+            let is_client = |record: &Record| {
+                record.assignment().is_some() && needle.matches_exactly(&record.identifiers())
+            };
+            let hit = Match::exact(Field::Host);
+            self.scan(Some(needle.terms().as_slice()), |record| is_client(record).then_some(hit)).await;
+        }
+    }
+
+    /// Tests the records that may have one of the terms, or all records.
+    async fn scan(&mut self, terms: Option<&[&[u8]]>, test: impl Fn(&Record) -> Option<Match>) {
+        for start in table_starts() {
+            let mut position = Some(start);
+            while let Some(after) = position {
+                let (records, next) = lock(self.replica).candidates(after, terms);
+                let has_room =
+                    records.into_iter().all(|record| test(&record).is_none_or(|hit| self.add(hit, record)));
+                position = next.filter(|_| has_room);
+                tokio::task::yield_now().await;
+            }
+        }
+    }
+
+    fn add_all(&mut self, hit: Match, records: impl Iterator<Item = Record>) {
+        for record in records {
+            if !self.add(hit, record) {
+                break;
+            }
+        }
+    }
+
+    /// Returns false if the record exceeds the limit. A record keeps its first match.
+    fn add(&mut self, hit: Match, record: Record) -> bool {
+        fn insert<K: Ord, V>(map: &mut BTreeMap<K, V>, key: K, value: V, limit: usize) -> bool {
+            map.contains_key(&key) || map.len() < limit && map.insert(key, value).is_none()
+        }
+        let (value, limit) = ((hit, record.clone()), self.limit);
+        let has_room = match record {
+            Record::Lease(lease) => insert(&mut self.leases, lease.prefix, value, limit),
+            Record::Registration(record) => insert(&mut self.registrations, record.address, value, limit),
+            Record::Host(host) => insert(&mut self.hosts, Arc::clone(&host.name), value, limit),
+        };
+        self.more |= !has_room;
+        has_room
+    }
+}
+
+fn hosts_at(machine: &Machine, prefix: Prefix) -> impl Iterator<Item = Record> {
+    let hosts =
+        machine.reservations_at(prefix).filter_map(|reserved| machine.host_with(reserved.host.as_ref()?));
+    hosts.cloned().map(Record::Host)
+}
+
+fn client_needles(host: &Host) -> Vec<Needle> {
+    match host.key.fields()[KeyField::Duid as usize] {
+        [] => host
+            .key
+            .link_layers()
+            .filter_map(|typed| Some(Needle::only(Field::Mac, typed.get(2..)?)))
+            .collect(),
+        duid => vec![Needle::only(Field::Duid, duid)],
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Mutex;
+    use std::time::Instant;
+
+    use leasehold_proto::v1;
+    use prost::Message;
+
+    use super::*;
+    use crate::replica::Replica;
+
+    /// The row of a relayed lease with its own DUID, MAC address, link-local address, name and port.
+    fn row(n: u32) -> (Vec<u8>, Vec<u8>) {
+        let [address, peer] =
+            [0x2001_0db8_u128, 0xfe80_0000].map(|high| (high << 96 | u128::from(n)).to_be_bytes().to_vec());
+        let (number, port) = (n.to_be_bytes(), format!("port-{n:07}"));
+        let chain =
+            [&[12; 18][..], &peer, &[0, 79, 0, 8, 0, 1, 2, 0], &number, &[0, 18, 0, 12], port.as_bytes()];
+        let lease = v1::Lease {
+            prefix: Some(v1::Prefix { address: address.clone(), length_bits: 128 }),
+            pool: 1,
+            binding: Some(v1::BindingKey {
+                link: 1,
+                duid: [&[0, 4][..], &address].concat(),
+                kind: 1,
+                iaid: 1,
+            }),
+            state: v1::LeaseState::Active.into(),
+            relay: Some(v1::RelayData {
+                relay_chain: chain.concat(),
+                peer_address: peer,
+                ..Default::default()
+            }),
+            name: Some(v1::NameState { fqdn: format!("pc-{n}.example.org."), ..Default::default() }),
+            ..Default::default()
+        };
+        ([&[7][..], &address, &[128]].concat(), lease.encode_to_vec())
+    }
+
+    fn replica_with(leases: u32) -> SharedReplica {
+        let mut replica = Replica::new(Default::default(), Arc::default());
+        replica.machine =
+            Machine::from_rows(&mut Machine::default().rows().chain((0..leases).map(row))).unwrap();
+        Arc::new(Mutex::new(replica))
+    }
+
+    async fn count(replica: &SharedReplica, text: &str) -> usize {
+        let mut matches = Matches::new(replica, 100);
+        matches.add_exact(&Needle::new(text)).await;
+        matches.iter().count()
+    }
+
+    #[tokio::test]
+    async fn leases_at_block_boundaries_are_found() {
+        let replica = replica_with(600);
+        for n in [599, 0, 127, 128, 255, 256, 383, 384, 600] {
+            assert_eq!(count(&replica, &format!("pc-{n}")).await, usize::from(n < 600), "{n}");
+        }
+    }
+
+    #[tokio::test]
+    #[ignore = "a measurement, for an optimised build"]
+    async fn on_demand_search_in_a_million_leases() {
+        const LEASES: u32 = 1_000_000;
+        let replica = replica_with(LEASES);
+        for (what, text, expected) in [
+            ("building the index", "pc-1", 1),
+            ("by MAC", "02:00:00:0f:00:01", 1),
+            ("by name", "pc-654321", 1),
+            ("by port", "port-0999999", 1),
+            ("no match", "nobody", 0),
+        ] {
+            let started = Instant::now();
+            assert_eq!(count(&replica, text).await, expected, "{text}");
+            println!("{what}: {:.1?}", started.elapsed());
+        }
+        let started = Instant::now();
+        Matches::new(&replica, 100).add_partial(&Needle::new("c-654321")).await;
+        println!("partial: {:.1?}", started.elapsed());
+        println!("{} bytes per lease", lock(&replica).search_index.bytes() / LEASES as usize);
+    }
+}

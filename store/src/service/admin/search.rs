@@ -1,0 +1,71 @@
+//! The `Search` RPC: current records and lease history by any identifier.
+
+use leasehold_proto::v1::{self, search_result};
+use leasehold_store_formats::search::{Match, Needle};
+use tonic::Status;
+
+use super::history::Subjects;
+use super::matches::Matches;
+use super::{AdminService, hosts, registrations, view};
+use crate::replica::{Replica, lock};
+use crate::search::Record;
+
+const TEXT_LEN_MAX: usize = 1000;
+const LIMIT_DEFAULT: usize = 100;
+const LIMIT_MAX: usize = 1000;
+
+impl AdminService {
+    pub(super) async fn handle_search(
+        &self,
+        request: &v1::SearchRequest,
+    ) -> Result<v1::SearchAnswer, Status> {
+        if !(1..=TEXT_LEN_MAX).contains(&request.text.trim().len()) {
+            return Err(Status::invalid_argument(format!(
+                "the search text must be 1 to {TEXT_LEN_MAX} bytes long"
+            )));
+        }
+        let limit = if request.limit == 0 { LIMIT_DEFAULT } else { LIMIT_MAX.min(request.limit as usize) };
+        let (needle, mut matches) = (Needle::new(&request.text), Matches::new(&self.replica, limit));
+        if let Some(prefix) = needle.prefix() {
+            matches.add_overlapping(prefix);
+        }
+        matches.add_exact(&needle).await;
+        matches.add_clients_of_hosts().await;
+        let is_link = matches.add_link(needle.text()).await;
+        if request.partial {
+            matches.add_partial(&needle).await;
+        }
+        matches.add_reserved();
+
+        let mut answer = v1::SearchAnswer {
+            results: matches.iter().map(|(hit, record)| result(&lock(&self.replica), *hit, record)).collect(),
+            more: matches.more,
+            ..Default::default()
+        };
+        answer.results.sort_by_key(|result| result.partial);
+        answer.cluster_time_ms = lock(&self.replica).time().as_millis();
+        if !is_link && !matches.more && self.history(request.stale).is_ok() {
+            match self.assignments_of(Subjects::of_search(needle, &matches), None, request.stale).await {
+                Ok(mut history) => {
+                    let excess = history.holdings.len().saturating_sub(limit);
+                    history.holdings.drain(..excess);
+                    history.more |= excess > 0;
+                    answer.history = Some(history);
+                }
+                Err(status) => answer.history_error = status.message().to_owned(),
+            }
+        }
+        Ok(answer)
+    }
+}
+
+fn result(replica: &Replica, hit: Match, record: &Record) -> v1::SearchResult {
+    let record = match record {
+        Record::Lease(lease) => search_result::Record::Lease(view::lease(replica, lease).into()),
+        Record::Registration(record) => {
+            search_result::Record::Registration(registrations::info(replica, record).into())
+        }
+        Record::Host(host) => search_result::Record::Host(hosts::info(&replica.machine, host).into()),
+    };
+    v1::SearchResult { record: Some(record), matched_by: hit.by.name().to_owned(), partial: hit.is_partial }
+}
