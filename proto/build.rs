@@ -41,14 +41,19 @@ fn main() -> Result<(), Box<dyn Error>> {
         .boxed(".leasehold.v1.SearchResult.record.lease")
         .boxed(".leasehold.v1.SearchResult.record.host")
         .boxed(".leasehold.v1.SearchResult.record.registration")
+        .boxed(".leasehold.v1.Command.body.credentials")
         .boxed(".leasehold.v1.BatchOutcome.unseen")
         .boxed(".leasehold.v1.SessionBatch.handover")
         .bytes(encoded.iter().map(String::as_str).chain([".leasehold.v1.RaftEntry.payload"]))
-        // These may contain the cluster secret. `src/redact.rs` has their `Debug` implementations (SEC-07).
+        // These may contain secrets. `src/redact.rs` has their `Debug` implementations (SEC-07).
         .skip_debug([
             ".leasehold.v1.ReconfigureSecret",
             ".leasehold.v1.BackupPiece",
             ".leasehold.v1.OldRow",
+            ".leasehold.v1.CreateTokenAnswer",
+            ".leasehold.v1.InstallSignerRequest",
+            ".leasehold.v1.JoinRequest",
+            ".leasehold.v1.Joined",
             ".leasehold.v1.RaftEntry",
             ".leasehold.v1.RaftSnapshotChunk",
             ".leasehold.v1.RaftSnapshotRow",

@@ -54,6 +54,7 @@ impl ProcessInfo {
                 ..*activity
             }),
             unix_ms: reported.unix_ms,
+            accepts_signer: reported.accepts_signer,
             authority: truncate(&reported.authority, CA_CHARS_MAX),
             trusted: reported.trusted.iter().take(CAS_MAX).map(|a| truncate(a, CA_CHARS_MAX)).collect(),
         }

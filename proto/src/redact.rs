@@ -1,4 +1,4 @@
-//! Redacted `Debug` implementations for generated types that may contain the cluster secret (SEC-07).
+//! Redacted `Debug` implementations for generated types that may contain secrets (SEC-07).
 
 use crate::v1;
 use std::fmt;
@@ -8,6 +8,17 @@ impl fmt::Debug for v1::ReconfigureSecret {
         write!(f, "ReconfigureSecret({} octets, not shown)", self.octets.len())
     }
 }
+
+macro_rules! name_only {
+    ($($name:ident),*) => {$(
+        impl fmt::Debug for v1::$name {
+            fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+                f.debug_struct(stringify!($name)).finish_non_exhaustive()
+            }
+        }
+    )*};
+}
+name_only!(CreateTokenAnswer, InstallSignerRequest, JoinRequest, Joined);
 
 impl fmt::Debug for v1::BackupPiece {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

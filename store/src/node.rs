@@ -18,6 +18,7 @@ use futures::future::BoxFuture;
 use leasehold_proto_grpc::feed::CHUNK_LEN_MAX;
 use leasehold_proto_grpc::process::process_info;
 use leasehold_proto_grpc::services::admin_server::AdminServer;
+use leasehold_proto_grpc::services::credentials_server::CredentialsServer;
 use leasehold_proto_grpc::services::frontend_session_server::FrontendSessionServer;
 use leasehold_proto_grpc::services::leases_server::LeasesServer;
 use leasehold_proto_grpc::services::members_server::MembersServer;
@@ -48,6 +49,7 @@ use crate::replica::search::maintain_index;
 use crate::replica::{Replica, SharedReplica, lock};
 use crate::service::admin::AdminService;
 use crate::service::audit::attach_path;
+use crate::service::credentials::CredentialsService;
 use crate::service::leases::LeasesService;
 use crate::service::members::{self, MembersService};
 use crate::service::recovery::RecoveryService;
@@ -113,7 +115,7 @@ impl StoreProcess {
         let listener = bind(config.listen).await?;
         let formation = bootstrap::formation(&config)?;
         let incoming = tls::listen(listener, &security, ConnectionLimits::default())?;
-        let address = incoming.local_address();
+        let (address, joins) = (incoming.local_address(), incoming.accept_joins());
 
         let wake = Arc::new(Notify::new());
         let replica = Arc::new(Mutex::new(Replica::new(ManagerSettings::default(), Arc::clone(&wake))));
@@ -154,6 +156,8 @@ impl StoreProcess {
             watches: Arc::new(Semaphore::new(WATCHES_MAX)),
             lists: Arc::default(),
         });
+        let credentials = CredentialsService { admin: Arc::clone(&admin), security: security.clone() };
+        credentials.enforce_revocations();
         let stop = CancellationToken::new();
         let (ended, stopped) = watch::channel(None);
         let (health, health_service) = tonic_health::server::health_reporter();
@@ -172,6 +176,7 @@ impl StoreProcess {
         let router = tls::server()
             .layer(MapRequestLayer::new(attach_path as AttachPath))
             .add_service(session)
+            .add_service(CredentialsServer::new(credentials.clone()))
             .add_service(MembersServer::new(MembersService { admin: Arc::clone(&admin) }))
             .add_service(
                 AdminServer::from_arc(admin)
@@ -197,6 +202,8 @@ impl StoreProcess {
         };
         let mut tasks = vec![
             tokio::spawn(sampler.run(health_sender)),
+            tokio::spawn(credentials.clone().serve_joins(joins)),
+            tokio::spawn(credentials.maintain()),
             tokio::spawn(leases.follow()),
             tokio::spawn(maintain_index(Arc::clone(node.replica()))),
             tokio::spawn(members::record_joins(node.clone())),

@@ -8,6 +8,7 @@ use std::net::SocketAddr;
 use std::str::FromStr;
 use std::sync::Arc;
 
+use rustls::pki_types::CertificateDer;
 use tonic::{Request, Status};
 
 /// Scheme and separator that every identity starts with.
@@ -39,6 +40,11 @@ impl Role {
     pub const READERS: [Self; 3] = [Self::Admin, Self::Operator, Self::Viewer];
     /// Roles that may perform routine operations.
     pub const OPERATORS: [Self; 2] = [Self::Admin, Self::Operator];
+
+    #[must_use]
+    pub const fn is_node(self) -> bool {
+        matches!(self, Self::Store | Self::Frontend)
+    }
 
     /// The role's name in identities and on the command line.
     #[must_use]
@@ -135,6 +141,21 @@ impl Identity {
     pub fn name(&self) -> &str {
         &self.name
     }
+
+    /// The identity of the viewer profile on this node's machine.
+    #[must_use]
+    pub fn viewer(&self) -> Self {
+        let mut name = format!("{}.{}", self.role, self.name);
+        name.truncate(MAX_NAME_LENGTH);
+        Self { cluster: self.cluster.clone(), role: Role::Viewer, name }
+    }
+
+    /// The node that this viewer belongs to, and is revoked with.
+    #[must_use]
+    pub fn node(&self) -> Option<Self> {
+        let (role, name) = self.name.split_once('.').filter(|_| self.role == Role::Viewer)?;
+        Self::new(self.cluster.as_str(), role.parse::<Role>().ok().filter(|role| role.is_node())?, name).ok()
+    }
 }
 
 /// Checks that a name consists of 1 to 63 lowercase letters, digits, `-` or `.`. `what` labels the name in the error.
@@ -219,6 +240,8 @@ pub struct PeerInfo {
     pub caller: Caller,
     /// The certificate's serial number, or `None` on a plaintext connection.
     pub serial: Option<Arc<str>>,
+    /// The verified certificates, leaf first. Empty on a plaintext connection.
+    pub chain: Arc<[CertificateDer<'static>]>,
 }
 
 /// Returns the caller's verified identity, or `None` if the request is plaintext or bypassed `tls::listen`. For
@@ -256,7 +279,7 @@ mod tests {
         let mut request = Request::new(());
         if let Some(caller) = caller {
             let address = "[::1]:9".parse().unwrap();
-            request.extensions_mut().insert(PeerInfo { address, caller, serial: None });
+            request.extensions_mut().insert(PeerInfo { address, caller, serial: None, chain: [].into() });
         }
         request
     }

@@ -4,9 +4,12 @@
 //! which listens and connects, and [`identity`], which maps a certificate to a role.
 
 pub mod feed;
+pub mod files;
 pub mod identity;
 pub mod process;
+pub mod signer;
 pub mod tls;
+pub mod token;
 pub mod unavailable;
 
 /// Generated from `proto/leasehold/v1/*.proto`.

@@ -14,6 +14,7 @@ pub fn process_info(security: &Security) -> ProcessInfo {
     let mut info = ProcessInfo {
         version: VERSION.to_owned(),
         unix_ms: unix_ms(),
+        accepts_signer: true,
         authority: material.as_ref().and_then(|material| material.ca()).unwrap_or_default().to_owned(),
         trusted: material.as_ref().map(|material| material.trusted().to_vec()).unwrap_or_default(),
         ..ProcessInfo::default()

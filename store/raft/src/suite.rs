@@ -161,7 +161,12 @@ async fn append_stream_ends_when_its_responses_are_dropped() {
     let connector = connector("berlin".into(), Security::InsecureLoopback);
     let node = RaftNode::start(config.clone(), connector.clone(), replica).await.unwrap();
     let service = InterceptedService::new(node.service(), move |mut request: Request<()>| {
-        request.extensions_mut().insert(PeerInfo { address, caller: Caller::InsecureLoopback, serial: None });
+        request.extensions_mut().insert(PeerInfo {
+            address,
+            caller: Caller::InsecureLoopback,
+            serial: None,
+            chain: [].into(),
+        });
         Ok(request)
     });
     let server = tokio::spawn(Server::builder().add_service(service).serve(address));

@@ -4,10 +4,11 @@
 //! committed without its record. The result follows in a later entry. Only the leader can write the audit log; other
 //! nodes just log the call locally.
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use leasehold_proto::v1::{AuditRecord, ChangeHostsAnswer};
-use leasehold_proto_grpc::identity::{Caller, PeerInfo, Role, require_role};
+use leasehold_proto_grpc::identity::{Caller, Identity, PeerInfo, Role, require_role};
 use leasehold_proto_grpc::unavailable::LEADER_METADATA;
 use tonic::codegen::http;
 use tonic::{Code, Request, Response, Status};
@@ -188,8 +189,7 @@ impl AuditedCall {
         let mut record = self.record.clone();
         (record.result, record.reason) = match &result {
             Ok(response) => describe(response),
-            Err(status) if status.code() == Code::Unavailable => (String::new(), truncate(status.message())),
-            Err(status) => ("refused".to_owned(), truncate(status.message())),
+            Err(status) => describe_failure(status),
         };
         // A redirected call is logged by the leader.
         if !result.as_ref().is_err_and(|status| status.metadata().contains_key(LEADER_METADATA)) {
@@ -210,4 +210,49 @@ impl Drop for AuditedCall {
             replica.record_call(&record);
         }
     }
+}
+
+/// The record of a join request. Its caller has no certificate, so refusals are recorded only once a minute per token.
+pub(crate) struct JoinAudit<'a> {
+    replica: &'a SharedReplica,
+    record: AuditRecord,
+}
+
+impl<'a> JoinAudit<'a> {
+    pub(crate) fn new(replica: &'a SharedReplica, peer: SocketAddr, token_id: Option<&str>) -> Self {
+        let record = AuditRecord {
+            call: "Join".to_owned(),
+            role: "token".to_owned(),
+            name: token_id.unwrap_or("unknown").to_owned(),
+            from: peer.to_string(),
+            ..record_of(&Request::new(()), "")
+        };
+        Self { replica, record }
+    }
+
+    /// Must be called before the token's use is proposed.
+    pub(crate) fn start(&mut self, granted: &Identity) {
+        self.record.subject = format!("{} {}", granted.role(), granted.name());
+        lock(self.replica).audit_queue.in_flight.insert(self.record.id, (self.record.clone(), false));
+    }
+
+    pub(crate) fn end(self, failure: Option<&Status>) {
+        let Self { replica, mut record } = self;
+        (record.result, record.reason) =
+            failure.map_or_else(|| ("done".to_owned(), String::new()), describe_failure);
+        let mut replica = lock(replica);
+        if replica.audit_queue.in_flight.remove(&record.id).is_some()
+            || replica.audit_queue.admit_denied(&record)
+        {
+            replica.record_call(&record);
+            drop(replica);
+            log(&record);
+        }
+    }
+}
+
+/// The result and reason to record. If the store was unavailable, the result is unknown.
+fn describe_failure(status: &Status) -> (String, String) {
+    let result = if status.code() == Code::Unavailable { "" } else { "refused" };
+    (result.to_owned(), truncate(status.message()))
 }

@@ -34,6 +34,13 @@ impl TestCa {
         ca
     }
 
+    /// A new intermediate CA followed by its key.
+    pub(crate) fn signer(&self) -> String {
+        let (key, mut params) = (KeyPair::generate().unwrap(), CertificateParams::default());
+        params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
+        params.signed_by(&key, &self.issuer).unwrap().pem() + &key.serialize_pem()
+    }
+
     /// Revokes all certificates of a name.
     pub(crate) fn revoke(&self, role: Role, name: &str) {
         let identity = Identity::new("berlin", role, name).unwrap().to_string();
@@ -95,7 +102,7 @@ impl TestCa {
 }
 
 /// Writes a file atomically.
-fn write(path: &Path, text: &str) {
+pub(crate) fn write(path: &Path, text: &str) {
     let temp = path.with_extension("new");
     fs::write(&temp, text).unwrap();
     fs::set_permissions(&temp, fs::Permissions::from_mode(0o600)).unwrap();

@@ -5,6 +5,7 @@
 mod admin;
 mod ca;
 mod cluster;
+mod credentials;
 mod frontend;
 mod hosts;
 mod large;

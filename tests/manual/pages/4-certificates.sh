@@ -28,8 +28,8 @@ run distribute
 [ "$(<"$certificate")" != "$before" ] || fail "the renewed certificate did not reach its node"
 wait_until grep certificates_read "$WORK/dhcp2/run/leasehold-frontend.log"
 
-run 'certs revoke' Revoked
-run 'certs revoke' Revoked
+run 'certs revoke --dir' Revoked
+run 'certs revoke --dir' Revoked
 run 'cp authority/crl.pem'
 run distribute
 is_refused() { ! admin -c anna.toml status && admin status; }

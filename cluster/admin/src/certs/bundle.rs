@@ -51,16 +51,25 @@ impl Item {
         X509Certificate::from_der(&self.der).ok().map(|(_, parsed)| parsed)
     }
 
+    pub(super) fn has_same_key(&self, other: &Self) -> bool {
+        self.parsed()
+            .zip(other.parsed())
+            .is_some_and(|(own, other)| own.public_key().raw == other.public_key().raw)
+    }
+
     /// Verifies the signature as of the certificate's last valid second, so that expired certificates also match.
-    pub(super) fn has_signed(&self, certificate: &CertificateDer<'_>) -> bool {
+    pub(super) fn has_signed(&self, file: &Path) -> bool {
         let verify = || {
+            let chain: Vec<_> =
+                CertificateDer::pem_slice_iter(read(file).ok()?.as_bytes()).flatten().collect();
+            let (certificate, intermediates) = chain.split_first()?;
             let last = since_epoch(certificate_info(certificate).ok()?.not_after_unix_secs);
             let mut roots = RootCertStore::empty();
             roots.add(CertificateDer::from(&self.der[..])).ok()?;
             let provider = Arc::new(ring::default_provider());
             let verifier =
                 WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider).build().ok()?;
-            verifier.verify_client_cert(certificate, &[], UnixTime::since_unix_epoch(last)).ok()
+            verifier.verify_client_cert(certificate, intermediates, UnixTime::since_unix_epoch(last)).ok()
         };
         verify().is_some()
     }
@@ -107,8 +116,8 @@ impl Bundle {
         self.items.iter().find(|item| item.parsed().is_some_and(has_key))
     }
 
-    /// Finds the CA that signed a certificate.
-    pub(super) fn signer_of(&self, certificate: &CertificateDer<'_>) -> Option<&Item> {
+    /// Finds the CA that signed a certificate, directly or through an intermediate in its file.
+    pub(super) fn signer_of(&self, certificate: &Path) -> Option<&Item> {
         self.items.iter().find(|item| item.has_signed(certificate))
     }
 

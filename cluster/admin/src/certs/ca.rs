@@ -1,28 +1,32 @@
 //! A cluster's certificate authority (CA).
 //!
 //! The CA directory contains `ca.pem`, `ca.key`, `crl.pem`, and a copy of each certificate in `issued`. The CA signs
-//! only for the cluster named in its own certificate, and issues no intermediates. Certificates are backdated by a
-//! day in case a node's clock is behind. Private keys are never printed or logged (SEC-07).
+//! only for the cluster named in its own certificate. Its only intermediate is the optional `signer.pem`.
+//! Certificates are backdated by a day in case a node's clock is behind.
+//! Private keys are never printed or logged (SEC-07).
 
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
+use leasehold_proto_grpc::files::StagedFile;
 use leasehold_proto_grpc::identity::{Identity, Role, check_name};
-use leasehold_proto_grpc::tls::{TlsFiles, explain_pem};
+use leasehold_proto_grpc::signer::{SIGNER_FILE, Signer, base_params, holder_params};
+use leasehold_proto_grpc::tls::{CA_NAME, Origin, TlsFiles, explain_pem};
 use rcgen::{
-    BasicConstraints, Certificate, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose,
-    IsCa, Issuer, KeyPair, KeyUsagePurpose, PublicKeyData, SanType, date_time_ymd,
+    BasicConstraints, Certificate, CertificateParams, IsCa, Issuer, KeyPair, KeyUsagePurpose, PublicKeyData,
 };
 use rustls_pki_types::CertificateDer;
 use rustls_pki_types::pem::PemObject;
 use x509_parser::prelude::{FromDer, X509Certificate};
 
-use super::bundle::Bundle;
+use super::bundle::{Bundle, Item};
 use super::crl::Revocations;
 use super::error::CertsError;
-use super::files::{CA_FILE, CRL_FILE, ISSUED_DIR, KEY_FILE, PUBLIC, SECRET, file_error, read, write_set};
-use super::validity::{MAX_DAYS, Validity, since_epoch};
+use super::files::{
+    CA_FILE, CRL_FILE, ISSUED_DIR, KEY_FILE, PUBLIC, SECRET, file_error, lock, read, write_set,
+};
+use super::validity::{MAX_DAYS, Validity, now_unix_secs};
 
 #[derive(Clone, Debug)]
 pub struct IssuedCert {
@@ -38,6 +42,7 @@ pub struct IssuedCert {
 pub struct CertificateAuthority {
     pub(super) dir: PathBuf,
     cluster: String,
+    certificate: CertificateDer<'static>,
     /// The issuer name in certificates and revocation lists.
     pub(super) subject: String,
     pub(super) issuer: Issuer<'static, KeyPair>,
@@ -79,6 +84,7 @@ impl CertificateAuthority {
             dir: dir.to_owned(),
             cluster: own.cluster.clone(),
             subject: own.ca_subject.clone(),
+            certificate: own.der.clone().into(),
             issuer,
         })
     }
@@ -114,9 +120,32 @@ impl CertificateAuthority {
         validity: Validity,
         out: &Path,
     ) -> Result<IssuedCert, CertsError> {
+        self.issue_files(role, name, validity, out, false)
+    }
+
+    /// Like [`Self::issue`], for a certificate that store nodes renew automatically.
+    pub fn issue_renewing(
+        &self,
+        role: Role,
+        name: &str,
+        validity: Validity,
+        out: &Path,
+    ) -> Result<IssuedCert, CertsError> {
+        self.issue_files(role, name, validity, out, true)
+    }
+
+    fn issue_files(
+        &self,
+        role: Role,
+        name: &str,
+        validity: Validity,
+        out: &Path,
+        renews: bool,
+    ) -> Result<IssuedCert, CertsError> {
         let identity = Identity::new(self.cluster.as_str(), role, name)?;
         let key = KeyPair::generate()?;
-        let certificate = self.sign(&identity, validity, &key)?;
+        let origin = renews.then(|| Origin::of_key(&key.subject_public_key_info(), now_unix_secs()));
+        let certificate = self.sign(&identity, validity, &key, origin.as_ref())?;
         fs::create_dir_all(out).map_err(|source| CertsError::File { path: out.to_owned(), source })?;
         let files = TlsFiles {
             ca: self.ca_file(),
@@ -134,25 +163,49 @@ impl CertificateAuthority {
         identity: &Identity,
         validity: Validity,
         key: &impl PublicKeyData,
+        origin: Option<&Origin>,
     ) -> Result<Certificate, CertsError> {
-        let mut params = params(validity, &format!("{} {}", identity.role(), identity.name()), &self.cluster);
-        params.subject_alt_names = vec![SanType::URI(identity.to_string().try_into()?)];
-        if identity.role() == Role::Store {
-            params
-                .subject_alt_names
-                .push(SanType::DnsName(leasehold_proto_grpc::identity::STORE_HOST_NAME.try_into()?));
+        Ok(holder_params(identity, validity.bounds(), origin)?.signed_by(key, &self.issuer)?)
+    }
+
+    /// Returns the contents of `signer.pem` for the store nodes, creating it if this CA has none.
+    pub fn signer(&self) -> Result<String, CertsError> {
+        let _guard = lock(&self.dir)?;
+        let path = self.dir.join(SIGNER_FILE);
+        if let Ok(Some(existing)) = Signer::load(&path, std::slice::from_ref(&self.certificate)) {
+            return Ok(existing.text);
         }
+        let (validity, forbids_intermediates) = with_parsed(&self.ca_file(), &self.certificate, |own| {
+            let limit =
+                own.basic_constraints().ok().flatten().and_then(|found| found.value.path_len_constraint);
+            ([own.validity().not_before.timestamp(), own.validity().not_after.timestamp()], limit == Some(0))
+        })?;
+        if forbids_intermediates {
+            self.allow_intermediates(validity)?;
+        }
+        let key = KeyPair::generate()?;
+        let mut params = ca_params(&self.cluster, "leasehold signer", &key, validity, 0);
         params.use_authority_key_identifier_extension = true;
-        params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
-        params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
-        if matches!(identity.role(), Role::Store | Role::Frontend) {
-            params.extended_key_usages.push(ExtendedKeyUsagePurpose::ServerAuth);
-        }
-        // rcgen would derive the serial number from the key, which does not change on renewal.
-        let mut serial = [0x40; 17];
-        getrandom::fill(&mut serial[1..]).map_err(|_| rcgen::Error::RingUnspecified)?;
-        params.serial_number = Some(serial.to_vec().into());
-        Ok(params.signed_by(key, &self.issuer)?)
+        let text = params.signed_by(&key, &self.issuer)?.pem() + &key.serialize_pem();
+        StagedFile::new(path.clone(), &text, None).and_then(StagedFile::commit).map_err(file_error(&path))?;
+        Ok(text)
+    }
+
+    /// Signs the CA's certificate again, without the path length limit that releases up to 0.2.0 set. Leasehold ignores
+    /// that limit on a root, so only other TLS libraries need the new file.
+    fn allow_intermediates(&self, validity: [i64; 2]) -> Result<(), CertsError> {
+        let key = self.issuer.key();
+        let mut params = ca_params(&self.cluster, CA_NAME, key, validity, 1);
+        let name = with_parsed(&self.ca_file(), &self.certificate, |own| {
+            own.subject().iter_common_name().next().and_then(|name| name.as_str().ok()).map(str::to_owned)
+        })?;
+        params.distinguished_name.push(rcgen::DnType::CommonName, name.unwrap_or_default());
+        let new = Item::certificate(&params.self_signed(key)?.pem())
+            .map_err(|detail| CertsError::Content { path: self.ca_file(), detail })?;
+        let mut cas = Bundle::from_ca_dir(&self.dir)?;
+        let is_own = |old: &Item| old.der[..] == self.certificate[..] && old.ca_subject == new.ca_subject;
+        let items = cas.items.iter().map(|old| if is_own(old) { new.clone() } else { old.clone() }).collect();
+        cas.set(items).map(drop)
     }
 
     /// Saves a copy, so that the certificate can be revoked even if its file is lost or stolen. Returns a message on
@@ -193,13 +246,7 @@ pub(super) fn copies(dir: &Path) -> Result<Vec<PathBuf>, CertsError> {
 
 /// Returns a self-signed CA certificate and its empty revocation list, as PEM.
 pub(super) fn self_signed(cluster: &str, key: KeyPair) -> Result<(String, String), CertsError> {
-    // Include part of the key identifier, to distinguish two CAs of one cluster.
-    let key_id = CertificateParams::default().key_identifier(&key);
-    let key_id: String = key_id.iter().take(4).map(|byte| format!("{byte:02x}")).collect();
-    let name = format!("leasehold certificate authority {key_id}");
-    let mut params = params(Validity::days(MAX_DAYS)?, &name, cluster);
-    params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
-    params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
+    let params = ca_params(cluster, CA_NAME, &key, Validity::days(MAX_DAYS)?.bounds(), 1);
     let certificate = params.self_signed(&key)?.pem();
     Ok((certificate, Revocations::default().sign(&Issuer::new(params, key))?))
 }
@@ -214,14 +261,19 @@ pub(super) fn read_key(path: &Path) -> Result<KeyPair, CertsError> {
         .map_err(|_| CertsError::Content { path: path.to_owned(), detail: "no private key found".to_owned() })
 }
 
-fn params(validity: Validity, common_name: &str, cluster: &str) -> CertificateParams {
-    let mut name = DistinguishedName::new();
-    name.push(DnType::OrganizationName, cluster);
-    name.push(DnType::CommonName, common_name);
-    let mut params = CertificateParams::default();
-    params.distinguished_name = name;
-    params.not_before = date_time_ymd(1970, 1, 1) + since_epoch(validity.not_before_unix_secs);
-    params.not_after = date_time_ymd(1970, 1, 1) + since_epoch(validity.not_after_unix_secs);
+fn ca_params(
+    cluster: &str,
+    name: &str,
+    key: &KeyPair,
+    validity: [i64; 2],
+    intermediates: u8,
+) -> CertificateParams {
+    // Include part of the key identifier, to distinguish two CAs of one cluster.
+    let key_id = CertificateParams::default().key_identifier(key);
+    let key_id: String = key_id.iter().take(4).map(|byte| format!("{byte:02x}")).collect();
+    let mut params = base_params(cluster, &format!("{name} {key_id}"), validity);
+    params.is_ca = IsCa::Ca(BasicConstraints::Constrained(intermediates));
+    params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
     params
 }
 

@@ -32,7 +32,7 @@ pub enum CertsError {
              `leasehold certs issue`", path.display())]
     Revoked { path: PathBuf, identity: Box<Identity> },
     /// Revocation by name found no saved certificate.
-    #[error("{} has no valid certificate for {identity}; specify the certificate file instead", dir.display())]
+    #[error("{} has no valid certificate for {identity}; specify the certificate file instead, or omit --dir if it joined by token", dir.display())]
     NotIssued {
         /// The CA directory.
         dir: PathBuf,

@@ -3,11 +3,12 @@
 //! A file appears whole or not at all, has the right permissions from its first byte, and is never overwritten by
 //! accident.
 
-use std::fs::{self, File, Metadata, OpenOptions, Permissions};
+use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
-use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt, chown};
-use std::path::{Path, PathBuf};
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::Path;
 
+use leasehold_proto_grpc::files::{self, StagedFile};
 use leasehold_proto_grpc::tls::pem_text;
 
 use super::error::CertsError;
@@ -61,63 +62,20 @@ fn write_new(path: &Path, text: &str, mode: u32) -> Result<(), CertsError> {
 
 /// Atomically replaces a file, preserving its owner and mode.
 pub(super) fn replace(path: &Path, text: &str) -> Result<(), CertsError> {
-    StagedFile::replacing(path, text)?.commit()
+    files::replace(path, text).map_err(file_error(path))
 }
 
-/// A temporary file that replaces `file` on commit.
-pub(super) struct StagedFile {
-    temp: PathBuf,
-    file: PathBuf,
-    /// Whether `chown` succeeded. Changing the owner requires root.
-    has_owner: bool,
+/// Commits a staged key only if its owner was preserved. A key with the wrong owner would lock its user out.
+pub(super) fn commit_key(path: &Path, staged: io::Result<StagedFile>) -> Result<(), CertsError> {
+    let staged = staged.map_err(file_error(path))?;
+    if !staged.has_owner {
+        return Err(CertsError::Owner { path: path.to_owned() });
+    }
+    staged.commit().map_err(file_error(path))
 }
 
-impl StagedFile {
-    /// Stages a replacement for an existing file. Follows symlinks and preserves owner and mode, since a node may
-    /// read it through a link or as another user.
-    pub(super) fn replacing(path: &Path, text: &str) -> Result<Self, CertsError> {
-        let file = fs::canonicalize(path).map_err(file_error(path))?;
-        let metadata = fs::metadata(&file).map_err(file_error(path))?;
-        Self::new(file, text, Some(&metadata))
-    }
-
-    /// Stages a file with the owner and mode of `model`, or else readable only by this user.
-    pub(super) fn new(file: PathBuf, text: &str, model: Option<&Metadata>) -> Result<Self, CertsError> {
-        let temp = file.with_added_extension("new");
-        // A run that was killed may have left one.
-        let _ = fs::remove_file(&temp);
-        write_new(&temp, text, SECRET)?;
-        let mut staged = Self { temp, file, has_owner: true };
-        if let Some(model) = model {
-            staged.has_owner = chown(&staged.temp, Some(model.uid()), Some(model.gid())).is_ok();
-            let mode = Permissions::from_mode(model.mode() & 0o777);
-            fs::set_permissions(&staged.temp, mode).map_err(file_error(&staged.temp))?;
-        }
-        Ok(staged)
-    }
-
-    /// Fails unless the owner was preserved. A key with the wrong owner would lock its user out.
-    pub(super) fn require_owner(self) -> Result<Self, CertsError> {
-        if self.has_owner { Ok(self) } else { Err(CertsError::Owner { path: self.file.clone() }) }
-    }
-
-    pub(super) fn commit(self) -> Result<(), CertsError> {
-        rename(&self.temp, &self.file)
-    }
-}
-
-impl Drop for StagedFile {
-    fn drop(&mut self) {
-        // Fails harmlessly after a commit.
-        let _ = fs::remove_file(&self.temp);
-    }
-}
-
-/// Renames durably, so that no later change can survive a crash without this one.
 pub(super) fn rename(from: &Path, to: &Path) -> Result<(), CertsError> {
-    fs::rename(from, to).map_err(file_error(to))?;
-    let dir = to.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."));
-    File::open(dir).and_then(|dir| dir.sync_all()).map_err(file_error(dir))
+    fs::rename(from, to).and_then(|()| files::sync_parent(to)).map_err(file_error(to))
 }
 
 /// Locks the CA directory against other commands until the result is dropped.

@@ -8,6 +8,7 @@ mod ca;
 mod crl;
 mod error;
 mod files;
+mod online;
 mod renewal;
 mod revocation;
 mod rotate;
@@ -24,6 +25,8 @@ use leasehold_common::exit::Failure;
 use leasehold_common::output;
 use leasehold_proto_grpc::identity::Role;
 use leasehold_proto_grpc::tls::TlsFiles;
+
+use crate::client::StoreArguments;
 
 pub use bundle::ca_expiry_unix_secs;
 pub use ca::{CertificateAuthority, IssuedCert};
@@ -91,13 +94,14 @@ enum CertsAction {
     },
     /// Revoke a certificate, or all certificates of a node or user.
     ///
-    /// Updates crl.pem in the CA directory. Copy that file to every node for the revocation to take effect.
+    /// Without --dir, the store records the revocation and enforces it within seconds. With --dir, the command
+    /// updates crl.pem in the CA directory, which you must then copy to every node.
     Revoke {
         /// CA directory.
         #[arg(long)]
-        dir: PathBuf,
+        dir: Option<PathBuf>,
         /// Certificate file to revoke (PEM).
-        #[arg(required_unless_present = "name", conflicts_with = "name")]
+        #[arg(required_unless_present = "name", conflicts_with = "name", requires = "dir")]
         file: Option<PathBuf>,
         /// Role of the node or user given by --name.
         #[arg(long, requires = "name")]
@@ -105,6 +109,19 @@ enum CertsAction {
         /// Revoke all certificates issued to this node or user (requires --role).
         #[arg(long, requires = "role")]
         name: Option<String>,
+        #[command(flatten)]
+        store: Box<StoreArguments>,
+    },
+    /// Enable join tokens and automatic renewal.
+    ///
+    /// Creates an intermediate CA, if necessary, and installs it with its key on every store node. Anyone who can read
+    /// that key can issue certificates for any role. Safe to repeat.
+    Signer {
+        /// CA directory.
+        #[arg(long)]
+        dir: PathBuf,
+        #[command(flatten)]
+        guard: Box<rotate::ReadinessArgs>,
     },
     /// Replace the CA and all certificates without downtime.
     ///
@@ -166,8 +183,12 @@ Next, issue a certificate for each node and user:
         }
         CertsAction::Rotate(step) => return rotate::run(&step),
         CertsAction::Show { file } => inspect(&file)?,
-        CertsAction::Revoke { dir, file, role, name } => {
-            let ca = CertificateAuthority::open(&dir)?;
+        CertsAction::Signer { dir, guard } => online::install_signer(&dir, &guard)?,
+        CertsAction::Revoke { dir: None, role: Some(role), name: Some(name), store, .. } => {
+            online::revoke(&store, role, &name)?
+        }
+        CertsAction::Revoke { dir, file, role, name, .. } => {
+            let ca = CertificateAuthority::open(&dir.unwrap_or_default())?;
             let revoked = match (file, role, name) {
                 (None, Some(role), Some(name)) => {
                     let (who, copies) = ca.revoke_all(role, &name)?;

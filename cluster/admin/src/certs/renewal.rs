@@ -3,27 +3,28 @@
 use std::path::Path;
 
 use leasehold_proto_grpc::identity::Identity;
-use leasehold_proto_grpc::tls::certificate_info;
+use leasehold_proto_grpc::tls::{CertificateInfo, certificate_info};
 use rcgen::SubjectPublicKeyInfo;
 
 use super::ca::{CertificateAuthority, first_certificate};
 use super::error::CertsError;
 use super::files::replace;
-use super::revocation::{is_revoked, public_key};
+use super::revocation::is_revoked;
 use super::validity::Validity;
 
 impl CertificateAuthority {
     /// Replaces a certificate with a new one for the same identity and key. Returns the identity and any error from
     /// saving the CA's copy. Fails if the certificate is revoked or from another CA.
     pub fn renew(&self, path: &Path, validity: Validity) -> Result<(Identity, Option<String>), CertsError> {
-        let identity = certificate_info(&first_certificate(path)?)?.identity;
+        let CertificateInfo { identity, public_key, renews, origin, .. } =
+            certificate_info(&first_certificate(path)?)?;
         // Keep the same CA during a rotation, since not every node may trust the new one yet.
         let signer = self.signer_of(path)?;
         if is_revoked(&self.dir, path)? {
             return Err(CertsError::Revoked { path: path.to_owned(), identity: Box::new(identity) });
         }
-        let key = SubjectPublicKeyInfo::from_der(&public_key(path)?)?;
-        let certificate = signer.sign(&identity, validity, &key)?;
+        let key = SubjectPublicKeyInfo::from_der(&public_key)?;
+        let certificate = signer.sign(&identity, validity, &key, renews.then_some(&origin))?;
         replace(path, &certificate.pem())?;
         let copy_error = self.save_copy(&identity, certificate.der(), &certificate.pem());
         Ok((identity, copy_error))

@@ -3,7 +3,8 @@
 use std::path::{Path, PathBuf};
 
 use leasehold_proto_grpc::identity::{Identity, Role};
-use leasehold_proto_grpc::tls::certificate_info;
+use leasehold_proto_grpc::signer::SIGNER_FILE;
+use leasehold_proto_grpc::tls::{CertificateInfo, certificate_info};
 
 use super::bundle::{Bundle, Item};
 use super::ca::{CertificateAuthority, copies, first_certificate, with_parsed};
@@ -66,7 +67,7 @@ impl CertificateAuthority {
     /// Opens the CA in this directory that signed a certificate.
     pub(super) fn signer_of(&self, path: &Path) -> Result<Self, CertsError> {
         let (cas, dir) = (Bundle::from_ca_dir(&self.dir)?, self.dir.clone());
-        let Some(signer) = cas.signer_of(&first_certificate(path)?) else {
+        let Some(signer) = cas.signer_of(path) else {
             return Err(CertsError::ForeignCa { path: path.to_owned(), dir });
         };
         let mut all = [KEY_FILE, OLD_KEY_FILE, NEXT_KEY_FILE]
@@ -90,7 +91,9 @@ impl CertificateAuthority {
         })?;
         let (mut list, mut is_new) = (Revocations::parse(&own.pem).map_err(unusable)?, false);
         for file in with_same_key(&self.dir, path)? {
-            is_new |= list.add(&serial(&file)?);
+            for serial in serials(&file)? {
+                is_new |= list.add(&serial);
+            }
         }
         if is_new {
             *own = Item::crl(&list.sign(&self.issuer)?).map_err(unusable)?;
@@ -105,12 +108,18 @@ pub(super) fn valid_certs(
     is_wanted: impl Fn(&Identity) -> bool,
 ) -> Result<Vec<ValidCert>, CertsError> {
     let (cas, crls) = (Bundle::from_ca_dir(dir)?, crls(dir)?);
+    // The store may have renewed a certificate whose copy has expired.
+    let has_signer = dir.join(SIGNER_FILE).exists();
+    let has_ended = |facts: &CertificateInfo| {
+        facts.not_after_unix_secs < now_unix_secs()
+            && !(has_signer && (facts.renews || facts.identity.role().is_node()))
+    };
     let check = |path: PathBuf| {
-        let (copy, serial) = (first_certificate(&path).ok()?, serial(&path).ok()?);
+        let (copy, serials) = (first_certificate(&path).ok()?, serials(&path).ok()?);
         let facts = certificate_info(&copy).ok().filter(|facts| is_wanted(&facts.identity))?;
         let is_invalid =
-            facts.not_after_unix_secs < now_unix_secs() || crls.iter().any(|list| list.contains(&serial));
-        let signer = cas.items.iter().position(|item| !is_invalid && item.has_signed(&copy))?;
+            has_ended(&facts) || crls.iter().any(|list| serials.iter().any(|serial| list.contains(serial)));
+        let signer = cas.items.iter().position(|item| !is_invalid && item.has_signed(&path))?;
         Some(ValidCert { path, identity: facts.identity, signer })
     };
     Ok(copies(dir)?.into_iter().filter_map(check).collect())
@@ -119,8 +128,9 @@ pub(super) fn valid_certs(
 /// Whether this certificate, or any other with the same key, is revoked.
 pub(super) fn is_revoked(dir: &Path, path: &Path) -> Result<bool, CertsError> {
     let crls = crls(dir)?;
-    let serials = with_same_key(dir, path)?.iter().map(|file| serial(file)).collect::<Result<Vec<_>, _>>()?;
-    Ok(crls.iter().any(|list| serials.iter().any(|serial| list.contains(serial))))
+    let serials =
+        with_same_key(dir, path)?.iter().map(|file| serials(file)).collect::<Result<Vec<_>, _>>()?;
+    Ok(crls.iter().any(|list| serials.iter().flatten().any(|serial| list.contains(serial))))
 }
 
 fn crls(dir: &Path) -> Result<Vec<Revocations>, CertsError> {
@@ -136,10 +146,13 @@ fn with_same_key(dir: &Path, path: &Path) -> Result<Vec<PathBuf>, CertsError> {
     Ok(std::iter::once(path.to_owned()).chain(copies).collect())
 }
 
-pub(super) fn public_key(path: &Path) -> Result<Vec<u8>, CertsError> {
+fn public_key(path: &Path) -> Result<Vec<u8>, CertsError> {
     with_parsed(path, &first_certificate(path)?, |parsed| parsed.public_key().raw.to_vec())
 }
 
-fn serial(path: &Path) -> Result<Vec<u8>, CertsError> {
-    with_parsed(path, &first_certificate(path)?, |parsed| parsed.raw_serial().to_vec())
+/// A certificate's own serial number, and the one that it shares with its automatic renewals.
+fn serials(path: &Path) -> Result<[Vec<u8>; 2], CertsError> {
+    let certificate = first_certificate(path)?;
+    let own = with_parsed(path, &certificate, |parsed| parsed.raw_serial().to_vec())?;
+    Ok([own, certificate_info(&certificate)?.origin.serial])
 }

@@ -5,8 +5,10 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
 use clap::Parser;
+use leasehold_proto_grpc::signer::{SIGNER_FILE, Signer};
 use leasehold_proto_grpc::tls::{
-    ConnectionLimits, ExpectedServer, Material, Security, connector, endpoint, listen, server,
+    ConnectionLimits, ExpectedServer, Material, Security, certificate_info, connector, endpoint, listen,
+    server,
 };
 use tempfile::TempDir;
 
@@ -238,4 +240,30 @@ fn a_renewed_certificate_keeps_its_key_and_is_revoked_with_the_old_one() {
     assert_eq!(ca.revoke_all(Role::Store, "s").unwrap().1.len(), 2);
     assert!(Material::load(&files).unwrap().rejection_reason().is_some());
     assert!(renew(&files.cert).unwrap_err().message.contains("is revoked"));
+}
+
+#[test]
+fn the_revocation_list_covers_renewals_by_the_signer() {
+    let (dir, ca) = ca();
+    let text = ca.signer().unwrap();
+    assert_eq!((ca.signer().unwrap(), mode(&dir.path().join(SIGNER_FILE))), (text.clone(), 0o600));
+    for (name, revoked) in [("fe-a", 0), ("fe-b", 1)] {
+        let first = ca.issue(Role::Frontend, name, Validity::days(1).unwrap(), dir.path()).unwrap().files;
+        let material = Material::load(&first).unwrap();
+        let old = certificate_info(&material.certificates()[0]).unwrap();
+        let signer = Signer::parse(&text, material.cas()).unwrap();
+        let [second, third] = ["second", "third"].map(|label| {
+            let cert = dir.path().join(label);
+            let chain =
+                signer.sign(&old.identity, &old.public_key, &old.origin, validity::now_unix_secs(), 60);
+            fs::write(&cert, chain.unwrap()).unwrap();
+            TlsFiles { cert, ..first.clone() }
+        });
+        let all = [first, second, third];
+        let rejected =
+            || all.each_ref().map(|files| Material::load(files).unwrap().rejection_reason().is_some());
+        assert_eq!(rejected(), [false; 3]);
+        ca.revoke(&all[revoked].cert).unwrap();
+        assert_eq!(rejected(), [true; 3]);
+    }
 }

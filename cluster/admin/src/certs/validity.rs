@@ -2,6 +2,8 @@
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use leasehold_proto_grpc::tls::BACKDATE_SECS;
+
 use super::error::CertsError;
 
 pub(super) const DAY_SECS: i64 = 86_400;
@@ -12,8 +14,6 @@ pub const DEFAULT_DAYS: u32 = 365;
 /// Maximum validity period.
 pub(super) const MAX_DAYS: u32 = 7300;
 
-const BACKDATE_SECS: i64 = DAY_SECS;
-
 /// A certificate's validity period. Both bounds are inclusive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Validity {
@@ -22,6 +22,10 @@ pub struct Validity {
 }
 
 impl Validity {
+    pub(super) const fn bounds(self) -> [i64; 2] {
+        [self.not_before_unix_secs, self.not_after_unix_secs]
+    }
+
     /// From a day ago until this many days from now.
     ///
     /// # Errors

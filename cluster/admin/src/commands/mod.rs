@@ -23,6 +23,7 @@ pub mod ranges;
 mod reconfigure;
 pub mod registrations;
 pub mod status;
+mod token;
 pub mod trace;
 
 use std::net::Ipv6Addr;
@@ -212,6 +213,9 @@ pub(crate) enum Action {
     /// Apply, show, compare or roll back the network configuration.
     #[command(subcommand)]
     Network(NetworkAction),
+    /// Create, list or revoke tokens for `leasehold join`.
+    #[command(subcommand)]
+    Token(token::TokenAction),
 }
 
 impl Action {
@@ -226,6 +230,7 @@ impl Action {
             | Self::Events { .. }
             | Self::Nodes { action: None }
             | Self::Audit { .. }
+            | Self::Token(token::TokenAction::List)
             | Self::Network(NetworkAction::History) => CommandKind::List,
             Self::Hosts(hosts) => hosts.kind(),
             Self::Names(names) if names.is_list() => CommandKind::List,
@@ -278,6 +283,7 @@ pub(crate) async fn execute(
         Action::Nodes { action: Some(action) } => nodes::run(global, access, action).await,
         Action::Nodes { action: None } => nodes::list(global, access).await,
         Action::Hosts(hosts) => hosts::run(global, &access.sticky(), hosts).await,
+        Action::Token(action) => token::run(global, access, action).await,
         Action::Names(names) => names::run(global, &access.sticky(), names).await,
         Action::Network(action) => network::run(global, access, action).await,
     }

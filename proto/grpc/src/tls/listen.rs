@@ -10,7 +10,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -19,13 +19,15 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::Instant;
-use tokio_rustls::TlsAcceptor;
+use tokio_rustls::LazyConfigAcceptor;
 use tokio_stream::Stream;
 use tonic::transport::server::Connected;
 
 use super::error::{TlsError, explain_io};
 use super::established::{AcceptedPeer, Chain, ConnectionLimits, ConnectionPermit, OpenConnections, Proof};
 use super::half_open::{HalfOpen, Source};
+use super::join::{self, JoinCall};
+use super::material::JOIN_PROTOCOL;
 use super::security::{Security, is_loopback};
 use super::stream::{KEEPALIVE_INTERVAL, KEEPALIVE_TIMEOUT, PeerStream};
 use super::verify::certificate_info;
@@ -34,6 +36,9 @@ use crate::identity::{Caller, PeerInfo};
 
 /// Capacity of the queue of connections waiting for tonic.
 const READY_QUEUE: usize = 64;
+
+/// Capacity of the queue of join requests. Further ones are told to retry.
+const JOIN_QUEUE: usize = 32;
 
 /// Delay after a failed accept (for example, out of descriptors), to avoid a busy loop.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
@@ -107,9 +112,18 @@ pub struct Incoming {
     stats: Arc<IncomingStats>,
     address: SocketAddr,
     acceptor: AbortHandle,
+    joins: Arc<OnceLock<mpsc::Sender<JoinCall>>>,
 }
 
 impl Incoming {
+    /// Starts accepting join requests. Only the first call has an effect.
+    #[must_use]
+    pub fn accept_joins(&self) -> mpsc::Receiver<JoinCall> {
+        let (sender, calls) = mpsc::channel(JOIN_QUEUE);
+        self.joins.get_or_init(|| sender);
+        calls
+    }
+
     /// The listener's counters; keep a clone before giving the stream to tonic.
     #[must_use]
     pub fn stats(&self) -> Arc<IncomingStats> {
@@ -160,10 +174,17 @@ pub fn listen(
     let stats = Arc::new(IncomingStats::default());
     let connections = Arc::new(OpenConnections::default());
     tokio::spawn(recheck_loop(Arc::downgrade(&connections), security.clone()));
-    let gate =
-        Acceptor { security: security.clone(), limits, stats: Arc::clone(&stats), connections, sender };
+    let joins = Arc::new(OnceLock::new());
+    let gate = Acceptor {
+        security: security.clone(),
+        limits,
+        stats: Arc::clone(&stats),
+        connections,
+        sender,
+        joins: Arc::clone(&joins),
+    };
     let acceptor = tokio::spawn(accept_loop(listener, Arc::new(gate))).abort_handle();
-    Ok(Incoming { ready, stats, address, acceptor })
+    Ok(Incoming { ready, stats, address, acceptor, joins })
 }
 
 /// State shared by a listener's handshakes.
@@ -173,6 +194,7 @@ struct Acceptor {
     stats: Arc<IncomingStats>,
     connections: Arc<OpenConnections>,
     sender: mpsc::Sender<Connection>,
+    joins: Arc<OnceLock<mpsc::Sender<JoinCall>>>,
 }
 
 /// Periodically closes connections that are no longer trusted or never sent the HTTP/2 preface. Runs until the
@@ -238,16 +260,24 @@ impl Acceptor {
             stream.set_nodelay(true).map_err(|e| e.to_string())?;
             let (wire, info, proof) = match &self.security {
                 Security::Mutual(tls) => {
-                    tokio::time::timeout(self.limits.handshake_timeout, handshake(stream, peer, tls))
+                    let handshake = handshake(stream, peer, tls, self.joins.get());
+                    let done = tokio::time::timeout(self.limits.handshake_timeout, handshake)
                         .await
-                        .map_err(|_| "TLS handshake timed out".to_owned())??
+                        .map_err(|_| "TLS handshake timed out".to_owned())??;
+                    let Some(authenticated) = done else { return Ok(None) };
+                    authenticated
                 }
                 // Defence in depth: a loopback listener should only ever see local peers.
                 Security::InsecureLoopback if !is_loopback(peer) => {
                     return Err("plain text connection from a non-loopback address".to_owned());
                 }
                 Security::InsecureLoopback => {
-                    let info = PeerInfo { address: peer, caller: Caller::InsecureLoopback, serial: None };
+                    let info = PeerInfo {
+                        address: peer,
+                        caller: Caller::InsecureLoopback,
+                        serial: None,
+                        chain: [].into(),
+                    };
                     (PeerStream::plain(stream), info, None)
                 }
             };
@@ -258,10 +288,11 @@ impl Acceptor {
                 handle: wire.handle(),
             };
             let permit = self.connections.admit(accepted, &self.limits, Instant::now());
-            Ok(Connection { wire, peer: info, _permit: permit })
+            Ok(Some(Connection { wire, peer: info, _permit: permit }))
         };
         match admitted.await {
-            Ok(connection) => {
+            Ok(None) => {}
+            Ok(Some(connection)) => {
                 // Fails only if the server has shut down.
                 if self.sender.send(connection).await.is_ok() {
                     self.stats.accepted.fetch_add(1, Ordering::Relaxed);
@@ -272,22 +303,31 @@ impl Acceptor {
     }
 }
 
+/// Returns `None` after serving a join request.
 async fn handshake(
     stream: TcpStream,
     address: SocketAddr,
     tls: &MutualTls,
-) -> Result<(PeerStream, PeerInfo, Option<Proof>), String> {
+    joins: Option<&mpsc::Sender<JoinCall>>,
+) -> Result<Option<(PeerStream, PeerInfo, Option<Proof>)>, String> {
+    let failed = |error: io::Error| explain_io(&error);
+    let start = LazyConfigAcceptor::new(rustls::server::Acceptor::default(), stream).await.map_err(failed)?;
     let verified_with = tls.current();
-    let acceptor = TlsAcceptor::from(verified_with.server_config());
-    let stream = acceptor.accept(stream).await.map_err(|error| explain_io(&error))?;
+    let is_join =
+        start.client_hello().alpn().is_some_and(|mut offered| offered.any(|name| name == JOIN_PROTOCOL));
+    if let Some(joins) = joins.filter(|_| is_join) {
+        let stream = start.into_stream(Arc::clone(&verified_with.join)).await.map_err(failed)?;
+        return join::serve(stream, address, joins).await.map(|()| None).map_err(failed);
+    }
+    let stream = start.into_stream(verified_with.server_config()).await.map_err(failed)?;
     let (_, session) = stream.get_ref();
     // The verifier has already read the same certificate during the handshake.
     let chain = Chain::from(session.peer_certificates().unwrap_or_default());
     let end_entity = chain.first().ok_or_else(|| "the peer presented no certificate".to_owned())?;
     let facts = certificate_info(end_entity).map_err(|error| error.to_string())?;
     let caller = Caller::Authenticated(Arc::new(facts.identity));
-    let info = PeerInfo { address, caller, serial: Some(facts.serial.into()) };
-    Ok((PeerStream::tls(stream), info, Some(Proof { chain, verified_with })))
+    let info = PeerInfo { address, caller, serial: Some(facts.serial.into()), chain: Arc::clone(&chain) };
+    Ok(Some((PeerStream::tls(stream), info, Some(Proof { chain, verified_with }))))
 }
 
 /// One accepted connection. tonic puts its [`PeerInfo`] into the extensions of each request.

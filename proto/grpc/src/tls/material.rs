@@ -8,7 +8,7 @@ use std::fs::File;
 use std::io::Read;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, RwLock};
 use std::time::Duration;
 
 use rustls::client::Resumption;
@@ -20,15 +20,19 @@ use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{CertificateError, ClientConfig, RootCertStore, ServerConfig};
 use serde::{Deserialize, Serialize};
-use x509_parser::prelude::{FromDer, X509Certificate};
 
 use super::error::{CA, CERT, KEY, TlsError, content_error, explain};
+use super::origin::RevokedBefore;
 use super::pem::{explain_pem, pem_text, read_pem_items};
 use super::revocation;
 use super::verify::{
     CertificateInfo, ClientIdentityVerifier, ExpectedServer, ServerIdentityVerifier, certificate_info,
+    key_hash, parsed, root_subject,
 };
 use crate::identity::Identity;
+
+/// The ALPN name of the join exchange.
+pub(super) const JOIN_PROTOCOL: &[u8] = b"leasehold-join";
 
 /// The paths of a node's certificate files: the `[tls]` table of a node's configuration.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -46,10 +50,11 @@ pub struct TlsFiles {
 }
 
 /// Loaded and checked certificates.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Material {
     facts: CertificateInfo,
     certificates: Vec<CertificateDer<'static>>,
+    cas: Vec<CertificateDer<'static>>,
     ca: Option<String>,
     trusted: Vec<String>,
     own: Arc<SingleCertAndKey>,
@@ -57,11 +62,19 @@ pub struct Material {
     chain: Arc<dyn ClientCertVerifier>,
     provider: Arc<CryptoProvider>,
     server: Arc<ServerConfig>,
+    pub(super) join: Arc<ServerConfig>,
 }
 
 impl Material {
     /// Reads and validates the files. Performs blocking I/O.
     pub fn load(files: &TlsFiles) -> Result<Self, TlsError> {
+        Self::load_with(files, &Arc::default())
+    }
+
+    pub(super) fn load_with(
+        files: &TlsFiles,
+        revoked: &Arc<RwLock<RevokedBefore>>,
+    ) -> Result<Self, TlsError> {
         let provider = Arc::new(ring::default_provider());
         let cas = certificates(CA, &files.ca)?;
         let roots = Arc::new(load_roots(&files.ca, &cas)?);
@@ -71,15 +84,60 @@ impl Material {
         check_chain(files, &roots, &provider, &certificates, &facts)?;
         let known: Vec<_> = cas.iter().chain(&certificates[1..]).collect();
         let (chain, covered) =
-            revocation::verifier(&files.ca, files.crl.as_deref(), &known, &roots, &provider)?;
-        let trusted = covered.iter().filter_map(|known| Some(parsed(known)?.subject().to_string())).collect();
-        let ca = match &certificates[..] {
-            [own] => parsed(own).map(|own| own.issuer().to_string()),
-            _ => None,
+            revocation::verifier(&files.ca, files.crl.as_deref(), &known, &roots, &provider, revoked)?;
+        let covered = covered.into_iter().filter(|known| cas.iter().any(|ca| ca[..] == known[..]));
+        let trusted = covered.filter_map(|known| Some(parsed(known)?.subject().to_string())).collect();
+        let ca = root_subject(&certificates);
+        let key = load_key(files, certificates.clone(), &provider)?;
+        // A joining client has only the hash of the CA, so it needs the certificate too.
+        let with_cas = CertifiedKey::new([&certificates[..], &cas[..]].concat(), Arc::clone(&key.key));
+        let anonymous = WebPkiClientVerifier::no_client_auth();
+        let join = server_config(JOIN_PROTOCOL, Arc::new(with_cas.into()), anonymous, &provider)?;
+        let own = Arc::new(SingleCertAndKey::from(key));
+        let verifier = ClientIdentityVerifier {
+            chain: Arc::clone(&chain),
+            cluster: facts.identity.cluster().to_owned(),
         };
-        let own = Arc::new(SingleCertAndKey::from(load_key(files, certificates.clone(), &provider)?));
-        let server = server_config(&facts.identity, &own, &chain, &provider)?;
-        Ok(Self { facts, certificates, ca, trusted, own, roots, chain, provider, server: Arc::new(server) })
+        let server = server_config(b"h2", Arc::clone(&own), Arc::new(verifier), &provider)?;
+        Ok(Self { facts, certificates, cas, ca, trusted, own, roots, chain, provider, server, join })
+    }
+
+    /// This node's certificate, followed by any intermediates.
+    #[must_use]
+    pub fn certificates(&self) -> &[CertificateDer<'static>] {
+        &self.certificates
+    }
+
+    /// The certificates in the CA file.
+    #[must_use]
+    pub fn cas(&self) -> &[CertificateDer<'static>] {
+        &self.cas
+    }
+
+    fn root(&self) -> Option<&CertificateDer<'static>> {
+        let last = parsed(self.certificates.last()?)?;
+        self.cas
+            .iter()
+            .find(|ca| parsed(ca).is_some_and(|ca| ca.subject().as_raw() == last.issuer().as_raw()))
+    }
+
+    /// Identifies this node's root CA in a token.
+    #[must_use]
+    pub fn ca_hash(&self) -> Option<[u8; 32]> {
+        key_hash(self.root()?)
+    }
+
+    /// The earliest expiry among this node's intermediate and root CAs.
+    #[must_use]
+    pub fn ca_not_after_unix_secs(&self) -> i64 {
+        let cas = self.certificates[1..].iter().chain(self.root());
+        cas.filter_map(|ca| Some(parsed(ca)?.validity().not_after.timestamp())).min().unwrap_or(i64::MAX)
+    }
+
+    /// When automatic renewal is due, or `None` if the certificate is not marked for it.
+    #[must_use]
+    pub fn renew_at_unix_secs(&self) -> Option<i64> {
+        self.facts.renews.then(|| self.facts.halfway_unix_secs())
     }
 
     /// The identity in this node's certificate.
@@ -88,7 +146,7 @@ impl Material {
         &self.facts.identity
     }
 
-    /// Subject of the CA that signed this node's certificate, or `None` if an intermediate did.
+    /// Subject of the root CA of this node's certificate.
     #[must_use]
     pub fn ca(&self) -> Option<&str> {
         self.ca.as_deref()
@@ -119,7 +177,8 @@ impl Material {
 
     /// Why an established connection with this peer chain must close: it is revoked, or its CA is no longer trusted.
     /// Ignores dates, because expiry does not close connections. Returns `None` for an empty (plaintext) chain.
-    pub(super) fn distrust_reason(&self, chain: &[CertificateDer<'static>]) -> Option<String> {
+    #[must_use]
+    pub fn distrust_reason(&self, chain: &[CertificateDer<'static>]) -> Option<String> {
         let (end_entity, intermediates) = chain.split_first()?;
         let facts = certificate_info(end_entity).ok()?;
         match self.chain.verify_client_cert(end_entity, intermediates, within_validity(&facts)) {
@@ -162,32 +221,25 @@ impl Material {
     }
 }
 
-fn parsed(certificate: &[u8]) -> Option<X509Certificate<'_>> {
-    X509Certificate::from_der(certificate).ok().map(|(_, parsed)| parsed)
-}
-
 fn setup_error(error: &rustls::Error) -> TlsError {
     TlsError::Setup { detail: error.to_string() }
 }
 
 fn server_config(
-    identity: &Identity,
-    own: &Arc<SingleCertAndKey>,
-    chain: &Arc<dyn ClientCertVerifier>,
+    protocol: &[u8],
+    own: Arc<SingleCertAndKey>,
+    verifier: Arc<dyn ClientCertVerifier>,
     provider: &Arc<CryptoProvider>,
-) -> Result<ServerConfig, TlsError> {
-    let verifier =
-        ClientIdentityVerifier { chain: Arc::clone(chain), cluster: identity.cluster().to_owned() };
-    let own = Arc::clone(own);
+) -> Result<Arc<ServerConfig>, TlsError> {
     let mut config = ServerConfig::builder_with_provider(Arc::clone(provider))
         .with_safe_default_protocol_versions()
         .map_err(|e| setup_error(&e))?
-        .with_client_cert_verifier(Arc::new(verifier))
+        .with_client_cert_verifier(verifier)
         .with_cert_resolver(own);
-    config.alpn_protocols = vec![b"h2".to_vec()];
+    config.alpn_protocols = vec![protocol.to_vec()];
     config.session_storage = Arc::new(NoServerSessionStorage {});
     config.send_tls13_tickets = 0;
-    Ok(config)
+    Ok(Arc::new(config))
 }
 
 /// The current time clamped to the certificate's validity period, which neutralises date checks.

@@ -3,14 +3,17 @@
 //!
 //! Both peers must present certificates for the same cluster, which are verified using only local files (RFC 7031
 //! §8). Changed files are reloaded. Revocation closes a peer's connections within seconds, but expiry closes none.
+//! Only [`join()`] works without a client certificate.
 //! Plaintext is opt-in and restricted to loopback. Uses ring, with TLS 1.3 or 1.2 (RFC 8156 §10).
 
 mod connect;
 mod error;
 mod established;
 mod half_open;
+mod join;
 mod listen;
 mod material;
+mod origin;
 mod pem;
 mod revocation;
 mod security;
@@ -24,10 +27,13 @@ mod tests;
 pub use connect::{CONNECT_TIMEOUT, Connector, channel, connector, endpoint};
 pub use error::{ConnectError, TlsError};
 pub use established::ConnectionLimits;
+pub use join::{JoinCall, join};
 pub use listen::{Connection, Incoming, IncomingStats, listen, server};
 pub use material::{Material, TlsFiles};
+pub use origin::{BACKDATE_SECS, CA_NAME, Origin, RevokedBefore};
 pub use pem::{explain_pem, pem_text};
+pub use rustls::pki_types::CertificateDer;
 pub use security::{Security, SecurityConfig};
 pub use stream::{KEEPALIVE_INTERVAL, KEEPALIVE_TIMEOUT, PeerStream};
-pub use verify::{CertificateInfo, ExpectedServer, certificate_info};
+pub use verify::{CertificateInfo, ExpectedServer, certificate_info, root_subject};
 pub use watch::MutualTls;

@@ -6,9 +6,12 @@
 //! A certificate is refused if any list from its CA revokes it, or if no list covers it. An outdated list still
 //! applies, because the CA may be unreachable (RFC 7031 §8). A file with lists only from unknown CAs is rejected,
 //! since it would lock out every peer.
+//!
+//! The signer has no list. Its certificates are refused if their origin is on the CA's list, or revoked in the store.
 
+use std::collections::BTreeSet;
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, PoisonError, RwLock};
 
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::{CertificateDer, CertificateRevocationListDer, UnixTime};
@@ -19,8 +22,9 @@ use rustls::{CertificateError, DistinguishedName, Error, RootCertStore};
 use x509_parser::prelude::{CertificateRevocationList, FromDer, X509Certificate};
 
 use super::error::{CA, CRL, TlsError, content_error};
+use super::origin::RevokedBefore;
 use super::pem::read_pem_items;
-use super::verify::signatures_by;
+use super::verify::{certificate_info, refused, signatures_by};
 
 /// A verifier and the CAs that it covers.
 type VerifierAndCas<'k> = (Arc<dyn ClientCertVerifier>, Vec<&'k CertificateDer<'k>>);
@@ -33,11 +37,16 @@ pub(super) fn verifier<'k>(
     known: &[&'k CertificateDer<'k>],
     roots: &Arc<RootCertStore>,
     provider: &Arc<CryptoProvider>,
+    revoked: &Arc<RwLock<RevokedBefore>>,
 ) -> Result<VerifierAndCas<'k>, TlsError> {
     let builder = || WebPkiClientVerifier::builder_with_provider(Arc::clone(roots), Arc::clone(provider));
-    let Some(path) = crl else {
-        return Ok((builder().build().map_err(|e| content_error(CA, ca, &e))?, known.to_vec()));
+    let mut verifier = RevocationVerifier {
+        chain: builder().build().map_err(|e| content_error(CA, ca, &e))?,
+        lists: Vec::new(),
+        serials: BTreeSet::new(),
+        revoked: Arc::clone(revoked),
     };
+    let Some(path) = crl else { return Ok((Arc::new(verifier), known.to_vec())) };
     let lists: Vec<CertificateRevocationListDer<'_>> = read_pem_items(CRL, path, "X509 CRL")?;
     let mut covered = known.to_vec();
     covered.retain(|ca_cert| lists.iter().any(|list| is_signed_by(list, ca_cert, provider)));
@@ -48,17 +57,16 @@ pub(super) fn verifier<'k>(
         );
         return Err(TlsError::Content { what: CRL, path: path.to_owned(), detail });
     }
-    let verifiers = lists.into_iter().map(|list| {
+    for list in lists {
+        if let Ok((_, parsed)) = CertificateRevocationList::from_der(&list) {
+            verifier
+                .serials
+                .extend(parsed.iter_revoked_certificates().map(|entry| entry.raw_serial().to_vec()));
+        }
         let built = builder().with_crls([list]).only_check_end_entity_revocation().build();
-        built.map_err(|e| content_error(CRL, path, &e))
-    });
-    let mut verifiers = verifiers.collect::<Result<Vec<_>, _>>()?.into_iter();
-    let first = verifiers.next().ok_or_else(|| content_error(CRL, path, &"the file contains no X509 CRL"))?;
-    let others: Vec<_> = verifiers.collect();
-    if others.is_empty() {
-        return Ok((first, covered));
+        verifier.lists.push(built.map_err(|e| content_error(CRL, path, &e))?);
     }
-    Ok((Arc::new(MultiCrlVerifier { first, others }), covered))
+    Ok((Arc::new(verifier), covered))
 }
 
 /// Whether `ca` signed the list. Matching names are not enough, because CAs can share a name.
@@ -75,11 +83,15 @@ fn is_signed_by(list: &[u8], ca: &CertificateDer<'_>, provider: &CryptoProvider)
             .any(|algorithm| algorithm.verify_signature(key, list.tbs_cert_list.as_ref(), signature).is_ok())
 }
 
-/// One verifier for each list.
 #[derive(Debug)]
-struct MultiCrlVerifier {
-    first: Arc<dyn ClientCertVerifier>,
-    others: Vec<Arc<dyn ClientCertVerifier>>,
+struct RevocationVerifier {
+    /// Checks everything except revocation.
+    chain: Arc<dyn ClientCertVerifier>,
+    /// One verifier for each list.
+    lists: Vec<Arc<dyn ClientCertVerifier>>,
+    /// The entries of all lists.
+    serials: BTreeSet<Vec<u8>>,
+    revoked: Arc<RwLock<RevokedBefore>>,
 }
 
 /// Whether the error only means that the list is from a different CA, possibly with the same name.
@@ -91,9 +103,9 @@ fn is_unrelated_crl(error: &Error) -> bool {
     )
 }
 
-impl ClientCertVerifier for MultiCrlVerifier {
+impl ClientCertVerifier for RevocationVerifier {
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
-        self.first.root_hint_subjects()
+        self.chain.root_hint_subjects()
     }
 
     fn verify_client_cert(
@@ -102,8 +114,21 @@ impl ClientCertVerifier for MultiCrlVerifier {
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
+        let facts = certificate_info(end_entity).map_err(refused)?;
+        let revoked = self.revoked.read().unwrap_or_else(PoisonError::into_inner);
+        let is_revoked = [facts.identity.node(), Some(facts.identity)]
+            .iter()
+            .flatten()
+            .any(|identity| revoked.get(identity).is_some_and(|before| facts.origin.unix_secs < *before));
+        drop(revoked);
+        if is_revoked || facts.renews && self.serials.contains(&facts.origin.serial) {
+            return Err(CertificateError::Revoked.into());
+        }
+        if self.lists.is_empty() || facts.renews && !intermediates.is_empty() {
+            return self.chain.verify_client_cert(end_entity, intermediates, now);
+        }
         let mut verified = Err(Error::InvalidCertificate(CertificateError::UnknownRevocationStatus));
-        for list in std::iter::once(&self.first).chain(&self.others) {
+        for list in &self.lists {
             match list.verify_client_cert(end_entity, intermediates, now) {
                 Ok(good) => verified = Ok(good),
                 // If two trusted CAs share a name, rustls also reports this for the other CA's list.
@@ -117,5 +142,5 @@ impl ClientCertVerifier for MultiCrlVerifier {
         verified
     }
 
-    signatures_by!(first);
+    signatures_by!(chain);
 }

@@ -16,7 +16,9 @@ use rustls::{CertificateError, DistinguishedName, Error, OtherError, RootCertSto
 use x509_parser::extensions::GeneralName;
 use x509_parser::prelude::{FromDer, X509Certificate};
 
+use super::origin::{BACKDATE_SECS, CA_NAME, Origin};
 use crate::identity::{Identity, IdentityError, Role, identity_from_uris};
+use crate::token::sha256;
 
 /// The identity that a client requires of its server.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -40,7 +42,7 @@ impl ExpectedServer {
         Self { cluster: cluster.into(), role: Role::Store, name: Some(name.into()) }
     }
 
-    fn check(&self, found: &Identity) -> Result<(), IdentityError> {
+    pub(super) fn check(&self, found: &Identity) -> Result<(), IdentityError> {
         let name_matches = self.name.as_ref().is_none_or(|name| name == found.name());
         if found.cluster() == self.cluster && found.role() == self.role && name_matches {
             return Ok(());
@@ -63,6 +65,39 @@ pub struct CertificateInfo {
     pub not_before_unix_secs: i64,
     /// Last second of validity, Unix time.
     pub not_after_unix_secs: i64,
+    /// SubjectPublicKeyInfo, in DER.
+    pub public_key: Vec<u8>,
+    /// Whether the certificate states an origin, which marks it for automatic renewal.
+    pub renews: bool,
+    /// The stated origin, or else this certificate's own serial number and time of issue.
+    pub origin: Origin,
+}
+
+impl CertificateInfo {
+    /// The validity period without the backdating.
+    #[must_use]
+    pub fn lifetime_secs(&self) -> i64 {
+        (self.not_after_unix_secs - self.not_before_unix_secs - BACKDATE_SECS).max(1)
+    }
+
+    #[must_use]
+    pub fn halfway_unix_secs(&self) -> i64 {
+        self.not_after_unix_secs - self.lifetime_secs() / 2
+    }
+}
+
+pub(super) fn parsed(certificate: &[u8]) -> Option<X509Certificate<'_>> {
+    X509Certificate::from_der(certificate).ok().map(|(_, parsed)| parsed)
+}
+
+/// The subject of the CA that a chain leads to.
+#[must_use]
+pub fn root_subject(chain: &[CertificateDer<'_>]) -> Option<String> {
+    Some(parsed(chain.last()?)?.issuer().to_string())
+}
+
+pub(super) fn key_hash(certificate: &[u8]) -> Option<[u8; 32]> {
+    Some(sha256(parsed(certificate)?.public_key().raw))
 }
 
 /// Reads the identity and the validity out of a certificate.
@@ -78,7 +113,19 @@ pub fn certificate_info(der: &CertificateDer<'_>) -> Result<CertificateInfo, Ide
             GeneralName::URI(uri) => Some(*uri),
             _ => None,
         });
+    let stated = uris.clone().find_map(Origin::from_uri);
+    let own_origin = || {
+        // Other CAs may not backdate. Too late a time would escape a revocation.
+        let backdated = if certificate.issuer().to_string().contains(CA_NAME) { BACKDATE_SECS } else { 0 };
+        Origin {
+            serial: certificate.raw_serial().to_vec(),
+            unix_secs: certificate.validity().not_before.timestamp() + backdated,
+        }
+    };
     Ok(CertificateInfo {
+        public_key: certificate.public_key().raw.to_vec(),
+        renews: stated.is_some(),
+        origin: stated.unwrap_or_else(own_origin),
         identity: identity_from_uris(uris)?,
         serial: certificate.raw_serial_as_string(),
         not_before_unix_secs: certificate.validity().not_before.timestamp(),
@@ -114,7 +161,7 @@ macro_rules! signatures_by {
 }
 pub(super) use signatures_by;
 
-fn refused(error: IdentityError) -> Error {
+pub(super) fn refused(error: IdentityError) -> Error {
     Error::InvalidCertificate(CertificateError::Other(OtherError(Arc::new(error))))
 }
 

@@ -6,11 +6,12 @@
 
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError, RwLock};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use super::error::TlsError;
 use super::material::{Material, TlsFiles};
+use super::origin::RevokedBefore;
 
 /// How often the files are checked while connections are open, which bounds the delay before a revocation takes
 /// effect.
@@ -23,6 +24,8 @@ type Stamp = Option<(u64, u64, u64, i64, i64, i64, i64)>;
 #[derive(Debug)]
 pub struct MutualTls {
     files: TlsFiles,
+    /// Shared with the verifiers, so that it applies even while the files cannot be reloaded.
+    revoked: Arc<RwLock<RevokedBefore>>,
     state: Mutex<State>,
 }
 
@@ -51,8 +54,29 @@ const RETRY_DELAY: Duration = Duration::from_secs(10);
 impl MutualTls {
     pub fn open(files: TlsFiles) -> Result<Self, TlsError> {
         let seen = stamps(&files);
-        let material = Arc::new(Material::load(&files)?);
-        Ok(Self { files, state: Mutex::new(State { seen, material, retry_at: None, last_warning: None }) })
+        let revoked = Arc::default();
+        let material = Arc::new(Material::load_with(&files, &revoked)?);
+        Ok(Self {
+            files,
+            revoked,
+            state: Mutex::new(State { seen, material, retry_at: None, last_warning: None }),
+        })
+    }
+
+    #[must_use]
+    pub const fn files(&self) -> &TlsFiles {
+        &self.files
+    }
+
+    /// Refuses these certificates in addition to those in the revocation lists.
+    pub fn set_revoked(&self, revoked: RevokedBefore) {
+        let mut state = self.lock();
+        let mut current = self.revoked.write().unwrap_or_else(PoisonError::into_inner);
+        if *current != revoked {
+            *current = revoked;
+            // Open connections are verified again when the pointer changes.
+            state.material = Arc::new(Material::clone(&state.material));
+        }
     }
 
     /// Reloads the files if needed, logs the result, and returns the last usable certificates.
@@ -105,7 +129,7 @@ impl MutualTls {
         }
         state.seen = now;
         state.retry_at = None;
-        let fresh = match Material::load(&self.files) {
+        let fresh = match Material::load_with(&self.files, &self.revoked) {
             Err(error @ TlsError::Read { .. }) => {
                 state.retry_at = Some(Instant::now() + RETRY_DELAY);
                 return if has_changed { Err(error) } else { Ok(false) };

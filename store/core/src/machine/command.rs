@@ -99,6 +99,8 @@ pub enum Command {
     NameResults(Vec<v1::NameResult>),
     /// Retries or abandons DNS updates.
     RetryNames(v1::RepeatNames),
+    /// Creates, uses or revokes a join token, or revokes certificates.
+    Credentials(Box<v1::ChangeCredentials>),
     /// Adds events to the journal.
     RecordEvents(Vec<v1::EventRow>),
     /// Adds calls or their results to the audit log.
@@ -267,6 +269,7 @@ impl Command {
             Body::NoteEvents(v1::NoteEvents { events }) => Self::RecordEvents(events),
             Body::NoteCalls(v1::NoteCalls { records }) => Self::RecordCalls(records),
             Body::Quarantine(request) => Self::Quarantine(QuarantineRequest::from_wire(&request)?),
+            Body::Credentials(change) => Self::Credentials(change),
             Body::Respread(v1::Respread {}) => Self::Rebalance,
             Body::KeepSecret(secret) => Self::InitSecret((&secret).try_into()?),
             Body::Reconfigure(r) => Self::Reconfigure {
@@ -345,6 +348,7 @@ impl Command {
             Self::RecordEvents(events) => Body::NoteEvents(v1::NoteEvents { events: events.clone() }),
             Self::RecordCalls(records) => Body::NoteCalls(v1::NoteCalls { records: records.clone() }),
             Self::Quarantine(request) => Body::Quarantine(request.to_wire()),
+            Self::Credentials(change) => Body::Credentials(change.clone()),
             Self::Rebalance => Body::Respread(v1::Respread {}),
             Self::InitSecret(secret) => Body::KeepSecret(secret.into()),
             Self::Reconfigure { target, message } => Body::Reconfigure(v1::AskReconfigure {

@@ -66,6 +66,9 @@ pub(crate) const FORMAT_HOSTNAMES: u32 = 4;
 /// Since this format, a store that may have lost data uses only what a survivor can prove (R11).
 pub const FORMAT_RECOVERY: u32 = 4;
 
+/// Since this format, the store keeps join tokens and revocations.
+pub const FORMAT_CREDENTIALS: u32 = 4;
+
 /// Maximum due leases handled per apply, and maximum leases freed per relationship. While work remains, the leader
 /// proposes another entry immediately.
 pub const STEP_MAX: usize = 2048;

@@ -25,10 +25,12 @@ pub use command::{
     Bootstrap, Command, CommandBatch, CommandError, OldRows, QuarantineAction, QuarantineRequest,
     RestoreOptions,
 };
-pub use format::{FORMAT_FIRST, FORMAT_RECOVERY, FORMAT_SECOND, FORMAT_VERSION, FormatError, STEP_MAX};
+pub use format::{
+    FORMAT_CREDENTIALS, FORMAT_FIRST, FORMAT_RECOVERY, FORMAT_SECOND, FORMAT_VERSION, FormatError, STEP_MAX,
+};
 pub use outcome::{
-    Applied, Audience, Change, ChangedRecord, DeclareRefusal, Event, HeldChange, NetworkRefusal, Outcome,
-    ReconfigureRefusal, RecordKey,
+    Applied, Audience, Change, ChangedRecord, CredentialRefusal, DeclareRefusal, Event, HeldChange,
+    NetworkRefusal, Outcome, ReconfigureRefusal, RecordKey,
 };
 pub use replica::pool_view::{ClosedUntil, PoolFill, PoolShare, PoolView};
 pub use replica::queries::{RangeStatus, RangeView, SessionView};

@@ -108,6 +108,28 @@ pub enum Outcome {
         number: u64,
     },
     ReconfigureRefused(ReconfigureRefusal),
+    Credentials(Result<(), CredentialRefusal>),
+}
+
+/// Why a token cannot be created or used.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum CredentialRefusal {
+    #[error("the token is unknown, revoked or expired: create another with `leasehold token create`")]
+    UnknownToken,
+    #[error("the token has expired: create another with `leasehold token create`")]
+    Expired,
+    #[error("the token has already been used: create another with `leasehold token create`")]
+    Used,
+    #[error("the token is only valid for the role {0}")]
+    WrongRole(String),
+    #[error("the token is only valid for the name {0}")]
+    WrongName(String),
+    #[error("the name {0} is taken: choose another, or create a token with `--name {0}`")]
+    NameTaken(String),
+    #[error("there are too many tokens: revoke some, or wait until they expire")]
+    TooManyTokens,
+    #[error("too many names have joined or been revoked: reuse a name, or use the offline CA")]
+    TooManyHolders,
 }
 
 /// Why a declaration, or its withdrawal, was refused.

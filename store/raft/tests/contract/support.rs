@@ -81,7 +81,12 @@ pub(crate) async fn start_with(config: NodeConfig, connector: Connector) -> Resu
     let counter = Arc::new(Mutex::new(Counter::default()));
     let node = RaftNode::start(config, connector, Arc::clone(&counter)).await?;
     let service = InterceptedService::new(node.service(), move |mut request: tonic::Request<()>| {
-        request.extensions_mut().insert(PeerInfo { address, caller: Caller::InsecureLoopback, serial: None });
+        request.extensions_mut().insert(PeerInfo {
+            address,
+            caller: Caller::InsecureLoopback,
+            serial: None,
+            chain: [].into(),
+        });
         Ok(request)
     });
     let server = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();

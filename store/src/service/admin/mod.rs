@@ -85,7 +85,7 @@ impl AdminService {
     }
 
     /// Like [`Self::prepare_read`], without the role check.
-    async fn ensure_current(&self, stale: bool) -> Result<(), Status> {
+    pub(crate) async fn ensure_current(&self, stale: bool) -> Result<(), Status> {
         if stale { Ok(()) } else { self.require_leader(errors::no_quorum_to_read).await }
     }
 
@@ -136,7 +136,7 @@ impl AdminService {
     }
 
     /// Fails unless the next entry will have at least this format.
-    fn require_format(&self, format: u32) -> Result<(), Status> {
+    pub(crate) fn require_format(&self, format: u32) -> Result<(), Status> {
         let machine = &lock(&self.replica).machine;
         let older = self.older_members(machine);
         if machine.format() >= format || older.is_empty() {

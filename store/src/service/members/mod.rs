@@ -107,6 +107,7 @@ impl MembersService {
         if !dry_run {
             // A membership change is not a command, so its audit record must be committed first.
             self.flush_records().await?;
+            self.cancel_join(change).await?;
         }
         // A former leader cannot record events, so record this one before the handover.
         let is_handover = matches!(change, Change::Lead(_));
@@ -137,6 +138,20 @@ impl MembersService {
         nodes.iter_mut().for_each(|node| node.reachable |= node.role == "leader");
         let warnings = messages::warnings(&nodes);
         Ok(v1::MemberChange { changed, waits_for, nodes, warnings })
+    }
+
+    /// Keeps a node that joined by token from being admitted again after its removal.
+    async fn cancel_join(&self, change: &Change) -> Result<(), Status> {
+        let (Change::Remove(name) | Change::Replace(name, _)) = change else { return Ok(()) };
+        let role = Role::Store.to_string();
+        if lock(&self.admin.replica).machine.joined(&role, name).is_some() {
+            let holder = v1::HolderRow { role, name: name.clone(), ..Default::default() };
+            let change = Some(v1::change_credentials::Change::Leave(holder));
+            self.admin
+                .propose(Command::Credentials(Box::new(v1::ChangeCredentials { unix_secs: 0, change })))
+                .await?;
+        }
+        Ok(())
     }
 
     /// Waits until pending events and audit records are committed. Skipped during an upgrade, since the command would
@@ -182,7 +197,7 @@ fn name(name: &str) -> Result<String, Status> {
     Ok(name.to_owned())
 }
 
-fn node(node_name: &str, address: &str) -> Result<NodeAddress, Status> {
+pub(super) fn node(node_name: &str, address: &str) -> Result<NodeAddress, Status> {
     let name = name(node_name)?;
     if address.len() > ADDRESS_LEN_MAX {
         return Err(Status::invalid_argument("the node's address is too long"));

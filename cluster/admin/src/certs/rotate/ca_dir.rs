@@ -14,13 +14,14 @@ use std::fs::{self, File};
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
+use leasehold_proto_grpc::files::StagedFile;
 use rcgen::KeyPair;
 
 use crate::certs::bundle::{Bundle, Item};
 use crate::certs::ca::{read_key, self_signed};
 use crate::certs::error::CertsError;
 use crate::certs::files::{
-    CRL_FILE, ISSUED_DIR, KEY_FILE, NEXT_KEY_FILE, OLD_KEY_FILE, StagedFile, file_error, lock, read, rename,
+    CRL_FILE, ISSUED_DIR, KEY_FILE, NEXT_KEY_FILE, OLD_KEY_FILE, commit_key, file_error, lock, read, rename,
 };
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -131,6 +132,7 @@ impl CaDir {
     /// Writes a key with the owner and mode of `ca.key`.
     fn write_key(&self, name: &str, pem: &str) -> Result<(), CertsError> {
         let model = fs::metadata(self.dir.join(KEY_FILE)).ok();
-        StagedFile::new(self.dir.join(name), pem, model.as_ref())?.require_owner()?.commit()
+        let path = self.dir.join(name);
+        commit_key(&path, StagedFile::new(path.clone(), pem, model.as_ref()))
     }
 }

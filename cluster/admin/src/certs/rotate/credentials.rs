@@ -4,20 +4,21 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use leasehold_proto_grpc::files::StagedFile;
 use leasehold_proto_grpc::identity::Identity;
-use leasehold_proto_grpc::tls::certificate_info;
-use rcgen::KeyPair;
+use leasehold_proto_grpc::tls::{Origin, certificate_info};
+use rcgen::{KeyPair, PublicKeyData};
 
 use super::ca_dir::CaDir;
 use crate::certs::bundle::Bundle;
 use crate::certs::ca::{CertificateAuthority, first_certificate, with_parsed};
 use crate::certs::error::CertsError;
-use crate::certs::files::{CA_FILE, CRL_FILE, StagedFile, file_error, read};
+use crate::certs::files::{CA_FILE, CRL_FILE, commit_key, file_error, read};
 use crate::certs::revocation::is_revoked;
 use crate::certs::validity::{Validity, now_unix_secs};
 
 /// The directories that `leasehold init` creates next to the CA directory and for each machine.
-const ROLE_DIRS: [&str; 3] = ["admin", "frontend", "store"];
+const ROLE_DIRS: [&str; 4] = ["admin", "frontend", "store", "viewer"];
 
 /// A certificate's status in a rotation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,7 +42,7 @@ pub(super) struct Credential {
 }
 
 /// Returns the CA directory, those that `leasehold init` created for its site, and `named`.
-pub(super) fn dirs(dir: &Path, named: &[PathBuf]) -> Result<BTreeSet<PathBuf>, CertsError> {
+pub(in crate::certs) fn site_dirs(dir: &Path, named: &[PathBuf]) -> Result<BTreeSet<PathBuf>, CertsError> {
     let canonical = |path: &Path| fs::canonicalize(path).map_err(file_error(path));
     let mut dirs = named.iter().map(|path| canonical(path)).collect::<Result<BTreeSet<_>, _>>()?;
     let dir = canonical(dir)?;
@@ -77,7 +78,7 @@ pub(super) fn find(ca: &CaDir, dir: &Path) -> Result<Vec<Credential>, CertsError
         let certificate = first_certificate(&cert)?;
         // Other programs may keep their certificates here, too.
         let Ok(facts) = certificate_info(&certificate) else { continue };
-        let status = match ca.cas.signer_of(&certificate) {
+        let status = match ca.cas.signer_of(&cert) {
             None => CertStatus::Foreign,
             Some(_) if is_revoked(&ca.dir, &cert)? => CertStatus::Revoked,
             Some(_) if facts.not_after_unix_secs < now_unix_secs() => CertStatus::Expired,
@@ -104,16 +105,21 @@ impl Credential {
         validity: Validity,
     ) -> Result<Option<String>, CertsError> {
         let key = KeyPair::generate()?;
-        let certificate = ca.sign(&self.identity, validity, &key)?;
+        let old = first_certificate(&self.cert)?;
+        // Keep the time, so that a revocation in the store still applies.
+        let facts = certificate_info(&old)?;
+        let origin =
+            facts.renews.then(|| Origin::of_key(&key.subject_public_key_info(), facts.origin.unix_secs));
+        let certificate = ca.sign(&self.identity, validity, &key, origin.as_ref())?;
         // Stage both first, so that they mismatch only between the two renames.
-        let new_key = StagedFile::replacing(&self.key, &key.serialize_pem())?.require_owner()?;
-        let new_cert = StagedFile::replacing(&self.cert, &certificate.pem())?;
+        let new_key = StagedFile::replacing(&self.key, &key.serialize_pem());
+        let new_cert =
+            StagedFile::replacing(&self.cert, &certificate.pem()).map_err(file_error(&self.cert))?;
         // The old certificate stays valid during the overlap, and revoking it requires a copy.
-        let old_copy_error =
-            ca.save_copy(&self.identity, &first_certificate(&self.cert)?, &read(&self.cert)?);
+        let old_copy_error = ca.save_copy(&self.identity, &old, &read(&self.cert)?);
         let copy_error = ca.save_copy(&self.identity, certificate.der(), &certificate.pem());
-        new_key.commit()?;
-        new_cert.commit()?;
+        commit_key(&self.key, new_key)?;
+        new_cert.commit().map_err(file_error(&self.cert))?;
         Ok(copy_error.or(old_copy_error))
     }
 }

@@ -16,6 +16,7 @@ use std::path::PathBuf;
 use clap::{Args, Subcommand};
 use leasehold_common::exit::{ExitKind, Failure};
 use leasehold_common::output;
+use leasehold_proto_grpc::signer::{SIGNER_FILE, Signer};
 
 use super::bundle::Bundle;
 use super::ca::CertificateAuthority;
@@ -25,8 +26,9 @@ use super::revocation::valid_certs;
 use super::validity::{DEFAULT_DAYS, Validity};
 use crate::client::StoreArguments;
 use ca_dir::{CaDir, Stage};
+pub(super) use credentials::site_dirs;
 use credentials::{CertStatus, Credential};
-use readiness::Requirement;
+pub(super) use readiness::Requirement;
 
 #[derive(Debug, Subcommand)]
 pub(super) enum Step {
@@ -70,7 +72,39 @@ pub(super) struct ReadinessArgs {
     #[arg(long)]
     force: bool,
     #[command(flatten)]
-    store: StoreArguments,
+    pub(super) store: StoreArguments,
+}
+
+impl ReadinessArgs {
+    /// Fails if there are local `obstacles` or the cluster is not ready, unless `--force` is set.
+    pub(super) fn require(
+        &self,
+        ca: &str,
+        requirement: Requirement,
+        mut obstacles: Vec<String>,
+    ) -> Result<(), Failure> {
+        if self.force {
+            return Ok(());
+        }
+        if obstacles.is_empty() {
+            obstacles = readiness::check(&self.store, ca, requirement).map_err(|failure| {
+                let advice = "Nothing was changed because the cluster's readiness could not be checked. If the \
+                    cluster is not running, add --force.";
+                Failure::new(failure.kind, format!("{failure}\n{advice}"))
+            })?;
+        }
+        if obstacles.is_empty() {
+            return Ok(());
+        }
+        let list = obstacles.join("\n  ");
+        Err(Failure::new(
+            ExitKind::NeedsAttention,
+            format!(
+                "Nothing was changed because this step would lock out a node or user:\n  {list}\nFix \
+                 these problems and repeat the step, or add --force."
+            ),
+        ))
+    }
 }
 
 pub(super) fn run(step: &Step) -> Result<(), Failure> {
@@ -82,6 +116,9 @@ pub(super) fn run(step: &Step) -> Result<(), Failure> {
         Step::Reissue { days, guard, .. } => rotation.reissue(Validity::days(*days)?, guard),
         Step::Finish { guard, .. } => rotation.finish(guard),
     };
+    if result.is_ok() && !matches!(step, Step::Trust(_)) {
+        rotation.check_signer();
+    }
     if !rotation.messages.is_empty() {
         output::print(rotation.messages.join("\n"))?;
     }
@@ -101,13 +138,13 @@ impl Rotation {
     fn open(args: &DirArgs) -> Result<Self, CertsError> {
         let ca = CaDir::open(&args.dir)?;
         let (mut dirs, mut all) = (Vec::new(), Vec::new());
-        for dir in credentials::dirs(&args.dir, &args.folders)? {
+        for dir in site_dirs(&args.dir, &args.folders)? {
             let credentials = credentials::find(&ca, &dir)?;
             let ca_file = dir.join(CA_FILE);
             // Skip directories whose certificates are all from another CA.
             let trusts_us = credentials.is_empty() && ca_file.exists() && {
                 let theirs = Bundle::certificates(&ca_file)?.items;
-                theirs.iter().any(|item| ca.cas.items.iter().any(|ours| ours.der == item.der))
+                theirs.iter().any(|item| ca.cas.items.iter().any(|ours| ours.has_same_key(item)))
             };
             if trusts_us || credentials.iter().any(|owner| owner.status != CertStatus::Foreign) {
                 dirs.push(dir);
@@ -129,7 +166,7 @@ impl Rotation {
         match self.ca.stage {
             Stage::Idle | Stage::Started => return Err(self.too_early("trust")),
             Stage::BothTrusted => {
-                self.require_ready(guard, Requirement::Trust, Vec::new())?;
+                guard.require(&self.ca.newest().ca_subject, Requirement::Trust, Vec::new())?;
                 self.ca.switch_keys()?;
             }
             Stage::Switched => {}
@@ -173,8 +210,8 @@ impl Rotation {
                         owner.cert.display()
                     )
                 });
-                self.require_ready(
-                    guard,
+                guard.require(
+                    &self.ca.newest().ca_subject,
                     Requirement::Certificate,
                     due.chain(self.not_reissued()?).collect(),
                 )?;
@@ -234,34 +271,15 @@ impl Rotation {
         Ok(messages.collect())
     }
 
-    /// Fails if there are local `obstacles` or the cluster is not ready, unless `--force` is set.
-    fn require_ready(
-        &self,
-        guard: &ReadinessArgs,
-        requirement: Requirement,
-        mut obstacles: Vec<String>,
-    ) -> Result<(), Failure> {
-        if guard.force {
-            return Ok(());
+    /// The signer is not replaced automatically, because it would also renew certificates made with a stolen key.
+    fn check_signer(&mut self) {
+        if Signer::load(&self.ca.dir.join(SIGNER_FILE), &[self.ca.newest().der.clone().into()]).is_err() {
+            self.messages.push(format!(
+                "The signer still belongs to the old CA. Replace it before `finish`, or afterwards if a key was \
+                 stolen: leasehold certs signer --dir {}",
+                self.ca.dir.display()
+            ));
         }
-        if obstacles.is_empty() {
-            obstacles = readiness::check(&guard.store, &self.ca.newest().ca_subject, requirement).map_err(|failure| {
-                let advice = "Nothing was changed because the cluster's readiness could not be checked. If the \
-                    cluster is not running, add --force.";
-                Failure::new(failure.kind, format!("{failure}\n{advice}"))
-            })?;
-        }
-        if obstacles.is_empty() {
-            return Ok(());
-        }
-        let list = obstacles.join("\n  ");
-        Err(Failure::new(
-            ExitKind::NeedsAttention,
-            format!(
-                "Nothing was changed because this step would lock out a node or user:\n  {list}\nFix \
-                 these problems and repeat the step, or add --force."
-            ),
-        ))
     }
 
     fn too_early(&self, first: &'static str) -> Failure {

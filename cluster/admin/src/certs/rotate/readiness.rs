@@ -18,11 +18,13 @@ const POLL: Duration = Duration::from_millis(200);
 
 /// What a step requires of every process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Requirement {
+pub(in crate::certs) enum Requirement {
     /// It trusts the new CA.
     Trust,
     /// It also has a certificate from the new CA.
     Certificate,
+    /// It trusts the CA, and accepts certificates from that CA's signer.
+    Signer,
 }
 
 /// Queries the cluster and returns a message for each obstacle.
@@ -84,7 +86,11 @@ fn obstacle(info: Option<&v1::ProcessInfo>, new: &str, requirement: Requirement)
     } else if !info.trusted.iter().any(|trusted| trusted == new) {
         Some("does not trust the new CA yet; copy both ca.pem and crl.pem to it")
     } else if requirement == Requirement::Certificate && info.authority != new {
-        Some("still uses a certificate from the old CA; copy its new certificate and key to it")
+        Some(
+            "still uses a certificate from the old CA; copy its new certificate and key to it, or if it joined by token, run `leasehold certs signer` and wait a minute",
+        )
+    } else if requirement == Requirement::Signer && !info.accepts_signer {
+        Some("runs an older release that would refuse the signer's certificates; upgrade it")
     } else {
         None
     }

@@ -147,6 +147,7 @@ impl Machine {
             }
             Command::RecordCalls(records) => self.audit.record(records, self.cluster.successor_since_unix_ms),
             Command::Quarantine(request) => quarantine::apply_request(&mut self.lease_writer(), request, out),
+            Command::Credentials(change) => self.change_credentials(change),
             Command::Rebalance => self.rebalance(out),
             Command::Drain { frontend, on } => self.drain(frontend, *on, out),
             Command::InitSecret(secret) => reconfigure::init_secret(&mut self.cluster, secret, out),

@@ -95,6 +95,7 @@ impl Machine {
         match kind {
             RowKey::Lease(prefix) => self.leases.detach(prefix, applied),
             RowKey::Reservation(prefix) => self.reservations.detach(prefix, applied),
+            RowKey::Credentials => self.drop_tokens(),
             RowKey::Name(address) => self.name_writer().requeue_restored(address),
             RowKey::Range(range) => {
                 handover::record_old_range(&mut self.cluster, &self.pools, &self.ranges, range);

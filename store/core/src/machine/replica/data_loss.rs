@@ -51,6 +51,7 @@ impl Machine {
             SessionOrigin::Lost => return Outcome::DataLost,
             SessionOrigin::Unknown { is_rollback } => is_rollback,
         };
+        self.drop_tokens();
         self.cluster.successor_since_unix_ms = Some(0);
         self.cluster.data_loss.add(DataLoss {
             frontend: frontend.clone(),

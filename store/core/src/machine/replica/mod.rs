@@ -5,6 +5,7 @@
 
 mod apply;
 mod bootstrap;
+mod credentials;
 mod data_loss;
 mod handover;
 pub mod invariants;
@@ -27,8 +28,8 @@ use super::rules::ranges::selection::RangeAllocator;
 use super::rules::registrations::Registrar;
 use super::rules::sessions::lifecycle::SessionWriter;
 use super::tables::{
-    Activity, AuditLog, Cluster, HostTable, Journal, LeaseTable, NameTable, PoolTable, RangeTable,
-    RegistrationTable, ReservationTable, SessionTable, Timers,
+    Activity, AuditLog, Cluster, Credentials, HostTable, Journal, LeaseTable, NameTable, PoolTable,
+    RangeTable, RegistrationTable, ReservationTable, SessionTable, Timers,
 };
 
 /// The replicated state.
@@ -47,6 +48,7 @@ pub struct Machine {
     activity: Activity,
     journal: Journal,
     audit: AuditLog,
+    credentials: Credentials,
 }
 
 impl Machine {

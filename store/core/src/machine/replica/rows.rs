@@ -88,7 +88,7 @@ impl Machine {
             .chain(self.dns.keys().map(|k| RowKey::Name(*k)))
             .chain(self.audit.keys().map(|k| RowKey::Audit(*k)))
             .chain(self.leases.quarantines.keys().map(|k| RowKey::Quarantine(*k)))
-            .chain([RowKey::DataLoss]);
+            .chain([RowKey::DataLoss, RowKey::Credentials]);
         keys.filter_map(|k| self.row(k).map(|value| (k.encode(), value)))
     }
 
@@ -111,6 +111,7 @@ impl Machine {
             }
             RowKey::Conflict(number) => self.leases.conflicts.get(&number)?.to_row(number).encode_to_vec(),
             RowKey::DataLoss => self.cluster.data_loss.to_row()?.encode_to_vec(),
+            RowKey::Credentials => self.credentials.to_row()?.encode_to_vec(),
             RowKey::Written => self.cluster.written.as_ref()?.encode_to_vec(),
             RowKey::Registration(address) => {
                 let registration = Some(self.registrations.get(&address)?.as_ref().into());
@@ -222,6 +223,7 @@ impl Machine {
             RowKey::DataLoss => {
                 self.cluster.data_loss = DataLossTable::from_row(&decode(value)?).map_err(text)?
             }
+            RowKey::Credentials => self.credentials.0 = decode(value)?,
             RowKey::Written => {
                 let written = decode(value)?;
                 if let Some(network) = &mut self.cluster.network {

@@ -3,6 +3,7 @@
 mod activity;
 mod address_spans;
 mod cluster;
+mod credentials;
 mod data_loss;
 mod hosts;
 pub(super) mod journal;
@@ -29,6 +30,7 @@ pub use row_key::lease_of_row;
 
 pub(super) use activity::Activity;
 pub(super) use cluster::{Cluster, Identity, Reconfigure};
+pub(super) use credentials::Credentials;
 pub(super) use data_loss::DataLossTable;
 pub(super) use hosts::HostTable;
 pub(super) use journal::{AuditLog, Journal};

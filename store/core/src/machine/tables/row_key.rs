@@ -26,6 +26,7 @@ pub(crate) enum RowKey {
     Audit(u64),
     Quarantine(Prefix),
     DataLoss,
+    Credentials,
 }
 
 impl RowKey {
@@ -73,6 +74,7 @@ impl RowKey {
             Self::Written => key.push(10),
             Self::Handover => key.push(16),
             Self::DataLoss => key.push(40),
+            Self::Credentials => key.push(41),
             Self::Registration(address) | Self::Name(address) => {
                 key.push(if matches!(self, Self::Name(_)) { 18 } else { 11 });
                 key.extend(address.to_be_bytes());
@@ -134,6 +136,7 @@ impl RowKey {
             19 => Self::Audit(number(rest)?),
             20 => Self::Quarantine(prefix(rest)?),
             40 => Self::DataLoss,
+            41 => Self::Credentials,
             _ => return None,
         })
     }

@@ -1,0 +1,155 @@
+//! `leasehold token`: creates, lists and revokes join tokens.
+
+use std::time::Duration;
+
+use clap::Subcommand;
+use leasehold_common::exit::Failure;
+use leasehold_common::output;
+use leasehold_common::table::{or_dash, table, text};
+use leasehold_config::{format_duration, parse_duration};
+use leasehold_proto::v1;
+use leasehold_proto_grpc::identity::Role;
+use leasehold_proto_grpc::services::credentials_client::CredentialsClient;
+use leasehold_proto_grpc::token::Token;
+use leasehold_store_formats::history::format_timestamp;
+use serde::Serialize;
+
+use crate::client::StoreAccess;
+use crate::datetime;
+use crate::options::GlobalOptions;
+use crate::view::non_empty;
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum TokenAction {
+    /// Create a token for `leasehold join`.
+    ///
+    /// Prints the token on one line. Keep it secret: anyone who has it can obtain a certificate with its role.
+    Create {
+        /// Role: store, frontend, admin, operator or viewer.
+        #[arg(long)]
+        role: Role,
+        /// Name to grant; joining revokes its earlier certificates [default: any unused name].
+        #[arg(long)]
+        name: Option<String>,
+        /// How long the token is valid.
+        #[arg(long, value_name = "DURATION", default_value = "1h", value_parser = parse_secs)]
+        ttl: u32,
+        /// Number of nodes or users that can join with the token.
+        #[arg(long, value_name = "N", default_value_t = 1)]
+        uses: u32,
+        /// Lifetime of the certificate, which is renewed halfway through.
+        #[arg(long, value_name = "DURATION", default_value = "365d", value_parser = parse_secs)]
+        cert_lifetime: u32,
+    },
+    /// List the tokens that have not expired.
+    List,
+    /// Revoke a token.
+    ///
+    /// Certificates that were issued with it remain valid; see `leasehold certs revoke`.
+    Revoke {
+        /// Token ID, or the token itself.
+        #[arg(value_parser = parse_id)]
+        id: String,
+    },
+}
+
+fn parse_secs(text: &str) -> Result<u32, String> {
+    Ok(u32::try_from(parse_duration(text)?.as_secs()).unwrap_or(u32::MAX))
+}
+
+/// Never passes a secret on, because the argument appears in the audit log.
+fn parse_id(text: &str) -> Result<String, &'static str> {
+    if text.bytes().all(|byte| byte.is_ascii_hexdigit()) {
+        return Ok(text.to_ascii_lowercase());
+    }
+    text.parse::<Token>()
+        .map(|token| token.id())
+        .map_err(|_| "expected an ID from `leasehold token list`, or a whole token")
+}
+
+/// The JSON form, whose field names are stable.
+#[derive(Serialize)]
+struct TokenView {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    token: Option<String>,
+    id: String,
+    role: String,
+    name: Option<String>,
+    expires: Option<String>,
+    expires_unix_ms: u64,
+    uses_left: u32,
+    cert_lifetime_secs: u64,
+    created_by: String,
+}
+
+fn view(info: v1::TokenInfo) -> TokenView {
+    let expires_unix_ms = info.expires_unix_secs.unsigned_abs().saturating_mul(1000);
+    TokenView {
+        token: None,
+        name: non_empty(&info.name),
+        id: info.id,
+        role: info.role,
+        expires: format_timestamp(expires_unix_ms),
+        expires_unix_ms,
+        uses_left: info.uses_left,
+        cert_lifetime_secs: info.certificate_secs.into(),
+        created_by: info.created_by,
+    }
+}
+
+fn format_table(views: &[TokenView]) -> String {
+    let mut rows = table(["id", "role", "name", "expires", "uses left", "cert lifetime", "created by"]);
+    for view in views {
+        rows.add_row([
+            view.id.clone(),
+            view.role.clone(),
+            or_dash(view.name.as_ref()),
+            datetime::text(view.expires_unix_ms),
+            view.uses_left.to_string(),
+            format_duration(Duration::from_secs(view.cert_lifetime_secs)),
+            view.created_by.clone(),
+        ]);
+    }
+    text(&rows)
+}
+
+pub(super) async fn run(
+    global: &GlobalOptions,
+    access: &StoreAccess,
+    action: &TokenAction,
+) -> Result<String, Failure> {
+    match action {
+        TokenAction::Create { role, name, ttl, uses, cert_lifetime } => {
+            let request = v1::CreateTokenRequest {
+                role: role.to_string(),
+                name: name.clone().unwrap_or_default(),
+                ttl_secs: *ttl,
+                uses: *uses,
+                certificate_secs: *cert_lifetime,
+            };
+            let v1::CreateTokenAnswer { token, info, note } = access
+                .call_on(async |node| CredentialsClient::new(node).create_token(request.clone()).await)
+                .await?;
+            if !note.is_empty() {
+                output::eprint(note);
+            }
+            global.render(&TokenView { token: Some(token.clone()), ..view(info.unwrap_or_default()) }, |_| {
+                token
+            })
+        }
+        TokenAction::List => {
+            let request = v1::ListTokensRequest { stale: global.stale };
+            let list =
+                access.call_on(async |node| CredentialsClient::new(node).list_tokens(request).await).await?;
+            let views: Vec<_> = list.tokens.into_iter().map(view).collect();
+            global.render(&global.filter.apply(views)?, |views| format_table(views))
+        }
+        TokenAction::Revoke { id } => {
+            let request = v1::RevokeTokenRequest { id: id.clone() };
+            access
+                .call_on(async |node| CredentialsClient::new(node).revoke_token(request.clone()).await)
+                .await?;
+            global.render(&serde_json::json!({ "revoked": id }), |_| format!("Revoked token {id}."))
+        }
+    }
+}

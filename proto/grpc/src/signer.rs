@@ -1,0 +1,153 @@
+//! The contents of certificates, and the intermediate CA with which store nodes sign them.
+//!
+//! The signer's key exists only in its file. It is never replicated, so it cannot end up in a backup.
+
+use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
+use std::time::Duration;
+use std::{fs, io};
+
+use rcgen::{
+    CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, Issuer, KeyPair, KeyUsagePurpose,
+    SanType, SubjectPublicKeyInfo, date_time_ymd,
+};
+use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use x509_parser::prelude::{FromDer, X509Certificate, X509CertificationRequest};
+
+use crate::identity::{Identity, Role, STORE_HOST_NAME};
+use crate::tls::{BACKDATE_SECS, Origin};
+
+/// The signer's certificate followed by its key. A store node looks for it next to its own certificate.
+pub const SIGNER_FILE: &str = "signer.pem";
+
+/// The parameters that all certificates share. `validity` is the first and last second, in Unix time.
+#[must_use]
+pub fn base_params(cluster: &str, common_name: &str, validity: [i64; 2]) -> CertificateParams {
+    let mut name = DistinguishedName::new();
+    name.push(DnType::OrganizationName, cluster);
+    name.push(DnType::CommonName, common_name);
+    let mut params = CertificateParams::default();
+    params.distinguished_name = name;
+    [params.not_before, params.not_after] = validity
+        .map(|secs| date_time_ymd(1970, 1, 1) + Duration::from_secs(u64::try_from(secs).unwrap_or(0)));
+    params
+}
+
+/// The parameters for a node's or user's certificate. With an `origin`, it is renewed automatically.
+pub fn holder_params(
+    identity: &Identity,
+    validity: [i64; 2],
+    origin: Option<&Origin>,
+) -> Result<CertificateParams, rcgen::Error> {
+    let mut params =
+        base_params(identity.cluster(), &format!("{} {}", identity.role(), identity.name()), validity);
+    params.subject_alt_names = vec![SanType::URI(identity.to_string().try_into()?)];
+    if identity.role() == Role::Store {
+        params.subject_alt_names.push(SanType::DnsName(STORE_HOST_NAME.try_into()?));
+    }
+    if let Some(origin) = origin {
+        params.subject_alt_names.push(SanType::URI(origin.to_uri().try_into()?));
+    }
+    params.use_authority_key_identifier_extension = true;
+    params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
+    params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
+    if identity.role().is_node() {
+        params.extended_key_usages.push(ExtendedKeyUsagePurpose::ServerAuth);
+    }
+    // rcgen would derive the serial number from the key, which does not change on renewal.
+    let mut serial = [0x40; 17];
+    getrandom::fill(&mut serial[1..]).map_err(|_| rcgen::Error::RingUnspecified)?;
+    params.serial_number = Some(serial.to_vec().into());
+    Ok(params)
+}
+
+/// A PKCS #10 request, which proves possession of the key.
+pub fn signing_request(key: &KeyPair) -> Result<Vec<u8>, rcgen::Error> {
+    Ok(CertificateParams::default().serialize_request(key)?.der().to_vec())
+}
+
+/// Verifies a PKCS #10 request and returns its SubjectPublicKeyInfo. Everything else in it is ignored.
+#[must_use]
+pub fn requested_key(csr: &[u8]) -> Option<Vec<u8>> {
+    let (_, request) = X509CertificationRequest::from_der(csr).ok()?;
+    request.verify_signature().ok()?;
+    let key = request.certification_request_info.subject_pki.raw;
+    SubjectPublicKeyInfo::from_der(key).is_ok().then(|| key.to_vec())
+}
+
+/// An intermediate CA with its key.
+pub struct Signer {
+    /// The whole file, including the key.
+    pub text: String,
+    /// The subject of the CA that issued it.
+    pub ca: String,
+    certificate: String,
+    validity: [i64; 2],
+    issuer: Issuer<'static, KeyPair>,
+}
+
+impl Signer {
+    /// Reads a signer's file, if it exists.
+    pub fn load(path: &Path, cas: &[CertificateDer<'_>]) -> Result<Option<Self>, String> {
+        let loaded = match fs::metadata(path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+            Ok(file) if file.permissions().mode() & 0o007 != 0 => {
+                Err("it is accessible to all users; run `chmod o=` on it".to_owned())
+            }
+            _ => fs::read_to_string(path).map_err(|error| error.to_string()).and_then(|text| {
+                Self::parse(&text, cas)
+                    .map_err(|why| format!("{why}; replace it with `leasehold certs signer`"))
+            }),
+        };
+        loaded.map(Some).map_err(|why| format!("cannot use {}: {why}", path.display()))
+    }
+
+    /// Checks that the key matches the certificate, and that one of `cas` issued it.
+    pub fn parse(text: &str, cas: &[CertificateDer<'_>]) -> Result<Self, &'static str> {
+        const INVALID: &str = "expected an intermediate CA's certificate followed by its key";
+        let certificate = text.split_inclusive("-----END CERTIFICATE-----").next();
+        let certificate = certificate.filter(|first| !first.contains("PRIVATE KEY")).ok_or(INVALID)?;
+        let der = CertificateDer::from_pem_slice(certificate.as_bytes()).map_err(|_| INVALID)?;
+        let (_, own) = X509Certificate::from_der(&der).map_err(|_| INVALID)?;
+        let key = PrivateKeyDer::from_pem_slice(text.as_bytes()).map_err(|_| INVALID)?;
+        let key = KeyPair::try_from(&key).map_err(|_| INVALID)?;
+        if !own.is_ca() || *own.public_key().subject_public_key.data != *key.public_key_raw() {
+            return Err(INVALID);
+        }
+        let mut cas = cas.iter().filter_map(|ca| X509Certificate::from_der(ca).ok());
+        if !cas.any(|(_, ca)| own.verify_signature(Some(ca.public_key())).is_ok()) {
+            return Err("it was issued by a CA that this node does not trust");
+        }
+        Ok(Self {
+            text: text.to_owned(),
+            ca: own.issuer().to_string(),
+            certificate: certificate.to_owned(),
+            validity: [own.validity().not_before.timestamp(), own.validity().not_after.timestamp()],
+            issuer: Issuer::from_ca_cert_der(&der, key).map_err(|_| INVALID)?,
+        })
+    }
+
+    /// Returns a certificate chain in PEM for `key`, which is a SubjectPublicKeyInfo.
+    pub fn sign(
+        &self,
+        identity: &Identity,
+        key: &[u8],
+        origin: &Origin,
+        now_unix_secs: i64,
+        lifetime_secs: i64,
+    ) -> Result<String, String> {
+        let [from, until] = self.validity;
+        if !(from..until).contains(&now_unix_secs) {
+            return Err("the intermediate CA has expired or is not valid yet; check the store node's clock"
+                .to_owned());
+        }
+        let sign = || {
+            let validity = [now_unix_secs - BACKDATE_SECS, until.min(now_unix_secs + lifetime_secs)];
+            holder_params(identity, validity, Some(origin))?
+                .signed_by(&SubjectPublicKeyInfo::from_der(key)?, &self.issuer)
+        };
+        let signed = sign().map_err(|error| format!("cannot create the certificate: {error}"))?;
+        Ok(format!("{}{}\n", signed.pem(), self.certificate))
+    }
+}

@@ -1,0 +1,64 @@
+//! Changes and queries of join tokens and certificate holders.
+
+use super::Machine;
+use crate::machine::outcome::{CredentialRefusal, Outcome};
+use crate::machine::tables::RowKey;
+use leasehold_proto::v1::{ChangeCredentials, HolderRow, TokenInfo, TokenRow};
+use std::collections::BTreeSet;
+
+impl Machine {
+    pub(super) fn change_credentials(&mut self, command: &ChangeCredentials) -> Outcome {
+        if self.cluster.identity.is_none() {
+            return Outcome::NotBootstrapped;
+        }
+        self.cluster.touch(RowKey::Credentials);
+        Outcome::Credentials(self.credentials.apply(command))
+    }
+
+    /// After data loss, any token may already have been used.
+    pub(super) fn drop_tokens(&mut self) {
+        if !std::mem::take(&mut self.credentials.0.tokens).is_empty() {
+            self.cluster.touch(RowKey::Credentials);
+        }
+    }
+
+    /// All tokens, including some that have expired.
+    #[must_use]
+    pub fn tokens(&self) -> &[TokenRow] {
+        &self.credentials.0.tokens
+    }
+
+    /// The nodes and users that have joined or were revoked.
+    #[must_use]
+    pub fn holders(&self) -> &[HolderRow] {
+        &self.credentials.0.holders
+    }
+
+    /// The node or user that joined under this name, unless it was revoked or removed from the store.
+    #[must_use]
+    pub fn joined(&self, role: &str, name: &str) -> Option<&HolderRow> {
+        self.credentials.holder(role, name).filter(|holder| !holder.key_hash.is_empty())
+    }
+
+    /// The frontends in the relationships and under `[auto]`.
+    #[must_use]
+    pub fn configured_frontends(&self) -> BTreeSet<String> {
+        let relationships = self.cluster.network.iter().flat_map(|network| &network.relationships);
+        let partners = relationships.flat_map(|r| std::iter::once(&r.primary).chain(&r.secondary));
+        let auto =
+            self.cluster.written.iter().flat_map(|written| &written.auto).flat_map(|auto| &auto.frontends);
+        partners.map(|name| name.as_str().to_owned()).chain(auto.cloned()).collect()
+    }
+
+    /// Returns the token that `new` presents and, for a retry, the record of its first attempt.
+    ///
+    /// # Errors
+    /// If the token is unknown, expired, used up or for another role.
+    pub fn check_token(
+        &self,
+        new: &HolderRow,
+        unix_secs: i64,
+    ) -> Result<(&TokenInfo, Option<&HolderRow>), CredentialRefusal> {
+        self.credentials.check(new, unix_secs)
+    }
+}

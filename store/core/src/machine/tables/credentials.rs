@@ -1,0 +1,119 @@
+//! Join tokens, and the nodes and users that have joined or were revoked. They change rarely, so they share one row.
+
+use crate::machine::outcome::CredentialRefusal as Refusal;
+use leasehold_proto::v1::change_credentials::Change;
+use leasehold_proto::v1::{ChangeCredentials, CredentialsRow, HolderRow, TokenInfo, TokenRow};
+
+const TOKENS_MAX: usize = 1000;
+const HOLDERS_MAX: usize = 10_000;
+
+#[derive(Debug, Default)]
+pub(crate) struct Credentials(pub(crate) CredentialsRow);
+
+impl Credentials {
+    pub(crate) fn to_row(&self) -> Option<&CredentialsRow> {
+        (self.0 != CredentialsRow::default()).then_some(&self.0)
+    }
+
+    pub(crate) fn holder(&self, role: &str, name: &str) -> Option<&HolderRow> {
+        self.0.holders.iter().find(|holder| holder.role == role && holder.name == name)
+    }
+
+    pub(crate) fn apply(&mut self, command: &ChangeCredentials) -> Result<(), Refusal> {
+        let now = command.unix_secs;
+        match &command.change {
+            Some(Change::CreateToken(token)) => self.create_token(token, now),
+            Some(Change::RevokeToken(id)) => {
+                let found =
+                    self.0.tokens.iter().position(|row| row.info.as_ref().is_some_and(|info| info.id == *id));
+                self.0.tokens.remove(found.ok_or(Refusal::UnknownToken)?);
+                Ok(())
+            }
+            Some(Change::Join(holder)) => self.join(holder, now),
+            Some(Change::Revoke(holder)) => self.put(holder, now, true),
+            Some(Change::Leave(holder)) => {
+                self.update(holder, |old| old.key_hash.clear());
+                Ok(())
+            }
+            None => Ok(()),
+        }
+    }
+
+    fn create_token(&mut self, token: &TokenRow, now: i64) -> Result<(), Refusal> {
+        self.0.tokens.retain(|row| row.info.as_ref().is_some_and(|info| now < info.expires_unix_secs));
+        if self.0.tokens.len() >= TOKENS_MAX {
+            return Err(Refusal::TooManyTokens);
+        }
+        self.0.tokens.push(token.clone());
+        Ok(())
+    }
+
+    /// Checks that a token is usable. Also returns the holder, if this key has already joined with it.
+    pub(crate) fn check(
+        &self,
+        new: &HolderRow,
+        now: i64,
+    ) -> Result<(&TokenInfo, Option<&HolderRow>), Refusal> {
+        let token = self.0.tokens.iter().find(|row| row.hash == new.token_hash);
+        let token = token.and_then(|row| row.info.as_ref()).ok_or(Refusal::UnknownToken)?;
+        let earlier = self
+            .0
+            .holders
+            .iter()
+            .find(|old| old.token_hash == new.token_hash && old.key_hash == new.key_hash);
+        if now >= token.expires_unix_secs {
+            Err(Refusal::Expired)
+        } else if token.role != new.role {
+            Err(Refusal::WrongRole(token.role.clone()))
+        } else if token.uses_left == 0 && earlier.is_none() {
+            Err(Refusal::Used)
+        } else {
+            Ok((token, earlier))
+        }
+    }
+
+    fn join(&mut self, new: &HolderRow, now: i64) -> Result<(), Refusal> {
+        let (token, earlier) = self.check(new, now)?;
+        let bound_name = earlier.map_or(&token.name, |earlier| &earlier.name);
+        let is_bound = !bound_name.is_empty();
+        if is_bound && *bound_name != new.name {
+            return Err(Refusal::WrongName(bound_name.clone()));
+        }
+        if earlier.is_some() {
+            // A retry may correct the address.
+            self.update(new, |old| old.address.clone_from(&new.address));
+            return Ok(());
+        }
+        if !is_bound && self.holder(&new.role, &new.name).is_some() {
+            return Err(Refusal::NameTaken(new.name.clone()));
+        }
+        self.put(new, now, is_bound)?;
+        let used = self.0.tokens.iter_mut().filter(|row| row.hash == new.token_hash);
+        used.filter_map(|row| row.info.as_mut())
+            .for_each(|token| token.uses_left = token.uses_left.saturating_sub(1));
+        Ok(())
+    }
+
+    fn update(&mut self, holder: &HolderRow, change: impl Fn(&mut HolderRow)) {
+        self.0
+            .holders
+            .iter_mut()
+            .filter(|old| old.role == holder.role && old.name == holder.name)
+            .for_each(change);
+    }
+
+    fn put(&mut self, new: &HolderRow, now: i64, revokes_earlier: bool) -> Result<(), Refusal> {
+        // Later than every origin of this name, even if the previous leader's clock was ahead.
+        let since = self
+            .holder(&new.role, &new.name)
+            .map_or(now, |old| now.max(old.since_unix_secs))
+            .saturating_add(1);
+        self.0.holders.retain(|old| old.role != new.role || old.name != new.name);
+        if self.0.holders.len() >= HOLDERS_MAX {
+            return Err(Refusal::TooManyHolders);
+        }
+        let revoked_before_unix_secs = if revokes_earlier { since } else { 0 };
+        self.0.holders.push(HolderRow { since_unix_secs: since, revoked_before_unix_secs, ..new.clone() });
+        Ok(())
+    }
+}

@@ -1,0 +1,129 @@
+//! Exchanges tokens for certificates. A certificate is signed only after the token's use has been committed.
+
+use std::collections::BTreeSet;
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use leasehold_proto::v1::{self, change_credentials::Change};
+use leasehold_proto_grpc::identity::{Identity, Role};
+use leasehold_proto_grpc::signer::requested_key;
+use leasehold_proto_grpc::tls::{JoinCall, Origin};
+use leasehold_proto_grpc::token::sha256;
+use leasehold_store_core::machine::CredentialRefusal;
+use tokio::sync::mpsc;
+use tonic::Status;
+
+use super::{CredentialsService, invalid, refused, unix_secs};
+use crate::replica::lock;
+use crate::service::audit::JoinAudit;
+use crate::service::members;
+
+/// Limits unauthenticated callers to 50 requests per second.
+const PAUSE: Duration = Duration::from_millis(20);
+/// A node's viewer profile may rarely get a chance to renew.
+const VIEWER_SECS: i64 = 365 * 86_400;
+
+impl CredentialsService {
+    /// Handles one request at a time.
+    pub(crate) async fn serve_joins(self, mut calls: mpsc::Receiver<JoinCall>) {
+        while let Some(JoinCall { request, peer, reply }) = calls.recv().await {
+            if !reply.is_closed() {
+                reply.send(self.join(&request, peer).await).ok();
+                tokio::time::sleep(PAUSE).await;
+            }
+        }
+    }
+
+    async fn join(&self, request: &v1::JoinRequest, peer: SocketAddr) -> Result<v1::Joined, Status> {
+        self.admin.prepare_write().await?;
+        let hash = sha256(&request.secret);
+        let token = lock(&self.admin.replica).machine.tokens().iter().find(|row| row.hash == hash).cloned();
+        let id = token.and_then(|row| row.info).map(|info| info.id);
+        let mut audit = JoinAudit::new(&self.admin.replica, peer, id.as_deref());
+        let result = self.redeem(request, &mut audit).await;
+        audit.end(result.as_ref().err());
+        result
+    }
+
+    /// Checks everything that can fail before it uses up the token.
+    async fn redeem(
+        &self,
+        request: &v1::JoinRequest,
+        audit: &mut JoinAudit<'_>,
+    ) -> Result<v1::Joined, Status> {
+        let key_of =
+            |csr: &[u8]| requested_key(csr).ok_or_else(|| invalid("invalid certificate signing request"));
+        let key = key_of(&request.csr)?;
+        let mut holder = v1::HolderRow {
+            role: request.role.clone(),
+            token_hash: sha256(&request.secret).to_vec(),
+            key_hash: sha256(&key).to_vec(),
+            ..Default::default()
+        };
+        let (identity, lifetime_secs) = self.grant(&holder, &request.name)?;
+        let (role, name) = (identity.role(), identity.name());
+        holder.name = name.to_owned();
+        if role == Role::Store {
+            holder.address = members::node(name, &request.address)?.address;
+        }
+        let viewer = if role.is_node() && !request.viewer_csr.is_empty() {
+            Some((identity.viewer(), key_of(&request.viewer_csr)?))
+        } else {
+            None
+        };
+        let (signer, cluster_files) = (self.signer()?, self.cluster_files()?);
+
+        audit.start(&identity);
+        self.commit(Change::Join(holder.clone())).await?;
+        let stored = lock(&self.admin.replica).machine.joined(role.as_str(), name).cloned();
+        let stored = stored.filter(|stored| stored.key_hash == holder.key_hash);
+        let origin =
+            Origin::of_key(&key, stored.ok_or_else(|| refused(CredentialRefusal::Used))?.since_unix_secs);
+        let sign = |identity: &Identity, key: &[u8], lifetime_secs| {
+            signer
+                .sign(identity, key, &origin, unix_secs(), lifetime_secs)
+                .map_err(Status::failed_precondition)
+        };
+        Ok(v1::Joined {
+            cluster: self.admin.cluster.clone(),
+            name: name.to_owned(),
+            certificate: sign(&identity, &key, lifetime_secs)?,
+            viewer_certificate: viewer
+                .map(|(viewer, key)| sign(&viewer, &key, VIEWER_SECS))
+                .transpose()?
+                .unwrap_or_default(),
+            signer: if role == Role::Store { signer.text.clone() } else { String::new() },
+            cluster_files: Some(cluster_files),
+        })
+    }
+
+    /// The identity and certificate lifetime that a token grants.
+    fn grant(&self, holder: &v1::HolderRow, wanted: &str) -> Result<(Identity, i64), Status> {
+        let (bound, lifetime_secs) = {
+            let machine = &lock(&self.admin.replica).machine;
+            let (token, earlier) = machine.check_token(holder, unix_secs()).map_err(refused)?;
+            (earlier.map_or(&token.name, |earlier| &earlier.name).clone(), i64::from(token.certificate_secs))
+        };
+        if !bound.is_empty() {
+            if !wanted.is_empty() && wanted != bound {
+                return Err(refused(CredentialRefusal::WrongName(bound)));
+            }
+            return Ok((self.identity(&holder.role, &bound)?, lifetime_secs));
+        }
+        let role = holder.role.parse::<Role>().map_err(invalid)?;
+        let taken = self.names_in_use(role);
+        let name = if wanted.is_empty() { unused_name(role, &taken) } else { wanted.to_owned() };
+        let identity = self.identity(&holder.role, &name)?;
+        if taken.contains(&name) || identity.node().is_some() {
+            return Err(refused(CredentialRefusal::NameTaken(name)));
+        }
+        Ok((identity, lifetime_secs))
+    }
+}
+
+/// Continues the names that `leasehold init` uses.
+fn unused_name(role: Role, taken: &BTreeSet<String>) -> String {
+    let letters = ('a'..='z').filter(|_| role == Role::Frontend).map(|letter| format!("fe-{letter}"));
+    let numbers = (1..=taken.len() + 1).map(|number| format!("{role}-{number}"));
+    letters.chain(numbers).find(|name| !taken.contains(name)).unwrap_or_default()
+}

@@ -1,0 +1,247 @@
+//! The `Credentials` gRPC service and the join exchange.
+//!
+//! Tokens and revocations are replicated, so they need the leader. Renewal needs only this node's signer.
+
+mod join;
+mod renewal;
+mod tokens;
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use leasehold_proto::v1::{self, change_credentials::Change};
+use leasehold_proto_grpc::files;
+use leasehold_proto_grpc::identity::{Identity, PeerInfo, Role, require_role};
+use leasehold_proto_grpc::services::credentials_server::Credentials;
+use leasehold_proto_grpc::signer::{SIGNER_FILE, Signer};
+use leasehold_proto_grpc::tls::{MutualTls, Security, pem_text};
+use leasehold_store_core::machine::{Command, CredentialRefusal, FORMAT_CREDENTIALS, Outcome};
+use tonic::{Request, Response, Status};
+
+use super::admin::AdminService;
+use super::audit::{AuditedCall, authorize};
+use crate::clock;
+use crate::replica::lock;
+
+type RpcResult<T> = Result<Response<T>, Status>;
+
+const ADMIN: &[Role] = &[Role::Admin];
+
+#[derive(Clone)]
+pub(crate) struct CredentialsService {
+    pub(crate) admin: Arc<AdminService>,
+    pub(crate) security: Security,
+}
+
+#[tonic::async_trait]
+impl Credentials for CredentialsService {
+    async fn create_token(
+        &self,
+        request: Request<v1::CreateTokenRequest>,
+    ) -> RpcResult<v1::CreateTokenAnswer> {
+        let args = request.get_ref();
+        let mut call = self.audited(&request, format!("{} {}", args.role, args.name).trim_end())?;
+        let result = self.create(args, &call.record.name).await;
+        if let Ok(v1::CreateTokenAnswer { info: Some(info), .. }) = &result {
+            call.record.subject = format!("token {} for {}", info.id, call.record.subject);
+        }
+        call.end(result)
+    }
+
+    async fn list_tokens(&self, request: Request<v1::ListTokensRequest>) -> RpcResult<v1::ListTokensAnswer> {
+        authorize(&self.admin.replica, &request, ADMIN, "")?;
+        self.admin.ensure_current(request.get_ref().stale).await?;
+        let (replica, now) = (lock(&self.admin.replica), unix_secs());
+        let tokens = replica.machine.tokens().iter().filter_map(|row| row.info.clone());
+        let tokens = tokens.filter(|token| now < token.expires_unix_secs).collect();
+        Ok(Response::new(v1::ListTokensAnswer { tokens }))
+    }
+
+    async fn revoke_token(
+        &self,
+        request: Request<v1::RevokeTokenRequest>,
+    ) -> RpcResult<v1::RevokeTokenAnswer> {
+        let id = &request.get_ref().id;
+        let call = self.audited(&request, &format!("token {id}"))?;
+        call.end(self.delete(id).await)
+    }
+
+    async fn revoke_certificates(
+        &self,
+        request: Request<v1::RevokeCertificatesRequest>,
+    ) -> RpcResult<v1::RevokeCertificatesAnswer> {
+        let args = request.get_ref();
+        let call = self.audited(&request, &format!("{} {}", args.role, args.name))?;
+        call.end(self.revoke(args, call.caller.identity()).await)
+    }
+
+    async fn renew(&self, request: Request<v1::RenewRequest>) -> RpcResult<v1::RenewAnswer> {
+        require_role(&request, &Role::ALL)?;
+        let mut answer = v1::RenewAnswer { cluster_files: Some(self.cluster_files()?), ..Default::default() };
+        if let Some(peer) = request.extensions().get::<PeerInfo>() {
+            match self.renew_if_due(&peer.chain) {
+                Ok(renewed) => answer.certificate = renewed.unwrap_or_default(),
+                Err(refusal) => answer.refusal = refusal.message().to_owned(),
+            }
+        }
+        Ok(Response::new(answer))
+    }
+
+    async fn install_signer(
+        &self,
+        request: Request<v1::InstallSignerRequest>,
+    ) -> RpcResult<v1::InstallSignerAnswer> {
+        let call = self.audited(&request, &self.admin.name)?;
+        call.end(self.install(request.into_inner().signer).await)
+    }
+}
+
+impl CredentialsService {
+    fn audited<T>(&self, request: &Request<T>, subject: &str) -> Result<AuditedCall, Status> {
+        AuditedCall::start(&self.admin.replica, request, ADMIN, subject)
+    }
+
+    async fn install(&self, text: String) -> Result<v1::InstallSignerAnswer, Status> {
+        Signer::parse(&text, self.tls()?.current().cas())
+            .map_err(|why| Status::invalid_argument(format!("invalid signer: {why}")))?;
+        save(self.signer_file()?, text).await?;
+        Ok(v1::InstallSignerAnswer {})
+    }
+
+    async fn revoke(
+        &self,
+        args: &v1::RevokeCertificatesRequest,
+        caller: Option<&Identity>,
+    ) -> Result<v1::RevokeCertificatesAnswer, Status> {
+        self.tls()?;
+        let (identity, name) = (self.identity(&args.role, &args.name)?, &args.name);
+        if caller == Some(&identity) {
+            return Err(Status::failed_precondition(
+                "you cannot revoke your own certificate: use another administrator's profile",
+            ));
+        }
+        self.admin.prepare_write().await?;
+        if identity.role() == Role::Store && self.members().iter().any(|member| member.name == *name) {
+            return Err(Status::failed_precondition(format!(
+                "{name} is a member of the store: run `leasehold nodes remove {name}` first"
+            )));
+        }
+        let known = self.names_in_use(identity.role()).contains(name);
+        let holder = v1::HolderRow { role: args.role.clone(), name: name.clone(), ..Default::default() };
+        self.commit(Change::Revoke(holder)).await?;
+        Ok(v1::RevokeCertificatesAnswer { known })
+    }
+
+    async fn commit(&self, change: Change) -> Result<(), Status> {
+        self.admin.require_format(FORMAT_CREDENTIALS)?;
+        let command = v1::ChangeCredentials { unix_secs: unix_secs(), change: Some(change) };
+        let outcome = self.admin.propose(Command::Credentials(Box::new(command))).await?;
+        self.enforce_revocations();
+        match outcome {
+            Outcome::Credentials(result) => result.map_err(refused),
+            _ => Err(Status::unavailable("the cluster is still being bootstrapped: try again")),
+        }
+    }
+
+    fn tls(&self) -> Result<&MutualTls, Status> {
+        match &self.security {
+            Security::Mutual(tls) => Ok(tls),
+            Security::InsecureLoopback => Err(Status::failed_precondition(
+                "this cluster does not use certificates: configure [tls] first",
+            )),
+        }
+    }
+
+    fn signer_file(&self) -> Result<PathBuf, Status> {
+        Ok(self.tls()?.files().cert.with_file_name(SIGNER_FILE))
+    }
+
+    /// Reads the file on each use, so that replacing or deleting it needs no restart.
+    fn signer(&self) -> Result<Signer, Status> {
+        let loaded = Signer::load(&self.signer_file()?, self.tls()?.current().cas());
+        let missing = "it has no signing key; run `leasehold certs signer` on the machine that has the CA";
+        loaded.and_then(|signer| signer.ok_or_else(|| missing.to_owned())).map_err(|why| {
+            Status::failed_precondition(format!(
+                "store node {} cannot sign certificates: {why}",
+                self.admin.name
+            ))
+        })
+    }
+
+    fn identity(&self, role: &str, name: &str) -> Result<Identity, Status> {
+        role.parse::<Role>()
+            .and_then(|role| Identity::new(self.admin.cluster.as_str(), role, name))
+            .map_err(invalid)
+    }
+
+    fn members(&self) -> Vec<v1::StoreMember> {
+        // A node that rejoins is briefly a member twice.
+        let members = self.admin.node.metrics_now().members.into_iter();
+        let members: BTreeSet<_> = members.map(|member| (member.node.name, member.node.address)).collect();
+        members.into_iter().map(|(name, address)| v1::StoreMember { name, address }).collect()
+    }
+
+    fn cluster_files(&self) -> Result<v1::ClusterFiles, Status> {
+        let mut answer = v1::ClusterFiles { members: self.members(), ..Default::default() };
+        if let Ok(tls) = self.tls() {
+            answer.ca = read_public(&tls.files().ca)?;
+            answer.crl = tls.files().crl.as_deref().map(read_public).transpose()?.unwrap_or_default();
+        }
+        Ok(answer)
+    }
+
+    /// Includes the names that the store has only seen, since their certificates may have been issued offline.
+    fn names_in_use(&self, role: Role) -> BTreeSet<String> {
+        let members = self.members();
+        let machine = &lock(&self.admin.replica).machine;
+        let holders = machine.holders().iter().filter(|holder| holder.role == role.as_str());
+        let mut names: BTreeSet<String> = holders.map(|holder| holder.name.clone()).collect();
+        match role {
+            Role::Store => names.extend(members.into_iter().map(|member| member.name)),
+            Role::Frontend => {
+                names.extend(machine.sessions().map(|session| session.frontend.as_str().to_owned()));
+                names.extend(machine.configured_frontends());
+            }
+            Role::Admin | Role::Operator | Role::Viewer => {
+                let calls = machine.audit_after(0).filter(|(_, call)| call.role == role.as_str());
+                names.extend(calls.map(|(_, call)| call.name.clone()));
+            }
+        }
+        names
+    }
+}
+
+/// Reads a PEM file without any key that an operator has bundled with it.
+fn read_public(path: &Path) -> Result<String, Status> {
+    let bytes = fs::read(path)
+        .map_err(|error| Status::unavailable(format!("cannot read {}: {error}", path.display())))?;
+    let text = String::from_utf8_lossy(&pem_text(bytes)).into_owned();
+    let items = text.split("-----BEGIN ").skip(1).filter(|item| !item.contains("PRIVATE KEY"));
+    Ok(items.map(|item| format!("-----BEGIN {item}")).collect())
+}
+
+async fn save(path: PathBuf, text: String) -> Result<(), Status> {
+    let write = move || {
+        files::replace(&path, &text).map_err(|error| {
+            Status::failed_precondition(format!(
+                "cannot write {}: {error}; the store node needs write access to that directory",
+                path.display()
+            ))
+        })
+    };
+    tokio::task::spawn_blocking(write).await.map_err(|error| Status::internal(error.to_string()))?
+}
+
+fn unix_secs() -> i64 {
+    (clock::unix_ms() / 1000).cast_signed()
+}
+
+fn invalid(why: impl ToString) -> Status {
+    Status::invalid_argument(why.to_string())
+}
+
+fn refused(why: CredentialRefusal) -> Status {
+    Status::failed_precondition(why.to_string())
+}

@@ -1,0 +1,103 @@
+//! Renews certificates, including this node's own, and enforces the replicated revocations.
+//!
+//! Renewal uses local state, so that nodes whose certificates have all expired can regain quorum. A node that has
+//! missed a revocation does no harm, because the renewed certificate keeps its revoked origin.
+
+use std::time::Duration;
+
+use leasehold_proto::types::FrontendId;
+use leasehold_proto_grpc::identity::{Identity, Role};
+use leasehold_proto_grpc::tls::{CertificateDer, Material, RevokedBefore, certificate_info, root_subject};
+use tonic::Status;
+
+use super::{CredentialsService, invalid, save, unix_secs};
+use crate::replica::lock;
+
+const INTERVAL: Duration = Duration::from_millis(500);
+
+impl CredentialsService {
+    pub(crate) async fn maintain(self) {
+        let mut last_error = None;
+        while self.tls().is_ok() {
+            self.enforce_revocations();
+            let error = self.renew_own().await.err().map(|status| status.message().to_owned());
+            if let Some(error) = error.as_deref().filter(|_| error != last_error) {
+                // Log reference: A store node cannot renew its own certificate, and keeps trying. Fix the problem
+                // given in `error` before the certificate expires.
+                tracing::warn!(event = "self_renewal_failed", error, "cannot renew this node's certificate");
+            }
+            last_error = error;
+            tokio::time::sleep(INTERVAL).await;
+        }
+    }
+
+    pub(crate) fn enforce_revocations(&self) {
+        let Ok(tls) = self.tls() else { return };
+        let revoked: RevokedBefore = (lock(&self.admin.replica).machine.holders().iter())
+            .filter(|holder| holder.revoked_before_unix_secs > 0)
+            .filter_map(|holder| {
+                Some((self.identity(&holder.role, &holder.name).ok()?, holder.revoked_before_unix_secs))
+            })
+            .collect();
+        tls.set_revoked(revoked);
+    }
+
+    async fn renew_own(&self) -> Result<(), Status> {
+        let tls = self.tls()?;
+        let own = tls.current();
+        let Some(renewed) = self.renew_if_due(own.certificates())? else { return Ok(()) };
+        // An operator may be halfway through replacing the key and certificate.
+        if Material::load(tls.files()).map_err(invalid)?.certificates() != own.certificates() {
+            return Ok(());
+        }
+        save(tls.files().cert.clone(), renewed).await
+    }
+
+    /// Returns a new chain with the same identity, key and lifetime. It is due halfway through that lifetime, or when
+    /// the signer belongs to a newer CA.
+    pub(super) fn renew_if_due(&self, chain: &[CertificateDer<'static>]) -> Result<Option<String>, Status> {
+        let Some(first) = chain.first() else { return Ok(None) };
+        let (old, now) = (certificate_info(first).map_err(invalid)?, unix_secs());
+        // A user's offline certificate may be meant to grant temporary access.
+        if !(old.renews || old.identity.role().is_node() && self.signer_file()?.exists()) {
+            return Ok(None);
+        }
+        let own = self.tls()?.current();
+        let age = |ca: Option<String>| own.trusted().iter().position(|trusted| Some(trusted) == ca.as_ref());
+        let has_newer_ca = || {
+            own.trusted().len() > 1
+                && age(self.signer().ok().map(|signer| signer.ca)) > age(root_subject(chain))
+        };
+        if (old.not_before_unix_secs..old.halfway_unix_secs()).contains(&now) && !has_newer_ca() {
+            return Ok(None);
+        }
+        if let Some(why) = own.distrust_reason(chain) {
+            return Err(Status::failed_precondition(why));
+        }
+        self.require_member(&old.identity.node().unwrap_or_else(|| old.identity.clone()))?;
+        let signed =
+            self.signer()?.sign(&old.identity, &old.public_key, &old.origin, now, old.lifetime_secs());
+        signed.map(Some).map_err(Status::failed_precondition)
+    }
+
+    /// Refuses removed nodes. A store without data cannot tell, and accepts them so that it can be recovered.
+    fn require_member(&self, identity: &Identity) -> Result<(), Status> {
+        let (role, name) = (identity.role(), identity.name());
+        let is_member = match role {
+            Role::Store => {
+                let members = self.members();
+                members.is_empty() || members.iter().any(|member| member.name == name)
+            }
+            Role::Frontend => {
+                FrontendId::new(name).is_ok_and(|id| lock(&self.admin.replica).machine.is_configured(&id))
+            }
+            Role::Admin | Role::Operator | Role::Viewer => true,
+        };
+        if is_member {
+            return Ok(());
+        }
+        Err(Status::failed_precondition(format!(
+            "{role} {name} is not part of the cluster: add it again, or stop it"
+        )))
+    }
+}

@@ -1,0 +1,91 @@
+//! Creates and deletes join tokens. Only the hash of a secret is stored.
+
+use std::ops::RangeInclusive;
+
+use leasehold_proto::v1::{self, change_credentials::Change};
+use leasehold_proto_grpc::identity::Role;
+use leasehold_proto_grpc::token::{Token, sha256};
+use tonic::Status;
+
+use super::{CredentialsService, invalid, unix_secs};
+use crate::replica::lock;
+
+const TTL_SECS: RangeInclusive<u32> = 1..=365 * 86_400;
+const USES: RangeInclusive<u32> = 1..=1000;
+const CERTIFICATE_SECS: RangeInclusive<u32> = 2..=3650 * 86_400;
+
+impl CredentialsService {
+    pub(super) async fn create(
+        &self,
+        args: &v1::CreateTokenRequest,
+        by: &str,
+    ) -> Result<v1::CreateTokenAnswer, Status> {
+        let role: Role = args.role.parse().map_err(invalid)?;
+        let name = (!args.name.is_empty()).then(|| args.name.clone());
+        if let Some(name) = &name {
+            self.identity(&args.role, name)?;
+        }
+        let checks = [
+            (TTL_SECS.contains(&args.ttl_secs), "a token must be valid for between 1 second and 365 days"),
+            (USES.contains(&args.uses), "a token must have between 1 and 1000 uses"),
+            (name.is_none() || args.uses == 1, "a token for a specific name can have only one use"),
+            (
+                CERTIFICATE_SECS.contains(&args.certificate_secs),
+                "the certificate lifetime must be between 2 seconds and 3650 days",
+            ),
+        ];
+        if let Some((_, why)) = checks.into_iter().find(|(is_met, _)| !is_met) {
+            return Err(invalid(why));
+        }
+        self.admin.prepare_write().await?;
+        self.signer()?;
+        let ca_hash =
+            self.tls()?.current().ca_hash().ok_or_else(|| Status::internal("cannot find this node's CA"))?;
+        let store = self.members().into_iter().map(|member| member.address).collect();
+        let mut token = Token { role, name, store, ca_hash, secret: [0; 16] };
+        getrandom::fill(&mut token.secret).map_err(|error| Status::internal(error.to_string()))?;
+        let info = Some(v1::TokenInfo {
+            id: token.id(),
+            role: args.role.clone(),
+            name: args.name.clone(),
+            expires_unix_secs: unix_secs() + i64::from(args.ttl_secs),
+            uses_left: args.uses,
+            certificate_secs: args.certificate_secs,
+            created_by: by.to_owned(),
+        });
+        let hash = sha256(&token.secret).to_vec();
+        self.commit(Change::CreateToken(v1::TokenRow { hash, info: info.clone() })).await?;
+        Ok(v1::CreateTokenAnswer {
+            token: token.to_string(),
+            info,
+            note: self.note(&token).unwrap_or_default(),
+        })
+    }
+
+    fn note(&self, token: &Token) -> Option<String> {
+        if let Some(name) = &token.name {
+            let is_known = self.names_in_use(token.role).contains(name);
+            return is_known
+                .then(|| format!("Joining revokes any earlier certificates of {} {name}.", token.role));
+        }
+        let machine = &lock(&self.admin.replica).machine;
+        let mut absent = machine.configured_frontends();
+        for session in machine.sessions() {
+            absent.remove(session.frontend.as_str());
+        }
+        let name = absent.first().filter(|_| token.role == Role::Frontend)?;
+        Some(format!(
+            "This token adds a new frontend. To set up the configured frontend {name}, add --name {name}."
+        ))
+    }
+
+    pub(super) async fn delete(&self, id: &str) -> Result<v1::RevokeTokenAnswer, Status> {
+        self.admin.prepare_write().await?;
+        let has_id = |row: &v1::TokenRow| row.info.as_ref().is_some_and(|info| info.id == id);
+        if !lock(&self.admin.replica).machine.tokens().iter().any(has_id) {
+            return Err(Status::not_found("no token has that ID; see `leasehold token list`"));
+        }
+        self.commit(Change::RevokeToken(id.to_owned())).await?;
+        Ok(v1::RevokeTokenAnswer {})
+    }
+}

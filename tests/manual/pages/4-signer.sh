@@ -1,0 +1,9 @@
+# A site with an offline CA enables tokens. A user is revoked without copying files.
+
+open_certificates_page
+poll 'certs signer' 'Installed the signer on store-1'
+cmp "$site/authority/signer.pem" "$WORK/dhcp3/etc/leasehold/store/signer.pem"
+run 'token create' lh1-operator-
+run 'token list' ben
+run 'revoke --role operator' Revoked
+wait_until is_healthy
