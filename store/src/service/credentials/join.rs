@@ -67,6 +67,10 @@ impl CredentialsService {
             holder.address = members::node(name, &request.address)?.address;
         }
         let viewer = if role.is_node() && !request.viewer_csr.is_empty() {
+            // A truncated name would detach the viewer from its node's revocation.
+            if identity.viewer().node().as_ref() != Some(&identity) {
+                return Err(invalid("the node's name is too long: use at most 54 characters"));
+            }
             Some((identity.viewer(), key_of(&request.viewer_csr)?))
         } else {
             None
